@@ -1,8 +1,10 @@
 /** Creates and splits the shards of the maps that are sharded by ranges. */
 
+import { badArgument } from '../../base/argument.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { GroupId, NodeId } from '../../base/identity.ts'
 import { pointOf } from '../../base/key-interval.ts'
+import { KEY_LIMIT_BYTES } from '../../base/limit.ts'
 import { isRanged } from '../../base/ranged-name.ts'
 import { ownCommand } from '../../command/interval.ts'
 import type { MemberProgress, PlaceChange, RangeChange } from '../../command/member.ts'
@@ -53,6 +55,8 @@ export class RangeChanges {
     { meta, shardMap }: { readonly meta: Group; readonly shardMap: ShardMap },
   ): MemberProgress {
     if (request.type === 'place') {
+      // The slash after the tenant is a part of its keys.
+      checkBound('tenant', request.tenant, KEY_LIMIT_BYTES - 1)
       const { next, ...progress } = placeTenant(request, { shardMap, room: this.#room() }, this.#ports)
       propose(meta, shardMap, next)
       return progress
@@ -77,6 +81,8 @@ export class RangeChanges {
       const remedy = "define it with `sharding: 'range'`, and write to it first"
       throw new TroupeError('NOT_FOUND', `only a map that is sharded by ranges can be split: ${remedy}`)
     }
+    checkBound('map', map, KEY_LIMIT_BYTES)
+    checkBound('key', key, KEY_LIMIT_BYTES)
     return withSplit(shardMap, pointOf(map, key), room)
   }
 
@@ -116,6 +122,13 @@ export class RangeChanges {
     if (meta?.isLeader === true && shardMap !== undefined) this.taken(request.shard, { meta, shardMap })
     else if (meta?.leader !== undefined && meta.leader !== self) this.#ports.tell(meta.leader, request)
   }
+}
+
+/** Refuses a text that the shard map cannot store. No node could read such a map, not even after a restart. */
+function checkBound(name: string, text: string, limit: number): void {
+  if (!text.isWellFormed()) throw badArgument(name, 'well-formed Unicode', text)
+  const { length } = new TextEncoder().encode(text)
+  if (length > limit) throw new TroupeError('TOO_LARGE', `\`${name}\` must have at most ${limit} bytes, got ${length}`)
 }
 
 /** Proposes the next shard map, unless it adds a shard that the cluster has no room for. */

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest'
+import { KEY_LIMIT_BYTES } from '../../../src/base/limit.ts'
 import { SeededRandom } from '../../../src/base/random.ts'
 import type { PlaceChange } from '../../../src/command/member.ts'
 import { type CompleteDriver, completeDriver } from '../../../src/driver/contract/complete.ts'
@@ -208,6 +209,20 @@ describe('maps that are sharded by the directory of tenants', () => {
       'must have a known type and all its fields',
     )
     expect(await placements(scene)).toEqual([])
+  })
+
+  test('a tenant or a split point that the shard map cannot store is refused, and the longest tenant gets its place', async () => {
+    const scene = await sceneOf(['n1', 'n2', 'n3'])
+    const split = (map: string, key: string) =>
+      during(scene.cluster, scene.driver.nodes.change({ type: 'split', map, key }, {}))
+    const longest = 'x'.repeat(KEY_LIMIT_BYTES - 1)
+    const tooLarge = { code: 'TOO_LARGE' }
+    await place(scene, { tenant: longest, node: 'n1' })
+    await expect(place(scene, { tenant: `${longest}x`, node: 'n1' })).rejects.toMatchObject(tooLarge)
+    await expect(split(`${longest}@+range`, 'a')).rejects.toMatchObject(tooLarge)
+    await expect(split('events@+range', `${longest}ä`)).rejects.toMatchObject(tooLarge)
+    await expect(split('events@+range', '\ud800')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+    expect(await placements(scene)).toMatchObject([{ tenant: longest, leader: 'n1' }])
   })
 
   test('a request that waits for its place fails when another one has chosen a different node', async () => {
