@@ -4,13 +4,13 @@ import { badArgument } from '../../base/argument.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { GroupId, NodeId } from '../../base/identity.ts'
 import { pointOf } from '../../base/key-interval.ts'
-import { KEY_LIMIT_BYTES } from '../../base/limit.ts'
+import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../base/limit.ts'
 import { isRanged } from '../../base/ranged-name.ts'
 import { ownCommand } from '../../command/interval.ts'
 import type { MemberProgress, PlaceChange, RangeChange } from '../../command/member.ts'
 import { type Room, withFirstRange, withSplit, withTaken } from '../../sharding/range-plan.ts'
 import { allRanges, NO_RANGES } from '../../sharding/ranges.ts'
-import type { ShardMap } from '../../sharding/shard-map.ts'
+import { encodeShardMap, type ShardMap } from '../../sharding/shard-map.ts'
 import type { Group } from '../group/group.ts'
 import type { Groups } from '../group/groups.ts'
 import { proposeShardMap } from '../group/meta.ts'
@@ -28,6 +28,8 @@ export interface RangeChangesPorts {
 }
 
 const MOST_RANGES = 4096
+/** The shard map is one value of the meta group. The rest of that value is left for changes of members. */
+const MOST_BYTES = (VALUE_LIMIT_BYTES * 3) / 4
 const NOBODY = { reply: (): void => undefined }
 
 export class RangeChanges {
@@ -134,10 +136,19 @@ function checkBound(name: string, text: string, limit: number): void {
 /** Proposes the next shard map, unless it adds a shard that the cluster has no room for. */
 function propose(meta: Group, present: ShardMap, next: ShardMap | undefined): void {
   if (next === undefined) return
-  if (next.groups.length > present.groups.length && allRanges(present.ranges).length >= MOST_RANGES)
+  if (next.groups.length > present.groups.length) checkRoom(present, next)
+  proposeShardMap(meta, next)
+}
+
+function checkRoom(present: ShardMap, next: ShardMap): void {
+  if (allRanges(present.ranges).length >= MOST_RANGES)
     throw new TroupeError(
       'FULL',
       `the ordered keys of a cluster may have at most ${MOST_RANGES} intervals, and have that many: continue without another shard`,
     )
-  proposeShardMap(meta, next)
+  if (encodeShardMap(next).length > MOST_BYTES)
+    throw new TroupeError(
+      'FULL',
+      `the shard map, which has all placed tenants and split keys, may have at most ${MOST_BYTES} bytes: continue without another shard`,
+    )
 }

@@ -1,0 +1,33 @@
+import { expect, test } from 'vitest'
+import { required } from '../../../../src/base/assert.ts'
+import type { NodeId } from '../../../../src/base/identity.ts'
+import { VALUE_LIMIT_BYTES } from '../../../../src/base/limit.ts'
+import type { Group } from '../../../../src/cluster/group/group.ts'
+import type { Groups } from '../../../../src/cluster/group/groups.ts'
+import { RangeChanges } from '../../../../src/cluster/member/range-changes.ts'
+import { withFirstRange, withPlace, withTaken } from '../../../../src/sharding/range-plan.ts'
+import { createShardMap, encodeShardMap } from '../../../../src/sharding/shard-map.ts'
+import { listOf } from '../../../../src/wire/member.ts'
+
+test('a further shard is refused before the shard map becomes too large for the meta group', () => {
+  const node = 'n1' as NodeId
+  const member = { node, directory: 'directory', address: 'n1:7400' }
+  const room = { nodes: [member], copies: 1 }
+  let shardMap = required(withFirstRange(createShardMap({ shards: 1 }, [node]), room), 'a first range')
+  for (let shard = 2; shard < 102; shard++) {
+    const next = withPlace(shardMap, { tenant: `${shard}`.padEnd(4000, 'x'), home: node }, room)
+    shardMap = required(next && withTaken(next, shard), 'a shard of the tenant')
+  }
+  const changes = new RangeChanges({
+    self: node,
+    groups: { memberList: listOf([member]) } as Groups,
+    isAlive: () => true,
+    leaderOf: () => node,
+    tell: () => undefined,
+  })
+  const leading = { meta: {} as Group, shardMap }
+  const full = expect.objectContaining({ code: 'FULL' })
+  expect(encodeShardMap(shardMap).length).toBeLessThan(VALUE_LIMIT_BYTES)
+  expect(() => changes.handle({ type: 'place', tenant: 'acme', node }, leading)).toThrow(full)
+  expect(() => changes.handle({ type: 'split', map: 'events@+range', key: 'k' }, leading)).toThrow(full)
+})
