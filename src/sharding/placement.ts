@@ -29,7 +29,10 @@ export interface PlacementRules {
   readonly count?: number
   /** Whether a node should get a replica of a group. Others get one only if there is no better place. Default: all. */
   readonly isFit?: (node: NodeId, group: GroupId) => boolean
-  /** The node on which an operator has placed a group: it gets a replica and leads, if it is fit. Default: none. */
+  /**
+   * The node on which an operator has placed a group: it gets a replica if it is fit, and leads if it has one. Default:
+   * none.
+   */
   readonly homeOf?: (group: GroupId) => NodeId | undefined
 }
 
@@ -70,7 +73,7 @@ interface Draft {
 }
 
 function draftOf(group: GroupId, replicas: readonly NodeId[], home: NodeId | undefined): Draft {
-  const leader = required(replicas[0], 'a replica')
+  const leader = required(replicas.find((node) => node === home) ?? replicas[0], 'a replica')
   return { group, replicas, leader, isAtHome: leader === home }
 }
 

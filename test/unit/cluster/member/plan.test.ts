@@ -104,4 +104,16 @@ describe('the plan of the node that leads the meta group', () => {
     const stranger = { ...member('z'), departure: undefined }
     expect(countReplicas(state, stranger)).toBe(1)
   })
+
+  test('a tenant returns to a node that was away when it got its replica', () => {
+    const others = founders.slice(0, 2)
+    const room = { nodes: founders.map((node) => ({ node, directory: node })), copies: 3 }
+    const ranged = withFirstRange(shardMap, room) ?? shardMap
+    const placed = withPlace(ranged, { tenant: 'acme', home: 'c' as NodeId }, room) ?? ranged
+    const groups = placed.groups.map(({ group }) => ({ group, replicas: others, leader: 'a' as NodeId }))
+    const state = { ...stateOf(list), shardMap: { ...placed, groups }, holders: () => others }
+    const joined = nextShardMap({ ...state, isAway: (node) => node === 'c' }) ?? state.shardMap
+    const back = nextShardMap({ ...state, shardMap: joined }) ?? joined
+    expect(back.groups.at(-1)?.leader).toBe('c')
+  })
 })
