@@ -4,7 +4,7 @@ import { TroupeError } from '../../base/error.ts'
 import type { GroupId, NodeId } from '../../base/identity.ts'
 import type { LeaderChange } from '../../command/member.ts'
 import type { Placed } from '../../sharding/placement.ts'
-import type { ShardMap } from '../../sharding/shard-map.ts'
+import { ownerOf, type ShardMap, shardsByGroup } from '../../sharding/shard-map.ts'
 
 interface NodeStates {
   readonly isAlive: (node: NodeId) => boolean
@@ -45,14 +45,16 @@ export function withLeaders(
   return isChanged ? { ...shardMap, epoch: shardMap.epoch + 1, groups } : undefined
 }
 
-function groupOf({ shards }: ShardMap, shard: number): number {
-  const group = shards[shard]
+function groupOf(shardMap: ShardMap, shard: number): number {
+  const group = ownerOf(shardMap, shard)
   if (group !== undefined) return group
-  throw new TroupeError('NOT_FOUND', `the cluster has no shard ${shard}: its shards are 0 to ${shards.length - 1}`)
+  const others = shardMap.ranges === undefined ? '' : ', and `troupe status` lists those of ranges and tenants'
+  const known = `its shards are 0 to ${shardMap.shards.length - 1}${others}`
+  throw new TroupeError('NOT_FOUND', `the cluster has no shard ${shard}: ${known}`)
 }
 
-function noSuccessor({ shards }: ShardMap, { group, replicas }: Placed, change: LeaderChange): TroupeError {
-  const shard = shards.indexOf(group)
+function noSuccessor(shardMap: ShardMap, { group, replicas }: Placed, change: LeaderChange): TroupeError {
+  const shard = 'shard' in change ? change.shard : shardsByGroup(shardMap).get(group)?.[0]
   if ('node' in change) {
     return new TroupeError(
       'CONFLICT',

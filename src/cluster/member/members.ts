@@ -8,7 +8,7 @@ import type { GroupId, NodeId } from '../../base/identity.ts'
 import type { Millis } from '../../base/time.ts'
 import { CORRECTED_LEVEL } from '../../command/level.ts'
 import type { LeaderChange, MemberProgress } from '../../command/member.ts'
-import type { ShardMap } from '../../sharding/shard-map.ts'
+import { ownerOf, type ShardMap } from '../../sharding/shard-map.ts'
 import type { Member, MemberList } from '../../wire/member.ts'
 import type { Group } from '../group/group.ts'
 import { appliedAcceptors, appliedReplicas, proposeMembers, proposeReplicas, proposeShardMap } from '../group/meta.ts'
@@ -155,7 +155,7 @@ export class Members {
     if (next !== undefined) proposeShardMap(meta, next)
     const left = shardMap.groups.filter(({ group }) => {
       if (!('shard' in change)) return leaderOf(group) === node
-      return group === shardMap.shards[change.shard] && leaderOf(group) !== change.to
+      return group === ownerOf(shardMap, change.shard) && leaderOf(group) !== change.to
     })
     const isMetaLeft = node === self
     if (next === undefined && left.length === 0 && isMetaLeft) handOverMeta()

@@ -109,6 +109,18 @@ describe('maps that are sharded by the directory of tenants', () => {
     expect(await stored(scene)).toEqual(counter.counts)
   })
 
+  test('an operator can choose the leader of a shard with tenants', async () => {
+    const scene = await sceneOf(['n1', 'n2', 'n3'])
+    const { cluster, driver } = scene
+    const [shard = 0] = await shardsOf(scene)
+    for (const to of ['n1', 'n2']) {
+      while (!(await during(cluster, driver.nodes.change({ type: 'lead', shard, to }, {}))).isDone)
+        await cluster.run(100)
+      const { groups } = await during(cluster, driver.status({}))
+      expect(groups.find((group) => group.shard === shard)?.leader).toBe(to)
+    }
+  })
+
   test('a watch of all tenants sees each change of a key once and in order, while tenants move', async () => {
     const scene = await sceneOf(['n1', 'n2', 'n3'])
     const { cluster, driver } = scene
