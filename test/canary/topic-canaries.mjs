@@ -46,8 +46,8 @@ export const TOPIC_CANARIES = [
   {
     name: 'begin where the announcement says with a partition that was never given away',
     file: 'driver/native/topic/member.js',
-    find: 'else if (wasToYield)\n                owned.reader.begin();',
-    replace: 'else if (wasToYield) {\n this.#lose(partition);\n given.push([partition, committed]);\n }',
+    find: 'owned.reader.begin();',
+    replace: 'this.#lose(partition);\n given.push([partition, committed]);',
     suite: 'test/simulation/group.test.ts',
   },
   {

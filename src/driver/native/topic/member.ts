@@ -47,7 +47,8 @@ interface Yield {
 /** A partition that this member of the group owns, or must give up. */
 interface Owned {
   readonly reader: PartitionReader
-  readonly generation: number
+  /** The generation in which this member last got the partition. */
+  generation: number
   /** A batch that the consumer has taken and not committed. */
   open: Batch | undefined
 }
@@ -133,10 +134,12 @@ export class Member implements FeedSource, BatchHandler {
     const lease = this.#lease
     if (owned?.reader !== batch.reader || lease === undefined || lease.isOver) throw batchLost(batch)
     const { partition, next } = batch
+    const { generation } = owned
     try {
-      await this.#commit(lease, { partition, offset: next, generation: owned.generation }, options)
+      await this.#commit(lease, { partition, offset: next, generation }, options)
     } catch (error) {
-      if (isTroupeError(error, 'FENCED')) this.#lose(partition)
+      // The refusal says nothing about a later assignment of the partition to this member.
+      if (isTroupeError(error, 'FENCED') && this.#owned.get(partition)?.generation === generation) this.#lose(partition)
       throw error
     }
     if (owned.open === batch) owned.open = undefined
@@ -234,9 +237,12 @@ export class Member implements FeedSource, BatchHandler {
       const wasToYield = this.#yields.delete(partition)
       if (owner !== lease.id) this.#lose(partition)
       else if (owned === undefined) given.push([partition, committed])
-      // The partition was to go to another member, which has left. Continue where this member stopped, because its last
-      // commit may be newer than the announced one.
-      else if (wasToYield) owned.reader.begin()
+      else if (wasToYield) {
+        // The partition stays with this member after all. Continue where it stopped, because its last commit may be
+        // newer than the announced one. If the member has yielded already, the group refuses the old generation.
+        owned.generation = state.generation
+        owned.reader.begin()
+      }
     }
     this.#yieldWhatIsDone()
     const taken = await Promise.allSettled(
