@@ -9,7 +9,7 @@ import type { NamedTopic, RecordBatch, SubscribeOptions } from '../../contract.t
 import type { LeaseParts } from '../lease/session-lease.ts'
 import { Feed, type FeedSource } from '../stream/feed.ts'
 import { watch } from '../stream/watch.ts'
-import { Batch, type BatchHandler, type Beginning, FIRST, PartitionReader } from './partition.ts'
+import { Batch, type BatchHandler, type Beginning, FIRST, type PartitionPlace, PartitionReader } from './partition.ts'
 
 const AGAIN_MS = 200
 /** How often a subscription by a pattern checks for topics that the cluster has dropped. */
@@ -167,28 +167,43 @@ export class GrouplessSubscription implements FeedSource, BatchHandler {
   }
 
   async #follow(topics: readonly NamedTopic[], from: SubscriptionParts['beginning']): Promise<void> {
+    for (const topic of topics) this.#widen(topic)
     const added = topics.filter(({ name }) => !this.#readers.has(name))
     await Promise.all(added.map((topic) => this.#read(topic, from)))
   }
 
   async #read({ name, rules: { partitions } }: NamedTopic, from: SubscriptionParts['beginning']): Promise<void> {
-    const { router, ports, shardOf } = this.#parts
     // Marks the topic as followed, because several calls may find it at the same time.
     this.#readers.set(name, [])
     try {
       const beginnings = await Promise.all(Array.from({ length: partitions }, (_, partition) => from(name, partition)))
       if (this.#over.signal.aborted) return
-      const readers = beginnings.map((beginning, partition) => {
-        const shard = shardOf(name, partition)
-        const place = { topic: name, partition, shard, from: beginning, partitions, batch: this.#options.batch }
-        return new PartitionReader(place, router, ports, this)
-      })
+      const readers = beginnings.map((beginning, partition) =>
+        this.#readerOf({ topic: name, partition, from: beginning, partitions }),
+      )
       this.#readers.set(name, readers)
       for (const reader of readers) reader.begin()
     } catch (error) {
       this.#readers.delete(name)
       throw error
     }
+  }
+
+  /** Reads the further partitions of a topic that the cluster had dropped, and that has come back with more of them. */
+  #widen({ name, rules: { partitions } }: NamedTopic): void {
+    const readers = this.#readers.get(name) ?? []
+    if (readers.length === 0 || readers.length >= partitions || this.#over.signal.aborted) return
+    const added = Array.from({ length: partitions - readers.length }, (_, at) =>
+      this.#readerOf({ topic: name, partition: readers.length + at, from: FIRST, partitions }),
+    )
+    this.#readers.set(name, [...readers, ...added])
+    for (const reader of added) reader.begin()
+  }
+
+  #readerOf(place: Omit<PartitionPlace, 'shard' | 'batch'>): PartitionReader {
+    const { router, ports, shardOf } = this.#parts
+    const shard = shardOf(place.topic, place.partition)
+    return new PartitionReader({ ...place, shard, batch: this.#options.batch }, router, ports, this)
   }
 }
 

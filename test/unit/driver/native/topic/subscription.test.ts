@@ -1,8 +1,12 @@
 import { expect, test } from 'vitest'
+import { ByteReader } from '../../../../../src/base/bytes.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
+import { BatchWriter } from '../../../../../src/command/batch.ts'
+import { LEVEL } from '../../../../../src/command/level.ts'
 import { FIRST, type PartitionReader } from '../../../../../src/driver/native/topic/partition.ts'
 import { GrouplessSubscription, type SubscriptionParts } from '../../../../../src/driver/native/topic/subscription.ts'
 import { OPERATION } from '../../../../../src/wire/request.ts'
+import { readSubscribeRequest } from '../../../../../src/wire/subscription.ts'
 import { VirtualTime, World } from '../world.ts'
 
 const RULES = { partitions: 1, keepMs: 1, keepBytes: 1, keepCount: 1, compact: false }
@@ -42,5 +46,33 @@ test('a subscription to a pattern that cannot begin leaves no watch behind', asy
   const next = batches.next()
   await world.time.advance(3000)
   expect(world.watches.size).toBeLessThan(2)
+  await world.time.until(Promise.all([batches.return?.(), next]))
+})
+
+test('a subscription to a pattern reads all partitions of a forgotten topic that comes back with more of them', async () => {
+  const world = new World({ shards: 1 })
+  const read: number[] = []
+  world.conduct = (_, { operation, bytes }) => {
+    if (operation !== OPERATION.subscribe) return 'answer'
+    read.push(readSubscribeRequest(new ByteReader(bytes)).partition)
+    return 'ignore'
+  }
+  const publish = (partitions: number): Promise<unknown> => {
+    const record = { key: '', headers: {}, payload: Uint8Array.of(1) }
+    return world.time.until(
+      world.driver().topics.publish({ name: 'rooms.1', rules: { ...RULES, partitions } }, record, {}),
+    )
+  }
+  await publish(1)
+  const { topics } = world.driver()
+  const batches = topics.subscribe({ name: 'rooms.*', rules: RULES }, { batch: 1 })[Symbol.asyncIterator]()
+  const next = batches.next()
+  await world.time.advance(100)
+  expect(read).toEqual([0])
+  // Two days later the shard has forgotten the empty topic, and with it the number of its partitions.
+  world.machine(0).apply(new BatchWriter().finish((world.time.wallTime() + 2 * 86_400_000) * 1000, LEVEL), () => {})
+  await publish(3)
+  await world.time.advance(100)
+  expect(read).toEqual([0, 1, 2])
   await world.time.until(Promise.all([batches.return?.(), next]))
 })
