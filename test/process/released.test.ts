@@ -7,17 +7,22 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSy
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { brotliDecompressSync } from 'node:zlib'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { defineMap, defineQueue, defineTopic, open, type Troupe } from '../../src/index.ts'
 import { freePorts, root } from './os-process.ts'
+
+/** A time soon after the data was written. A week later the records of its topic have expired. */
+const WRITTEN_AT = Date.parse('2026-12-18T16:00Z')
 
 let directory: string
 const opened: Troupe[] = []
 beforeEach(() => {
   directory = mkdtempSync(join(tmpdir(), 'troupe-released-'))
+  vi.spyOn(Date, 'now').mockImplementation(() => WRITTEN_AT + Math.floor(performance.now()))
 })
 afterEach(async () => {
   await Promise.all(opened.splice(0).map((troupe) => troupe.close()))
+  vi.restoreAllMocks()
   rmSync(directory, { recursive: true })
 })
 
