@@ -44,6 +44,7 @@ const WAITING_LIMIT = 65_536
 const FRESH_MS: Millis = TOPIC_IDLE_MICROS / 2000
 /** How long to wait for an answer. One that takes longer may be lost. */
 export const ATTEMPT_MS: Millis = 3000
+const ATTEMPT: CallOptions = { timeout: ATTEMPT_MS }
 export const TRANSIENT = ['TIMEOUT', 'OUTCOME_UNKNOWN', 'NO_QUORUM', 'UNREACHABLE'] as const
 
 /** The differences between the rules of queues and those of topics. */
@@ -60,6 +61,8 @@ export interface RulePorts extends BackoffPorts {
   readonly warn?: ((message: string) => void) | undefined
   /** The shard that gets the rules first, if the first definition fixes some of them for good. */
   readonly home?: (name: string) => number
+  /** Rejects if the shard would refuse the rules. All shards are asked before one of them gets the rules. */
+  readonly check?: (shard: number, body: Uint8Array, options: CallOptions) => Promise<void>
 }
 
 export class RuleBook {
@@ -173,6 +176,9 @@ export class RuleBook {
 
   async #publish(name: string, entry: Known, verb: Verb<Done>): Promise<void> {
     const groups = await this.#router.whenReady({ timeout: Number.POSITIVE_INFINITY })
+    const { check } = this.#ports
+    if (check !== undefined)
+      await Promise.all(groups.map((_, shard) => persist(entry, () => check(shard, entry.body, ATTEMPT))))
     const home = this.#ports.home?.(name)
     const atHome = home === undefined ? 0 : await this.#tell(home, entry, verb)
     const others = [...groups.keys()].filter((shard) => shard !== home)
@@ -185,7 +191,7 @@ export class RuleBook {
   /** Whether answers say which rules differed. Earlier versions answer with a number of partitions. */
   #compares(shard: number, { body }: Known): Promise<boolean> {
     const operation = new Operation(this.#kind.confirm, { shard, value: body })
-    return this.#router.submit(operation, { timeout: ATTEMPT_MS }).then(
+    return this.#router.submit(operation, ATTEMPT).then(
       () => true,
       () => false,
     )
@@ -198,17 +204,25 @@ export class RuleBook {
 
   /** Sends the rules to one shard. Repeating this is harmless. Returns which of them were different. */
   async #tell(shard: number, entry: Known, verb: Verb<Done>): Promise<number> {
-    for (;;) {
-      try {
-        const operation = new Operation(verb, { shard, value: entry.body })
-        return (await this.#router.submit(operation, { timeout: ATTEMPT_MS })).revision
-      } catch (error) {
-        // `UNSUPPORTED` means that not all members have this version yet.
-        if (verb === this.#kind.confirm && isTroupeError(error, 'UNSUPPORTED'))
-          return this.#tell(shard, entry, this.#kind.configure)
-        if (!isTroupeError(error, ...TRANSIENT)) throw error
-        entry.failure = error
-      }
+    try {
+      const tell = (): Promise<Done> => this.#router.submit(new Operation(verb, { shard, value: entry.body }), ATTEMPT)
+      return (await persist(entry, tell)).revision
+    } catch (error) {
+      // `UNSUPPORTED` means that not all members have this version yet.
+      if (verb !== this.#kind.confirm || !isTroupeError(error, 'UNSUPPORTED')) throw error
+      return this.#tell(shard, entry, this.#kind.configure)
+    }
+  }
+}
+
+/** Repeats a request until it is answered, and notes the last failure for the calls that wait. */
+async function persist<Answer>(entry: Known, attempt: () => Promise<Answer>): Promise<Answer> {
+  for (;;) {
+    try {
+      return await attempt()
+    } catch (error) {
+      if (!isTroupeError(error, ...TRANSIENT)) throw error
+      entry.failure = error
     }
   }
 }

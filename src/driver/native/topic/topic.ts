@@ -55,6 +55,7 @@ import type { Router } from '../route/router.ts'
 import { RuleBook, type RuleKind, type RulePorts } from '../route/rule-book.ts'
 import { Member } from './member.ts'
 import type { Beginning } from './partition.ts'
+import { checkPartitions } from './partition-count.ts'
 import { readRecords } from './read.ts'
 import { batches, GrouplessSubscription, type SubscriptionParts } from './subscription.ts'
 
@@ -86,7 +87,8 @@ export class NativeTopics implements TopicFacet {
     this.#ports = ports
     this.#spread = new Spread(ports.scheduler)
     const home = (name: string): number => router.shardOf(name, '')
-    this.#rules = new RuleBook(router, { ...ports, home }, this.#bodies, KIND)
+    const check = checkPartitions.bind(undefined, router)
+    this.#rules = new RuleBook(router, { ...ports, home, check }, this.#bodies, KIND)
     this.#publishVerb = ruledVerb(TOPIC_COMMAND.publish, PUBLISH, (name) => this.#rules.renew(name))
   }
 
