@@ -10,10 +10,12 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { benchActors } from './actors.mjs'
 import { installClients } from './built.mjs'
+import { compareVersions } from './compare.mjs'
 import { Conversation } from './conversation.mjs'
 import { cpuSeconds, idle } from './cpu.mjs'
 import { benchEntities } from './entities.mjs'
 import { printKeys } from './keys.mjs'
+import { line } from './line.mjs'
 import { benchOutage } from './outage.mjs'
 import { printProfiles } from './profile.mjs'
 import { Site } from './site.mjs'
@@ -28,8 +30,9 @@ const USAGE = `npm run bench -- [options]
                        topic.publish, topic.consume, lock; default: all but map.set eventual
   --seconds 5          duration of each measurement
   --peers              also measure etcd, NATS, RabbitMQ and the baseline of this machine (floor), and print ratios
-  --against DIR        compare with another, built checkout of Troupe: both versions take turns
-  --rounds 1           number of measurements, of which the median counts; default 5 with --against
+  --against DIR        compare with another, built checkout of Troupe: both versions warm up, then take 50 short turns,
+                       or --rounds. Prints the ratio with its 95 % confidence interval, and whether the versions differ
+  --rounds 1           number of measurements, of which the median counts
   --system NAME,…      measure only these: troupe, floor, etcd, nats, rabbitmq; embedded, inline, disk, append
   --cpu                also print the CPU time of a call in microseconds, for all servers and for the client
   --profile DIR        write V8 CPU profiles of the three nodes and the client, and print where time went; with --against
@@ -78,6 +81,7 @@ const SYSTEMS = ['troupe', 'floor', 'etcd', 'nats', 'rabbitmq']
 /** If one of these does not start, the bench fails. Other systems are left out. */
 const OURS = ['troupe', 'embedded', 'inline']
 const CLIENT = fileURLToPath(new URL('./client.mjs', import.meta.url))
+const TURN_CLIENT = fileURLToPath(new URL('./turn-client.mjs', import.meta.url))
 
 /** @typedef {import('./system.d.ts').System} System */
 /** @typedef {import('../src/cli/measure.ts').MeasuredRow & { serverCpuMicros: number, clientCpuMicros: number }} Row */
@@ -115,8 +119,9 @@ try {
   else if (options.keys > 0) await printKeys(site, options)
   else if (options.outage) await benchOutage(options)
   else if (options.waiting > 0) await printWaiting(site, options.waiting, options.json)
+  else if (options.against !== undefined) await compareVersions(await startAll(TURN_CLIENT), options)
   else {
-    const rows = await measureAll(await startAll())
+    const rows = await measureAll(await startAll(CLIENT))
     const ours = options.systems.find((name) => OURS.includes(name))
     if (ours !== undefined && options.systems.length > 1) printRatios(rows, ours)
   }
@@ -139,7 +144,8 @@ function benchEngines(names, seconds, rounds = '5') {
 
 /** @param {{ against?: string | undefined, tracing: boolean, outage: boolean, actors: boolean, entities: boolean }} values */
 function usualRounds({ against, tracing, outage, actors, entities }) {
-  if (against !== undefined || tracing || outage) return 5
+  if (tracing || outage) return 5
+  if (against !== undefined) return 50
   return actors || entities ? 3 : 1
 }
 
@@ -203,15 +209,18 @@ function refuse(names, known, what) {
 
 /** @typedef {{ system: System, client: Conversation, servers: number[] }} Measured */
 
-/** @returns {Promise<Measured[]>} */
-async function startAll() {
+/**
+ * @param {string} program the client of each system
+ * @returns {Promise<Measured[]>}
+ */
+async function startAll(program) {
   const measured = []
   const noClients = options.systems.some(needsClients) ? installClients() : undefined
   for (const name of options.systems) {
     /** @type {System} */
     const system = await import(new URL(`./${name}.mjs`, import.meta.url).href)
     const missing = system.missing() ?? (needsClients(name) ? noClients : undefined)
-    const started = missing ?? (await startSystem(name, system).catch((error) => leftOut(name, error)))
+    const started = missing ?? (await startSystem(name, system, program).catch((error) => leftOut(name, error)))
     if (typeof started === 'string') console.error(`${name} is left out: ${started}`)
     else measured.push(started)
   }
@@ -245,16 +254,17 @@ function lastWords(name) {
 /**
  * @param {string} name
  * @param {System} system
+ * @param {string} program
  * @returns {Promise<Measured>}
  */
-async function startSystem(name, system) {
+async function startSystem(name, system, program) {
   const isProfiled = options.profile !== undefined && ['troupe', 'before'].includes(name)
   const profiles = isProfiled ? join(options.profile ?? '', name) : undefined
   const others = new Set(site.pids)
   const connection = await system.serve(site, profiles)
   const servers = site.pids.filter((pid) => !others.has(pid))
   const profile = profiles === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${join(profiles, 'client')}`]
-  const client = new Conversation(name, site.fork(CLIENT, [name, JSON.stringify(connection)], profile))
+  const client = new Conversation(name, site.fork(program, [name, JSON.stringify(connection)], profile))
   await client.heard()
   return { system, client, servers }
 }
@@ -396,11 +406,4 @@ function printRatios(rows, ours) {
  */
 function ratio(a, b) {
   return b === 0 ? null : Number((a / b).toFixed(2))
-}
-
-/** @param {(string | number)[]} cells */
-function line(cells) {
-  return cells
-    .map((cell, at) => (at < 2 ? String(cell).padEnd(at === 0 ? 12 : 22) : String(cell).padStart(10)))
-    .join('')
 }

@@ -85,6 +85,12 @@ test('the bench compares this version with another checkout', async () => {
   const { code, rows } = await bench(words)
   expect(code).toBe(0)
   expect(rows.map(({ system, ratio }) => system ?? ratio)).toEqual(['troupe', 'before', 'troupe/before'])
+  const { opsPerSecond, least, most } = rows[2] ?? {}
+  expect([least, opsPerSecond, most].map(Number).toSorted((one, other) => one - other)).toEqual([
+    least,
+    opsPerSecond,
+    most,
+  ])
 })
 
 test('the bench refuses an unknown workload and prints its options', async () => {

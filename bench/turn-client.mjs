@@ -1,0 +1,43 @@
+/** Makes the calls of one version in a process of its own, in short turns; see `compare.mjs`. */
+
+const [system, connection] = process.argv.slice(2)
+/** @type {import('./system.d.ts').System} */
+const measured = await import(new URL(`./${system}.mjs`, import.meta.url).href)
+const client = await measured.connect(JSON.parse(String(connection)))
+
+/** @type {import('./system.d.ts').Run | undefined} */
+let run
+let inflight = 0
+let sequence = 0
+
+/**
+ * Ends the last cell and begins another, stores items for a workload that consumes them, or takes a turn.
+ * @param {{ cell?: import('./system.d.ts').Cell, fill?: number, calls?: number }} order
+ * @returns {Promise<number>} how many milliseconds that took
+ */
+async function obey({ cell, fill, calls = 0 }) {
+  const begun = performance.now()
+  if (cell !== undefined) {
+    await run?.end?.()
+    run = await client.begin(cell)
+    inflight = cell.inflight
+  }
+  if (fill !== undefined) await run?.fill?.(fill)
+  let left = calls
+  const work = async (/** @type {number} */ worker) => {
+    while (left-- > 0) await run?.operation(worker, sequence++)
+  }
+  await Promise.all(Array.from({ length: inflight }, (_, worker) => work(worker)))
+  return performance.now() - begun
+}
+
+process.on('message', (/** @type {Parameters<typeof obey>[0]} */ order) => {
+  obey(order).then(
+    (ms) => process.send?.({ ms }),
+    (error) => process.send?.({ failure: error instanceof Error ? (error.stack ?? error.message) : String(error) }),
+  )
+})
+// Node writes a CPU profile only if the process exits by itself.
+process.on('SIGTERM', () => process.exit(0))
+process.on('disconnect', () => process.exit(0))
+process.send?.('ready')
