@@ -216,10 +216,11 @@ export class HandlerRun implements HandlerContext {
     const call: TracedOptions = span === undefined ? NO_OPTIONS : { trace: span }
     const settle = (): Promise<void> =>
       all === undefined ? delivered.acknowledge(call) : commit(delivered, tracedEffects(tracer, all), call)
-    const end = clock.now() + ROOM_MS
+    let end: Millis | undefined
     const settled = settleReliably(this.#parts, delivered, settle, (error) => {
       if (!isTroupeError(error, 'FULL')) return false
       this.full = error
+      end ??= clock.now() + ROOM_MS
       return clock.now() < end
     })
     return span === undefined ? settled : span.follow(settled)

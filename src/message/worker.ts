@@ -9,6 +9,7 @@ import {
 } from '../base/argument.ts'
 import { isTroupeError } from '../base/error.ts'
 import { DEFAULT_DRAIN_MS, type Millis, type Timer } from '../base/time.ts'
+import { TurnoverSet } from '../base/turnover.ts'
 import { checkSignal, NO_OPTIONS } from '../data/call.ts'
 import { checkBound } from '../data/key.ts'
 import { isTransient, pause, waitAtMost } from '../data/waiting.ts'
@@ -63,7 +64,7 @@ export class QueueWorker<Value, Input> implements Worker {
   readonly #reader: MessageReader<Value, Input>
   #deliveries: AsyncIterator<Delivery>
   #waiting: HandlerRun[] = []
-  readonly #running = new Set<HandlerRun>()
+  readonly #running = new TurnoverSet<HandlerRun>()
   /** The number of handlers that run now. */
   #busy = 0
   /** The timer that ends the wait for a full batch. */
@@ -303,7 +304,7 @@ export class QueueWorker<Value, Input> implements Worker {
   /** Runs the handler for messages. Leaves out those whose lease ended while the process was suspended. */
   #handleAll(runs: readonly HandlerRun[]): Promise<void> {
     const { handler, batch } = this.#work
-    const [first] = runs
+    const first = runs[0]
     if (batch !== undefined) return this.#handleTogether(runs.filter(isHeld), handler)
     return first === undefined || first.isLost ? Promise.resolve() : this.#handle(first, handler)
   }
@@ -351,7 +352,8 @@ export class QueueWorker<Value, Input> implements Worker {
     const { clock } = this.#parts
     let began: Millis | undefined
     try {
-      const message = await this.#reader.receive(run.delivered)
+      const reading = this.#reader.receive(run.delivered)
+      const message = reading instanceof Promise ? await reading : reading
       if (message === undefined) return
       run.message = message
       began = clock.now()
@@ -362,7 +364,7 @@ export class QueueWorker<Value, Input> implements Worker {
       return
     }
     this.#measure(began, false)
-    await this.#commit(run)
+    if (!run.isCommitted) await this.#commit(run)
   }
 
   /** Calls the handler, with the time limit of an attempt if there is one. */

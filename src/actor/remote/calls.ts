@@ -1,6 +1,7 @@
 /** The calls between this program and another one, in both directions. */
 
 import { TroupeError } from '../../base/error.ts'
+import { TurnoverMap } from '../../base/turnover.ts'
 import { Call } from '../process/call.ts'
 import type { ExitReason } from '../process/exit-reason.ts'
 import { endedError, type Target } from '../process/target.ts'
@@ -18,9 +19,9 @@ export class RemoteCalls {
   readonly #wire: Wire
   /** The name of the program at the other end of the connection. */
   readonly #program: string
-  readonly #own = new Map<number, Pending>()
+  readonly #own = new TurnoverMap<number, Pending>()
   /** Calls of the other program that wait for their replies. */
-  readonly #theirs = new Map<number, Call>()
+  readonly #theirs = new TurnoverMap<number, Call>()
   #last = 0
 
   constructor(wire: Wire, program: string) {

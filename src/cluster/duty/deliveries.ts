@@ -358,12 +358,13 @@ export class Deliveries {
 
   /** Notes that the handlers of these messages begin. From now on, an end without a settlement is a failed attempt. */
   #begin({ tokens, leaseMs }: ExtendRequest): void {
+    const now = this.#ports.clock.now()
     let heard: Consumer | undefined
     for (const token of tokens) {
       const lease = this.#leases.find(token)
       if (lease === undefined) continue
       lease.isBegun = true
-      lease.begunAt ??= this.#ports.clock.now()
+      lease.begunAt ??= now
       if (leaseMs > 0 && lease.settlement === undefined) this.#prolong(lease, leaseMs)
       else if (lease.consumer !== heard) {
         heard = lease.consumer

@@ -2,6 +2,7 @@
 
 import { Heap } from '../../base/heap.ts'
 import type { Millis, TimePorts, Timer } from '../../base/time.ts'
+import { TurnoverMap } from '../../base/turnover.ts'
 import type { HeldMessage } from '../../machine/table/leader-view.ts'
 import type { Claim } from '../../wire/delivery.ts'
 import type { Consumer, Lease } from './consumer.ts'
@@ -19,7 +20,7 @@ export class DeliveryLeases {
   readonly #ports: DeliveryLeasePorts
   readonly #expired: (lease: Lease) => void
   /** Leases that this leader has given, by the count in their tokens, oldest first. */
-  readonly #given = new Map<number, Lease>()
+  readonly #given = new TurnoverMap<number, Lease>()
   /** Leases of earlier leaders that consumers have claimed, by their tokens. */
   readonly #claimed = new Map<number, Lease>()
   readonly #deadlines = new Heap<Lease>()
@@ -84,7 +85,7 @@ export class DeliveryLeases {
   }
 
   remove(lease: Lease): void {
-    if (!this.#claimed.delete(lease.token)) this.#given.delete(countOf(lease.token))
+    if (this.#claimed.size === 0 || !this.#claimed.delete(lease.token)) this.#given.delete(countOf(lease.token))
     this.#clearDeadline(lease)
   }
 

@@ -2,6 +2,7 @@
 
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import type { NodeId } from '../../base/identity.ts'
+import { TurnoverMap } from '../../base/turnover.ts'
 import {
   FRAME,
   NO_SHARD,
@@ -45,7 +46,7 @@ export class Forwards {
   readonly #send: (to: NodeId, frame: Uint8Array) => boolean
   readonly #hinted: Hinted
   /** Forwarded requests that are not finished, by their ids at the other nodes. */
-  readonly #pending = new Map<number, Forward>()
+  readonly #pending = new TurnoverMap<number, Forward>()
   /** How many of the pending requests are streams. */
   #streams = 0
   readonly #outgoing = new Map<NodeId, ByteWriter>()
@@ -134,6 +135,7 @@ export class Forwards {
 
   /** Sends the requests of the turn of the event loop. Returns false if some of them must be sent again. */
   flush(): boolean {
+    if (this.#outgoing.size === 0) return true
     for (const [node, writer] of this.#outgoing) if (writer.length > 0) this.#sendFrame(node, writer)
     return !this.hasUnsent
   }

@@ -3,6 +3,7 @@
 import { performance } from 'node:perf_hooks'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
+import { TurnoverSet } from '../../base/turnover.ts'
 import type { ConsumeOptions, Delivery } from '../contract.ts'
 import { Inbox } from '../inbox.ts'
 import { closed } from '../refused.ts'
@@ -69,7 +70,7 @@ class BrokerConsumer implements AsyncIterator<Delivery, undefined>, MessageFeed 
   readonly #options: ConsumeOptions
   readonly #run: Feeding
   readonly #owner: Owner
-  readonly #held = new Set<BrokerDelivery>()
+  readonly #held = new TurnoverSet<BrokerDelivery>()
   readonly #ending = new AbortController()
   readonly #inbox = new Inbox<Delivery>(
     () => this.#begin(),

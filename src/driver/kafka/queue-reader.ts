@@ -4,6 +4,7 @@ import { clearTimeout, setTimeout } from 'node:timers'
 import { setImmediate as turn } from 'node:timers/promises'
 import { TroupeError } from '../../base/error.ts'
 import { LONGEST_TIMER_MS, type Millis } from '../../base/time.ts'
+import { TurnoverSet } from '../../base/turnover.ts'
 import { pause } from './cluster.ts'
 import { Fetcher } from './fetcher.ts'
 import type { GroupReader, GroupSource } from './group-source.ts'
@@ -33,7 +34,7 @@ export class QueueReader implements GroupReader {
   /** The timers of the messages that wait for a time. */
   readonly #timers = new Map<Entry, NodeJS.Timeout>()
   /** The messages that consumers have. */
-  readonly #delivered = new Set<Entry>()
+  readonly #delivered = new TurnoverSet<Entry>()
   /** The messages that can be handled now. */
   #ready: Entry[] = []
   #wake: (() => void) | undefined

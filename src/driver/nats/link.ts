@@ -5,6 +5,7 @@ import type { Msg, MsgHdrs, NatsConnection, PermissionViolationError } from '@na
 import { Aborts } from '../../base/aborts.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
+import { TurnoverMap } from '../../base/turnover.ts'
 
 /** The error when a request was sent and no reply came: the request may have taken effect. */
 export class NoReply extends Error {
@@ -29,7 +30,7 @@ interface Waiting {
 export class Link {
   readonly connection: NatsConnection
   readonly #inbox: string
-  readonly #waiting = new Map<string, Waiting>()
+  readonly #waiting = new TurnoverMap<string, Waiting>()
   readonly #aborts = new Aborts<Waiting>((waiting) => this.#end(waiting, 'the caller has given up'))
   readonly #onEnd = new Set<() => void>()
   #requests = 0

@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { AsyncMessage, Channel } from 'rabbitmq-client'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
+import { TurnoverMap } from '../../base/turnover.ts'
 import type { MessageFeed } from '../broker/consumers.ts'
 import type { ConsumeOptions, QueueRules } from '../contract.ts'
 import { staleDelivery } from '../refused.ts'
@@ -68,7 +69,7 @@ class ConsumerChannel implements Origin {
   readonly post: Post<Destination>
   readonly #channel: Channel
   /** The functions that revoke the messages which are not settled, by their delivery tags. */
-  readonly #held = new Map<number, (reason: Error) => void>()
+  readonly #held = new TurnoverMap<number, (reason: Error) => void>()
   #received = 0
   #isOver = false
   #settled: (() => void) | undefined

@@ -6,6 +6,7 @@ import type { Channel, Envelope } from 'rabbitmq-client'
 import { Aborts } from '../../base/aborts.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, LONGEST_TIMER_MS, type Millis } from '../../base/time.ts'
+import { TurnoverSet } from '../../base/turnover.ts'
 import type { Backlog } from '../broker/backlog.ts'
 import type { CallOptions } from '../contract.ts'
 import { closed } from '../refused.ts'
@@ -52,7 +53,7 @@ export class Publisher {
   readonly #forgetExchanges: () => void
   readonly #aborts = new Aborts<Sending>((sending) => this.#abort(sending))
   /** The messages that are not confirmed yet, in the order of the calls. */
-  readonly #sendings = new Set<Sending>()
+  readonly #sendings = new TurnoverSet<Sending>()
   #session: Session | undefined
   #channel: Channel | undefined
   #isRunning = false

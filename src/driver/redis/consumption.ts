@@ -6,6 +6,7 @@ import { clearTimeout, setTimeout } from 'node:timers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
+import { TurnoverMap } from '../../base/turnover.ts'
 import { orAborted } from '../broker/calls.ts'
 import type { MessageFeed } from '../broker/consumers.ts'
 import type { CallOptions, NamedQueue, QueueRules } from '../contract.ts'
@@ -26,7 +27,7 @@ export class Consumption implements Holder {
   readonly #name: string
   readonly #id: string = randomUUID()
   /** The functions that revoke the messages of this consumer, by the tokens of the messages. */
-  readonly #held = new Map<string, (reason: Error) => void>()
+  readonly #held = new TurnoverMap<string, (reason: Error) => void>()
   #wake = (): void => undefined
 
   /** @param name of the consumer, for people */

@@ -6,6 +6,7 @@
 import { Aborts } from '../../base/aborts.ts'
 import { TroupeError } from '../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, LONGEST_TIMER_MS, type Millis } from '../../base/time.ts'
+import { TurnoverSet } from '../../base/turnover.ts'
 import { Backlog } from '../broker/backlog.ts'
 import type { CallOptions } from '../contract.ts'
 import { type Argument, type Executed, LATE, type Progress, type RedisLink, reasonOf, unclear } from './link.ts'
@@ -49,7 +50,7 @@ export class Turns {
   /** The runs that still take calls. */
   readonly #open = new Map<string, Turn>()
   /** The calls that have no answer yet. */
-  readonly #waiting = new Set<Waiting>()
+  readonly #waiting = new TurnoverSet<Waiting>()
   readonly #backlog = new Backlog('Redis')
   readonly #aborts = new Aborts<Waiting>((call) => this.#giveUp(call, call.signal?.reason))
   #timer: NodeJS.Timeout | undefined

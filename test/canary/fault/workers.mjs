@@ -19,8 +19,8 @@ export const FAULTS = [
   {
     name: 'blame a process that was closed for what it was working on',
     file: 'driver/native/queue/notes.js',
-    find: 'this.#begun = new Set(untold);',
-    replace: '',
+    find: 'if (!earlier.has(begun))',
+    replace: 'if (false)',
     suite: 'test/unit/cluster/workers.test.ts',
   },
   {

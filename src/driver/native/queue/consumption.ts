@@ -85,8 +85,8 @@ export class Consumption implements FeedSource, ConsumptionHandler {
     for (const shard of this.#shards) shard.end()
   }
 
-  delivered(message: DeliveredMessage): void {
-    this.prolong(message, this.#parts.ports.clock.now() + message.leaseMs)
+  delivered(message: DeliveredMessage, now: Millis): void {
+    this.prolong(message, now + message.leaseMs)
     this.feed.push(message)
   }
 

@@ -6,6 +6,7 @@
 import { ByteReader, ByteWriter } from '../../../base/bytes.ts'
 import { crc32 } from '../../../base/crc.ts'
 import type { Millis, TimePorts, Timer } from '../../../base/time.ts'
+import { TurnoverSet } from '../../../base/turnover.ts'
 import type { NoteFile } from '../../../host/port.ts'
 
 /** A delivery whose handler has begun. */
@@ -29,7 +30,7 @@ const REWRITE_MS: Millis = 200
 export class Notes {
   readonly #file: NoteFile
   readonly #ports: TimePorts
-  #begun: Set<Begun>
+  readonly #begun = new TurnoverSet<Begun>()
   #added: Begun[] = []
   readonly #writer = new ByteWriter(1024)
   #round: number
@@ -49,7 +50,7 @@ export class Notes {
     const { round, begun } = readNotes(file.read())
     this.#round = round
     this.earlier = begun
-    this.#begun = new Set(begun)
+    for (const each of begun) this.#begun.add(each)
   }
 
   add(begun: Begun): void {
@@ -75,8 +76,8 @@ export class Notes {
   /** Closes the notes. This process ends normally, so its deliveries have not killed it. Earlier losses stay noted. */
   close(): void {
     if (this.#isClosed) return
-    const untold = this.earlier.filter((each) => this.#begun.has(each))
-    this.#begun = new Set(untold)
+    const earlier = new Set(this.earlier)
+    for (const begun of this.#begun) if (!earlier.has(begun)) this.#begun.delete(begun)
     this.#rewrite()
     this.#isClosed = true
   }

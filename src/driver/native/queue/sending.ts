@@ -210,7 +210,7 @@ function spreadingVerb(send: Verb<Sent>, ports: SenderPorts): Verb<Sent> {
   return {
     ...send,
     decode(bytes, sent) {
-      const [status] = bytes
+      const status = bytes[0]
       const isRefused = status === STATUS.elsewhere || status === STATUS.malformed
       const again = isRefused ? sendAgain(send, sent, status === STATUS.elsewhere, ports) : undefined
       // If the message is sent again, the call settles as the second attempt does.

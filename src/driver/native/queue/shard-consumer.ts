@@ -2,6 +2,7 @@
 
 import { ByteReader, type ByteWriter } from '../../../base/bytes.ts'
 import type { Millis } from '../../../base/time.ts'
+import { TurnoverSet } from '../../../base/turnover.ts'
 import {
   RELEASE_ALL,
   readDelivery,
@@ -36,7 +37,7 @@ export interface ConsumptionParts {
 /** The call of `consume` to which this shard's consumer belongs. */
 export interface ConsumptionHandler {
   readonly id: number
-  delivered(message: DeliveredMessage): void
+  delivered(message: DeliveredMessage, now: Millis): void
   /** Called when the lease of a message has ended early. */
   revoked(message: DeliveredMessage): void
   prolong(message: DeliveredMessage, until: Millis): void
@@ -75,7 +76,7 @@ export class ShardConsumer implements StreamHandler, Holder, Member, BeginningRe
   readonly #parts: ConsumptionParts
   readonly #consumption: ConsumptionHandler
   readonly #stream: ShardStream
-  readonly #messages = new Set<DeliveredMessage>()
+  readonly #messages = new TurnoverSet<DeliveredMessage>()
   /** The number of grants of credit that the node has not confirmed. */
   #granting = 0
   credit: number
@@ -166,6 +167,7 @@ export class ShardConsumer implements StreamHandler, Holder, Member, BeginningRe
 
   #take(bytes: Uint8Array): void {
     const reader = new ByteReader(bytes)
+    const now = this.now()
     let isRevoked = false
     while (reader.remaining > 0) {
       const revoked = readRevocation(reader)
@@ -177,7 +179,7 @@ export class ShardConsumer implements StreamHandler, Holder, Member, BeginningRe
       const message = new DeliveredMessage(this, readDelivery(reader))
       this.#messages.add(message)
       this.allowance.unsettled++
-      this.#consumption.delivered(message)
+      this.#consumption.delivered(message, now)
     }
     this.#consumption.used()
     if (isRevoked) this.#consumption.revoking(this)
@@ -198,7 +200,8 @@ export class ShardConsumer implements StreamHandler, Holder, Member, BeginningRe
   }
 
   reportBeginnings(): Link | undefined {
-    const [tokens, leaseMs] = [this.#beginnings, this.#renewed]
+    const tokens = this.#beginnings
+    const leaseMs = this.#renewed
     this.#beginnings = []
     this.#renewed = 0
     const isBeginning = this.#isHeard

@@ -39,6 +39,9 @@ export class Feed<Item> implements AsyncIterator<Item, undefined>, Subscriber {
 
   next(): Promise<IteratorResult<Item, undefined>> {
     if (this.#state === 'new') this.#begin()
+    // Take an item that is there already without a wait, but leave the last one to `#serve`, which empties the list.
+    const item = this.#taken + 1 < this.#items.length && this.#taken < 1024 ? this.#items[this.#taken++] : undefined
+    if (item !== undefined) return Promise.resolve({ done: false, value: item })
     return new Promise((resolve, reject) => {
       this.#waiting.push({ resolve, reject })
       this.#serve()
