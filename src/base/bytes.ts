@@ -4,6 +4,7 @@ import { TroupeError } from './error.ts'
 
 const ENCODER = new TextEncoder()
 const DECODER = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+const NO_BYTES = new Uint8Array(0)
 const HIGH = 2 ** 32
 /** Below this length, a loop over the characters is faster than `TextEncoder` and `TextDecoder`. */
 const SHORT_TEXT = 48
@@ -177,7 +178,7 @@ export class ByteReader {
   /** Returns a view of the next `length` bytes. Copy what you keep, or the view pins the whole buffer in memory. */
   raw(length: number): Uint8Array {
     const at = this.#advance(length)
-    return this.bytes.subarray(at, at + length)
+    return length === 0 ? NO_BYTES : this.bytes.subarray(at, at + length)
   }
 
   blob(limit: number = this.remaining): Uint8Array {
@@ -191,6 +192,22 @@ export class ByteReader {
     if (length > limit) throw tooLong('text', length, limit)
     const from = this.#advance(length)
     return length > SHORT_TEXT ? decode(this.bytes.subarray(from, this.at)) : this.#short(from, this.at)
+  }
+
+  /**
+   * Reads a text like `text`, and returns `expected` if it is that text. Commands in a row mostly have the same name,
+   * and a known string needs no memory and no new hash.
+   */
+  likelyText(expected: string, limit: number): string {
+    const { bytes, at } = this
+    const { length } = expected
+    if (length > limit || length + 4 > this.remaining || wordAt(bytes, at) !== length) return this.text(limit)
+    for (let index = 0; index < length; index++) {
+      const code = expected.charCodeAt(index)
+      if (code > 127 || bytes[at + 4 + index] !== code) return this.text(limit)
+    }
+    this.at = at + 4 + length
+    return expected
   }
 
   /** Skips a text, with the same errors as `text`. Returns the position at which the text begins; it ends at `at`. */
@@ -249,8 +266,17 @@ export class ByteReader {
   }
 }
 
-function wordAt(bytes: Uint8Array, at: number): number {
+/** Reads a signed 32-bit number. For one number, this costs less than creating a `DataView`. */
+export function wordAt(bytes: Uint8Array, at: number): number {
   return (bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8) | ((bytes[at + 2] ?? 0) << 16) | ((bytes[at + 3] ?? 0) << 24)
+}
+
+/** Writes the lower 32 bits of a number; see {@link wordAt}. */
+export function putWord(bytes: Uint8Array, at: number, word: number): void {
+  bytes[at] = word
+  bytes[at + 1] = word >> 8
+  bytes[at + 2] = word >> 16
+  bytes[at + 3] = word >> 24
 }
 
 function decode(bytes: Uint8Array): string {

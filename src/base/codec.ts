@@ -75,11 +75,11 @@ export class ValueCodec {
 
   /** Throws `DATA_DAMAGED` for bytes that `encode` did not write. */
   decode(bytes: Uint8Array): unknown {
-    const [format] = bytes
+    const format = bytes[0]
     if (format === undefined) throw malformed('an encoded value must have at least 1 byte, got none')
     const short = format === MESSAGE_PACK ? this.#short.decode(bytes) : NOT_SHORT
     if (short !== NOT_SHORT) return short
-    const content = new Uint8Array(bytes.buffer, bytes.byteOffset + 1, Math.max(0, bytes.length - 1))
+    const content = new Uint8Array(bytes.buffer, bytes.byteOffset + 1, bytes.length - 1)
     if (format === RAW) return content.slice()
     if (format !== MESSAGE_PACK && format !== TABLE)
       throw malformed(`the format of an encoded value must be 0 to ${TABLE}, got ${format}`)

@@ -1,6 +1,6 @@
 /** A frame is a 32-bit length followed by that many bytes: it separates the messages of a stream. */
 
-import { malformed } from './bytes.ts'
+import { malformed, putWord, wordAt } from './bytes.ts'
 
 export const FRAME_HEADER_BYTES = 4
 /**
@@ -12,9 +12,8 @@ const FRAME_LIMIT_BYTES: number = 4 * 1024 * 1024
 
 /** Writes the header of a frame of `length` bytes to the start of `bytes`. */
 export function writeFrameHeader(bytes: Uint8Array, length: number, headerBytes: number = FRAME_HEADER_BYTES): void {
-  const view = new DataView(bytes.buffer, bytes.byteOffset)
-  view.setUint32(0, length, true)
-  if (headerBytes === CHECKED_HEADER_BYTES) view.setUint32(FRAME_HEADER_BYTES, ~length >>> 0, true)
+  putWord(bytes, 0, length)
+  if (headerBytes === CHECKED_HEADER_BYTES) putWord(bytes, FRAME_HEADER_BYTES, ~length)
 }
 
 export function encodeFrame(body: Uint8Array): Uint8Array {
@@ -31,7 +30,6 @@ export function encodeFrame(body: Uint8Array): Uint8Array {
 export class FrameReader {
   readonly #limit: number
   readonly #header: Uint8Array
-  readonly #view: DataView
   #headerFilled = 0
   /** The buffer of a frame that spans chunks. */
   #body: Uint8Array | undefined
@@ -46,7 +44,6 @@ export class FrameReader {
   constructor(limit: number = FRAME_LIMIT_BYTES, isChecked = false) {
     this.#limit = limit
     this.#header = new Uint8Array(isChecked ? CHECKED_HEADER_BYTES : FRAME_HEADER_BYTES)
-    this.#view = new DataView(this.#header.buffer)
   }
 
   /** The bytes of an incomplete frame that are buffered here. */
@@ -109,9 +106,9 @@ export class FrameReader {
   }
 
   #length(): number {
-    const length = this.#view.getUint32(0, true)
+    const length = wordAt(this.#header, 0) >>> 0
     const isChecked = this.#header.length === CHECKED_HEADER_BYTES
-    if (isChecked && this.#view.getUint32(FRAME_HEADER_BYTES, true) !== ~length >>> 0)
+    if (isChecked && wordAt(this.#header, FRAME_HEADER_BYTES) !== ~length)
       throw malformed('the length of a frame was damaged in transit')
     return length
   }

@@ -19,21 +19,26 @@ export function hashBytes(bytes: Uint8Array, seed = 0): number {
   return avalanche(hash ^ bytes.length)
 }
 
-/** {@link hashBytes} of the text as UTF-8. */
-export function hashText(text: string, seed = 0): number {
+/**
+ * {@link hashBytes} of the text as UTF-8.
+ *
+ * @param prefix comes before the text. Joining the two would cost more than hashing them.
+ */
+export function hashText(text: string, seed = 0, prefix = ''): number {
+  const length = prefix.length + text.length
   let hash = seed | 0
   let word = 0
-  for (let at = 0; at < text.length; at++) {
-    const code = text.charCodeAt(at)
-    if (code > 127) return hashBytes(TEXT.encode(text), seed)
+  for (let at = 0; at < length; at++) {
+    const code = at < prefix.length ? prefix.charCodeAt(at) : text.charCodeAt(at - prefix.length)
+    if (code > 127) return hashBytes(TEXT.encode(prefix + text), seed)
     word |= code << ((at & 3) << 3)
     if ((at & 3) !== 3) continue
     hash ^= scramble(word)
-    hash = Math.imul((hash << 13) | (hash >>> 19), 5) + 0xe6546b64
+    hash = (Math.imul((hash << 13) | (hash >>> 19), 5) + 0xe6546b64) | 0
     word = 0
   }
-  if ((text.length & 3) !== 0) hash ^= scramble(word)
-  return avalanche(hash ^ text.length)
+  if ((length & 3) !== 0) hash ^= scramble(word)
+  return avalanche(hash ^ length)
 }
 
 export function hashNumber(number: number, seed: number): number {

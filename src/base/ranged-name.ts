@@ -23,10 +23,16 @@ export function directoryName(name: string): string {
 
 /** Whether the shards of a map have intervals of keys. */
 export function isRanged(map: string): boolean {
-  return map.endsWith(RANGE_MARK) || isDirectory(map)
+  return hasMark(map, RANGE_MARK) || isDirectory(map)
 }
 
 /** Whether each key of a map begins with its tenant. */
 export function isDirectory(map: string): boolean {
-  return map.endsWith(DIRECTORY_MARK)
+  return hasMark(map, DIRECTORY_MARK)
+}
+
+/** Compares one character first, because every call of a map comes here, and `endsWith` is slow. */
+function hasMark(map: string, mark: string): boolean {
+  const at = map.length - mark.length
+  return at >= 0 && map[at] === '@' && map.endsWith(mark)
 }

@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter } from '../base/bytes.ts'
+import { ByteReader, ByteWriter, putWord } from '../base/bytes.ts'
 import { FIRST_LEVEL, type Level } from './level.ts'
 
 /** Microseconds since 1970 (UTC) on the clock of the leader that proposed the batch; 0 when it gave none. */
@@ -57,11 +57,10 @@ export class BatchWriter {
    */
   finish(time: LeaderMicros, level: Level = FIRST_LEVEL): Uint8Array {
     const entry = this.#writer.copy()
-    const header = new DataView(entry.buffer, entry.byteOffset, HEADER_BYTES)
-    header.setUint8(0, level)
-    header.setUint32(1, time >>> 0, true)
-    header.setUint32(5, Math.floor(time / 2 ** 32), true)
-    header.setUint32(9, this.#count, true)
+    entry[0] = level
+    putWord(entry, 1, time)
+    putWord(entry, 5, Math.floor(time / 2 ** 32))
+    putWord(entry, 9, this.#count)
     this.#reserveHeader()
     return entry
   }

@@ -51,10 +51,13 @@ const IDLE_MS: Millis = 100
 /** How long committed entries may wait, so that they are executed together, when no caller waits for them. */
 const LAZY_EXECUTION_MS: Millis = 10
 
+type Executing = Pick<Hosted<never, never, never, never, never>, 'isBehind' | 'execute'>
+
 /** The writes that one commit of the log makes durable, and the messages that wait for it. */
 interface Batch<Slot> {
   readonly number: number
-  readonly written: Map<Slot, Written>
+  /** The replicas that have written, each with the position that its writes reach. */
+  readonly written: { readonly slot: Slot; readonly upTo: Written }[]
   readonly held: (() => void)[]
 }
 
@@ -68,7 +71,9 @@ export class Host<Message, Request, Output, Write, Event> {
   readonly #ports: HostPorts
   readonly #slots = new Set<Slot<Message, Request, Output, Write, Event>>()
   #dirty: Slot<Message, Request, Output, Write, Event>[] = []
-  /** Replicas with committed entries, which are executed once all messages of this turn of the event loop are sent. */
+  /** Replicas with committed entries for which a caller waits. They are executed once all messages are sent. */
+  #awaited: Slot<Message, Request, Output, Write, Event>[] = []
+  /** Replicas with committed entries that are executed a little later. */
   #behind: Slot<Message, Request, Output, Write, Event>[] = []
   #staging: Batch<Slot<Message, Request, Output, Write, Event>> = emptyBatch(1)
   #inFlight: Batch<Slot<Message, Request, Output, Write, Event>> | undefined
@@ -109,7 +114,6 @@ export class Host<Message, Request, Output, Write, Event> {
       this.#slots.delete(slot)
     }
     this.#dirty = this.#dirty.filter(({ isRemoved }) => !isRemoved)
-    this.#behind = this.#behind.filter(({ isRemoved }) => !isRemoved)
   }
 
   /** Stops the host: it drives no core, sends nothing and confirms nothing from now on. */
@@ -162,7 +166,7 @@ export class Host<Message, Request, Output, Write, Event> {
         this.#isConfirmed = false
         this.#drain()
         this.#ports.flush()
-        if (this.#execute((hosted) => hosted.isAwaited)) this.#ports.flush()
+        if (this.#awaited.length > 0) this.#executeAwaited()
         this.#commit()
       } while (!this.#isStopped && (this.#isConfirmed || this.#dirty.length > 0))
     } catch (error) {
@@ -187,6 +191,7 @@ export class Host<Message, Request, Output, Write, Event> {
           this.#fulfil(slot, ready, now)
         }
         this.#arm(slot)
+        if (slot.hosted.isBehind) this.#planExecution(slot)
       }
     }
   }
@@ -201,14 +206,26 @@ export class Host<Message, Request, Output, Write, Event> {
     if (ready.writes.length > 0) {
       for (const write of ready.writes) hosted.stage(write)
       slot.stagedIn = this.#staging.number
-      this.#staging.written.set(slot, hosted.written())
+      this.#staging.written.push({ slot, upTo: hosted.written() })
     }
     if (ready.messagesAfterPersist.length > 0) this.#hold(slot, ready.messagesAfterPersist)
     for (const output of ready.outputs) hosted.perform(output, now)
     for (const event of ready.events) hosted.observe(event)
-    if (slot.isBehind || !hosted.isBehind) return
-    slot.isBehind = true
-    this.#behind.push(slot)
+  }
+
+  #planExecution(slot: Slot<Message, Request, Output, Write, Event>): void {
+    if (slot.hosted.isAwaited) this.#awaited.push(slot)
+    else if (!slot.isBehind) {
+      slot.isBehind = true
+      this.#behind.push(slot)
+    }
+  }
+
+  #executeAwaited(): void {
+    const awaited = this.#awaited
+    this.#awaited = []
+    for (const slot of awaited) execute(slot)
+    this.#ports.flush()
   }
 
   /**
@@ -218,20 +235,17 @@ export class Host<Message, Request, Output, Write, Event> {
     if (this.#behind.length === 0 || this.#lazyExecution !== undefined || this.#isStopped) return
     this.#lazyExecution = this.#ports.scheduler.at(this.#ports.clock.now() + LAZY_EXECUTION_MS, () => {
       this.#lazyExecution = undefined
-      this.#guard(() => this.#execute(() => true))
+      this.#guard(() => this.#executeBehind())
     })
   }
 
-  /** Executes committed entries. Returns false when there are none. */
-  #execute(isDue: (hosted: Hosted<Message, Request, Output, Write, Event>) => boolean): boolean {
-    const due = this.#behind.filter(({ hosted }) => isDue(hosted))
-    if (due.length === 0) return false
-    this.#behind = this.#behind.filter(({ hosted }) => !isDue(hosted))
-    for (const slot of due) {
+  #executeBehind(): void {
+    const behind = this.#behind
+    this.#behind = []
+    for (const slot of behind) {
       slot.isBehind = false
-      slot.hosted.execute()
+      execute(slot)
     }
-    return true
   }
 
   /**
@@ -273,10 +287,10 @@ export class Host<Message, Request, Output, Write, Event> {
     this.#committingSince = undefined
     this.#inFlight = undefined
     this.#durable = batch.number
-    if (batch.written.size + batch.held.length > 0) this.#markWhenIdle()
+    if (batch.written.length + batch.held.length > 0) this.#markWhenIdle()
     for (const leave of batch.held) leave()
-    for (const [slot, written] of batch.written) {
-      if (!slot.isRemoved && slot.hosted.persisted(written)) this.#touch(slot)
+    for (const { slot, upTo } of batch.written) {
+      if (!slot.isRemoved && slot.hosted.persisted(upTo)) this.#touch(slot)
     }
     // If the log has called back at once, a turn is still running: `#turn` returns, and the flag makes that turn
     // continue.
@@ -347,6 +361,11 @@ class Slot<Message, Request, Output, Write, Event> {
   }
 }
 
+/** Executes the committed entries of a replica, unless it was removed or has executed them meanwhile. */
+function execute({ isRemoved, hosted }: { readonly isRemoved: boolean; readonly hosted: Executing }): void {
+  if (!isRemoved && hosted.isBehind) hosted.execute()
+}
+
 function emptyBatch<Slot>(number: number): Batch<Slot> {
-  return { number, written: new Map(), held: [] }
+  return { number, written: [], held: [] }
 }

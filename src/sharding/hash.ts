@@ -26,7 +26,7 @@ export class HashSharding {
       this.#prefix = `${placementOf(map)}\0`
       this.#map = map
     }
-    return (hashText(this.#prefix + key) % this.shards) as ShardId
+    return (hashText(key, 0, this.#prefix) % this.shards) as ShardId
   }
 }
 

@@ -172,7 +172,8 @@ export function writeDelivery(
 }
 
 export function readDelivery(reader: ByteReader): Delivery {
-  let [sentId, attemptMs]: [number, number | undefined] = [0, undefined]
+  let sentId = 0
+  let attemptMs: number | undefined
   let token = reader.u53()
   for (; token <= ATTEMPT_MS; token = reader.u53()) {
     if (token === SENT_ID) sentId = reader.u53()

@@ -11,8 +11,8 @@ export const TURN_CANARIES = [
   {
     name: 'never execute what nobody waits for',
     file: 'host/host.js',
-    find: 'this.#execute(() => true)',
-    replace: 'this.#execute(() => false)',
+    find: 'this.#guard(() => this.#executeBehind())',
+    replace: '',
     suite: 'test/unit/host/host.test.ts',
   },
   {

@@ -48,12 +48,12 @@ export class Duties {
   constructor(ports: DutyPorts) {
     this.#ports = ports
     const { machine } = ports
-    this.#deliveries = new Deliveries({ ...ports, queues: () => machine.view.queues })
-    this.#leases = new LeaseKeeper({ ...ports, leases: () => machine.view.leases })
-    this.#candidates = new Candidates({ ...ports, leases: () => machine.view.leases })
-    this.#subscriptions = new Subscriptions({ ...ports, topics: () => machine.view.topics })
-    this.#planner = new Planner({ ...ports, schedules: () => machine.view.schedules })
-    this.#outboxRelay = new OutboxRelay({ ...ports, outbox: () => machine.view.outbox })
+    this.#deliveries = new Deliveries({ queues: () => machine.view.queues, ...ports })
+    this.#leases = new LeaseKeeper({ leases: () => machine.view.leases, ...ports })
+    this.#candidates = new Candidates({ leases: () => machine.view.leases, ...ports })
+    this.#subscriptions = new Subscriptions({ topics: () => machine.view.topics, ...ports })
+    this.#planner = new Planner({ schedules: () => machine.view.schedules, ...ports })
+    this.#outboxRelay = new OutboxRelay({ outbox: () => machine.view.outbox, ...ports })
     this.division = new Division(ports)
   }
 

@@ -53,8 +53,9 @@ export class LeaderTime {
 
   /** Notes that a batch with this time was applied; `isCurrent` if the present leader proposed it a moment ago. */
   observe(time: LeaderMicros, isCurrent: boolean): void {
-    this.#time = Math.max(this.#carried(), time / 1000)
-    this.#at = this.#clock.now()
+    const now = this.#clock.now()
+    this.#time = Math.max(this.#carried(now), time / 1000)
+    this.#at = now
     if (isCurrent) this.#isSynchronized = true
     // If this time is later than the last one from this node, another node has led meanwhile. `TRUST_MS` then starts
     // again when this node leads next.
@@ -64,7 +65,7 @@ export class LeaderTime {
   /** Returns the time for the next batch. Only a leader calls this. */
   next(): LeaderMicros {
     const now = this.#clock.now()
-    const carried = this.#carried()
+    const carried = this.#carried(now)
     const difference = this.#clock.wallTime() - carried
     const slew = Math.min(Math.abs(difference), (now - this.#at) * SLEW) * Math.sign(difference)
     this.#time = this.#shouldAdopt(difference, now) ? carried + difference : Math.max(this.#time, carried + slew)
@@ -102,7 +103,7 @@ export class LeaderTime {
     return now - this.#aheadSince >= TRUST_MS
   }
 
-  #carried(): Millis {
-    return this.#time + this.#clock.now() - this.#at
+  #carried(now: Millis = this.#clock.now()): Millis {
+    return this.#time + now - this.#at
   }
 }

@@ -156,7 +156,7 @@ export class EventualMaps {
   /** Sends the new changes to the other nodes, and answers the writes once they are on disk. */
   flush(): void {
     if (this.#waiting.length > 0) this.#answerWaiting()
-    this.#exchange.flush(this.#ports.clock.now())
+    if (this.#exchange.hasNews) this.#exchange.flush(this.#ports.clock.now())
     this.#journal.flush(this.#replica)
     const unsynced = this.#unsynced
     if (unsynced.length === 0) return

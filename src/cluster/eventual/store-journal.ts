@@ -61,6 +61,7 @@ export class StoreJournal implements Journal {
    * Stores which changes were seen, once for all changes of a turn of the event loop. Call this before the next `sync`.
    */
   flush(replica: Replica): void {
+    if (this.#seen.size === 0) return
     for (const life of this.#seen) this.#store.set(LIFE + life, this.#seenOf(replica, life))
     this.#seen.clear()
   }

@@ -386,14 +386,14 @@ export class Groups {
     const isNeeded = replicas.includes(this.#settings.node) || this.#mayVote(id) || this.#isOnDisk(id)
     if (!isNeeded || this.#all.has(id)) return
     const ports: GroupPorts = {
-      ...this.#resources,
-      ...this.#handlers,
       self: this.#settings.node,
       level: () => this.#level,
       snapshot: (group) => this.#resources.snapshots.newest(group),
+      ...this.#resources,
+      ...this.#handlers,
     }
     const hasInterval = this.#rangeOf(id) !== undefined
-    const limits = { ...SHARD_LIMITS, ...this.#settings.machine, level: this.#settings.level, hasInterval }
+    const limits = { hasInterval, ...SHARD_LIMITS, ...this.#settings.machine, level: this.#settings.level }
     const create = (pieces: PieceStore): Shard => new Shard(limits, this.#hash, pieces, this.#resources.cold)
     const machine = new ShardSet(this.shardsOf(id), this.#resources.pieces.of(id), create)
     const group = new Group(id, { core: this.#newCore(id), machine }, ports)

@@ -70,15 +70,16 @@ export class ShardReplica {
     this.#ports = ports
     this.watches = new Watches(machine)
     this.time = new LeaderTime(ports.clock, machine.time)
-    const parts = { ...ports, time: this.time, machine }
+    // Begin each object with a named field. Otherwise V8 gives the ports of each shard another shape, which is slow.
+    const parts = { time: this.time, machine, ...ports }
     this.#dueTimer = new DueTimer(parts, () => {
       this.#isDue = true
       ports.touch()
     })
     this.duties = new Duties({
-      ...parts,
       isWatched: (map, key) => this.watches.has(map, key),
       propose: (target, id, command) => this.add(target, id, command),
+      ...parts,
     })
     const { standstill } = ports
     this.copies = new Copies({
@@ -91,9 +92,9 @@ export class ShardReplica {
       release: () => standstill.end(this.shard),
     })
     this.answers = new Answers({
-      ...parts,
       copy: (source, id, bytes) => this.copies.answer(source, id, bytes),
       keepAlive: (source, id, leases) => this.duties.keepAlive(source, id, leases),
+      ...parts,
     })
   }
 

@@ -71,7 +71,8 @@ export class Batch {
       visit(head, at)
       at += RECORD_HEAD + head.length
     }
-    writeBatchHeader(this.#bytes, header, { length: this.#end - BATCH_HEADER, digest }, checksum)
+    const buffer = { bytes: this.#bytes, view: this.#view }
+    writeBatchHeader(buffer, header, { length: this.#end - BATCH_HEADER, digest }, checksum)
     const size = this.size
     this.#bytes.fill(0, this.#end, size)
     return this.#bytes.subarray(0, size)

@@ -79,15 +79,14 @@ export function viewOf(bytes: Uint8Array): DataView {
 }
 
 export function writeBatchHeader(
-  bytes: Uint8Array,
+  { bytes, view }: { readonly bytes: Uint8Array; readonly view: DataView },
   header: Omit<BatchHeader, 'length' | 'digest'>,
   { length, digest }: Pick<BatchHeader, 'length' | 'digest'>,
   checksum: Checksum,
 ): void {
-  const view = viewOf(bytes)
-  bytes.fill(0, 0, BATCH_HEADER)
   view.setUint32(0, MAGIC, true)
   view.setUint16(8, header.version, true)
+  view.setUint16(10, 0)
   view.setUint32(12, header.segment, true)
   setU53(view, 16, header.sequence)
   setU53(view, 24, header.segmentFirst)

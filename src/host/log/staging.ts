@@ -55,22 +55,21 @@ export class Staging {
     const first = entries[0]
     if (first === undefined) return
     group.truncate(first.index)
-    assert(first.index === group.last.index + 1, `new entries of group ${group.id} continue its log`)
+    assert(first.index === group.last.index + 1, 'new entries of a group continue its log')
     let chain = group.chainAt(first.index - 1) ?? 0
-    for (const { index, term, kind, payload } of entries) {
+    for (const { index, term, kind: name, payload } of entries) {
+      const kind = name === 'command' ? RECORD.command : RECORD[name]
       const payloadCrc = this.#ports.checksum(payload)
-      chain = nextChain(chain, { kind: RECORD[kind], term, index, payloadCrc })
-      group.table.append(term, RECORD[kind], chain, payload.length)
+      chain = nextChain(chain, { kind, term, index, payloadCrc })
+      group.table.append(term, kind, chain, payload.length)
       this.#content.cache.add(group, index, payload)
-      const { id } = group
-      this.#ports.record(
-        { group: id, index, term, kind: RECORD[kind], chain, payloadCrc, length: payload.length },
-        payload,
-      )
+      this.#ports.record({ group: group.id, index, term, kind, chain, payloadCrc, length: payload.length }, payload)
     }
   }
 
   #record(kind: number, head: Pick<RecordHead, 'group' | 'index' | 'term' | 'chain'>, payload: Uint8Array): void {
-    this.#ports.record({ ...head, kind, payloadCrc: this.#ports.checksum(payload), length: payload.length }, payload)
+    const { group, index, term, chain } = head
+    const payloadCrc = this.#ports.checksum(payload)
+    this.#ports.record({ group, index, term, kind, chain, payloadCrc, length: payload.length }, payload)
   }
 }

@@ -393,9 +393,10 @@ class WriteAheadLog implements LogDevice {
       const payload = encodeCheckpoint({ term, vote, last, lastChain: this.chainAt(id, last.index) })
       const payloadCrc = this.#checksum(payload)
       const head = {
-        kind: RECORD.checkpoint,
         group: id,
-        ...start,
+        index: start.index,
+        term: start.term,
+        kind: RECORD.checkpoint,
         chain: startChain,
         payloadCrc,
         length: payload.length,
@@ -470,13 +471,9 @@ function lacksEnd({ loss }: RecoveredLog): boolean {
   return loss !== undefined && loss.groups === undefined
 }
 
-function syncAll([first, ...others]: readonly Segment[], done: Done): void {
-  if (first === undefined) {
-    done(undefined)
-    return
-  }
-  first.file.sync((error) => {
-    if (error === undefined) syncAll(others, done)
-    else done(error)
-  })
+function syncAll(segments: readonly Segment[], done: Done): void {
+  const first = segments[0]
+  if (first === undefined) done(undefined)
+  else if (segments.length === 1) first.file.sync(done)
+  else first.file.sync((error) => (error === undefined ? syncAll(segments.slice(1), done) : done(error)))
 }

@@ -67,6 +67,9 @@ export class QueueTable implements Table, QueueView {
     hasRoom: true,
   }
 
+  /** The queue of the last command. */
+  #lastName = ''
+
   constructor(services: ShardServices, pieces: PieceStore, limits: MachineLimits = MACHINE_LIMITS, cold?: ColdStore) {
     this.services = services
     this.#bodies = new MemoryBodies(cold)
@@ -313,7 +316,8 @@ export class QueueTable implements Table, QueueView {
 
   #execute({ kind, reader, end, time, outcome, level, source = 0 }: Task, mode: Execution['mode']): void {
     this.#context.level = level
-    const name = reader.text(KEY_LIMIT_BYTES)
+    const name = reader.likelyText(this.#lastName, KEY_LIMIT_BYTES)
+    this.#lastName = name
     if (name === '') throw malformed('a queue must have a name')
     outcome.revision = 0
     if (kind === QUEUE_COMMAND.upload) {

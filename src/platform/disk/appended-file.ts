@@ -46,7 +46,7 @@ export class AppendedFile implements DiskFile {
   }
 
   write(position: number, bytes: Uint8Array): void {
-    assert(position === this.#end, `${this.#ports.name} must be written from front to back`)
+    assert(position === this.#end, 'a file of the log is written from front to back')
     const isQuick = this.#ports.syncs.isQuick(bytes.length)
     for (let at = 0; at < bytes.length; ) {
       const inPage = this.#end % PAGE_BYTES
@@ -86,7 +86,8 @@ export class AppendedFile implements DiskFile {
     pages.set(this.#lastPage.subarray(0, inPage))
     pages.set(bytes, inPage)
     pages.fill(0, end, whole)
-    this.#lastPage.set(pages.subarray(whole - PAGE_BYTES, whole))
+    const kept = whole === PAGE_BYTES ? inPage : 0
+    this.#lastPage.set(pages.subarray(whole - PAGE_BYTES + kept, end), kept)
     return pages.subarray(0, whole)
   }
 

@@ -55,7 +55,7 @@ export class DirectFile {
    */
   write(position: number, pages: Uint8Array): boolean {
     for (let at = 0; at < pages.length; ) {
-      const written = this.#isOpen ? this.#writePages(pages.subarray(at), position + at) : 0
+      const written = this.#isOpen ? this.#writePages(pages, at, position + at) : 0
       if (written === 0) {
         this.close()
         return false
@@ -65,9 +65,9 @@ export class DirectFile {
     return true
   }
 
-  #writePages(pages: Uint8Array, position: number): number {
+  #writePages(pages: Uint8Array, from: number, position: number): number {
     try {
-      const written = writeSync(this.#descriptor, pages, 0, pages.length, position)
+      const written = writeSync(this.#descriptor, pages, from, pages.length - from, position)
       // Continue with the beginning of a page that was written in part.
       return written - (written % PAGE_BYTES)
     } catch (error) {

@@ -5,7 +5,7 @@ import { setImmediate } from 'node:timers'
 import { TLSSocket } from 'node:tls'
 import { crc32 } from 'node:zlib'
 import { assert } from '../../base/assert.ts'
-import { malformed } from '../../base/bytes.ts'
+import { malformed, putWord, wordAt } from '../../base/bytes.ts'
 import { TroupeError } from '../../base/error.ts'
 import { CHECKED_HEADER_BYTES, FRAME_HEADER_BYTES, FrameReader, writeFrameHeader } from '../../base/frame.ts'
 import type { Millis } from '../../base/time.ts'
@@ -15,6 +15,7 @@ import { systemCrypto } from '../system/random.ts'
 import type { BufferReclaimer } from './buffer-reclaimer.ts'
 import type { BufferedClient, ClientBuffers } from './client-buffers.ts'
 import { type Credentials, NO_CREDENTIALS } from './credentials.ts'
+import { emitChunksDirectly } from './direct-chunks.ts'
 import { HANDSHAKE_LIMITS, hangUp, plainBytes } from './handshake.ts'
 import { ParallelDial } from './parallel-dial.ts'
 import { readInTurns } from './socket-turns.ts'
@@ -107,14 +108,14 @@ export class TcpChannel implements Channel, BufferedClient {
   }
 
   send(frame: Uint8Array): boolean {
-    assert(frame.length <= MOST_FRAME_BYTES, `a frame has at most ${MOST_FRAME_BYTES} bytes`)
+    assert(frame.length <= MOST_FRAME_BYTES, 'a frame is no longer than its limit')
     if (this.#closed || this.#socket.writableLength + frame.length > this.#budgetBytes) return false
     const head = this.#lengthBytes + this.#checksumBytes
     const isWhole = head + frame.length <= OUTGOING_BYTES
     const first = isWhole ? frame : frame.subarray(0, OUTGOING_BYTES - head)
     const bytes = this.#bufferFor(head + first.length)
     writeFrameHeader(bytes, this.#checksumBytes + frame.length, this.#lengthBytes)
-    if (this.#checksumBytes > 0) viewOf(bytes).setUint32(this.#lengthBytes, crc32(frame), true)
+    if (this.#checksumBytes > 0) putWord(bytes, this.#lengthBytes, crc32(frame))
     bytes.set(first, head)
     this.#write(bytes, head + first.length)
     if (!isWhole) this.#sendRest(frame.subarray(first.length))
@@ -157,6 +158,7 @@ export class TcpChannel implements Channel, BufferedClient {
     assert(this.#frameHandler === undefined, 'the frame handler of a channel is set once')
     this.#frameHandler = handler
     this.#socket.on('data', (chunk: Uint8Array) => this.#received(chunk))
+    emitChunksDirectly(this.#socket)
     this.#socket.resume()
   }
 
@@ -219,7 +221,7 @@ export class TcpChannel implements Channel, BufferedClient {
     if (this.#closed) return
     const frame = received.subarray(this.#checksumBytes)
     if (this.#checksumBytes > 0) {
-      if (received.length < CHECKSUM_BYTES || viewOf(received).getUint32(0, true) !== crc32(frame))
+      if (received.length < CHECKSUM_BYTES || wordAt(received, 0) >>> 0 !== crc32(frame))
         throw malformed('the checksum of a frame does not match its content')
     }
     this.#frames++
@@ -246,7 +248,8 @@ export class TcpChannel implements Channel, BufferedClient {
 
   #bufferFor(length: number): Uint8Array {
     if (this.#socket.writableLength > 0 || this.#isEncrypted) return new Uint8Array(length)
-    this.#outgoing ??= new Uint8Array(OUTGOING_BYTES)
+    // The socket would wrap each part of a plain `Uint8Array` in a `Buffer`.
+    this.#outgoing ??= Buffer.alloc(OUTGOING_BYTES)
     return this.#outgoing
   }
 
@@ -311,10 +314,6 @@ export function connectChannel(address: string, options: ConnectOptions = {}): P
     }
     signal?.addEventListener('abort', abort, { once: true })
   })
-}
-
-function viewOf(bytes: Uint8Array): DataView {
-  return new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
 }
 
 function unreachable(address: string, error: TroupeError): TroupeError {

@@ -66,6 +66,11 @@ export class Exchange {
     this.#told = replica.number
   }
 
+  /** Whether this replica has changes that it has not sent yet. */
+  get hasNews(): boolean {
+    return this.#told !== this.#replica.number
+  }
+
   connected(peer: string, now: Millis): void {
     // Send the collected changes to the replicas that were connected before. A new one gets everything by comparisons.
     this.flush(now)
@@ -100,8 +105,8 @@ export class Exchange {
 
   /** Sends the new changes to all replicas. A replica that has no room for them gets them with the next comparison. */
   flush(now: Millis): void {
+    if (!this.hasNews) return
     const { life, number } = this.#replica
-    if (this.#told === number) return
     const writer = new ByteWriter(this.#news.length + 32)
     writer.u8(this.#ports.type)
     beginNews(writer, { life, from: this.#told + 1, to: number })

@@ -4,7 +4,8 @@ import type { Entry, RaftEvent, RaftMessage, RaftOutput, RaftWrite } from './mes
 
 export type RaftReady = Ready<RaftMessage, RaftOutput, RaftWrite, RaftEvent>
 
-const NOTHING: readonly never[] = Object.freeze([])
+/** This array is not frozen, because V8 iterates over frozen arrays slowly. */
+const NOTHING: readonly never[] = [] as const
 
 /**
  * Collects messages, writes and outputs. `take` hands over each array for good: the host's disk may still read it

@@ -82,8 +82,8 @@ export const FAULTS = [
   {
     name: 'wait for a frame whose length was damaged',
     file: 'base/frame.js',
-    find: 'if (isChecked && this.#view',
-    replace: 'if (isChecked && length < 0 && this.#view',
+    find: 'if (isChecked && wordAt',
+    replace: 'if (isChecked && length < 0 && wordAt',
     suite: 'unit/base/frame',
   },
   {

@@ -1,0 +1,25 @@
+import { expect, test } from 'vitest'
+import { ByteReader, ByteWriter } from '../../../src/base/bytes.ts'
+
+const TEXTS = ['', 'a', 'ab', 'ac', 'abc', 'é', 'Ã©', '😀']
+
+test('a reader that expects a text reads the same as one that does not, also from cut data and at a limit', () => {
+  const outcome = (read: (reader: ByteReader) => string, bytes: Uint8Array): unknown => {
+    const reader = new ByteReader(bytes)
+    try {
+      return [read(reader), reader.at]
+    } catch (error) {
+      return error
+    }
+  }
+  for (const text of TEXTS) {
+    const writer = new ByteWriter()
+    writer.text(text)
+    const whole = writer.take()
+    for (const bytes of [whole, whole.subarray(0, -1)])
+      for (const expected of TEXTS)
+        expect(outcome((reader) => reader.likelyText(expected, 2), bytes)).toEqual(
+          outcome((reader) => reader.text(2), bytes),
+        )
+  }
+})
