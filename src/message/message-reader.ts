@@ -24,8 +24,6 @@ const LONGEST_PAUSE_MS: Millis = 2000
 /** The most messages whose first mismatch with the schema is remembered. */
 const KNOWN_LIMIT = 10_000
 
-type Reading<Value> = QueueMessage<Value> | Promise<QueueMessage<Value> | undefined>
-
 export class MessageReader<Value, Input> {
   readonly #definition: QueueDefinition<Value, Input>
   readonly #parts: MessageParts
@@ -43,41 +41,25 @@ export class MessageReader<Value, Input> {
   }
 
   /**
-   * Reads a message, without a promise if nothing needs a wait. Resolves with undefined if the message does not fit the
-   * schema: the message has then gone back to the queue, or is a dead letter. Fails if the schema throws or a large
-   * payload cannot be fetched, which is a failed attempt.
+   * Reads a message. Resolves with undefined if the message does not fit the schema: the message has then gone back to
+   * the queue, or is a dead letter. Rejects if the schema throws or a large payload cannot be fetched, which is a
+   * failed attempt.
    */
-  receive(delivered: Delivery): Reading<Value> {
-    const { large } = delivered
-    if (large === undefined) return this.#read(delivered, delivered.payload)
-    return large.fetch().then((payload) => this.#read(delivered, payload))
-  }
-
-  #read(delivered: Delivery, payload: Uint8Array): Reading<Value> {
+  async receive(delivered: Delivery): Promise<QueueMessage<Value> | undefined> {
+    const { id, key, headers, attempt, sentAt, large } = delivered
     const { name, schema } = this.#definition
+    const payload = large === undefined ? delivered.payload : await large.fetch()
     try {
       const stored = this.#parts.codec.decode(payload)
-      if (schema === undefined) return this.#accept(delivered, stored as Value)
-      const valid = validate(schema, stored, `message ${delivered.id} of '${name}'`)
-      if (!(valid instanceof Promise)) return this.#accept(delivered, valid)
-      return this.#wait(valid, delivered).then(
-        (value) => this.#accept(delivered, value),
-        (error: unknown) => this.#failed(delivered, error),
-      )
+      const valid = schema === undefined ? (stored as Value) : validate(schema, stored, `message ${id} of '${name}'`)
+      const value = valid instanceof Promise ? await this.#wait(valid, delivered) : valid
+      if (this.#parts.misfits.size > 0) this.#parts.misfits.delete(this.#keyOf(delivered))
+      return { id, key, value, headers, attempt, sentAt }
     } catch (error) {
-      return this.#failed(delivered, error)
+      if (!isTroupeError(error, 'VALIDATION', 'DATA_DAMAGED')) throw error
+      await this.#refuse(delivered, error)
+      return undefined
     }
-  }
-
-  #accept(delivered: Delivery, value: Value): QueueMessage<Value> {
-    const { id, key, headers, attempt, sentAt } = delivered
-    if (this.#parts.misfits.size > 0) this.#parts.misfits.delete(this.#keyOf(delivered))
-    return { id, key, value, headers, attempt, sentAt }
-  }
-
-  async #failed(delivered: Delivery, error: unknown): Promise<undefined> {
-    if (!isTroupeError(error, 'VALIDATION', 'DATA_DAMAGED')) throw error
-    await this.#refuse(delivered, error)
   }
 
   #wait(valid: Promise<Value>, { lost }: Delivery): Promise<Value> {

@@ -352,8 +352,8 @@ export class QueueWorker<Value, Input> implements Worker {
     const { clock } = this.#parts
     let began: Millis | undefined
     try {
-      const reading = this.#reader.receive(run.delivered)
-      const message = reading instanceof Promise ? await reading : reading
+      // This `await` also gives the handler an async context of its own, which later handlers do not inherit.
+      const message = await this.#reader.receive(run.delivered)
       if (message === undefined) return
       run.message = message
       began = clock.now()

@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { describe, expect, test } from 'vitest'
 import { ValueCodec } from '../../../src/base/codec.ts'
 import { TroupeError } from '../../../src/base/error.ts'
@@ -46,6 +47,21 @@ function openWithQueues(
 const failing = (): Promise<never> => Promise.reject(new Error('connect ECONNREFUSED'))
 
 describe('a worker', () => {
+  test('a handler does not inherit the store that an earlier handler has entered', async () => {
+    const { troupe, pass } = openWorld()
+    const storage = new AsyncLocalStorage<unknown>()
+    const queue = troupe.queue(defineQueue('jobs'))
+    const found: unknown[] = []
+    await queue.sendAll([1, 2, 3])
+    queue.work(({ value }) => {
+      found.push(storage.getStore())
+      storage.enterWith(value)
+    })
+    await pass(100)
+    storage.disable()
+    expect(found).toEqual([undefined, undefined, undefined])
+  })
+
   test('a worker that was started with `signal: troupe.signal` lets its handlers finish when the Troupe drains', async () => {
     const { troupe, time, pass } = openWorld()
     const queue = troupe.queue(defineQueue<string>('jobs'))
