@@ -182,7 +182,9 @@ export class Sender {
         ? { kind: QUEUE_COMMAND.send, encode: (writer) => encodeSend(writer, sendCommand(queue, message)) }
         : { kind: QUEUE_COMMAND.sendLarge, encode: (writer) => encodeLarge(writer, queue, message, payload) }
     const value = bodies.transaction([fenceOf(router, fence, shard), part])
-    return sentOf(await router.submit(new Operation(FENCED, { map: queue.name, shard, value }), options))
+    const done = await router.submit(new Operation(FENCED, { map: queue.name, shard, value }), options)
+    if (done.status === 'unruled') rules.renew(queue.name)
+    return sentOf(done)
   }
 
   #isSingle({ name, rules }: RuledQueue): boolean {

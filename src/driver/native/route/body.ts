@@ -78,8 +78,8 @@ export function commandVerb(kind: number, measured?: Measured): Verb<Done> {
 }
 
 /**
- * Like `commandVerb`, for messages and records, whose body begins with the name of the queue or topic. Calls `unruled`
- * with the name if the shard has no rules for it.
+ * Like `commandVerb`, for messages, whose body begins with the name of the queue. Calls `unruled` with the name if the
+ * shard has no rules for it.
  */
 export function ruledVerb(kind: number, measured: Measured, unruled: (name: string) => void): Verb<Done> {
   return {

@@ -138,9 +138,10 @@ export class Member implements FeedSource, BatchHandler {
     try {
       await this.#commit(lease, { partition, offset: next, generation }, options)
     } catch (error) {
+      if (!isTroupeError(error, 'FENCED')) throw error
       // The refusal says nothing about a later assignment of the partition to this member.
-      if (isTroupeError(error, 'FENCED') && this.#owned.get(partition)?.generation === generation) this.#lose(partition)
-      throw error
+      if (this.#owned.get(partition)?.generation === generation) this.#lose(partition)
+      throw batchLost(batch)
     }
     if (owned.open === batch) owned.open = undefined
     this.#yieldWhatIsDone()

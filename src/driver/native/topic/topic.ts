@@ -48,9 +48,9 @@ import { partitionOf } from '../../partition.ts'
 import { Spread } from '../../spread.ts'
 import { matchesPattern } from '../../topic-pattern.ts'
 import type { BackoffPorts } from '../route/backoff.ts'
-import { ASK, Bodies, commandVerb, type Done, ruledVerb } from '../route/body.ts'
+import { ASK, Bodies, commandVerb } from '../route/body.ts'
 import { fenceOf } from '../route/fence.ts'
-import { Operation, type Verb } from '../route/operation.ts'
+import { Operation } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import { RuleBook, type RuleKind, type RulePorts } from '../route/rule-book.ts'
 import { Member } from './member.ts'
@@ -62,6 +62,7 @@ import { batches, GrouplessSubscription, type SubscriptionParts } from './subscr
 const DELETE = commandVerb(TOPIC_COMMAND.topicDelete)
 const DELETE_GROUP = commandVerb(TOPIC_COMMAND.groupDelete)
 const PUBLISH: Measured = { kind: 'topic', operation: 'publish' }
+const PUBLISH_ALONE = commandVerb(TOPIC_COMMAND.publish, PUBLISH)
 const TRANSACTION = commandVerb(COMMAND.transaction, PUBLISH)
 const COMMIT = commandVerb(TOPIC_COMMAND.commit)
 const KIND: RuleKind = {
@@ -78,7 +79,6 @@ export class NativeTopics implements TopicFacet {
   readonly #ports: BackoffPorts
   readonly #bodies = new Bodies()
   readonly #rules: RuleBook
-  readonly #publishVerb: Verb<Done>
   /** Chooses the partitions of records without a key. */
   readonly #spread: Spread
 
@@ -89,7 +89,6 @@ export class NativeTopics implements TopicFacet {
     const home = (name: string): number => router.shardOf(name, '')
     const check = checkPartitions.bind(undefined, router)
     this.#rules = new RuleBook(router, { ...ports, home, check }, this.#bodies, KIND)
-    this.#publishVerb = ruledVerb(TOPIC_COMMAND.publish, PUBLISH, (name) => this.#rules.renew(name))
   }
 
   publish(
@@ -244,7 +243,7 @@ export class NativeTopics implements TopicFacet {
     const shard = fence === undefined ? -1 : this.#router.shardOf(name, place)
     const operation =
       fence === undefined
-        ? new Operation(this.#publishVerb, { map: name, key: place, value: this.#bodies.write(encode) })
+        ? new Operation(PUBLISH_ALONE, { map: name, key: place, value: this.#bodies.write(encode) })
         : new Operation(TRANSACTION, {
             map: name,
             shard,
@@ -253,7 +252,8 @@ export class NativeTopics implements TopicFacet {
               { kind: TOPIC_COMMAND.publish, encode },
             ]),
           })
-    const { revision, receipt } = await this.#router.submit(operation, options)
+    const { status, revision, receipt } = await this.#router.submit(operation, options)
+    if (status === 'unruled') this.#rules.renew(name)
     return { partition, offset: BigInt(revision), receipt }
   }
 

@@ -1,8 +1,18 @@
 import { expect, test } from 'vitest'
 import { ByteReader, type ByteWriter } from '../../../../../src/base/bytes.ts'
+import { BatchWriter } from '../../../../../src/command/batch.ts'
 import { ANONYMOUS, encodeHead } from '../../../../../src/command/command.ts'
 import { encodeGrant, LEASE_COMMAND } from '../../../../../src/command/lease.ts'
-import { encodeJoin, encodeLeave, encodePublish, encodeYield, TOPIC_COMMAND } from '../../../../../src/command/topic.ts'
+import { LEVEL } from '../../../../../src/command/level.ts'
+import {
+  encodeGroupDelete,
+  encodeJoin,
+  encodeLeave,
+  encodePublish,
+  encodeYield,
+  MEMBERS,
+  TOPIC_COMMAND,
+} from '../../../../../src/command/topic.ts'
 import type { RecordBatch } from '../../../../../src/driver/contract.ts'
 import { FRAME, OPERATION, REPLY, writeReply } from '../../../../../src/wire/request.ts'
 import { readSubscribeRequest, writeSubscriptionEvent } from '../../../../../src/wire/subscription.ts'
@@ -93,4 +103,24 @@ test('a member can commit a partition that its own yield has assigned to it agai
   await time.until(later.commit({}))
   expect(later.lost.aborted).toBe(false)
   await time.until(Promise.resolve(scene.batches.return?.()))
+})
+
+test('if the shard refuses a commit, the error names the lost partition', async () => {
+  const scene = new Scene()
+  const { world } = scene
+  const first = scene.batches.next()
+  await world.time.advance(100)
+  await scene.deliver(3)
+  const { value: batch } = await world.time.until(first)
+  const deletion = new BatchWriter()
+  deletion.add(
+    bytes((writer) => {
+      encodeHead(writer, TOPIC_COMMAND.groupDelete, ANONYMOUS)
+      encodeGroupDelete(writer, { topic: 't', group: 'g' }, MEMBERS.renew)
+    }),
+  )
+  // The member does not hear of this change before it commits.
+  world.machine(0).apply(deletion.finish(0, LEVEL), () => {})
+  await expect(world.time.until(batch.commit({}))).rejects.toThrow("has lost partition 3 of 't'")
+  await world.time.until(Promise.resolve(scene.batches.return?.()))
 })
