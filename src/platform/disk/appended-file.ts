@@ -24,7 +24,7 @@ export interface AppendedFilePorts {
 export class AppendedFile implements DiskFile {
   readonly #ports: AppendedFilePorts
   #end = 0
-  /** The last page of the file so far. A write that continues this page writes it again. */
+  /** The last page of the file, up to the end of the data. A write that continues this page writes it again. */
   readonly #lastPage = new Uint8Array(PAGE_BYTES)
   /**
    * The number of writes through the cache. The number starts at 1, because an earlier user may have left writes there.
@@ -46,7 +46,7 @@ export class AppendedFile implements DiskFile {
   }
 
   write(position: number, bytes: Uint8Array): void {
-    assert(position === this.#end, 'a file of the log is written from front to back')
+    assert(position === this.#end, `${this.#ports.name} must be written from front to back`)
     const isQuick = this.#ports.syncs.isQuick(bytes.length)
     for (let at = 0; at < bytes.length; ) {
       const inPage = this.#end % PAGE_BYTES
@@ -86,6 +86,7 @@ export class AppendedFile implements DiskFile {
     pages.set(this.#lastPage.subarray(0, inPage))
     pages.set(bytes, inPage)
     pages.fill(0, end, whole)
+    // If the write stays in the last page, that page has its first bytes already.
     const kept = whole === PAGE_BYTES ? inPage : 0
     this.#lastPage.set(pages.subarray(whole - PAGE_BYTES + kept, end), kept)
     return pages.subarray(0, whole)

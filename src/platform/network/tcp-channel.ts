@@ -108,7 +108,7 @@ export class TcpChannel implements Channel, BufferedClient {
   }
 
   send(frame: Uint8Array): boolean {
-    assert(frame.length <= MOST_FRAME_BYTES, 'a frame is no longer than its limit')
+    assert(frame.length <= MOST_FRAME_BYTES, 'a frame does not exceed its limit')
     if (this.#closed || this.#socket.writableLength + frame.length > this.#budgetBytes) return false
     const head = this.#lengthBytes + this.#checksumBytes
     const isWhole = head + frame.length <= OUTGOING_BYTES

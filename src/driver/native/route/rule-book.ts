@@ -61,7 +61,7 @@ export interface RulePorts extends BackoffPorts {
   readonly warn?: ((message: string) => void) | undefined
   /** The shard that gets the rules first, if the first definition fixes some of them for good. */
   readonly home?: (name: string) => number
-  /** Rejects if the shard would refuse the rules. All shards are asked before one of them gets the rules. */
+  /** Rejects if the rules conflict with those of the shard. All shards are asked before one of them gets the rules. */
   readonly check?: (shard: number, body: Uint8Array, options: CallOptions) => Promise<void>
 }
 
@@ -176,9 +176,7 @@ export class RuleBook {
 
   async #publish(name: string, entry: Known, verb: Verb<Done>): Promise<void> {
     const groups = await this.#router.whenReady({ timeout: Number.POSITIVE_INFINITY })
-    const { check } = this.#ports
-    if (check !== undefined)
-      await Promise.all(groups.map((_, shard) => persist(entry, () => check(shard, entry.body, ATTEMPT))))
+    await this.#check(groups, entry)
     const home = this.#ports.home?.(name)
     const atHome = home === undefined ? 0 : await this.#tell(home, entry, verb)
     const others = [...groups.keys()].filter((shard) => shard !== home)
@@ -186,6 +184,19 @@ export class RuleBook {
     const replaced = [atHome, ...answers].find((bits) => bits !== 0)
     if (replaced === undefined || verb !== this.#kind.configure) return
     if (await this.#compares(home ?? 0, entry)) this.#warn(name, entry.rules, replaced)
+  }
+
+  /** Asks all shards whether they would accept the rules. After a refusal, shards that are down are not asked again. */
+  async #check(shards: readonly number[], entry: Known): Promise<void> {
+    const { check } = this.#ports
+    if (check === undefined) return
+    let isOver = false
+    const ask = async (shard: number): Promise<void> => (isOver ? undefined : check(shard, entry.body, ATTEMPT))
+    try {
+      await Promise.all(shards.map((shard) => persist(entry, () => ask(shard))))
+    } finally {
+      isOver = true
+    }
   }
 
   /** Whether answers say which rules differed. Earlier versions answer with a number of partitions. */

@@ -18,6 +18,9 @@ export interface FeedSource {
   end(): void | Promise<void>
 }
 
+/** The most items that stay at the start of the list after they were taken. */
+const MOST_TAKEN = 1024
+
 export class Feed<Item> implements AsyncIterator<Item, undefined>, Subscriber {
   readonly #router: Router
   readonly #signal: AbortSignal | undefined
@@ -39,8 +42,9 @@ export class Feed<Item> implements AsyncIterator<Item, undefined>, Subscriber {
 
   next(): Promise<IteratorResult<Item, undefined>> {
     if (this.#state === 'new') this.#begin()
-    // Take an item that is there already without a wait, but leave the last one to `#serve`, which empties the list.
-    const item = this.#taken + 1 < this.#items.length && this.#taken < 1024 ? this.#items[this.#taken++] : undefined
+    // Return a waiting item at once, unless `#serve` must shorten the list.
+    const item =
+      this.#taken + 1 < this.#items.length && this.#taken < MOST_TAKEN ? this.#items[this.#taken++] : undefined
     if (item !== undefined) return Promise.resolve({ done: false, value: item })
     return new Promise((resolve, reject) => {
       this.#waiting.push({ resolve, reject })
@@ -108,7 +112,7 @@ export class Feed<Item> implements AsyncIterator<Item, undefined>, Subscriber {
       const item = this.#items[this.#taken++]
       if (item !== undefined) this.#waiting.shift()?.resolve({ done: false, value: item })
     }
-    if (this.#taken === this.#items.length || this.#taken > 1024) {
+    if (this.#taken === this.#items.length || this.#taken > MOST_TAKEN) {
       this.#items = this.#items.slice(this.#taken)
       this.#taken = 0
     }

@@ -10,8 +10,8 @@ import { refusal } from '../route/refusal.ts'
 import type { Router } from '../route/router.ts'
 
 /**
- * Rejects with `CONFLICT` if the shard would refuse the definition, and changes nothing. Only shards with records of an
- * idle topic remember it, so the others would accept any number of partitions.
+ * Rejects with `CONFLICT` if the shard knows the topic with another number of partitions, and changes nothing. Shards
+ * without records forget an idle topic, and would accept any number.
  *
  * @param definition the body of `topicConfigure`
  */

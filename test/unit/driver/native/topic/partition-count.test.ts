@@ -21,3 +21,19 @@ test('a refused number of partitions changes nothing, although shards without re
   }
   await expect(publish('ab', 2)).resolves.toMatchObject({ offset: 0n })
 })
+
+test('after a refusal, a driver stops asking a shard that does not answer', async () => {
+  const world = new World({ shards: 2 })
+  const publish = (partitions: number): Promise<unknown> =>
+    world.time.until(world.driver().topics.publish({ name: 'a', rules: { ...RULES, partitions } }, RECORD, {}))
+  await publish(1)
+  let questions = 0
+  world.conduct = (_, { shard }) => {
+    if (shard !== 1) return 'answer'
+    questions++
+    return 'ignore'
+  }
+  await expect(publish(2)).rejects.toThrow('has 1 partitions')
+  await world.time.advance(60_000)
+  expect(questions).toBe(1)
+})
