@@ -118,6 +118,7 @@ export class ClusterNode {
       disconnect: (node) => ports.network.disconnect(node),
       schedule: () => this.#host.schedule(),
       later: (task) => void ports.scheduler.at(ports.clock.now() + ROOM_MS, () => this.#guard(task)),
+      guard,
       view: () => this.#view(),
       answer: ports.answer,
       changeMembers: (request) => this.changeMembers(request),
@@ -129,8 +130,7 @@ export class ClusterNode {
 
   /** Connects to the other members, and serves as soon as the cluster is founded. */
   start(): void {
-    const { network } = this.#ports
-    network.onPeer({
+    this.#ports.network.onPeer({
       connected: (node, generation) => this.#guard(() => this.#connected(node, generation)),
       disconnected: (node) => this.#guard(() => this.#disconnected(node)),
       isAlive: (node) => this.#liveness.hasAnswered(node),

@@ -51,6 +51,8 @@ export interface RouterPorts extends Omit<ProgramPorts, 'sendFrame'> {
   /** Whether this node is near its memory limit, so that it must refuse more data. */
   isFull(): boolean
   disconnect(node: NodeId): void
+  /** Runs a task unless the node has stopped, and stops the node if the task throws. */
+  guard(task: () => void): void
   view(): NodeView
   readonly answer: AnswerQuestion | undefined
   /** Handles a request on the leader of the meta group. Throws if it must be refused. */
@@ -106,8 +108,9 @@ export class Router {
   accept(channel: Channel): void {
     const source = new Source(false, (frame) => channel.send(frame), this.#dirty)
     this.#channels.set(channel, source)
-    channel.onFrame((frame) => this.#receive(source, frame, () => this.#drop(channel, source)))
-    channel.onClose(() => this.#drop(channel, source))
+    const drop = (): void => this.#drop(channel, source)
+    channel.onFrame((frame) => this.#ports.guard(() => this.#receive(source, frame, drop)))
+    channel.onClose(() => this.#ports.guard(drop))
   }
 
   /**
