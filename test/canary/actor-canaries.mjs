@@ -30,8 +30,8 @@ export const ACTOR_CANARIES = [
   {
     name: 'keep a link that one side has removed',
     file: 'actor/process/process.js',
-    find: 'other.removeLink(this);',
-    replace: ';',
+    find: 'unlink(other) {',
+    replace: 'unlink(other) { return;',
     suite: OTP,
   },
   {
