@@ -15,6 +15,7 @@ import type { NodeQuestion } from '../../telemetry/node/facts.ts'
 import type { Channel } from '../../wire/channel.ts'
 import { Invariants } from '../check/invariants.ts'
 import { type Election, Violation } from '../check/ledger.ts'
+import { bugOf } from '../check/node-events.ts'
 import type { Victim } from '../fault/nemesis.ts'
 import { connectChannels, type SimulatedChannel } from '../world/client-channel.ts'
 import { Computer } from '../world/computer.ts'
@@ -414,9 +415,7 @@ export class SimulatedCluster implements Victim {
       },
       fatal: (error: unknown) => this.#stopped(site, error),
       observe: (event: NodeEvent) => {
-        // Fail at a malformed message: the simulated network damages nothing, so this is a bug.
-        const isWanted = event.type === 'failed' && (site.isBroken || computer.isOff)
-        if ((event.type === 'malformed' || event.type === 'failed') && !isWanted) this.failure ??= event.error
+        this.failure ??= bugOf(event, site.isBroken || computer.isOff)
         if (event.type === 'raft' && event.event.type === 'forgot' && !site.isRestored)
           this.failure ??= `${id} lost entries of group ${event.group} that it had confirmed`
         if (event.type === 'recovered' && event.node === id) {

@@ -3,7 +3,7 @@
 import type { NodeId } from '../../base/identity.ts'
 import type { SeededRandom } from '../../base/random.ts'
 import type { Millis } from '../../base/time.ts'
-import type { CompleteDriver } from '../../driver/contract/complete.ts'
+import type { NativeDriver } from '../../driver/native/native.ts'
 import type { EntityDefinition } from '../../entity/definition/entity.ts'
 import { createTroupe } from '../../runtime/open-troupe.ts'
 import type { Troupe } from '../../runtime/troupe.ts'
@@ -29,7 +29,7 @@ export interface Program {
 export interface ProgramContext {
   /** The name of the program with the number of its start: unique in a simulation. */
   readonly name: string
-  readonly driver: CompleteDriver
+  readonly driver: NativeDriver
   readonly random: SeededRandom
   /** Aborts when the faults are over: the program must start no new work. */
   readonly closing: AbortSignal

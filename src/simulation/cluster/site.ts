@@ -82,7 +82,7 @@ export function settingsOf(
     timing: DEFAULT_TIMING,
     limits: { ...DEFAULT_LIMITS, appendBytes: scenario.appendBytes },
     machine: scenario.limits,
-    compaction: { ...DEFAULT_COMPACTION, bytesBetween: scenario.logBytes / 2 },
+    compaction: { ...DEFAULT_COMPACTION, bytesBetween: scenario.logBytes / 2, compareMs: scenario.compareMs },
   }
 }
 

@@ -8,6 +8,7 @@ import { SimulatedCluster } from '../cluster/cluster.ts'
 import { Programs } from '../cluster/program.ts'
 import { ProgramNemesis } from '../cluster/program-nemesis.ts'
 import { Nemesis } from '../fault/nemesis.ts'
+import { backupWorkload } from '../workload/backup.ts'
 import { deletionWorkload } from '../workload/deletion.ts'
 import { drainWorkload } from '../workload/drain.ts'
 import { emptiedWorkload } from '../workload/emptied.ts'
@@ -40,6 +41,7 @@ import {
   type ScenarioChoice,
 } from '../world/scenario.ts'
 import { checkDamage } from './damage.ts'
+import { checkRestoration } from './restoration.ts'
 
 /** The workloads of `simulateWorkload`. The function `simulate` has another one, for maps. */
 export const WORKLOADS = [
@@ -60,6 +62,7 @@ export const WORKLOADS = [
   'eventual',
   'range',
   'tenant',
+  'backup',
 ] as const
 /** The name of a workload. */
 export type WorkloadName = (typeof WORKLOADS)[number]
@@ -82,6 +85,7 @@ const MAKERS: Readonly<Record<WorkloadName, (ports: WorkloadPorts) => Workload>>
   eventual: eventualWorkload,
   range: rangeWorkload,
   tenant: tenantWorkload,
+  backup: backupWorkload,
 }
 
 /** The workload and the seed of a simulated run, and settings that replace those drawn from the seed. */
@@ -127,6 +131,8 @@ const CALM_MS: Millis = 2000
 const LIVENESS_MS: Millis = 90_000
 /** How long programs may take to return when all work is done. */
 const RETURN_MS: Millis = 30_000
+/** How often replicas compare their states in the workload of an operator. */
+const COMPARE_MS: Millis = 4000
 const MOST_REPORTED = 3
 
 /**
@@ -163,6 +169,7 @@ export async function simulateWorkload(options: WorkloadOptions): Promise<Worklo
     cluster.close()
   }
   if (cluster.failure === undefined) judge(cluster, workload)
+  for (const backup of workload.backups?.() ?? []) cluster.failure ??= await checkRestoration(scenario, backup)
   return {
     ok: cluster.failure === undefined,
     failure: describeFailure(cluster.failure),
@@ -193,6 +200,7 @@ function adapt(drawn: Scenario, options: WorkloadOptions, random: SeededRandom):
     faults: faults ?? (isQuiet ? [] : [...drawn.faults, ...more]),
     virtualSeconds: virtualSeconds ?? Math.ceil(drawn.virtualSeconds / 2),
     network: { ...drawn.network, mode: 'stream' },
+    ...(workload === 'backup' ? { compareMs: COMPARE_MS } : {}),
     ...(isSmall ? { limits: drawSmallLimits(random, REFUSED.has(workload)) } : {}),
   }
 }

@@ -2,6 +2,7 @@
 
 import type { SeededRandom } from '../../base/random.ts'
 import type { Millis } from '../../base/time.ts'
+import type { Troupe } from '../../runtime/troupe.ts'
 import type { Election } from '../check/ledger.ts'
 import type { Program } from '../cluster/program.ts'
 import type { Coverage } from '../world/coverage.ts'
@@ -20,7 +21,18 @@ export interface Workload {
   isDone(): boolean
   /** Checks what the programs saw. Returns a sentence for each broken promise. */
   judge(): readonly string[]
+  /** The backups that are restored into new clusters at the end. */
+  backups?(): readonly SavedBackup[]
   readonly history: readonly object[]
+}
+
+/** What has the data of a backup: a new cluster, or later its one node that went on without the others. */
+export type Restored = 'restored cluster' | 'recovered node'
+
+export interface SavedBackup {
+  readonly bytes: readonly Uint8Array[]
+  /** Checks the data of a cluster that was restored from this backup. Returns a sentence for each broken promise. */
+  judge(troupe: Troupe, subject: Restored): Promise<readonly string[]>
 }
 
 /**

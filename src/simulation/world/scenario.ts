@@ -131,6 +131,8 @@ export interface Scenario {
   readonly workload: WorkloadShape
   /** The limits of each shard. Small limits are reached, so that calls are refused. Undefined: as in production. */
   readonly limits?: MachineLimits
+  /** How often the replicas of a group compare their states. Undefined: once a day, as in production. */
+  readonly compareMs?: Millis
 }
 
 /** Settings that replace those drawn from the seed. */

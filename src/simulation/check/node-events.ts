@@ -1,0 +1,25 @@
+/** Recognises the events of a node that only a bug can cause. */
+
+import type { NodeEvent } from '../../cluster/node/ports.ts'
+
+/**
+ * Returns the bug that an event reveals; undefined if there is none.
+ *
+ * @param mayFail whether the node has a broken disk or no power
+ */
+export function bugOf(event: NodeEvent, mayFail: boolean): unknown {
+  switch (event.type) {
+    // The simulated network damages nothing.
+    case 'malformed':
+      return event.error
+    case 'failed':
+      return mayFail ? undefined : event.error
+    // With an index, the replica has another state than the others. Its repair would hide the bug.
+    case 'damaged':
+      return event.error.details.index === undefined ? undefined : event.error
+    case 'undecided':
+      return `the replicas of group ${event.group} have different states at entry ${event.index}`
+    default:
+      return undefined
+  }
+}

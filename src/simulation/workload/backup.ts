@@ -1,0 +1,138 @@
+/**
+ * The `backup` workload: an operator makes backups while programs change all kinds of data. A backup must have each
+ * write that was acknowledged before it began, as one cut over all shards: no step without the steps before it, and each
+ * message that was on its way between two shards exactly once.
+ */
+
+import type { Millis } from '../../base/time.ts'
+import { BackupEncoder, TITLE } from '../../driver/native/backup/format.ts'
+import type { Troupe } from '../../runtime/troupe.ts'
+import type { Program, ProgramContext } from '../cluster/program.ts'
+import { attempt } from './attempt.ts'
+import { auditor } from './auditor.ts'
+import { producer } from './producer.ts'
+import {
+  CALL,
+  changeLeaderless,
+  type Leaderless,
+  readLeaderless,
+  readSteps,
+  readTokens,
+  storeStep,
+  tokens,
+} from './saved-data.ts'
+import type { Restored, SavedBackup, Workload, WorkloadPorts } from './workload.ts'
+
+const TOKENS = 8
+const PAUSE_MS: Millis = 150
+/** How long the auditor waits until all nodes have the changes of eventually consistent maps. */
+const SPREAD_MS: Millis = 20_000
+/** The errors of calls before all nodes of a new cluster have agreed on the level of its commands. */
+const NOT_AGREED = ['UNSUPPORTED', 'VERSION_SKEW'] as const
+
+interface Log {
+  readonly working: Set<string>
+  /** The number of steps that were acknowledged. */
+  steps: number
+  /** The number of tokens that were acknowledged. */
+  tokens: number
+  readonly backups: SavedBackup[]
+  readonly history: { readonly steps: number; readonly blocks: number }[]
+  isAudited: boolean
+}
+
+export function backupWorkload({ random }: WorkloadPorts): Workload {
+  const log: Log = { working: new Set(), steps: 0, tokens: 0, backups: [], history: [], isAudited: false }
+  const chosen = random.below(1000)
+  const plan = { working: log.working, pauseMs: PAUSE_MS }
+  const changing = (_: ProgramContext, number: number, troupe: Troupe): Promise<unknown> =>
+    attempt(changeLeaderless(troupe, number), ...NOT_AGREED)
+  return {
+    programs: [
+      auditorOf(log),
+      producer('stepper', { ...plan, make: (_, __, troupe) => step(troupe, log) }),
+      passer(log),
+      ...[0, 1].map((at) => producer(`changer-${at}`, { ...plan, make: changing })),
+    ],
+    needsAll: true,
+    isDone: () => log.isAudited,
+    judge: () => [],
+    // One backup from the time of the faults, and the last one.
+    backups: () => log.backups.filter((_, at, { length }) => at === length - 1 || at === chosen % (length - 1)),
+    history: log.history,
+  }
+}
+
+/** Sends the next token, or stores the next step. After a failure, the next call tries the same one again. */
+async function step(troupe: Troupe, log: Log): Promise<void> {
+  if (log.tokens < TOKENS) {
+    const sent = troupe.queue(tokens).send(log.tokens, { deduplicate: `${log.tokens}`, ...CALL })
+    if ((await attempt(sent)).outcome === 'ok') log.tokens++
+  } else if ((await attempt(storeStep(troupe, log.steps))).outcome === 'ok') log.steps++
+}
+
+/** Creates the program that passes each token on to another key, which mostly lies in another shard. */
+function passer({ working }: Log): Program {
+  return {
+    name: 'passer',
+    async run(troupe, { closing, random, sleep }) {
+      working.add('passer')
+      const worker = troupe.queue(tokens).work(
+        async ({ value }, { emit }) => {
+          await sleep(random.below(PAUSE_MS))
+          emit(tokens, value, { key: `key-${random.next()}` })
+        },
+        { concurrency: TOKENS / 2 },
+      )
+      while (!closing.aborted) await sleep(PAUSE_MS)
+      await worker.drain()
+      working.delete('passer')
+    },
+  }
+}
+
+function auditorOf(log: Log): Program {
+  const observe = async (_: Troupe, context: ProgramContext): Promise<void> => {
+    await context.sleep(context.random.below(3000))
+    await attempt(save(context, log, undefined), ...NOT_AGREED)
+  }
+  const audit = async (troupe: Troupe, context: ProgramContext): Promise<void> => {
+    await context.sleep(SPREAD_MS)
+    const saveAll = async (): Promise<void> => save(context, log, await readLeaderless(troupe))
+    while ((await attempt(saveAll(), ...NOT_AGREED)).outcome !== 'ok') await context.sleep(PAUSE_MS)
+  }
+  return auditor(log, audit, observe)
+}
+
+/** @param leaderless the maps without a leader, if nobody changes them any more */
+async function save({ driver }: ProgramContext, log: Log, leaderless: Leaderless | undefined): Promise<void> {
+  const before = { steps: log.steps, tokens: log.tokens, leaderless }
+  const encoder = new BackupEncoder()
+  const bytes = [TITLE]
+  for await (const block of driver.backups.blocks(CALL)) bytes.push(encoder.encode(block))
+  log.history.push({ steps: before.steps, blocks: bytes.length - 1 })
+  log.backups.push({ bytes, judge: (troupe, subject) => judge(troupe, subject, before) })
+}
+
+async function judge(
+  troupe: Troupe,
+  subject: Restored,
+  before: Pick<Log, 'steps' | 'tokens'> & { readonly leaderless: Leaderless | undefined },
+): Promise<readonly string[]> {
+  const broken = [
+    ...judgeSeries('steps', await readSteps(troupe), before.steps),
+    ...judgeSeries('tokens', await readTokens(troupe), before.tokens),
+  ]
+  const found = await readLeaderless(troupe)
+  const saved = before.leaderless ?? found
+  // Only a majority stores a register for certain, so a single node may lack some.
+  const kinds = subject === 'recovered node' ? (['eventual maps'] as const) : (['registers', 'eventual maps'] as const)
+  const changed = kinds.filter((kind) => found[kind] !== saved[kind])
+  return [...broken, ...changed.map((kind) => `the ${kind} are ${found[kind]}, and were ${saved[kind]}`)]
+}
+
+/** The numbers must be 0, 1, 2 and so on, each once, and at least those that were acknowledged. */
+function judgeSeries(what: string, found: readonly number[], acknowledged: number): readonly string[] {
+  if (found.length >= acknowledged && found.every((number, at) => number === at)) return []
+  return [`the ${what} are [${found.join(' ')}], and ${acknowledged} were acknowledged before the backup`]
+}

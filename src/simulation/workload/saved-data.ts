@@ -1,0 +1,90 @@
+/** The data of the `backup` workload: some of every kind that a backup must contain. */
+
+import { crdt } from '../../data/crdt.ts'
+import { defineMap } from '../../data/map.ts'
+import { defineQueue, type QueueDefinition } from '../../message/queue.ts'
+import { defineTopic } from '../../message/topic.ts'
+import type { Troupe } from '../../runtime/troupe.ts'
+
+export const CALL = { timeout: 5000 } as const
+/** Makes a message so large that it is sent in several pieces. */
+const PADDING: string = 'x'.repeat(300)
+const MOST_READ = 10_000
+
+const steps = defineMap<number>('steps')
+const parcels = defineQueue<readonly [number, string]>('parcels')
+const events = defineTopic<number>('events', { partitions: 2 })
+const flags = defineMap<number>('flags', { consensus: 'paxos' })
+const notes = defineMap<number>('notes', { consistency: 'eventual', merge: 'keep-both' })
+const titles = defineMap<number>('titles', { consistency: 'eventual', merge: 'last-writer-wins' })
+const posts = defineMap('posts', {
+  consistency: 'eventual',
+  merge: crdt.object({ isOpen: crdt.flag(), votes: crdt.map(crdt.counter()) }),
+})
+/** Workers pass these messages on from shard to shard, so that some are under way when a backup begins. */
+export const tokens: QueueDefinition<number> = defineQueue<number>('tokens', { maxAttempts: 1000 })
+
+/** Stores a step as a key, a large message or a record, in turn. Storing it twice does no harm. */
+export function storeStep(troupe: Troupe, step: number): Promise<unknown> {
+  if (step % 3 === 0) return troupe.map(steps).set(`${step}`, step, CALL)
+  if (step % 3 === 1) return troupe.queue(parcels).send([step, PADDING], CALL)
+  return troupe.topic(events).publish(step, CALL)
+}
+
+/** Changes the maps that have no leader. Programs at other nodes change the same keys, which causes conflicts. */
+export function changeLeaderless(troupe: Troupe, number: number): Promise<unknown> {
+  const key = `key-${number % 3}`
+  if (number % 4 === 0) return troupe.map(flags).set(key, number, CALL)
+  if (number % 4 === 1) return troupe.map(notes).set(key, number, CALL)
+  if (number % 4 === 2) return troupe.map(titles).set(key, number, CALL)
+  return troupe.map(posts).change(
+    'post',
+    ({ isOpen, votes }) => {
+      isOpen.enable()
+      votes.get(key).add(1)
+    },
+    CALL,
+  )
+}
+
+/** Reads the stored steps, in their order and each once. */
+export async function readSteps(troupe: Troupe): Promise<readonly number[]> {
+  const found = new Set<number>()
+  for await (const { value } of troupe.map(steps).scan(CALL)) found.add(value)
+  for (const step of await readParcels(troupe)) found.add(step)
+  for (const partition of [0, 1])
+    for (const { value } of await troupe.topic(events).peek({ partition, limit: 1000, ...CALL }))
+      found.add(value as number)
+  return [...found].sort((one, other) => one - other)
+}
+
+/** Receives all messages without acknowledging them, because only a consumer gets a large payload. */
+async function readParcels(troupe: Troupe): Promise<readonly number[]> {
+  const queue = troupe.queue(parcels)
+  const { waiting } = await queue.stats(CALL)
+  const found: (readonly [number, string])[] = []
+  if (waiting === 0) return []
+  for await (const { value } of queue.receive({ prefetch: waiting })) if (found.push(value) === waiting) break
+  return found.filter(([, padding]) => padding === PADDING).map(([step]) => step)
+}
+
+export async function readTokens(troupe: Troupe): Promise<readonly number[]> {
+  const found: number[] = []
+  for await (const { value } of troupe.queue(tokens).peek({ limit: MOST_READ, ...CALL })) found.push(value as number)
+  return found.sort((one, other) => one - other)
+}
+
+/** The maps that have no leader, as texts that are equal for equal data. */
+export type Leaderless = Readonly<Record<'registers' | 'eventual maps', string>>
+
+export async function readLeaderless(troupe: Troupe): Promise<Leaderless> {
+  const registers: unknown[] = []
+  for await (const { key, value } of troupe.map(flags).scan(CALL)) registers.push([key, value])
+  const found: unknown[] = []
+  for await (const { key, values } of troupe.map(notes).scan(CALL)) found.push([key, values.toSorted()])
+  for await (const { key, value } of troupe.map(titles).scan(CALL)) found.push([key, value])
+  for await (const { key, values } of troupe.map(titles).conflicts(CALL))
+    found.push([key, values.map(({ value }) => value)])
+  const { isOpen, votes = [] } = (await troupe.map(posts).get('post', CALL))?.value ?? {}
+  return { registers: JSON.stringify(registers), 'eventual maps': JSON.stringify([found, isOpen, [...votes].sort()]) }
+}
