@@ -55,7 +55,7 @@ export async function readSteps(troupe: Troupe): Promise<readonly number[]> {
   for (const partition of [0, 1])
     for (const { value } of await troupe.topic(events).peek({ partition, limit: 1000, ...CALL }))
       found.add(value as number)
-  return [...found].sort((one, other) => one - other)
+  return [...found].sort(ascending)
 }
 
 /** Receives all messages without acknowledging them, because only a consumer gets a large payload. */
@@ -71,7 +71,7 @@ async function readParcels(troupe: Troupe): Promise<readonly number[]> {
 export async function readTokens(troupe: Troupe): Promise<readonly number[]> {
   const found: number[] = []
   for await (const { value } of troupe.queue(tokens).peek({ limit: MOST_READ, ...CALL })) found.push(value as number)
-  return found.sort((one, other) => one - other)
+  return found.sort(ascending)
 }
 
 /** The maps that have no leader, as texts that are equal for equal data. */
@@ -81,10 +81,18 @@ export async function readLeaderless(troupe: Troupe): Promise<Leaderless> {
   const registers: unknown[] = []
   for await (const { key, value } of troupe.map(flags).scan(CALL)) registers.push([key, value])
   const found: unknown[] = []
-  for await (const { key, values } of troupe.map(notes).scan(CALL)) found.push([key, values.toSorted()])
+  for await (const { key, values } of troupe.map(notes).scan(CALL)) found.push([key, values.toSorted(ascending)])
   for await (const { key, value } of troupe.map(titles).scan(CALL)) found.push([key, value])
   for await (const { key, values } of troupe.map(titles).conflicts(CALL))
     found.push([key, values.map(({ value }) => value)])
   const { isOpen, votes = [] } = (await troupe.map(posts).get('post', CALL))?.value ?? {}
-  return { registers: JSON.stringify(registers), 'eventual maps': JSON.stringify([found, isOpen, [...votes].sort()]) }
+  found.push(
+    isOpen,
+    [...votes].sort(([one], [other]) => (one < other ? -1 : 1)),
+  )
+  return { registers: JSON.stringify(registers), 'eventual maps': JSON.stringify(found) }
+}
+
+function ascending(one: number, other: number): number {
+  return one - other
 }

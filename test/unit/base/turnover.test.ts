@@ -11,8 +11,10 @@ test('while items come and go, both collections have the same items in the same 
       set.add(key)
       map.set(key, step)
       model.set(key, step)
-    } else expect([set.delete(key), map.delete(key)]).toEqual(Array(2).fill(model.delete(key)))
-    if (step % 100 > 0) continue
+      continue
+    }
+    expect([set.delete(key), map.delete(key)]).toEqual(Array(2).fill(model.delete(key)))
+    if (step % 50 > 0) continue
     expect([[...set], [...map], set.size, map.size]).toEqual([[...model.keys()], [...model], model.size, model.size])
   }
 })
