@@ -48,6 +48,11 @@ export class Scene {
     this.cluster.start()
   }
 
+  /** Starts the nodes of a new cluster, which have not met yet. */
+  static unfounded(options: SceneOptions = {}): Scene {
+    return new Scene(options)
+  }
+
   /** Starts a cluster, and waits until each shard has its leader. */
   static async begin(options: SceneOptions = {}): Promise<Scene> {
     const scene = new Scene(options)

@@ -8,8 +8,8 @@ import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { GroupId } from '../../base/identity.ts'
 import { FIRST_LEVEL, type Level } from '../../command/level.ts'
 import { describeLoss } from '../../host/describe-loss.ts'
-import { LOCAL_GROUP } from '../../host/local-store.ts'
-import type { Loss } from '../../host/log-device.ts'
+import { isLocal, LOCAL_GROUP } from '../../host/local-store.ts'
+import type { LogDevice, Loss } from '../../host/log-device.ts'
 import { REMEDY } from '../../host/remedy.ts'
 import { toPromise } from '../../host/to-promise.ts'
 import { type LogPosition, ORIGIN } from '../../protocol/core.ts'
@@ -74,6 +74,15 @@ export async function replaceDamagedCharter(store: CharterStore, hasOthers: bool
     await toPromise((done) => store.replace(encodeCharter(LOST_CHARTER), done))
     return error
   }
+}
+
+/** Returns the charter of a node without this file: the node is new, unless its log has data of a cluster. */
+export function absentCharter(logged: LogDevice['recovered']): Charter {
+  // A new node already opens its local stores, and notes its random number in the store of registers.
+  const hasData = [...logged].some(
+    ([group, { start, log }]) => !isLocal(group) || (group !== LOCAL_GROUP.paxos && start.index + log.length > 0),
+  )
+  return hasData ? LOST_CHARTER : NO_CHARTER
 }
 
 /** Whether a node has a charter in the place of a damaged one, so that it must not found a cluster again. */
@@ -159,7 +168,7 @@ export const NO_CHARTER: Charter = {
  * Takes the place of a lost charter. That may have said that the node was outdated, and that the store of the eventually
  * consistent maps lacks something.
  */
-export const LOST_CHARTER: Charter = {
+const LOST_CHARTER: Charter = {
   ...NO_CHARTER,
   isOutdated: true,
   damaged: [{ group: LOCAL_GROUP.eventual, confirmed: ORIGIN }],

@@ -13,15 +13,7 @@ import type { Introduction } from '../../wire/introduction.ts'
 import type { Member, MemberList } from '../../wire/member.ts'
 import type { Groups } from '../group/groups.ts'
 import { sameMember } from '../member/list.ts'
-import {
-  type Charter,
-  checkCharter,
-  decodeCharter,
-  encodeCharter,
-  hasForgotten,
-  LOST_CHARTER,
-  NO_CHARTER,
-} from './charter.ts'
+import { absentCharter, type Charter, checkCharter, decodeCharter, encodeCharter, hasForgotten } from './charter.ts'
 import { Founding } from './founding.ts'
 import { type Incarnation, meetIncarnation } from './incarnation.ts'
 import type { NodePorts } from './ports.ts'
@@ -74,10 +66,7 @@ export class Introductions {
     this.#ports = ports
     this.#settings = settings
     const stored = ports.node.charter.read()
-    // The file `charter` is written before the first log entry. So if there is a log without this file, the file was
-    // lost.
-    const absent = ports.node.log.recovered.size > 0 ? LOST_CHARTER : NO_CHARTER
-    this.charter = stored === undefined ? absent : decodeCharter(stored)
+    this.charter = stored === undefined ? absentCharter(ports.node.log.recovered) : decodeCharter(stored)
     this.level = settings.level ?? LEVEL
     expectLevel('this data directory is of a cluster', this.charter.level, this.level)
     const { node, directory, address, shards } = settings

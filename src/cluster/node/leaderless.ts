@@ -9,8 +9,9 @@ import type { Groups } from '../group/groups.ts'
 import type { AcceptorReport, MemberRequest } from '../member/request.ts'
 import { AcceptorChanges } from '../paxos/acceptor-changes.ts'
 import { PaxosRegisters } from '../paxos/registers.ts'
-import { LEFT } from '../stream/refusal.ts'
+import { LEFT, leaderHint } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
+import type { Introductions } from './introductions.ts'
 import type { NodePorts } from './ports.ts'
 import type { NodeSettings } from './settings.ts'
 
@@ -21,8 +22,7 @@ export interface LeaderlessPorts {
   /** Sends messages about Paxos registers to another node. False if there is no room for them. */
   sendPaxos(to: NodeId, frame: Uint8Array): boolean
   readonly groups: Groups
-  /** Whether the disk of this node has damaged the data of a group. */
-  isDamaged(group: GroupId): boolean
+  readonly introductions: Pick<Introductions, 'charter' | 'isFounded'>
   isAlive(node: NodeId): boolean
   /** Sends a request to the leader of the meta group. */
   tell(leader: NodeId, request: MemberRequest): void
@@ -36,7 +36,7 @@ export interface LeaderlessPorts {
 }
 
 export class Leaderless {
-  readonly #groups: Groups
+  readonly #ports: LeaderlessPorts
   readonly #stores: readonly LoggedStore[]
   readonly #eventual: EventualMaps
   readonly #registers: PaxosRegisters
@@ -44,10 +44,12 @@ export class Leaderless {
 
   constructor(ports: LeaderlessPorts, settings: NodeSettings) {
     const { node, starts = [], directory, generation } = settings
-    this.#groups = ports.groups
+    this.#ports = ports
     const isVolatile = settings.durability === 'memory'
-    const newStore = (group: GroupId): LoggedStore =>
-      new LoggedStore({ ...ports.node, ...ports }, { group, isVolatile, isDamaged: ports.isDamaged(group) })
+    const newStore = (group: GroupId): LoggedStore => {
+      const isDamaged = ports.introductions.charter.damaged.some((replica) => replica.group === group)
+      return new LoggedStore({ ...ports.node, ...ports }, { group, isVolatile, isDamaged })
+    }
     const store = newStore(LOCAL_GROUP.eventual)
     const registers = newStore(LOCAL_GROUP.paxos)
     this.#stores = [store, registers]
@@ -118,13 +120,16 @@ export class Leaderless {
 
   /** Answers a request. False if its operation belongs to another part, or is unknown. */
   answer(source: ReplyTarget, request: Request): boolean {
-    if (request.operation === OPERATION.register) {
+    if (request.operation !== OPERATION.register && request.operation !== OPERATION.eventual) return false
+    // A node without a cluster has none of its data, and may never become a member. The client asks another node.
+    if (!this.#ports.introductions.isFounded) source.reply(request.id, REPLY.notLeader, leaderHint(undefined))
+    else if (request.operation === OPERATION.register) {
       const isFirst = !this.#registers.isUsed
       this.#registers.request(source, request)
       if (isFirst) this.#acceptors.review()
-    } else if (request.operation !== OPERATION.eventual) return false
+    }
     // Refuse the request if this node was removed from the cluster, because nobody would get its changes.
-    else if (this.#groups.hasLeft) source.reply(request.id, REPLY.refused, LEFT)
+    else if (this.#ports.groups.hasLeft) source.reply(request.id, REPLY.refused, LEFT)
     else this.#eventual.request(source, request)
     return true
   }

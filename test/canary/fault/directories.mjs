@@ -1,10 +1,25 @@
 /** Planted bugs that undo one correction each; see `../canaries.mjs`. */
 
 const OUTDATED = 'test/unit/host/log/outdated.test.ts'
+const FOUNDING = 'test/simulation/founding.test.ts'
 const LOCK = 'test/unit/platform/disk/directory-lock.test.ts'
 
 /** @type {import('../../../scripts/canary.mjs').Canary[]} */
 export const FAULTS = [
+  {
+    name: 'take a new node that starts again for one that has lost its charter',
+    file: 'cluster/node/charter.js',
+    find: 'return hasData ?',
+    replace: 'return logged.size > 0 ?',
+    suite: FOUNDING,
+  },
+  {
+    name: 'confirm eventually consistent writes on a node without a cluster',
+    file: 'cluster/node/leaderless.js',
+    find: 'if (!this.#ports.introductions.isFounded)',
+    replace: 'if (false)',
+    suite: FOUNDING,
+  },
   {
     name: 'take a log segment that was cut for one with a torn tail',
     file: 'host/log/segment-files.js',
