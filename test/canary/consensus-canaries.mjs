@@ -6,7 +6,7 @@ export const CONSENSUS_CANARIES = [
     file: 'protocol/raft/voter.js',
     find: 'const granted = free && mayVote &&',
     replace: 'const granted = mayVote &&',
-    seeds: 60,
+    suite: 'test/unit/protocol/raft/raft.test.ts',
   },
   {
     name: 'vote for a log that lacks entries',

@@ -44,14 +44,14 @@ export const DAMAGE_CANARIES = [
     file: 'cluster/node/recovery.js',
     find: 'leader !== undefined && leader !== node)\n',
     replace: 'true)\n',
-    suite: 'test/simulation/damaged-disk.test.ts',
+    suite: 'test/unit/cluster/damaged-replica.test.ts',
   },
   {
     name: 'replace a damaged replica without a note of what it had confirmed',
     file: 'cluster/node/recovery.js',
     find: 'introductions.remember({ damaged }, () => {',
     replace: 'introductions.remember({}, () => {',
-    suite: 'test/simulation/damaged-disk.test.ts',
+    suite: 'test/unit/cluster/damaged-replica.test.ts',
   },
   {
     name: 'keep the old members in the log when a majority is lost',

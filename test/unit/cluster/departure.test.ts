@@ -64,6 +64,19 @@ test('if an operator removes a node and replaces it at the same time, the node l
   expect(membersOf(cluster, 0)).toContain('n4')
 })
 
+test('a new node with the name of a lost founder does not campaign before it has caught up', async () => {
+  const cluster = await clusterOf(3)
+  cluster.crash('n3')
+  await cluster.run(5000)
+  ask(cluster, 'replace', 'n3')
+  await cluster.run(20_000)
+  const successor = cluster.join('n3', 'n1', 'a new directory')
+  for (let steps = 0; steps < 100_000 && !successor.isFounded; steps++) await cluster.run(0.1)
+  for (const computer of cluster.computers.slice(0, 2)) computer.pause()
+  await cluster.run(10_000)
+  expect(new Set([...successor.groups.values()].map(({ core }) => core.role))).toEqual(new Set(['follower']))
+})
+
 test('once a node was removed, the calls of the program in its process fail at once and say so', async () => {
   const cluster = await clusterOf(4)
   const driver = cluster.applicationAt('n4')
