@@ -93,7 +93,7 @@ export const DAMAGE_CANARIES = [
     file: 'cluster/node/charter.js',
     find: 'encodeCharter(LOST_CHARTER)',
     replace: 'encodeCharter(NO_CHARTER)',
-    suite: 'test/simulation/damaged-disk.test.ts',
+    suite: 'test/unit/cluster/node/charter.test.ts',
   },
   {
     name: 'count a vote that the disk has only once',

@@ -94,6 +94,20 @@ describe('a torn write at the end of the log', () => {
     expect(isTroupeError(await refusal(disk.clone()), 'DATA_DAMAGED')).toBe(true)
   })
 
+  test('a later batch reveals damage before it, although the log has not noted yet how far it reaches', async () => {
+    const disk = virtualDisk()
+    const log = await open(disk)
+    append(log, 1, entry(1, 1))
+    const { name, bytes } = newestSegment(disk)
+    const earlier = disk.clone()
+    append(log, 1, entry(2, 1))
+    const at = firstDifference(bytes, newestSegment(disk).bytes) + 70
+    append(log, 1, entry(3, 1))
+    disk.flip(name, at)
+    overwrite(earlier, name, newestSegment(disk).bytes)
+    expect(isTroupeError(await refusal(earlier), 'DATA_DAMAGED')).toBe(true)
+  })
+
   test('if recovery has dropped a batch and the disk later returns it, the batch stays dropped', async () => {
     const disk = virtualDisk()
     const log = await open(disk)
