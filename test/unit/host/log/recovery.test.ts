@@ -6,23 +6,9 @@ import type { TornTail } from '../../../../src/host/log/recovery.ts'
 import type { LogDevice } from '../../../../src/host/log-device.ts'
 import { type DiskOperation, VirtualDisk, type VirtualDiskOptions } from '../../../../src/simulation/world/disk.ts'
 import { append, commit, contents, entry, group, node, open, virtualDisk } from './scene.ts'
+import { firstDifference, newestSegment, overwrite } from './segment-bytes.ts'
 
 const SECTOR = 512
-
-/** The bytes of the newest segment. */
-function newestSegment(disk: VirtualDisk): { readonly name: string; readonly bytes: Uint8Array } {
-  const name =
-    disk
-      .list()
-      .filter((file) => file.startsWith('log-'))
-      .at(-1) ?? ''
-  const file = disk.open(name)
-  return { name, bytes: file.read(0, file.size) }
-}
-
-function overwrite(disk: VirtualDisk, name: string, bytes: Uint8Array): void {
-  disk.open(name).write(0, bytes)
-}
 
 function refusal(disk: VirtualDisk): Promise<unknown> {
   return failure(open(disk))
@@ -418,10 +404,6 @@ describe('a log on a failing disk', () => {
     return new VirtualDisk(options)
   }
 })
-
-function firstDifference(one: Uint8Array, other: Uint8Array): number {
-  return Math.floor(one.findIndex((byte, at) => byte !== other[at]) / SECTOR) * SECTOR
-}
 
 /** The offsets of all header and record bytes, without padding and without the last `butLast` batches. */
 function writtenBytes(disk: VirtualDisk, name: string, butLast = 0): number[] {

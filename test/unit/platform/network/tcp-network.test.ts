@@ -112,8 +112,7 @@ describe('peers', () => {
     }
     const a = await startNode('a', { reclaimer: deadBuffersOf('left') })
     const b = await startNode('b', { reclaimer: deadBuffersOf('came') })
-    // Only one node dials. On a busy machine, a second connection could come late and replace the one with the frames.
-    a.network.dial([b.address])
+    a.network.dial([b.address]) // Not both: on a busy machine, a late second connection would replace the first.
     await until(() => expect(a.log).toEqual(['+b@1']))
     // Various lengths, some of them near the size of the parts in which frames are sent.
     const lengths = Array.from({ length: 300 }, (_, at) => [120_000, (at * 7_919) % 100_000, 65_436 + at][at % 3] ?? 0)
