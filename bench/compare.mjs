@@ -6,11 +6,11 @@
 import { cpuSeconds, idle } from './cpu.mjs'
 import { line } from './line.mjs'
 
-/** V8 optimizes a function after thousands of calls. The warm-up has at least so many for each measured second. */
+/** V8 optimizes a function after thousands of calls. The warm-up makes at least this many per measured second. */
 const WARMING_CALLS = 3000
-/** A turn has at least so many calls for each one in flight, so that its start and its end count little. */
+/** A turn makes at least this many calls per call in flight, so that its start and end hardly affect the result. */
 const LEAST_WAVES = 8
-/** The normal distribution has 95 % of its values within so many standard deviations. */
+/** The normal distribution has 95 % of its values within this many standard deviations. */
 const DEVIATIONS = 1.96
 
 /** @typedef {{ system: { name: string }, client: import('./conversation.mjs').Conversation, servers: number[] }} Version */

@@ -71,7 +71,7 @@ export class TurnoverMap<Key, Value> {
     this.#entries = new Map()
   }
 
-  /** Yields the entries, oldest first. Skips those that are deleted meanwhile, and may skip those that are set. */
+  /** Yields the entries, oldest first. Skips those that are deleted meanwhile, and may skip new ones. */
   *[Symbol.iterator](): Generator<readonly [Key, Value]> {
     for (const entry of this.#entries) if (this.#entries.get(entry[0]) === entry[1]) yield entry
   }

@@ -56,7 +56,7 @@ type Executing = Pick<Hosted<never, never, never, never, never>, 'isBehind' | 'e
 /** The writes that one commit of the log makes durable, and the messages that wait for it. */
 interface Batch<Slot> {
   readonly number: number
-  /** The writes in their order: the replica, and the position that it has reached with each. */
+  /** The writes in order. Each one names its replica, and how far that replica has written. */
   readonly written: { readonly slot: Slot; readonly upTo: Written }[]
   readonly held: (() => void)[]
 }

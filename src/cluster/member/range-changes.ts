@@ -28,7 +28,7 @@ export interface RangeChangesPorts {
 }
 
 const MOST_RANGES = 4096
-/** The shard map is one value of the meta group. The rest of that value is left for changes of members. */
+/** The meta group stores the shard map as one value. A quarter of its size limit stays free for membership changes. */
 const MOST_BYTES = (VALUE_LIMIT_BYTES * 3) / 4
 const NOBODY = { reply: (): void => undefined }
 

@@ -76,7 +76,7 @@ export async function replaceDamagedCharter(store: CharterStore, hasOthers: bool
   }
 }
 
-/** Returns the charter of a node without this file: the node is new, unless its log has data of a cluster. */
+/** Returns the charter for a node without the file `charter`. The node is new, unless its log has a cluster's data. */
 export function absentCharter(logged: LogDevice['recovered']): Charter {
   // A new node already opens its local stores, and notes its random number in the store of registers.
   const hasData = [...logged].some(

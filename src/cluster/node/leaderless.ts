@@ -121,7 +121,7 @@ export class Leaderless {
   /** Answers a request. False if its operation belongs to another part, or is unknown. */
   answer(source: ReplyTarget, request: Request): boolean {
     if (request.operation !== OPERATION.register && request.operation !== OPERATION.eventual) return false
-    // A node without a cluster has none of its data, and may never become a member. The client asks another node.
+    // A new node has no data yet, and may never become a member. So it sends the client to another node.
     if (!this.#ports.introductions.isFounded) source.reply(request.id, REPLY.notLeader, leaderHint(undefined))
     else if (request.operation === OPERATION.register) {
       const isFirst = !this.#registers.isUsed

@@ -190,7 +190,7 @@ export const TOPIC_DELETES: readonly Case[] = topicCases({
   },
   async 'a subscription that waits on an empty topic ends with CLOSED when the topic is deleted'(scene) {
     const ended = checkRejects(scene.subscribe({ from: 'earliest' }).next(), 'CLOSED')
-    // A new cluster elects its leaders first. The subscription needs its time after that.
+    // This call waits until a new cluster has leaders. Only then can the subscription begin.
     await scene.driver.topicAdmin.topics({})
     await scene.sleep(500)
     await scene.driver.topicAdmin.delete(scene.name, {})

@@ -14,7 +14,7 @@ export function bugOf(event: NodeEvent, mayFail: boolean): unknown {
       return event.error
     case 'failed':
       return mayFail ? undefined : event.error
-    // With an index, the replica has another state than the others. Its repair would hide the bug.
+    // An error with a log index means that the replica has diverged. A repair would hide that bug.
     case 'damaged':
       return event.error.details.index === undefined ? undefined : event.error
     case 'undecided':

@@ -11,9 +11,9 @@ import type { Restored, SavedBackup } from '../workload/workload.ts'
 import { QUIET, type Scenario } from '../world/scenario.ts'
 
 const START_MS: Millis = 3000
-/** A node crashes at most so long after the restoration has begun, which is mostly before its end. */
+/** One node crashes within this time after the restoration begins. The restoration usually takes longer. */
 const CRASH_MS: Millis = 100
-/** How long the outboxes of restored shards get to deliver what was on its way. */
+/** How long the check waits for restored shards to deliver the messages in their outboxes. */
 const DELIVERY_MS: Millis = 5000
 const LONGEST_MS: Millis = 120_000
 

@@ -131,7 +131,7 @@ const CALM_MS: Millis = 2000
 const LIVENESS_MS: Millis = 90_000
 /** How long programs may take to return when all work is done. */
 const RETURN_MS: Millis = 30_000
-/** How often replicas compare their states in the workload of an operator. */
+/** How often replicas compare their states in the `backup` workload. */
 const COMPARE_MS: Millis = 4000
 const MOST_REPORTED = 3
 

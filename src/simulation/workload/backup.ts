@@ -1,7 +1,7 @@
 /**
- * The `backup` workload: an operator makes backups while programs change all kinds of data. A backup must have each
- * write that was acknowledged before it began, as one cut over all shards: no step without the steps before it, and each
- * message that was on its way between two shards exactly once.
+ * The `backup` workload: an operator makes backups while programs change all kinds of data. A backup must contain
+ * each write that was acknowledged before the backup began. It must be a consistent cut over all shards: if it contains
+ * a step, it contains all earlier steps. It must contain each message that was in transit between shards exactly once.
  */
 
 import type { Millis } from '../../base/time.ts'
@@ -27,7 +27,7 @@ const TOKENS = 8
 const PAUSE_MS: Millis = 150
 /** How long the auditor waits until all nodes have the changes of eventually consistent maps. */
 const SPREAD_MS: Millis = 20_000
-/** The errors of calls before all nodes of a new cluster have agreed on the level of its commands. */
+/** Calls fail with these errors until the nodes of a new cluster have agreed on a command level. */
 const NOT_AGREED = ['UNSUPPORTED', 'VERSION_SKEW'] as const
 
 interface Log {
@@ -57,7 +57,7 @@ export function backupWorkload({ random }: WorkloadPorts): Workload {
     needsAll: true,
     isDone: () => log.isAudited,
     judge: () => [],
-    // One backup from the time of the faults, and the last one.
+    // The simulation restores one random backup from the time of the faults, and the last backup.
     backups: () => log.backups.filter((_, at, { length }) => at === length - 1 || at === chosen % (length - 1)),
     history: log.history,
   }
@@ -125,13 +125,13 @@ async function judge(
   ]
   const found = await readLeaderless(troupe)
   const saved = before.leaderless ?? found
-  // Only a majority stores a register for certain, so a single node may lack some.
+  // A write of a register needs only a majority, so a single node may lack some registers.
   const kinds = subject === 'recovered node' ? (['eventual maps'] as const) : (['registers', 'eventual maps'] as const)
   const changed = kinds.filter((kind) => found[kind] !== saved[kind])
   return [...broken, ...changed.map((kind) => `the ${kind} are ${found[kind]}, and were ${saved[kind]}`)]
 }
 
-/** The numbers must be 0, 1, 2 and so on, each once, and at least those that were acknowledged. */
+/** Checks that the numbers count up from 0 without a gap or a repetition, and include all acknowledged ones. */
 function judgeSeries(what: string, found: readonly number[], acknowledged: number): readonly string[] {
   if (found.length >= acknowledged && found.every((number, at) => number === at)) return []
   return [`the ${what} are [${found.join(' ')}], and ${acknowledged} were acknowledged before the backup`]

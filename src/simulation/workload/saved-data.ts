@@ -74,7 +74,7 @@ export async function readTokens(troupe: Troupe): Promise<readonly number[]> {
   return found.sort(ascending)
 }
 
-/** The maps that have no leader, as texts that are equal for equal data. */
+/** The content of the leaderless maps as text. Equal data gives equal text. */
 export type Leaderless = Readonly<Record<'registers' | 'eventual maps', string>>
 
 export async function readLeaderless(troupe: Troupe): Promise<Leaderless> {

@@ -21,12 +21,15 @@ export interface Workload {
   isDone(): boolean
   /** Checks what the programs saw. Returns a sentence for each broken promise. */
   judge(): readonly string[]
-  /** The backups that are restored into new clusters at the end. */
+  /** Returns the backups that the simulation restores into new clusters at the end. */
   backups?(): readonly SavedBackup[]
   readonly history: readonly object[]
 }
 
-/** What has the data of a backup: a new cluster, or later its one node that went on without the others. */
+/**
+ * The simulation checks a backup twice. First it restores the backup into a new cluster. Then it stops all nodes, and
+ * recovers one of them as a cluster of its own.
+ */
 export type Restored = 'restored cluster' | 'recovered node'
 
 export interface SavedBackup {

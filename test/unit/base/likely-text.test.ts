@@ -3,7 +3,7 @@ import { ByteReader, ByteWriter } from '../../../src/base/bytes.ts'
 
 const TEXTS = ['', 'a', 'ab', 'ac', 'abc', 'é', 'Ã©', '😀']
 
-test('a reader that expects a text reads the same as one that does not, also from cut data and at a limit', () => {
+test('`likelyText` gives the same result as `text`, also for truncated data and at the size limit', () => {
   const outcome = (read: (reader: ByteReader) => string, bytes: Uint8Array): unknown => {
     const reader = new ByteReader(bytes)
     try {

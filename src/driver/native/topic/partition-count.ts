@@ -35,7 +35,7 @@ function readTopic(reader: ByteReader): { readonly name: string; readonly partit
   return { name: reader.text(), partitions: decodeTopicSettings(reader).partitions }
 }
 
-/** A text that comes before this name, and after all earlier names. */
+/** Returns a text that sorts directly before this name. */
 function justBefore(name: string): string {
   return name.slice(0, -1) + String.fromCharCode(name.charCodeAt(name.length - 1) - 1, 0xffff)
 }

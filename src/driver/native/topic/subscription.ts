@@ -189,7 +189,7 @@ export class GrouplessSubscription implements FeedSource, BatchHandler {
     }
   }
 
-  /** Reads the further partitions of a topic that the cluster had dropped, and that has come back with more of them. */
+  /** Starts readers for additional partitions. A topic that the cluster has dropped can return with more partitions. */
   #widen({ name, rules: { partitions } }: NamedTopic): void {
     const readers = this.#readers.get(name) ?? []
     if (readers.length === 0 || readers.length >= partitions || this.#over.signal.aborted) return

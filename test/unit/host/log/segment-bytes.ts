@@ -1,4 +1,4 @@
-/** Reads and changes the bytes of log files behind the back of their log. */
+/** Helps tests to read and damage the bytes of log files. */
 
 import { SECTOR } from '../../../../src/host/log/format.ts'
 import type { VirtualDisk } from '../../../../src/simulation/world/disk.ts'
