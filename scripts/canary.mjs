@@ -36,6 +36,8 @@ const isReplay = process.argv.includes('--found')
 /** Which seed finds which planted bug. */
 const FOUND = join(root, 'test/canary/found.json')
 const HEALTHY_SEEDS = 60
+/** A bug can put a test into an endless loop, which no timeout of the test ends. */
+const LONGEST_SUITE_MS = 240_000
 const VITEST = join(root, 'node_modules/vitest/vitest.mjs')
 
 /** @type {readonly Canary[]} */
@@ -54,6 +56,14 @@ writeFileSync(join(scratch, 'package.json'), '{ "type": "module" }\n')
 // One copy for all runs, so that a build in the meantime changes nothing here.
 cpSync(join(root, 'dist'), join(scratch, 'dist'), { recursive: true })
 let failures = 0
+/** @type {Set<() => void>} Each function kills one run. Runs have process groups of their own, which Ctrl-C does not reach. */
+const running = new Set()
+for (const signal of ['SIGINT', 'SIGTERM'])
+  process.once(signal, () => {
+    for (const kill of running) kill()
+    rmSync(scratch, { recursive: true, force: true })
+    process.exit(1)
+  })
 try {
   if (isBlind) await searchForBugs(chosen, plantTogether, note)
   else if (isReplay) {
@@ -234,7 +244,9 @@ async function simulate(dist, seeds, options) {
  */
 async function test(dist, suites) {
   const config = join(root, 'test/canary/vitest.config.mjs')
-  const { code, output } = await run([VITEST, 'run', '--config', config, ...suites], { CANARY_DIST: dist })
+  const words = [VITEST, 'run', '--config', config, ...suites]
+  const { code, output } = await run(words, { CANARY_DIST: dist }, suites.length * LONGEST_SUITE_MS)
+  if (code === null) return { isFound: false, where: 'by its suite', reason: 'the suite did not end', output }
   // A suite that could not start has not found the bug.
   const failed = /^ *FAIL +\S+ > (.*)/m.exec(output)?.[1]
   return { isFound: code !== 0 && failed !== undefined, where: 'by its suite', reason: failed ?? '', output }
@@ -243,12 +255,22 @@ async function test(dist, suites) {
 /**
  * @param {string[]} words
  * @param {Record<string, string>} [environment]
+ * @param {number} [limitMs] the time after which the process and its children are killed
  * @returns {Promise<{ code: number | null, output: string }>}
  */
-function run(words, environment) {
+function run(words, environment, limitMs) {
   const env = { ...process.env, NO_COLOR: '1', ...environment }
-  const child = spawn(process.execPath, words, { cwd: root, env, stdio: ['ignore', 'pipe', 'pipe'] })
+  const child = spawn(process.execPath, words, { cwd: root, env, stdio: ['ignore', 'pipe', 'pipe'], detached: true })
+  const kill = () => process.kill(-Number(child.pid), 'SIGKILL')
+  const timer = limitMs === undefined ? undefined : setTimeout(kill, limitMs)
+  running.add(kill)
   let output = ''
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk))
-  return new Promise((resolve) => child.on('close', (code) => resolve({ code, output })))
+  return new Promise((resolve) =>
+    child.on('close', (code) => {
+      clearTimeout(timer)
+      running.delete(kill)
+      resolve({ code, output })
+    }),
+  )
 }
