@@ -15,7 +15,12 @@ import { queueColumns } from './queues.tsx'
 
 /** The most columns for links. With more nodes, a column for each link would be too wide. */
 const MOST_LINK_COLUMNS = 5
-const TONES: Readonly<Record<NodeAnswer['state'], Tone>> = { up: 'good', recovering: 'warning', down: 'bad' }
+const TONES: Readonly<Record<NodeAnswer['state'], Tone>> = {
+  up: 'good',
+  starting: 'warning',
+  recovering: 'warning',
+  down: 'bad',
+}
 const EXTENTS = { all: 'yes', some: 'for some keys', none: 'no' } as const
 const WRITTEN = [['All nodes', 'chart-1', 'troupe_log_bytes_total']] as const
 const CORES = [['All nodes', 'chart-1', 'troupe_cpu_seconds_total']] as const

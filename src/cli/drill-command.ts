@@ -1,6 +1,7 @@
 /** `troupe drill split`: cuts the network between nodes for a while, and reports what each side does meanwhile. */
 
 import { badArgument } from '../base/argument.ts'
+import { isServing } from '../command/status.ts'
 import type { ClusterStatus } from '../driver/contract.ts'
 import type { NodeClient } from '../platform/node-client.ts'
 import { LONGEST_SPLIT_MS } from '../telemetry/node/question.ts'
@@ -83,7 +84,7 @@ function apartOf({ members }: ClusterStatus, apart: readonly string[]): readonly
   const names = members.map(({ node }) => node)
   const unknown = apart.find((node) => !names.includes(node))
   if (unknown !== undefined) throw badArgument('a node of the drill', `one of ${names.join(', ')}`, unknown)
-  const down = members.find(({ state }) => state !== 'up')
+  const down = members.find((member) => !isServing(member))
   if (down !== undefined)
     throw badArgument('the state of each node before a drill', "'up'", down.state, { remedy: `start ${down.node}` })
   if (apart.length > 0 && new Set(apart).size < names.length) return apart

@@ -1,6 +1,7 @@
 /** Finds the sides of a cut network, and says what each of them accepts. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
+import { isServing } from '../command/status.ts'
 import type { Acceptance, ClusterStatus } from '../driver/contract.ts'
 import type { ClientOptions, Terminal } from './command.ts'
 import { columns, elapsed } from './text.ts'
@@ -24,7 +25,7 @@ export async function sidesOf(
   const sides = new Map<string, Side>()
   for (const found of [status, ...others]) {
     if (found?.accepts === undefined) continue
-    const nodes = found.members.filter(({ state }) => state === 'up').map(({ node }) => node)
+    const nodes = found.members.filter(isServing).map(({ node }) => node)
     if (!sides.has(nodes.join())) sides.set(nodes.join(), { nodes, accepts: found.accepts })
   }
   return [...sides.values()]

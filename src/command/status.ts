@@ -54,10 +54,13 @@ export interface MemberStatus {
   /** The `host:port` at which the other members reach it. */
   readonly address: string
   /**
+   * `'starting'`: the node has started again and serves, but has not caught up with its leaders yet. So it is not known
+   * yet whether its data directory is complete. This usually ends within a second.
+   *
    * `'recovering'`: the node started with an older copy of its data directory, and the other members are bringing it up
    * to date.
    */
-  readonly state: 'up' | 'down' | 'recovering'
+  readonly state: 'up' | 'down' | 'starting' | 'recovering'
   /** How many times the node has started; 0 if the answering node has not heard from it. */
   readonly generation: number
   /** Whether the node leaves the cluster, as soon as other nodes have its data. Undefined means no. */
@@ -128,4 +131,9 @@ export interface ConsumerStatus {
   readonly unsettled: number
   /** How long the consumer has had its oldest unsettled message; 0 if it has none. */
   readonly oldestUnsettledMs: Millis
+}
+
+/** Whether a member answers and votes. A node that is starting does both. */
+export function isServing({ state }: Pick<MemberStatus, 'state'>): boolean {
+  return state === 'up' || state === 'starting'
 }

@@ -3,6 +3,7 @@
 import { checkDuration, refuseUnknownOptions } from '../base/argument.ts'
 import { isTroupeError } from '../base/error.ts'
 import type { Millis } from '../base/time.ts'
+import { isServing } from '../command/status.ts'
 import { pause, type WaitingParts } from '../data/waiting.ts'
 import type { CallOptions, ClusterStatus, GroupStatus } from '../driver/contract.ts'
 
@@ -87,7 +88,7 @@ export class HealthChecks {
 }
 
 export function writeProblems({ members, groups }: ClusterStatus): readonly WriteProblem[] {
-  const down = new Set(members.filter(({ state }) => state !== 'up').map(({ node }) => node))
+  const down = new Set(members.filter((member) => !isServing(member)).map(({ node }) => node))
   const hasQuorum = ({ replicas }: GroupStatus): boolean =>
     replicas.length === 0 || replicas.filter((node) => !down.has(node)).length * 2 > replicas.length
   const lost = groups.filter((group) => !hasQuorum(group))

@@ -1,5 +1,6 @@
 /** Finds the problems that the status, the queues and the log of a cluster show by themselves. */
 
+import { isServing } from '../command/status.ts'
 import type { ClusterStatus, NamedQueueStats } from '../driver/contract.ts'
 import { namesOf, writeProblems } from '../runtime/health.ts'
 import type { LogEvent } from '../telemetry/log/event.ts'
@@ -30,7 +31,7 @@ export function findProblems({ status, events, queues = [] }: Situation): readon
 
 function nodeProblems({ members }: ClusterStatus): readonly Found[] {
   return members.flatMap(({ node, address, state }): readonly Found[] => {
-    if (state === 'up') return []
+    if (isServing({ state })) return []
     if (state === 'recovering') {
       const message = `${node} has an older copy of its data. The other nodes bring it up to date.`
       return [{ code: 'NODE_RECOVERING', severity: 'warning', message }]

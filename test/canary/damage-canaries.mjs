@@ -14,8 +14,8 @@ export const DAMAGE_CANARIES = [
   {
     name: 'stay silent when a damaged replica gives up its leadership',
     file: 'protocol/raft/recovery.js',
-    find: "if (recovery.cause === 'damaged')\n        resign(replica, recovery);",
-    replace: "if (recovery.cause === 'damaged')\n        return;",
+    find: 'if (replica.leader === undefined)\n        announceResignation(replica);',
+    replace: '',
     suite: RAFT,
   },
   {

@@ -52,6 +52,23 @@ describe.each(backUps)('a node that is restored from a copy that was made %s', (
     await write(20, 30)
     expect(await scene.count(map)).toBe(30)
   })
+
+  test('no node shows the restored node as up before it has all writes again', async () => {
+    const { node } = await restored(backUp)
+    const commits = (asked: NodeId): number[] => scene.cluster.status(asked)?.groups.map((one) => one.commitIndex) ?? []
+    await scene.pass(2000)
+    const committed = commits(scene.leader)
+    scene.cluster.restore(node)
+    const seen = new Set<string | undefined>()
+    for (let waited = 0; waited < 6000; waited++) {
+      await scene.pass(1)
+      const shown = scene.cluster.nodes.map(states)
+      const isWhole = committed.every((index, at) => (commits(node)[at] ?? 0) >= index)
+      for (const all of isWhole ? [] : shown) seen.add(Object.values(all).join())
+    }
+    expect(seen).not.toContain('up,up,up')
+    expect(states(scene.leader)).toEqual({ n1: 'up', n2: 'up', n3: 'up' })
+  })
 })
 
 test('a node whose log lacks its end gets the missing entries from the others', async () => {

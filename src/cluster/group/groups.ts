@@ -202,6 +202,12 @@ export class Groups {
     return [...this.#all.values()].some(({ core }) => core.isNew)
   }
 
+  /** Whether each replica that has not failed has had all writes of its group at some time since this node started. */
+  get wereCurrent(): boolean {
+    if (this.#shardMap === undefined) return false
+    return [...this.#all.values()].every(({ failure, ageMs }) => failure !== undefined || ageMs < Infinity)
+  }
+
   /** Which part of their logs the replicas have executed since this node started, from 0 to 1. */
   get loaded(): number {
     const loading = [...this.#all.values()].filter(({ isLoaded }) => !isLoaded)

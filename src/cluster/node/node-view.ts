@@ -21,5 +21,7 @@ export interface NodeView {
   /** The nodes that store Paxos registers; undefined before the first use. */
   readonly acceptors: Acceptors | undefined
   /** The state of a member, as this node sees it. */
-  state(node: NodeId): MemberStatus['state']
+  state(node: NodeId): Exclude<MemberStatus['state'], 'starting'>
+  /** Whether each replica of a member has had all writes of its group at some time since the member started. */
+  hasCaughtUp(node: NodeId): boolean
 }

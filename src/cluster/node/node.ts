@@ -4,7 +4,6 @@ import type { TroupeError } from '../../base/error.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../base/identity.ts'
 import type { Millis, Timer } from '../../base/time.ts'
 import type { MemberProgress } from '../../command/member.ts'
-import type { MemberStatus } from '../../command/status.ts'
 import { Host } from '../../host/host.ts'
 import type { RaftEvent, RaftMessage, RaftOutput, RaftRequest, RaftWrite } from '../../protocol/raft/message.ts'
 import type { Channel } from '../../wire/channel.ts'
@@ -25,6 +24,7 @@ import { Introductions } from './introductions.ts'
 import { Leaderless } from './leaderless.ts'
 import { Leaders } from './leaders.ts'
 import { NodeLiveness } from './liveness.ts'
+import type { NodeView } from './node-view.ts'
 import type { NodePorts } from './ports.ts'
 import { Readiness } from './readiness.ts'
 import { NodeRecovery } from './recovery.ts'
@@ -104,9 +104,7 @@ export class ClusterNode {
     this.#comparisons = new Comparisons({ ...own, peers: this.#introductions }, settings.compaction?.compareMs)
     this.#leaderless = this.#newLeaderless()
     this.#announcer = new Announcer(this.#groups, this.#transport)
-    this.#readiness = new Readiness((peer, isReady) =>
-      this.#transport.sendFrame(peer, Uint8Array.of(FRAME.readiness, isReady ? 1 : 0)),
-    )
+    this.#readiness = new Readiness((to, bits) => this.#transport.sendFrame(to, Uint8Array.of(FRAME.readiness, bits)))
     this.#health = this.#newHealth()
     this.#leaders = new Leaders(this.#groups, { liveness: this.#liveness, readiness: this.#readiness }, settings.node)
     this.#router = new Router({
@@ -401,7 +399,7 @@ export class ClusterNode {
   #frame(from: NodeId, frame: Uint8Array): void {
     if (frame[0] === FRAME.snapshot || frame[0] === FRAME.snapshotReply) this.#exchange.frame(from, frame)
     else if (frame[0] === FRAME.digest) this.#comparisons.received(from, frame)
-    else if (frame[0] === FRAME.readiness) this.#readiness.heard(from, frame[1] === 1)
+    else if (frame[0] === FRAME.readiness) this.#readiness.heard(from, frame[1] ?? 0)
     else if (frame[0] === FRAME.leaders) {
       if (!this.#leaders.announced(from, readAnnouncement(frame))) return
       this.#isTopologyStale = true
@@ -447,7 +445,7 @@ export class ClusterNode {
   #reviewLeaders(reviewed?: Iterable<Group>): boolean {
     const isDiskWell = !this.#host.hasStalled(this.settings.timing.electionTimeoutMs)
     this.#hasArrived ||= this.#groups.shardMap !== undefined && !this.#groups.hasNew
-    this.#readiness.review(isDiskWell && this.loaded === 1 && this.#hasArrived)
+    this.#readiness.review(isDiskWell && this.loaded === 1 && this.#hasArrived, () => this.#groups.wereCurrent)
     return this.#leaders.review(this.#ports.clock.now(), isDiskWell, reviewed)
   }
 
@@ -459,7 +457,7 @@ export class ClusterNode {
     this.#snapshotter.review(this.#groups.all)
   }
 
-  #view(): Parameters<typeof statusOf>[0] {
+  #view(): NodeView {
     return {
       settings: this.settings,
       identity: this.#introductions.identity,
@@ -470,11 +468,12 @@ export class ClusterNode {
       leaders: this.#leaders,
       acceptors: this.#leaderless.registers.acceptors,
       state: (node) => this.#stateOf(node),
+      hasCaughtUp: (node) => this.#readiness.hasCaughtUp(node === this.settings.node ? undefined : node),
     }
   }
 
   /** Returns the state of a node. A peer that is connected but was rejected or hangs counts as down. */
-  #stateOf(node: NodeId): MemberStatus['state'] {
+  #stateOf(node: NodeId): ReturnType<NodeView['state']> {
     const isPeer = node !== this.settings.node
     if (isPeer && !(this.#transport.isTrusted(node) && this.#liveness.hasAnswered(node))) return 'down'
     return this.#introductions.isRecovering(node) ? 'recovering' : 'up'

@@ -21,6 +21,12 @@ function hasQuorum(view: NodeView, { incoming, outgoing }: Voters): boolean {
   return isMajority(incoming) && isMajority(outgoing)
 }
 
+/** Whether this node reaches a majority of the voters of each group. */
+export function hasQuorums(view: NodeView): boolean {
+  const ids = [META_GROUP, ...(view.groups.shardMap?.groups ?? []).map(({ group }) => group)]
+  return ids.every((id) => hasQuorum(view, votersOf(view, id)))
+}
+
 /**
  * Reads a request for a local read. Undefined if only a node that is cut off from its group may answer it, and this one
  * is not.

@@ -1,16 +1,23 @@
 /**
  * Tells the other nodes whether this node is ready to lead, and knows whether they are. A node is ready when it has
  * loaded its data and its disk responds.
+ *
+ * The same report says whether the node has caught up since its start. Until then nobody knows whether its data
+ * directory is complete.
  */
 
 import type { NodeId } from '../../base/identity.ts'
 
-export class Readiness {
-  readonly #tell: (peer: NodeId, isReady: boolean) => void
-  readonly #peers = new Map<NodeId, boolean>()
-  #isReady = false
+/** The bits of a report. */
+export const READY = 1
+const CAUGHT_UP = 2
 
-  constructor(tell: (peer: NodeId, isReady: boolean) => void) {
+export class Readiness {
+  readonly #tell: (peer: NodeId, report: number) => void
+  readonly #peers = new Map<NodeId, number>()
+  #report = 0
+
+  constructor(tell: (peer: NodeId, report: number) => void) {
     this.#tell = tell
   }
 
@@ -20,33 +27,40 @@ export class Readiness {
    * @param tells false for an earlier version, which does not report its readiness and counts as ready
    */
   met(peer: NodeId, tells: boolean): void {
-    this.#peers.set(peer, !tells)
-    this.#tell(peer, this.#isReady)
+    this.#peers.set(peer, tells ? 0 : READY | CAUGHT_UP)
+    this.#tell(peer, this.#report)
   }
 
   lost(peer: NodeId): void {
     this.#peers.delete(peer)
   }
 
-  heard(peer: NodeId, isReady: boolean): void {
-    if (this.#peers.has(peer)) this.#peers.set(peer, isReady)
+  heard(peer: NodeId, report: number): void {
+    if (this.#peers.has(peer)) this.#peers.set(peer, report)
   }
 
   /** Whether a member is connected, and its last report said that it is ready. */
   isReady(peer: NodeId): boolean {
-    return this.#peers.get(peer) ?? false
+    return ((this.#peers.get(peer) ?? 0) & READY) !== 0
   }
 
   get ready(): readonly NodeId[] {
     return [...this.#peers.keys()].filter((peer) => this.isReady(peer))
   }
 
+  /** Whether a peer has reported that it has caught up since its start. Without a peer: whether this node has. */
+  hasCaughtUp(peer?: NodeId): boolean {
+    return ((peer === undefined ? this.#report : (this.#peers.get(peer) ?? 0)) & CAUGHT_UP) !== 0
+  }
+
   /**
    * Sends this node's readiness to all peers, even if it is unchanged, because a peer ignores it until it trusts this
    * node.
+   *
+   * @param isCurrent says whether each replica has had all writes of its group; not called after it has once said so
    */
-  review(isReady: boolean): void {
-    this.#isReady = isReady
-    for (const peer of this.#peers.keys()) this.#tell(peer, isReady)
+  review(isReady: boolean, isCurrent: () => boolean): void {
+    this.#report = (isReady ? READY : 0) | (this.hasCaughtUp() || isCurrent() ? CAUGHT_UP : 0)
+    for (const peer of this.#peers.keys()) this.#tell(peer, this.#report)
   }
 }

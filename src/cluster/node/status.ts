@@ -2,20 +2,20 @@
 
 import { ByteWriter } from '../../base/bytes.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../base/identity.ts'
-import type { ClusterStatus } from '../../command/status.ts'
+import type { ClusterStatus, MemberStatus } from '../../command/status.ts'
 import { NO_RANGES } from '../../sharding/ranges.ts'
 import { NO_SHARD } from '../../wire/request.ts'
 import { type ShardOwner, writeTopology } from '../../wire/topology.ts'
 import type { Groups } from '../group/groups.ts'
 import type { NodeView } from './node-view.ts'
-import { acceptanceOf } from './reach.ts'
+import { acceptanceOf, hasQuorums } from './reach.ts'
 
 export function statusOf(view: NodeView): ClusterStatus {
   const { settings, groups } = view
   const members = groups.memberList.members.map(({ node, departure }) => ({
     node,
     address: view.addresses.get(node) ?? '',
-    state: view.state(node as NodeId),
+    state: stateOf(view, node as NodeId),
     generation: view.generations.get(node) ?? 0,
     ...(departure === undefined ? {} : { isLeaving: true }),
   }))
@@ -28,6 +28,16 @@ export function statusOf(view: NodeView): ClusterStatus {
     groups: groupIds(groups).flatMap((id) => groupStatus(view, id)),
     accepts: acceptanceOf(view),
   }
+}
+
+/**
+ * A node that has restarted may have an older copy of its directory, which shows only when its leaders compare logs.
+ * While a group has no majority, no leader can do that, and the status says which nodes are down.
+ */
+function stateOf(view: NodeView, node: NodeId): MemberStatus['state'] {
+  const state = view.state(node)
+  const isUnchecked = (view.generations.get(node) ?? 0) > 1 && !view.hasCaughtUp(node)
+  return state === 'up' && isUnchecked && view.groups.members.length > 1 && hasQuorums(view) ? 'starting' : state
 }
 
 /** Encodes the topology, the answer with the status `REPLY.topology`. */

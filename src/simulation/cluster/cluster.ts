@@ -7,7 +7,7 @@ import type { Millis } from '../../base/time.ts'
 import { ClusterNode } from '../../cluster/node/node.ts'
 import type { NodeEvent } from '../../cluster/node/ports.ts'
 import type { Level } from '../../command/level.ts'
-import type { ClusterStatus } from '../../command/status.ts'
+import { type ClusterStatus, isServing } from '../../command/status.ts'
 import { type NativeDriver, nativeDriver } from '../../driver/native/native.ts'
 import type { PieceSizes } from '../../driver/native/queue/large.ts'
 import type { NoteFile } from '../../host/port.ts'
@@ -26,6 +26,7 @@ import { SimulatedNetwork } from '../world/network.ts'
 import type { Scenario } from '../world/scenario.ts'
 import { type OpenStorage, Storage } from '../world/storage.ts'
 import { Trace } from '../world/trace.ts'
+import { countEvent } from './event-coverage.ts'
 import { askMembers, replaceMember } from './operator.ts'
 import { resourcesOf } from './resources.ts'
 import { addressOf, directoryOf, newSite, recoverSite, type Site, settingsOf } from './site.ts'
@@ -358,7 +359,7 @@ export class SimulatedCluster implements Victim {
     const others = this.nodes.filter((other) => other !== node)
     return others.every((other) => {
       const member = this.status(other)?.members.find((known) => known.node === node)
-      return generation !== undefined && member?.state === 'up' && member.generation === generation
+      return member !== undefined && isServing(member) && member.generation === generation
     })
   }
 
@@ -413,27 +414,22 @@ export class SimulatedCluster implements Victim {
         if (question.type !== 'facts') reply(null)
         else node.measure(question.sampleMs, (measured) => reply({ ...measured, received: now, answered: now }))
       },
-      fatal: (error: unknown) => this.#stopped(site, error),
+      fatal: (error: unknown) => {
+        this.#stopped(site, error)
+        if (computer.isOff) throw new PowerCut(`${id} has stopped, so its callers must not use its disk again`)
+      },
       observe: (event: NodeEvent) => {
         this.failure ??= bugOf(event, site.isBroken || computer.isOff)
         if (event.type === 'raft' && event.event.type === 'forgot' && !site.isRestored)
           this.failure ??= `${id} lost entries of group ${event.group} that it had confirmed`
-        if (event.type === 'recovered' && event.node === id) {
-          this.#caughtUp(site)
-          this.coverage.reached('node-recovered')
-        }
+        if (event.type === 'recovered' && event.node === id) this.#caughtUp(site)
         if (event.type === 'outdated' && event.node === id) site.isOutdated = true
         if (event.type === 'damaged') {
           site.isOutdated = true
           this.#invariants.restored(id)
         }
-        if (event.type === 'repaired') {
-          this.coverage.reached('replica-repaired')
-          if (node.isWhole && !site.isCopy) this.#caughtUp(site)
-        }
-        if (event.type === 'disconnected') this.coverage.reached('connection-lost')
-        if (event.type === 'mended') this.coverage.reached('piece-mended')
-        if (event.type === 'raft' && event.event.type === 'truncated') this.coverage.reached('tail-truncated')
+        if (event.type === 'repaired' && node.isWhole && !site.isCopy) this.#caughtUp(site)
+        countEvent(this.coverage, id, event)
       },
     }
     const node = new ClusterNode(ports, settingsOf(site, storage, { scenario: this.scenario, nodes: this.nodes }))
@@ -463,7 +459,7 @@ export class SimulatedCluster implements Victim {
       this.queue.at(this.queue.now() + START_AGAIN_MS, () => this.restart(site.id))
       return
     }
-    if (!(error instanceof TroupeError && error.code === 'DISK_FAILED')) {
+    if (!isTroupeError(error, 'DISK_FAILED')) {
       this.failure ??= error
       return
     }
@@ -501,7 +497,7 @@ export class SimulatedCluster implements Victim {
     try {
       task()
     } catch (error) {
-      this.failure ??= error
+      if (!(error instanceof PowerCut)) this.failure ??= error
     }
   }
 }

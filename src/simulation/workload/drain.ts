@@ -18,6 +18,8 @@ import type { Workload, WorkloadPorts } from './workload.ts'
 const jobs = defineQueue<string>('drained', { order: 'none', lease: 600_000, maxAttempts: 10_000 })
 const WORKERS = 2
 const CALL_MS: Millis = 5000
+/** The longest time that a handler takes once the faults are over. */
+const CLOSING_WORK_MS: Millis = 50
 
 interface Shape {
   readonly pauseMs: Millis
@@ -96,7 +98,7 @@ interface Parts {
 }
 
 async function workAndDrain(name: string, { troupe, context, shape, log }: Parts): Promise<void> {
-  const { random, sleep, now } = context
+  const { random, sleep, now, closing } = context
   const { concurrency, prefetch, timeoutMs } = shape
   const worker = troupe.queue(jobs).work(
     async ({ id, value, attempt: count }) => {
@@ -110,7 +112,8 @@ async function workAndDrain(name: string, { troupe, context, shape, log }: Parts
         returnedAt: Number.POSITIVE_INFINITY,
       }
       log.events.push(run)
-      await sleep(random.below(shape.workMs))
+      // The run has a time limit at its end, which slow handlers could miss with a long queue.
+      await sleep(random.below(closing.aborted ? Math.min(shape.workMs, CLOSING_WORK_MS) : shape.workMs))
       run.returnedAt = now()
     },
     { concurrency, prefetch, consumer: name },

@@ -3,6 +3,7 @@
  * nodes.
  */
 
+import { isServing } from '../../command/status.ts'
 import { defineMap } from '../../data/map.ts'
 import type { Troupe } from '../../runtime/troupe.ts'
 import type { ProgramContext } from '../cluster/program.ts'
@@ -44,7 +45,7 @@ async function place(
   { tenant, coverage }: { readonly tenant: string; readonly coverage: Coverage },
 ): Promise<boolean> {
   const known = await attempt(troupe.status({ timeout: CALL_MS }))
-  const up = known.outcome === 'ok' ? known.value.members.filter(({ state }) => state === 'up') : []
+  const up = known.outcome === 'ok' ? known.value.members.filter(isServing) : []
   const on = up[random.below(Math.max(1, up.length))]?.node
   if (on === undefined) return false
   // The node may fail, leave, or be unable to lead.

@@ -117,9 +117,16 @@ export const FAULTS = [
   {
     name: 'say only once that a node is ready',
     file: 'cluster/node/readiness.js',
-    find: 'this.#isReady = isReady;',
-    replace: 'if (this.#isReady === isReady) return; this.#isReady = isReady;',
+    find: 'review(isReady, isCurrent) {',
+    replace: 'review(isReady, isCurrent) { if (isReady && (this.#report & READY) !== 0) return;',
     suite: 'test/unit/cluster/node/readiness.test.ts',
+  },
+  {
+    name: 'show a node as up before its leaders have compared logs',
+    file: 'cluster/node/status.js',
+    find: "? 'starting' : state",
+    replace: '? state : state',
+    suite: 'test/simulation/restored.test.ts',
   },
   {
     name: 'refuse a local read because the replica of its node has failed',

@@ -3,7 +3,7 @@ import type { GroupId, NodeId } from '../../../../src/base/identity.ts'
 import type { Groups } from '../../../../src/cluster/group/groups.ts'
 import { Leaders } from '../../../../src/cluster/node/leaders.ts'
 import type { NodeLiveness } from '../../../../src/cluster/node/liveness.ts'
-import { Readiness } from '../../../../src/cluster/node/readiness.ts'
+import { READY, Readiness } from '../../../../src/cluster/node/readiness.ts'
 
 const [SELF, PREFERRED, THIRD] = ['n1', 'n2', 'n3'] as NodeId[] as [NodeId, NodeId, NodeId]
 
@@ -42,14 +42,14 @@ test('a preferred leader gets the leadership of its group back only after it has
   const { requests, readiness, passMinute } = groupWith([SELF, PREFERRED])
   passMinute(0)
   expect(requests).toEqual([])
-  readiness.heard(PREFERRED, true)
+  readiness.heard(PREFERRED, READY)
   passMinute(60_000)
   expect(requests).toEqual([{ type: 'transfer', to: PREFERRED }])
 })
 
 test('a leader does not hand its group over to a replica without a vote', () => {
   const { requests, readiness, leaders, passMinute } = groupWith([SELF])
-  readiness.heard(PREFERRED, true)
+  readiness.heard(PREFERRED, READY)
   passMinute(0)
   expect(leaders.handOver(60_000, 0)).toBe(false)
   expect(requests).toEqual([])

@@ -2,11 +2,35 @@ import { expect, test } from 'vitest'
 import type { NodeId } from '../../../../src/base/identity.ts'
 import { Readiness } from '../../../../src/cluster/node/readiness.ts'
 
+const [N1, N2] = ['n1', 'n2'] as [NodeId, NodeId]
+
+/** The readiness of n1, whose reports reach the readiness of n2. */
+function connected(): { readonly own: Readiness; readonly peer: Readiness } {
+  const peer = new Readiness(() => {})
+  const own = new Readiness((_, report) => peer.heard(N1, report))
+  own.met(N2, true)
+  return { own, peer }
+}
+
 test('a node tells each peer repeatedly that it is ready to lead, because a peer ignores this until it has accepted the data directory of the node', () => {
-  const told: boolean[] = []
-  const readiness = new Readiness((_, isReady) => told.push(isReady))
-  readiness.met('n2' as NodeId, true)
-  readiness.review(true)
-  readiness.review(true)
-  expect(told).toEqual([false, true, true])
+  const { own, peer } = connected()
+  own.review(true, () => false)
+  peer.met(N1, true)
+  expect(peer.isReady(N1)).toBe(false)
+  own.review(true, () => false)
+  expect(peer.isReady(N1)).toBe(true)
+})
+
+test('a node that has once caught up says so from then on, also while it is not ready', () => {
+  const { own, peer } = connected()
+  peer.met(N1, true)
+  const reports = [false, true, false].map((isCurrent) => {
+    own.review(false, () => isCurrent)
+    return [own.hasCaughtUp(), peer.hasCaughtUp(N1), peer.isReady(N1)]
+  })
+  expect(reports).toEqual([
+    [false, false, false],
+    [true, true, false],
+    [true, true, false],
+  ])
 })
