@@ -32,8 +32,8 @@ export const EVENTUAL_CANARIES = [
   {
     name: 'confirm a comparison after some of its changes were lost',
     file: 'protocol/eventual/exchange.js',
-    find: 'if (peer.own === own)',
-    replace: 'if (true)',
+    find: '#missed(peer, now) {\n        peer.own = undefined;',
+    replace: '#missed(peer, now) {',
     suite: ABSENCE,
   },
   {

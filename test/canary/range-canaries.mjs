@@ -42,6 +42,13 @@ export const RANGE_CANARIES = [
     suite: 'test/unit/driver/native/route/router.test.ts',
   },
   {
+    name: 'wait for ever for a peer that has ignored a snapshot',
+    file: 'cluster/node/node.js',
+    find: 'this.#exchange.review(this.#ports.clock.now());',
+    replace: '',
+    suite: 'test/simulation/restored.test.ts',
+  },
+  {
     name: 'do not look at the shard map of a snapshot',
     file: 'cluster/group/group.js',
     find: 'restored: () => this.#advanced(),',

@@ -149,3 +149,21 @@ test('if a shard was created after the directory of a node was copied, the resto
   expect(states(node)).toEqual({ n1: 'up', n2: 'up', n3: 'up' })
   expect(await scene.count(events)).toBe(2)
 })
+
+test('a node that learns of a new shard from a snapshot starts its replica, although no later entry follows', async () => {
+  scene = await Scene.begin({ seed: 11, logBytes: 32 * 1024 })
+  const { cluster } = scene
+  const meta = (asked: NodeId) => cluster.status(asked)?.groups.find(({ shard }) => shard === 'meta')
+  const node = scene.followers.find((one) => one !== meta(scene.leader)?.leader) as NodeId
+  cluster.crash(node)
+  await scene.settled(scene.application().troupe.map(events).set('a', 1))
+  await write(0, 600)
+  await scene.pass(3000)
+  const { lastIndex } = meta(scene.leader) ?? {}
+  cluster.restart(node)
+  // The leader of the new shard sends its snapshot too early, and must send it again.
+  await scene.pass(6000)
+  expect(meta(node)?.appliedIndex).toBe(lastIndex)
+  const ranges = cluster.status(node)?.groups.filter(({ from }) => from !== undefined)
+  expect(ranges?.map(({ commitIndex }) => commitIndex > 0)).toEqual([true])
+})

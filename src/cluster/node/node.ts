@@ -424,6 +424,7 @@ export class ClusterNode {
     this.#guard(() => {
       const reviewed = this.#groups.takeReviewed()
       this.#snapshotter.review(this.#groups.all, reviewed)
+      this.#exchange.review(this.#ports.clock.now())
       this.#comparisons.review(this.#groups.all.values())
       this.#groups.reviewLevel()
       this.#recovery.review(reviewed)

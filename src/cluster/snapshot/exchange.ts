@@ -3,6 +3,7 @@
 import { ByteReader, ByteWriter, malformed } from '../../base/bytes.ts'
 import { isTroupeError, type TroupeError } from '../../base/error.ts'
 import type { GroupId, NodeId } from '../../base/identity.ts'
+import type { Millis } from '../../base/time.ts'
 import type { SnapshotStore, SnapshotWriter } from '../../host/log-device.ts'
 import type { GroupMachine, Restoration } from '../../machine/machine.ts'
 import { checkSnapshot } from '../../machine/shard/snapshot.ts'
@@ -41,6 +42,8 @@ interface Sending {
   /** How many bytes the peer has confirmed, and how many were sent. */
   confirmed: number
   sent: number
+  /** The time of the first review after the peer's last confirmation. */
+  quietSince: Millis | undefined
 }
 
 interface Receiving {
@@ -64,6 +67,10 @@ const CHUNK_BYTES = 256 * 1024
  * most 170 ms.
  */
 const WINDOW_BYTES = 2 * 1024 * 1024
+/** How long a peer may take to confirm the first chunk. It ignores chunks while its replica cannot take them yet. */
+const FIRST_ANSWER_MS: Millis = 2000
+/** How long a peer may take to confirm a later chunk. It syncs the whole snapshot before it confirms the last one. */
+const ANSWER_MS: Millis = 60_000
 
 export class SnapshotExchange {
   readonly #ports: SnapshotExchangePorts
@@ -86,7 +93,15 @@ export class SnapshotExchange {
       return
     }
     this.#end(group, to)
-    const sending = { to, group, term, snapshot: withPieces(stored, machine), confirmed: 0, sent: 0 }
+    const sending = {
+      to,
+      group,
+      term,
+      snapshot: withPieces(stored, machine),
+      confirmed: 0,
+      sent: 0,
+      quietSince: undefined,
+    }
     this.#sending.set(key(group, to), sending)
     // Send one chunk first: the peer may have a part of the snapshot already, and its confirmation says how much.
     this.#fill(sending, CHUNK_BYTES)
@@ -100,6 +115,14 @@ export class SnapshotExchange {
 
   peerLost(node: NodeId): void {
     for (const sending of this.#sending.values()) if (sending.to === node) this.#fail(sending)
+  }
+
+  /** Gives up the transfers that peers do not answer, so that their groups begin them again. */
+  review(now: Millis): void {
+    for (const sending of this.#sending.values()) {
+      sending.quietSince ??= now
+      if (now - sending.quietSince >= (sending.confirmed === 0 ? FIRST_ANSWER_MS : ANSWER_MS)) this.#fail(sending)
+    }
   }
 
   close(): void {
@@ -156,6 +179,7 @@ export class SnapshotExchange {
     }
     const hasBegunAnew = received < sending.confirmed
     sending.confirmed = received
+    sending.quietSince = undefined
     if (hasBegunAnew || received > sending.sent) sending.sent = received
     this.#fill(sending, hasBegunAnew ? CHUNK_BYTES : Math.max(CHUNK_BYTES, WINDOW_BYTES / this.#countTo(from)))
   }

@@ -40,6 +40,7 @@ import {
   type Scenario,
   type ScenarioChoice,
 } from '../world/scenario.ts'
+import { catchUp } from './catch-up.ts'
 import { checkDamage } from './damage.ts'
 import { checkRestoration } from './restoration.ts'
 
@@ -161,10 +162,11 @@ export async function simulateWorkload(options: WorkloadOptions): Promise<Worklo
       programNemesis.start()
     })
     await cluster.run(CALM_MS + scenario.virtualSeconds * 1000)
-    nemesis.stop(coreOf(cluster, random, workload))
+    const healed = coreOf(cluster, random, workload)
+    nemesis.stop(healed)
     programNemesis.stop()
     cluster.network.quality = QUIET
-    await finish(cluster, programs, workload)
+    await finish(cluster, healed, programs, workload)
   } finally {
     cluster.close()
   }
@@ -216,7 +218,12 @@ function coreOf({ nodes, scenario }: SimulatedCluster, random: SeededRandom, wor
   return nodes.filter((node) => node !== spare)
 }
 
-async function finish(cluster: SimulatedCluster, programs: Programs, workload: Workload): Promise<void> {
+async function finish(
+  cluster: SimulatedCluster,
+  healed: readonly NodeId[],
+  programs: Programs,
+  workload: Workload,
+): Promise<void> {
   const { queue } = cluster
   programs.close()
   await cluster.run(queue.now() + LIVENESS_MS, () => workload.isDone())
@@ -228,8 +235,7 @@ async function finish(cluster: SimulatedCluster, programs: Programs, workload: W
   await cluster.run(queue.now() + (workload.emptyingMs ?? RETURN_MS), () => programs.running.length === 0)
   const { running } = programs
   if (running.length > 0) cluster.failure ??= new Violation(`${running.join(', ')} did not return`)
-  // Give all reachable replicas the time to get all committed entries.
-  await cluster.run(queue.now() + 5000)
+  await catchUp(cluster, healed)
   cluster.checkDigests()
   if (workload.emptyingMs === undefined || cluster.failure !== undefined) return
   cluster.checkEmptiness()

@@ -11,6 +11,7 @@ import { Client, keysOf } from '../workload/register.ts'
 import { Computer } from '../world/computer.ts'
 import type { RareState } from '../world/coverage.ts'
 import { drawScenario, NEED_ALL_NODES, QUIET, type Scenario, type ScenarioChoice } from '../world/scenario.ts'
+import { catchUp } from './catch-up.ts'
 
 /** The seed of a simulated run, and settings that replace those drawn from the seed. */
 export interface SimulationOptions extends ScenarioChoice {
@@ -58,7 +59,8 @@ const CALM_MS: Millis = 2000
  * Simulates clients that read and write a few keys under faults, and checks two promises.
  *
  * - Safety: the invariants of Raft hold after every event, and the history of each key is linearizable.
- * - Liveness: when the faults have ended on all nodes, or on all but one, operations end and every key can be read.
+ * - Liveness: when the faults have ended on all nodes, or on all but one, operations end, every key can be read, and
+ *   each replica on a healed node catches up.
  *
  * @example
  * const { ok, failure } = await simulate({ seed: 7, nodes: 3, faults: ['crash', 'partition'] })
@@ -105,7 +107,8 @@ class Run {
   async livenessPhase(): Promise<void> {
     const cluster = this.#cluster
     const { queue } = cluster
-    this.#nemesis.stop(this.#core())
+    const healed = this.#core()
+    this.#nemesis.stop(healed)
     cluster.network.quality = QUIET
     for (const client of this.#clients) client.isStopped = true
     await cluster.run(queue.now() + LIVENESS_MS, () => this.#clients.every(({ pending }) => pending === 0))
@@ -114,8 +117,7 @@ class Run {
       'every operation must end after the faults, and one has not',
     )
     await this.#readAll()
-    // Give all reachable replicas the time to get all committed entries.
-    await cluster.run(queue.now() + 5000)
+    await catchUp(cluster, healed)
     cluster.checkDigests()
   }
 

@@ -46,6 +46,18 @@ test.each(['0 9 * * MON-FRI', '0 9 * JAN,jul sun', '@hourly', '@daily', '@weekly
   },
 )
 
+test.each([
+  ['Europe/Berlin', '2027-03-20'],
+  ['America/New_York', '2027-10-30'],
+  ['Australia/Lord_Howe', '2027-03-27'],
+])('the fast code for cron expressions stops before the clocks of %s change', (timeZone, day) => {
+  const after = Date.parse(day) * 1000
+  const times = plain.next('30 1 * * *', timeZone, after, 20)
+  expect(times.length).toBeGreaterThan(3)
+  expect(times.length).toBeLessThan(9)
+  expect(times).toEqual(planCron('30 1 * * *', timeZone, after, times.length))
+})
+
 test('the fast code for cron expressions leaves unusual and invalid ones, and invalid time zones, to the calendar library', () => {
   for (const cron of [
     '@yearly',

@@ -189,9 +189,10 @@ describe('a worker', () => {
   })
 
   test('if a message does not fit the schema for 30 s, it becomes a dead letter; the 30 s begin again when another process has tried it', async () => {
-    const { troupe, pass } = openWorld()
+    const { troupe, driver, time, pass } = openWorld()
+    const other = createTroupe({ driver, clock: time, scheduler: time, random: new SeededRandom(8) })
     const rules = { retry: fixedDelay(60_000) }
-    const queue = troupe.queue(defineQueue<Order>('orders', rules))
+    const queue = other.queue(defineQueue<Order>('orders', rules))
     const schema = schemaOf(() => ({ issues: [{ message: 'unknown currency' }] }))
     const old = troupe.queue(defineQueue('orders', { ...rules, schema })).work(() => undefined)
     await queue.send({})

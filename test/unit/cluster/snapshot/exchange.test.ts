@@ -82,6 +82,10 @@ class Transfer {
     }
   }
 
+  review(node: NodeId, now: number): void {
+    this.#exchanges.get(node)?.review(now)
+  }
+
   disconnect(node: NodeId): void {
     this.#frames.length = 0
     this.#exchanges.get(node)?.peerLost(LATE)
@@ -127,6 +131,21 @@ describe('a transfer of a snapshot', () => {
     transfer.send(LEADER)
     transfer.carry()
     expect(transfer.late.newest(GROUP)).toBeUndefined()
+  })
+
+  test.each([
+    ['the first chunk', 0, 2000],
+    ['a later chunk', 2, 60_000],
+  ])('if a peer ignores %s, the sender reports that the snapshot was not delivered', (_, frames, patienceMs) => {
+    const transfer = new Transfer(new Map([[LEADER, shardWith(1, 2, 3, 4)]]))
+    transfer.send(LEADER)
+    transfer.carry(frames)
+    transfer.deposed = LEADER
+    transfer.carry()
+    for (const now of [0, patienceMs - 1]) transfer.review(LEADER, now)
+    expect(transfer.installed).toEqual([])
+    transfer.review(LEADER, patienceMs)
+    expect(transfer.installed).toEqual([{ type: 'snapshot-sent', to: LATE, delivered: false }])
   })
 
   test('if a received snapshot is damaged, the replica keeps its old state, and the snapshot can be sent again', () => {
