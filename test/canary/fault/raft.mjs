@@ -63,7 +63,7 @@ export const FAULTS = [
     file: 'cluster/stream/forwards.js',
     find: 'if (!isForLeader(forward))',
     replace: 'if (isForLeader(forward))',
-    suite: 'unit/cluster/one-way-cut',
+    suite: 'unit/cluster/stream/forwards',
   },
   {
     name: 'blame a peer for a snapshot that the own disk has damaged',
