@@ -2,7 +2,7 @@
 
 const CONVERGENCE = 'test/unit/protocol/eventual/convergence.test.ts'
 const ABSENCE = 'test/unit/protocol/eventual/absence.test.ts'
-const CLOCK = 'test/unit/protocol/crdt/version-vector.test.ts'
+const CLOCK = 'test/unit/protocol/causality/version-vector.test.ts'
 const MAP = 'test/unit/data/eventual-map.test.ts'
 const CLUSTER = 'test/simulation/eventual.test.ts'
 const options = ['--workload', 'eventual']
@@ -66,14 +66,14 @@ export const EVENTUAL_CANARIES = [
   },
   {
     name: 'take over the time of a node whose clock is hours ahead',
-    file: 'protocol/crdt/hybrid-clock.js',
+    file: 'protocol/causality/hybrid-clock.js',
     find: 'shown <= latest ? shown : 0',
     replace: 'shown',
     suite: CLOCK,
   },
   {
     name: 'stay hours ahead after the clock was corrected',
-    file: 'protocol/crdt/hybrid-clock.js',
+    file: 'protocol/causality/hybrid-clock.js',
     find: 'this.#last <= latest ? this.#last : 0',
     replace: 'this.#last',
     suite: CLOCK,

@@ -3,7 +3,7 @@
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import type { Millis } from '../../base/time.ts'
 import type { LoggedStore } from '../../host/local-store.ts'
-import type { Dot } from '../../protocol/crdt/dot.ts'
+import type { Dot } from '../../protocol/causality/dot.ts'
 import { type EventualItem, readItem, writeItem } from '../../protocol/eventual/item.ts'
 import type { Journal, Replica } from '../../protocol/eventual/replica.ts'
 

@@ -1,14 +1,14 @@
 /** The facet of eventually consistent maps, which every node can read and write without the others. */
 
 import type { MapSize } from '../../command/status.ts'
-import type { Dot } from '../../protocol/crdt/dot.ts'
+import type { Dot } from '../../protocol/causality/dot.ts'
 import type { EventualItem } from '../../protocol/eventual/item.ts'
 import type { EventualStep } from '../../protocol/eventual/step.ts'
 import type { CallOptions, Receipt } from './call.ts'
 import type { KeyRange } from './map.ts'
 
-export type { Dot } from '../../protocol/crdt/dot.ts'
-export type { Stamp } from '../../protocol/crdt/hybrid-clock.ts'
+export type { Dot } from '../../protocol/causality/dot.ts'
+export type { Stamp } from '../../protocol/causality/hybrid-clock.ts'
 export type { EventualCount, EventualItem, EventualKind } from '../../protocol/eventual/item.ts'
 export type { EventualStep } from '../../protocol/eventual/step.ts'
 

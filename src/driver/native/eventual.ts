@@ -4,7 +4,7 @@ import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import { isTroupeError } from '../../base/error.ts'
 import { type Clock, DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
 import type { MapSize } from '../../command/status.ts'
-import { type Stamp, stampAt } from '../../protocol/crdt/hybrid-clock.ts'
+import { type Stamp, stampAt } from '../../protocol/causality/hybrid-clock.ts'
 import type { Page, Selection } from '../../protocol/eventual/reading.ts'
 import type { Write } from '../../protocol/eventual/step.ts'
 import {

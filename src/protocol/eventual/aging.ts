@@ -9,7 +9,7 @@
 
 import { equalBytes } from '../../base/bytes.ts'
 import type { Millis } from '../../base/time.ts'
-import type { Dot } from '../crdt/dot.ts'
+import type { Dot } from '../causality/dot.ts'
 import { type Entry, newestOf } from './entries.ts'
 import { competes, type EventualItem, isDead, KIND } from './item.ts'
 

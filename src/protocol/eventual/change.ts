@@ -1,7 +1,7 @@
 /** A change of one key, as replicas send it to each other. Applying it twice, or late, does no harm. */
 
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts'
-import { type Dot, readDots, writeDots } from '../crdt/dot.ts'
+import { type Dot, readDots, writeDots } from '../causality/dot.ts'
 import { type EventualItem, readItem, writeItem } from './item.ts'
 
 export interface Change {

@@ -1,7 +1,7 @@
 /** Compares entries of this replica with those that another replica has listed. */
 
-import type { Dot } from '../crdt/dot.ts'
-import type { VersionVector } from '../crdt/version-vector.ts'
+import type { Dot } from '../causality/dot.ts'
+import type { VersionVector } from '../causality/version-vector.ts'
 import type { Change } from './change.ts'
 import { type Entry, rangeOf } from './entries.ts'
 import { bytesOfItem, type EventualItem } from './item.ts'

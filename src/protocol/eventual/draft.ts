@@ -1,8 +1,8 @@
 /** Executes the steps of a write on a copy of the key's items, and collects the difference. */
 
 import { TroupeError } from '../../base/error.ts'
-import type { Dot } from '../crdt/dot.ts'
-import type { Stamp } from '../crdt/hybrid-clock.ts'
+import type { Dot } from '../causality/dot.ts'
+import type { Stamp } from '../causality/hybrid-clock.ts'
 import { type Entry, isNewer, newestOf } from './entries.ts'
 import { bytesOfItem, competes, type EventualItem, type EventualKind, isDead, KIND, NO_BYTES } from './item.ts'
 import { PlaceIndex } from './place-index.ts'

@@ -1,7 +1,7 @@
 /** All entries of a replica: found by key, by the dot of an item, in order, and by the range of hashes to which they belong. */
 
 import { hashText } from '../../base/hash.ts'
-import { compareDots, type Dot } from '../crdt/dot.ts'
+import { compareDots, type Dot } from '../causality/dot.ts'
 import { bytesOfItem, type EventualItem, hashOfItem, KIND } from './item.ts'
 import { KeyList } from './key-list.ts'
 

@@ -5,7 +5,7 @@
 
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import type { Millis } from '../../base/time.ts'
-import { VersionVector } from '../crdt/version-vector.ts'
+import { VersionVector } from '../causality/version-vector.ts'
 import { type Change, writeChange } from './change.ts'
 import { changeFor, compare } from './comparison.ts'
 import { PARTS } from './entries.ts'

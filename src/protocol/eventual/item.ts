@@ -6,8 +6,8 @@
 
 import { type ByteReader, type ByteWriter, malformed } from '../../base/bytes.ts'
 import { hashNumber } from '../../base/hash.ts'
-import { type Dot, readDot, writeDot } from '../crdt/dot.ts'
-import type { Stamp } from '../crdt/hybrid-clock.ts'
+import { type Dot, readDot, writeDot } from '../causality/dot.ts'
+import type { Stamp } from '../causality/hybrid-clock.ts'
 
 /** The kinds of items. Data directories and frames contain these numbers. */
 export const KIND = {

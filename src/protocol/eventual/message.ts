@@ -1,6 +1,6 @@
 import { type ByteReader, type ByteWriter, malformed } from '../../base/bytes.ts'
-import { type Dot, readDot, readDots, writeDot, writeDots } from '../crdt/dot.ts'
-import { VersionVector } from '../crdt/version-vector.ts'
+import { type Dot, readDot, readDots, writeDot, writeDots } from '../causality/dot.ts'
+import { VersionVector } from '../causality/version-vector.ts'
 import { type Change, readChange, writeChange } from './change.ts'
 import { PARTS } from './entries.ts'
 import { type EventualItem, hashOfItem } from './item.ts'

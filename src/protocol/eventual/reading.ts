@@ -1,5 +1,5 @@
 import { compareKeys } from '../../base/key-order.ts'
-import type { Dot } from '../crdt/dot.ts'
+import type { Dot } from '../causality/dot.ts'
 import { contestedItems } from './aging.ts'
 import { type Entry, isNewer, newestOf } from './entries.ts'
 import { type EventualItem, isDead, KIND, NO_BYTES } from './item.ts'

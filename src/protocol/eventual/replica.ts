@@ -4,9 +4,9 @@
  */
 
 import type { Millis, WallMillis } from '../../base/time.ts'
-import type { Dot } from '../crdt/dot.ts'
-import { HybridClock, type Stamp } from '../crdt/hybrid-clock.ts'
-import { VersionVector } from '../crdt/version-vector.ts'
+import type { Dot } from '../causality/dot.ts'
+import { HybridClock, type Stamp } from '../causality/hybrid-clock.ts'
+import { VersionVector } from '../causality/version-vector.ts'
 import { Aging } from './aging.ts'
 import type { Change } from './change.ts'
 import { Draft, type Present } from './draft.ts'

@@ -1,8 +1,8 @@
 /** The steps of a write. They say what to change, and also which of the present values the change replaces. */
 
 import { type ByteReader, type ByteWriter, malformed } from '../../base/bytes.ts'
-import { type Dot, readDots, writeDots } from '../crdt/dot.ts'
-import type { Stamp } from '../crdt/hybrid-clock.ts'
+import { type Dot, readDots, writeDots } from '../causality/dot.ts'
+import type { Stamp } from '../causality/hybrid-clock.ts'
 
 /** One change of a key's value. `path` is a place in the value, and `''` the whole value. */
 export type EventualStep =

@@ -1,7 +1,7 @@
 /** Replicas that exchange messages in a random order, over connections that break. */
 
 import { SeededRandom } from '../../../../src/base/random.ts'
-import type { Dot } from '../../../../src/protocol/crdt/dot.ts'
+import type { Dot } from '../../../../src/protocol/causality/dot.ts'
 import { Exchange } from '../../../../src/protocol/eventual/exchange.ts'
 import type { EventualItem } from '../../../../src/protocol/eventual/item.ts'
 import { type Journal, Replica, type Written } from '../../../../src/protocol/eventual/replica.ts'

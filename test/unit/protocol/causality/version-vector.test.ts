@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import { ByteReader, ByteWriter } from '../../../../src/base/bytes.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
-import { HybridClock, MOST_AHEAD_MS, timeOfStamp } from '../../../../src/protocol/crdt/hybrid-clock.ts'
-import { VersionVector } from '../../../../src/protocol/crdt/version-vector.ts'
+import { HybridClock, MOST_AHEAD_MS, timeOfStamp } from '../../../../src/protocol/causality/hybrid-clock.ts'
+import { VersionVector } from '../../../../src/protocol/causality/version-vector.ts'
 
 test('a version vector has exactly the changes that were added, in whatever order', () => {
   const random = new SeededRandom(1)
