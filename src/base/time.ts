@@ -33,7 +33,7 @@ export interface Timer {
 export interface Scheduler {
   /** Calls `task` once the clock has reached `at`. A pending timer alone does not keep the process alive. */
   at(at: Millis, task: () => void): Timer
-  /** Calls `task` at the end of the event-loop turn: after all input that has already arrived. */
+  /** Calls `task` at the end of the event-loop turn: after all input that has already arrived, as a rule. */
   defer(task: () => void): void
 }
 

@@ -8,7 +8,7 @@ import { clearInterval, setInterval } from 'node:timers'
 import { BroadcastChannel, type MessagePort } from 'node:worker_threads'
 import type { TroupeError } from '../../base/error.ts'
 import { SeededRandom } from '../../base/random.ts'
-import type { Millis } from '../../base/time.ts'
+import type { Millis, Scheduler } from '../../base/time.ts'
 import { ClusterNode } from '../../cluster/node/node.ts'
 import type { NodeSettings } from '../../cluster/node/settings.ts'
 import { DEFAULT_COMPACTION, MEMORY_COMPACTION } from '../../cluster/snapshot/snapshotter.ts'
@@ -29,6 +29,7 @@ import { SplitNetwork } from '../network/split-network.ts'
 import { TcpNetwork } from '../network/tcp-network.ts'
 import { measureThread } from '../otel/thread-meters.ts'
 import { RealClock, RealScheduler } from '../system/clock.ts'
+import { EagerScheduler } from '../system/eager-scheduler.ts'
 import { randomSecret, randomSeed } from '../system/random.ts'
 import { LoopWatch } from '../thread/loop-watch.ts'
 import { type Knock, PortChannel } from '../thread/port-channel.ts'
@@ -67,6 +68,7 @@ export async function startInlineEngine(
   const warn = (module: string, code: string, message: string): void =>
     log.add({ level: 'warn', module, code, message })
   const credentials = await CredentialFiles.load(settings, log)
+  const scheduler = new EagerScheduler(new RealScheduler(new RealClock()))
   const network = await TcpNetwork.bind({
     listen: optionalAddress(settings.listen),
     advertise: optionalAddress(settings.advertise),
@@ -77,6 +79,7 @@ export async function startInlineEngine(
     refusedStranger: (from, error) =>
       warn('network', error.code, `refused a connection from ${from}: ${error.message}`),
     reclaimer: ownsProcess ? new BufferReclaimer() : undefined,
+    input: scheduler,
   }).catch((error: unknown) => {
     credentials.close()
     throw error
@@ -91,7 +94,7 @@ export async function startInlineEngine(
       ownsProcess,
       notice: (message, code) => warn('disk', code, message),
     })
-    return new InlineEngine(settings, { network, credentials, storage, log })
+    return new InlineEngine(settings, { scheduler, network, credentials, storage, log })
   } catch (error) {
     credentials.close()
     network.close()
@@ -101,6 +104,7 @@ export async function startInlineEngine(
 }
 
 interface EngineParts {
+  readonly scheduler: Scheduler
   readonly network: TcpNetwork
   readonly credentials: CredentialFiles
   readonly storage: Storage
@@ -117,7 +121,6 @@ export class InlineEngine implements Engine {
   readonly #storage: Storage
   readonly #credentials: CredentialFiles
   readonly #memory: MemoryGuard
-  readonly #scheduler: RealScheduler
   readonly #events: LogStore
   readonly #loop = new LoopWatch()
   readonly #processEvents = new BroadcastChannel(PROCESS_EVENTS)
@@ -127,9 +130,8 @@ export class InlineEngine implements Engine {
   readonly #alive: NodeJS.Timeout
   #closed: Promise<void> | undefined
 
-  constructor(settings: EngineSettings, { network, credentials, storage, log: events }: EngineParts) {
+  constructor(settings: EngineSettings, { scheduler, network, credentials, storage, log: events }: EngineParts) {
     const clock = new RealClock()
-    this.#scheduler = new RealScheduler(clock)
     this.#events = new LogStore(() => clock.wallTime())
     this.#storage = storage
     this.#credentials = credentials
@@ -140,7 +142,7 @@ export class InlineEngine implements Engine {
     this.meters = settings.meters ?? allocateMeters()
     const meters = new Meters(this.meters)
     const measuredNetwork = new MeteredNetwork(network, meters, clock)
-    const splitNetwork = new SplitNetwork(measuredNetwork, { clock, scheduler: this.#scheduler })
+    const splitNetwork = new SplitNetwork(measuredNetwork, { clock, scheduler })
     const engineMeters = new EngineMeters(meters)
     this.#memory = new MemoryGuard(settings.memoryMb === undefined ? undefined : settings.memoryMb * 2 ** 20)
     const answer = nodeAnswers({
@@ -158,7 +160,7 @@ export class InlineEngine implements Engine {
       answer,
       memory: this.#memory.budget,
       clock,
-      scheduler: this.#scheduler,
+      scheduler,
       random: new SeededRandom(randomSeed()),
       network: splitNetwork,
       log: new MeteredLog(log, meters, clock),

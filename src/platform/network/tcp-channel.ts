@@ -3,19 +3,22 @@
 import type { Socket } from 'node:net'
 import { setImmediate } from 'node:timers'
 import { TLSSocket } from 'node:tls'
-import { crc32 } from 'node:zlib'
+import { crc32 as nativeCrc32 } from 'node:zlib'
 import { assert } from '../../base/assert.ts'
 import { malformed, putWord, wordAt } from '../../base/bytes.ts'
+import { crc32 } from '../../base/crc.ts'
 import { TroupeError } from '../../base/error.ts'
 import { CHECKED_HEADER_BYTES, FRAME_HEADER_BYTES, FrameReader, writeFrameHeader } from '../../base/frame.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Channel } from '../../wire/channel.ts'
 import { FEATURE, Handshake, type Party } from '../../wire/handshake.ts'
+import type { InputObserver } from '../system/eager-scheduler.ts'
 import { systemCrypto } from '../system/random.ts'
 import type { BufferReclaimer } from './buffer-reclaimer.ts'
 import type { BufferedClient, ClientBuffers } from './client-buffers.ts'
 import { type Credentials, NO_CREDENTIALS } from './credentials.ts'
 import { emitChunksDirectly } from './direct-chunks.ts'
+import { writeDirectly } from './direct-write.ts'
 import { HANDSHAKE_LIMITS, hangUp, plainBytes } from './handshake.ts'
 import { ParallelDial } from './parallel-dial.ts'
 import { readInTurns } from './socket-turns.ts'
@@ -37,6 +40,8 @@ const FULL_CHUNK_BYTES = 32 * 1024
 
 /** The size of the CRC-32 before each frame, if both sides support it. */
 const CHECKSUM_BYTES = 4
+/** The length up to which JavaScript computes a checksum in less time than a call of zlib takes. */
+const SHORT_BYTES = 96
 
 /** The speed below which a sender in the middle of a frame counts as stalled. */
 const SLOWEST_BYTES_PER_SECOND = 16 * 1024
@@ -52,6 +57,7 @@ export interface TcpChannelSettings {
   readonly buffers?: ClientBuffers | undefined
   /** Frees the buffers of large frames; without it, V8 collects them in its own time. */
   readonly reclaimer?: BufferReclaimer | undefined
+  readonly input?: InputObserver | undefined
 }
 
 export class TcpChannel implements Channel, BufferedClient {
@@ -61,6 +67,7 @@ export class TcpChannel implements Channel, BufferedClient {
   readonly #budgetBytes: number
   readonly #onMalformed: () => void
   readonly #reclaimer: BufferReclaimer | undefined
+  readonly #input: InputObserver | undefined
   readonly #buffers: ClientBuffers | undefined
   /** The size in bytes of the length before each frame, and that of the frame's checksum. */
   readonly #lengthBytes: number
@@ -74,6 +81,7 @@ export class TcpChannel implements Channel, BufferedClient {
   /** The reason why the channel was closed. A handler that is set later gets it. */
   #reason: Error | undefined
   #frames = 0
+  #sentBytes = 0
   /** Whether the unfinished frame is included in the clients' total. */
   #isCounted = false
   /** Whether the last review found an unfinished frame without progress. */
@@ -88,13 +96,14 @@ export class TcpChannel implements Channel, BufferedClient {
    */
   constructor(
     socket: Socket,
-    { budgetBytes, features, onMalformed = () => {}, reclaimer, buffers }: TcpChannelSettings,
+    { budgetBytes, features, onMalformed = () => {}, reclaimer, buffers, input }: TcpChannelSettings,
   ) {
     this.#socket = socket
     this.#isEncrypted = socket instanceof TLSSocket
     this.#onMalformed = onMalformed
     this.#reclaimer = reclaimer
     this.#buffers = buffers
+    this.#input = input
     this.#budgetBytes = budgetBytes
     const hasCheckedLengths = (features & FEATURE.checkedLengths) !== 0
     this.#lengthBytes = hasCheckedLengths ? CHECKED_HEADER_BYTES : FRAME_HEADER_BYTES
@@ -115,7 +124,7 @@ export class TcpChannel implements Channel, BufferedClient {
     const first = isWhole ? frame : frame.subarray(0, OUTGOING_BYTES - head)
     const bytes = this.#bufferFor(head + first.length)
     writeFrameHeader(bytes, this.#checksumBytes + frame.length, this.#lengthBytes)
-    if (this.#checksumBytes > 0) putWord(bytes, this.#lengthBytes, crc32(frame))
+    if (this.#checksumBytes > 0) putWord(bytes, this.#lengthBytes, checksumOf(frame))
     bytes.set(first, head)
     this.#write(bytes, head + first.length)
     if (!isWhole) this.#sendRest(frame.subarray(first.length))
@@ -185,11 +194,12 @@ export class TcpChannel implements Channel, BufferedClient {
     // Count complete frames if their lengths have no checksum, because received bytes prove nothing then: after a
     // damaged length, no frame may ever be complete.
     const isChecked = this.#lengthBytes === CHECKED_HEADER_BYTES
-    return { received: isChecked ? this.#socket.bytesRead : this.#frames, sent: this.#socket.bytesWritten }
+    return { received: isChecked ? this.#socket.bytesRead : this.#frames, sent: this.#sentBytes }
   }
 
   #received(chunk: Uint8Array): void {
     if (this.#closed) return
+    this.#input?.arrived(chunk.length)
     try {
       if (!this.#reader.push(plainBytes(chunk), this.#receive)) this.#giveBack(chunk)
       this.#countUnfinished()
@@ -198,6 +208,8 @@ export class TcpChannel implements Channel, BufferedClient {
       if (!(error instanceof TroupeError) || error.code !== 'DATA_DAMAGED') throw error
       this.#onMalformed()
       this.abort(error)
+    } finally {
+      this.#input?.handled()
     }
   }
 
@@ -221,7 +233,7 @@ export class TcpChannel implements Channel, BufferedClient {
     if (this.#closed) return
     const frame = received.subarray(this.#checksumBytes)
     if (this.#checksumBytes > 0) {
-      if (received.length < CHECKSUM_BYTES || wordAt(received, 0) >>> 0 !== crc32(frame))
+      if (received.length < CHECKSUM_BYTES || wordAt(received, 0) >>> 0 !== checksumOf(frame))
         throw malformed('the checksum of a frame does not match its content')
     }
     this.#frames++
@@ -241,7 +253,10 @@ export class TcpChannel implements Channel, BufferedClient {
   }
 
   #write(bytes: Uint8Array, length: number): void {
-    this.#socket.write(bytes.subarray(0, length))
+    this.#sentBytes += length
+    const written = this.#isEncrypted ? 0 : writeDirectly(this.#socket, bytes, length)
+    if (written === length) return
+    this.#socket.write(bytes.subarray(written, length))
     // The operating system has usually taken all bytes by now. If not, the socket still uses the buffer.
     if (this.#socket.writableLength > 0) this.#outgoing = undefined
   }
@@ -314,6 +329,10 @@ export function connectChannel(address: string, options: ConnectOptions = {}): P
     }
     signal?.addEventListener('abort', abort, { once: true })
   })
+}
+
+function checksumOf(frame: Uint8Array): number {
+  return frame.length <= SHORT_BYTES ? crc32(frame) : nativeCrc32(frame)
 }
 
 function unreachable(address: string, error: TroupeError): TroupeError {

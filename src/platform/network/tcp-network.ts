@@ -14,7 +14,6 @@ import type { NodeFacts } from '../../telemetry/node/facts.ts'
 import type { Channel } from '../../wire/channel.ts'
 import { type Agreement, Handshake, type Party } from '../../wire/handshake.ts'
 import { systemCrypto } from '../system/random.ts'
-import type { BufferReclaimer } from './buffer-reclaimer.ts'
 import { ClientBuffers } from './client-buffers.ts'
 import { type Change, type Credentials, NO_CREDENTIALS } from './credentials.ts'
 import { Dialer } from './dialer.ts'
@@ -25,7 +24,7 @@ import { NETWORK_LIMITS, type NetworkLimits } from './network-limits.ts'
 import { Reception } from './reception.ts'
 import { TcpChannel, type TcpChannelSettings } from './tcp-channel.ts'
 
-export interface TcpNetworkOptions {
+export interface TcpNetworkOptions extends Pick<TcpChannelSettings, 'reclaimer' | 'input'> {
   /** The `host:port` to listen on, with port 0 for any free port; without it, nobody can connect. */
   readonly listen?: string | undefined
   /** The `host:port` at which other nodes reach this one; default: the address on which it listens. */
@@ -39,8 +38,6 @@ export interface TcpNetworkOptions {
   readonly refused?: (address: string, error: TroupeError) => void
   /** See `ReceptionPorts.refused`. */
   readonly refusedStranger?: (from: string, error: TroupeError) => void
-  /** Frees the buffers of large frames; see `TcpChannelSettings`. */
-  readonly reclaimer?: BufferReclaimer | undefined
 }
 
 /** The identity that this node sends to others. */
@@ -438,8 +435,8 @@ export class TcpNetwork implements Network {
   }
 
   #channel(socket: Socket, settings: Pick<TcpChannelSettings, 'budgetBytes' | 'features' | 'buffers'>): TcpChannel {
-    const { reclaimer } = this.#options
-    return new TcpChannel(socket, { ...settings, onMalformed: () => this.counters.malformed++, reclaimer })
+    const { reclaimer, input } = this.#options
+    return new TcpChannel(socket, { ...settings, onMalformed: () => this.counters.malformed++, reclaimer, input })
   }
 
   #replaced(node: NodeId, former: PeerConnection): void {

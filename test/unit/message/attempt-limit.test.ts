@@ -79,18 +79,24 @@ describe('a worker whose queue limits the time of an attempt', () => {
     const { troupe, time, pass } = openWorld()
     const full = troupe.queue(defineQueue<string>('mails', { limit: 1 }))
     await full.send('first')
-    troupe.queue(jobs).work((_, { emit }) => emit(mails, 'second'))
-    troupe.queue(jobs).work(async (_, { emit, commit }) => {
-      emit(mails, 'third')
-      await commit()
-      await new Promise<void>((done) => void time.at(time.now() + 60_000, done))
-    })
+    const failures: string[] = []
+    const onFailure = ({ message }: { readonly message: string }): number => failures.push(message)
+    troupe.queue(jobs).work((_, { emit }) => emit(mails, 'second'), { onFailure })
+    troupe.queue(jobs).work(
+      async (_, { emit, commit }) => {
+        emit(mails, 'third')
+        await commit()
+        await new Promise<void>((done) => void time.at(time.now() + 60_000, done))
+      },
+      { onFailure },
+    )
     const sent = [await troupe.queue(jobs).send('a'), await troupe.queue(jobs).send('b')]
     await pass(5500)
     full.work(() => undefined)
     await pass(10_000)
     const found = await Promise.all(sent.map(({ id }) => troupe.queue(jobs).inspect(id)))
     expect(found).toEqual([undefined, undefined])
+    expect(failures).toEqual([])
   })
 
   test('when a batch handler exceeds its time limit, the attempt fails for each message that it has neither committed nor failed', async () => {

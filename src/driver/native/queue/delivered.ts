@@ -18,7 +18,7 @@ import type { Link } from '../route/link.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import { refusal } from '../route/refusal.ts'
 import type { Router } from '../route/router.ts'
-import type { Beginning, BeginningReporter, Beginnings } from './beginnings.ts'
+import type { Beginning, BeginningReporter } from './beginnings.ts'
 import type { EffectParts } from './effects.ts'
 import { type LargeName, type LargePayloads, largeOf, PieceMissing } from './large.ts'
 import type { Begun } from './notes.ts'
@@ -54,7 +54,8 @@ export interface Holder {
   /** Called when the message is settled, or its lease is over. */
   settled(message: DeliveredMessage): void
   prolonged(message: DeliveredMessage, until: Millis): void
-  readonly beginnings: Beginnings
+  /** Tells the leader that the message's handler begins, and calls `begun` after that. */
+  announce(message: DeliveredMessage, begun: () => void): void
   /** Called when the message's handler begins, and its lease may have to be extended. */
   noteBeginning(message: DeliveredMessage, isRenewed: boolean): void
   reportBeginnings(): Link | undefined
@@ -141,7 +142,7 @@ export class DeliveredMessage implements Delivered, Beginning, Begun {
   }
 
   begin(begun: () => void): void {
-    this.#holder.beginnings.add(this, begun)
+    this.#holder.announce(this, begun)
   }
 
   /** Notes that the handler begins. A process that was suspended notices here that its leases are over. */

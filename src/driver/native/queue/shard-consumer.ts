@@ -193,6 +193,12 @@ export class ShardConsumer implements StreamHandler, Holder, Member, BeginningRe
     this.#stream.answer()
   }
 
+  announce(message: DeliveredMessage, begun: () => void): void {
+    this.beginnings.add(message, begun)
+    // The link then sends right after the handlers have begun, so that a quick one is acknowledged in the same turn.
+    this.#stream.flushSoon()
+  }
+
   noteBeginning(message: DeliveredMessage, isRenewed: boolean): void {
     this.#beginnings.push(message.token)
     if (isRenewed) this.#renewed = Math.max(this.#renewed, message.leaseMs)

@@ -86,7 +86,11 @@ export class Link implements Carrier {
   readonly #writer = new ByteWriter(4096)
   readonly #operations = new RequestTable()
   readonly #streams = new Map<number, StreamSink>()
-  readonly #leave = (): void => this.#flush()
+  #isLeaving = false
+  readonly #leave = (): void => {
+    this.#isLeaving = false
+    this.#flush()
+  }
   /** The frames for which the channel had no room, oldest first. */
   #unsent: Uint8Array[] = []
   #offer: Timer | undefined
@@ -205,6 +209,13 @@ export class Link implements Carrier {
     this.#flush()
   }
 
+  /** Sends at the end of the turn of the event loop what is written until then. */
+  flushSoon(): void {
+    if (this.#isLeaving) return
+    this.#isLeaving = true
+    this.#ports.scheduler.defer(this.#leave)
+  }
+
   /** Changes the credit of a stream by `amount`, which may be negative. */
   credit(shard: number, id: number, amount: number): void {
     if (!this.#streams.has(id)) return
@@ -252,7 +263,7 @@ export class Link implements Carrier {
     const writer = this.#writer
     if (writer.length === 0) {
       writer.u8(FRAME.requests)
-      this.#ports.scheduler.defer(this.#leave)
+      this.flushSoon()
     }
     const start = writer.length
     writer.u32(0)

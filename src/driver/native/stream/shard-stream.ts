@@ -79,6 +79,10 @@ export class ShardStream implements StreamSink {
     return this.#link
   }
 
+  flushSoon(): void {
+    this.#link?.flushSoon()
+  }
+
   /** Sends a request without an answer to the node of the stream, at once. */
   tellNow(operation: number, encode: (writer: ByteWriter) => void): void {
     this.#link?.tellNow({ operation, shard: this.shard, encode })
