@@ -89,7 +89,7 @@ function Accepted({ answer }: { readonly answer: ClusterAnswer }): VNode | null 
 }
 
 function isUp({ nodes }: ClusterAnswer, name: string): boolean {
-  return nodes.some(({ node, state }) => node === name && state === 'up')
+  return nodes.some(({ node, state }) => node === name && (state === 'up' || state === 'starting'))
 }
 
 function Problems({ problems, now }: { readonly problems: readonly Problem[]; readonly now: number }): VNode | null {

@@ -41,7 +41,10 @@ const members: Command = {
     ['troupe members', 'one line per node'],
     ['troupe members --json', 'one JSON document'],
   ],
-  notes: ['GENERATION counts the starts of a node.'],
+  notes: [
+    'STATE is up, down, starting (after a restart, until the node has caught up) or recovering (it has lost data).',
+    'GENERATION counts the starts of a node.',
+  ],
   run: (line, terminal) => withStatus(line, terminal, (found) => printMembers(found, line, terminal)),
 }
 

@@ -92,7 +92,9 @@ async function printFindings(
   terminal: Terminal,
 ): Promise<void> {
   const up = status.members.filter(({ state }) => state === 'up').length
-  await terminal.print(`cluster ${status.cluster}: ${up} of ${status.members.length} nodes up`)
+  const names = status.members.filter(({ state }) => state === 'starting').map(({ node }) => node)
+  const starting = names.length === 0 ? '' : `; starting: ${names.join(', ')}`
+  await terminal.print(`cluster ${status.cluster}: ${up} of ${status.members.length} nodes up${starting}`)
   await terminal.print(`\n${fittedColumns([HEADS, ...nodes.map(rowOf)], terminal.width).join('\n')}\n`)
   for (const { code, severity, message } of problems) {
     const text = wrap(message, Math.max(20, terminal.width - 2)).join('\n  ')

@@ -9,8 +9,7 @@ export const ENTITY_CANARIES = [
     file: 'entity/run/instance.js',
     find: 'const earlier = record.calls.find(',
     replace: 'const earlier = [].find(',
-    seeds: 20,
-    options: ['--workload', 'entity', '--faults', 'kill,stall,partition'],
+    suite: 'test/unit/entity/programs.test.ts',
   },
   {
     name: 'begin a call of an entity whose caller has given up',

@@ -167,3 +167,23 @@ test('a node that learns of a new shard from a snapshot starts its replica, alth
   const ranges = cluster.status(node)?.groups.filter(({ from }) => from !== undefined)
   expect(ranges?.map(({ commitIndex }) => commitIndex > 0)).toEqual([true])
 })
+
+test('a node that restarts under steady writes shows as up within three seconds', async () => {
+  scene = await Scene.begin({ seed: 11, shards: 3 })
+  const node = scene.followers[0] as NodeId
+  const { troupe } = scene.application()
+  const shown = new Set<string | undefined>()
+  for (let at = 0; at < 600; at++) {
+    for (const key of 'abcdef')
+      troupe
+        .map(map)
+        .set(key, at)
+        .catch(() => undefined)
+    if (at === 0) scene.cluster.crash(node)
+    if (at === 20) scene.cluster.restart(node)
+    await scene.pass(5)
+    shown.add(states(node)[node])
+  }
+  expect(shown).toContain('starting')
+  expect(states(node)).toEqual({ n1: 'up', n2: 'up', n3: 'up' })
+})

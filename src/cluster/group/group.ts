@@ -71,6 +71,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   /** Whether the regular reviews look at this replica next time. Nothing has happened to any other. */
   needsReview = true
   #isStopped = false
+  #wasCurrent = false
   /** The last number of a proposal or read. They share one sequence, because a refusal carries only the number. */
   #requests = 0
   #touch: () => void = () => {}
@@ -219,6 +220,12 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   /** Whether this replica has loaded its snapshot and executed nearly all committed entries, or has failed. */
   get isLoaded(): boolean {
     return this.failure !== undefined || (this.#execution.isNearlyDone && !this.core.isRecovering)
+  }
+
+  /** Whether this replica has failed, or has had all writes of its group at some time, executed or not. */
+  get wasCurrent(): boolean {
+    this.#wasCurrent ||= this.isLoaded && this.core.currentAt(this.core.commit, this.#ports.clock.now()) > -Infinity
+    return this.#wasCurrent || this.failure !== undefined
   }
 
   /** How stale this replica is, as `protocol/raft/freshness.ts` defines it; Infinity while that is unknown. */

@@ -205,7 +205,7 @@ export class Groups {
   /** Whether each replica that has not failed has had all writes of its group at some time since this node started. */
   get wereCurrent(): boolean {
     if (this.#shardMap === undefined) return false
-    return [...this.#all.values()].every(({ failure, ageMs }) => failure !== undefined || ageMs < Infinity)
+    return [...this.#all.values()].every(({ wasCurrent }) => wasCurrent)
   }
 
   /** Which part of their logs the replicas have executed since this node started, from 0 to 1. */

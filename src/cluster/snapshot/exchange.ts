@@ -76,6 +76,8 @@ export class SnapshotExchange {
   readonly #ports: SnapshotExchangePorts
   readonly #sending = new Map<string, Sending>()
   readonly #receiving = new Map<GroupId, Receiving>()
+  /** The groups whose received snapshot the disk still writes. A leader that sends it again meanwhile is ignored. */
+  readonly #finishing = new Set<GroupId>()
 
   constructor(ports: SnapshotExchangePorts) {
     this.#ports = ports
@@ -203,7 +205,7 @@ export class SnapshotExchange {
   /** Stores a chunk, and confirms how much has arrived. The sender continues there, even if the chunk did not fit. */
   #take(from: NodeId, chunk: SnapshotChunk): void {
     if (chunk.term < (this.#receiving.get(chunk.group)?.term ?? 0)) return
-    if (!this.#ports.mayLead(chunk.group, from, chunk.term)) return
+    if (this.#finishing.has(chunk.group) || !this.#ports.mayLead(chunk.group, from, chunk.term)) return
     if (chunk.position.term > chunk.term)
       throw malformed(`a leader of term ${chunk.term} sent a snapshot of the later term ${chunk.position.term}`)
     if (chunk.offset + chunk.bytes.length > chunk.total)
@@ -221,8 +223,10 @@ export class SnapshotExchange {
     }
     this.#check(chunk.group, () => receiving.check.finish())
     this.#receiving.delete(chunk.group)
+    this.#finishing.add(chunk.group)
     receiving.writer.finish((error) =>
       this.#ports.guard(() => {
+        this.#finishing.delete(chunk.group)
         if (error !== undefined) throw error
         this.#confirm(from, chunk, chunk.total)
         const { term, position, chain } = chunk

@@ -57,7 +57,7 @@ export class Progress {
    */
   isRecovering = false
   heartbeatDue = false
-  /** The index that the requested snapshot reaches at least. */
+  /** The index that the requested snapshot reaches at least; 0 once the peer follows the log again. */
   snapshotIndex: LogIndex = 0
   /** When the whole snapshot had been sent to the peer; Infinity before. */
   snapshotSentAt: Millis = Infinity

@@ -34,7 +34,9 @@ export function onAppendReply(replica: Replica, leadership: Leadership, from: No
   if (reply.accepted) {
     if (peer.accept(reply.match, replica.now)) commitByCounting(replica, leadership)
     // After a snapshot, the peer needs an append to know what is committed, even if no entry follows.
-    const hasSnapshot = state === 'snapshot' && peer.state === 'replicate'
+    // The peer may also have installed a snapshot that the leader had given up.
+    const hasSnapshot = state !== 'replicate' && peer.state === 'replicate' && peer.snapshotIndex > 0
+    if (hasSnapshot) peer.snapshotIndex = 0
     if (hasSnapshot && peer.next > replica.log.lastIndex) peer.emptyAppendDue = true
   } else {
     peer.refuse(reply.refused, replica.log.lastIndexWithin(reply.match, reply.matchTerm))

@@ -9,7 +9,7 @@ import type { SimulatedCluster } from '../cluster/cluster.ts'
 const SETTLING_MS: Millis = 5000
 const LOOKS = 12
 
-/** Runs the cluster until the replicas on the healed nodes have what their leaders had committed at the look before. */
+/** Runs the cluster until the replicas on the healed nodes have what was committed at the look before. */
 export async function catchUp(cluster: SimulatedCluster, healed: readonly NodeId[]): Promise<void> {
   let behind: readonly string[] = []
   for (let look = 0; look < LOOKS; look++) {
@@ -21,14 +21,18 @@ export async function catchUp(cluster: SimulatedCluster, healed: readonly NodeId
   cluster.failure ??= new Violation(`replicas do not catch up after the faults: ${behind.join(', ')}`)
 }
 
-/** The commit index of each group that a healed node leads. */
+/** The highest commit index of each group on the healed nodes. */
 function commitsOf(cluster: SimulatedCluster, healed: readonly NodeId[]): ReadonlyMap<number, number> {
-  const led = healed.flatMap((node) => cluster.status(node)?.groups.filter(({ leader }) => leader === node) ?? [])
-  return new Map(led.map(({ group, commitIndex }) => [group, commitIndex]))
+  const commits = new Map<number, number>()
+  for (const { group, commitIndex } of healed.flatMap((node) => cluster.status(node)?.groups ?? []))
+    commits.set(group, Math.max(commitIndex, commits.get(group) ?? 0))
+  return commits
 }
 
 function laggingOf(cluster: SimulatedCluster, node: NodeId, goals: ReadonlyMap<number, number>): readonly string[] {
-  return (cluster.status(node)?.groups ?? [])
+  const { groups = [], members = [] } = cluster.status(node) ?? {}
+  if (members.some((member) => member.node === node && member.state === 'starting')) return [`${node} is starting`]
+  return groups
     .filter(({ replicas, failure }) => replicas.includes(node) && failure === undefined)
     .filter(({ group, appliedIndex }) => appliedIndex < (goals.get(group) ?? 0))
     .map(({ group, appliedIndex }) => `${node} has executed ${appliedIndex} of ${goals.get(group)} in group ${group}`)

@@ -122,6 +122,13 @@ export const FAULTS = [
     suite: 'test/unit/cluster/node/readiness.test.ts',
   },
   {
+    name: 'tell a follower nothing after a snapshot that its leader had given up',
+    file: 'protocol/raft/replication.js',
+    find: "state !== 'replicate' && peer.state === 'replicate'",
+    replace: "state === 'snapshot' && peer.state === 'replicate'",
+    suite: 'test/unit/protocol/raft/raft.test.ts',
+  },
+  {
     name: 'show a node as up before its leaders have compared logs',
     file: 'cluster/node/status.js',
     find: "? 'starting' : state",

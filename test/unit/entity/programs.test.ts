@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest'
+import type { PeerHandler, Peers } from '../../../src/driver/contract.ts'
 import { defineEntity } from '../../../src/entity/definition/define.ts'
 import type { Troupe } from '../../../src/runtime/troupe.ts'
-import { type EntityWorld, openWorld } from './world.ts'
+import { type EntityWorld, openWorld, replacing } from './world.ts'
 
 class SoldOut extends Error {
   override readonly name = 'SoldOut'
@@ -85,6 +86,35 @@ describe('entities of several programs', () => {
     await world.until(Promise.all(calls))
     const ends = await world.until(Promise.all(IDS.slice(0, 20).map((id) => caller.entity(counter, id).where())))
     expect(ends.reduce((sum, { n }) => sum + n, 0)).toBe(calls.length)
+  })
+
+  test('if a program ends after it has committed a call, and its reply is lost, the next program only repeats the reply', async () => {
+    let caller: PeerHandler | undefined
+    let isDeaf = false
+    const world = openWorld(({ peers }) => ({
+      peers: {
+        join: (name, info, handler) => {
+          caller ??= handler
+          const received: PeerHandler['received'] = (peer, bytes) => {
+            if (!(isDeaf && handler === caller)) handler.received(peer, bytes)
+          }
+          return (peers as Peers).join(name, info, replacing(handler, { received }))
+        },
+      },
+    }))
+    const one = world.open().entity(counterAt('caller', world), 'one')
+    const first = one.add(0)
+    await world.pass(100)
+    const a = world.open(counterAt('a', world))
+    await world.until(first)
+    isDeaf = true
+    const second = one.add(0)
+    await world.pass(100)
+    await world.until(a.close())
+    isDeaf = false
+    world.open(counterAt('b', world))
+    expect(await world.until(second)).toEqual({ n: 2, program: 'a' })
+    expect(await world.until(one.where())).toEqual({ n: 2, program: 'b' })
   })
 
   test('after a program has ended, each of its busy entities moves to another program only once in the next seconds', async () => {

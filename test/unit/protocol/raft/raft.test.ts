@@ -109,7 +109,10 @@ describe('Raft', () => {
     expect(raft.currentAt(50, 10_000)).toBe(10_000)
   })
 
-  test('a leader tells a follower after a snapshot what is committed, although no entry follows', () => {
+  test.each([
+    ['a snapshot', false],
+    ['a snapshot that it had given up', true],
+  ])('a leader tells a follower after %s what is committed, although no entry follows', (_, isGivenUp) => {
     const cluster = leading()
     cluster.crash('c')
     cluster.submit('a', { type: 'unreachable', node: c })
@@ -119,6 +122,7 @@ describe('Raft', () => {
     cluster.compact('a', last.index)
     cluster.restart('c')
     cluster.submit('a', { type: 'reachable', node: c })
+    if (isGivenUp) cluster.submit('a', { type: 'snapshot-sent', to: c, delivered: false })
     cluster.advance(500, () => settle(cluster))
     const follower = cluster.core('c')
     expect(follower.first).toEqual(last)
