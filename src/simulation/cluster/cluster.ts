@@ -120,7 +120,8 @@ export class SimulatedCluster implements Victim {
   /** Announces a step: something that a node is about to do, and that others can see. */
   #step(site: Site): void {
     if (!this.#invariants.isChecking) this.onStep(site.id)
-    if (site.computer.isOff) throw new PowerCut(`${site.id} has no power`)
+    // A crash stops a running node first, and that may use the disk.
+    if (site.computer.isOff && site.running === undefined) throw new PowerCut(`${site.id} has no power`)
   }
 
   /**

@@ -1,4 +1,4 @@
-/** Checks that replication does not stall: after the faults, each replica on a healthy node catches up. */
+/** Checks that replication does not stall: after the faults, each replica on a healed node catches up. */
 
 import type { NodeId } from '../../base/identity.ts'
 import type { Millis } from '../../base/time.ts'
@@ -9,11 +9,14 @@ import type { SimulatedCluster } from '../cluster/cluster.ts'
 const SETTLING_MS: Millis = 5000
 const LOOKS = 12
 
+/** The index that the replicas of each group must reach. */
+type Goals = ReadonlyMap<number, number>
+
 /** Runs the cluster until the replicas on the healed nodes have what was committed at the look before. */
 export async function catchUp(cluster: SimulatedCluster, healed: readonly NodeId[]): Promise<void> {
   let behind: readonly string[] = []
   for (let look = 0; look < LOOKS; look++) {
-    const goals = commitsOf(cluster, healed)
+    const goals = goalsOf(cluster, healed)
     await cluster.run(cluster.queue.now() + SETTLING_MS)
     behind = healed.flatMap((node) => laggingOf(cluster, node, goals))
     if (behind.length === 0) return
@@ -21,17 +24,24 @@ export async function catchUp(cluster: SimulatedCluster, healed: readonly NodeId
   cluster.failure ??= new Violation(`replicas do not catch up after the faults: ${behind.join(', ')}`)
 }
 
-/** The highest commit index of each group on the healed nodes. */
-function commitsOf(cluster: SimulatedCluster, healed: readonly NodeId[]): ReadonlyMap<number, number> {
-  const commits = new Map<number, number>()
-  for (const { group, commitIndex } of healed.flatMap((node) => cluster.status(node)?.groups ?? []))
-    commits.set(group, Math.max(commitIndex, commits.get(group) ?? 0))
-  return commits
+/**
+ * Returns the highest commit index of each group on the healed nodes. Leaves out the groups that a node without healing
+ * leads, because it may not reach all their replicas.
+ */
+function goalsOf(cluster: SimulatedCluster, healed: readonly NodeId[]): Goals {
+  const groups = healed.flatMap((node) => cluster.status(node)?.groups ?? [])
+  const goals = new Map<number, number>()
+  for (const { group, commitIndex } of groups) goals.set(group, Math.max(commitIndex, goals.get(group) ?? 0))
+  for (const { group, leader } of groups) {
+    if (leader !== undefined && !healed.includes(leader as NodeId)) goals.delete(group)
+  }
+  return goals
 }
 
-function laggingOf(cluster: SimulatedCluster, node: NodeId, goals: ReadonlyMap<number, number>): readonly string[] {
+function laggingOf(cluster: SimulatedCluster, node: NodeId, goals: Goals): readonly string[] {
   const { groups = [], members = [] } = cluster.status(node) ?? {}
-  if (members.some((member) => member.node === node && member.state === 'starting')) return [`${node} is starting`]
+  const isStarting = members.some((member) => member.node === node && member.state === 'starting')
+  if (isStarting && groups.every(({ group }) => goals.has(group))) return [`${node} is starting`]
   return groups
     .filter(({ replicas, failure }) => replicas.includes(node) && failure === undefined)
     .filter(({ group, appliedIndex }) => appliedIndex < (goals.get(group) ?? 0))
