@@ -102,3 +102,8 @@ test('a queue definition without options keeps the `overflow` that another defin
   scene.close()
   expect(error).toMatchObject({ code: 'TIMEOUT' })
 })
+
+test('both drivers tell a flow only after a new flow was sent that the new one has pushed its child out of a full queue', async () => {
+  const found = await compare({ seed: 1710, calls: [1222313201, 677454662] })
+  expect(describeResult(found)).toBe('no difference')
+})

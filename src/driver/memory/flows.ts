@@ -55,8 +55,7 @@ export class MemoryFlows {
       const { shard, number } = readMessageId(end.id, Number.POSITIVE_INFINITY)
       const error = end.lastError ?? new Uint8Array(0)
       const failure = deadChildError({ shard, queue: end.queue, id: number, death: end.death, error })
-      if (message === undefined) flow.failure ??= failure
-      else message.note(failure)
+      message?.note(failure)
       return message
     }
     // A dead child that was redriven still counts while the flow waits for other children.

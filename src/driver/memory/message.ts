@@ -24,8 +24,6 @@ export interface MemoryFlow {
   readonly ends: (EndOfChild | undefined)[]
   /** The message of the flow. Undefined until all children are sent, because they are sent first. */
   message: MemoryMessage | undefined
-  /** The error of a child that was dead before the flow's message was sent, and without which the flow fails. */
-  failure?: Uint8Array
 }
 
 /** A message that is being sent, with its times. */

@@ -93,13 +93,8 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
 
   /** Sends the message of a flow, which is due once all children are done. */
   sendFlow(flow: MemoryFlow, message: OutgoingMessage): Sent {
-    const dueAt = flow.ends.includes(undefined) ? Number.POSITIVE_INFINITY : this.now()
     this.#makeRoom()
-    const added = this.#add({ ...this.#incoming(message), dueAt }, flow)
-    if (flow.failure !== undefined) {
-      added.note(flow.failure)
-      this.#kill(added, 'rejected')
-    }
+    const added = this.#add({ ...this.#incoming(message), dueAt: Number.POSITIVE_INFINITY }, flow)
     this.dispatch()
     return sentAs(added.number, false)
   }

@@ -68,6 +68,8 @@ interface Patience {
 }
 
 export class MemoryQueues implements QueueFacet, EffectPort {
+  /** The news for flows that wait for the end of the present transaction. */
+  #heldNews: (() => void)[] | undefined
   readonly #ports: TimePorts
   readonly #calls: MemoryCalls
   readonly #services: MemoryQueueServices
@@ -131,13 +133,15 @@ export class MemoryQueues implements QueueFacet, EffectPort {
       if (!parent.hasRoom) throw full(queue.name)
       const flow = parent.beginFlow(name, children.length)
       const beside = parent.shardOf({ ...message, key: message.key || name })
-      for (const [at, child] of children.entries()) {
-        const named = { shard: 0, child: at, flow: `${name}\0${flow.instance}`, queue: queue.name }
-        const header = headerOf({ ...named, ifDead: child.ifDead })
-        const headers = { ...child.message.headers, [PARENT_HEADER]: header }
-        this.#queue(child.queue).send({ ...child.message, headers }, beside)
-      }
-      const sent = parent.sendFlow(flow, message)
+      const sent = this.#holdingNews(() => {
+        for (const [at, child] of children.entries()) {
+          const named = { shard: 0, child: at, flow: `${name}\0${flow.instance}`, queue: queue.name }
+          const header = headerOf({ ...named, ifDead: child.ifDead })
+          const headers = { ...child.message.headers, [PARENT_HEADER]: header }
+          this.#queue(child.queue).send({ ...child.message, headers }, beside)
+        }
+        return parent.sendFlow(flow, message)
+      })
       for (const child of children) this.#queue(child.queue).dispatch()
       return sent
     })
@@ -372,7 +376,21 @@ export class MemoryQueues implements QueueFacet, EffectPort {
     if (end.state === 'dead' && end.death !== 'expired' && ifDead === 'wait') return
     const at = flow.lastIndexOf('\0')
     const [name, instance] = [flow.slice(0, at), Number(flow.slice(at + 1))]
-    this.#queues.get(queue)?.arrive({ name, instance, child, end, isFatal: ifDead === 'fail' })
+    const tell = (): void => this.#queues.get(queue)?.arrive({ name, instance, child, end, isFatal: ifDead === 'fail' })
+    if (this.#heldNews === undefined) tell()
+    else this.#heldNews.push(tell)
+  }
+
+  /** Runs a transaction. As in the engine, flows learn only after it that it has ended some of their children. */
+  #holdingNews<Result>(transaction: () => Result): Result {
+    const held: (() => void)[] = []
+    this.#heldNews = held
+    try {
+      return transaction()
+    } finally {
+      this.#heldNews = undefined
+      for (const tell of held) tell()
+    }
   }
 
   #fire(queue: MemoryQueueState, message: OutgoingMessage, replaces: string | undefined): string | undefined {
