@@ -143,7 +143,7 @@ describe.skipIf(!hasRabbitmq)('the rabbitmq driver (these tests are skipped with
 
   test('a dead letter in RabbitMQ says why its message died, and a worker can handle it like any other message', async () => {
     const troupe = await connect()
-    const mail = defineQueue<string>('mail', { maxAttempts: 2, retry: () => 100 })
+    const mail = defineQueue<string>('letters', { maxAttempts: 2, retry: () => 100 })
     const attempts: number[] = []
     troupe.queue(mail).work(({ attempt }) => {
       attempts.push(attempt)
@@ -151,7 +151,7 @@ describe.skipIf(!hasRabbitmq)('the rabbitmq driver (these tests are skipped with
     })
     await troupe.queue(mail).send('hello')
     const letters: unknown[] = []
-    troupe.queue(defineQueue<string>('mail.dead')).work(({ value, headers }) => void letters.push([value, headers]))
+    troupe.queue(defineQueue<string>('letters.dead')).work(({ value, headers }) => void letters.push([value, headers]))
     await until(() => letters.length > 0)
     expect(attempts).toEqual([1, 2])
     const error = expect.stringContaining('no such address')
