@@ -21,9 +21,8 @@ function hasQuorum(view: NodeView, { incoming, outgoing }: Voters): boolean {
   return isMajority(incoming) && isMajority(outgoing)
 }
 
-/** Whether this node reaches a majority of the voters of each group. */
-export function hasQuorums(view: NodeView): boolean {
-  const ids = [META_GROUP, ...(view.groups.shardMap?.groups ?? []).map(({ group }) => group)]
+/** Whether this node reaches a majority of the voters of each of these groups. */
+export function hasQuorums(view: NodeView, ids: readonly GroupId[]): boolean {
   return ids.every((id) => hasQuorum(view, votersOf(view, id)))
 }
 

@@ -37,7 +37,8 @@ export function statusOf(view: NodeView): ClusterStatus {
 function stateOf(view: NodeView, node: NodeId): MemberStatus['state'] {
   const state = view.state(node)
   const isUnchecked = (view.generations.get(node) ?? 0) > 1 && !view.hasCaughtUp(node)
-  return state === 'up' && isUnchecked && view.groups.members.length > 1 && hasQuorums(view) ? 'starting' : state
+  if (state !== 'up' || !isUnchecked || view.groups.members.length <= 1) return state
+  return hasQuorums(view, groupIds(view.groups)) ? 'starting' : state
 }
 
 /** Encodes the topology, the answer with the status `REPLY.topology`. */
