@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { NodeId } from '../../../../src/base/identity.ts'
-import { Readiness } from '../../../../src/cluster/node/readiness.ts'
+import { READY, Readiness } from '../../../../src/cluster/node/readiness.ts'
 
 const [N1, N2] = ['n1', 'n2'] as [NodeId, NodeId]
 
@@ -19,6 +19,15 @@ test('a node tells each peer repeatedly that it is ready to lead, because a peer
   expect(peer.isReady(N1)).toBe(false)
   own.review(true, () => false)
   expect(peer.isReady(N1)).toBe(true)
+})
+
+test('a node reports that it is not ready when it meets a peer, and reports again at each review', () => {
+  const told: number[] = []
+  const readiness = new Readiness((_, report) => told.push(report))
+  readiness.met(N2, true)
+  readiness.review(true, () => false)
+  readiness.review(true, () => false)
+  expect(told).toEqual([0, READY, READY])
 })
 
 test('a node that has once caught up says so from then on, also while it is not ready', () => {
