@@ -55,7 +55,7 @@ export interface MemberStatus {
   readonly address: string
   /**
    * `'starting'`: the node has started again and serves, but has not caught up with its leaders yet. So it is not known
-   * yet whether its data directory is complete. This usually ends within a second.
+   * yet whether its data directory is complete.
    *
    * `'recovering'`: the node started with an older copy of its data directory, and the other members are bringing it up
    * to date.

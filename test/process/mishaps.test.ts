@@ -49,7 +49,7 @@ const MISHAPS: Readonly<Record<string, (name: string) => Promise<void>>> = {
     rmSync(directory, { recursive: true })
     cpSync(copy, directory, { recursive: true })
     await cluster.startNode(name)
-    // The node counts as up until a leader has compared their logs. The next mishap must not come before that.
+    // The node knows its loss only when a leader has compared their logs. The next mishap must not come before that.
     await expect.poll(() => cluster.process(name).stderr, { timeout: 60_000 }).toContain('is an older copy')
   },
   /** The node restarts after half of its newest log file was cut off. */

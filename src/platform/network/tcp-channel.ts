@@ -40,7 +40,7 @@ const FULL_CHUNK_BYTES = 32 * 1024
 
 /** The size of the CRC-32 before each frame, if both sides support it. */
 const CHECKSUM_BYTES = 4
-/** The length up to which JavaScript computes a checksum in less time than a call of zlib takes. */
+/** Frames up to this length get their checksum in JavaScript, which saves a native call. The length is an estimate. */
 const SHORT_BYTES = 96
 
 /** The speed below which a sender in the middle of a frame counts as stalled. */
@@ -57,6 +57,7 @@ export interface TcpChannelSettings {
   readonly buffers?: ClientBuffers | undefined
   /** Frees the buffers of large frames; without it, V8 collects them in its own time. */
   readonly reclaimer?: BufferReclaimer | undefined
+  /** Learns of each received chunk, before and after its frames are handled. */
   readonly input?: InputObserver | undefined
 }
 
