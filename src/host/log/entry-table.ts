@@ -1,4 +1,4 @@
-/** The index of one group's entries in memory, stored in columns rather than as an object for each entry. */
+/** The index of one group's entries in memory, stored in one array rather than as an object for each entry. */
 
 import { assert } from '../../base/assert.ts'
 import type { LogIndex, Term } from '../../protocol/core.ts'
@@ -6,6 +6,12 @@ import type { PayloadSlab } from './payload-slab.ts'
 import type { Usage } from './usage.ts'
 
 const FEWEST_ROWS = 16
+/**
+ * The position of each field in the row of an entry, in words. The fields lie together because they are used together,
+ * which saves cache lines. The term takes two words. `start` is the payload's offset in its slab.
+ */
+const FIELD = { term: 0, size: 2, chain: 3, segment: 4, offset: 5, kind: 6, start: 7 } as const
+const ROW_WORDS = 8
 
 /**
  * Consecutive entries from `first` on. Entries are added at the end and removed at both ends.
@@ -18,18 +24,13 @@ export class EntryTable {
   /** The size of the payloads of all entries, in memory or not. */
   bytes = 0
   readonly #usage: Usage
-  /** The row of the entry `first` in the columns. */
+  /** The row of the entry `first`. */
   #head = 0
-  #capacity = FEWEST_ROWS
-  #terms = new Float64Array(FEWEST_ROWS)
-  #sizes = new Uint32Array(FEWEST_ROWS)
-  #chains = new Uint32Array(FEWEST_ROWS)
-  #segments = new Uint32Array(FEWEST_ROWS)
-  #offsets = new Uint32Array(FEWEST_ROWS)
-  #kinds = new Uint8Array(FEWEST_ROWS)
-  /** The slabs in which payloads are cached, and their offsets there; undefined for payloads that are not in memory. */
+  #words = new Uint32Array(FEWEST_ROWS * ROW_WORDS)
+  /** A view of the memory of `#words`, for terms. */
+  #doubles = new Float64Array(this.#words.buffer)
+  /** For each row, the slab in which the payload is cached; undefined for payloads that are not in memory. */
   #slabs: (PayloadSlab | undefined)[] = []
-  #starts = new Uint32Array(FEWEST_ROWS)
 
   constructor(first: LogIndex, usage: Usage) {
     this.#usage = usage
@@ -39,19 +40,19 @@ export class EntryTable {
 
   append(term: Term, kind: number, chain: number, size: number): void {
     const row = this.#head + this.last + 1 - this.first
-    if (row === this.#capacity) {
+    if (row * ROW_WORDS === this.#words.length) {
       this.#makeRoom()
       this.append(term, kind, chain, size)
       return
     }
     this.last++
     this.bytes += size
-    this.#terms[row] = term
-    this.#sizes[row] = size
-    this.#chains[row] = chain
-    this.#segments[row] = 0
-    this.#offsets[row] = 0
-    this.#kinds[row] = kind
+    this.#doubles[(row * ROW_WORDS + FIELD.term) / 2] = term
+    this.#set(row, FIELD.size, size)
+    this.#set(row, FIELD.chain, chain)
+    this.#set(row, FIELD.segment, 0)
+    this.#set(row, FIELD.offset, 0)
+    this.#set(row, FIELD.kind, kind)
     this.#slabs[row] = undefined
   }
 
@@ -60,36 +61,36 @@ export class EntryTable {
   }
 
   term(index: LogIndex): Term {
-    return this.#terms[this.#row(index)] ?? 0
+    return this.#doubles[(this.#row(index) * ROW_WORDS + FIELD.term) / 2] ?? 0
   }
 
   size(index: LogIndex): number {
-    return this.#sizes[this.#row(index)] ?? 0
+    return this.#get(this.#row(index), FIELD.size)
   }
 
   chain(index: LogIndex): number {
-    return this.#chains[this.#row(index)] ?? 0
+    return this.#get(this.#row(index), FIELD.chain)
   }
 
   kind(index: LogIndex): number {
-    return this.#kinds[this.#row(index)] ?? 0
+    return this.#get(this.#row(index), FIELD.kind)
   }
 
   /** The segment that contains the entry; 0 before the entry was written. */
   segment(index: LogIndex): number {
-    return this.#segments[this.#row(index)] ?? 0
+    return this.#get(this.#row(index), FIELD.segment)
   }
 
   offset(index: LogIndex): number {
-    return this.#offsets[this.#row(index)] ?? 0
+    return this.#get(this.#row(index), FIELD.offset)
   }
 
   place(index: LogIndex, segment: number, offset: number): void {
     const row = this.#row(index)
-    this.#usage.entryRemoved(this.#segments[row] ?? 0)
+    this.#usage.entryRemoved(this.#get(row, FIELD.segment))
     this.#usage.entryPlaced(segment)
-    this.#segments[row] = segment
-    this.#offsets[row] = offset
+    this.#set(row, FIELD.segment, segment)
+    this.#set(row, FIELD.offset, offset)
   }
 
   /**
@@ -98,7 +99,7 @@ export class EntryTable {
    */
   payload(index: LogIndex): Uint8Array | undefined {
     const row = this.#row(index)
-    return this.#slabs[row]?.view(this.#starts[row] ?? 0, this.#sizes[row] ?? 0)
+    return this.#slabs[row]?.view(this.#get(row, FIELD.start), this.#get(row, FIELD.size))
   }
 
   isCached(index: LogIndex): boolean {
@@ -107,8 +108,11 @@ export class EntryTable {
 
   cachePayload(index: LogIndex, slab: PayloadSlab, payload: Uint8Array): void {
     const row = this.#row(index)
-    assert(this.#slabs[row] === undefined && payload.length === this.#sizes[row], 'a payload is cached once and whole')
-    this.#starts[row] = slab.put(payload)
+    assert(
+      this.#slabs[row] === undefined && payload.length === this.#get(row, FIELD.size),
+      'a payload is cached once and whole',
+    )
+    this.#set(row, FIELD.start, slab.put(payload))
     this.#slabs[row] = slab
     this.#usage.payloadCached(payload.length)
   }
@@ -119,7 +123,7 @@ export class EntryTable {
     if (slab === undefined) return
     slab.drop()
     this.#slabs[row] = undefined
-    this.#usage.payloadEvicted(this.#sizes[row] ?? 0)
+    this.#usage.payloadEvicted(this.#get(row, FIELD.size))
   }
 
   pop(): void {
@@ -144,27 +148,21 @@ export class EntryTable {
     return this.#head + index - this.first
   }
 
-  /** Moves the rows to the front of new columns of twice their number, so that appending takes constant time. */
+  #get(row: number, field: number): number {
+    return this.#words[row * ROW_WORDS + field] ?? 0
+  }
+
+  #set(row: number, field: number, value: number): void {
+    this.#words[row * ROW_WORDS + field] = value
+  }
+
+  /** Moves the rows to the front of a new array of twice their size, so that appending takes constant time. */
   #makeRoom(): void {
-    const [from, until] = [this.#head, this.#capacity]
-    this.#capacity = Math.max(FEWEST_ROWS, (until - from) * 2)
-    this.#terms = moved(this.#terms, new Float64Array(this.#capacity), from)
-    this.#sizes = moved(this.#sizes, new Uint32Array(this.#capacity), from)
-    this.#chains = moved(this.#chains, new Uint32Array(this.#capacity), from)
-    this.#segments = moved(this.#segments, new Uint32Array(this.#capacity), from)
-    this.#offsets = moved(this.#offsets, new Uint32Array(this.#capacity), from)
-    this.#kinds = moved(this.#kinds, new Uint8Array(this.#capacity), from)
-    this.#starts = moved(this.#starts, new Uint32Array(this.#capacity), from)
-    this.#slabs = this.#slabs.slice(from)
+    const kept = this.#words.subarray(this.#head * ROW_WORDS)
+    this.#words = new Uint32Array(Math.max(FEWEST_ROWS * ROW_WORDS, 2 * kept.length))
+    this.#words.set(kept)
+    this.#doubles = new Float64Array(this.#words.buffer)
+    this.#slabs = this.#slabs.slice(this.#head)
     this.#head = 0
   }
-}
-
-function moved<Column extends Float64Array | Uint32Array | Uint8Array>(
-  old: Column,
-  fresh: Column,
-  from: number,
-): Column {
-  fresh.set(old.subarray(from))
-  return fresh
 }

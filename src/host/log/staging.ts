@@ -55,7 +55,7 @@ export class Staging {
     const first = entries[0]
     if (first === undefined) return
     group.truncate(first.index)
-    if (first.index !== group.last.index + 1) assert(false, `new entries of group ${group.id} continue its log`)
+    if (first.index !== group.table.last + 1) assert(false, `new entries of group ${group.id} continue its log`)
     let chain = group.chainAt(first.index - 1) ?? 0
     for (const { index, term, kind: name, payload } of entries) {
       const kind = name === 'command' ? RECORD.command : RECORD[name]
