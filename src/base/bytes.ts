@@ -105,6 +105,13 @@ export class ByteWriter {
     return copied
   }
 
+  /** Returns the written bytes as a view, which is valid until the next write. The writer is empty afterwards. */
+  lend(): Uint8Array {
+    const view = this.bytes.subarray(0, this.length)
+    this.length = 0
+    return view
+  }
+
   /** Returns the written bytes without copying. The writer is empty afterwards and starts a new buffer. */
   take(capacity = 256): Uint8Array {
     const taken = this.bytes.subarray(0, this.length)

@@ -6,6 +6,8 @@ export interface Channel {
    * closed or its buffer is full.
    */
   send(frame: Uint8Array): boolean
+  /** Whether `send` copies the frame, so that the caller may use its bytes again. */
+  readonly isCopying?: boolean
   /**
    * Sets the handler of received frames. Call this once, in the turn of the event loop in which the channel was handed
    * over: no frame arrives before the next turn.
@@ -17,4 +19,9 @@ export interface Channel {
    */
   onClose(handler: (reason: Error | undefined) => void): void
   close(): void
+}
+
+/** Sends a frame whose bytes the caller uses again. That saves a new buffer if the channel copies the frame anyway. */
+export function sendView(channel: Channel, view: Uint8Array): boolean {
+  return channel.send(channel.isCopying === true ? view : view.slice())
 }

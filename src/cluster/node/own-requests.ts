@@ -20,7 +20,7 @@ export class OwnRequests {
 
   /** @param dirty collects the sources that have replies to send at the end of the turn of the event loop */
   constructor(dirty: Source[]) {
-    this.source = new Source(false, (frame) => this.#receive(frame), dirty)
+    this.source = new Source(false, (view) => this.#receive(view.slice()), dirty)
   }
 
   /** Remembers the receiver of a reply. Returns the id for this node's request. */

@@ -8,7 +8,7 @@ import type { Millis } from '../../base/time.ts'
 import { engineKind, needsMemory } from '../../command/admission.ts'
 import type { MemberProgress } from '../../command/member.ts'
 import { ownerOf } from '../../sharding/shard-map.ts'
-import type { Channel } from '../../wire/channel.ts'
+import { type Channel, sendView } from '../../wire/channel.ts'
 import { settledCommand } from '../../wire/delivery.ts'
 import { FRAME, NO_SHARD, OPERATION, REPLY, type Request, readRequest, readWatchRequest } from '../../wire/request.ts'
 import type { Groups } from '../group/groups.ts'
@@ -106,7 +106,7 @@ export class Router {
 
   /** Serves an application until its channel closes. */
   accept(channel: Channel): void {
-    const source = new Source(false, (frame) => channel.send(frame), this.#dirty)
+    const source = new Source(false, (view) => sendView(channel, view), this.#dirty)
     this.#channels.set(channel, source)
     const drop = (): void => this.#drop(channel, source)
     channel.onFrame((frame) => this.#ports.guard(() => this.#receive(source, frame, drop)))
@@ -129,7 +129,7 @@ export class Router {
     }
     let source = this.#peers.get(from)
     if (source === undefined) {
-      source = new Source(true, (replies) => this.#ports.transport.sendForApplications(from, replies), this.#dirty)
+      source = new Source(true, (view) => this.#ports.transport.sendForApplications(from, view.slice()), this.#dirty)
       this.#peers.set(from, source)
     }
     this.#serve(source, frame)

@@ -191,8 +191,7 @@ export class Transport {
   }
 
   #sendEnvelope({ node, envelope }: Peer): void {
-    this.#network.send(node, envelope.bytes.subarray(0, envelope.length))
-    envelope.length = 0
+    this.#network.send(node, envelope.lend())
   }
 
   #unpack(peer: Peer, frame: Uint8Array): void {

@@ -58,7 +58,10 @@ export class Source implements ReplyTarget {
   #isStuck = false
   isClosed = false
 
-  /** @param dirty collects the sources that have replies to send at the end of the turn of the event loop */
+  /**
+   * @param send gets a view, which is valid only during the call
+   * @param dirty collects the sources that have replies to send at the end of the turn of the event loop
+   */
   constructor(isPeer: boolean, send: (frame: Uint8Array) => boolean, dirty: Source[]) {
     this.isPeer = isPeer
     this.#send = send
@@ -133,7 +136,7 @@ export class Source implements ReplyTarget {
    * again.
    */
   #sendFrame(): void {
-    const frame = this.#writer.copy()
+    const frame = this.#writer.lend()
     if (!this.isCongested && this.#send(frame)) return
     const rest = withoutLargeAnswers(frame)
     this.#isFull = true

@@ -32,7 +32,7 @@ export function onAppendReply(replica: Replica, leadership: Leadership, from: No
   const state = peer.state
   peer.commit = reply.commit
   if (reply.accepted) {
-    if (peer.accept(reply.match, replica.now)) commitByCounting(replica, leadership)
+    if (peer.accept(reply.match, replica.now) && reply.match > replica.commit) commitByCounting(replica, leadership)
     // After a snapshot, the peer needs an append to know what is committed, even if no entry follows.
     // The peer may also have installed a snapshot that the leader had given up.
     const hasSnapshot = state !== 'replicate' && peer.state === 'replicate' && peer.snapshotIndex > 0

@@ -4,7 +4,7 @@ import { ByteReader, ByteWriter, malformed } from '../../../base/bytes.ts'
 import { isTroupeError, type TroupeError } from '../../../base/error.ts'
 import type { Millis, TimePorts, Timer } from '../../../base/time.ts'
 import type { TracedCall } from '../../../telemetry/span.ts'
-import type { Channel } from '../../../wire/channel.ts'
+import { type Channel, sendView } from '../../../wire/channel.ts'
 import {
   FRAME,
   NO_SHARD,
@@ -281,12 +281,12 @@ export class Link implements Carrier {
 
   #flush(): void {
     if (!this.#isOpen || this.#writer.length === 0) return
-    const frame = this.#writer.copy()
-    if (!this.isCongested && this.#channel.send(frame)) {
+    const frame = this.#writer.lend()
+    if (!this.isCongested && sendView(this.#channel, frame)) {
       this.#lastSent = this.#operations.lastId
       return
     }
-    this.#unsent.push(frame)
+    this.#unsent.push(frame.slice())
     this.#offerAgain()
   }
 

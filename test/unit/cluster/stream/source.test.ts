@@ -12,7 +12,7 @@ function sourceWith(room: number): { readonly source: Source; readonly frames: U
   const send = (frame: Uint8Array): boolean => {
     if (frame.length > left) return false
     left -= frame.length
-    frames.push(frame)
+    frames.push(frame.slice())
     return true
   }
   return { source: new Source(false, send, []), frames }
@@ -55,7 +55,7 @@ describe('a source', () => {
   test('while the connection to a client is full, replies wait and streams pause; afterwards the replies are sent in order', () => {
     const sent: Uint8Array[] = []
     let hasRoom = false
-    const source = new Source(false, (frame) => hasRoom && sent.push(frame) > 0, [])
+    const source = new Source(false, (frame) => hasRoom && sent.push(frame.slice()) > 0, [])
     for (let turn = 1; turn <= 3; turn++) {
       source.reply(turn, REPLY.event, new Uint8Array(11))
       expect([source.flush(), source.isCongested]).toEqual([true, true])
@@ -69,7 +69,7 @@ describe('a source', () => {
   test('a short reply does not overtake an earlier long one that waits for room', () => {
     const sent: Uint8Array[] = []
     let room = 0
-    const source = new Source(false, (frame) => frame.length <= room && sent.push(frame) > 0, [])
+    const source = new Source(false, (frame) => frame.length <= room && sent.push(frame.slice()) > 0, [])
     for (const [id, length, roomThen] of [
       [1, 500, 0],
       [2, 11, 100],
@@ -95,7 +95,7 @@ describe('a source', () => {
   test('a node disconnects a client that does not read its replies once too many of them wait', () => {
     const sent: Uint8Array[] = []
     let hasRoom = false
-    const source = new Source(false, (frame) => hasRoom && sent.push(frame) > 0, [])
+    const source = new Source(false, (frame) => hasRoom && sent.push(frame.slice()) > 0, [])
     for (let id = 1; id <= 20; id++) source.reply(id, REPLY.event, new Uint8Array(MEBIBYTE))
     hasRoom = true
     source.reply(21, REPLY.event, new Uint8Array(11))
