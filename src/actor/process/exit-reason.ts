@@ -9,6 +9,9 @@ import { shown } from '../../base/argument.ts'
  */
 export type ExitReason = unknown
 
+/** The most characters of the description of a reason. It stands in for a reason that is too large to be sent. */
+const LONGEST_REASON = 2_000
+
 /** Whether a process with this reason ended as planned, so that nobody needs to know and nothing starts it again. */
 export function isOrderly(reason: ExitReason): boolean {
   return reason === 'normal' || reason === 'shutdown' || (Array.isArray(reason) && reason[0] === 'shutdown')
@@ -55,6 +58,11 @@ export function readable(value: unknown): unknown {
 
 /** Describes an exit reason for people: short, on one line. Never throws. */
 export function describeReason(reason: ExitReason): string {
+  const text = textOf(reason)
+  return text.length > LONGEST_REASON ? `${text.slice(0, LONGEST_REASON)}…` : text
+}
+
+function textOf(reason: ExitReason): string {
   try {
     if (reason instanceof Error) return `${reason.name}: ${reason.message}`
     if (Array.isArray(reason)) return `[${reason.map(shown).join(', ')}]`

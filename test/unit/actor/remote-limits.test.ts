@@ -1,0 +1,35 @@
+import { expect, test } from 'vitest'
+import { defineActor } from '../../../src/actor/server/definition.ts'
+import { openRemoteWorld } from './remote-world.ts'
+
+const store = defineActor('store', {
+  state: () => 0,
+  handlers: {
+    give: (_self, value: unknown) => value,
+    wait: () => new Promise<void>(() => {}),
+    fail: (_self, length: number) => {
+      throw new Error('x'.repeat(length))
+    },
+  },
+  message: () => {},
+  mailbox: { bytes: 100_000 },
+})
+
+/** Two programs. `start` starts an actor in the far one, and returns the near one's reference to it. */
+async function scene() {
+  const world = await openRemoteWorld()
+  const [near, far] = [world.open('n1'), world.open('n2')]
+  await world.settled(far.troupe.offer(store))
+  const [program] = await world.settled(near.troupe.programs())
+  return { ...world, near, far, start: () => world.settled(near.troupe.spawnOn(program?.id ?? '', store)) }
+}
+
+test('if an error is too large to be sent, callers and monitors in other programs get the beginning of its text', async () => {
+  const { start, settled } = await scene()
+  const [first, second] = [await start(), await start()]
+  const ended = first.ended()
+  const shortened = { message: expect.stringMatching(/^Error: x+…$/) }
+  await expect(settled(first.call.fail(2 ** 21))).rejects.toMatchObject(shortened)
+  expect(await settled(ended)).toMatchObject(shortened)
+  await settled(second.stop())
+})
