@@ -169,6 +169,9 @@ class PlainProcess extends Process {
       this.#wait(receiver)
       if (timeout === Number.POSITIVE_INFINITY || this.#receiver !== receiver) return
       receiver.timer = this.after(timeout, () => {
+        // A message may have come in time, while other processes had their turns.
+        if (this.phase === 'scheduled') this.turn()
+        if (this.#receiver !== receiver) return
         this.#settle(receiver)
         reject(
           new TroupeError(

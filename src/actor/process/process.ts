@@ -31,6 +31,8 @@ export interface Home extends World {
   nextNumber(): number
   /** The beginning of the present turn of the event loop, in whole milliseconds, modulo 2^32. */
   turnTime(): number
+  /** Counts a step of work. True if processes have run for so long that the event loop needs a turn. */
+  mustYield(): boolean
   /** Lets the process run soon. */
   schedule(process: Process): void
   /**

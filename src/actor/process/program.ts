@@ -17,8 +17,11 @@ import type { Target } from './target.ts'
 
 /** How long processes run before the event loop gets a turn for input and timers. */
 const TURN_MS: Millis = 4
-/** How many times processes run between two looks at the clock. */
-const TURNS_PER_LOOK = 16
+/**
+ * The most turns of processes and letters between two looks at the clock. The first looks in a turn of the event loop
+ * come sooner, so that slow handlers are noticed at once.
+ */
+const STEPS_PER_LOOK = 32
 
 /** Receives the events of a program's processes. */
 export interface ProgramObserver {
@@ -86,7 +89,10 @@ export class Program implements Home {
   #ready: Process[] = []
   /** The position in `#ready` of the process that runs next. */
   #next = 0
-  #turns = 0
+  /** How many turns of processes and letters this turn of the event loop has had. */
+  #steps = 0
+  /** The value of `#steps` from which on the clock is read again. */
+  #nextLook = 0
   #isAwake = false
   #wake: () => void = () => {}
   /** When the present turn of the event loop began for processes; undefined if they have not run in it. */
@@ -242,6 +248,13 @@ export class Program implements Home {
     return this.#turnTime
   }
 
+  mustYield(): boolean {
+    if (++this.#steps < this.#nextLook) return false
+    if (this.clock.now() - (this.#turnBegan ?? this.#beginTurn()) > TURN_MS) return true
+    this.#nextLook = this.#steps + Math.min(this.#steps, STEPS_PER_LOOK)
+    return false
+  }
+
   /** How long ago a letter has arrived. */
   ageOf({ since }: Letter): Millis {
     return (this.clock.now() - since) >>> 0
@@ -270,12 +283,14 @@ export class Program implements Home {
     const now = this.clock.now()
     this.#turnBegan = now
     this.#turnTime = now | 0
+    this.#steps = 0
+    this.#nextLook = 0
     this.scheduler.defer(this.#continue)
     return now
   }
 
   #run(): void {
-    const began = this.#turnBegan ?? this.#beginTurn()
+    if (this.#turnBegan === undefined) this.#beginTurn()
     for (let process = this.#ready[this.#next]; process !== undefined; process = this.#ready[this.#next]) {
       this.#next++
       if (!process.hasEnded) {
@@ -283,9 +298,8 @@ export class Program implements Home {
         process.turn()
         this.#context.current = undefined
       }
-      this.#turns++
       // `#continue` goes on in the next turn of the event loop.
-      if (this.#turns % TURNS_PER_LOOK === 0 && this.clock.now() - began > TURN_MS) return
+      if (this.mustYield()) return
     }
     this.#ready = []
     this.#next = 0

@@ -74,10 +74,12 @@ export class Server extends Process implements Running {
   turn(): void {
     this.phase = 'busy'
     this.#idleTimer?.cancel()
+    const { world } = this
     for (let left = LETTERS_A_TURN; left > 0; left--) {
       const step = this.#steps?.shift()
       if (step !== undefined) {
         if (!this.#perform(step.content as Step, NOTHING)) return
+        if (world.mustYield()) break
         continue
       }
       this.#steps = undefined
@@ -88,6 +90,7 @@ export class Server extends Process implements Running {
       }
       this.#idleMs = undefined
       if (!this.#handle(letter)) return
+      if (this.mailbox.count > 0 && world.mustYield()) break
     }
     this.schedule()
   }

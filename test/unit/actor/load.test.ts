@@ -1,0 +1,49 @@
+import { expect, test } from 'vitest'
+import { createProgram } from '../../../src/actor/actors.ts'
+import type { ProcessSelf } from '../../../src/actor/process/plain.ts'
+import { blueprintOf, spawn } from '../../../src/actor/process/spawn.ts'
+import { defineActor } from '../../../src/actor/server/definition.ts'
+import { SeededRandom } from '../../../src/base/random.ts'
+import { EventQueue } from '../../../src/simulation/world/event-queue.ts'
+import { pass, settle } from '../message/world.ts'
+
+/** A program with 5,000 waiting messages for an actor whose handler takes a millisecond. */
+async function flooded() {
+  const time = new EventQueue()
+  const work = { handled: 0 }
+  const clock = { now: () => time.now() + work.handled, wallTime: () => time.wallTime() }
+  const scheduler = {
+    at: (at: number, task: () => void) => time.at(at - work.handled, task),
+    defer: (task: () => void) => time.defer(task),
+  }
+  const program = createProgram({ clock, scheduler, random: new SeededRandom(1) })
+  const slow = defineActor('slow', { state: () => 0, handlers: {}, message: () => void work.handled++ })
+  const actor = await spawn(program, blueprintOf(program, slow), {}, undefined)
+  const flood = (): void => {
+    for (let sent = 0; sent < 5000; sent++) actor.send(sent)
+  }
+  return { time, work, program, flood }
+}
+
+test('while an actor works off many slow messages, the event loop gets a turn every few milliseconds', async () => {
+  const { time, work, flood } = await flooded()
+  flood()
+  await settle()
+  let longest = work.handled
+  for (let before = work.handled; time.step(time.now()); before = work.handled)
+    longest = Math.max(longest, work.handled - before)
+  expect(work.handled).toBe(5000)
+  expect(longest).toBeLessThan(20)
+})
+
+test('`receive` does not time out if its message has come in time while other actors were busy', async () => {
+  const { time, program, flood } = await flooded()
+  const reader = async (self: ProcessSelf): Promise<never> => self.exit(await self.receive(undefined, { timeout: 0 }))
+  const process = await spawn(program, blueprintOf(program, reader), {}, undefined)
+  const ended = process.ended()
+  await settle()
+  flood()
+  process.send('in time')
+  await pass(time, 10)
+  expect(await ended).toBe('in time')
+})
