@@ -28,7 +28,7 @@ export class ActorRequest {
     this.#letter = letter
   }
 
-  /** Replies to the caller. Does nothing for a cast, and after the first reply. */
+  /** Replies to the caller. Does nothing for a cast, after the first reply, and after the end of the process. */
   reply(value: unknown): void {
     if (this.#letter instanceof Call) this.#letter.reply(value)
   }
@@ -99,6 +99,8 @@ class PlainProcess extends Process {
   readonly #self: ProcessSelf
   #hasBegun = false
   #receiver: Receiver | undefined = undefined
+  /** The calls that this process has taken and not answered yet. */
+  #open: Set<Call> | undefined = undefined
 
   constructor(kind: ProcessKind, parent: Target | undefined, body: ProcessBody) {
     super(kind, parent)
@@ -189,6 +191,7 @@ class PlainProcess extends Process {
   }
 
   protected release(reason: ExitReason): void {
+    for (const call of this.#open ?? []) call.fail(endedError(this, reason, 'unknown'))
     const receiver = this.#receiver
     if (receiver === undefined) return
     this.#settle(receiver)
@@ -222,7 +225,25 @@ class PlainProcess extends Process {
   }
 
   #find(fits: Receiver['fits'], seen?: Mark): Letter | undefined {
-    return fits === undefined ? this.mailbox.shift() : this.mailbox.take((letter) => fits(messageOf(letter)), seen)
+    const { mailbox } = this
+    for (;;) {
+      const letter = fits === undefined ? mailbox.shift() : mailbox.take((each) => fits(messageOf(each)), seen)
+      if (!(letter instanceof Call)) return letter
+      if (!letter.isSettled) return this.#keep(letter)
+      this.world.discard(letter, this, 'its caller does not wait any more')
+    }
+  }
+
+  /** Remembers a call until it is settled, so that the end of this process can fail it. */
+  #keep(call: Call): Call {
+    const open = this.#open ?? new Set()
+    this.#open = open.add(call)
+    const { settled } = call
+    call.settled = () => {
+      open.delete(call)
+      settled?.()
+    }
+    return call
   }
 }
 
