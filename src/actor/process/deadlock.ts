@@ -19,12 +19,21 @@ export function hopelessCall(caller: Target | undefined, target: Target, name: s
       [target, target],
     )
   }
-  const isAwaited = caller instanceof Process && caller.phase === 'starting' && caller.parent === target
-  if (!isAwaited || !(target instanceof Process && target.isStartingChild)) return undefined
+  if (!waitsForStart(target, caller)) return undefined
   return deadlock(
     `${nameOf(caller)} calls its supervisor, which waits until this actor has started. Call later, for example in \`self.next\``,
     [caller, target, caller],
   )
+}
+
+/** Whether a supervisor waits until this process has started, as its child or further down in its tree. */
+function waitsForStart(supervisor: Target, process: Target): boolean {
+  let each: Target | undefined = process
+  while (each instanceof Process && each.phase === 'starting') {
+    each = each.parent
+    if (each === supervisor) return each instanceof Process && each.isStartingChild
+  }
+  return false
 }
 
 /** The error for a call that has timed out because actors wait for each other in a cycle; undefined for others. */

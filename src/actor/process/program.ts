@@ -175,6 +175,18 @@ export class Program implements Home {
     this.observer.spawned(process)
   }
 
+  /** Runs the start of a process as its own code, so that the promises of the start do not belong to the starter. */
+  start(process: Process, input: unknown): unknown {
+    const context = this.#context
+    const starter = context.current
+    context.current = process
+    try {
+      return process.start(input)
+    } finally {
+      context.current = starter
+    }
+  }
+
   find(name: string): Process | undefined {
     return this.#names.get(name)
   }

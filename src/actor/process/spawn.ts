@@ -90,7 +90,7 @@ function start(
   if (typeof name === 'string') program.register(name, process)
   if (link !== false) parent?.link(process)
   try {
-    const starting = process.start(input)
+    const starting = program.start(process, input)
     if (isPromise(starting)) return whenStarted(process, starting)
   } catch (thrown) {
     return Promise.reject(refuseStart(process, thrown))
