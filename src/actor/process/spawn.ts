@@ -1,4 +1,4 @@
-import { badArgument, refuseUnknownOptions } from '../../base/argument.ts'
+import { badArgument, checkFlag, refuseUnknownOptions } from '../../base/argument.ts'
 import { TroupeError } from '../../base/error.ts'
 import { isPromise } from '../../data/waiting.ts'
 import type { ActorRef } from './actor-ref.ts'
@@ -57,6 +57,8 @@ export function spawn(
 ): Promise<ActorRef> {
   refuseUnknownOptions('spawn', options, SPAWN_OPTIONS)
   const { name, link = parent !== undefined } = options
+  if (name !== undefined) checkActorName(name)
+  checkFlag('link', link)
   const holder = typeof name === 'string' ? program.find(name) : undefined
   if (typeof name === 'string' && holder !== undefined) {
     const error = nameTaken(name, holder)
@@ -66,6 +68,11 @@ export function spawn(
   const process = blueprint.create(program.kindOf(blueprint), link ? parent : undefined)
   if (typeof name === 'object') return registered(process, name).then(() => start(process, options, parent))
   return start(process, options, parent)
+}
+
+function checkActorName(name: string | RegistryKey): void {
+  const isValid = typeof name === 'string' ? name !== '' : name?.registry?.call !== undefined
+  if (!isValid) throw badArgument('name', 'a string that is not empty, or `{ registry, key }`', name)
 }
 
 /** Registers the process under the key, and resolves when the process has the key. */

@@ -36,3 +36,12 @@ test('an actor that calls the supervisor of its supervisor while both wait for i
   await pass(1)
   expect(error).toMatchObject({ code: 'DEADLOCK' })
 })
+
+test.each([{ name: 42 }, { name: '' }, { name: null }, { name: { key: 'ann' } }, { link: 'no' }])(
+  '`spawn` refuses the options %j',
+  async (options) => {
+    const { troupe } = openWorld()
+    const quiet = defineActor('quiet', { state: () => 0, handlers: {} })
+    await expect(troupe.spawn(quiet, options as never)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+  },
+)
