@@ -139,6 +139,7 @@ export class Server extends Process implements Running {
   next(step: Step): void {
     this.#steps ??= new Mailbox()
     this.#steps.push(new Letter(LETTER.step, '', step), this.world.turnTime())
+    if (this.phase === 'idle') this.schedule()
   }
 
   run(step: Step): void {
@@ -147,10 +148,15 @@ export class Server extends Process implements Running {
 
   stopAfterwards(reason: ExitReason): void {
     this.#stop = { reason }
+    // No handler runs whose end would stop the actor, so an empty step takes its place.
+    if (this.phase !== 'busy') this.next(() => {})
   }
 
   idleAfter(delay: Millis): void {
     this.#idleMs = delay
+    if (this.phase !== 'idle') return
+    this.#idleTimer?.cancel()
+    this.#rest()
   }
 
   protected release(reason: ExitReason): void {
