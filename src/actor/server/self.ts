@@ -54,7 +54,8 @@ export class ActorSelf<State = unknown> extends Self {
 
   /**
    * Aborts when the actor has ended, or when the caller of the present handler does not wait any more. Pass it to
-   * everything that the handler waits for.
+   * everything that the handler waits for. Each call has its own signal, which the actor holds only weakly after the
+   * handler: keep a reference to the signal if your listener must outlive the handler.
    */
   override get signal(): AbortSignal {
     return this.#server.runSignal

@@ -10,6 +10,7 @@ import { Mailbox } from '../process/mailbox.ts'
 import type { DownSignal, ExitSignal } from '../process/notice.ts'
 import { Process, type ProcessKind } from '../process/process.ts'
 import { endedError, type Target } from '../process/target.ts'
+import { CallSignals } from './call-signals.ts'
 import { ActorSelf, type Caller, type Running, type Step } from './self.ts'
 import { traceHandler } from './trace.ts'
 
@@ -46,6 +47,7 @@ export class Server extends Process implements Running {
   /** The steps that run before the next letter. */
   #steps: Mailbox | undefined = undefined
   #run: AbortController | undefined = undefined
+  #signals: CallSignals | undefined = undefined
   #idleMs: Millis | undefined = undefined
   #idleTimer: Timer | undefined = undefined
   /** The reason with which the actor ends after the present function; undefined if it goes on. */
@@ -105,6 +107,8 @@ export class Server extends Process implements Running {
     if (this.#run !== undefined) return this.#run.signal
     const run = new AbortController()
     this.#run = run
+    this.#signals ??= new CallSignals()
+    this.#signals.add(run)
     if (call.isSettled) run.abort(call.failure)
     const { settled } = call
     call.settled = () => {
@@ -161,9 +165,9 @@ export class Server extends Process implements Running {
 
   protected release(reason: ExitReason): void {
     this.#steps = undefined
-    if (this.#call === undefined && this.#held === undefined) return
+    if (this.#call === undefined && this.#held === undefined && this.#signals === undefined) return
     const error = endedError(this, reason, 'unknown')
-    this.#run?.abort(error)
+    this.#signals?.abort(error)
     const present = this.#call ?? this.#holding
     present?.fail(this.#thrown === undefined ? error : this.#thrown.value)
     for (const call of this.#held ?? []) call.fail(error)

@@ -27,3 +27,12 @@ test.each<[string, (self: ActorSelf<number>) => void, string]>([
   await pass(10)
   expect(events).toEqual([event])
 })
+
+test('the signal that a handler has got for a call aborts when the actor ends, also after the reply', async () => {
+  const { actor } = await idleActor()
+  const signals: AbortSignal[] = []
+  for (let calls = 0; calls < 100; calls++) signals.push(await actor.call.signal())
+  expect(signals.filter(({ aborted }) => aborted)).toEqual([])
+  actor.exit('kill')
+  expect(signals.map(({ reason }) => reason?.code)).toEqual(signals.map(() => 'ACTOR_ENDED'))
+})
