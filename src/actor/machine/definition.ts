@@ -42,7 +42,8 @@ export class MachineSelf<Data = unknown> extends Self {
 
   /**
    * Changes the machine to another state after the present function. Postponed events are then tried again, oldest
-   * first.
+   * first. In `data`, it chooses the first state. In `enter` and outside of handlers it throws `CONFLICT`, as `repeat` and
+   * `postpone` do: use `insert` there.
    */
   go(state: string): void {
     this.alive()

@@ -45,7 +45,7 @@ interface Transition {
   isPostponed: boolean
   /** Whether the present function has started the state's timer, which then belongs to the next state. */
   hasStateTimer: boolean
-  readonly inserted: Queued[]
+  inserted: Queued[]
 }
 
 const STATE = 'state'
@@ -71,6 +71,8 @@ export class Machine {
   readonly #due = new Map<string, Queued>()
   #event: Queued | undefined = undefined
   #next: Transition = transition()
+  /** The function of the application that runs now. Work that a function has not awaited runs under none. */
+  #running: 'data' | 'enter' | 'handler' | undefined = 'data'
 
   constructor(self: ActorSelf<Machine>, rules: MachineRules) {
     this.self = self
@@ -87,6 +89,7 @@ export class Machine {
   }
 
   async begin(): Promise<void> {
+    this.#running = 'enter'
     await this.#rules.enter(this.#state, this)
     this.#continue()
   }
@@ -99,19 +102,26 @@ export class Machine {
   go(state: string): void {
     const { states } = this.#rules
     if (!states.has(state)) throw badArgument('state', `one of the states ${[...states.keys()].join(', ')}`, state)
-    this.#next.to = state
+    if (this.#running === 'data') this.#state = state
+    else this.#transition('go').to = state
   }
 
   repeat(): void {
-    this.#next.isRepeat = true
+    this.#transition('repeat').isRepeat = true
   }
 
   postpone(): void {
-    this.#next.isPostponed = true
+    this.#transition('postpone').isPostponed = true
   }
 
   insert(name: string, given: readonly unknown[]): void {
-    this.#next.inserted.push({ source: 'internal', name, given, timer: undefined, caller: undefined })
+    const event: Queued = { source: 'internal', name, given, timer: undefined, caller: undefined }
+    if (this.#running !== undefined) {
+      this.#next.inserted.push(event)
+      return
+    }
+    this.#queue.unshift(event)
+    this.#continue()
   }
 
   /** Keeps the caller of the present event waiting after the handler. */
@@ -132,6 +142,7 @@ export class Machine {
     if (key === STATE) this.#next.hasStateTimer = true
     if (delay === 0) {
       this.#due.set(key, queued)
+      if (this.#running === undefined) this.#continue()
       return
     }
     const timer = this.self.after(delay, () => {
@@ -149,11 +160,21 @@ export class Machine {
     this.#due.delete(key)
   }
 
+  /** Returns the change of state that the present handler asks for. No other function has one. */
+  #transition(method: string): Transition {
+    if (this.#running === 'handler') return this.#next
+    throw new TroupeError(
+      'CONFLICT',
+      `only the handler of an event can call \`self.${method}\`: elsewhere, such as in \`enter\`, add an event with \`self.insert\``,
+    )
+  }
+
   async #handle(event: Queued): Promise<unknown> {
     // An event has arrived, so the time limit for the next event ends.
     this.cancelTimer(EVENT)
     this.#event = event
     this.#next = transition()
+    this.#running = 'handler'
     try {
       const reply = await this.#rules.handle(this.#state, event, this)
       if (!this.#next.isPostponed) event.caller?.reply(reply)
@@ -161,6 +182,7 @@ export class Machine {
       return reply
     } catch (thrown) {
       if (!(thrown instanceof Rejection)) throw thrown
+      this.#next = transition()
       this.#continue()
       if (event.caller === undefined) throw thrown
       event.caller.reject(thrown.error)
@@ -179,6 +201,8 @@ export class Machine {
       this.#postponed = []
     }
     this.#insert(inserted)
+    this.#next.inserted = []
+    this.#running = 'enter'
     if (hasChanged || isRepeat) await this.#rules.enter(this.#state, this)
     this.#continue()
   }
@@ -209,6 +233,8 @@ export class Machine {
 
   /** Lets the next queued event run before those in the mailbox. */
   #continue(): void {
+    this.#running = undefined
+    this.#insert(this.#next.inserted.splice(0))
     if (this.#queue.length === 0 && this.#due.size === 0) return
     this.self.next(() => {
       const queued = this.#queue.pop()

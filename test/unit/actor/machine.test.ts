@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { defineMachine } from '../../../src/actor/machine/definition.ts'
+import { defineMachine, type MachineSelf } from '../../../src/actor/machine/definition.ts'
 import { openWorld, settle } from '../message/world.ts'
 
 const gate = (count: number) =>
@@ -46,5 +46,53 @@ describe('a state machine', () => {
     const { troupe } = openWorld()
     const one = await troupe.spawn(gate(10))
     await expect(one.call.lose()).rejects.toThrow("`state` must be one of the states closed, open, got 'opne'")
+  })
+})
+
+describe('a state machine outside of the handlers of its events', () => {
+  const lamp = defineMachine('lamp', {
+    data: (first: string | undefined, self: MachineSelf<string[]>): string[] => {
+      if (first !== undefined) self.go(first)
+      self.insert('note', 'from data')
+      return []
+    },
+    initial: 'off',
+    states: {
+      off: {},
+      on: { enter: (self) => self.insert('note', 'from enter') },
+      broken: { enter: (self) => self.go('off') },
+      '*': {
+        note: (self, text: string) => void self.data.push(`${self.state}: ${text}`),
+        turn: (self, state: string) => self.go(state),
+        self: (self): MachineSelf<string[]> => self,
+      },
+    },
+  })
+
+  test('a state machine handles events that `data`, `enter` or work in the background insert', async () => {
+    const { troupe, pass } = openWorld()
+    const one = await troupe.spawn(lamp)
+    await one.call.turn('on')
+    const self = await one.call.self()
+    self.insert('note', 'first')
+    self.insert('note', 'second')
+    await pass(1)
+    self.timeout('soon', 0, 'note', 'from a timer')
+    await pass(1)
+    expect(self.data).toEqual(['off: from data', 'on: from enter', 'on: first', 'on: second', 'on: from a timer'])
+  })
+
+  test('`data` can choose the first state of a state machine', async () => {
+    const { troupe } = openWorld()
+    const one = await troupe.spawn(lamp, { input: 'on' })
+    expect((await one.call.self()).state).toBe('on')
+  })
+
+  test('a change of state in `enter` or in the background fails with an error that names the remedy', async () => {
+    const { troupe } = openWorld()
+    const one = await troupe.spawn(lamp)
+    const self = await one.call.self()
+    expect(() => self.go('on')).toThrow('self.insert')
+    await expect(one.call.turn('broken')).rejects.toMatchObject({ code: 'CONFLICT' })
   })
 })
