@@ -56,7 +56,7 @@ export class ActorReports implements ProgramObserver {
     } else this.#trace(type, 'ACTOR_ENDED', () => `${type} ${id} has ended: ${this.#describe(reason)}`)
   }
 
-  discarded(letter: Letter, { type }: Target, why: string): void {
+  discarded(letter: Letter, { type }: Pick<Target, 'type'>, why: string): void {
     const subject = letter.name === '' ? 'a message' : `\`${letter.name}\``
     const message = `${subject} for ${type} is lost: ${why}`
     this.#report({ level: 'warn', module: `actor:${type}`, code: 'DEAD_LETTER', message })

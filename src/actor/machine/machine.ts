@@ -66,6 +66,7 @@ export class Machine {
   /** The events that come before the mailbox, in reverse order: the last one is handled first. */
   readonly #queue: Queued[] = []
   #postponed: Queued[] = []
+  #hasPostponed = false
   readonly #timers = new Map<string, Timer>()
   /** The events of timers of 0 ms. They come when no other event is queued, before the mailbox. */
   readonly #due = new Map<string, Queued>()
@@ -212,19 +213,32 @@ export class Machine {
     const { mostPostponed } = this.#rules
     if (this.#postponed.length < mostPostponed) {
       this.#postponed.push(event)
+      if (!this.#hasPostponed) this.#watchEnd()
       return
     }
-    const process = Self.processOf(this.self)
     event.caller?.reject(
       new TroupeError(
         'OVERLOADED',
         `this actor has postponed ${mostPostponed} events, which is its limit: call later, or set a larger \`mailbox.count\``,
       ),
     )
-    if (event.source !== 'call') {
-      const why = `it has postponed ${mostPostponed} events, which is its limit`
-      process.world.discard(new Letter(LETTER.cast, event.name, event.given), process, why)
+    if (event.source !== 'call') this.#discard(event, `it has postponed ${mostPostponed} events, which is its limit`)
+  }
+
+  /** Counts the messages as lost that are still postponed when the machine ends. */
+  #watchEnd(): void {
+    this.#hasPostponed = true
+    const target = Self.processOf(this.self)
+    const down = (): void => {
+      for (const event of [...this.#queue, ...this.#postponed])
+        if (event.source === 'cast' || event.source === 'message') this.#discard(event, 'it has ended')
     }
+    target.addMonitor({ target, down })
+  }
+
+  #discard({ name, given }: Queued, why: string): void {
+    const process = Self.processOf(this.self)
+    process.world.discard(new Letter(LETTER.cast, name, given), process, why)
   }
 
   #insert(events: readonly Queued[]): void {

@@ -36,7 +36,7 @@ export interface ProgramObserver {
   /** Called when a process has ended. `hasRun` is false if its start failed. */
   ended(process: Process, hasRun: boolean): void
   /** Called when a message was lost, because nobody will handle it. */
-  discarded(letter: Letter, target: Target, why: string): void
+  discarded(letter: Letter, target: Pick<Target, 'type'>, why: string): void
 }
 
 /**
@@ -272,7 +272,7 @@ export class Program implements Home {
     return (this.clock.now() - since) >>> 0
   }
 
-  discard(letter: Letter, target: Target, why: string): void {
+  discard(letter: Letter, target: Pick<Target, 'type'>, why: string): void {
     this.lost += 1
     this.observer.discarded(letter, target, why)
   }

@@ -24,7 +24,7 @@ export interface World {
    */
   hopeless(target: Target, name: string): TroupeError | undefined
   /** Counts a message that nobody will handle. */
-  discard(letter: Letter, target: Target, why: string): void
+  discard(letter: Letter, target: Pick<Target, 'type'>, why: string): void
 }
 
 /** A monitor runs `down` once, when its target has ended. */

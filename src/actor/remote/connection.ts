@@ -24,6 +24,9 @@ import { Wire } from './wire.ts'
  */
 const PATIENCE_MS: Millis = 2000
 
+/** Stands for an actor that has ended, and whose type this program no longer knows. */
+const FORGOTTEN = { type: 'an actor' }
+
 export interface ConnectionPorts {
   readonly world: World
   readonly codec: ValueCodec
@@ -265,7 +268,9 @@ export class Connection implements Carrier {
   #letter(to: number, reader: ByteReader): void {
     const kind = reader.u8()
     const letter = new Letter(kind, reader.text(), this.#value(reader))
-    this.#ports.exports.find(to)?.deliver(letter)
+    const near = this.#ports.exports.find(to)
+    if (near !== undefined) near.deliver(letter)
+    else if (!letter.isNotice) this.world.discard(letter, FORGOTTEN, 'it has ended')
   }
 
   #call(to: number, reader: ByteReader): void {

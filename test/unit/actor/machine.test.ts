@@ -42,6 +42,15 @@ describe('a state machine', () => {
     expect(await one.call.passed()).toEqual([1, 2])
   })
 
+  test('the messages that a state machine has postponed count as lost when it ends', async () => {
+    const { troupe, warnings, pass } = openWorld()
+    const one = await troupe.spawn(gate(10))
+    for (const visitor of [1, 2, 3]) one.cast.pass(visitor)
+    await one.stop()
+    await pass(10_000)
+    expect(warnings.at(-1)).toBe('`pass` for gate is lost: it has ended (2 more in 10 s)')
+  })
+
   test('if a state machine changes to a state that does not exist, the call fails with an error that names the known states', async () => {
     const { troupe } = openWorld()
     const one = await troupe.spawn(gate(10))

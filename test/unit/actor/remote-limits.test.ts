@@ -33,3 +33,12 @@ test('if an error is too large to be sent, callers and monitors in other program
   expect(await settled(ended)).toMatchObject(shortened)
   await settled(second.stop())
 })
+
+test('a message from another program to an actor that has ended counts as lost', async () => {
+  const { start, settled, cluster, far } = await scene()
+  const actor = await start()
+  await settled(actor.stop())
+  actor.cast.give(1)
+  await cluster.run(20)
+  expect(far.warnings).toEqual(['`give` for an actor is lost: it has ended'])
+})
