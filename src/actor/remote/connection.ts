@@ -76,6 +76,11 @@ export class Connection implements Carrier {
     return this.#wire.isOpen
   }
 
+  /** Whether further messages may wait for the other program. */
+  get hasRoom(): boolean {
+    return this.#wire.hasRoom
+  }
+
   /** Whether nothing refers to the other program any more. */
   get isUnused(): boolean {
     return !this.isOpen && this.#processes.size === 0

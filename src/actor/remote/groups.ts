@@ -30,6 +30,8 @@ const LISTING_MS: Millis = 2000
 const META_BYTES = 16 * 1024
 /** How many memberships one message lists. A message has room for 1 MiB. */
 const ROWS = 50
+/** The receiver of a lost broadcast, for the log. The names of groups may be private. */
+const GROUP = { type: 'group' }
 
 /**
  * A row of a message about group members: `[id, version, group, actor, meta]`, or `[id, group]` for a membership that
@@ -209,7 +211,11 @@ export class Groups implements Observer {
     const others = this.#groups.get(group)?.others
     if (others !== undefined && others.size > 0) {
       const content = this.#programs.codec.encode(['broadcast', group, message, except] satisfies News)
-      for (const program of others.keys()) this.#fars.get(program)?.connection?.tell(SIGNAL.group, content)
+      for (const program of others.keys()) {
+        const connection = this.#fars.get(program)?.connection
+        if (connection?.hasRoom === true) connection.tell(SIGNAL.group, content)
+        else this.#programs.world.discard(new Letter(LETTER.message, '', message), GROUP, lossOf(connection))
+      }
     }
     this.#deliver(group, message, except)
   }
@@ -327,6 +333,12 @@ export class Groups implements Observer {
     // One message says that all actors of this program end now, instead of one message for each.
     this.#programs.tell(SIGNAL.group, ['list', [], true, true] satisfies News)
   }
+}
+
+function lossOf(connection: Connection | undefined): string {
+  return connection === undefined
+    ? 'a program with members is out of reach'
+    : 'too much data waits to be sent to a program with members'
 }
 
 function rowOf({ id, version, group, actor, meta }: Entry): Row {

@@ -42,3 +42,14 @@ test('a message from another program to an actor that has ended counts as lost',
   await cluster.run(20)
   expect(far.warnings).toEqual(['`give` for an actor is lost: it has ended'])
 })
+
+test('broadcasts to a program for which 16 MiB wait already are lost and counted', async () => {
+  const { settled, cluster, near, far } = await scene()
+  await settled(far.troupe.group('room').join(await settled(far.troupe.spawn(store))))
+  await cluster.run(20)
+  const room = near.troupe.group('room')
+  await settled(room.members())
+  const message = new Uint8Array(1_000_000)
+  for (let sent = 0; sent < 30; sent++) await room.broadcast(message)
+  expect(near.warnings).toEqual([expect.stringContaining('a message for group is lost: too much data waits')])
+})
