@@ -8,7 +8,7 @@ import type { Target } from '../process/target.ts'
 export interface GroupMember<Meta = unknown> {
   /** The actor that is in the group. */
   readonly actor: ActorRef
-  /** The value that `join` or `update` has set for the member. */
+  /** A copy of the value that `join` or `update` has set for the member. */
   readonly meta: Meta
 }
 

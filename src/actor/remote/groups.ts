@@ -145,11 +145,11 @@ export class Groups implements Observer {
   async #join(group: string, actor: ActorRef, options: { readonly meta?: unknown }): Promise<GroupMembership<unknown>> {
     refuseUnknownOptions('group.join', options, new Set(['meta']))
     const target = targetOf(actor, 'actor')
-    this.#programs.codec.encode(options.meta, META_BYTES)
+    const meta = this.#copy(options.meta)
     await this.#programs.join()
     this.#closing.throwIfAborted()
     this.#last++
-    let entry: Entry = { id: this.#last, version: 1, group, actor, meta: options.meta, program: undefined }
+    let entry: Entry = { id: this.#last, version: 1, group, actor, meta, program: undefined }
     const { targets } = this.#put(entry)
     targets.set(target, (targets.get(target) ?? 0) + 1)
     const told = this.#changed(rowOf(entry))
@@ -157,10 +157,10 @@ export class Groups implements Observer {
     target.addMonitor(monitor)
     await told
     return {
-      update: (meta) => {
-        this.#programs.codec.encode(meta, META_BYTES)
+      update: (given) => {
+        const copy = this.#copy(given)
         if (this.#groups.get(group)?.own.has(entry.id) !== true) return
-        entry = { ...entry, version: entry.version + 1, meta }
+        entry = { ...entry, version: entry.version + 1, meta: copy }
         this.#put(entry)
         void this.#changed(rowOf(entry))
       },
@@ -169,6 +169,12 @@ export class Groups implements Observer {
         this.#leave(entry, target)
       },
     }
+  }
+
+  /** Checks and copies a `meta`. It is encoded again for each program that joins, when no caller could get an error. */
+  #copy(meta: unknown): unknown {
+    const { codec } = this.#programs
+    return codec.decode(codec.encode(meta, META_BYTES))
   }
 
   #leave({ id, group }: Entry, target: Target): void {

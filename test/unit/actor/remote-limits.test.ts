@@ -53,3 +53,12 @@ test('broadcasts to a program for which 16 MiB wait already are lost and counted
   for (let sent = 0; sent < 30; sent++) await room.broadcast(message)
   expect(near.warnings).toEqual([expect.stringContaining('a message for group is lost: too much data waits')])
 })
+
+test('a program that joins later gets the `meta` of a group member as it was when the member joined', async () => {
+  const { settled, open, far } = await scene()
+  const meta: Record<string, unknown> = { user: 'ann' }
+  await settled(far.troupe.group('room').join(await settled(far.troupe.spawn(store)), { meta }))
+  meta.close = () => {}
+  const members = await settled(open('n1').troupe.group('room').members())
+  expect(members.map((member) => member.meta)).toEqual([{ user: 'ann' }])
+})
