@@ -7,8 +7,10 @@ const FIRST_NOTICE = LETTER.exit
 
 /** The most elements of an array whose sizes are added up for the size of a letter. */
 const WEIGHED_PARTS = 16
+/** How many levels of arrays and objects count for the size of a letter that must wait. */
+const WEIGHED_LEVELS = 3
 /** The bytes that a letter in a mailbox takes besides its content. */
-const LETTER_BYTES = 64
+export const LETTER_BYTES = 64
 
 /** Letters form linked lists, so that a selective receive can take one from the middle. */
 export class Letter {
@@ -19,7 +21,7 @@ export class Letter {
   readonly content: unknown
   /** The next letter of the mailbox, while this one is in it. */
   next: Letter | undefined = undefined
-  /** The approximate size of the letter in the mailbox. */
+  /** The approximate size of the letter in the mailbox; 0 until it is known. */
   bytes = 0
   /** When the letter arrived, in whole milliseconds, modulo 2^32. */
   since = 0
@@ -49,6 +51,27 @@ export function weigh(content: unknown): number {
     // sender.
     return LETTER_BYTES
   }
+}
+
+/** Like {@link weigh}, but also visits the first parts of nested arrays and plain objects. */
+export function weighNested(content: unknown): number {
+  try {
+    return LETTER_BYTES + weighLevels(content, WEIGHED_LEVELS)
+  } catch {
+    return LETTER_BYTES
+  }
+}
+
+function weighLevels(value: unknown, levels: number): number {
+  if (typeof value !== 'object' || value === null || levels === 0) return weighPart(value)
+  if (value instanceof ArrayBuffer) return value.byteLength
+  const isPlain = Object.getPrototypeOf(value) === Object.prototype
+  if (!isPlain && !Array.isArray(value)) return weighPart(value)
+  const parts: readonly unknown[] = Array.isArray(value) ? value : Object.values(value)
+  const weighed = Math.min(parts.length, WEIGHED_PARTS)
+  let bytes = 8 * (parts.length - weighed)
+  for (let at = 0; at < weighed; at++) bytes += weighLevels(parts[at], levels - 1)
+  return bytes
 }
 
 function weighParts(content: readonly unknown[]): number {

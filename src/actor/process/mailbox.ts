@@ -1,6 +1,6 @@
 /** The letters that wait for a process, oldest first. */
 
-import { type Letter, weigh } from './letter.ts'
+import { type Letter, weigh, weighNested } from './letter.ts'
 
 /** The limits of a mailbox, as options of a definition. */
 export interface MailboxOptions {
@@ -40,7 +40,9 @@ export class Mailbox {
   }
 
   push(letter: Letter, now: number): void {
-    letter.bytes = weigh(letter.content)
+    // Take the time for a closer look only if the receiver is behind: a letter of an earlier turn still waits.
+    const isBehind = this.#first !== undefined && this.#first.since !== now
+    if (letter.bytes === 0) letter.bytes = isBehind ? weighNested(letter.content) : weigh(letter.content)
     letter.since = now
     if (this.#last === undefined) this.#first = letter
     else this.#last.next = letter

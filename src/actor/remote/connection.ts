@@ -8,7 +8,7 @@ import type { Peer } from '../../driver/contract.ts'
 import { decodeTrace, encodeTrace } from '../../telemetry/trace/headers.ts'
 import { Call } from '../process/call.ts'
 import type { ExitReason } from '../process/exit-reason.ts'
-import { Letter } from '../process/letter.ts'
+import { LETTER_BYTES, Letter } from '../process/letter.ts'
 import { Process } from '../process/process.ts'
 import { endedError, type Monitor, type Target, type World } from '../process/target.ts'
 import { Bonds } from './bonds.ts'
@@ -271,8 +271,10 @@ export class Connection implements Carrier {
   }
 
   #letter(to: number, reader: ByteReader): void {
+    const bytes = reader.remaining
     const kind = reader.u8()
     const letter = new Letter(kind, reader.text(), this.#value(reader))
+    letter.bytes = LETTER_BYTES + bytes
     const near = this.#ports.exports.find(to)
     if (near !== undefined) near.deliver(letter)
     else if (!letter.isNotice) this.world.discard(letter, FORGOTTEN, 'it has ended')
@@ -284,8 +286,10 @@ export class Connection implements Carrier {
     const caller = this.#processes.get(reader.u32())?.deref()
     if (near !== undefined) {
       const trace = decodeTrace(reader.blob())
+      const bytes = reader.remaining
       const call = this.#calls.accept(number, reader.text(), this.#value(reader) as readonly unknown[])
       call.trace = trace
+      call.bytes = LETTER_BYTES + bytes
       // Only a caller that this program knows can be part of a deadlock with its actors.
       if (caller !== undefined) this.world.deadlines.watch(call, caller, near)
       near.deliver(call)

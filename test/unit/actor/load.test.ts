@@ -5,7 +5,7 @@ import { blueprintOf, spawn } from '../../../src/actor/process/spawn.ts'
 import { defineActor } from '../../../src/actor/server/definition.ts'
 import { SeededRandom } from '../../../src/base/random.ts'
 import { EventQueue } from '../../../src/simulation/world/event-queue.ts'
-import { pass, settle } from '../message/world.ts'
+import { openWorld, pass, settle } from '../message/world.ts'
 
 /** A program with 5,000 waiting messages for an actor whose handler takes a millisecond. */
 async function flooded() {
@@ -46,4 +46,19 @@ test('`receive` does not time out if its message has come in time while other ac
   process.send('in time')
   await pass(time, 10)
   expect(await ended).toBe('in time')
+})
+
+test('data within objects counts for the limit of the mailbox of an actor that is behind', async () => {
+  const { troupe, pass, warnings } = openWorld()
+  const stuck = defineActor('stuck', {
+    state: () => 0,
+    handlers: { take: (_self, _upload: unknown) => new Promise<void>(() => {}) },
+    mailbox: { bytes: 100_000 },
+  })
+  const actor = await troupe.spawn(stuck)
+  for (let sent = 0; sent < 10; sent++) {
+    actor.cast.take({ file: { data: new Uint8Array(50_000) } })
+    await pass(1)
+  }
+  expect(warnings).toEqual(['`take` for stuck is lost: its mailbox is full'])
 })

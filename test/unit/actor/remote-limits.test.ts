@@ -62,3 +62,11 @@ test('a program that joins later gets the `meta` of a group member as it was whe
   const members = await settled(open('n1').troupe.group('room').members())
   expect(members.map((member) => member.meta)).toEqual([{ user: 'ann' }])
 })
+
+test('messages from another program count with their whole size for the limit of a mailbox', async () => {
+  const { start, settled } = await scene()
+  const actor = await start()
+  actor.cast.wait()
+  for (let sent = 0; sent < 3; sent++) actor.cast.give(new Map([['image', new Uint8Array(50_000)]]))
+  await expect(settled(actor.call.give(1))).rejects.toMatchObject({ code: 'OVERLOADED' })
+})
