@@ -48,7 +48,7 @@ export class Bonds {
   refuse(number: number, far: RemoteProcess): void {
     const content = this.#wire.encodeReason('noproc')
     const writer = this.#wire.begin(SIGNAL.broken)
-    writer.u32(far.number)
+    writer.u53(far.number)
     writeSender(writer, { number, type: '' })
     this.#wire.send(content)
   }
@@ -73,7 +73,7 @@ export class Bonds {
     this.#own.set(this.#last, monitor)
     this.#numbers.set(monitor, this.#last)
     const writer = this.#wire.begin(SIGNAL.monitor)
-    writer.u32(far.number)
+    writer.u53(far.number)
     writer.u32(this.#last)
     this.#wire.send()
   }
@@ -129,7 +129,7 @@ export class Bonds {
 
   #tell(type: number, to: RemoteProcess, from: Target): void {
     const writer = this.#wire.begin(type)
-    writer.u32(to.number)
+    writer.u53(to.number)
     writeSender(writer, this.#exports.add(from))
   }
 

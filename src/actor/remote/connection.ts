@@ -15,7 +15,7 @@ import { Bonds } from './bonds.ts'
 import { lostError, RemoteCalls } from './calls.ts'
 import type { Exports } from './exports.ts'
 import { type Carrier, RemoteProcess } from './remote-process.ts'
-import { type Questions, readSender, SIGNAL, writeSender } from './signal.ts'
+import { type Questions, readNumber, readSender, SIGNAL, writeSender } from './signal.ts'
 import { Wire } from './wire.ts'
 
 /**
@@ -135,11 +135,11 @@ export class Connection implements Carrier {
       return
     }
     const writer = this.#wire.begin(call === undefined ? SIGNAL.letter : SIGNAL.call)
-    writer.u32(to.number)
+    writer.u53(to.number)
     if (call === undefined) writer.u8(letter.kind)
     else {
       writer.u32(this.#calls.begin(call, to))
-      writer.u32(call.caller instanceof Process ? call.caller.number : 0)
+      writer.u53(call.caller instanceof Process ? call.caller.number : 0)
       writer.blob(encodeTrace(call.trace))
     }
     writer.text(letter.name)
@@ -172,7 +172,7 @@ export class Connection implements Carrier {
     if (!this.#canSend()) return
     const content = this.#wire.encodeReason(reason)
     const writer = this.#wire.begin(SIGNAL.exit)
-    writer.u32(to.number)
+    writer.u53(to.number)
     writeSender(writer, this.#ports.exports.add(from))
     this.#wire.send(content)
   }
@@ -214,7 +214,7 @@ export class Connection implements Carrier {
   #handle(signal: Uint8Array): void {
     const reader = new ByteReader(signal)
     const type = reader.u8()
-    const number = type === SIGNAL.group || type === SIGNAL.offer ? 0 : reader.u32()
+    const number = readNumber(reader, type)
     const calls = this.#calls
     switch (type) {
       case SIGNAL.letter:
@@ -283,7 +283,7 @@ export class Connection implements Carrier {
   #call(to: number, reader: ByteReader): void {
     const near = this.#ports.exports.find(to)
     const number = reader.u32()
-    const caller = this.#processes.get(reader.u32())?.deref()
+    const caller = this.#processes.get(reader.u53())?.deref()
     if (near !== undefined) {
       const trace = decodeTrace(reader.blob())
       const bytes = reader.remaining

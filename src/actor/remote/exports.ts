@@ -6,7 +6,7 @@ import type { Sender } from './signal.ts'
 
 const NOBODY: Sender = { number: 0, type: '' }
 /** From this number on, numbers stand for processes of other programs, to which this program relays messages. */
-const FIRST_RELAYED = 2 ** 31
+const FIRST_RELAYED = 2 ** 52
 
 export class Exports {
   readonly #processes = new Map<number, Target>()

@@ -8,9 +8,9 @@ import type { LogLevel } from '../../telemetry/log/event.ts'
  * in their id.
  */
 export const SIGNAL = {
-  /** `[to u32, kind u8, name text, value]`: a message, a cast, or a request to stop. */
+  /** `[to u53, kind u8, name text, value]`: a message, a cast, or a request to stop. */
   letter: 1,
-  /** `[to u32, call u32, caller u32, trace blob, name text, value]`. The caller is a process of the sender, or 0. */
+  /** `[to u53, call u32, caller u53, trace blob, name text, value]`. The caller is a process of the sender, or 0. */
   call: 2,
   /** `[call u32, value]` */
   reply: 3,
@@ -20,15 +20,15 @@ export const SIGNAL = {
   missing: 5,
   /** `[call u32, error]`: the caller does not wait any more, for this reason. */
   abandoned: 6,
-  /** `[to u32, from, reason]`: an exit signal. */
+  /** `[to u53, from, reason]`: an exit signal. */
   exit: 7,
-  /** `[to u32, from]` */
+  /** `[to u53, from]` */
   link: 8,
-  /** `[to u32, from]` */
+  /** `[to u53, from]` */
   unlink: 9,
-  /** `[to u32, from, reason]`: the other end of a link has ended. */
+  /** `[to u53, from, reason]`: the other end of a link has ended. */
   broken: 10,
-  /** `[to u32, monitor u32]`: a monitor on a process of the receiver. */
+  /** `[to u53, monitor u32]`: a monitor on a process of the receiver. */
   monitor: 11,
   /** `[monitor u32]` */
   demonitor: 12,
@@ -42,6 +42,13 @@ export const SIGNAL = {
   offer: 16,
 } as const
 
+/** Reads the number with which a signal begins: that of a process, a call or a monitor. 0 if there is none. */
+export function readNumber(reader: ByteReader, type: number): number {
+  if (type === SIGNAL.group || type === SIGNAL.offer) return 0
+  const isToProcess = type <= SIGNAL.call || (type >= SIGNAL.exit && type <= SIGNAL.monitor)
+  return isToProcess ? reader.u53() : reader.u32()
+}
+
 /** The process that sends a signal. */
 export interface Sender {
   /** The number of the process; 0 if the signal comes from no process. */
@@ -50,12 +57,12 @@ export interface Sender {
 }
 
 export function writeSender(writer: ByteWriter, { number, type }: Sender): void {
-  writer.u32(number)
+  writer.u53(number)
   writer.text(type)
 }
 
 export function readSender(reader: ByteReader): Sender {
-  return { number: reader.u32(), type: reader.text() }
+  return { number: reader.u53(), type: reader.text() }
 }
 
 /** Requests to programs themselves, and their answers. */

@@ -1,4 +1,6 @@
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import type { ProcessSelf } from '../../../src/actor/process/plain.ts'
+import { Program } from '../../../src/actor/process/program.ts'
 import { defineActor } from '../../../src/actor/server/definition.ts'
 import { openRemoteWorld } from './remote-world.ts'
 
@@ -69,4 +71,23 @@ test('messages from another program count with their whole size for the limit of
   actor.cast.wait()
   for (let sent = 0; sent < 3; sent++) actor.cast.give(new Map([['image', new Uint8Array(50_000)]]))
   await expect(settled(actor.call.give(1))).rejects.toMatchObject({ code: 'OVERLOADED' })
+})
+
+test('calls, links and monitors between programs still work after each program has started 2^32 actors', async () => {
+  const { start, settled, near } = await scene()
+  let number = 2 ** 32
+  const numbers = vi.spyOn(Program.prototype, 'nextNumber').mockImplementation(() => ++number)
+  onTestFinished(() => numbers.mockRestore())
+  const actor = await start()
+  expect(await settled(actor.call.give(1))).toBe(1)
+  const linked = await settled(
+    near.troupe.spawn(async (self: ProcessSelf) => {
+      self.link(actor)
+      self.sendExit(actor, 'boom')
+      await self.receive()
+    }),
+  )
+  expect(await settled(linked.ended())).toBe('boom')
+  const watched = await start()
+  await settled(watched.stop())
 })
