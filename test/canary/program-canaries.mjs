@@ -58,8 +58,8 @@ export const PROGRAM_CANARIES = [
   {
     name: 'keep an actor that has lost its name',
     file: 'actor/remote/names.js',
-    find: 'const lost = () => target.exit(undefined, signal.reason);',
-    replace: 'const lost = () => { };',
+    find: 'const lost = () => {',
+    replace: 'const lost = () => { return;',
     suite: NAMES,
   },
   {

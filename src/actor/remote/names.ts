@@ -9,6 +9,7 @@ import { acquireLock, type Lock, type LockParts } from '../../data/lock.ts'
 import { endOfCall, within } from '../../data/waiting.ts'
 import type { CallOptions } from '../../driver/contract.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
+import { LETTER, Letter } from '../process/letter.ts'
 import { referredTarget, targetOf } from '../process/reference.ts'
 import type { Monitor, Target } from '../process/target.ts'
 import type { Programs } from './programs.ts'
@@ -97,7 +98,11 @@ export class Names {
 /** Releases the lock when the actor ends, and ends the actor when the lock is lost: another actor may get the name. */
 function heldBy(target: Target, lock: Lock): Lock {
   const { name, token, sequencer, signal } = lock
-  const lost = (): void => target.exit(undefined, signal.reason)
+  const lost = (): void => {
+    target.exit(undefined, signal.reason)
+    // An actor that traps exits, such as a supervisor, survives the signal.
+    target.deliver(new Letter(LETTER.stop, '', signal.reason))
+  }
   const monitor: Monitor = { target, down: () => void release() }
   const leave = (): void => {
     signal.removeEventListener('abort', lost)

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { defineActor } from '../../../src/actor/server/definition.ts'
+import { defineSupervisor } from '../../../src/actor/supervisor/definition.ts'
 import type { NodeId } from '../../../src/base/identity.ts'
 import { defineMap } from '../../../src/data/map.ts'
 import { openRemoteWorld } from './remote-world.ts'
@@ -77,6 +78,18 @@ describe('a name in the whole cluster', () => {
       two.troupe.map(bills).set('a', 'late', { fence: { name: lock.name, token: lock.token } }),
     )
     await expect(late).rejects.toMatchObject({ code: 'FENCED' })
+  })
+
+  test('a supervisor with a registered name ends with its children when its program loses the cluster', async () => {
+    const world = await openRemoteWorld(NODES)
+    const one = world.open('n1')
+    const children = [{ run: planner, name: 'child' }]
+    const top = await world.settled(one.troupe.spawn(defineSupervisor('top', { children })))
+    await world.settled(one.troupe.register('top', top))
+    const ended = top.ended()
+    world.cluster.cutOff(one.driver)
+    expect(await world.settled(ended)).toMatchObject({ code: 'LEASE_LOST' })
+    expect(one.troupe.whereis('child')).toBeUndefined()
   })
 
   test('without a majority of the nodes, actor names can be neither registered nor found, and these calls end', async () => {
