@@ -5,6 +5,7 @@ import { TroupeError } from '../../base/error.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
 import type { Spawnable } from '../process/definition.ts'
 import type { DownSignal } from '../process/notice.ts'
+import { Process } from '../process/process.ts'
 import { referenceTo, targetOf } from '../process/reference.ts'
 import type { ActorMonitor } from '../process/self.ts'
 import { type ActorDefinition, defineActor } from '../server/definition.ts'
@@ -90,16 +91,17 @@ class Entries {
   }
 
   keys(): readonly string[] {
-    return [...this.#keys.keys()]
+    return [...this.#keys.keys()].filter((key) => this.find(key).length > 0)
   }
 
   find(key: string): readonly RegistryEntry[] {
-    return [...(this.#keys.get(key) ?? [])]
+    // The notice of an actor's end may still wait behind this call.
+    return [...(this.#keys.get(key) ?? [])].filter(({ actor }) => !hasEnded(actor))
   }
 
   add(key: string, entry: RegistryEntry): void {
-    const [holder] = this.#keys.get(key) ?? []
-    if (this.#isUnique && holder !== undefined) this.#self.reject(keyTaken(key, holder.actor))
+    const [holder] = this.#isUnique ? this.find(key) : []
+    if (holder !== undefined) this.#self.reject(keyTaken(key, holder.actor))
     addTo(this.#keys, key, entry)
     addTo(this.#registered(entry.actor).entries, key, entry)
   }
@@ -150,6 +152,11 @@ function checkedActor(self: Self, actor: ActorRef): ActorRef {
   } catch (error) {
     return self.reject(error)
   }
+}
+
+function hasEnded(actor: ActorRef): boolean {
+  const target = targetOf(actor, 'actor')
+  return target instanceof Process && target.hasEnded
 }
 
 function checkedKey(self: Self, key: string): string {

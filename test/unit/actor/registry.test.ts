@@ -31,6 +31,17 @@ describe('a registry', () => {
     expect(await registry.call.keys()).toEqual([])
   })
 
+  test('an actor that has ended is not found in a registry and blocks no key, even for calls that waited already', async () => {
+    const { troupe } = openWorld()
+    const registry = await troupe.spawn(defineRegistry('rooms'))
+    const [first, second] = [await troupe.spawn(quiet), await troupe.spawn(quiet)]
+    await registry.call.register('lobby', first)
+    const calls = [registry.call.lookup('lobby'), registry.call.keys(), registry.call.register('lobby', second)]
+    first.exit('kill')
+    expect(await Promise.all(calls)).toEqual([[], [], undefined])
+    expect((await registry.call.lookup('lobby')).map(({ actor }) => actor.id)).toEqual([second.id])
+  })
+
   test('if the parent of a supervised actor ends before the key of the actor is registered, the actor is not started', async () => {
     const { troupe } = openWorld()
     const registry = await troupe.spawn(defineRegistry('rooms'))
