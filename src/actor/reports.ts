@@ -3,7 +3,7 @@
 import type { Clock, Millis, Scheduler } from '../base/time.ts'
 import type { LogReport } from '../telemetry/log/event.ts'
 import type { Log } from '../telemetry/log/log.ts'
-import { describeReason, type ExitReason } from './process/exit-reason.ts'
+import { describeReason, type ExitReason, isOrderly } from './process/exit-reason.ts'
 import type { Letter } from './process/letter.ts'
 import type { Process } from './process/process.ts'
 import type { ProgramObserver } from './process/program.ts'
@@ -42,6 +42,11 @@ export class ActorReports implements ProgramObserver {
     this.#trace(type, 'ACTOR_NOT_STARTED', () => `${type} has not started: ${this.#describe(reason)}`)
   }
 
+  notRestarted(type: string, reason: ExitReason): void {
+    const message = `${type} has crashed while its supervisor started it again: ${this.#describe(reason)}`
+    this.#report({ level: 'error', module: `actor:${type}`, code: 'ACTOR_CRASHED', message })
+  }
+
   gaveUp({ type }: Process, child: string): void {
     const remedy = 'see why it crashes, or give it a `backOff`, a larger `intensity` or a supervisor of its own'
     const message = `supervisor ${type} ends with all its children, because '${child}' crashed too often: ${remedy}`
@@ -50,7 +55,7 @@ export class ActorReports implements ProgramObserver {
 
   ended({ type, id, reason }: Process, hasRun: boolean): void {
     if (!hasRun) return
-    if (reason instanceof Error) {
+    if (!isOrderly(reason) && !ORDINARY.has(reason)) {
       const message = `${type} has crashed: ${this.#describe(reason)}`
       this.#report({ level: 'error', module: `actor:${type}`, code: 'ACTOR_CRASHED', message })
     } else this.#trace(type, 'ACTOR_ENDED', () => `${type} ${id} has ended: ${this.#describe(reason)}`)

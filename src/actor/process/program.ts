@@ -29,6 +29,8 @@ export interface ProgramObserver {
   spawned(process: Process): void
   /** Called when an actor of this type has failed to start. */
   notStarted(type: string, reason: ExitReason): void
+  /** Called in addition if a supervisor has made that start in order to restart the actor. */
+  notRestarted?(type: string, reason: ExitReason): void
   /**
    * Called when a supervisor ends, because its children have crashed too often. `child` is the one that crashed last.
    */

@@ -29,7 +29,10 @@ export async function startChild(
     return { actor }
   } catch (thrown) {
     const reason = isTroupeError(thrown, 'ACTOR_ENDED') ? thrown.details.reason : thrown
-    return reason === 'ignore' ? { actor: undefined } : { reason, thrown }
+    if (reason === 'ignore') return { actor: undefined }
+    const { observer } = supervisor.world as Program
+    if (child.starts > 1 && !supervisor.hasEnded) observer.notRestarted?.(run.name || 'process', reason)
+    return { reason, thrown }
   } finally {
     supervisor.isStartingChild = false
   }

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { defineActor } from '../../../src/actor/server/definition.ts'
+import { defineSupervisor } from '../../../src/actor/supervisor/definition.ts'
 import { openWorld } from '../message/world.ts'
 import { openRemoteWorld } from './remote-world.ts'
 
@@ -42,4 +43,31 @@ test('a log level that one program sets applies in all programs of the cluster',
   await world.settled(one.troupe.setLogLevel('actor:cart', 'debug'))
   await world.settled(other.troupe.spawn(cart))
   expect(other.warnings).toEqual([expect.stringMatching(/^cart \S+ has started$/)])
+})
+
+test('the log reports the crash of an actor that has thrown something other than an error', async () => {
+  const { troupe, warnings, pass } = openWorld()
+  const cart = defineActor('cart', { state: () => 0, handlers: { add: () => Promise.reject({ status: 503 }) } })
+  const actor = await troupe.spawn(cart)
+  actor.cast.add()
+  await pass(1)
+  expect(warnings).toEqual(['cart has crashed: a value of type object'])
+})
+
+test('the log says why a supervisor cannot start a child again', async () => {
+  const { troupe, warnings, pass } = openWorld()
+  let starts = 0
+  const cart = defineActor('cart', {
+    state: () => {
+      if (++starts > 1) throw new RangeError('away')
+    },
+    handlers: {},
+  })
+  await troupe.spawn(defineSupervisor('top', { children: [{ run: cart, name: 'cart' }] }))
+  troupe.whereis('cart')?.exit('kill')
+  await pass(1)
+  expect(warnings).toEqual([
+    expect.stringMatching(/^cart has crashed while its supervisor started it again: RangeError at /),
+    expect.stringContaining("because 'cart' crashed too often"),
+  ])
 })
