@@ -1,6 +1,12 @@
 /** Supervisors for any number of children that come and go, such as one for each customer. */
 
-import { checkDuration, checkInteger, checkIntegerOrInfinity, refuseUnknownOptions } from '../../base/argument.ts'
+import {
+  checkDuration,
+  checkFunction,
+  checkInteger,
+  checkIntegerOrInfinity,
+  refuseUnknownOptions,
+} from '../../base/argument.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
@@ -26,6 +32,11 @@ export interface DynamicSupervisorOptions {
   readonly periodMs?: Millis
   /** How many children the supervisor may have at once. Default: no limit. */
   readonly maxChildren?: number
+  /**
+   * The pause before the next attempt after `failures` failed starts of a child in a row, in milliseconds. Default: none,
+   * as in Erlang/OTP.
+   */
+  readonly backOff?: (failures: number) => Millis
 }
 
 /** The calls that a dynamic supervisor answers, such as `await customers.call.start({ run: customer, input: id })`. */
@@ -42,7 +53,7 @@ export interface DynamicSupervisorDefinition extends Spawnable<DynamicSupervisor
   readonly kind: 'dynamic-supervisor'
 }
 
-const OPTIONS: ReadonlySet<string> = new Set(['intensity', 'periodMs', 'maxChildren'])
+const OPTIONS: ReadonlySet<string> = new Set(['intensity', 'periodMs', 'maxChildren', 'backOff'])
 
 /**
  * Defines a supervisor that begins without children, has them in no order, and forgets those that end for good. After a
@@ -58,12 +69,13 @@ export function defineDynamicSupervisor(
   options: DynamicSupervisorOptions = {},
 ): DynamicSupervisorDefinition {
   refuseUnknownOptions('defineDynamicSupervisor', options, OPTIONS)
-  const { intensity = 3, periodMs = 5_000, maxChildren = Number.POSITIVE_INFINITY } = options
+  const { intensity = 3, periodMs = 5_000, maxChildren = Number.POSITIVE_INFINITY, backOff = () => 0 } = options
   checkInteger('intensity', intensity, 0)
   checkDuration('periodMs', periodMs, 1)
   checkIntegerOrInfinity('maxChildren', maxChildren, 0)
+  checkFunction('backOff', backOff)
   const definition = defineActor(name, {
-    state: (_: undefined, self: Self) => new Children(self, new Restarts(intensity, periodMs), maxChildren),
+    state: (_: undefined, self: Self) => new Children(self, new Restarts(intensity, periodMs), maxChildren, backOff),
     handlers: {
       start: (self, child: Child) => self.state.add(child),
       terminate: (self, actor: ActorRef) => self.state.terminate(actor),
@@ -82,14 +94,16 @@ class Children {
   readonly #self: Self
   readonly #restarts: Restarts
   readonly #limit: number
+  readonly #backOff: (failures: number) => Millis
   readonly #children = new Map<ActorRef, ChildRules>()
   /** The number of children whose last start has failed and will be tried again. */
   #restarting = 0
 
-  constructor(self: Self, restarts: Restarts, limit: number) {
+  constructor(self: Self, restarts: Restarts, limit: number, backOff: (failures: number) => Millis) {
     this.#self = self
     this.#restarts = restarts
     this.#limit = limit
+    this.#backOff = backOff
   }
 
   list(): readonly ActorRef[] {
@@ -141,16 +155,17 @@ class Children {
     await Promise.all(ending)
   }
 
-  async #recover(child: ChildRules): Promise<void> {
+  /** @param failures how many starts of the child have failed in a row */
+  async #recover(child: ChildRules, failures = 0): Promise<void> {
     if (!this.#restarts.add(this.#self.now())) {
       reportLimit(this.#self, child)
       this.#self.exit('shutdown')
     }
     if (!('reason' in (await this.#start(child)))) return
     this.#restarting += 1
-    this.#self.after(0, () => {
+    this.#self.after(this.#backOff(failures + 1), () => {
       this.#restarting -= 1
-      return this.#recover(child)
+      return this.#recover(child, failures + 1)
     })
   }
 

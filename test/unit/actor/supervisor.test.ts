@@ -66,3 +66,22 @@ test('a dynamic supervisor can end a child by a reference that has options, such
   if (child !== undefined) await top.call.terminate(child.with({ timeout: 100 }))
   expect(await top.call.children()).toEqual([])
 })
+
+test('a dynamic supervisor pauses longer after each failed start of a child', async () => {
+  const { troupe, pass, time } = openWorld()
+  const starts: number[] = []
+  const failing = defineActor('failing', {
+    state: () => {
+      starts.push(time.now())
+      if (starts.length > 1 && starts.length < 5) throw new Error('away')
+    },
+    handlers: {},
+  })
+  const backOff = (failures: number): number => 100 * failures
+  const top = await troupe.spawn(defineDynamicSupervisor('top', { intensity: 10, backOff }))
+  const child = await top.call.start(failing)
+  child?.exit('kill')
+  await pass(1000)
+  expect(starts).toEqual([0, 0, 100, 300, 600])
+  expect(await top.call.children()).toHaveLength(1)
+})
