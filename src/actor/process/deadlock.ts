@@ -36,19 +36,28 @@ function waitsForStart(supervisor: Target, process: Target): boolean {
   return false
 }
 
-/** The error for a call that has timed out because actors wait for each other in a cycle; undefined for others. */
-export function waitingCycle(call: Call, deadlines: Deadlines): TroupeError | undefined {
-  const { caller, target } = call
-  if (caller === undefined || target === undefined) return undefined
-  const waiting = new Map<Party, Party>()
+/** Lists, for each actor that waits for a reply, one of its calls. */
+export function waitingCalls(deadlines: Deadlines): ReadonlyMap<Party, Call> {
+  const waiting = new Map<Party, Call>()
   let looked = 0
-  for (const other of deadlines.calls()) {
-    if (other.caller !== undefined && other.target !== undefined) waiting.set(other.caller, other.target)
+  for (const call of deadlines.calls()) {
+    if (call.caller !== undefined) waiting.set(call.caller, call)
     looked += 1
     if (looked === MOST_CALLS) break
   }
+  return waiting
+}
+
+/** The error for a call that has timed out because actors wait for each other in a cycle; undefined for others. */
+export function waitingCycle(call: Call, waiting: ReadonlyMap<Party, Call>): TroupeError | undefined {
+  const { caller, target } = call
+  if (caller === undefined || target === undefined) return undefined
+  const awaited = (party: Party): Party | undefined => {
+    const other = waiting.get(party)
+    return other?.isSettled === false ? other.target : undefined
+  }
   const cycle = [caller]
-  for (let next: Party | undefined = target; next !== undefined; next = waiting.get(next)) {
+  for (let next: Party | undefined = target; next !== undefined; next = awaited(next)) {
     const isClosed = next === caller
     if (!isClosed && cycle.includes(next)) return undefined
     cycle.push(next)

@@ -6,8 +6,8 @@ import { type Random, randomId } from '../../base/random.ts'
 import type { Clock, Millis, Scheduler } from '../../base/time.ts'
 import type { Log } from '../../telemetry/log/log.ts'
 import type { Tracer } from '../../telemetry/trace/tracer.ts'
-import { type Call, Deadlines } from './call.ts'
-import { hopelessCall, waitingCycle } from './deadlock.ts'
+import { type Call, Deadlines, type Party } from './call.ts'
+import { hopelessCall, waitingCalls, waitingCycle } from './deadlock.ts'
 import type { Blueprint, ProcessBody } from './definition.ts'
 import type { ExitReason } from './exit-reason.ts'
 import { LETTER, Letter } from './letter.ts'
@@ -104,6 +104,7 @@ export class Program implements Home {
   lost = 0
   #ends: Process[] = []
   #isAnnouncing = false
+  #waiting: ReadonlyMap<Party, Call> | undefined = undefined
 
   constructor(ports: ProgramPorts) {
     this.clock = ports.clock
@@ -113,7 +114,7 @@ export class Program implements Home {
     this.tracer = ports.tracer
     this.#name = ports.name
     this.deadlines = new Deadlines(ports, (call, timeout) =>
-      call.fail(waitingCycle(call, this.deadlines) ?? timeoutError(call, timeout)),
+      call.fail(waitingCycle(call, this.#waitingCalls()) ?? timeoutError(call, timeout)),
     )
     void this.#loop()
   }
@@ -291,6 +292,16 @@ export class Program implements Home {
       })
       this.#run()
     }
+  }
+
+  /** Lists the waiting calls once for a turn of the event loop, because thousands of them may time out together. */
+  #waitingCalls(): ReadonlyMap<Party, Call> {
+    if (this.#waiting !== undefined) return this.#waiting
+    this.#waiting = waitingCalls(this.deadlines)
+    this.scheduler.defer(() => {
+      this.#waiting = undefined
+    })
+    return this.#waiting
   }
 
   #beginTurn(): Millis {

@@ -1,5 +1,6 @@
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { createProgram } from '../../../src/actor/actors.ts'
+import { Deadlines } from '../../../src/actor/process/call.ts'
 import type { ProcessSelf } from '../../../src/actor/process/plain.ts'
 import { blueprintOf, spawn } from '../../../src/actor/process/spawn.ts'
 import { defineActor } from '../../../src/actor/server/definition.ts'
@@ -61,4 +62,19 @@ test('data within objects counts for the limit of the mailbox of an actor that i
     await pass(1)
   }
   expect(warnings).toEqual(['`take` for stuck is lost: its mailbox is full'])
+})
+
+test('when many calls of actors time out together, the search for deadlocks lists the waiting calls once', async () => {
+  const { troupe, pass } = openWorld()
+  const lists = vi.spyOn(Deadlines.prototype, 'calls')
+  onTestFinished(() => lists.mockRestore())
+  const stuck = await troupe.spawn(
+    defineActor('stuck', { state: () => 0, handlers: { wait: () => new Promise<void>(() => {}) } }),
+  )
+  const codes: unknown[] = []
+  const caller = () => stuck.call.wait().catch(({ code }) => codes.push(code))
+  for (let started = 0; started < 100; started++) await troupe.spawn(caller)
+  await pass(10_000)
+  expect(codes).toEqual(Array.from({ length: 100 }, () => 'TIMEOUT'))
+  expect(lists).toHaveBeenCalledTimes(1)
 })
