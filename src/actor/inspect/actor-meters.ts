@@ -68,7 +68,10 @@ export class ActorMeters {
 
   #walk(): ReadonlyMap<string, Present> {
     const present = new Map<string, Present>()
-    for (const { type, mailbox } of this.#program.processes) {
+    const { processes, tallies } = this.#program
+    for (const process of processes) {
+      const { mailbox } = process
+      const type = tallies.has(process.type) ? process.type : OTHER
       let sum = present.get(type)
       if (sum === undefined) {
         sum = { ...NOTHING }

@@ -70,8 +70,8 @@ export abstract class Process implements Target {
   readonly #kind: ProcessKind
   /** The number of the process in its program. Later processes have higher numbers. */
   readonly number: number
-  /** The process that started this one with a link. */
-  readonly parent: Target | undefined
+  /** The process that started this one with a link. An ended process forgets it, or successors would keep all before them. */
+  parent: Target | undefined
   readonly mailbox: Mailbox = new Mailbox()
   phase: Phase = 'starting'
   trapsExits = false
@@ -263,6 +263,7 @@ export abstract class Process implements Target {
     const { reason } = this
     for (const timer of this.#timers ?? []) timer.cancel()
     this.#timers = undefined
+    this.parent = undefined
     this.#ending?.abort(endedError(this, reason, 'failed'))
     this.release(reason)
     for (let letter = this.mailbox.shift(); letter !== undefined; letter = this.mailbox.shift()) {

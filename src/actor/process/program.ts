@@ -5,6 +5,7 @@ import { TroupeError } from '../../base/error.ts'
 import { type Random, randomId } from '../../base/random.ts'
 import type { Clock, Millis, Scheduler } from '../../base/time.ts'
 import type { Log } from '../../telemetry/log/log.ts'
+import { OTHER } from '../../telemetry/metric/meters.ts'
 import type { Tracer } from '../../telemetry/trace/tracer.ts'
 import { type Call, Deadlines, type Party } from './call.ts'
 import { hopelessCall, waitingCalls, waitingCycle } from './deadlock.ts'
@@ -22,6 +23,8 @@ const TURN_MS: Millis = 4
  * come sooner, so that slow handlers are noticed at once.
  */
 const STEPS_PER_LOOK = 32
+/** How many types of processes are counted by name. Applications may make a definition for each customer. */
+const MOST_TALLIES = 1000
 
 /** Receives the events of a program's processes. */
 export interface ProgramObserver {
@@ -151,8 +154,9 @@ export class Program implements Home {
     let kind = this.#kinds.get(blueprint)
     if (kind === undefined) {
       const { type, protocol, mailbox } = blueprint
-      const tally = this.tallies.get(type) ?? { handled: 0, crashes: 0 }
-      this.tallies.set(type, tally)
+      const counted = this.tallies.has(type) || this.tallies.size < MOST_TALLIES ? type : OTHER
+      const tally = this.tallies.get(counted) ?? { handled: 0, crashes: 0 }
+      this.tallies.set(counted, tally)
       kind = { tally, home: this, type, protocol, mailbox }
       this.#kinds.set(blueprint, kind)
     }

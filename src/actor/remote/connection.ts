@@ -35,6 +35,8 @@ export interface ConnectionPorts {
   answer(call: Call): void
   /** Called when the other program has sent a signal about its groups, or about the definitions that it offers. */
   heard(from: Connection, signal: number, news: unknown): void
+  /** Called when the other program is not there, and nothing refers to it any more. */
+  unused(connection: Connection): void
 }
 
 export class Connection implements Carrier {
@@ -65,6 +67,7 @@ export class Connection implements Carrier {
     this.#mayWait = absence === 'noconnection'
     this.#unused = new FinalizationRegistry((number) => {
       if (this.#processes.get(number)?.deref() === undefined) this.#processes.delete(number)
+      this.#tidy()
     })
   }
 
@@ -79,11 +82,6 @@ export class Connection implements Carrier {
   /** Whether further messages may wait for the other program. */
   get hasRoom(): boolean {
     return this.#wire.hasRoom
-  }
-
-  /** Whether nothing refers to the other program any more. */
-  get isUnused(): boolean {
-    return !this.isOpen && this.#processes.size === 0
   }
 
   /** Called when the other program has joined. Sends the signals that wait for it. */
@@ -102,6 +100,7 @@ export class Connection implements Carrier {
     this.#wire.close()
     this.#calls.lost(reason)
     this.#bonds.lost(reason)
+    this.#tidy()
   }
 
   /** Sends waiting signals, because the other program can receive more. */
@@ -297,6 +296,10 @@ export class Connection implements Carrier {
     }
     this.#wire.begin(SIGNAL.missing).u32(number)
     this.#wire.send()
+  }
+
+  #tidy(): void {
+    if (!this.isOpen && this.#patience === undefined && this.#processes.size === 0) this.#ports.unused(this)
   }
 
   #value(reader: ByteReader): unknown {

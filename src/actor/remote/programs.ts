@@ -73,6 +73,9 @@ export class Programs implements PeerHandler {
         if (signal === SIGNAL.offer) this.#offers.set(from, news as readonly string[])
         else this.observer?.heard(from, news)
       },
+      unused: (connection) => {
+        if (this.#connections.get(connection.program) === connection) this.#connections.delete(connection.program)
+      },
     }
   }
 
@@ -158,9 +161,10 @@ export class Programs implements PeerHandler {
 
   joined(peer: Peer): void {
     const reader = new ByteReader(peer.info)
-    const connection = this.#connectionTo(reader.text())
+    const program = reader.text()
     // The program's former connection, which may be lost, no longer counts.
-    for (const [former, present] of this.#present) if (present === connection) this.left(former)
+    for (const [former, present] of this.#present) if (present.program === program) this.left(former)
+    const connection = this.#connectionTo(program)
     this.#present.set(peer, connection)
     this.#offers.set(connection, this.codec.decode(reader.raw(reader.remaining)) as readonly string[])
     connection.open(peer)
@@ -174,7 +178,6 @@ export class Programs implements PeerHandler {
     this.#offers.delete(connection)
     connection.close(reason)
     this.observer?.left(connection)
-    if (connection.isUnused) this.#connections.delete(connection.program)
   }
 
   received(peer: Peer, bytes: Uint8Array): void {
