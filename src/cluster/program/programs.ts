@@ -158,6 +158,8 @@ export class Programs {
 
   /** Handles an item in which another node describes its programs. */
   #learn(link: NodeLink, item: Uint8Array): void {
+    // Messages to these programs would be lost unnoticed. The next session of this node asks for them again.
+    if (link.state === 'waiting') return
     const number = programOf(item)
     if (item[0] === ITEM.session) {
       if (link.session !== number) this.#forget(link)
