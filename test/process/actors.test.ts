@@ -3,6 +3,8 @@ import { endAll, OsProcess } from './os-process.ts'
 
 afterEach(endAll)
 
+/** The number of idle actors. `ACTORS=1000000` is the size of the promise. */
+const ACTORS = Number(process.env.ACTORS ?? 100_000)
 const BUNDLE = new URL('../../bundle/index.js', import.meta.url).href
 
 /** Runs a program that has `troupe`, and returns the JSON that it prints. */
@@ -38,4 +40,19 @@ test('a promise that an actor has not awaited, in a handler or in its start, end
     fail()
     console.log(JSON.stringify([(await ends).map(({ message }) => message), await top.call.children()]))`)
   expect(result).toEqual([['forgotten', 'forgotten', 'forgotten'], []])
+})
+
+test('idle actors take less than 2 kB of resident memory each, so that a million fit into 2 GB', async () => {
+  const result = await resultOf(`
+    const idle = defineActor('idle', { state: () => ({ n: 0 }), handlers: {} })
+    const actors = [await troupe.spawn(idle)]
+    const before = process.memoryUsage()
+    while (actors.length < ${ACTORS}) actors.push(await troupe.spawn(idle))
+    gc()
+    const { rss, heapUsed } = process.memoryUsage()
+    console.log(JSON.stringify([rss - before.rss, heapUsed - before.heapUsed].map((bytes) => bytes / actors.length)))`)
+  const [resident, heap] = result as readonly number[]
+  // Leave 100 MB of the 2 GB for the program itself.
+  expect(resident).toBeLessThan(1900)
+  expect(heap).toBeLessThan(1500)
 })

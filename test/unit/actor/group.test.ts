@@ -2,9 +2,12 @@ import { describe, expect, test } from 'vitest'
 import type { ActorRef } from '../../../src/actor/process/actor-ref.ts'
 import type { GroupChange } from '../../../src/actor/remote/group.ts'
 import { defineActor } from '../../../src/actor/server/definition.ts'
+import { settle } from '../message/world.ts'
 import { type Opened, openRemoteWorld, type RemoteWorld } from './remote-world.ts'
 
 const NODES = ['n1', 'n2', 'n3']
+/** The number of members of each program that leaves. `PRESENCES=10000` is the size of the promise. */
+const PRESENCES = Number(process.env.PRESENCES ?? 1000)
 const listener = defineActor('listener', {
   state: () => [] as unknown[],
   handlers: { heard: (self) => self.state },
@@ -162,6 +165,31 @@ describe('a group of actors', () => {
     world.cluster.kill(three.driver)
     await world.cluster.run(5000)
     expect(seen).toEqual(['members bob cyd', 'left bob', 'left cyd'])
+  })
+
+  test('thousands of members stay while their program reconnects, leave within 1 s when it drains, and within 10 s when its node is killed', async () => {
+    const world = await openRemoteWorld(NODES)
+    const [one, two, three] = [world.open('n1'), world.open('n2'), world.open('n3')]
+    for (const [meta, { troupe }] of Object.entries({ two, three })) {
+      const join = async (): Promise<unknown> => troupe.group('room').join(await troupe.spawn(listener), { meta })
+      await world.settled(Promise.all(Array.from({ length: PRESENCES }, join)))
+    }
+    await world.cluster.run(1000)
+    expect(await world.settled(one.troupe.group('room').members())).toHaveLength(2 * PRESENCES)
+    const seen = watch(one)
+    await settle()
+    expect(seen.splice(0)).toEqual([expect.stringMatching(/^members /)])
+    world.cluster.disconnect(two.driver)
+    await world.cluster.run(3000)
+    expect(seen).toEqual([])
+    const drained = two.troupe.drain()
+    await world.cluster.run(999)
+    expect(seen.splice(0)).toEqual(Array.from({ length: PRESENCES }, () => 'left two'))
+    await world.settled(drained)
+    world.cluster.kill(three.driver)
+    world.cluster.crash('n3')
+    await world.cluster.run(9999)
+    expect(seen).toEqual(Array.from({ length: PRESENCES }, () => 'left three'))
   })
 
   test('if a program loses its connection and reconnects at once, its actors stay members of their groups', async () => {

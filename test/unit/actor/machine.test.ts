@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { defineMachine, type MachineSelf } from '../../../src/actor/machine/definition.ts'
+import { defineSupervisor } from '../../../src/actor/supervisor/definition.ts'
 import { openWorld, settle } from '../message/world.ts'
 
 const gate = (count: number) =>
@@ -104,4 +105,49 @@ describe('a state machine outside of the handlers of its events', () => {
     expect(() => self.go('on')).toThrow('self.insert')
     await expect(one.call.turn('broken')).rejects.toMatchObject({ code: 'CONFLICT' })
   })
+})
+
+test('a supervised door with a code lock behaves the same after it was killed while it was open', async () => {
+  const { troupe, pass } = openWorld()
+  const door = defineMachine('door', {
+    data: () => ({ pressed: '' }),
+    initial: 'locked',
+    states: {
+      locked: {
+        press: (self, digit: string) => {
+          self.data.pressed = `${self.data.pressed}${digit}`.slice(-3)
+          if (self.data.pressed === '123') self.go('open')
+          else self.eventTimeout(3000, 'forget')
+        },
+        forget: (self) => void Object.assign(self.data, { pressed: '' }),
+      },
+      open: {
+        enter: (self) => self.stateTimeout(10_000, 'lock'),
+        press: (self, _digit: string) => self.postpone(),
+        lock: (self) => self.go('locked'),
+      },
+      '*': { state: (self) => self.state },
+    },
+  })
+  await troupe.spawn(defineSupervisor('house', { children: [{ run: door, name: 'door' }] }))
+  const after = async (digits: string, wait: number): Promise<string | undefined> => {
+    const front = troupe.whereis<typeof door>('door')
+    for (const digit of digits) front?.cast.press(digit)
+    await pass(wait)
+    return front?.call.state()
+  }
+  const visit = async (): Promise<unknown[]> => [
+    await after('12', 3000),
+    await after('3', 0),
+    await after('123', 9999),
+    await after('123', 1),
+    await after('', 10_000),
+    await after('123', 5000),
+  ]
+  const states = ['locked', 'locked', 'open', 'open', 'locked', 'open']
+  expect(await visit()).toEqual(states)
+  await after('123', 0)
+  troupe.whereis('door')?.exit('kill')
+  await pass(0)
+  expect(await visit()).toEqual(states)
 })

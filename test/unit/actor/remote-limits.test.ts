@@ -1,4 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
+import type { ActorRef } from '../../../src/actor/process/actor-ref.ts'
 import type { ProcessSelf } from '../../../src/actor/process/plain.ts'
 import { Program } from '../../../src/actor/process/program.ts'
 import { defineActor } from '../../../src/actor/server/definition.ts'
@@ -90,4 +91,31 @@ test('calls, links and monitors between programs still work after each program h
   expect(await settled(linked.ended())).toBe('boom')
   const watched = await start()
   await settled(watched.stop())
+})
+
+test('when a client aborts its call, the signal of the third handler in a chain through three other programs aborts', async () => {
+  const { open, settled, cluster } = await openRemoteWorld()
+  let last: AbortSignal | undefined
+  const hop = defineActor('hop', {
+    state: () => 0,
+    handlers: {
+      pass: (self, [next, ...others]: readonly ActorRef[]): unknown => {
+        if (next !== undefined) return next.with({ signal: self.signal }).call.pass?.(others as never)
+        last = self.signal
+        return new Promise(() => {})
+      },
+    },
+  })
+  for (const node of ['n1', 'n2', 'n1']) await settled(open(node).troupe.offer(hop))
+  const client = open('n2').troupe
+  const programs = await settled(client.programs())
+  const [first, ...others] = await settled(Promise.all(programs.map(({ id }) => client.spawnOn(id, hop))))
+  expect(others).toHaveLength(2)
+  const cancel = new AbortController()
+  const called = first?.with({ signal: cancel.signal }).call.pass(others).catch(String)
+  await cluster.run(100)
+  expect(last?.aborted).toBe(false)
+  cancel.abort(new Error('cancelled'))
+  await cluster.run(100)
+  expect([await called, String(last?.reason)]).toEqual(['Error: cancelled', 'Error: cancelled'])
 })
