@@ -72,7 +72,8 @@ export class Self {
 
   /**
    * Links this actor with another one: if one of the two crashes, the other gets an exit signal. If the other actor has
-   * ended already, this throws `ACTOR_ENDED`, or brings an exit signal if this actor traps them.
+   * ended already, this throws `ACTOR_ENDED`. An exit signal with the reason `'noproc'` comes instead if this actor traps
+   * exits, or if the other one was in another program.
    */
   link(actor: ActorRef): void {
     const process = this.alive()
