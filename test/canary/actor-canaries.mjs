@@ -42,6 +42,13 @@ export const ACTOR_CANARIES = [
     suite: OTP,
   },
   {
+    name: 'give two notices of one monitor',
+    file: 'actor/process/process.js',
+    find: 'this.deliver(new Letter(LETTER.down,',
+    replace: 'for (const _ of [1, 2]) this.deliver(new Letter(LETTER.down,',
+    suite: OTP,
+  },
+  {
     name: 'let a late monitor wait for ever',
     file: 'actor/process/process.js',
     find: "monitor.down('noproc');\n            return;",
