@@ -19,27 +19,45 @@ export function hopelessCall(caller: Target | undefined, target: Target, name: s
       [target, target],
     )
   }
-  const isAwaited = caller instanceof Process && caller.phase === 'starting' && caller.parent === target
-  if (!isAwaited || !(target instanceof Process && target.isStartingChild)) return undefined
+  if (!waitsForStart(target, caller)) return undefined
   return deadlock(
     `${nameOf(caller)} calls its supervisor, which waits until this actor has started. Call later, for example in \`self.next\``,
     [caller, target, caller],
   )
 }
 
-/** The error for a call that has timed out because actors wait for each other in a cycle; undefined for others. */
-export function waitingCycle(call: Call, deadlines: Deadlines): TroupeError | undefined {
-  const { caller, target } = call
-  if (caller === undefined || target === undefined) return undefined
-  const waiting = new Map<Party, Party>()
+/** Whether a supervisor waits until this process has started, as its child or further down in its tree. */
+function waitsForStart(supervisor: Target, process: Target): boolean {
+  let each: Target | undefined = process
+  while (each instanceof Process && each.phase === 'starting') {
+    each = each.parent
+    if (each === supervisor) return each instanceof Process && each.isStartingChild
+  }
+  return false
+}
+
+/** Lists, for each actor that waits for a reply, one of its calls. */
+export function waitingCalls(deadlines: Deadlines): ReadonlyMap<Party, Call> {
+  const waiting = new Map<Party, Call>()
   let looked = 0
-  for (const other of deadlines.calls()) {
-    if (other.caller !== undefined && other.target !== undefined) waiting.set(other.caller, other.target)
+  for (const call of deadlines.calls()) {
+    if (call.caller !== undefined) waiting.set(call.caller, call)
     looked += 1
     if (looked === MOST_CALLS) break
   }
+  return waiting
+}
+
+/** The error for a call that has timed out because actors wait for each other in a cycle; undefined for others. */
+export function waitingCycle(call: Call, waiting: ReadonlyMap<Party, Call>): TroupeError | undefined {
+  const { caller, target } = call
+  if (caller === undefined || target === undefined) return undefined
+  const awaited = (party: Party): Party | undefined => {
+    const other = waiting.get(party)
+    return other?.isSettled === false ? other.target : undefined
+  }
   const cycle = [caller]
-  for (let next: Party | undefined = target; next !== undefined; next = waiting.get(next)) {
+  for (let next: Party | undefined = target; next !== undefined; next = awaited(next)) {
     const isClosed = next === caller
     if (!isClosed && cycle.includes(next)) return undefined
     cycle.push(next)

@@ -5,9 +5,10 @@ import { TroupeError } from '../../base/error.ts'
 import { type Random, randomId } from '../../base/random.ts'
 import type { Clock, Millis, Scheduler } from '../../base/time.ts'
 import type { Log } from '../../telemetry/log/log.ts'
+import { OTHER } from '../../telemetry/metric/meters.ts'
 import type { Tracer } from '../../telemetry/trace/tracer.ts'
-import { type Call, Deadlines } from './call.ts'
-import { hopelessCall, waitingCycle } from './deadlock.ts'
+import { type Call, Deadlines, type Party } from './call.ts'
+import { hopelessCall, waitingCalls, waitingCycle } from './deadlock.ts'
 import type { Blueprint, ProcessBody } from './definition.ts'
 import type { ExitReason } from './exit-reason.ts'
 import { LETTER, Letter } from './letter.ts'
@@ -17,8 +18,13 @@ import type { Target } from './target.ts'
 
 /** How long processes run before the event loop gets a turn for input and timers. */
 const TURN_MS: Millis = 4
-/** How many times processes run between two looks at the clock. */
-const TURNS_PER_LOOK = 16
+/**
+ * The most turns of processes and letters between two looks at the clock. The first looks in a turn of the event loop
+ * come sooner, so that slow handlers are noticed at once.
+ */
+const STEPS_PER_LOOK = 32
+/** How many types of processes are counted by name. Applications may make a definition for each customer. */
+const MOST_TALLIES = 1000
 
 /** Receives the events of a program's processes. */
 export interface ProgramObserver {
@@ -26,6 +32,8 @@ export interface ProgramObserver {
   spawned(process: Process): void
   /** Called when an actor of this type has failed to start. */
   notStarted(type: string, reason: ExitReason): void
+  /** Called in addition if a supervisor has made that start in order to restart the actor. */
+  notRestarted?(type: string, reason: ExitReason): void
   /**
    * Called when a supervisor ends, because its children have crashed too often. `child` is the one that crashed last.
    */
@@ -33,7 +41,7 @@ export interface ProgramObserver {
   /** Called when a process has ended. `hasRun` is false if its start failed. */
   ended(process: Process, hasRun: boolean): void
   /** Called when a message was lost, because nobody will handle it. */
-  discarded(letter: Letter, target: Target, why: string): void
+  discarded(letter: Letter, target: Pick<Target, 'type'>, why: string): void
 }
 
 /**
@@ -86,7 +94,10 @@ export class Program implements Home {
   #ready: Process[] = []
   /** The position in `#ready` of the process that runs next. */
   #next = 0
-  #turns = 0
+  /** How many turns of processes and letters this turn of the event loop has had. */
+  #steps = 0
+  /** The value of `#steps` from which on the clock is read again. */
+  #nextLook = 0
   #isAwake = false
   #wake: () => void = () => {}
   /** When the present turn of the event loop began for processes; undefined if they have not run in it. */
@@ -96,6 +107,7 @@ export class Program implements Home {
   lost = 0
   #ends: Process[] = []
   #isAnnouncing = false
+  #waiting: ReadonlyMap<Party, Call> | undefined = undefined
 
   constructor(ports: ProgramPorts) {
     this.clock = ports.clock
@@ -105,7 +117,7 @@ export class Program implements Home {
     this.tracer = ports.tracer
     this.#name = ports.name
     this.deadlines = new Deadlines(ports, (call, timeout) =>
-      call.fail(waitingCycle(call, this.deadlines) ?? timeoutError(call, timeout)),
+      call.fail(waitingCycle(call, this.#waitingCalls()) ?? timeoutError(call, timeout)),
     )
     void this.#loop()
   }
@@ -142,8 +154,9 @@ export class Program implements Home {
     let kind = this.#kinds.get(blueprint)
     if (kind === undefined) {
       const { type, protocol, mailbox } = blueprint
-      const tally = this.tallies.get(type) ?? { handled: 0, crashes: 0 }
-      this.tallies.set(type, tally)
+      const counted = this.tallies.has(type) || this.tallies.size < MOST_TALLIES ? type : OTHER
+      const tally = this.tallies.get(counted) ?? { handled: 0, crashes: 0 }
+      this.tallies.set(counted, tally)
       kind = { tally, home: this, type, protocol, mailbox }
       this.#kinds.set(blueprint, kind)
     }
@@ -167,6 +180,18 @@ export class Program implements Home {
     }
     this.#live.add(process)
     this.observer.spawned(process)
+  }
+
+  /** Runs the start of a process as its own code, so that the promises of the start do not belong to the starter. */
+  start(process: Process, input: unknown): unknown {
+    const context = this.#context
+    const starter = context.current
+    context.current = process
+    try {
+      return process.start(input)
+    } finally {
+      context.current = starter
+    }
   }
 
   find(name: string): Process | undefined {
@@ -242,12 +267,19 @@ export class Program implements Home {
     return this.#turnTime
   }
 
+  mustYield(): boolean {
+    if (++this.#steps < this.#nextLook) return false
+    if (this.clock.now() - (this.#turnBegan ?? this.#beginTurn()) > TURN_MS) return true
+    this.#nextLook = this.#steps + Math.min(this.#steps, STEPS_PER_LOOK)
+    return false
+  }
+
   /** How long ago a letter has arrived. */
   ageOf({ since }: Letter): Millis {
     return (this.clock.now() - since) >>> 0
   }
 
-  discard(letter: Letter, target: Target, why: string): void {
+  discard(letter: Letter, target: Pick<Target, 'type'>, why: string): void {
     this.lost += 1
     this.observer.discarded(letter, target, why)
   }
@@ -266,16 +298,28 @@ export class Program implements Home {
     }
   }
 
+  /** Lists the waiting calls once for a turn of the event loop, because thousands of them may time out together. */
+  #waitingCalls(): ReadonlyMap<Party, Call> {
+    if (this.#waiting !== undefined) return this.#waiting
+    this.#waiting = waitingCalls(this.deadlines)
+    this.scheduler.defer(() => {
+      this.#waiting = undefined
+    })
+    return this.#waiting
+  }
+
   #beginTurn(): Millis {
     const now = this.clock.now()
     this.#turnBegan = now
     this.#turnTime = now | 0
+    this.#steps = 0
+    this.#nextLook = 0
     this.scheduler.defer(this.#continue)
     return now
   }
 
   #run(): void {
-    const began = this.#turnBegan ?? this.#beginTurn()
+    if (this.#turnBegan === undefined) this.#beginTurn()
     for (let process = this.#ready[this.#next]; process !== undefined; process = this.#ready[this.#next]) {
       this.#next++
       if (!process.hasEnded) {
@@ -283,9 +327,8 @@ export class Program implements Home {
         process.turn()
         this.#context.current = undefined
       }
-      this.#turns++
       // `#continue` goes on in the next turn of the event loop.
-      if (this.#turns % TURNS_PER_LOOK === 0 && this.clock.now() - began > TURN_MS) return
+      if (this.mustYield()) return
     }
     this.#ready = []
     this.#next = 0

@@ -8,14 +8,14 @@ import type { Peer } from '../../driver/contract.ts'
 import { decodeTrace, encodeTrace } from '../../telemetry/trace/headers.ts'
 import { Call } from '../process/call.ts'
 import type { ExitReason } from '../process/exit-reason.ts'
-import { Letter } from '../process/letter.ts'
+import { LETTER_BYTES, Letter } from '../process/letter.ts'
 import { Process } from '../process/process.ts'
 import { endedError, type Monitor, type Target, type World } from '../process/target.ts'
 import { Bonds } from './bonds.ts'
 import { lostError, RemoteCalls } from './calls.ts'
 import type { Exports } from './exports.ts'
 import { type Carrier, RemoteProcess } from './remote-process.ts'
-import { type Questions, readSender, SIGNAL, writeSender } from './signal.ts'
+import { type Questions, readNumber, readSender, SIGNAL, writeSender } from './signal.ts'
 import { Wire } from './wire.ts'
 
 /**
@@ -23,6 +23,9 @@ import { Wire } from './wire.ts'
  * news that the actor's program has joined.
  */
 const PATIENCE_MS: Millis = 2000
+
+/** Stands for an actor that has ended, and whose type this program no longer knows. */
+const FORGOTTEN = { type: 'an actor' }
 
 export interface ConnectionPorts {
   readonly world: World
@@ -32,6 +35,8 @@ export interface ConnectionPorts {
   answer(call: Call): void
   /** Called when the other program has sent a signal about its groups, or about the definitions that it offers. */
   heard(from: Connection, signal: number, news: unknown): void
+  /** Called when the other program is not there, and nothing refers to it any more. */
+  unused(connection: Connection): void
 }
 
 export class Connection implements Carrier {
@@ -62,6 +67,7 @@ export class Connection implements Carrier {
     this.#mayWait = absence === 'noconnection'
     this.#unused = new FinalizationRegistry((number) => {
       if (this.#processes.get(number)?.deref() === undefined) this.#processes.delete(number)
+      this.#tidy()
     })
   }
 
@@ -73,9 +79,9 @@ export class Connection implements Carrier {
     return this.#wire.isOpen
   }
 
-  /** Whether nothing refers to the other program any more. */
-  get isUnused(): boolean {
-    return !this.isOpen && this.#processes.size === 0
+  /** Whether further messages may wait for the other program. */
+  get hasRoom(): boolean {
+    return this.#wire.hasRoom
   }
 
   /** Called when the other program has joined. Sends the signals that wait for it. */
@@ -94,6 +100,7 @@ export class Connection implements Carrier {
     this.#wire.close()
     this.#calls.lost(reason)
     this.#bonds.lost(reason)
+    this.#tidy()
   }
 
   /** Sends waiting signals, because the other program can receive more. */
@@ -127,11 +134,11 @@ export class Connection implements Carrier {
       return
     }
     const writer = this.#wire.begin(call === undefined ? SIGNAL.letter : SIGNAL.call)
-    writer.u32(to.number)
+    writer.u53(to.number)
     if (call === undefined) writer.u8(letter.kind)
     else {
       writer.u32(this.#calls.begin(call, to))
-      writer.u32(call.caller instanceof Process ? call.caller.number : 0)
+      writer.u53(call.caller instanceof Process ? call.caller.number : 0)
       writer.blob(encodeTrace(call.trace))
     }
     writer.text(letter.name)
@@ -164,7 +171,7 @@ export class Connection implements Carrier {
     if (!this.#canSend()) return
     const content = this.#wire.encodeReason(reason)
     const writer = this.#wire.begin(SIGNAL.exit)
-    writer.u32(to.number)
+    writer.u53(to.number)
     writeSender(writer, this.#ports.exports.add(from))
     this.#wire.send(content)
   }
@@ -206,7 +213,7 @@ export class Connection implements Carrier {
   #handle(signal: Uint8Array): void {
     const reader = new ByteReader(signal)
     const type = reader.u8()
-    const number = type === SIGNAL.group || type === SIGNAL.offer ? 0 : reader.u32()
+    const number = readNumber(reader, type)
     const calls = this.#calls
     switch (type) {
       case SIGNAL.letter:
@@ -263,19 +270,25 @@ export class Connection implements Carrier {
   }
 
   #letter(to: number, reader: ByteReader): void {
+    const bytes = reader.remaining
     const kind = reader.u8()
     const letter = new Letter(kind, reader.text(), this.#value(reader))
-    this.#ports.exports.find(to)?.deliver(letter)
+    letter.bytes = LETTER_BYTES + bytes
+    const near = this.#ports.exports.find(to)
+    if (near !== undefined) near.deliver(letter)
+    else if (!letter.isNotice) this.world.discard(letter, FORGOTTEN, 'it has ended')
   }
 
   #call(to: number, reader: ByteReader): void {
     const near = this.#ports.exports.find(to)
     const number = reader.u32()
-    const caller = this.#processes.get(reader.u32())?.deref()
+    const caller = this.#processes.get(reader.u53())?.deref()
     if (near !== undefined) {
       const trace = decodeTrace(reader.blob())
+      const bytes = reader.remaining
       const call = this.#calls.accept(number, reader.text(), this.#value(reader) as readonly unknown[])
       call.trace = trace
+      call.bytes = LETTER_BYTES + bytes
       // Only a caller that this program knows can be part of a deadlock with its actors.
       if (caller !== undefined) this.world.deadlines.watch(call, caller, near)
       near.deliver(call)
@@ -283,6 +296,10 @@ export class Connection implements Carrier {
     }
     this.#wire.begin(SIGNAL.missing).u32(number)
     this.#wire.send()
+  }
+
+  #tidy(): void {
+    if (!this.isOpen && this.#patience === undefined && this.#processes.size === 0) this.#ports.unused(this)
   }
 
   #value(reader: ByteReader): unknown {

@@ -30,6 +30,8 @@ const LISTING_MS: Millis = 2000
 const META_BYTES = 16 * 1024
 /** How many memberships one message lists. A message has room for 1 MiB. */
 const ROWS = 50
+/** The receiver of a lost broadcast, for the log. The names of groups may be private. */
+const GROUP = { type: 'group' }
 
 /**
  * A row of a message about group members: `[id, version, group, actor, meta]`, or `[id, group]` for a membership that
@@ -143,11 +145,11 @@ export class Groups implements Observer {
   async #join(group: string, actor: ActorRef, options: { readonly meta?: unknown }): Promise<GroupMembership<unknown>> {
     refuseUnknownOptions('group.join', options, new Set(['meta']))
     const target = targetOf(actor, 'actor')
-    this.#programs.codec.encode(options.meta, META_BYTES)
+    const meta = this.#copy(options.meta)
     await this.#programs.join()
     this.#closing.throwIfAborted()
     this.#last++
-    let entry: Entry = { id: this.#last, version: 1, group, actor, meta: options.meta, program: undefined }
+    let entry: Entry = { id: this.#last, version: 1, group, actor, meta, program: undefined }
     const { targets } = this.#put(entry)
     targets.set(target, (targets.get(target) ?? 0) + 1)
     const told = this.#changed(rowOf(entry))
@@ -155,10 +157,10 @@ export class Groups implements Observer {
     target.addMonitor(monitor)
     await told
     return {
-      update: (meta) => {
-        this.#programs.codec.encode(meta, META_BYTES)
+      update: (given) => {
+        const copy = this.#copy(given)
         if (this.#groups.get(group)?.own.has(entry.id) !== true) return
-        entry = { ...entry, version: entry.version + 1, meta }
+        entry = { ...entry, version: entry.version + 1, meta: copy }
         this.#put(entry)
         void this.#changed(rowOf(entry))
       },
@@ -167,6 +169,12 @@ export class Groups implements Observer {
         this.#leave(entry, target)
       },
     }
+  }
+
+  /** Checks and copies a `meta`. It is encoded again for each program that joins, when no caller could get an error. */
+  #copy(meta: unknown): unknown {
+    const { codec } = this.#programs
+    return codec.decode(codec.encode(meta, META_BYTES))
   }
 
   #leave({ id, group }: Entry, target: Target): void {
@@ -209,7 +217,11 @@ export class Groups implements Observer {
     const others = this.#groups.get(group)?.others
     if (others !== undefined && others.size > 0) {
       const content = this.#programs.codec.encode(['broadcast', group, message, except] satisfies News)
-      for (const program of others.keys()) this.#fars.get(program)?.connection?.tell(SIGNAL.group, content)
+      for (const program of others.keys()) {
+        const connection = this.#fars.get(program)?.connection
+        if (connection?.hasRoom === true) connection.tell(SIGNAL.group, content)
+        else this.#programs.world.discard(new Letter(LETTER.message, '', message), GROUP, lossOf(connection))
+      }
     }
     this.#deliver(group, message, except)
   }
@@ -327,6 +339,12 @@ export class Groups implements Observer {
     // One message says that all actors of this program end now, instead of one message for each.
     this.#programs.tell(SIGNAL.group, ['list', [], true, true] satisfies News)
   }
+}
+
+function lossOf(connection: Connection | undefined): string {
+  return connection === undefined
+    ? 'a program with members is out of reach'
+    : 'too much data waits to be sent to a program with members'
 }
 
 function rowOf({ id, version, group, actor, meta }: Entry): Row {
