@@ -13,6 +13,8 @@ export interface Held {
   readonly place: string
   /** Gives it back. */
   release(): Promise<unknown>
+  /** Takes it from a client whose time is over. */
+  expire(): Promise<unknown>
   /**
    * Ends or prolongs the hold as the client wishes. Returns for how many milliseconds the client still has the message
    * or lock; 0 if it no longer has it.
@@ -67,17 +69,21 @@ export class Holdings {
     return left
   }
 
-  /** Gives back a message or lock that its client has never got, or has not settled in time. */
+  /** Gives back a message or lock that its client has never got. */
   release(receipt: string): void {
+    this.#end(receipt, 'release')
+  }
+
+  #end(receipt: string, how: 'release' | 'expire'): void {
     const holding = this.#all.get(receipt)
     this.#forget(receipt)
-    holding?.held.release().catch(() => undefined)
+    holding?.held[how]().catch(() => undefined)
   }
 
   #prolong(receipt: string, holding: Holding, duration: Millis): void {
     const { clock, scheduler } = this.#ports
     holding.timer?.cancel()
-    holding.timer = scheduler.at(clock.now() + duration, () => this.release(receipt))
+    holding.timer = scheduler.at(clock.now() + duration, () => this.#end(receipt, 'expire'))
   }
 
   #forget(receipt: string): void {
@@ -92,7 +98,7 @@ export function placeIn(namespace: string, kind: 'queue' | 'lock', name: string)
 }
 
 export function nodeOf(receipt: string): string {
-  const [, node] = /^[^@]+@(.*)$/.exec(receipt) ?? []
+  const [, node] = /^[^@]+@(.*)$/.exec(typeof receipt === 'string' ? receipt : '') ?? []
   if (node === undefined) throw badArgument('receipt', 'the text that came with the message or the lock', receipt)
   return node
 }

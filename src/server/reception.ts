@@ -1,17 +1,26 @@
 /** Takes messages of a queue for a client that settles them later. */
 
-import { badArgument } from '../base/argument.ts'
+import { badArgument, checkDuration } from '../base/argument.ts'
+import { TroupeError } from '../base/error.ts'
 import type { Millis } from '../base/time.ts'
 import { waitAtMost } from '../data/waiting.ts'
 import { allEnded } from '../driver/contract/steps.ts'
 import type { QueueDefinition } from '../message/queue.ts'
-import type { ReceivedMessage } from '../message/troupe-queue.ts'
+import type { ReceivedMessage, TroupeQueue } from '../message/troupe-queue.ts'
 import type { SettleBody } from './body.ts'
 import { type Held, placeIn } from './holdings.ts'
 import type { Services } from './services.ts'
 
 /** How long a request waits for further messages after the first one. */
 const LINGER_MS: Millis = 20
+/** How long the delivery of a waiting message may take, even if the client does not want to wait. */
+const DELIVERY_MS: Millis = 1_000
+
+/**
+ * How much longer than its client the server holds a message, so that it can report the failed attempt. A lease that
+ * ends in the server gives the message back without counting the attempt.
+ */
+const GRACE_MS: Millis = 2_000
 
 type Next = IteratorResult<ReceivedMessage<unknown>, unknown>
 
@@ -48,6 +57,12 @@ export class Reception implements Held {
     await this.message.release().finally(this.#over)
   }
 
+  /** Counts the attempt as failed. Otherwise a message that crashes its receivers would never become a dead letter. */
+  async expire(): Promise<void> {
+    const error = new TroupeError('LEASE_LOST', 'the HTTP client did not settle the message within its lease')
+    await this.message.retry(error, { delay: 0 }).finally(this.#over)
+  }
+
   async settle({
     outcome,
     delay,
@@ -57,7 +72,8 @@ export class Reception implements Held {
     const { message } = this
     if (outcome === 'extend') {
       if (typeof lease !== 'number') throw badArgument('lease', 'a number of milliseconds', lease)
-      await message.extend(lease)
+      checkDuration('lease', lease, 1)
+      await message.extend(lease + GRACE_MS)
       return lease
     }
     if (outcome === 'acknowledge') await message.acknowledge()
@@ -90,7 +106,9 @@ export async function receiveMessages(
   try {
     let next = messages.next()
     while (taken.length < limit) {
-      const result = await waitAtMost(ports, taken.length === 0 ? wait : LINGER_MS, next, lasting)
+      let result = await waitAtMost(ports, taken.length === 0 ? wait : LINGER_MS, next, lasting)
+      if (result === undefined && taken.length === 0 && wait < DELIVERY_MS)
+        result = await waitAtMost(ports, await deliveryTime(troupe.queue(queue), lasting), next, lasting)
       if (result === undefined || result.done === true) break
       const { value } = result
       open.add(value)
@@ -104,12 +122,18 @@ export async function receiveMessages(
       signal.throwIfAborted()
       return []
     }
-    await allEnded(taken.map(({ message }) => message.extend(lease)))
+    await allEnded(taken.map(({ message }) => message.extend(lease + GRACE_MS)))
     return taken
   } catch (error) {
     await Promise.allSettled(taken.map((reception) => reception.release()))
     throw error
   }
+}
+
+/** Returns how much longer a short poll waits: it must not answer that a queue is empty while a message is on its way. */
+async function deliveryTime(queue: Pick<TroupeQueue<unknown>, 'stats'>, signal: AbortSignal): Promise<Millis> {
+  const stats = await queue.stats({ signal, timeout: DELIVERY_MS }).catch(() => undefined)
+  return stats !== undefined && stats.waiting > 0 && !stats.isPaused ? DELIVERY_MS : LINGER_MS
 }
 
 /** Gives back messages that were on their way when the request ended, so that other receivers get them at once. */

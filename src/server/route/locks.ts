@@ -30,9 +30,8 @@ export const LOCK_ROUTES: Routes = {
     isAction: true,
     answer: async (services, call) => {
       const { lock: name, ttl, wait } = call.query
-      const { signal } = call.options
-      const how = wait === 0 ? { wait: false } : { timeout: wait }
-      const lock = await services.troupe.lock(name, { signal, ...how, value: 'HTTP API' })
+      const how = wait === 0 ? { wait: false, signal: call.options.signal } : { timeout: wait, signal: call.lasting }
+      const lock = await services.troupe.lock(name, { ...how, value: 'HTTP API' })
       const receipt = services.holdings.add(new HeldLock(lock, placeIn(services.namespace, 'lock', name)), ttl)
       call.undo = () => services.holdings.release(receipt)
       return { receipt, token: `${lock.token}`, until: services.clock.wallTime() + ttl }
@@ -80,6 +79,10 @@ class HeldLock implements Held {
 
   release(): Promise<void> {
     return this.#lock.release()
+  }
+
+  expire(): Promise<void> {
+    return this.release()
   }
 
   async settle({ outcome, lease = 0 }: { readonly outcome: string; readonly lease?: Millis }): Promise<Millis> {

@@ -1,10 +1,11 @@
-/** The HTTP API on a memory driver, without sockets. */
+/** The HTTP API without sockets. */
 
 import { readFileSync } from 'node:fs'
 import { Ajv2020 } from 'ajv/dist/2020.js'
 import { Aborts } from '../../../src/base/aborts.ts'
 import { SeededRandom } from '../../../src/base/random.ts'
 import type { Clock, Scheduler } from '../../../src/base/time.ts'
+import type { CompleteDriver } from '../../../src/driver/contract/complete.ts'
 import { memoryDriver } from '../../../src/platform/memory.ts'
 import { RealClock, RealScheduler } from '../../../src/platform/system/clock.ts'
 import { signer } from '../../../src/platform/telemetry/http-key.ts'
@@ -51,6 +52,14 @@ export interface AskOptions {
   /** Sent as JSON; a string or bytes are sent as they are. */
   readonly body?: unknown
   readonly signal?: AbortSignal
+  /** Aborts when the server is about to close. Default: `signal`. */
+  readonly lasting?: AbortSignal
+}
+
+/** The engine behind a server; default: a memory driver. The servers of one cluster need different seeds. */
+interface Engine {
+  readonly driver?: CompleteDriver
+  readonly seed?: number
 }
 
 export class TestApi {
@@ -62,26 +71,26 @@ export class TestApi {
   readonly series: Connected['series'] = ({ names, minutes }) =>
     this.measured.read(names, minutes, this.clock.wallTime())
   health: HealthAnswer = { state: 'ready' }
-  readonly signer = signer(new TextEncoder().encode('a key for tests'))
+  /** Assign another signer to revoke all tokens. */
+  signer = signer(new TextEncoder().encode('a key for tests'))
   readonly #ports: ServerPorts
   readonly #room: Troupe
   readonly within: Connected['within']
   #api: ApiPorts | undefined
 
-  constructor(time?: Clock & Scheduler) {
+  constructor(time?: Clock & Scheduler, { driver = memoryDriver(), seed = 1 }: Engine = {}) {
     const clock = time ?? new RealClock()
     this.clock = clock
-    const random = new SeededRandom(1)
+    const random = new SeededRandom(seed)
     this.#ports = { clock, scheduler: time ?? new RealScheduler(clock), random, aborts: new Aborts((told) => told()) }
-    const driver = memoryDriver()
     this.troupe = createTroupe({ driver, ...this.#ports })
     this.within = (namespace) => createTroupe({ driver, ...this.#ports, namespace })
     this.#room = createTroupe({ driver, ...this.#ports, room: ROOM })
   }
 
   /** @param time the time of the server; default: that of the machine */
-  static async open(time?: Clock & Scheduler): Promise<TestApi> {
-    const api = new TestApi(time)
+  static async open(time?: Clock & Scheduler, engine?: Engine): Promise<TestApi> {
+    const api = new TestApi(time, engine)
     const { troupe } = api
     const services = await openServices(api.#ports, {
       troupe,
@@ -115,7 +124,7 @@ export class TestApi {
     return { status, headers, body: answer, undo }
   }
 
-  async send(place: string, { headers = {}, body = '', signal }: AskOptions = {}): Promise<HttpAnswer> {
+  async send(place: string, { headers = {}, body = '', signal, lasting }: AskOptions = {}): Promise<HttpAnswer> {
     const [method = '', address = ''] = place.split(/ (.*)/s, 2)
     const url = new URL(address, 'http://127.0.0.1')
     const all: Readonly<Record<string, string>> = {
@@ -131,7 +140,7 @@ export class TestApi {
       header: (name) => all[name],
       arrivedAt: '127.0.0.1',
       signal: signal ?? new AbortController().signal,
-      lasting: signal ?? new AbortController().signal,
+      lasting: lasting ?? signal ?? new AbortController().signal,
       body: async () => {
         if (body instanceof Uint8Array) return body
         return new TextEncoder().encode(typeof body === 'string' ? body : JSON.stringify(body))
@@ -147,9 +156,12 @@ export class TestApi {
   }
 
   #apiOn(services: Services): ApiPorts {
+    const api = this
     return {
       clock: this.clock,
-      signer: this.signer,
+      get signer() {
+        return api.signer
+      },
       hosts: ['ops.example.org'],
       health: () => this.health,
       services: () => services,

@@ -17,6 +17,7 @@ function setUp() {
     place: 'queue:jobs',
     lost: lost.signal,
     release: async () => calls.push('release'),
+    expire: async () => calls.push('expire'),
     settle: async ({ outcome, lease = 0 }) => {
       calls.push(outcome)
       return outcome === 'extend' ? lease : 0
@@ -41,7 +42,7 @@ test("if an HTTP client does not settle a message in time, the message goes back
   pass(2_998)
   expect(calls).toEqual(['extend'])
   pass(2_999)
-  expect(calls).toEqual(['extend', 'release'])
+  expect(calls).toEqual(['extend', 'expire'])
   await expect(settle('acknowledge')).rejects.toMatchObject({ code: 'FENCED' })
 })
 
@@ -75,7 +76,8 @@ describe('messages that a client receives', () => {
     await queue.send('a')
     await start()
     expect(await queue.stats()).toMatchObject({ leased: 1, consumers: [{ consumer: 'http' }] })
-    await pass(1_001)
+    // The server holds the message for two seconds longer than its client.
+    await pass(3_001)
     expect(await queue.stats()).toMatchObject({ waiting: 1, leased: 0, consumers: [] })
     expect(await queue.delete()).toBe(1)
   })
