@@ -21,6 +21,8 @@ interface ChartProps {
   readonly times: readonly number[]
   readonly lines: readonly Line[]
   readonly unit?: Unit
+  /** The nodes whose numbers are missing. */
+  readonly silent: readonly string[]
 }
 
 export interface Unit {
@@ -40,7 +42,7 @@ matchMedia('(prefers-color-scheme: dark)').addEventListener('change', () => {
   scheme.value += 1
 })
 
-export function Chart({ title, times, lines, unit = MESSAGES }: ChartProps): VNode {
+export function Chart({ title, times, lines, silent, unit = MESSAGES }: ChartProps): VNode {
   const place = useRef<HTMLDivElement>(null)
   const plot = useRef<Plot>(undefined)
   const looks = `${scheme.value} ${zone.value} ${lines.map(({ label }) => label).join()}`
@@ -73,7 +75,10 @@ export function Chart({ title, times, lines, unit = MESSAGES }: ChartProps): VNo
         </ul>
       </figcaption>
       <div ref={place} class={times.length < 2 ? 'blank' : ''} aria-hidden="true" />
-      <p class="note">{sentence(times, lines, unit)}</p>
+      <p class="note">
+        {sentence(times, lines, unit)}
+        {silent.length > 0 && ` Without ${silent.join(', ')}: no answer.`}
+      </p>
     </figure>
   )
 }

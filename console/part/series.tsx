@@ -22,6 +22,7 @@ export function SeriesChart({ title, lines, ...unit }: SeriesChartProps): VNode 
   return (
     <Chart
       title={title}
+      silent={answer?.silent ?? []}
       {...unit}
       times={answer?.times ?? []}
       lines={lines.map(([label, colour, name]) => ({ label, colour, values: values.get(name) ?? [] }))}

@@ -463,7 +463,7 @@ export interface AuditItem {
  * `troupe_queue_messages{queue="emails",state="waiting"}`. The values of all nodes are added up, and a counter comes as
  * its rate per second.
  */
-export interface SeriesAnswer {
+export interface SeriesAnswer extends Gathered {
   /** The times of all points of the chart, in ascending order. */
   readonly times: readonly number[]
   readonly series: readonly {

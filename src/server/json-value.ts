@@ -2,6 +2,7 @@
 
 import { badArgument, invalidArgument } from '../base/argument.ts'
 import { type DateValue, dateAt, parseTime } from '../base/date.ts'
+import { TroupeError } from '../base/error.ts'
 import { roundedNumber } from '../base/json.ts'
 import { VALUE_LIMIT_DEPTH } from '../base/limit.ts'
 import type { JsonValue } from './answer.ts'
@@ -30,6 +31,10 @@ const NUMBERS: ReadonlyMap<string, number> = new Map([
 ])
 /** How many characters are passed to one call of `String.fromCharCode`. */
 const CHUNK = 8192
+/** About how many characters of a value's JSON may be repetitions of objects. */
+const MOST_REPEATED = 8 * 1024 * 1024
+/** About how many characters a name or a small value takes. */
+const PART_CHARACTERS = 10
 
 /** The objects that contain a value, innermost last. */
 type Above = readonly object[]
@@ -52,7 +57,40 @@ export function parseAnyJson(text: string): JsonValue {
   }
 }
 
-export function toJson(value: unknown, above: Above = []): JsonValue {
+/**
+ * Writes a value as JSON. JSON repeats an object wherever the value refers to it, so a small value can become huge:
+ * then this throws `TOO_LARGE`.
+ */
+export function toJson(value: unknown): JsonValue {
+  return jsonOf(value, [], { seen: new Set(), left: MOST_REPEATED })
+}
+
+/** The objects of a value that were written so far, and how much of them may still be repeated. */
+interface Repeats {
+  readonly seen: Set<object>
+  left: number
+}
+
+/** Counts an object that the JSON has already, without the objects within it, which count for themselves. */
+function countRepeat(value: object, repeats: Repeats): void {
+  repeats.left -= PART_CHARACTERS + ownCharacters(value)
+  if (repeats.left >= 0) return
+  throw new TroupeError(
+    'TOO_LARGE',
+    'this value refers to the same objects too often to be written as JSON: read it in a program that uses Troupe',
+  )
+}
+
+function ownCharacters(value: object): number {
+  if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return value.byteLength
+  if (value instanceof Error || value instanceof RegExp) return String(value).length
+  const parts: readonly unknown[] = (
+    value instanceof Map || value instanceof Set ? [...value.entries()] : Object.entries(value)
+  ).flat()
+  return parts.reduce<number>((sum, part) => sum + PART_CHARACTERS + (typeof part === 'string' ? part.length : 0), 0)
+}
+
+function jsonOf(value: unknown, above: Above, repeats: Repeats): JsonValue {
   if (value === null || typeof value === 'boolean' || typeof value === 'string') return value
   if (typeof value === 'bigint') return { $bigint: `${value}` }
   if (typeof value === 'number') {
@@ -62,8 +100,10 @@ export function toJson(value: unknown, above: Above = []): JsonValue {
   if (typeof value !== 'object') return { $undefined: true }
   const at = above.lastIndexOf(value)
   if (at >= 0) return { $circular: above.length - at }
+  if (repeats.seen.has(value)) countRepeat(value, repeats)
+  repeats.seen.add(value)
   const within = [...above, value]
-  const inner = (part: unknown): JsonValue => toJson(part, within)
+  const inner = (part: unknown): JsonValue => jsonOf(part, within, repeats)
   if (Array.isArray(value)) return Array.from(value, inner)
   return formOf(value, inner) ?? objectForm(value, inner)
 }
@@ -179,7 +219,7 @@ const FORMS: Readonly<Record<string, Reader>> = {
     return Object.defineProperty(error, 'cause', property)
   },
   $circular: (json, above) => {
-    const found = above[above.length - Number(json)]
+    const found = typeof json === 'number' ? above[above.length - json] : undefined
     if (found !== undefined) return found
     throw badForm('$circular', 'how many levels above the object is', json)
   },

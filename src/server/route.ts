@@ -32,6 +32,7 @@ export interface Access {
 export interface Call<Query, Body = undefined> {
   readonly query: Query
   readonly body: Body
+  readonly header: HttpRequest['header']
   /** Options that end the calls of the cluster when the client hangs up, or before a proxy does. */
   readonly options: CallOptions & { readonly signal: AbortSignal }
   /** Also aborts when the server is about to close, as {@link HttpRequest.lasting} does. */
@@ -100,6 +101,7 @@ export function route<Query extends Fields, Answer, Body = undefined>(
       return answer(services, {
         query,
         body: body as Body,
+        header: request.header,
         options: { signal, timeout: patience },
         lasting: request.lasting,
         read: asked.read,

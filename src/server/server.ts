@@ -3,7 +3,7 @@
 import { JoinedSignal } from '../base/aborts.ts'
 import { invalidArgument } from '../base/argument.ts'
 import { isTroupeError, TroupeError } from '../base/error.ts'
-import type { Clock, Millis } from '../base/time.ts'
+import type { Clock, Millis, Timer } from '../base/time.ts'
 import { NAMESPACE_MARK } from '../driver/namespace.ts'
 import type { AuditItem, HealthAnswer } from './answer.ts'
 import type { HttpAnswer, HttpRequest } from './exchange.ts'
@@ -14,7 +14,7 @@ import { healthAnswer } from './health.ts'
 import { answerBinary, isBinary } from './otlp.ts'
 import type { Asked, Route } from './route.ts'
 import { ROUTES } from './routes.ts'
-import type { ServerPorts, Services } from './services.ts'
+import type { Services } from './services.ts'
 import { streamAnswer } from './stream.ts'
 import { type Identity, readToken, type Signer } from './token.ts'
 
@@ -36,6 +36,9 @@ export interface ApiPorts {
  * How long a route may take to answer a page that stays open. The page shows a slow answer as an error, and asks again.
  */
 const LIVE_PATIENCE_MS: Millis = 5_000
+
+/** How often the token of a stream is checked again: a change of the cluster's secret revokes it. */
+const TOKEN_CHECK_MS: Millis = 5_000
 
 export async function answerRequest(ports: ApiPorts, request: HttpRequest): Promise<HttpAnswer> {
   try {
@@ -92,7 +95,7 @@ function identify(ports: ApiPorts, request: HttpRequest): Identity {
 async function run(ports: ApiPorts, given: HttpRequest, found: Found): Promise<HttpAnswer> {
   const identity = identify(ports, given)
   const services = ports.services().within(identity.namespace)
-  const request = { ...given, lasting: endingWith(identity, given.lasting, services.ports) }
+  const request = { ...given, lasting: endingWithToken(ports, given, identity) }
   const asked: Asked = {
     request,
     grants: identity.grants,
@@ -104,14 +107,23 @@ async function run(ports: ApiPorts, given: HttpRequest, found: Found): Promise<H
   return { ...jsonAnswer(value), ...(asked.undo === undefined ? {} : { undo: asked.undo }) }
 }
 
-/** Returns a signal that ends streams and long polls when their token ends. */
-function endingWith({ until }: Identity, lasting: AbortSignal, ports: ServerPorts): AbortSignal {
-  if (until === undefined || lasting.aborted) return lasting
-  const { clock, scheduler, aborts } = ports
-  const ending = new JoinedSignal(aborts, [lasting])
-  const ended = (): void =>
-    ending.abort(new TroupeError('UNAUTHENTICATED', "the token has expired: make a new one with 'troupe token'"))
-  const timer = scheduler.at(clock.now() + until - clock.wallTime(), ended)
+/** Returns a signal that ends streams and long polls when their token expires or is revoked. */
+function endingWithToken(ports: ApiPorts, request: HttpRequest, { until }: Identity): AbortSignal {
+  if (request.lasting.aborted) return request.lasting
+  const { clock, scheduler, aborts } = ports.services().ports
+  const ending = new JoinedSignal(aborts, [request.lasting])
+  const checkLater = (): Timer => {
+    const left = until === undefined ? TOKEN_CHECK_MS : until - clock.wallTime()
+    return scheduler.at(clock.now() + Math.min(TOKEN_CHECK_MS, Math.max(1, left)), () => {
+      try {
+        identify(ports, request)
+        timer = checkLater()
+      } catch (error) {
+        ending.abort(error)
+      }
+    })
+  }
+  let timer = checkLater()
   // This listener always runs, because `lasting` aborts at the end of each request.
   const release = (): void => {
     timer.cancel()
@@ -128,7 +140,7 @@ async function readForPage(
   { grants, namespace }: Identity,
   get: string,
 ): Promise<unknown> {
-  const request = { signal, lasting, header, query: new URLSearchParams(get.split('?')[1]), body: noBody }
+  const request = { signal, lasting, header, query: new URLSearchParams(get.split(/\?(.*)/s)[1]), body: noBody }
   const read = (): Promise<never> =>
     Promise.reject(invalidArgument('the route GET /api/live cannot include a stream: read the stream by its own route'))
   try {

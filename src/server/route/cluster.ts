@@ -1,7 +1,11 @@
+import { invalidArgument } from '../../base/argument.ts'
 import { LONGEST_MINUTES, sumPoints } from '../../telemetry/metric/series.ts'
 import { integer, texts } from '../field.ts'
 import { follow } from '../live.ts'
 import { type Routes, route } from '../route.ts'
+
+/** The most routes of one live stream. The server reads each of them every second. */
+const MOST_LIVE = 100
 
 export const CLUSTER_ROUTES: Routes = {
   'GET /status': route({
@@ -40,13 +44,21 @@ export const CLUSTER_ROUTES: Routes = {
       ),
       minutes: integer('How far back the points go.', 1, LONGEST_MINUTES, LONGEST_MINUTES),
     },
-    answer: async ({ nodes }, { query }) => sumPoints([...(await nodes.ask('series', query, [])).answers.values()]),
+    answer: async ({ nodes, troupe }, { query, options }) => {
+      const expected = (await troupe.status(options)).members.map(({ node }) => node)
+      const { answers, silent } = await nodes.ask('series', query, expected)
+      return { ...sumPoints([...answers.values()]), silent }
+    },
   }),
   'GET /api/live': route({
     summary: 'Streams the answers of other routes, at first and whenever they change.',
     access: { right: 'read', kind: 'cluster' },
     query: { get: texts('A `GET` route with its query, relative to `/api/`, such as `queues?sort=waiting`.') },
-    answer: ({ ports }, { query, read, lasting }) => follow(query.get, read, ports, lasting),
+    answer: ({ ports }, { query: { get }, read, lasting }) => {
+      if (get.length > MOST_LIVE)
+        throw invalidArgument(`a stream may have at most ${MOST_LIVE} times \`get\`, got ${get.length}`)
+      return follow(get, read, ports, lasting)
+    },
   }),
   'GET /api/audit': route({
     summary: 'Lists the actions that were taken through this API, the newest first.',

@@ -7,10 +7,11 @@ import type { InspectedQueueMessage, MessageName } from '../../message/inspected
 import type { HolderItem, JsonValue, MessageItem } from '../answer.ts'
 import { notFound, PAYLOADS, QUEUE, queueNamed } from '../dataset.ts'
 import { choice, integer, optionalText } from '../field.ts'
-import { fromJson, toJson } from '../json-value.ts'
+import { toJson } from '../json-value.ts'
 import { PageBuilder } from '../page-builder.ts'
 import { members, type Routes, route } from '../route.ts'
 import { isSelected, SELECTION_FIELDS } from '../selection.ts'
+import { sentValue, tracedHeaders } from '../sent.ts'
 
 /** The most messages that one request reads to find those that fit its filter. */
 const MOST_READ = 100_000
@@ -67,8 +68,9 @@ export const MESSAGE_ROUTES: Routes = {
     query: { queue: QUEUE },
     body: members<'POST /api/messages'>('value', 'key', 'headers', 'delay', 'at', 'ttl', 'priority', 'deduplicate'),
     isAction: true,
-    answer: async ({ troupe }, { query, body: { value, ...more }, options }) => {
-      const sent = await troupe.queue(queueNamed(query.queue)).send(fromJson(value), { ...more, ...options })
+    answer: async ({ troupe }, { query, body, header, options }) => {
+      const { value: _value, ...more } = { ...body, ...tracedHeaders(body, header) }
+      const sent = await troupe.queue(queueNamed(query.queue)).send(sentValue(body), { ...more, ...options })
       return { id: sent.id, isDuplicate: sent.isDuplicate }
     },
   }),

@@ -1,6 +1,6 @@
 /** Routes with which programs in other languages work off a queue. */
 
-import { checkChoice } from '../../base/argument.ts'
+import { badArgument, checkChoice } from '../../base/argument.ts'
 import type { Millis } from '../../base/time.ts'
 import type { ReceivedItem } from '../answer.ts'
 import { QUEUE, queueNamed } from '../dataset.ts'
@@ -54,6 +54,7 @@ export const RECEIVE_ROUTES: Routes = {
     body: members<'POST /api/settle'>('receipt', 'outcome', 'delay', 'lease', 'error'),
     answer: async ({ nodes, namespace }, { query: { queue }, body }) => {
       checkChoice('outcome', body.outcome, OUTCOMES)
+      if (typeof (body.error ?? '') !== 'string') throw badArgument('error', 'a string', body.error)
       await nodes.askNode(nodeOf(body.receipt), 'settle', { ...body, place: placeIn(namespace, 'queue', queue) })
       return { changed: 1 }
     },

@@ -4,10 +4,11 @@ import type { Troupe } from '../../runtime/troupe.ts'
 import type { GroupItem, PartitionItem, RecordItem, TopicItem } from '../answer.ts'
 import { existingTopic, PAYLOADS, TOPIC } from '../dataset.ts'
 import { flag, integer, text } from '../field.ts'
-import { fromJson, toJson } from '../json-value.ts'
+import { toJson } from '../json-value.ts'
 import { isListed, listFields, pageOf } from '../list.ts'
 import { PageBuilder } from '../page-builder.ts'
 import { type Call, members, type Routes, route } from '../route.ts'
+import { sentValue, tracedHeaders } from '../sent.ts'
 
 /** How many records a request has in memory at the same time. Each record may have a megabyte. */
 const MOST_AT_ONCE = 32
@@ -88,8 +89,9 @@ export const TOPIC_ROUTES: Routes = {
     query: { topic: TOPIC },
     body: members<'POST /api/records'>('value', 'key', 'headers'),
     isAction: true,
-    answer: async ({ publisher }, { query: { topic }, body: { value, ...more }, options }) => {
-      const { partition, offset } = await publisher.publish(topic, fromJson(value), { ...more, ...options })
+    answer: async ({ publisher }, { query: { topic }, body, header, options }) => {
+      const { value: _value, ...more } = { ...body, ...tracedHeaders(body, header) }
+      const { partition, offset } = await publisher.publish(topic, sentValue(body), { ...more, ...options })
       return { partition, offset: Number(offset) }
     },
   }),

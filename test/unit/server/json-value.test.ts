@@ -83,3 +83,14 @@ describe('a value as JSON', () => {
     expect(() => fromJson(parseJson(text))).toThrow(rule)
   })
 })
+
+test('a small value whose parts all refer to each other is refused, because its JSON would fill the memory', () => {
+  const people = Array.from({ length: 10 }, () => ({ friends: [] as unknown[] }))
+  for (const person of people) person.friends = people.filter((other) => other !== person)
+  expect(() => toJson(people[0])).toThrow(expect.objectContaining({ code: 'TOO_LARGE' }))
+  const text = { text: 'x'.repeat(500_000) }
+  expect(() => toJson(Array.from({ length: 5_000 }, () => text))).toThrow(
+    expect.objectContaining({ code: 'TOO_LARGE' }),
+  )
+  expect(toJson([text, text])).toEqual([text, text])
+})
