@@ -181,9 +181,10 @@ function queues({ nodes, queues: all = [] }: Observation): readonly Found[] {
     .map(({ name }) =>
       warning('QUEUE_FULL', `the queue '${name}' is full, and refuses messages. Add workers, or raise its \`limit\`.`),
     )
+  const redrives = nodes.map(({ facts }) => new Map(Object.entries(facts?.redrives ?? {})))
   const loops = all.flatMap(({ name, dead }) => {
     // A client tells the leader of each shard, so several nodes may have seen the same call.
-    const times = Math.max(0, ...nodes.map(({ facts }) => facts?.redrives[name] ?? 0))
+    const times = Math.max(0, ...redrives.map((ofNode) => ofNode.get(name) ?? 0))
     if (times < LEAST_REDRIVES || dead === 0) return []
     const remedy = `Look at the error with 'troupe queue peek ${name} --state dead', and mend the handler first.`
     const message = `the dead letters of the queue '${name}' were sent back ${times} times in ten minutes, and die again. ${remedy}`

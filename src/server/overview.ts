@@ -12,6 +12,8 @@ import type { Found } from './problems.ts'
 /** How often the server asks the nodes about themselves, and counts their queues. */
 const REFRESH_MS: Millis = 3_000
 const PATIENCE_MS: Millis = 2_000
+/** How old an answer of the nodes may be. Somebody who asks more rarely waits for a new one. */
+const OLDEST_MS: Millis = 6_000
 /**
  * How old a reported event may be to count as a present problem: a handler that blocks the event loop is reported every
  * 10 s.
@@ -37,11 +39,16 @@ export class Overview {
   }
 
   async describe(options: CallOptions): Promise<ClusterAnswer> {
-    const [status, reports = []] = await Promise.all([this.#troupe.status(options), this.#reports.first()])
+    const [status, reports = [], queues, logged = []] = await Promise.all([
+      this.#troupe.status(options),
+      this.#reports.recent(),
+      this.#queues.recent(),
+      this.#events.recent(),
+    ])
     const facts = new Map(reports.map((report) => [report.node, report.facts]))
     const { cluster, answeredBy = '', level, members, groups, accepts } = status
     const since = this.#clock.wallTime() - RECENT_MS
-    const events = this.#events.value?.filter(({ time }) => time > since) ?? []
+    const events = logged.filter(({ time }) => time > since)
     return {
       cluster,
       now: this.#clock.wallTime(),
@@ -58,7 +65,7 @@ export class Overview {
           status,
           nodes: reports,
           reachable: new Set(),
-          queues: this.#queues.value,
+          queues,
           locks: undefined,
           events,
         }),
@@ -84,6 +91,7 @@ class Latest<Value> {
   readonly #read: () => Promise<Value>
   #known: Value | undefined
   #readAt: Millis = Number.NEGATIVE_INFINITY
+  #knownAt: Millis = Number.NEGATIVE_INFINITY
   #reading: Promise<unknown> | undefined
 
   constructor(clock: Clock, read: () => Promise<Value>) {
@@ -92,25 +100,21 @@ class Latest<Value> {
   }
 
   /**
-   * Returns the last value without waiting, because the shards may have lost their quorum. Undefined if the last
-   * attempt to read has failed.
+   * Returns the last value. Waits only if it is too old, because the shards may have lost their quorum. Undefined if the
+   * last attempt to read has failed.
    */
-  get value(): Value | undefined {
+  async recent(): Promise<Value | undefined> {
     if (this.#reading === undefined && this.#clock.now() - this.#readAt >= REFRESH_MS) {
       this.#readAt = this.#clock.now()
       this.#reading = this.#read()
         .catch(() => undefined)
         .then((value) => {
           this.#known = value
+          this.#knownAt = this.#clock.now()
           this.#reading = undefined
         })
     }
-    return this.#known
-  }
-
-  /** Returns the last known value, and waits only if there is none yet. */
-  async first(): Promise<Value | undefined> {
-    if (this.value === undefined) await this.#reading
+    if (this.#clock.now() - this.#knownAt > OLDEST_MS) await this.#reading
     return this.#known
   }
 }

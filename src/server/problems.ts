@@ -58,8 +58,12 @@ function queueProblems(queues: readonly NamedQueueStats[]): readonly Found[] {
   ]
 }
 
+/** A worker that holds a message is busy, and not silent: if it hangs, the end of its lease takes the message away. */
 function isSilent(consumers: NamedQueueStats['consumers']): boolean {
-  return consumers.length > 0 && consumers.every(({ lastPollMs }) => lastPollMs > SILENT_WORKER_MS)
+  return (
+    consumers.length > 0 &&
+    consumers.every(({ lastPollMs, unsettled }) => unsettled === 0 && lastPollMs > SILENT_WORKER_MS)
+  )
 }
 
 function queueProblem(queues: readonly NamedQueueStats[], code: string, text: string): readonly Found[] {

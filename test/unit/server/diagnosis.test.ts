@@ -119,3 +119,8 @@ test('`troupe doctor` names certificates that expire, and who still uses the for
     { code: 'FORMER_SECRET', message: expect.stringContaining('n3, 2 clients of n2 still use the former secret') },
   ])
 })
+
+test('`troupe doctor` finds no loop of dead letters in a queue that has the name of a member of all objects', () => {
+  const counts = { waiting: 0, delayed: 0, leased: 0, dead: 1, isPaused: false, oldestWaitingMs: 0, consumers: [] }
+  expect(codesOf(observed([report('n1')], { queues: [{ name: 'constructor', ...counts }] }))).toEqual([])
+})

@@ -34,3 +34,9 @@ test('a queue is listed as a problem if its messages wait for longer than usual,
   const silent = { ...worker, lastPollMs: 120_000 }
   expect(codesOf(status, [queueOf('stuck', { ...old, consumers: [silent] })])).toEqual(['SILENT_CONSUMER'])
 })
+
+test('a worker that is busy with a long message is not listed as silent', () => {
+  const worker = { consumer: 'w', lastPollMs: 120_000, unsettled: 1, oldestUnsettledMs: 120_000 }
+  const queue = queueOf('videos', { waiting: 1, oldestWaitingMs: 60_000, consumers: [worker] })
+  expect(codesOf(statusOf(['up']), [queue])).toEqual([])
+})
