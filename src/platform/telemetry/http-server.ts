@@ -6,6 +6,7 @@ import { clearInterval, setInterval, setTimeout } from 'node:timers'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { HttpAnswer, HttpRequest } from '../../server/exchange.ts'
+import { failureAnswer } from '../../server/failure.ts'
 import { bindServers } from '../network/listener.ts'
 
 /**
@@ -17,6 +18,13 @@ const KEEP_ALIVE_MS: Millis = 75_000
 const HEADERS_MS: Millis = 10_000
 const REQUEST_MS: Millis = 60_000
 const MOST_CONNECTIONS = 1_000
+/**
+ * How many further connections are accepted for a single request. Without them, clients that wait for messages could
+ * lock out the health checks, and a supervisor would restart a healthy node.
+ */
+const SPARE_CONNECTIONS = 200
+/** The paths that are served on the spare connections. */
+const WATCHING = new Set(['/live', '/ready', '/writable', '/metrics'])
 /** How often a closing server looks for connections without a request. */
 const IDLE_MS: Millis = 50
 /** How long an answer may take to cross the network. */
@@ -39,8 +47,9 @@ export class HttpServer {
   }
 
   /** Opens the HTTP server. Rejects with `ADDRESS_IN_USE` or `ADDRESS_INVALID`. */
-  static async open(address: string, answer: Answerer): Promise<HttpServer> {
+  static async open(address: string, answer: Answerer, most: number = MOST_CONNECTIONS): Promise<HttpServer> {
     const lasting: Lasting = new Set()
+    const admitted = new Set<Socket>()
     const { port, servers } = await bindServers(address, 'http', () => {
       const server = createServer(
         {
@@ -49,9 +58,15 @@ export class HttpServer {
           headersTimeout: HEADERS_MS,
           requestTimeout: REQUEST_MS,
         },
-        (incoming, response) => void respond(incoming, response, answer, lasting),
+        (incoming, response) =>
+          void respond(incoming, response, admitted.has(incoming.socket) ? answer : onSpare(answer), lasting),
       )
-      server.maxConnections = MOST_CONNECTIONS
+      server.maxConnections = most + SPARE_CONNECTIONS
+      server.on('connection', (socket: Socket) => {
+        if (admitted.size >= most) return
+        admitted.add(socket)
+        socket.once('close', () => admitted.delete(socket))
+      })
       return server
     })
     return new HttpServer(port, servers, lasting)
@@ -73,6 +88,17 @@ export class HttpServer {
   endStreams(): void {
     const reason = new TroupeError('CLOSED', 'this server is closing: ask another node')
     for (const request of this.#lasting) request.abort(reason)
+  }
+}
+
+/** Answers a request on a spare connection, and closes the connection. */
+function onSpare(answer: Answerer): Answerer {
+  return async (request) => {
+    const busy = 'this server has too many connections: try again, ask another node, or keep fewer connections open'
+    const given = WATCHING.has(request.path)
+      ? await answer(request)
+      : failureAnswer(new TroupeError('OVERLOADED', busy))
+    return { ...given, headers: { ...given.headers, connection: 'close' } }
   }
 }
 
