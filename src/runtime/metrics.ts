@@ -6,6 +6,7 @@ import { METRIC_LIST, type Metric, type MetricName } from '../telemetry/metric/c
 import { exposition } from '../telemetry/metric/exposition.ts'
 import { readMeters, type Sample } from '../telemetry/metric/memory.ts'
 import { type Meters, OTHER } from '../telemetry/metric/meters.ts'
+import { QueueTotals } from './queue-totals.ts'
 import { Remaining } from './remaining.ts'
 import { collectInTurns } from './turns.ts'
 
@@ -46,6 +47,7 @@ const BY_NAME: ReadonlyMap<string, Metric> = new Map(METRIC_LIST.map((metric) =>
 export class Metrics {
   readonly #ports: MetricPorts
   readonly #remaining: Remaining
+  readonly #totals = new QueueTotals()
 
   constructor(ports: MetricPorts) {
     this.#ports = ports
@@ -66,7 +68,12 @@ export class Metrics {
 
   async samples(timeout: Millis): Promise<readonly Sample[]> {
     const { source, measures } = this.#ports
-    const measured = await measures?.({ timeout }).catch(() => undefined)
+    const answer = await measures?.({ timeout }).catch(() => undefined)
+    // Update all totals at once, so that they see the answers of the node in order.
+    const measured = answer && {
+      ...answer,
+      queues: answer.queues.map((each) => ({ ...each, ...this.#totals.update(each.queue, each) })),
+    }
     return collectInTurns(this.#samples(source, measured), this.#ports)
   }
 

@@ -2,8 +2,10 @@
 
 import type { Clock, Millis } from '../base/time.ts'
 
-/** The time over which the speed of a group is measured at most. */
+/** The time over which the speed of a group is measured, unless two measurements are further apart. */
 const WINDOW_MS: Millis = 60_000
+/** After how long without a measurement a group is forgotten. */
+const KEPT_MS: Millis = 600_000
 /**
  * The least time between two measurements. Those that follow each other sooner count as one, because the speed between
  * them would be a matter of chance.
@@ -28,7 +30,8 @@ export class Remaining {
   update(group: string, records: number): Millis | undefined {
     const at = this.#clock.now()
     this.#forget(at)
-    const before = (this.#groups.get(group) ?? []).filter((point) => at - point.at <= WINDOW_MS)
+    const known = this.#groups.get(group) ?? []
+    const before = known.filter((point) => at - point.at <= WINDOW_MS || point === known.at(-1))
     const [first, last] = [before[0], before.at(-1)]
     // Delete the group first, so that the map keeps the order of the last measurements.
     this.#groups.delete(group)
@@ -41,7 +44,7 @@ export class Remaining {
 
   #forget(now: Millis): void {
     for (const [group, points] of this.#groups) {
-      if (now - (points.at(-1)?.at ?? 0) <= WINDOW_MS) break
+      if (now - (points.at(-1)?.at ?? 0) <= KEPT_MS) break
       this.#groups.delete(group)
     }
   }

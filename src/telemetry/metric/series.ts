@@ -11,7 +11,8 @@ import type { Sample } from './memory.ts'
 export const STEP_MS: Millis = 5_000
 export const LONGEST_MINUTES = 15
 const POINTS = (LONGEST_MINUTES * 60_000) / STEP_MS + 1
-const SERIES_LIMIT = 5_000
+/** The most series: eight for each of 1,000 queues, and those of consumer groups, shards and threads. */
+const SERIES_LIMIT = 12_000
 /** For how many steps the last point of a series counts, because a busy node is measured less often. */
 const HELD = 3
 /** The most steps that a rate covers. */
@@ -36,11 +37,16 @@ export class SeriesStore {
   /** Keeps the present values of counters and gauges. Histograms are not kept. */
   add(samples: readonly Sample[], now: WallMillis): void {
     const step = Math.floor(now / STEP_MS)
+    let hasMadeRoom = false
     for (const sample of samples) {
       if (sample.buckets !== undefined) continue
       const name = seriesName(sample)
       let kept = this.#kept.get(name)
       if (kept === undefined) {
+        if (this.#kept.size >= SERIES_LIMIT && !hasMadeRoom) {
+          this.#forgetEnded(samples)
+          hasMadeRoom = true
+        }
         if (this.#kept.size >= SERIES_LIMIT) continue
         kept = {
           isCounter: sample.metric.type === 'counter',
@@ -56,6 +62,12 @@ export class SeriesStore {
       kept.lastStep = step
     }
     for (const [name, { lastStep }] of this.#kept) if (step - lastStep >= POINTS) this.#kept.delete(name)
+  }
+
+  /** Forgets the series that are no longer measured, such as those of deleted queues. */
+  #forgetEnded(samples: readonly Sample[]): void {
+    const measured = new Set(samples.map(seriesName))
+    for (const name of this.#kept.keys()) if (!measured.has(name)) this.#kept.delete(name)
   }
 
   /** Reads the last minutes of some series. A counter comes as its rate per second. */

@@ -49,3 +49,18 @@ test('while a node writes the metrics of very many queues, the other work of the
   expect(now).toBeGreaterThan(100)
   expect(longestTurn).toBeLessThan(5)
 })
+
+test('the counters of a queue do not fall when a node forgets the part of one shard, or does not name the queue for a while', async () => {
+  const time = new EventQueue()
+  const counts = { waiting: 0, delayed: 0, leased: 0, dead: 0 }
+  let queues: Measures['queues'] = []
+  const measures = async () => ({ node: 'n1', leaderless: 0, shards: [], queues, otherQueues: counts, groups: [] })
+  const metrics = new Metrics({ clock: time, scheduler: time, source: undefined, measures })
+  const shown: (number | undefined)[] = []
+  // A node forgets the part of a shard when it loads a snapshot of the shard, or gives its replica to another node.
+  for (const sent of [100, 60, 70, undefined, 30, 35]) {
+    queues = sent === undefined ? [] : [{ queue: 'mails', ...counts, sent, acknowledged: 0, failed: 0 }]
+    shown.push((await metrics.samples(1_000)).find(({ metric }) => metric.name === 'troupe_queue_sent_total')?.value)
+  }
+  expect(shown).toEqual([100, 100, 110, undefined, 110, 115])
+})

@@ -26,3 +26,11 @@ test('if a consumer group falls further behind, the estimate says that it never 
   const [, ...others] = estimates(1_000, { read: 100, published: 150 })
   expect(new Set(others.map(({ estimate }) => estimate))).toEqual(new Set([Number.POSITIVE_INFINITY]))
 })
+
+test('a consumer group has an estimate even if Prometheus asks only every two minutes', () => {
+  let now = 0
+  const remaining = new Remaining({ now: () => now, wallTime: () => now })
+  remaining.update('clicks/mails', 3_000)
+  now += 120_000
+  expect(remaining.update('clicks/mails', 2_000)).toBeCloseTo(240_000)
+})

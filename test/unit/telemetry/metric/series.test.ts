@@ -48,3 +48,15 @@ test('the sum of several nodes in a chart has only the times for which all of th
   expect(times.slice(-2)).toEqual([0, STEP_MS])
   expect(series[0]?.values.slice(-2)).toEqual([11, 22])
 })
+
+test('each of 1,000 queues has its charts, even shortly after other queues have filled the store', () => {
+  const store = new SeriesStore()
+  const [sent] = samples(0, 0) as [Sample]
+  // A node reports eight series for each queue.
+  const of = (name: string, value: number): readonly Sample[] =>
+    Array.from({ length: 8_000 }, (_, at) => ({ ...sent, labels: [`${name}${at}`], value }))
+  store.add(of('deleted', 0), 0)
+  for (const step of [4, 5]) store.add(of('new', 5 * step), step * STEP_MS)
+  const { series } = store.read(['troupe_queue_sent_total{queue="new7999"}'], 1, 5 * STEP_MS)
+  expect(series[0]?.values.at(-1)).toBe(1)
+})
