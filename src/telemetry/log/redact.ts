@@ -13,7 +13,7 @@ const FRAME = /^ +at (?:.* \()?(?:async )?((?:file:\/\/|\/|[A-Z]:\\)[^()?]*?)(?:
 const FOREIGN = /\/node_modules\/|^node:/
 
 const SECRETS: readonly (readonly [pattern: RegExp, replacement: string])[] = [
-  [/(\w:\/\/)[^\s/@]+@/g, '$1…@'],
+  [/(\w:\/\/)[^\s/]+@/g, '$1…@'],
   [/\b(Bearer|Basic) +[\w.~+/=-]+/gi, '$1 …'],
   [/\b(\w*(?:token|secret|password|passwd|api_?key|signature))(["']?\s*[=:]\s*["']?)[^\s"'&,;]+/gi, '$1$2…'],
 ]

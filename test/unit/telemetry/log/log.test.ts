@@ -73,6 +73,7 @@ test('`redactText` removes credentials and line breaks, and shortens long texts'
     'GET https://…@host/x?api_key=…&page=1 with Bearer …',
   )
   expect(redactText('one\n{"level":"error"}\u001b[31m')).toBe('one {"level":"error"} [31m')
+  expect(redactText('postgres://ann:p@ss@host/shop')).toBe('postgres://…@host/shop')
   expect(redactText('x'.repeat(5_000))).toHaveLength(2_001)
 })
 
