@@ -1,3 +1,6 @@
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import type { Page } from 'playwright-core'
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { defineMap } from '../../src/data/map.ts'
@@ -5,7 +8,7 @@ import { defineQueue } from '../../src/message/queue.ts'
 import type { Troupe } from '../../src/runtime/troupe.ts'
 import { fill, SCRIPT } from './data.ts'
 import { PathProxy } from './proxy.ts'
-import { browserPath, Site } from './site.ts'
+import { browserPath, REBOUND, Site } from './site.ts'
 
 /** A limit that ends tests which would otherwise wait for ever. */
 const PATIENCE_MS = 180_000
@@ -156,6 +159,35 @@ describe.skipIf(browserPath === undefined)('the console', () => {
     expect(proxy.requests.filter((url) => !url.startsWith('/ops/troupe') || url.includes(site.token))).toEqual([])
     await other.context().close()
     await proxy.close()
+  })
+
+  test('while the console is open, a page of another site reads and changes nothing by fetch, form, script, WebSocket or its own host name', async () => {
+    await using server = createServer((_, response) => response.end('another site')).listen(0, '127.0.0.1')
+    await once(server, 'listening')
+    const other = await page.context().newPage()
+    await other.goto(`http://localhost:${(server.address() as AddressInfo).port}/`)
+    const url = site.urlOf('n1')
+    const pause = `${url}api/queue/pause?queue=untouched`
+    const queue = client.queue(defineQueue('untouched'))
+    await queue.send(1)
+    const outcomes = await other.evaluate(`Promise.all([
+      fetch('${url}api/queues').then(() => 'read', () => 'refused'),
+      fetch('${pause}', { method: 'POST', headers: { authorization: 'Bearer ${site.token}' } }).then(() => 'sent', () => 'refused'),
+      new Promise((resolve) => Object.assign(new WebSocket('${url.replace('http', 'ws')}api/live?get=queues'),
+        { onopen: () => resolve('opened'), onerror: () => resolve('refused') })),
+      new Promise((resolve) => document.head.append(Object.assign(document.createElement('script'),
+        { src: '${url}api/queues', onload: () => resolve('loaded'), onerror: () => resolve('refused') }))),
+    ])`)
+    expect(outcomes).toEqual(['refused', 'refused', 'refused', 'refused'])
+    await other.setContent(`<form method="post" action="${pause}"><button>Send</button></form>`)
+    const [posted] = await Promise.all([other.waitForResponse(pause), other.getByRole('button').click()])
+    expect(posted.status()).toBe(403)
+    expect((await other.goto(url.replace('127.0.0.1', REBOUND)))?.status()).toBe(403)
+    expect(await other.evaluate(`fetch('/api/queues').then(({ status }) => status)`)).toBe(401)
+    expect(await queue.stats()).toMatchObject({ isPaused: false })
+    await other.close()
+    server.closeAllConnections()
+    await queue.delete()
   })
 
   test('when a node is killed, an open page of the console says so, and a screen reader announces it once', async () => {

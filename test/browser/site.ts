@@ -16,8 +16,12 @@ if (browserPath === undefined) {
   console.warn('The tests of the console are skipped: install chromium, or set CHROME_PATH to a browser of its kind.')
 }
 
+/** A name of another site, which the browser of the tests resolves to this machine. */
+export const REBOUND = 'rebound.example'
+
 export function launchBrowser(): Promise<Browser> {
-  return chromium.launch({ executablePath: browserPath ?? '', args: process.getuid?.() === 0 ? ['--no-sandbox'] : [] })
+  const args = [`--host-resolver-rules=MAP ${REBOUND} 127.0.0.1`, ...(process.getuid?.() === 0 ? ['--no-sandbox'] : [])]
+  return chromium.launch({ executablePath: browserPath ?? '', args })
 }
 
 export class Site {

@@ -1,4 +1,8 @@
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { afterEach, expect, test } from 'vitest'
+import { defineActor } from '../../src/actor/server/definition.ts'
 import { defineMap } from '../../src/data/map.ts'
 import { defineQueue } from '../../src/message/queue.ts'
 import { fixedDelay } from '../../src/message/retry.ts'
@@ -7,6 +11,7 @@ import { httpKey, signer } from '../../src/platform/telemetry/http-key.ts'
 import type { TraceAnswer, TracesAnswer } from '../../src/server/answer.ts'
 import { makeToken, OWNER } from '../../src/server/token.ts'
 import { SPAN_ATTRIBUTES } from '../../src/telemetry/trace/attribute.ts'
+import { partsUs, totalUs } from '../unit/telemetry/trace/parts.ts'
 import { endAll, main, OsProcess, until } from './os-process.ts'
 import {
   byId,
@@ -62,18 +67,31 @@ class TracedNode {
   }
 }
 
-/** Sends a message whose handler fails once, and returns its id. */
-async function sendMail(address: string): Promise<string> {
+/**
+ * Makes an HTTP request that sends a message, and returns the message's id. Its handler calls an actor, which writes to
+ * a map, and fails once.
+ */
+async function sendMail(address: string, delay: number): Promise<string> {
   await using client = await open({ connect: [address], secret: SECRET })
   // Make a first call, because programs make spans only once they know that their node collects them.
   await client.status()
   const handled: string[] = []
+  const note = async (_self: unknown, attempt: number): Promise<void> =>
+    void (await client.map(users).set('ann', attempt))
+  const postman = await client.spawn(defineActor('postman', { state: () => 0, handlers: { note } }))
   const worker = client.queue(mails).work(async ({ id, attempt }) => {
-    await client.map(users).set('ann', attempt)
+    await postman.call.note(attempt)
     if (attempt === 1) throw new Error('try again')
     handled.push(id)
   })
-  const { id } = await client.queue(mails).send('hello')
+  await using server = createServer(({ headers }, response) => {
+    const send = async (): Promise<void> => void response.end((await client.queue(mails).send('hello', { delay })).id)
+    client.trace('POST /mails', send, { headers }).catch(() => response.destroy())
+  }).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const id = await (
+    await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, { method: 'POST' })
+  ).text()
   await until(() => handled.includes(id))
   await worker.drain()
   return id
@@ -81,8 +99,8 @@ async function sendMail(address: string): Promise<string> {
 
 test.skipIf(!hasZipkin)('Zipkin shows the same trace as the console (it is skipped without Zipkin)', async () => {
   await using zipkin = await startZipkin()
-  const { inConsole, inSystems, attributes } = await traceMail([zipkin])
-  expect(inConsole.filter(({ name }) => name === 'process mails')).toHaveLength(2)
+  const { inConsole, inSystems, attributes } = await traceMail([zipkin], 100)
+  expectAllSteps(inConsole)
   expect(inConsole.filter(({ hasFailed }) => hasFailed)).toHaveLength(1)
   expect(inSystems).toEqual([inConsole])
   expect(attributes.filter((name) => !(name in SPAN_ATTRIBUTES))).toEqual([])
@@ -91,24 +109,35 @@ test.skipIf(!hasZipkin)('Zipkin shows the same trace as the console (it is skipp
 test.skipIf(JAEGER === undefined)('Jaeger and Zipkin show the same trace as the console', async () => {
   await using jaeger = await startJaeger(JAEGER ?? '')
   await using zipkin = await startZipkin()
-  const { inConsole, inSystems } = await traceMail([jaeger, zipkin])
+  const { inConsole, inSystems, spans } = await traceMail([jaeger, zipkin], 5_000)
+  expectAllSteps(inConsole)
   expect(inSystems).toEqual([inConsole, inConsole])
+  expect(Math.abs(partsUs(spans) / totalUs(spans) - 1)).toBeLessThan(0.05)
 })
 
+function expectAllSteps(spans: readonly ShownSpan[]): void {
+  const names = spans.map(({ name }) => name)
+  expect(names).toEqual(
+    expect.arrayContaining(['post /mails', 'send mails', 'postman/note', 'set users', 'troupe.sync']),
+  )
+  expect(names.filter((name) => name === 'process mails')).toHaveLength(2)
+}
+
 interface Shown {
+  readonly spans: TraceAnswer['spans']
   readonly inConsole: readonly ShownSpan[]
   readonly inSystems: readonly (readonly ShownSpan[])[]
   /** The names of all attributes. */
   readonly attributes: readonly string[]
 }
 
-async function traceMail(systems: readonly TracingSystem[]): Promise<Shown> {
+async function traceMail(systems: readonly TracingSystem[], delay: number): Promise<Shown> {
   const node = await TracedNode.start(systems)
-  const { traceId, spans } = await node.traceOf(await sendMail(node.address))
+  const { traceId, spans } = await node.traceOf(await sendMail(node.address, delay))
   const shown = systems.map(async (system) => {
     await until(async () => (await system.show(traceId)).length >= spans.length)
     return system.show(traceId)
   })
   const attributes = spans.flatMap((span) => Object.keys(span.attributes))
-  return { inConsole: spans.map(ofStore).sort(byId), inSystems: await Promise.all(shown), attributes }
+  return { spans, inConsole: spans.map(ofStore).sort(byId), inSystems: await Promise.all(shown), attributes }
 }

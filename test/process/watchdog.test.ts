@@ -18,8 +18,8 @@ afterEach(async () => {
 /** A program with several handlers. Each blocks the event loop until its own file exists. */
 const APPLICATION = `
 import { existsSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { defineActor, defineQueue, open } from 'troupe'
-
 function compute(file) {
   while (!existsSync(file));
 }
@@ -32,7 +32,8 @@ const shop = defineActor('shop', {
       compute(file)
     },
     pay: () => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1000),
-    hide: () => block(),
+    hide: () => block(400),
+    count: () => block(300),
   },
 })
 const troupe = await open()
@@ -44,14 +45,15 @@ const actor = await troupe.spawn(shop)
 await actor.with({ timeout: Infinity }).call.price(process.argv[2])
 await actor.with({ timeout: Infinity }).call.order(process.argv[3])
 while (!existsSync(process.argv[4])) await actor.call.pay()
+while (!existsSync(process.argv[6])) await actor.call.count().then(() => sleep(120))
 await troupe.setLogLevel('actor', 'error')
 await actor.call.hide()
 await troupe.close()
-const afterwards = () => block()
+const afterwards = () => block(400)
 afterwards()
 
-function block() {
-  const end = performance.now() + 400
+function block(ms) {
+  const end = performance.now() + ms
   while (performance.now() < end);
 }
 `
@@ -59,8 +61,10 @@ function block() {
 test('the log names a handler that blocks the event loop, even after an await, or in a function of Node', async () => {
   const path = join(directory, 'application.mjs')
   writeFileSync(path, APPLICATION)
-  const [first = '', second = '', third = '', message = ''] = ['1', '2', '3', '4'].map((name) => join(directory, name))
-  const program = new OsProcess(process.execPath, [path, first, second, third, message])
+  const [first = '', second = '', third = '', message = '', short = ''] = ['1', '2', '3', '4', '5'].map((name) =>
+    join(directory, name),
+  )
+  const program = new OsProcess(process.execPath, [path, first, second, third, message, short])
   const line = (handler: string, at: number): RegExp =>
     new RegExp(`EVENT_LOOP_BLOCKED.* shop \\S+ blocks the event loop in ${handler} \\(file:.*application.mjs:${at}:`)
   await until(() => /EVENT_LOOP_BLOCKED.* a function blocks the event loop in work \(file:/.test(program.stderr))
@@ -71,9 +75,12 @@ test('the log names a handler that blocks the event loop, even after an await, o
   writeFileSync(second, '')
   await until(() => line('pay', 16).test(program.stderr))
   writeFileSync(third, '')
+  // This handler blocks for only 300 ms. It is called again and again, because a busy machine may delay the watchdog.
+  await until(() => line('count', 18).test(program.stderr))
+  writeFileSync(short, '')
   const { code, stderr } = await program.ended
   expect(code).toBe(0)
   // Expect no further warning, because the log level of actors is `error` now, and nobody waits for the event loop
   // after `close`.
-  expect(stderr.split('pay (file:')[1]).not.toContain('EVENT_LOOP_BLOCKED')
+  expect(stderr.split('count (file:').at(-1)).not.toContain('EVENT_LOOP_BLOCKED')
 })

@@ -1,0 +1,32 @@
+import { expect, test } from 'vitest'
+import { defineQueue } from '../../src/message/queue.ts'
+import { open } from '../../src/platform/open.ts'
+
+/** `METRICS_QUEUES=100000` runs the test at its full size, and limits the time too: use a machine without other load. */
+const { METRICS_QUEUES } = process.env
+const QUEUES = Number(METRICS_QUEUES ?? 1_200)
+
+test(`with ${QUEUES} queues in a node, the metrics count each message, name the fullest queue, and have less than 5 MB`, async () => {
+  await using troupe = await open()
+  const patient = { timeout: 180_000 }
+  const left = Array.from({ length: QUEUES }, (_, at) => `tenant-${at}-confirmations`).values()
+  const send = async (): Promise<void> => {
+    for (const name of left) await troupe.queue(defineQueue(name)).send(1, patient)
+  }
+  await Promise.all(Array.from({ length: 200 }, send))
+  for (const value of [1, 2]) await troupe.queue(defineQueue('fullest')).send(value, { key: 'a', ...patient })
+  const began = performance.now()
+  const { body } = await troupe.metrics(patient)
+  const took = performance.now() - began
+  const waiting = Array.from(body.matchAll(/^troupe_queue_messages\{.*state="waiting"\} (\d+)$/gm), ([, n]) =>
+    Number(n),
+  )
+  expect(waiting.reduce((sum, count) => sum + count, 0)).toBe(QUEUES + 2)
+  expect(body).toContain('queue="fullest",state="waiting"} 2')
+  expect(body.length).toBeLessThan(5_000_000)
+  const series = body.split('\n').flatMap((line) => (line.startsWith('#') ? [] : line.replace(/ \S+$/, '')))
+  expect(new Set(series).size).toBe(series.length)
+  if (METRICS_QUEUES === undefined) return
+  console.log(`${body.length} bytes in ${took.toFixed(0)} ms`)
+  expect(took).toBeLessThan(1_000)
+})
