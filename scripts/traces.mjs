@@ -2,7 +2,7 @@
  * Sends the trace of a message to a real Jaeger and a real Zipkin, and compares what they show with the console.
  *
  *   npm run traces -- --jaeger PROGRAM
- *       PROGRAM is the file of Jaeger 2, which takes its usual ports. `.ci/run` says how Zipkin is installed.
+ *       PROGRAM is the file of Jaeger 2. `.ci/run` says how Zipkin is installed.
  */
 
 import { spawnSync } from 'node:child_process'

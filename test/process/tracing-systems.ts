@@ -46,13 +46,31 @@ export async function startZipkin(): Promise<TracingSystem> {
   }
 }
 
-/** Jaeger takes its usual ports. @param program the path of Jaeger 2 */
+/** @param program the path of Jaeger 2 */
 export async function startJaeger(program: string): Promise<TracingSystem> {
-  const server = new OsProcess(program, [])
-  const url = 'http://127.0.0.1:16686/api'
+  const [otlp, http, grpc] = (await freePorts(3)).map((port) => ({ endpoint: `127.0.0.1:${port}` }))
+  // Without a configuration, Jaeger takes fixed ports, and opens some of them to other machines.
+  const configuration = {
+    receivers: { otlp: { protocols: { http: otlp } } },
+    exporters: { jaeger_storage_exporter: { trace_storage: 'memory' } },
+    extensions: {
+      jaeger_storage: { backends: { memory: { memory: { max_traces: 1_000 } } } },
+      jaeger_query: { storage: { traces: 'memory' }, http, grpc },
+    },
+    service: {
+      extensions: ['jaeger_storage', 'jaeger_query'],
+      pipelines: { traces: { receivers: ['otlp'], exporters: ['jaeger_storage_exporter'] } },
+      telemetry: { metrics: { level: 'none' } },
+    },
+  }
+  const server = new OsProcess(program, [`--config=yaml:${JSON.stringify(configuration)}`], {
+    // Jaeger would send traces of its own work to the usual port of OTLP.
+    OTEL_TRACES_SAMPLER: 'always_off',
+  })
+  const url = `http://${http?.endpoint}/api`
   await until(() => answers(`${url}/services`))
   return {
-    option: ['--otlp', 'http://127.0.0.1:4318'],
+    option: ['--otlp', `http://${otlp?.endpoint}`],
     show: async (traceId) => {
       const { data } = ((await read(`${url}/traces/${traceId}`)) ?? { data: [] }) as JaegerAnswer
       return data.flatMap(({ spans, processes }) => spans.map((span) => ofJaeger(span, processes))).sort(byId)
