@@ -100,8 +100,8 @@ class Latest<Value> {
   }
 
   /**
-   * Returns the last value. Waits only if it is too old, because the shards may have lost their quorum. Undefined if the
-   * last attempt to read has failed.
+   * Returns the last value. Waits only if it is too old, because the shards may have lost their quorum. Undefined if
+   * the last attempt to read has failed.
    */
   async recent(): Promise<Value | undefined> {
     if (this.#reading === undefined && this.#clock.now() - this.#readAt >= REFRESH_MS) {

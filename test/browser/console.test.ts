@@ -172,7 +172,8 @@ describe.skipIf(browserPath === undefined)('the console', () => {
     await queue.send(1)
     const outcomes = await other.evaluate(`Promise.all([
       fetch('${url}api/queues').then(() => 'read', () => 'refused'),
-      fetch('${pause}', { method: 'POST', headers: { authorization: 'Bearer ${site.token}' } }).then(() => 'sent', () => 'refused'),
+      fetch('${pause}', { method: 'POST', headers: { authorization: 'Bearer ${site.token}' } })
+        .then(() => 'sent', () => 'refused'),
       new Promise((resolve) => Object.assign(new WebSocket('${url.replace('http', 'ws')}api/live?get=queues'),
         { onopen: () => resolve('opened'), onerror: () => resolve('refused') })),
       new Promise((resolve) => document.head.append(Object.assign(document.createElement('script'),

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { defineQueue } from '../../src/message/queue.ts'
 import { open } from '../../src/platform/open.ts'
 
-/** `METRICS_QUEUES=100000` runs the test at its full size, and limits the time too: use a machine without other load. */
+/** `METRICS_QUEUES=100000` runs the test at its full size with a limit of time: use a machine without other load. */
 const { METRICS_QUEUES } = process.env
 const QUEUES = Number(METRICS_QUEUES ?? 1_200)
 

@@ -5,7 +5,6 @@ import { Ajv2020 } from 'ajv/dist/2020.js'
 import { Aborts } from '../../../src/base/aborts.ts'
 import { SeededRandom } from '../../../src/base/random.ts'
 import type { Clock, Scheduler } from '../../../src/base/time.ts'
-import type { CompleteDriver } from '../../../src/driver/contract/complete.ts'
 import { memoryDriver } from '../../../src/platform/memory.ts'
 import { RealClock, RealScheduler } from '../../../src/platform/system/clock.ts'
 import { signer } from '../../../src/platform/telemetry/http-key.ts'
@@ -58,7 +57,7 @@ export interface AskOptions {
 
 /** The engine behind a server; default: a memory driver. The servers of one cluster need different seeds. */
 interface Engine {
-  readonly driver?: CompleteDriver
+  readonly driver?: Parameters<typeof createTroupe>[0]['driver']
   readonly seed?: number
 }
 
@@ -118,7 +117,10 @@ export class TestApi {
 
   /** @param place a method and an address, such as `GET /api/queues?limit=1` */
   async ask(place: string, options: AskOptions = {}): Promise<Reply> {
-    const { status, headers, body, undo } = await this.send(place, options)
+    const over = new AbortController()
+    const { status, headers, body, undo } = await this.send(place, { signal: over.signal, ...options })
+    // A real server aborts the signals of each request at its end.
+    over.abort()
     const answer: unknown = JSON.parse(typeof body === 'string' ? body : '')
     checkAnswer(place, status, answer)
     return { status, headers, body: answer, undo }
