@@ -6,7 +6,7 @@ const TIMERS = 'test/unit/entity/timer.test.ts'
 export const ENTITY_CANARIES = [
   {
     name: 'run the call of an entity again that was carried out',
-    file: 'entity/run/instance.js',
+    file: 'entity/run/task.js',
     find: 'const earlier = record.calls.find(',
     replace: 'const earlier = [].find(',
     suite: 'test/unit/entity/programs.test.ts',

@@ -16,9 +16,10 @@ import { type EntityRecord, isPresent, isStored, type StoredCall } from '../stat
 import { loadEntity, loadUnread, nothingStored, type StoredEntity, storing } from '../state/stored.ts'
 import { cycleError, cycleOf } from './cycle.ts'
 import type { GroupCommit } from './group-commit.ts'
-import { answerAgain, copyFor, pass, storedCall } from './reply.ts'
+import { copyFor, pass, storedCall } from './reply.ts'
 import type { Request } from './request.ts'
 import { type Before, EntityRun, type RunParts } from './run.ts'
+import { callable, taskOf, unknownHandler } from './task.ts'
 import { traceRun } from './trace.ts'
 
 /** How many calls may wait for one entity. */
@@ -58,11 +59,6 @@ interface Quarantine {
   readonly error: unknown
   readonly until: Millis
   readonly pause: Millis
-}
-
-interface Task {
-  readonly handler: Callable
-  readonly input: readonly unknown[]
 }
 
 /** A state that is decoded and read-only. */
@@ -205,7 +201,7 @@ export class Instance implements Before {
       }
       // The caller may have given up while the entity was loaded.
       if (request.isOver) return undefined
-      const task = this.#taskOf(request, stored.record)
+      const task = taskOf(request, stored.record, this.definition, this.#ground.parts.codec)
       if (task === undefined) return undefined
       run = new EntityRun(this.#ground.parts, this, request)
       this.run = run
@@ -234,34 +230,10 @@ export class Instance implements Before {
 
   /** Rejects a request, or passes it on to a program with a newer definition, which may be able to handle it. */
   #refuse(request: Request, error: unknown): void {
-    if (isTroupeError(error, 'VERSION_SKEW') && this.#ground.yields()) request.moved()
+    const isSkew = isTroupeError(error, 'VERSION_SKEW')
+    const handler = isSkew ? error.details.handler : undefined
+    if (isSkew && this.#ground.yields(typeof handler === 'string' ? handler : undefined)) request.moved()
     else request.reject(error)
-  }
-
-  /** Finds the handler of a request and its input; undefined if the request is answered already. */
-  #taskOf(request: Request, record: EntityRecord): Task | undefined {
-    const { definition, parts } = this.#ground
-    const { origin, due, handler, order } = request
-    if (origin !== undefined) {
-      const { program, number } = origin
-      const earlier = record.calls.find((call) => call.program === program && call.number === number)
-      if (earlier !== undefined) {
-        answerAgain(request, earlier)
-        return undefined
-      }
-    }
-    if (order !== undefined) return { handler: order === 'delete' ? destroy : replace, input: request.input }
-    if (due === undefined) return { handler: callable(definition.handlers[handler]), input: request.input }
-    const timer = record.timers.get(due.timer)
-    const isSkipped = due.isSkipped === true
-    // If the numbers differ, the timer was cleared, set again, or has been handled already.
-    if (timer?.number === due.number && (!isSkipped || timer.cron !== undefined))
-      return {
-        handler: isSkipped ? () => undefined : callable(definition.handlers[timer.handler]),
-        input: parts.codec.decode(timer.input) as readonly unknown[],
-      }
-    request.resolve(undefined)
-    return undefined
   }
 
   /**
@@ -453,27 +425,4 @@ export class Instance implements Before {
     this.#initial ??= parts.codec.encode(definition.state(this.id))
     return this.#initial
   }
-}
-
-const destroy: Callable = (run) => {
-  const { exists } = run as EntityRun
-  if (exists) (run as EntityRun).destroy()
-  return exists
-}
-const replace: Callable = (run, state) => {
-  ;(run as EntityRun).replace(state)
-}
-
-type Callable = (self: unknown, ...input: readonly unknown[]) => unknown
-
-function callable(handler: unknown): Callable {
-  return handler as Callable
-}
-
-function unknownHandler(entity: string, handler: string): TroupeError {
-  return new TroupeError(
-    'VERSION_SKEW',
-    `no running program has the handler '${handler}' of entity '${entity}': upgrade the programs that run it`,
-    { details: { entity, handler } },
-  )
 }

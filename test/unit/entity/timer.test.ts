@@ -110,6 +110,19 @@ describe('a timer of an entity', () => {
     }
   })
 
+  test('a timer whose handler was renamed becomes a dead letter that names the handler', async () => {
+    const world = openWorld()
+    const alarm = alarmIn(world)
+    const first = world.open(alarm)
+    await world.until(first.entity(alarm, 'a').set('tea', MINUTE))
+    await world.until(first.close())
+    const renamed = defineEntity('alarm', { state: () => ({}), handlers: { sound: () => {} } })
+    const troupe = world.open(renamed)
+    await world.pass(10 * MINUTE)
+    const [dead] = await allOf(troupe.queue(renamed.timers).deadLetters())
+    expect(dead?.lastError).toMatchObject({ code: 'VERSION_SKEW', message: expect.stringContaining("'ring'") })
+  })
+
   test('a timer for a handler that does not exist is refused', async () => {
     const world = openWorld()
     const alarm = alarmIn(world)

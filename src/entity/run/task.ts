@@ -1,0 +1,69 @@
+/** Finds the function that an entity runs for a request. */
+
+import type { ValueCodec } from '../../base/codec.ts'
+import { TroupeError } from '../../base/error.ts'
+import type { EntityDefinition } from '../definition/entity.ts'
+import type { EntityRecord } from '../state/record.ts'
+import { answerAgain } from './reply.ts'
+import type { Request } from './request.ts'
+import type { EntityRun } from './run.ts'
+
+type Callable = (self: unknown, ...input: readonly unknown[]) => unknown
+
+interface Task {
+  readonly handler: Callable
+  readonly input: readonly unknown[]
+}
+
+/** Finds the handler of a request and its input; undefined if the request is answered already. */
+export function taskOf(
+  request: Request,
+  record: EntityRecord,
+  { name, handlers }: EntityDefinition,
+  codec: ValueCodec,
+): Task | undefined {
+  const { origin, due, handler, order } = request
+  if (origin !== undefined) {
+    const { program, number } = origin
+    const earlier = record.calls.find((call) => call.program === program && call.number === number)
+    if (earlier !== undefined) {
+      answerAgain(request, earlier)
+      return undefined
+    }
+  }
+  if (order !== undefined) return { handler: order === 'delete' ? destroy : replace, input: request.input }
+  if (due === undefined) return { handler: callable(handlers[handler]), input: request.input }
+  const timer = record.timers.get(due.timer)
+  const isSkipped = due.isSkipped === true
+  // If the numbers differ, the timer was cleared, set again, or has been handled already.
+  if (timer?.number !== due.number || (isSkipped && timer.cron === undefined)) {
+    request.resolve(undefined)
+    return undefined
+  }
+  if (isSkipped) return NO_TASK
+  if (!Object.hasOwn(handlers, timer.handler)) throw unknownHandler(name, timer.handler)
+  return { handler: callable(handlers[timer.handler]), input: codec.decode(timer.input) as readonly unknown[] }
+}
+
+const NO_TASK: Task = Object.freeze({ handler: () => undefined, input: [] })
+
+const destroy: Callable = (run) => {
+  const { exists } = run as EntityRun
+  if (exists) (run as EntityRun).destroy()
+  return exists
+}
+const replace: Callable = (run, state) => {
+  ;(run as EntityRun).replace(state)
+}
+
+export function callable(handler: unknown): Callable {
+  return handler as Callable
+}
+
+export function unknownHandler(entity: string, handler: string): TroupeError {
+  return new TroupeError(
+    'VERSION_SKEW',
+    `no running program has the handler '${handler}' of entity '${entity}': upgrade the programs that run it`,
+    { details: { entity, handler } },
+  )
+}
