@@ -13,7 +13,7 @@ import type { EntityDefinition } from '../definition/entity.ts'
 import { copyTree, freeze } from '../state/frozen.ts'
 import { readState, withEvents } from '../state/journal.ts'
 import { type EntityRecord, isPresent, isStored, type StoredCall } from '../state/record.ts'
-import { loadEntity, loadUnread, nothingStored, type StoredEntity, storing } from '../state/stored.ts'
+import { isUnreadable, loadEntity, loadUnread, nothingStored, type StoredEntity, storing } from '../state/stored.ts'
 import { cycleError, cycleOf } from './cycle.ts'
 import type { GroupCommit } from './group-commit.ts'
 import { copyFor, pass, storedCall } from './reply.ts'
@@ -85,6 +85,8 @@ export class Instance implements Before {
   run: EntityRun | undefined
   readonly #ground: Ground
   #stored: StoredEntity | undefined
+  /** The entity without its unreadable state, while it is repaired or deleted. Queries never see it. */
+  #unread: StoredEntity | undefined
   #loading: Promise<StoredEntity> | undefined
   /** The committed state; undefined until somebody needs it. */
   #view: View | undefined
@@ -103,7 +105,7 @@ export class Instance implements Before {
 
   /** Whether the entity can be unloaded without losing anything. */
   get isIdle(): boolean {
-    return !this.#isBusy && this.#loading === undefined && this.#quarantine === undefined
+    return !this.#isBusy && this.#loading === undefined
   }
 
   add(request: Request): void {
@@ -140,6 +142,7 @@ export class Instance implements Before {
     this.#forgotten++
     this.#loading = undefined
     this.#stored = undefined
+    this.#unread = undefined
     this.#view = undefined
     this.#quarantine = undefined
   }
@@ -225,6 +228,7 @@ export class Instance implements Before {
     } finally {
       run?.end()
       this.run = undefined
+      if (this.#unread !== undefined) this.forget()
     }
   }
 
@@ -250,7 +254,7 @@ export class Instance implements Before {
   /** Collects the effects of a run; undefined if it had none. */
   #change(run: EntityRun, emitted: readonly TransactionEffect[], call: StoredCall | undefined): Change | undefined {
     const { definition } = this.#ground
-    const stored = this.#stored ?? nothingStored(definition)
+    const stored = this.#base
     const { record } = stored
     const { state, view } = this.#stateAfter(run, record)
     const timers = run.isDestroyed ? new Map() : run.timersAfter
@@ -359,7 +363,7 @@ export class Instance implements Before {
           return kept
         },
         (error: unknown) => {
-          if (isTroupeError(error, 'DATA_DAMAGED', 'VERSION_SKEW')) {
+          if (forgotten === this.#forgotten && isUnreadable(error)) {
             const wait = Math.min(LONGEST_PAUSE_MS, 2 * (this.#quarantine?.pause ?? FIRST_PAUSE_MS / 2))
             this.#quarantine = { error, until: clock.now() + wait, pause: wait }
           }
@@ -407,15 +411,25 @@ export class Instance implements Before {
   }
 
   get #record(): EntityRecord {
-    return (this.#stored ?? nothingStored(this.#ground.definition)).record
+    return this.#base.record
+  }
+
+  /** The stored entity that the present run changes. */
+  get #base(): StoredEntity {
+    return this.#unread ?? this.#stored ?? nothingStored(this.#ground.definition)
   }
 
   /** Loads the entity to repair or delete it, which needs no readable state. */
   async #loadRaw(): Promise<StoredEntity> {
     const { parts, definition } = this.#ground
     this.#quarantine = undefined
-    this.#stored = await loadEntity(parts, definition, this.id, {}).catch(() => loadUnread(parts, definition, this.id))
-    return this.#stored
+    try {
+      return await this.#load()
+    } catch (error) {
+      if (!isUnreadable(error)) throw error
+    }
+    this.#unread = await loadUnread(parts, definition, this.id)
+    return this.#unread
   }
 
   /** Creates the state of an entity that does not exist, and remembers it to see whether a handler changes it. */

@@ -9,6 +9,8 @@ import { readState } from './journal.ts'
 import { decodeRecord, type EntityRecord, encodeRecord, isPresent, isStored } from './record.ts'
 
 const NOTHING = new Uint8Array(0)
+/** Stands for a state that cannot be loaded. It differs from every encoded value. */
+const UNREAD = Uint8Array.of(255)
 
 /** An entity as it is stored. One that does not exist has revision 0 and no state. */
 export interface StoredEntity {
@@ -55,6 +57,11 @@ export async function loadEntity(
   }
 }
 
+/** Whether `loadEntity` has failed because of the stored state, and not because of an outage. */
+export function isUnreadable(error: unknown): boolean {
+  return isTroupeError(error, 'DATA_DAMAGED', 'VERSION_SKEW')
+}
+
 /** Reads an entity whose state cannot be loaded. The state counts as present, and callers must not decode it. */
 export async function loadUnread(
   { driver }: StateParts,
@@ -67,15 +74,15 @@ export async function loadUnread(
   return {
     revision: found.revision,
     bytes: NOTHING,
-    record: { version, state: found.value, timers: timersOf(found.value), calls: [] },
+    record: { ...readableOf(found.value), version, state: UNREAD },
   }
 }
 
-function timersOf(bytes: Uint8Array): EntityRecord['timers'] {
+function readableOf(bytes: Uint8Array): Pick<EntityRecord, 'timers' | 'calls'> {
   try {
-    return decodeRecord(bytes).timers
+    return decodeRecord(bytes)
   } catch {
-    return new Map()
+    return { timers: new Map(), calls: [] }
   }
 }
 
