@@ -2,6 +2,7 @@
 
 import type { ValueCodec } from '../../base/codec.ts'
 import type { Clock, Millis } from '../../base/time.ts'
+import { failureRecord } from '../../message/failure-record.ts'
 import type { Abortable, DueTimer, Order, Request } from '../run/request.ts'
 import type { OtherProgram } from './program.ts'
 import { ANSWER, type CallSignal, SIGNAL } from './signal.ts'
@@ -81,7 +82,7 @@ export class ReceivedCall implements Request, Abortable {
     try {
       content = errorCodec.encode(error)
     } catch {
-      content = errorCodec.encode(new Error(error instanceof Error ? error.message : String(error)))
+      content = errorCodec.encode(new Error(failureRecord(error).message))
     }
     this.#answer(ANSWER.failed, content)
   }

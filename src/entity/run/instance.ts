@@ -14,13 +14,14 @@ import { copyTree, freeze } from '../state/frozen.ts'
 import { readState, withEvents } from '../state/journal.ts'
 import { type EntityRecord, isPresent, isStored, type StoredCall } from '../state/record.ts'
 import { isUnreadable, loadEntity, loadUnread, nothingStored, type StoredEntity, storing } from '../state/stored.ts'
+import { synchronous } from '../state/synchronous.ts'
 import { cycleError, cycleOf } from './cycle.ts'
 import type { GroupCommit } from './group-commit.ts'
 import { copyFor, pass, storedCall } from './reply.ts'
 import type { Request } from './request.ts'
 import { type Before, EntityRun, type RunParts } from './run.ts'
 import { callable, taskOf, unknownHandler } from './task.ts'
-import { traceRun } from './trace.ts'
+import { type Failure, traceRun } from './trace.ts'
 
 /** How many calls may wait for one entity. */
 const WAITING_LIMIT = 10_000
@@ -161,7 +162,7 @@ export class Instance implements Before {
     return this.#ground.parts.tracer?.isOn === true
   }
 
-  #traced(request: Request, work: () => Promise<unknown>): Promise<void> {
+  #traced(request: Request, work: () => Promise<Failure | undefined>): Promise<void> {
     return traceRun(this.#ground.parts.tracer, this.definition.name, request, work)
   }
 
@@ -169,7 +170,7 @@ export class Instance implements Before {
    * Runs a query on the committed state. The query does not wait for handlers. Resolves with the error if the query
    * fails.
    */
-  async #answer(request: Request): Promise<unknown> {
+  async #answer(request: Request): Promise<Failure | undefined> {
     const { definition, parts } = this.#ground
     try {
       const stored = this.#stored ?? (await this.#loaded(request))
@@ -180,18 +181,18 @@ export class Instance implements Before {
       const { record } = stored
       const view = { id: this.id, state: this.#viewOf(record).state }
       const result = callable(definition.queries[request.handler])(view, ...request.input)
-      const reply = copyFor(request, result, parts.codec)
+      const reply = copyFor(request, synchronous(result, 'a query', definition.name), parts.codec)
       if (this.#ground.isHeld) pass(request, reply)
       else request.moved()
       return undefined
     } catch (error) {
       this.#refuse(request, error)
-      return error
+      return { error }
     }
   }
 
   /** Runs a handler, and commits its changes. Resolves with the error if that fails. */
-  async #serve(request: Request): Promise<unknown> {
+  async #serve(request: Request): Promise<Failure | undefined> {
     const { clock, handlers } = this.#ground.parts
     const { name } = this.#ground.definition
     let run: EntityRun | undefined
@@ -224,7 +225,7 @@ export class Instance implements Before {
     } catch (error) {
       if (began !== undefined) handlers?.ended('entity', name, clock.now() - began, true)
       this.#refuse(request, error)
-      return error
+      return { error }
     } finally {
       run?.end()
       this.run = undefined
@@ -436,7 +437,7 @@ export class Instance implements Before {
   #encodedState(record: EntityRecord): Uint8Array {
     if (isPresent(record)) return record.state
     const { definition, parts } = this.#ground
-    this.#initial ??= parts.codec.encode(definition.state(this.id))
+    this.#initial ??= parts.codec.encode(synchronous(definition.state(this.id), '`state`', definition.name))
     return this.#initial
   }
 }

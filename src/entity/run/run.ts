@@ -13,7 +13,6 @@ import { type Random, randomId } from '../../base/random.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
 import type { MapDefinition } from '../../data/map.ts'
-import { isPromise } from '../../data/waiting.ts'
 import type { TransactionEffect } from '../../driver/contract.ts'
 import { EffectBuffer } from '../../message/effects.ts'
 import { idempotencyKeyOf } from '../../message/idempotency-key.ts'
@@ -23,6 +22,7 @@ import type { PublishOptions, TopicDefinition } from '../../message/topic.ts'
 import type { EntityDefinition, EntityHandle, EntityHandlers, EntitySelf, TimerOptions } from '../definition/entity.ts'
 import { freeze } from '../state/frozen.ts'
 import type { StoredTimer } from '../state/record.ts'
+import { nextState } from '../state/synchronous.ts'
 import type { Request } from './request.ts'
 
 const TIMER_OPTIONS: ReadonlySet<string> = new Set(['delay', 'at', 'cron', 'timeZone', 'handler', 'input'])
@@ -78,6 +78,7 @@ export class EntityRun implements EntitySelf<unknown> {
   readonly events: Uint8Array[] = []
   #state: unknown
   #hasState = false
+  #timers: Map<string, StoredTimer> | undefined
   #isOver = false
   #effects: EffectBuffer | undefined
   #abort: AbortController | undefined
@@ -131,11 +132,7 @@ export class EntityRun implements EntitySelf<unknown> {
     const { codec } = this.#parts
     const encoded = codec.encode(event)
     // Apply the decoded event, as loading the entity does later.
-    const next = apply(state as never, codec.decode(encoded) as never)
-    if (next === undefined || isPromise(next))
-      throw invalidArgument(
-        `\`apply\` of entity '${name}' must return the next state, got ${next === undefined ? 'undefined' : 'a promise'}`,
-      )
+    const next = nextState(apply(state as never, codec.decode(encoded) as never), '`apply`', name)
     freeze(next)
     this.events.push(encoded)
     this.#state = next
@@ -190,6 +187,7 @@ export class EntityRun implements EntitySelf<unknown> {
       throw badArgument('the name of a timer', '1 to 128 characters', name)
     refuseUnknownOptions('setTimer', options, TIMER_OPTIONS)
     const { handler = name, input = [] } = options
+    if (!Array.isArray(input)) throw badArgument('input', 'an array of arguments', input)
     const { handlers } = this.definition
     if (!Object.hasOwn(handlers, handler))
       throw invalidArgument(
@@ -207,9 +205,7 @@ export class EntityRun implements EntitySelf<unknown> {
     const buffer = this.#buffer('clearTimer')
     const timer = this.timersAfter.get(name)
     if (timer === undefined) return false
-    const left = new Map(this.timersAfter)
-    left.delete(name)
-    this.timersAfter = left
+    this.#changedTimers().delete(name)
     // Makes the message of a removed timer due now, so that the message is not stored until its time. Without its timer
     // it has no effect.
     buffer.send(this.definition.timers, { timer: name, number: 0 }, messageOf(this.id, name, timer))
@@ -226,9 +222,7 @@ export class EntityRun implements EntitySelf<unknown> {
       this.#set(name, { ...rest, slot }, { at: this.#parts.nextTime(timer.cron, after) })
       return
     }
-    const left = new Map(this.timersAfter)
-    left.delete(name)
-    this.timersAfter = left
+    this.#changedTimers().delete(name)
   }
 
   destroy(): void {
@@ -281,12 +275,19 @@ export class EntityRun implements EntitySelf<unknown> {
   ): void {
     const number = randomId(this.#parts.random)
     const at = timer.cron === undefined || 'delay' in time ? {} : time
-    this.timersAfter = new Map(this.timersAfter).set(name, { ...timer, number, ...at })
     this.#buffer('setTimer').send(
       this.definition.timers,
       { timer: name, number },
       { ...time, ...messageOf(this.id, name, timer) },
     )
+    this.#changedTimers().set(name, { ...timer, number, ...at })
+  }
+
+  /** The timers of this run, which are copied at their first change. */
+  #changedTimers(): Map<string, StoredTimer> {
+    this.#timers ??= new Map(this.timersAfter)
+    this.timersAfter = this.#timers
+    return this.#timers
   }
 
   #timeOf(

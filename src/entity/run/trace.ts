@@ -6,6 +6,11 @@ import type { Span } from '../../telemetry/trace/span.ts'
 import type { Tracer } from '../../telemetry/trace/tracer.ts'
 import type { Request } from './request.ts'
 
+/** What a call has thrown. It is wrapped, because a promise that resolves with a thrown promise would wait for it. */
+export interface Failure {
+  readonly error: unknown
+}
+
 type Called = Pick<Request, 'handler' | 'due' | 'order'>
 
 function startOf(kind: 'client' | 'server', entity: string, { handler, due, order }: Called): SpanStart {
@@ -32,7 +37,7 @@ export async function traceRun(
   tracer: Tracer | undefined,
   entity: string,
   request: Request,
-  work: () => Promise<unknown>,
+  work: () => Promise<Failure | undefined>,
 ): Promise<void> {
   const { trace } = request
   if (tracer?.isOn !== true || (trace === undefined && tracer.scope === undefined)) await work()
@@ -42,6 +47,7 @@ export async function traceRun(
   else if (!trace.isSampled) await tracer.run(trace, work)
   else {
     const span = tracer.begin(startOf('server', entity, request), trace)
-    span.end(await tracer.run({ ...span.context, steps: trace.steps }, work))
+    const failure = await tracer.run({ ...span.context, steps: trace.steps }, work)
+    span.end(failure?.error)
   }
 }

@@ -8,6 +8,7 @@ import type { ValueCodec } from '../../base/codec.ts'
 import { TroupeError } from '../../base/error.ts'
 import { VALUE_LIMIT_BYTES } from '../../base/limit.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
+import { nextState } from './synchronous.ts'
 
 /**
  * The format of stored events (a journal), which is their first byte: `[format u8, snapshot blob, (event blob)*]`.
@@ -30,14 +31,17 @@ export function readState(
 ): unknown {
   const [snapshot = stored.state, ...events] = partsOf(stored.state)
   const first = codec.decode(snapshot)
-  const state = stored.version < version && upgrade !== undefined ? upgrade(first as never, stored.version) : first
+  const isOld = stored.version < version && upgrade !== undefined
+  const state = isOld ? nextState(upgrade(first as never, stored.version), '`upgrade`', name) : first
   if (events.length === 0) return state
   if (apply === undefined)
     throw new TroupeError(
       'DATA_DAMAGED',
       `entity '${name}' has stored events: define it with \`apply\`, which reads them`,
     )
-  return events.reduce((former: unknown, event) => apply(former as never, codec.decode(event) as never), state)
+  const applied = (former: unknown, event: Uint8Array): unknown =>
+    nextState(apply(former as never, codec.decode(event) as never), '`apply`', name)
+  return events.reduce(applied, state)
 }
 
 /**

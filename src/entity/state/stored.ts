@@ -2,7 +2,9 @@
 
 import type { ValueCodec } from '../../base/codec.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
+import { VALUE_LIMIT_BYTES } from '../../base/limit.ts'
 import type { CallOptions, Maps, Revision, TransactionEffect } from '../../driver/contract.ts'
+import { failureRecord } from '../../message/failure-record.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import { differences, LEAST_BYTES } from './difference.ts'
 import { readState } from './journal.ts'
@@ -48,7 +50,7 @@ export async function loadEntity(
     return { revision, bytes: kept(bytes), ...upgraded(decodeRecord(bytes), definition, codec) }
   } catch (cause) {
     if (isTroupeError(cause, 'VERSION_SKEW')) throw cause
-    const reason = cause instanceof Error ? cause.message : String(cause)
+    const reason = failureRecord(cause).message
     throw new TroupeError(
       'DATA_DAMAGED',
       `entity '${definition.name}' with id '${id}' cannot be loaded (revision ${revision}): ${reason}. If \`upgrade\` or \`apply\` in its definition is missing or fails, correct the definition. Otherwise replace the state with \`troupe.entities(definition).repair\`, or delete the entity.`,
@@ -114,6 +116,11 @@ export function storing(
   const ifRevision = former.revision
   if (!isStored(record)) return { effect: { type: 'delete', map, key: id, ifRevision }, bytes: NOTHING }
   const bytes = encodeRecord(record)
+  if (bytes.length > VALUE_LIMIT_BYTES)
+    throw new TroupeError(
+      'TOO_LARGE',
+      `the state, timers and recent replies of entity '${id}' must have at most ${VALUE_LIMIT_BYTES} bytes together, got ${bytes.length}: divide them among several entities`,
+    )
   const hunks = differences(former.bytes, bytes)
   return { effect: { type: 'set', map, key: id, value: bytes, ifRevision, hunks }, bytes: kept(bytes) }
 }
