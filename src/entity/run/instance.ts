@@ -5,7 +5,7 @@ import type { ValueCodec } from '../../base/codec.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { Ring } from '../../base/ring.ts'
 import type { Millis } from '../../base/time.ts'
-import { AGAIN_MS, isPromise, pause, retryOutages, type WaitingParts } from '../../data/waiting.ts'
+import { AGAIN_MS, isPromise, pause, type WaitingParts } from '../../data/waiting.ts'
 import type { CompleteDriver } from '../../driver/contract/complete.ts'
 import type { TransactionEffect } from '../../driver/contract.ts'
 import { tracedEffects } from '../../message/settlement-trace.ts'
@@ -17,6 +17,7 @@ import { isUnreadable, loadEntity, loadUnread, nothingStored, type StoredEntity,
 import { synchronous } from '../state/synchronous.ts'
 import { cycleError, cycleOf } from './cycle.ts'
 import type { GroupCommit } from './group-commit.ts'
+import { failureOf } from './outcome.ts'
 import { copyFor, pass, storedCall } from './reply.ts'
 import type { Request } from './request.ts'
 import { type Before, EntityRun, type RunParts } from './run.ts'
@@ -95,6 +96,8 @@ export class Instance implements Before {
   #forgotten = 0
   #initial: Uint8Array | undefined
   #waiting: Ring<Request> | undefined
+  /** The commit under way, if it has effects that others can see before its answer arrives here. */
+  #emitting: Promise<unknown> | undefined
   #isBusy = false
   #quarantine: Quarantine | undefined
 
@@ -173,6 +176,7 @@ export class Instance implements Before {
   async #answer(request: Request): Promise<Failure | undefined> {
     const { definition, parts } = this.#ground
     try {
+      if (this.#emitting !== undefined) await this.#emitting
       const stored = this.#stored ?? (await this.#loaded(request))
       if (stored === undefined) {
         request.moved()
@@ -219,7 +223,9 @@ export class Instance implements Before {
       const reply = copyFor(request, result, this.#ground.parts.codec)
       const emitted = run.hasEffects ? tracedEffects(this.#ground.parts.tracer, await run.effects()) : NO_EFFECTS
       const change = this.#change(run, emitted, storedCall(request, reply))
-      if (change === undefined ? this.#ground.isHeld : await this.#commit(change, request)) pass(request, reply)
+      const committed = change && this.#commit(change, request)
+      if (emitted.length > 0) this.#emitting = committed?.catch(() => {})
+      if (committed === undefined ? this.#ground.isHeld : await committed) pass(request, reply)
       else request.moved()
       return undefined
     } catch (error) {
@@ -229,6 +235,7 @@ export class Instance implements Before {
     } finally {
       run?.end()
       this.run = undefined
+      this.#emitting = undefined
       if (this.#unread !== undefined) this.forget()
     }
   }
@@ -306,24 +313,12 @@ export class Instance implements Before {
       // The record may have been changed, by another program or by this commit.
       if (isTroupeError(error, 'CONFLICT') || (isTroupeError(error) && error.outcome === 'unknown')) this.forget()
       if (!isTroupeError(error) || error.outcome === 'failed') throw error
-      const outcome = await this.#outcomeOf(error)
+      const failure = await failureOf(error, this.name, this.#ground.parts)
       // A query may have loaded the entity before the commit.
       this.forget()
-      if (outcome === 'committed') return true
-      throw error
+      if (failure === undefined) return true
+      throw failure
     }
-  }
-
-  /** Looks up the outcome of a commit. Until it is known, no other handler runs. */
-  async #outcomeOf(error: TroupeError): Promise<'committed' | 'unknown'> {
-    const { parts } = this.#ground
-    const { operationId } = error.details
-    if (typeof operationId !== 'string') return 'unknown'
-    const outcome = await retryOutages(parts, {}, (options) => parts.driver.outcome(operationId, options))
-    if (outcome !== 'not-committed') return outcome
-    throw new TroupeError('NO_QUORUM', `${this.name} was not changed, because the commit failed: try again`, {
-      cause: error,
-    })
   }
 
   #loaded(request: Request): Promise<StoredEntity | undefined> {
