@@ -108,7 +108,7 @@ export class Realm implements Route, Caller, Resident {
     if (call.shard === NO_SHARD) call.shard = this.#shardOf?.(call.id) ?? NO_SHARD
     const { shard } = call
     const territory = this.#ownership?.territories[shard]
-    if (territory?.isOpen === true) {
+    if (territory?.takes(call) === true) {
       call.isPlaced = true
       territory.add(call)
       return
@@ -119,7 +119,11 @@ export class Realm implements Route, Caller, Resident {
   }
 
   seek(call: EntityCall): void {
-    const { clock } = this.#realm.parts
+    const { clock, closed } = this.#realm.parts
+    if (closed.aborted) {
+      call.reject(closed.reason)
+      return
+    }
     if (call.due !== undefined && clock.now() - (call.deadline - call.timeout) > TIMER_SEEK_MS) {
       call.reject(unreachable(this.entity))
       return
@@ -162,7 +166,7 @@ export class Realm implements Route, Caller, Resident {
 
   receive(call: Request): void {
     const territory = this.#ownership?.territories[this.#shardOf?.(call.id) ?? -1]
-    if (territory?.isOpen === true) territory.add(call)
+    if (territory?.takes(call) === true) territory.add(call)
     else call.moved()
   }
 
@@ -276,7 +280,7 @@ export class Realm implements Route, Caller, Resident {
 
   /** Whether a program that runs the shard is known. */
   #isOwned(shard: number): boolean {
-    const isHere = this.#ownership?.territories[shard]?.isOpen === true
+    const isHere = this.#ownership?.territories[shard]?.isHeld === true
     return isHere || this.#realm.network.directory.ownerOf(this.entity, shard) !== undefined
   }
 

@@ -203,7 +203,7 @@ export class Ownership {
     const missing = [...shards.keys.keys()].filter(
       (shard) => this.territories[shard] === undefined && (this.#plan[shard]?.[0] === id || this.#taken.has(shard)),
     )
-    if (missing.length === 0 || this.#rivals.size === 0 || this.#isEnding) return
+    if (missing.length === 0 || this.#rivals.size === 0 || this.#isEnding || this.#parts.closed.aborted) return
     this.#asking = parts.scheduler.at(parts.clock.now() + ASK_MS, () => {
       this.#asking = undefined
       for (const shard of missing) if (this.territories[shard] === undefined) this.#parts.ask(shard)

@@ -44,6 +44,8 @@ export class Territory implements Ground {
   #end: (to: string) => void = () => {}
   #state: 'open' | 'leaving' | 'over' = 'open'
   #leaving: Promise<void> | undefined
+  /** Whether a handler waits for another entity. Only a handover updates it. */
+  #isCalling = false
   /** When this program began to run the shard. */
   readonly since: Millis
   /** The entities that were used since the last sweep, and those that were used between the last two sweeps. */
@@ -71,12 +73,22 @@ export class Territory implements Ground {
     return this.#state !== 'over' && !this.#hold.lost.aborted
   }
 
-  get isOpen(): boolean {
-    return this.#state === 'open' && this.isHeld
+  /**
+   * During a handover, calls of other entities are taken as long as a handler here waits for such a call. Otherwise the
+   * handover would wait for the handler, and the handler for the handover.
+   */
+  takes(request: Request): boolean {
+    return (this.#state === 'open' || (this.#isCalling && request.callers.length > 0)) && this.isHeld
   }
 
   get isIdle(): boolean {
-    return [this.#recent, this.#older].every((instances) => [...instances.values()].every(({ isIdle }) => isIdle))
+    return !this.#some(({ isIdle }) => !isIdle)
+  }
+
+  #some(isSo: (instance: Instance) => boolean): boolean {
+    for (const instances of [this.#recent, this.#older])
+      for (const instance of instances.values()) if (isSo(instance)) return true
+    return false
   }
 
   unanswered(calls: Parameters<Ground['unanswered']>[0]): ReturnType<Ground['unanswered']> {
@@ -134,7 +146,10 @@ export class Territory implements Ground {
     this.#state = 'leaving'
     const { clock } = this.parts
     const end = clock.now() + LEAVE_MS
-    while (!this.isIdle && this.isHeld && clock.now() < end) await pause(this.parts, LEAVE_STEP_MS)
+    while (!this.isIdle && this.isHeld && clock.now() < end) {
+      this.#isCalling = this.#some(({ run }) => (run?.awaited?.size ?? 0) > 0)
+      await pause(this.parts, LEAVE_STEP_MS)
+    }
     if (this.isHeld) this.#close(to)
   }
 

@@ -43,8 +43,8 @@ export interface Ground {
   readonly commits: GroupCommit
   /** Whether this program certainly still has the lock, so that no other one runs the entity. */
   readonly isHeld: boolean
-  /** Whether handlers may begin in this shard. */
-  readonly isOpen: boolean
+  /** Whether the handler of this request may begin in this shard. */
+  takes(request: Request): boolean
   /** Called when a commit was refused, because another program runs the entity. */
   lose(): void
   /** Returns the stored calls whose callers may still send them again. */
@@ -203,7 +203,7 @@ export class Instance implements Before {
     let began: Millis | undefined
     try {
       const stored = this.#stored ?? (await this.#loaded(request))
-      if (stored === undefined || !this.#ground.isOpen) {
+      if (stored === undefined || !this.#ground.takes(request)) {
         request.moved()
         return undefined
       }
@@ -230,7 +230,9 @@ export class Instance implements Before {
       return undefined
     } catch (error) {
       if (began !== undefined) handlers?.ended('entity', name, clock.now() - began, true)
-      this.#refuse(request, error)
+      // A handler that fails after the loss of the shard was told to stop, so the next program runs it again.
+      if (began !== undefined && !this.#ground.isHeld) request.moved()
+      else this.#refuse(request, error)
       return { error }
     } finally {
       run?.end()
