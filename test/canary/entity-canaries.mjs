@@ -7,8 +7,8 @@ export const ENTITY_CANARIES = [
   {
     name: 'run the call of an entity again that was carried out',
     file: 'entity/run/task.js',
-    find: 'const earlier = record.calls.find(',
-    replace: 'const earlier = [].find(',
+    find: 'answerAgain(request, record.calls)',
+    replace: 'false',
     suite: 'test/unit/entity/programs.test.ts',
   },
   {

@@ -1,7 +1,7 @@
 /** A call that this program has made. */
 
 import type { ValueCodec } from '../../base/codec.ts'
-import { TroupeError } from '../../base/error.ts'
+import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
 import type { CallOptions } from '../../driver/contract.ts'
 import type { TraceScope } from '../../telemetry/trace/scope.ts'
@@ -44,6 +44,17 @@ export interface Asked {
 }
 
 const NOBODY: readonly string[] = Object.freeze([])
+/** The errors that can end a call before its entity has looked whether it has carried out the call already. */
+const REFUSALS = [
+  'CLOSED',
+  'OVERLOADED',
+  'NO_QUORUM',
+  'UNREACHABLE',
+  'TIMEOUT',
+  'DEADLOCK',
+  'DATA_DAMAGED',
+  'VERSION_SKEW',
+] as const
 /** The number of a shard that is not known yet. */
 export const NO_SHARD = -1
 
@@ -73,8 +84,8 @@ export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall {
   /** The call before this one among those with the same timeout. */
   earlier: Timed | undefined
   later: Timed | undefined
-  /** When the program that may have executed the call was lost. */
-  #lostAt: Millis | undefined
+  isRepeat = false
+  readonly #madeAt: Millis
   readonly #input: Input
   readonly #route: Route
   readonly #caller: EntityRun | undefined
@@ -93,7 +104,8 @@ export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall {
     this.isQuery = asked.isQuery
     this.signal = options.signal
     this.timeout = options.timeout ?? DEFAULT_TIMEOUT_MS
-    this.deadline = route.now() + this.timeout
+    this.#madeAt = route.now()
+    this.deadline = this.#madeAt + this.timeout
     this.callers = caller?.callers ?? NOBODY
     this.#route = route
     this.#caller = caller
@@ -146,7 +158,8 @@ export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall {
   }
 
   reject(error: unknown): void {
-    if (this.#end()) this.#reject?.(error)
+    const isUnsure = this.#isRepeatedChange && isTroupeError(error, ...REFUSALS)
+    if (this.#end()) this.#reject?.(isUnsure ? this.#unknown(error) : error)
   }
 
   moved(): void {
@@ -155,7 +168,7 @@ export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall {
   }
 
   lost(): void {
-    this.#lostAt = this.#route.now()
+    this.isRepeat = true
     this.#run = undefined
     if (!this.isOver) this.#route.send(this)
   }
@@ -164,13 +177,22 @@ export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall {
     return this.#route === route
   }
 
-  /** Whether the call may go to another program. Long after a loss, the call's stored reply may be gone. */
-  mayLeave(): boolean {
+  /** Whether the call may go to its entity. An old call is not repeated, because the entity may have forgotten it. */
+  mayRun(): boolean {
     this.isPlaced = true
-    const isForgotten = this.#lostAt !== undefined && this.#route.now() - this.#lostAt > RETRY_MS
-    if (isForgotten && !this.isQuery) this.reject(this.#unknown(undefined))
-    else this.#run = ELSEWHERE
+    if (this.#isRepeatedChange && this.#route.now() - this.#madeAt > RETRY_MS) this.reject(this.#unknown(undefined))
     return !this.isOver
+  }
+
+  /** Whether the call may go to another program. */
+  mayLeave(): boolean {
+    this.#run = ELSEWHERE
+    return this.mayRun()
+  }
+
+  /** Whether a lost program may have committed the call. Queries and timers can be repeated at any time. */
+  get #isRepeatedChange(): boolean {
+    return this.isRepeat && !this.isQuery && this.due === undefined
   }
 
   late(): void {
@@ -188,7 +210,7 @@ export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall {
    */
   #giveUp(reason: unknown): void {
     const run = this.#run
-    const mayHappen = (run !== undefined || this.#lostAt !== undefined) && !this.isQuery
+    const mayHappen = (run !== undefined || this.isRepeat) && !this.isQuery
     this.reject(mayHappen ? this.#unknown(reason) : reason)
     run?.abort(reason)
   }

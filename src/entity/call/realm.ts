@@ -109,8 +109,7 @@ export class Realm implements Route, Caller, Resident {
     const { shard } = call
     const territory = this.#ownership?.territories[shard]
     if (territory?.takes(call) === true) {
-      call.isPlaced = true
-      territory.add(call)
+      if (call.mayRun()) territory.add(call)
       return
     }
     const owner = this.#realm.network.directory.ownerOf(this.#definition.name, shard)
@@ -208,6 +207,13 @@ export class Realm implements Route, Caller, Resident {
     this.#sweeping?.cancel()
     this.#seeking?.cancel()
     for (const waiting of this.#waiting.values()) for (const call of waiting) call.reject(reason)
+    for (const program of this.#realm.network.programs) this.#recall(program, () => true)
+  }
+
+  /** Sends calls again whose answer this program can no longer expect from another program. */
+  #recall({ sent }: OtherProgram, isMeant: (call: EntityCall) => boolean): void {
+    for (const [number, call] of sent)
+      if (call instanceof EntityCall && call.isOf(this) && isMeant(call) && sent.delete(number)) call.lost()
   }
 
   joined(program: string, { version, handlers }: Offer): void {
@@ -222,12 +228,7 @@ export class Realm implements Route, Caller, Resident {
     const { directory, programs } = this.#realm.network
     const owner = directory.ownerOf(this.#definition.name, shard)?.program
     this.#ownership?.moved(shard, owner?.id ?? this.#realm.network.id)
-    for (const { sent } of [...programs].filter((program) => program !== owner)) {
-      for (const [number, call] of sent) {
-        const isOfShard = call instanceof EntityCall && call.isOf(this) && call.shard === shard
-        if (isOfShard && sent.delete(number)) call.lost()
-      }
-    }
+    for (const program of programs) if (program !== owner) this.#recall(program, (call) => call.shard === shard)
     this.#resend(shard)
   }
 

@@ -3,10 +3,13 @@
 import type { Clock, Millis } from '../../base/time.ts'
 import type { StoredCall } from '../state/record.ts'
 
-/** For how long a caller that has lost the entity's program sends a call again. */
-export const RETRY_MS: Millis = 30_000
+/**
+ * Up to which age a call is sent again after the loss of the entity's program. The age counts from the start of the
+ * call, because a suspended caller notices the loss late.
+ */
+export const RETRY_MS: Millis = 300_000
 /** How long calls of a lost program are remembered: longer than the program may repeat them. */
-const KEEP_MS: Millis = 4 * RETRY_MS
+export const KEEP_MS: Millis = 2 * RETRY_MS
 
 interface Caller {
   /** The lowest number of the program's unanswered calls. */

@@ -4,7 +4,7 @@ import type { ByteReader } from '../../base/bytes.ts'
 import { ValueCodec } from '../../base/codec.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { type Random, randomId } from '../../base/random.ts'
-import type { Clock, Millis } from '../../base/time.ts'
+import type { Clock, Millis, Scheduler } from '../../base/time.ts'
 import type { Peer, PeerHandler, Peers } from '../../driver/contract.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import type { Request } from '../run/request.ts'
@@ -17,6 +17,8 @@ import { ANSWER, readCall, SIGNAL, writeCall } from './signal.ts'
 
 /** The name under which the programs join each other. */
 const ROOM = 'entities'
+/** How long the calls of a lost program go on. The program may connect again and ask for their replies. */
+const LOST_CALLER_MS: Millis = 10_000
 
 /** Receives the events and calls of other programs, for the entities of one definition. */
 export interface Resident {
@@ -36,7 +38,7 @@ export interface Resident {
   announce(program: OtherProgram): void
 }
 
-export interface OutgoingCall extends Sent, Pick<Request, 'id' | 'handler' | 'callers' | 'due' | 'order' | 'trace'> {
+export interface OutgoingCall extends Sent, Pick<Request, 'id' | 'handler' | 'callers' | 'due' | 'order' | 'trace' | 'isRepeat'> {
   readonly encodedInput: Uint8Array
   /** The number of the call; 0 until something needs it. */
   number: number
@@ -45,6 +47,7 @@ export interface OutgoingCall extends Sent, Pick<Request, 'id' | 'handler' | 'ca
 
 export interface NetworkParts {
   readonly clock: Clock
+  readonly scheduler: Scheduler
   readonly random: Random
   readonly codec: ValueCodec
   readonly driver: { readonly peers: Peers }
@@ -182,6 +185,12 @@ export class EntityNetwork implements PeerHandler {
     this.directory.left(program)
     for (const name of program.offers.keys()) this.#residentOf(name)?.left(program.id)
     program.lost()
+    if (program.received.size === 0) return
+    // The program can no longer cancel its calls, so a handler that never settles would block its entity for ever.
+    const { clock, scheduler } = this.#parts
+    scheduler.at(clock.now() + LOST_CALLER_MS, () => {
+      for (const call of program.received.values()) call.abort(new Error('the program of the caller is lost'))
+    })
   }
 
   received(peer: Peer, bytes: Uint8Array): void {

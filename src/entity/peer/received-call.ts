@@ -21,6 +21,7 @@ export class ReceivedCall implements Request, Abortable {
   readonly due: DueTimer | undefined
   readonly order: Order | undefined
   readonly trace: Request['trace']
+  readonly isRepeat: boolean
   readonly origin: NonNullable<Request['origin']>
   readonly #input: Uint8Array
   readonly #from: OtherProgram
@@ -37,6 +38,7 @@ export class ReceivedCall implements Request, Abortable {
     this.due = signal.due
     this.order = signal.order
     this.trace = signal.trace
+    this.isRepeat = signal.isRepeat
     this.origin = { program: from.id, number: signal.number }
     // Copy the input: the signal is a view of a frame, and the call may wait for long.
     this.#input = signal.encodedInput.slice()
@@ -65,6 +67,8 @@ export class ReceivedCall implements Request, Abortable {
   /** Ends the call, because its caller has given up. */
   abort(reason: unknown): void {
     this.#isCancelled = true
+    // A call that has not begun gets no answer, so remove it now.
+    this.#remove()
     this.#run?.abort(reason)
   }
 
@@ -91,9 +95,13 @@ export class ReceivedCall implements Request, Abortable {
     this.#answer(ANSWER.moved, new Uint8Array(0))
   }
 
-  #answer(answer: number, content: Uint8Array): void {
+  #remove(): void {
     // Do nothing if the same call was sent again and has replaced this one.
     if (this.#from.received.get(this.#number) === this) this.#from.received.delete(this.#number)
+  }
+
+  #answer(answer: number, content: Uint8Array): void {
+    this.#remove()
     const writer = this.#from.begin(SIGNAL.answer)
     writer.u53(this.#number)
     writer.u8(answer)

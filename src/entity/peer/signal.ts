@@ -26,6 +26,8 @@ export const ANSWER = { done: 1, failed: 2, moved: 3 } as const
 
 /** The kinds of calls. The call of a timer has the timer's name and number, and whether the timer is skipped. */
 const KIND = { handler: 0, timer: 1, repair: 2, delete: 3 } as const
+/** Added to the kind of a call that is sent again: see `Request.isRepeat`. */
+const REPEAT = 128
 const NOBODY: readonly string[] = Object.freeze([])
 const ORDERS: Readonly<Record<number, Order>> = { [KIND.repair]: 'repair', [KIND.delete]: 'delete' }
 
@@ -33,7 +35,7 @@ const ORDERS: Readonly<Record<number, Order>> = { [KIND.repair]: 'repair', [KIND
  * The format of a call: `[kind u8, number u53, oldest u53, left f64, definition text, id text, handler text, callers
  * u16, (caller text) …, trace blob, (timer text, number u53, skipped u8)?, input]`
  */
-export interface CallSignal extends Pick<Request, 'id' | 'handler' | 'callers' | 'due' | 'order' | 'trace'> {
+export interface CallSignal extends Pick<Request, 'id' | 'handler' | 'callers' | 'due' | 'order' | 'trace' | 'isRepeat'> {
   /** The number of the call in its program. A call that is sent again keeps its number. */
   readonly number: number
   /** The lowest number of the caller's calls without an answer. */
@@ -53,7 +55,8 @@ export function writeCall(
   call: Omit<CallSignal, keyof CallHead>,
 ): void {
   const { due, order } = call
-  writer.u8(due !== undefined ? KIND.timer : order === undefined ? KIND.handler : KIND[order])
+  const kind = due !== undefined ? KIND.timer : order === undefined ? KIND.handler : KIND[order]
+  writer.u8(call.isRepeat ? kind + REPEAT : kind)
   writer.u53(call.number)
   writer.u53(oldest)
   writer.f64(left)
@@ -73,7 +76,8 @@ export function writeCall(
 
 /** The input is a view of the signal's bytes. */
 export function readCall(reader: ByteReader): CallSignal {
-  const kind = reader.u8()
+  const first = reader.u8()
+  const kind = first % REPEAT
   // Read the fields in this order, which is that of the format.
   return {
     number: reader.u53(),
@@ -86,6 +90,7 @@ export function readCall(reader: ByteReader): CallSignal {
     trace: decodeTrace(reader.blob()),
     due: kind === KIND.timer ? readTimer(reader) : undefined,
     order: ORDERS[kind],
+    isRepeat: first >= REPEAT,
     encodedInput: reader.raw(reader.remaining),
   }
 }

@@ -18,7 +18,8 @@ import { synchronous } from '../state/synchronous.ts'
 import { cycleError, cycleOf } from './cycle.ts'
 import type { GroupCommit } from './group-commit.ts'
 import { failureOf } from './outcome.ts'
-import { copyFor, pass, storedCall } from './reply.ts'
+import { storedCall, withCall } from './repeat.ts'
+import { copyFor, pass } from './reply.ts'
 import type { Request } from './request.ts'
 import { type Before, EntityRun, type RunParts } from './run.ts'
 import { callable, taskOf, unknownHandler } from './task.ts'
@@ -271,7 +272,7 @@ export class Instance implements Before {
     const isSame = state === record.state && timers === record.timers
     if ((isSame || (run.isDestroyed && !isPresent(record))) && emitted.length === 0) return undefined
     const present = this.#ground.unanswered(record.calls)
-    const calls = call === undefined ? present : [...present, call]
+    const calls = call === undefined ? present : withCall(present, call)
     const next: EntityRecord = { version: record.version, state, timers, calls }
     const { effect, bytes } = storing(stored, next, { map: definition.map, id: this.id })
     return { effects: emitted.length === 0 ? [effect] : [...emitted, effect], bytes, record: next, view }

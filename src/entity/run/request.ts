@@ -38,6 +38,8 @@ export interface Request {
   readonly trace: TraceScope | undefined
   /** The id of a call of another program, which may send the call again. */
   readonly origin: Pick<StoredCall, 'program' | 'number'> | undefined
+  /** Whether the call was sent before to a program that may have carried it out. */
+  readonly isRepeat: boolean
   /** Returns `origin`. A call of this program gets its id only now. */
   identify(): NonNullable<Request['origin']>
   /** Whether the caller has given up. */

@@ -4,7 +4,7 @@ import type { ValueCodec } from '../../base/codec.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import type { EntityRecord } from '../state/record.ts'
-import { answerAgain } from './reply.ts'
+import { answerAgain } from './repeat.ts'
 import type { Request } from './request.ts'
 import type { EntityRun } from './run.ts'
 
@@ -22,15 +22,8 @@ export function taskOf(
   { name, handlers }: EntityDefinition,
   codec: ValueCodec,
 ): Task | undefined {
-  const { origin, due, handler, order } = request
-  if (origin !== undefined) {
-    const { program, number } = origin
-    const earlier = record.calls.find((call) => call.program === program && call.number === number)
-    if (earlier !== undefined) {
-      answerAgain(request, earlier)
-      return undefined
-    }
-  }
+  if (answerAgain(request, record.calls)) return undefined
+  const { due, handler, order } = request
   if (order !== undefined) return { handler: order === 'delete' ? destroy : replace, input: request.input }
   if (due === undefined) return { handler: callable(handlers[handler]), input: request.input }
   const timer = record.timers.get(due.timer)
