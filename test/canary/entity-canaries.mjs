@@ -56,7 +56,7 @@ export const ENTITY_CANARIES = [
   {
     name: 'leave the timers of a deleted entity in their queue',
     file: 'entity/run/run.js',
-    find: 'for (const timer of this.timers)\n            this.clearTimer(timer);',
+    find: 'for (const timer of timers)\n            this.clearTimer(timer);',
     replace: '',
     suite: TIMERS,
   },

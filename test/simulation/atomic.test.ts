@@ -164,7 +164,9 @@ test('a handler of an entity changes its state, maps, queues and timers together
     expect(await scene.settled(look(id))).toEqual([1, 1, 1, 1])
     expect(await scene.settled(troupe.entity(cart, id).items())).toEqual(['book'])
     await scene.settled(troupe.entities(cart).delete(id))
-    await scene.settled(troupe.queue(letters).purge('all'))
+    // A deletion leaves a message in the queue of timers, which removes the record later.
+    await scene.pass(100)
+    for (const queue of [letters, cart.timers]) await scene.settled(troupe.queue<unknown, never>(queue).purge('all'))
   }
   scene.close()
   expect(Math.min(ends.all, ends.none)).toBeGreaterThan(ENTITY_KILLS / 5)

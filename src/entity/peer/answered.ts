@@ -1,15 +1,13 @@
 /** Knows which calls of other programs need not be remembered any more. */
 
 import type { Clock, Millis } from '../../base/time.ts'
-import type { StoredCall } from '../state/record.ts'
+import { KEEP_MS, type StoredCall } from '../state/record.ts'
 
 /**
  * Up to which age a call is sent again after the loss of the entity's program. The age counts from the start of the
  * call, because a suspended caller notices the loss late.
  */
-export const RETRY_MS: Millis = 300_000
-/** How long calls of a lost program are remembered: longer than the program may repeat them. */
-export const KEEP_MS: Millis = 2 * RETRY_MS
+export const RETRY_MS: Millis = KEEP_MS / 2
 
 interface Caller {
   /** The lowest number of the program's unanswered calls. */

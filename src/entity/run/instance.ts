@@ -15,6 +15,7 @@ import { readState, withEvents } from '../state/journal.ts'
 import { type EntityRecord, isPresent, isStored, type StoredCall } from '../state/record.ts'
 import { isUnreadable, loadEntity, loadUnread, nothingStored, type StoredEntity, storing } from '../state/stored.ts'
 import { synchronous } from '../state/synchronous.ts'
+import { cleanupOf, isCleanup } from './cleanup.ts'
 import { cycleError, cycleOf } from './cycle.ts'
 import type { GroupCommit } from './group-commit.ts'
 import { failureOf } from './outcome.ts'
@@ -210,6 +211,7 @@ export class Instance implements Before {
       }
       // The caller may have given up while the entity was loaded.
       if (request.isOver) return undefined
+      if (isCleanup(request.due, stored.record)) return await this.#cleanUp(request)
       const task = taskOf(request, stored.record, this.definition, this.#ground.parts.codec)
       if (task === undefined) return undefined
       run = new EntityRun(this.#ground.parts, this, request)
@@ -243,6 +245,13 @@ export class Instance implements Before {
     }
   }
 
+  /** Removes the record that a deletion has left. */
+  async #cleanUp(request: Request): Promise<undefined> {
+    if (await this.#commit(this.#changeTo({ ...this.#record, calls: [] }), request)) request.resolve(undefined)
+    else request.moved()
+    return undefined
+  }
+
   /** Rejects a request, or passes it on to a program with a newer definition, which may be able to handle it. */
   #refuse(request: Request, error: unknown): void {
     const isSkew = isTroupeError(error, 'VERSION_SKEW')
@@ -264,24 +273,31 @@ export class Instance implements Before {
 
   /** Collects the effects of a run; undefined if it had none. */
   #change(run: EntityRun, emitted: readonly TransactionEffect[], call: StoredCall | undefined): Change | undefined {
-    const { definition } = this.#ground
-    const stored = this.#base
-    const { record } = stored
+    const record = this.#record
     const { state, view } = this.#stateAfter(run, record)
     const timers = run.isDestroyed ? new Map() : run.timersAfter
     const isSame = state === record.state && timers === record.timers
     if ((isSame || (run.isDestroyed && !isPresent(record))) && emitted.length === 0) return undefined
     const present = this.#ground.unanswered(record.calls)
     const calls = call === undefined ? present : withCall(present, call)
-    const next: EntityRecord = { version: record.version, state, timers, calls }
-    const { effect, bytes } = storing(stored, next, { map: definition.map, id: this.id })
-    return { effects: emitted.length === 0 ? [effect] : [...emitted, effect], bytes, record: next, view }
+    return this.#changeTo({ version: record.version, state, timers, calls }, emitted, view)
+  }
+
+  #changeTo(record: EntityRecord, emitted = NO_EFFECTS, view?: View): Change {
+    const { definition, parts } = this.#ground
+    const { effect, bytes } = storing(this.#base, record, { map: definition.map, id: this.id })
+    const cleanup = cleanupOf(record, this.id, definition, parts.codec)
+    const others = cleanup === undefined ? emitted : [...emitted, cleanup]
+    return { effects: others.length === 0 ? [effect] : [...others, effect], bytes, record, view }
   }
 
   /** Returns the encoded state after the run; the same object as before if the state has not changed. */
   #stateAfter(run: EntityRun, record: EntityRecord): { readonly state: Uint8Array; readonly view: View | undefined } {
     const after = run.end()
-    if (run.isDestroyed) return { state: NOTHING, view: undefined }
+    if (run.isDestroyed) {
+      this.#initial = undefined
+      return { state: NOTHING, view: undefined }
+    }
     const former = this.#encodedState(record)
     // An entity with timers must exist, so a change of its timers stores the initial state if there is none yet.
     const unchanged = { state: run.timersAfter === record.timers ? record.state : former, view: this.#view }

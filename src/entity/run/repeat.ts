@@ -41,14 +41,18 @@ export function withCall(stored: readonly StoredCall[], call: StoredCall): reado
 /** Answers a call that the entity has, or may have, carried out already. Returns false for any other call. */
 export function answerAgain(request: Request, calls: readonly StoredCall[]): boolean {
   const { origin } = request
-  if (origin === undefined || !request.isRepeat) return false
-  const own = calls.filter(({ program }) => program === origin.program)
-  const earlier = own.find(({ number, reply }) => number === origin.number && reply[0] !== SUMMARY)
-  if (earlier === undefined && !own.some(({ number, reply }) => reply[0] === SUMMARY && number >= origin.number))
-    return false
+  if (origin === undefined) return false
+  const { program, number } = origin
+  const earlier = calls.find((call) => call.number === number && call.program === program && !isSummary(call))
+  const isCovered = request.isRepeat && calls.some((call) => isSummary(call) && call.program === program && call.number >= number)
+  if (earlier === undefined && !isCovered) return false
   if (earlier !== undefined && earlier.reply.length > 0) request.answer(earlier.reply)
   else request.reject(lostReply(earlier === undefined ? 'may have been' : 'was'))
   return true
+}
+
+function isSummary({ reply }: StoredCall): boolean {
+  return reply[0] === SUMMARY
 }
 
 function lostReply(was: string): TroupeError {

@@ -26,6 +26,8 @@ import { nextState } from '../state/synchronous.ts'
 import type { Request } from './request.ts'
 
 const TIMER_OPTIONS: ReadonlySet<string> = new Set(['delay', 'at', 'cron', 'timeZone', 'handler', 'input'])
+/** How many messages of timers a deletion removes: half of the effects that one transaction can have. */
+const MOST_CLEARED = 512
 const TIMER_NAME = /^[^\0]{1,128}$/
 
 export interface RunParts extends Pick<MessageParts, 'codec' | 'clock' | 'handlers' | 'tracer'> {
@@ -226,7 +228,9 @@ export class EntityRun implements EntitySelf<unknown> {
   }
 
   destroy(): void {
-    for (const timer of this.timers) this.clearTimer(timer)
+    // The messages of further timers stay until they are due, and then have no effect.
+    const timers = this.timers.slice(0, MOST_CLEARED)
+    for (const timer of timers) this.clearTimer(timer)
     this.isDestroyed = true
   }
 

@@ -1,7 +1,7 @@
 /** The stored form of an entity. */
 
 import { ByteReader, ByteWriter, malformed } from '../../base/bytes.ts'
-import type { WallMillis } from '../../base/time.ts'
+import type { Millis, WallMillis } from '../../base/time.ts'
 
 export interface StoredTimer {
   /** A number that distinguishes this timer from earlier ones with the same name. */
@@ -25,6 +25,9 @@ export interface StoredCall {
   /** The encoded reply to the call; empty if the reply is too large to be kept. */
   readonly reply: Uint8Array
 }
+
+/** How long the calls of a lost program or a deleted entity are stored: longer than callers may repeat them. */
+export const KEEP_MS: Millis = 600_000
 
 export interface EntityRecord {
   /** The version of the definition that wrote the state. */

@@ -94,13 +94,13 @@ function upgraded(
   codec: ValueCodec,
 ): Pick<StoredEntity, 'record' | 'loaded'> {
   const { version, name } = definition
+  if (!isPresent(record)) return { record: { ...record, version } }
   if (record.version > version)
     throw new TroupeError(
       'VERSION_SKEW',
       `a newer program has written entity '${name}' with version ${record.version}, and this program knows only version ${version}: upgrade it`,
       { details: { version: record.version } },
     )
-  if (!isPresent(record)) return { record }
   // Decode the state now, and not in a handler, to find out whether it is readable.
   const state = readState(definition, record, codec)
   if (record.version === version) return { record, loaded: { state } }

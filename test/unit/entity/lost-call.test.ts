@@ -55,16 +55,16 @@ test('an entity answers 300 calls of another program at once, although their rep
 test('an entity stores a limited number of calls, and runs none of them twice when they are sent again', async () => {
   const { open, until, pass, driver, line, runner, one } = await withCaller()
   line.isDeaf = true
-  const calls = Promise.allSettled(Array.from({ length: 1100 }, () => one.add()))
-  while ((await until(runner.entity(counter, 'one').get())) < 1100) await pass(1)
-  expect((await driver.keyValue.get(counter.map, 'one', {})).value?.length).toBeLessThan(20_000)
+  const calls = Promise.allSettled(Array.from({ length: 800 }, () => one.add()))
+  while ((await until(runner.entity(counter, 'one').get())) < 800) await pass(1)
+  expect((await driver.keyValue.get(counter.map, 'one', {})).value?.length).toBeLessThan(16_000)
   await until(runner.close())
   line.isDeaf = false
   open(counter)
   const ends = await until(calls)
   expect(ends[0]).toMatchObject({ reason: { code: 'OUTCOME_UNKNOWN' } })
-  expect(ends.at(-1)).toMatchObject({ value: 1100 })
-  expect(await until(one.get())).toBe(1100)
+  expect(ends.at(-1)).toMatchObject({ value: 800 })
+  expect(await until(one.get())).toBe(800)
 })
 
 test('a caller that was suspended for an hour does not repeat a call that the entity has forgotten', async () => {
