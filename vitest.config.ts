@@ -3,7 +3,9 @@ import { defineConfig } from 'vitest/config'
 /** These run for long, and only by `npm run kills`, `upgrade`, `engines` and `bench`. The simulation has the same faults in every run of the tests. */
 const CAMPAIGNS = [
   'test/process/examine/!(o04|o15)-*.test.ts',
-  ...['mishaps', 'queue-kills', 'entity-faults', 'upgrade'].map((name) => `test/process/${name}.test.ts`),
+  ...['mishaps', 'queue-kills', 'entity-faults', 'entity-timers', 'upgrade'].map(
+    (name) => `test/process/${name}.test.ts`,
+  ),
   ...['engine-kills', 'engine-speed', 'comparison'].map((name) => `test/engine/${name}.test.ts`),
 ]
 

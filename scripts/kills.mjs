@@ -13,6 +13,10 @@
  *       lets a million messages wait beside ten of another tenant
  *   npm run kills -- --entities 100000
  *       kills one of three nodes that run so many entities, and calls all of them
+ *   npm run kills -- --timers 1000000
+ *       sets so many timers of entities, kills all nodes twice, and checks that each timer fires once and not early
+ *   npm run kills -- --cron --minutes 10
+ *       kills leaders of five simulated nodes while a schedule fires each second
  *   npm run kills -- --races 1000
  *       lets five simulated programs race for a name so many times, while one node is cut off
  *   npm run kills -- --steps 1000
@@ -42,6 +46,8 @@ const values = readOptions(import.meta.url, {
   seconds: { type: 'string', default: '60' },
   crowd: { type: 'string' },
   entities: { type: 'string' },
+  timers: { type: 'string' },
+  cron: { type: 'boolean', default: false },
   races: { type: 'string' },
   steps: { type: 'string' },
   console: { type: 'string' },
@@ -57,6 +63,7 @@ demand('messages', /^[1-9]\d{0,7}$/)
 demand('seconds', /^[1-9]\d{0,3}$/)
 demand('crowd', /^[1-9]\d{0,7}$/)
 demand('entities', /^[1-9]\d{0,6}$/)
+demand('timers', /^[1-9]\d{0,6}$/)
 demand('console', /^[1-9]\d{0,4}$/)
 demand('races', /^[1-9]\d{0,4}$/)
 demand('steps', /^[1-9]\d{0,4}$/)
@@ -78,6 +85,8 @@ function campaign() {
   if (values.crowd !== undefined) return ['process/fairness', '', { CROWD: values.crowd }]
   if (values.mishaps !== undefined) return ['process/mishaps', '', { MISHAPS: values.mishaps }]
   if (values.entities !== undefined) return ['process/entity-kill', '', { ENTITIES: values.entities }]
+  if (values.timers !== undefined) return ['process/entity-timers', '', { TIMERS: values.timers }]
+  if (values.cron) return ['simulation/due', 'a cron schedule', { CRON_MINUTES: values.minutes }]
   if (values.races !== undefined) return ['simulation/name-race', '', { RACES: values.races }]
   if (values.steps !== undefined) return ['simulation/atomic', '', { KILLED_STEPS: values.steps }]
   if (values.console !== undefined) return ['browser/speed', '', { CONSOLE_QUEUES: values.console }]
@@ -94,7 +103,7 @@ function historyFile() {
 }
 
 /**
- * @param {'kills' | 'mishaps' | 'minutes' | 'messages' | 'seconds' | 'crowd' | 'entities' | 'races' | 'steps' | 'console'} option
+ * @param {'kills' | 'mishaps' | 'minutes' | 'messages' | 'seconds' | 'crowd' | 'entities' | 'timers' | 'races' | 'steps' | 'console'} option
  * @param {RegExp} pattern
  */
 function demand(option, pattern) {

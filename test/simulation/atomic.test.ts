@@ -166,7 +166,8 @@ test('a handler of an entity changes its state, maps, queues and timers together
     await scene.settled(troupe.entities(cart).delete(id))
     // A deletion leaves a message in the queue of timers, which removes the record later.
     await scene.pass(100)
-    for (const queue of [letters, cart.timers]) await scene.settled(troupe.queue<unknown, never>(queue).purge('all'))
+    await scene.settled(troupe.queue(cart.timers).purge('all'))
+    await scene.settled(troupe.queue(letters).purge('all'))
   }
   scene.close()
   expect(Math.min(ends.all, ends.none)).toBeGreaterThan(ENTITY_KILLS / 5)

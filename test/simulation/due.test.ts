@@ -5,6 +5,8 @@ import { Scene } from './scene.ts'
 
 const jobs = defineQueue<string>('jobs')
 const HOUR = 3_600_000
+/** The virtual time in which leaders are killed; `npm run kills -- --cron --minutes N` sets it. */
+const CRON_MS = Number(process.env.CRON_MINUTES ?? 4.5) * 60_000
 
 /** Sends a message with a delay and runs `meanwhile`. Returns how late the message was delivered. */
 async function lateness(scene: Scene, delay: number, meanwhile: (troupe: Troupe) => Promise<void>): Promise<number> {
@@ -105,15 +107,13 @@ test('a cron schedule fires once for each second, or lists it as missed, while l
     await scene.pass(1000)
     return looked
   }
-  for (let minute = 0; minute < 5; minute++) {
-    for (let kill = 0; kill < 3; kill++) {
-      await scene.pass(12_000)
-      const { leader } = scene
-      cluster.crash(leader)
-      await scene.pass(5000)
-      cluster.restart(leader)
-      await look()
-    }
+  for (const end = scene.now + CRON_MS; scene.now < end; ) {
+    await scene.pass(12_000)
+    const { leader } = scene
+    cluster.crash(leader)
+    await scene.pass(5000)
+    cluster.restart(leader)
+    await look()
   }
   // Without a leader for some seconds, several firings are missed.
   for (const node of cluster.nodes) cluster.crash(node)
@@ -126,7 +126,7 @@ test('a cron schedule fires once for each second, or lists it as missed, while l
   expect(Math.max(...[...fired.values()].map((ids) => ids.size))).toBe(1)
   const [first = 0] = times
   const last = times.at(-1) ?? 0
-  expect(last - first).toBeGreaterThan(260_000)
+  expect(last - first).toBeGreaterThan(CRON_MS - 10_000)
   const all = [...times, ...missed].filter((time) => time >= first && time <= last).sort((a, b) => a - b)
   expect(all).toEqual(Array.from({ length: (last - first) / 1000 + 1 }, (_, at) => first + at * 1000))
   expect(missed.size).toBe(missedCount)

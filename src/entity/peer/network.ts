@@ -38,7 +38,9 @@ export interface Resident {
   announce(program: OtherProgram): void
 }
 
-export interface OutgoingCall extends Sent, Pick<Request, 'id' | 'handler' | 'callers' | 'due' | 'order' | 'trace' | 'isRepeat'> {
+export interface OutgoingCall
+  extends Sent,
+    Pick<Request, 'id' | 'handler' | 'callers' | 'due' | 'order' | 'trace' | 'isRepeat'> {
   readonly encodedInput: Uint8Array
   /** The number of the call; 0 until something needs it. */
   number: number

@@ -35,7 +35,8 @@ const ORDERS: Readonly<Record<number, Order>> = { [KIND.repair]: 'repair', [KIND
  * The format of a call: `[kind u8, number u53, oldest u53, left f64, definition text, id text, handler text, callers
  * u16, (caller text) …, trace blob, (timer text, number u53, skipped u8)?, input]`
  */
-export interface CallSignal extends Pick<Request, 'id' | 'handler' | 'callers' | 'due' | 'order' | 'trace' | 'isRepeat'> {
+export interface CallSignal
+  extends Pick<Request, 'id' | 'handler' | 'callers' | 'due' | 'order' | 'trace' | 'isRepeat'> {
   /** The number of the call in its program. A call that is sent again keeps its number. */
   readonly number: number
   /** The lowest number of the caller's calls without an answer. */

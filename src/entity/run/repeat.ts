@@ -44,7 +44,8 @@ export function answerAgain(request: Request, calls: readonly StoredCall[]): boo
   if (origin === undefined) return false
   const { program, number } = origin
   const earlier = calls.find((call) => call.number === number && call.program === program && !isSummary(call))
-  const isCovered = request.isRepeat && calls.some((call) => isSummary(call) && call.program === program && call.number >= number)
+  const isCovered =
+    request.isRepeat && calls.some((call) => isSummary(call) && call.program === program && call.number >= number)
   if (earlier === undefined && !isCovered) return false
   if (earlier !== undefined && earlier.reply.length > 0) request.answer(earlier.reply)
   else request.reject(lostReply(earlier === undefined ? 'may have been' : 'was'))

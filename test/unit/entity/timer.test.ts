@@ -110,6 +110,40 @@ describe('a timer of an entity', () => {
     }
   })
 
+  test('the failed attempts of a timer can be read while it waits for the next one', async () => {
+    const world = openWorld()
+    const alarm = alarmIn(world)
+    const troupe = world.open(alarm)
+    await world.until(troupe.entity(alarm, 'a').setBroken())
+    await world.pass(MINUTE + 1500)
+    const error = { message: 'no battery' }
+    expect(await allOf(troupe.queue(alarm.timers).peek({ state: 'delayed' }))).toMatchObject([
+      { key: 'a', value: { timer: 'broken' }, attempts: 2, firstError: error, lastError: error },
+    ])
+  })
+
+  test('a program handles 64 due timers at once, and other calls do not wait for the rest', async () => {
+    const { open, until, pass, sleep } = openWorld()
+    let begun = 0
+    const slow = defineEntity('slow', {
+      state: () => 0,
+      handlers: {
+        set: (self) => self.setTimer('ring', { delay: 1000 }),
+        ring: async () => {
+          begun++
+          await sleep(1000)
+        },
+        count: (self) => ++self.state,
+      },
+    })
+    const troupe = open(slow)
+    await until(Promise.all(Array.from({ length: 100 }, (_, at) => troupe.entity(slow, `id-${at}`).set())))
+    await pass(1500)
+    expect([await until(troupe.entity(slow, 'other').count()), begun]).toEqual([1, 64])
+    await pass(1000)
+    expect(begun).toBe(100)
+  })
+
   test('a timer whose handler was renamed becomes a dead letter that names the handler', async () => {
     const world = openWorld()
     const alarm = alarmIn(world)

@@ -1,0 +1,135 @@
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { afterAll, expect, test } from 'vitest'
+import { defineEntity, open, type Troupe } from '../../src/index.ts'
+import { endAll, freePorts, OsProcess, root } from './os-process.ts'
+
+/** The timers of each entity. */
+const EACH = 10
+/** The number of entities; `npm run kills -- --timers N` sets it. */
+const ENTITIES = Math.ceil(Number(process.env.TIMERS ?? 5000) / EACH)
+const TIMERS = ENTITIES * EACH
+const NAMES = ['n1', 'n2', 'n3']
+/** The time for setting all timers, after which the first one is due. */
+const LEAD_MS = 10_000 + TIMERS / 4
+/** The distance between the timers of an entity. All but the last one become due while the cluster is down. */
+const STEP_MS = 100
+/** The last timer of each entity is due this much later, when the cluster runs again. */
+const LAST_MS = 20_000 + TIMERS / 4
+const YEAR_MS = 365 * 86_400_000
+/** Each program takes 64 timers at once. The timers of the programs of both kills stay leased for a while. */
+const MOST_LEASED = 3 * NAMES.length * 64
+const PATIENT = { timeout: 180_000 + TIMERS }
+
+/** Clients need only the name and the types of this entity. The nodes run it: see `alarm-node.mjs`. */
+const alarm = defineEntity('alarm', {
+  state: () => ({ rings: [] as number[], early: 0 }),
+  handlers: { set: (_self, _times: readonly number[]): void => {} },
+  queries: { get: (self) => self.state },
+})
+
+const directory = mkdtempSync(join(tmpdir(), 'troupe-timers-'))
+afterAll(async () => {
+  await endAll()
+  rmSync(directory, { recursive: true, force: true })
+})
+
+async function start(addresses: readonly string[]): Promise<void> {
+  const script = join(root, 'test/process/alarm-node.mjs')
+  const nodes = NAMES.map(
+    (name) => new OsProcess(process.execPath, [script, name, join(directory, name), addresses.join(',')]),
+  )
+  await Promise.all(nodes.map((node) => node.says('runs entities', PATIENT.timeout)))
+}
+
+async function callEach(call: (id: string) => Promise<void>): Promise<void> {
+  let next = 0
+  const work = async (): Promise<void> => {
+    while (next < ENTITIES) await call(`id-${next++}`)
+  }
+  await Promise.all(Array.from({ length: 128 }, work))
+}
+
+/** Watches the queue of timers while the cluster catches up, and makes an ordinary call at each look. */
+class CatchUp {
+  mostLeased = 0
+  slowestCallMs = 0
+  /** The calls that were answered although due timers still waited after them. */
+  overtaking = 0
+  readonly #troupe: Troupe
+  #calls = 0
+
+  constructor(troupe: Troupe) {
+    this.#troupe = troupe
+  }
+
+  async untilLeft(most: number): Promise<void> {
+    for (let isFirst = true; ; isFirst = false) {
+      const began = performance.now()
+      await this.#troupe
+        .entity(alarm, `other-${this.#calls++}`)
+        .with(PATIENT)
+        .set([])
+      // The first call waits for the start of the cluster.
+      if (!isFirst) this.slowestCallMs = Math.max(this.slowestCallMs, Math.round(performance.now() - began))
+      const { waiting, delayed, leased, dead } = await this.#troupe.queue(alarm.timers).stats(PATIENT)
+      expect(dead).toBe(0)
+      if (waiting > 0) this.overtaking++
+      this.mostLeased = Math.max(this.mostLeased, leased)
+      if (waiting + delayed + leased <= most) return
+      await sleep(250)
+    }
+  }
+}
+
+test(
+  `each of ${TIMERS} timers fires once and not early, although all nodes are killed before they are due and while they catch up`,
+  async () => {
+    const addresses = (await freePorts(NAMES.length)).map((port) => `127.0.0.1:${port}`)
+    await start(addresses)
+    const troupe = await open({ connect: addresses })
+    const distant = troupe.entity(alarm, 'distant').with(PATIENT)
+    await distant.set([Date.now() + YEAR_MS])
+    // On a slow machine, timers become due before all are set. The pause keeps them until the kill.
+    await troupe.queue(alarm.timers).pause(PATIENT)
+    const began = Date.now()
+    const overdue = Array.from({ length: EACH - 1 }, (_, timer) => began + LEAD_MS + timer * STEP_MS)
+    await callEach((id) =>
+      troupe
+        .entity(alarm, id)
+        .with(PATIENT)
+        .set([...overdue, began + LEAD_MS + LAST_MS]),
+    )
+    const setMs = Date.now() - began
+    const { delayed } = await troupe.queue(alarm.timers).stats(PATIENT)
+    await troupe.queue(alarm.timers).resume(PATIENT)
+    await endAll()
+    await sleep(Math.max(0, began + LEAD_MS + EACH * STEP_MS - Date.now()))
+
+    const restarted = Date.now()
+    const catchUp = new CatchUp(troupe)
+    await start(addresses)
+    await catchUp.untilLeft(TIMERS / 2)
+    await endAll()
+    await start(addresses)
+    await catchUp.untilLeft(1)
+    const firedMs = Date.now() - restarted
+
+    const faults = { never: 0, twice: 0, early: 0 }
+    await callEach(async (id) => {
+      const { rings, early } = await troupe.entity(alarm, id).with(PATIENT).get()
+      faults.never += EACH - rings.filter((count) => count > 0).length
+      faults.twice += rings.filter((count) => count > 1).length
+      faults.early += early
+    })
+    expect(await distant.get()).toEqual({ rings: [0], early: 0 })
+    await troupe.close()
+    console.log(JSON.stringify({ timers: TIMERS, notDueAtKill: delayed - 1, setMs, firedMs, ...faults, ...catchUp }))
+    expect(faults).toEqual({ never: 0, twice: 0, early: 0 })
+    expect(catchUp.mostLeased).toBeLessThanOrEqual(MOST_LEASED)
+    expect(catchUp.overtaking).toBeGreaterThan(0)
+  },
+  10 * PATIENT.timeout,
+)
