@@ -11,6 +11,7 @@ const COUNT = Number(process.env.ENTITIES ?? 2000)
 /** Calls under way at a time while the entities are created. */
 const INFLIGHT = 2000
 const PATIENCE_MS = 120_000 + 10 * COUNT
+const PATIENT = { timeout: PATIENCE_MS }
 /** The limit is strict only in the campaign, which has a machine without other load. */
 const MOST_MS = process.env.ENTITIES === undefined ? PATIENCE_MS : 3000
 
@@ -46,7 +47,7 @@ async function callEach(
 
 async function nodesOf(troupe: Troupe): Promise<readonly string[]> {
   const found = new Set<string>()
-  for (let at = 0; at < 100; at++) found.add((await troupe.entity(counter, `id-${at}`).get()).node)
+  for (let at = 0; at < 100; at++) found.add((await troupe.entity(counter, `id-${at}`).with(PATIENT).get()).node)
   return [...found].sort()
 }
 
@@ -60,11 +61,10 @@ test(
     )
     await Promise.all(nodes.map((node) => node.says('runs entities')))
     const troupe = await open({ connect: addresses })
-    const patient = { timeout: PATIENCE_MS }
     await until(async () => (await nodesOf(troupe)).length === 3)
     const refused = await callEach(
       INFLIGHT,
-      async (id, at) => (await troupe.entity(counter, id).with(patient).add(at)) === at,
+      async (id, at) => (await troupe.entity(counter, id).with(PATIENT).add(at)) === at,
     )
     expect(refused).toEqual([])
 
@@ -72,7 +72,7 @@ test(
     const killedAt = performance.now()
     const times: number[] = []
     const wrong = await callEach(COUNT, async (id, at) => {
-      const { n } = await troupe.entity(counter, id).with(patient).get()
+      const { n } = await troupe.entity(counter, id).with(PATIENT).get()
       times.push(performance.now() - killedAt)
       return n === at
     })
