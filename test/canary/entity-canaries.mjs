@@ -6,9 +6,9 @@ const TIMERS = 'test/unit/entity/timer.test.ts'
 export const ENTITY_CANARIES = [
   {
     name: 'run the call of an entity again that was carried out',
-    file: 'entity/run/instance.js',
-    find: 'const earlier = record.calls.find(',
-    replace: 'const earlier = [].find(',
+    file: 'entity/run/task.js',
+    find: 'answerAgain(request, record.calls)',
+    replace: 'false',
     suite: 'test/unit/entity/programs.test.ts',
   },
   {
@@ -56,7 +56,7 @@ export const ENTITY_CANARIES = [
   {
     name: 'leave the timers of a deleted entity in their queue',
     file: 'entity/run/run.js',
-    find: 'for (const timer of this.timers)\n            this.clearTimer(timer);',
+    find: 'for (const timer of timers)\n            this.clearTimer(timer);',
     replace: '',
     suite: TIMERS,
   },

@@ -108,9 +108,8 @@ export class Realm implements Route, Caller, Resident {
     if (call.shard === NO_SHARD) call.shard = this.#shardOf?.(call.id) ?? NO_SHARD
     const { shard } = call
     const territory = this.#ownership?.territories[shard]
-    if (territory?.isOpen === true) {
-      call.isPlaced = true
-      territory.add(call)
+    if (territory?.takes(call) === true) {
+      if (call.mayRun()) territory.add(call)
       return
     }
     const owner = this.#realm.network.directory.ownerOf(this.#definition.name, shard)
@@ -119,7 +118,11 @@ export class Realm implements Route, Caller, Resident {
   }
 
   seek(call: EntityCall): void {
-    const { clock } = this.#realm.parts
+    const { clock, closed } = this.#realm.parts
+    if (closed.aborted) {
+      call.reject(closed.reason)
+      return
+    }
     if (call.due !== undefined && clock.now() - (call.deadline - call.timeout) > TIMER_SEEK_MS) {
       call.reject(unreachable(this.entity))
       return
@@ -162,7 +165,7 @@ export class Realm implements Route, Caller, Resident {
 
   receive(call: Request): void {
     const territory = this.#ownership?.territories[this.#shardOf?.(call.id) ?? -1]
-    if (territory?.isOpen === true) territory.add(call)
+    if (territory?.takes(call) === true) territory.add(call)
     else call.moved()
   }
 
@@ -204,6 +207,13 @@ export class Realm implements Route, Caller, Resident {
     this.#sweeping?.cancel()
     this.#seeking?.cancel()
     for (const waiting of this.#waiting.values()) for (const call of waiting) call.reject(reason)
+    for (const program of this.#realm.network.programs) this.#recall(program, () => true)
+  }
+
+  /** Sends calls again whose answer this program can no longer expect from another program. */
+  #recall({ sent }: OtherProgram, isMeant: (call: EntityCall) => boolean): void {
+    for (const [number, call] of sent)
+      if (call instanceof EntityCall && call.isOf(this) && isMeant(call) && sent.delete(number)) call.lost()
   }
 
   joined(program: string, { version, handlers }: Offer): void {
@@ -218,12 +228,7 @@ export class Realm implements Route, Caller, Resident {
     const { directory, programs } = this.#realm.network
     const owner = directory.ownerOf(this.#definition.name, shard)?.program
     this.#ownership?.moved(shard, owner?.id ?? this.#realm.network.id)
-    for (const { sent } of [...programs].filter((program) => program !== owner)) {
-      for (const [number, call] of sent) {
-        const isOfShard = call instanceof EntityCall && call.isOf(this) && call.shard === shard
-        if (isOfShard && sent.delete(number)) call.lost()
-      }
-    }
+    for (const program of programs) if (program !== owner) this.#recall(program, (call) => call.shard === shard)
     this.#resend(shard)
   }
 
@@ -276,7 +281,7 @@ export class Realm implements Route, Caller, Resident {
 
   /** Whether a program that runs the shard is known. */
   #isOwned(shard: number): boolean {
-    const isHere = this.#ownership?.territories[shard]?.isOpen === true
+    const isHere = this.#ownership?.territories[shard]?.isHeld === true
     return isHere || this.#realm.network.directory.ownerOf(this.entity, shard) !== undefined
   }
 

@@ -5,7 +5,7 @@ import type { ValueCodec } from '../../base/codec.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { Ring } from '../../base/ring.ts'
 import type { Millis } from '../../base/time.ts'
-import { AGAIN_MS, isPromise, pause, retryOutages, type WaitingParts } from '../../data/waiting.ts'
+import { AGAIN_MS, isPromise, pause, type WaitingParts } from '../../data/waiting.ts'
 import type { CompleteDriver } from '../../driver/contract/complete.ts'
 import type { TransactionEffect } from '../../driver/contract.ts'
 import { tracedEffects } from '../../message/settlement-trace.ts'
@@ -13,13 +13,18 @@ import type { EntityDefinition } from '../definition/entity.ts'
 import { copyTree, freeze } from '../state/frozen.ts'
 import { readState, withEvents } from '../state/journal.ts'
 import { type EntityRecord, isPresent, isStored, type StoredCall } from '../state/record.ts'
-import { loadEntity, loadUnread, nothingStored, type StoredEntity, storing } from '../state/stored.ts'
+import { isUnreadable, loadEntity, loadUnread, nothingStored, type StoredEntity, storing } from '../state/stored.ts'
+import { synchronous } from '../state/synchronous.ts'
+import { cleanupOf, isCleanup } from './cleanup.ts'
 import { cycleError, cycleOf } from './cycle.ts'
 import type { GroupCommit } from './group-commit.ts'
-import { answerAgain, copyFor, pass, storedCall } from './reply.ts'
+import { failureOf } from './outcome.ts'
+import { storedCall, withCall } from './repeat.ts'
+import { copyFor, pass } from './reply.ts'
 import type { Request } from './request.ts'
 import { type Before, EntityRun, type RunParts } from './run.ts'
-import { traceRun } from './trace.ts'
+import { callable, taskOf, unknownHandler } from './task.ts'
+import { type Failure, traceRun } from './trace.ts'
 
 /** How many calls may wait for one entity. */
 const WAITING_LIMIT = 10_000
@@ -40,8 +45,8 @@ export interface Ground {
   readonly commits: GroupCommit
   /** Whether this program certainly still has the lock, so that no other one runs the entity. */
   readonly isHeld: boolean
-  /** Whether handlers may begin in this shard. */
-  readonly isOpen: boolean
+  /** Whether the handler of this request may begin in this shard. */
+  takes(request: Request): boolean
   /** Called when a commit was refused, because another program runs the entity. */
   lose(): void
   /** Returns the stored calls whose callers may still send them again. */
@@ -58,11 +63,6 @@ interface Quarantine {
   readonly error: unknown
   readonly until: Millis
   readonly pause: Millis
-}
-
-interface Task {
-  readonly handler: Callable
-  readonly input: readonly unknown[]
 }
 
 /** A state that is decoded and read-only. */
@@ -89,6 +89,8 @@ export class Instance implements Before {
   run: EntityRun | undefined
   readonly #ground: Ground
   #stored: StoredEntity | undefined
+  /** The entity without its unreadable state, while it is repaired or deleted. Queries never see it. */
+  #unread: StoredEntity | undefined
   #loading: Promise<StoredEntity> | undefined
   /** The committed state; undefined until somebody needs it. */
   #view: View | undefined
@@ -96,6 +98,8 @@ export class Instance implements Before {
   #forgotten = 0
   #initial: Uint8Array | undefined
   #waiting: Ring<Request> | undefined
+  /** The commit under way, if it has effects that others can see before its answer arrives here. */
+  #emitting: Promise<unknown> | undefined
   #isBusy = false
   #quarantine: Quarantine | undefined
 
@@ -107,7 +111,7 @@ export class Instance implements Before {
 
   /** Whether the entity can be unloaded without losing anything. */
   get isIdle(): boolean {
-    return !this.#isBusy && this.#loading === undefined && this.#quarantine === undefined
+    return !this.#isBusy && this.#loading === undefined
   }
 
   add(request: Request): void {
@@ -144,6 +148,7 @@ export class Instance implements Before {
     this.#forgotten++
     this.#loading = undefined
     this.#stored = undefined
+    this.#unread = undefined
     this.#view = undefined
     this.#quarantine = undefined
   }
@@ -162,7 +167,7 @@ export class Instance implements Before {
     return this.#ground.parts.tracer?.isOn === true
   }
 
-  #traced(request: Request, work: () => Promise<unknown>): Promise<void> {
+  #traced(request: Request, work: () => Promise<Failure | undefined>): Promise<void> {
     return traceRun(this.#ground.parts.tracer, this.definition.name, request, work)
   }
 
@@ -170,9 +175,10 @@ export class Instance implements Before {
    * Runs a query on the committed state. The query does not wait for handlers. Resolves with the error if the query
    * fails.
    */
-  async #answer(request: Request): Promise<unknown> {
+  async #answer(request: Request): Promise<Failure | undefined> {
     const { definition, parts } = this.#ground
     try {
+      if (this.#emitting !== undefined) await this.#emitting
       const stored = this.#stored ?? (await this.#loaded(request))
       if (stored === undefined) {
         request.moved()
@@ -181,31 +187,32 @@ export class Instance implements Before {
       const { record } = stored
       const view = { id: this.id, state: this.#viewOf(record).state }
       const result = callable(definition.queries[request.handler])(view, ...request.input)
-      const reply = copyFor(request, result, parts.codec)
+      const reply = copyFor(request, synchronous(result, 'a query', definition.name), parts.codec)
       if (this.#ground.isHeld) pass(request, reply)
       else request.moved()
       return undefined
     } catch (error) {
       this.#refuse(request, error)
-      return error
+      return { error }
     }
   }
 
   /** Runs a handler, and commits its changes. Resolves with the error if that fails. */
-  async #serve(request: Request): Promise<unknown> {
+  async #serve(request: Request): Promise<Failure | undefined> {
     const { clock, handlers } = this.#ground.parts
     const { name } = this.#ground.definition
     let run: EntityRun | undefined
     let began: Millis | undefined
     try {
       const stored = this.#stored ?? (await this.#loaded(request))
-      if (stored === undefined || !this.#ground.isOpen) {
+      if (stored === undefined || !this.#ground.takes(request)) {
         request.moved()
         return undefined
       }
       // The caller may have given up while the entity was loaded.
       if (request.isOver) return undefined
-      const task = this.#taskOf(request, stored.record)
+      if (isCleanup(request.due, stored.record)) return await this.#cleanUp(request)
+      const task = taskOf(request, stored.record, this.definition, this.#ground.parts.codec)
       if (task === undefined) return undefined
       run = new EntityRun(this.#ground.parts, this, request)
       this.run = run
@@ -219,49 +226,38 @@ export class Instance implements Before {
       const reply = copyFor(request, result, this.#ground.parts.codec)
       const emitted = run.hasEffects ? tracedEffects(this.#ground.parts.tracer, await run.effects()) : NO_EFFECTS
       const change = this.#change(run, emitted, storedCall(request, reply))
-      if (change === undefined ? this.#ground.isHeld : await this.#commit(change, request)) pass(request, reply)
+      const committed = change && this.#commit(change, request)
+      if (emitted.length > 0) this.#emitting = committed?.catch(() => {})
+      if (committed === undefined ? this.#ground.isHeld : await committed) pass(request, reply)
       else request.moved()
       return undefined
     } catch (error) {
       if (began !== undefined) handlers?.ended('entity', name, clock.now() - began, true)
-      this.#refuse(request, error)
-      return error
+      // A handler that fails after the loss of the shard was told to stop, so the next program runs it again.
+      if (began !== undefined && !this.#ground.isHeld) request.moved()
+      else this.#refuse(request, error)
+      return { error }
     } finally {
       run?.end()
       this.run = undefined
+      this.#emitting = undefined
+      if (this.#unread !== undefined) this.forget()
     }
+  }
+
+  /** Removes the record that a deletion has left. */
+  async #cleanUp(request: Request): Promise<undefined> {
+    if (await this.#commit(this.#changeTo({ ...this.#record, calls: [] }), request)) request.resolve(undefined)
+    else request.moved()
+    return undefined
   }
 
   /** Rejects a request, or passes it on to a program with a newer definition, which may be able to handle it. */
   #refuse(request: Request, error: unknown): void {
-    if (isTroupeError(error, 'VERSION_SKEW') && this.#ground.yields()) request.moved()
+    const isSkew = isTroupeError(error, 'VERSION_SKEW')
+    const handler = isSkew ? error.details.handler : undefined
+    if (isSkew && this.#ground.yields(typeof handler === 'string' ? handler : undefined)) request.moved()
     else request.reject(error)
-  }
-
-  /** Finds the handler of a request and its input; undefined if the request is answered already. */
-  #taskOf(request: Request, record: EntityRecord): Task | undefined {
-    const { definition, parts } = this.#ground
-    const { origin, due, handler, order } = request
-    if (origin !== undefined) {
-      const { program, number } = origin
-      const earlier = record.calls.find((call) => call.program === program && call.number === number)
-      if (earlier !== undefined) {
-        answerAgain(request, earlier)
-        return undefined
-      }
-    }
-    if (order !== undefined) return { handler: order === 'delete' ? destroy : replace, input: request.input }
-    if (due === undefined) return { handler: callable(definition.handlers[handler]), input: request.input }
-    const timer = record.timers.get(due.timer)
-    const isSkipped = due.isSkipped === true
-    // If the numbers differ, the timer was cleared, set again, or has been handled already.
-    if (timer?.number === due.number && (!isSkipped || timer.cron !== undefined))
-      return {
-        handler: isSkipped ? () => undefined : callable(definition.handlers[timer.handler]),
-        input: parts.codec.decode(timer.input) as readonly unknown[],
-      }
-    request.resolve(undefined)
-    return undefined
   }
 
   /**
@@ -277,24 +273,31 @@ export class Instance implements Before {
 
   /** Collects the effects of a run; undefined if it had none. */
   #change(run: EntityRun, emitted: readonly TransactionEffect[], call: StoredCall | undefined): Change | undefined {
-    const { definition } = this.#ground
-    const stored = this.#stored ?? nothingStored(definition)
-    const { record } = stored
+    const record = this.#record
     const { state, view } = this.#stateAfter(run, record)
     const timers = run.isDestroyed ? new Map() : run.timersAfter
     const isSame = state === record.state && timers === record.timers
     if ((isSame || (run.isDestroyed && !isPresent(record))) && emitted.length === 0) return undefined
     const present = this.#ground.unanswered(record.calls)
-    const calls = call === undefined ? present : [...present, call]
-    const next: EntityRecord = { version: record.version, state, timers, calls }
-    const { effect, bytes } = storing(stored, next, { map: definition.map, id: this.id })
-    return { effects: emitted.length === 0 ? [effect] : [...emitted, effect], bytes, record: next, view }
+    const calls = call === undefined ? present : withCall(present, call)
+    return this.#changeTo({ version: record.version, state, timers, calls }, emitted, view)
+  }
+
+  #changeTo(record: EntityRecord, emitted = NO_EFFECTS, view?: View): Change {
+    const { definition, parts } = this.#ground
+    const { effect, bytes } = storing(this.#base, record, { map: definition.map, id: this.id })
+    const cleanup = cleanupOf(record, this.id, definition, parts.codec)
+    const others = cleanup === undefined ? emitted : [...emitted, cleanup]
+    return { effects: others.length === 0 ? [effect] : [...others, effect], bytes, record, view }
   }
 
   /** Returns the encoded state after the run; the same object as before if the state has not changed. */
   #stateAfter(run: EntityRun, record: EntityRecord): { readonly state: Uint8Array; readonly view: View | undefined } {
     const after = run.end()
-    if (run.isDestroyed) return { state: NOTHING, view: undefined }
+    if (run.isDestroyed) {
+      this.#initial = undefined
+      return { state: NOTHING, view: undefined }
+    }
     const former = this.#encodedState(record)
     // An entity with timers must exist, so a change of its timers stores the initial state if there is none yet.
     const unchanged = { state: run.timersAfter === record.timers ? record.state : former, view: this.#view }
@@ -329,24 +332,12 @@ export class Instance implements Before {
       // The record may have been changed, by another program or by this commit.
       if (isTroupeError(error, 'CONFLICT') || (isTroupeError(error) && error.outcome === 'unknown')) this.forget()
       if (!isTroupeError(error) || error.outcome === 'failed') throw error
-      const outcome = await this.#outcomeOf(error)
+      const failure = await failureOf(error, this.name, this.#ground.parts)
       // A query may have loaded the entity before the commit.
       this.forget()
-      if (outcome === 'committed') return true
-      throw error
+      if (failure === undefined) return true
+      throw failure
     }
-  }
-
-  /** Looks up the outcome of a commit. Until it is known, no other handler runs. */
-  async #outcomeOf(error: TroupeError): Promise<'committed' | 'unknown'> {
-    const { parts } = this.#ground
-    const { operationId } = error.details
-    if (typeof operationId !== 'string') return 'unknown'
-    const outcome = await retryOutages(parts, {}, (options) => parts.driver.outcome(operationId, options))
-    if (outcome !== 'not-committed') return outcome
-    throw new TroupeError('NO_QUORUM', `${this.name} was not changed, because the commit failed: try again`, {
-      cause: error,
-    })
   }
 
   #loaded(request: Request): Promise<StoredEntity | undefined> {
@@ -387,7 +378,7 @@ export class Instance implements Before {
           return kept
         },
         (error: unknown) => {
-          if (isTroupeError(error, 'DATA_DAMAGED', 'VERSION_SKEW')) {
+          if (forgotten === this.#forgotten && isUnreadable(error)) {
             const wait = Math.min(LONGEST_PAUSE_MS, 2 * (this.#quarantine?.pause ?? FIRST_PAUSE_MS / 2))
             this.#quarantine = { error, until: clock.now() + wait, pause: wait }
           }
@@ -435,45 +426,32 @@ export class Instance implements Before {
   }
 
   get #record(): EntityRecord {
-    return (this.#stored ?? nothingStored(this.#ground.definition)).record
+    return this.#base.record
+  }
+
+  /** The stored entity that the present run changes. */
+  get #base(): StoredEntity {
+    return this.#unread ?? this.#stored ?? nothingStored(this.#ground.definition)
   }
 
   /** Loads the entity to repair or delete it, which needs no readable state. */
   async #loadRaw(): Promise<StoredEntity> {
     const { parts, definition } = this.#ground
     this.#quarantine = undefined
-    this.#stored = await loadEntity(parts, definition, this.id, {}).catch(() => loadUnread(parts, definition, this.id))
-    return this.#stored
+    try {
+      return await this.#load()
+    } catch (error) {
+      if (!isUnreadable(error)) throw error
+    }
+    this.#unread = await loadUnread(parts, definition, this.id)
+    return this.#unread
   }
 
   /** Creates the state of an entity that does not exist, and remembers it to see whether a handler changes it. */
   #encodedState(record: EntityRecord): Uint8Array {
     if (isPresent(record)) return record.state
     const { definition, parts } = this.#ground
-    this.#initial ??= parts.codec.encode(definition.state(this.id))
+    this.#initial ??= parts.codec.encode(synchronous(definition.state(this.id), '`state`', definition.name))
     return this.#initial
   }
-}
-
-const destroy: Callable = (run) => {
-  const { exists } = run as EntityRun
-  if (exists) (run as EntityRun).destroy()
-  return exists
-}
-const replace: Callable = (run, state) => {
-  ;(run as EntityRun).replace(state)
-}
-
-type Callable = (self: unknown, ...input: readonly unknown[]) => unknown
-
-function callable(handler: unknown): Callable {
-  return handler as Callable
-}
-
-function unknownHandler(entity: string, handler: string): TroupeError {
-  return new TroupeError(
-    'VERSION_SKEW',
-    `no running program has the handler '${handler}' of entity '${entity}': upgrade the programs that run it`,
-    { details: { entity, handler } },
-  )
 }

@@ -2,13 +2,17 @@
 
 import type { ValueCodec } from '../../base/codec.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
+import { VALUE_LIMIT_BYTES } from '../../base/limit.ts'
 import type { CallOptions, Maps, Revision, TransactionEffect } from '../../driver/contract.ts'
+import { failureRecord } from '../../message/failure-record.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import { differences, LEAST_BYTES } from './difference.ts'
 import { readState } from './journal.ts'
 import { decodeRecord, type EntityRecord, encodeRecord, isPresent, isStored } from './record.ts'
 
 const NOTHING = new Uint8Array(0)
+/** Stands for a state that cannot be loaded. It differs from every encoded value. */
+const UNREAD = Uint8Array.of(255)
 
 /** An entity as it is stored. One that does not exist has revision 0 and no state. */
 export interface StoredEntity {
@@ -46,13 +50,18 @@ export async function loadEntity(
     return { revision, bytes: kept(bytes), ...upgraded(decodeRecord(bytes), definition, codec) }
   } catch (cause) {
     if (isTroupeError(cause, 'VERSION_SKEW')) throw cause
-    const reason = cause instanceof Error ? cause.message : String(cause)
+    const reason = failureRecord(cause).message
     throw new TroupeError(
       'DATA_DAMAGED',
       `entity '${definition.name}' with id '${id}' cannot be loaded (revision ${revision}): ${reason}. If \`upgrade\` or \`apply\` in its definition is missing or fails, correct the definition. Otherwise replace the state with \`troupe.entities(definition).repair\`, or delete the entity.`,
       { cause, details: { entity: definition.name, id, revision } },
     )
   }
+}
+
+/** Whether `loadEntity` has failed because of the stored state, and not because of an outage. */
+export function isUnreadable(error: unknown): boolean {
+  return isTroupeError(error, 'DATA_DAMAGED', 'VERSION_SKEW')
 }
 
 /** Reads an entity whose state cannot be loaded. The state counts as present, and callers must not decode it. */
@@ -67,15 +76,15 @@ export async function loadUnread(
   return {
     revision: found.revision,
     bytes: NOTHING,
-    record: { version, state: found.value, timers: timersOf(found.value), calls: [] },
+    record: { ...readableOf(found.value), version, state: UNREAD },
   }
 }
 
-function timersOf(bytes: Uint8Array): EntityRecord['timers'] {
+function readableOf(bytes: Uint8Array): Pick<EntityRecord, 'timers' | 'calls'> {
   try {
-    return decodeRecord(bytes).timers
+    return decodeRecord(bytes)
   } catch {
-    return new Map()
+    return { timers: new Map(), calls: [] }
   }
 }
 
@@ -85,13 +94,13 @@ function upgraded(
   codec: ValueCodec,
 ): Pick<StoredEntity, 'record' | 'loaded'> {
   const { version, name } = definition
+  if (!isPresent(record)) return { record: { ...record, version } }
   if (record.version > version)
     throw new TroupeError(
       'VERSION_SKEW',
       `a newer program has written entity '${name}' with version ${record.version}, and this program knows only version ${version}: upgrade it`,
       { details: { version: record.version } },
     )
-  if (!isPresent(record)) return { record }
   // Decode the state now, and not in a handler, to find out whether it is readable.
   const state = readState(definition, record, codec)
   if (record.version === version) return { record, loaded: { state } }
@@ -107,6 +116,11 @@ export function storing(
   const ifRevision = former.revision
   if (!isStored(record)) return { effect: { type: 'delete', map, key: id, ifRevision }, bytes: NOTHING }
   const bytes = encodeRecord(record)
+  if (bytes.length > VALUE_LIMIT_BYTES)
+    throw new TroupeError(
+      'TOO_LARGE',
+      `the state, timers and recent replies of entity '${id}' must have at most ${VALUE_LIMIT_BYTES} bytes together, got ${bytes.length}: divide them among several entities`,
+    )
   const hunks = differences(former.bytes, bytes)
   return { effect: { type: 'set', map, key: id, value: bytes, ifRevision, hunks }, bytes: kept(bytes) }
 }
