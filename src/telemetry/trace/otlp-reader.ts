@@ -48,7 +48,9 @@ function readSpan(span: Loose, resource: SpanRecord['attributes']): SpanRecord |
   const [start, end] = [span.startTimeUnixNano, span.endTimeUnixNano].map(text)
   if (!TRACE_ID.test(traceId ?? '') || !SPAN_ID.test(spanId ?? '')) return undefined
   if (!NANOSECONDS.test(start ?? '') || !NANOSECONDS.test(end ?? '')) return undefined
-  const links = list(span.links).map((link) => ({ traceId: idOf(link.traceId), spanId: idOf(link.spanId) }))
+  const links = list(span.links)
+    .map((link) => ({ traceId: idOf(link.traceId), spanId: idOf(link.spanId) }))
+    .filter((link) => TRACE_ID.test(link.traceId) && SPAN_ID.test(link.spanId))
   const instance = resource['service.instance.id']
   return {
     traceId: traceId ?? '',

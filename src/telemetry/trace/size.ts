@@ -10,15 +10,16 @@ const MAX_LINKS = 32
 /** About how much memory V8 needs for a span without attributes, and for an attribute or a link without its text. */
 const SPAN_BYTES = 400
 const ITEM_BYTES = 48
-const LINK_BYTES = 160
+const LINK_BYTES = 112
 
 /** Returns the span itself if it is within the limits, otherwise a shorter copy. */
 export function limitSpan(span: SpanRecord): SpanRecord {
-  const { name, service, links } = span
+  const { name, service, instance, links } = span
   const entries = Object.entries(span.attributes)
   const isSmall =
     name.length <= MAX_TEXT &&
     service.length <= MAX_TEXT &&
+    (instance?.length ?? 0) <= MAX_TEXT &&
     entries.length <= MAX_ATTRIBUTES &&
     (links?.length ?? 0) <= MAX_LINKS &&
     entries.every(([key, value]) => key.length <= MAX_TEXT && (typeof value !== 'string' || value.length <= MAX_TEXT))
@@ -28,14 +29,17 @@ export function limitSpan(span: SpanRecord): SpanRecord {
     ...span,
     name: cut(name),
     service: cut(service),
+    ...(instance !== undefined && { instance: cut(instance) }),
     attributes: Object.fromEntries(attributes) as SpanRecord['attributes'],
     ...(links !== undefined && { links: links.slice(0, MAX_LINKS) }),
   }
 }
 
-export function spanBytes({ name, service, attributes, links }: SpanRecord): number {
-  let bytes = SPAN_BYTES + name.length + service.length + (links?.length ?? 0) * LINK_BYTES
-  for (const value of Object.values(attributes)) bytes += ITEM_BYTES + (typeof value === 'string' ? value.length : 0)
+export function spanBytes({ name, service, instance = '', attributes, links = [] }: SpanRecord): number {
+  let bytes = SPAN_BYTES + name.length + service.length + instance.length
+  for (const { traceId, spanId } of links) bytes += LINK_BYTES + traceId.length + spanId.length
+  for (const [key, value] of Object.entries(attributes))
+    bytes += ITEM_BYTES + key.length + (typeof value === 'string' ? value.length : 0)
   return bytes
 }
 

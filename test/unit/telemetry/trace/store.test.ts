@@ -124,3 +124,17 @@ test('a sample of 1 % of the traces has every trace with a failure, and 1 % of t
   expect(traces.size - failed.length).toBeGreaterThan(25)
   expect(traces.size - failed.length).toBeLessThan(75)
 })
+
+test.each([
+  ['instance', { instance: 'x'.repeat(1_000_000) }],
+  ['links', { links: [{ traceId: 'x'.repeat(1_000_000), spanId: '1' }] }],
+  [
+    'names of attributes',
+    { attributes: Object.fromEntries(Array.from({ length: 64 }, (_, at) => [`${at}`.padEnd(990), 1])) },
+  ],
+])('the store of traces cuts or counts the %s of a span', (_, large) => {
+  const store = new TraceStore()
+  const added = { ...span(), ...large }
+  store.add([added])
+  expect(JSON.stringify(store.trace(added.traceId)).length).toBeLessThan(2 * store.bytes)
+})
