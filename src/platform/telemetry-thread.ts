@@ -10,6 +10,7 @@ import { formatAddress } from '../runtime/address.ts'
 import type { HealthAnswer } from '../server/answer.ts'
 import { type ApiPorts, answerRequest } from '../server/server.ts'
 import { openServices, type ServerPorts, type Services } from '../server/services.ts'
+import { watchWorkers } from '../server/silent-workers.ts'
 import { allocateMeters } from '../telemetry/metric/memory.ts'
 import { Meters } from '../telemetry/metric/meters.ts'
 import { CredentialFiles } from './network/credentials.ts'
@@ -57,7 +58,7 @@ let health: HealthAnswer = { state: 'starting' }
 let services: Services | undefined
 let connected: Client | undefined
 let metricExport: MetricExport | undefined
-let stopRecording: () => void = () => {}
+let stopWatching: () => void = () => {}
 
 let tokens = signer(data.key)
 credentials.onChange(() => {
@@ -132,7 +133,13 @@ async function serve(client: Client): Promise<void> {
   connected = client
   if (data.otlp !== undefined) metricExport = exportMetrics(data.otlp, client.metrics)
   const { series, stop } = recordSeries(client.metrics, ports)
-  stopRecording = stop
+  const warnOfWorkers = (message: string, code: string): void =>
+    tell({ type: 'warning', module: 'queue', message, code })
+  const stopReviews = watchWorkers(client.troupe, { ...ports, warn: warnOfWorkers })
+  stopWatching = () => {
+    stop()
+    stopReviews()
+  }
   if (client.isClient) health = { state: 'ready' }
   try {
     services = await openServices(ports, { ...client, health: presentHealth, series, store: traces.store })
@@ -162,7 +169,7 @@ function exportMetrics(otlp: string, metrics: Client['metrics']): MetricExport {
 }
 
 async function close(): Promise<void> {
-  stopRecording()
+  stopWatching()
   isClosing = true
   credentials.close()
   await Promise.all([server?.close(), traces.close(), metricExport?.close()])

@@ -48,7 +48,7 @@ function loopProblems(events: readonly LogEvent[]): readonly Found[] {
   return Array.from(messages, (message): Found => ({ code: 'EVENT_LOOP_BLOCKED', severity: 'warning', message }))
 }
 
-function queueProblems(queues: readonly NamedQueueStats[]): readonly Found[] {
+export function queueProblems(queues: readonly NamedQueueStats[]): readonly Found[] {
   const stuck = queues.filter((queue) => !queue.isPaused && queue.waiting > 0 && queue.oldestWaitingMs > WAITING_MS)
   const idle = stuck.filter(({ consumers }) => consumers.length === 0)
   const silent = stuck.filter(({ consumers }) => isSilent(consumers))

@@ -49,7 +49,7 @@ export type FromTelemetry =
   | { readonly type: 'probed' }
   | {
       readonly type: 'warning'
-      readonly module: 'http' | 'traces' | 'metrics'
+      readonly module: 'http' | 'traces' | 'metrics' | 'queue'
       readonly message: string
       readonly code: string
     }
