@@ -1,4 +1,4 @@
-/** Which node leads which shard, and which nodes have a replica. */
+/** Which node leads which shard, which nodes have a replica, and which replicas are moving. */
 
 import type { VNode } from 'preact'
 import type { ClusterAnswer } from '../../src/server/answer.ts'
@@ -44,8 +44,29 @@ export function Shards({ nodes, groups }: Pick<ClusterAnswer, 'nodes' | 'groups'
           </span>
         ))}
       </p>
+      <Moves groups={groups} />
     </div>
   )
+}
+
+function Moves({ groups }: Pick<ClusterAnswer, 'groups'>): VNode | null {
+  const moves = groups.flatMap(movesOf)
+  if (moves.length === 0) return null
+  return (
+    <ul class="note" aria-label="Moves">
+      {moves.map((move) => (
+        <li key={move}>{move}</li>
+      ))}
+    </ul>
+  )
+}
+
+function movesOf({ shard, move, copies }: Group): readonly string[] {
+  const copying = copies === undefined ? [] : [`Shard ${shard} copies its keys from shard ${copies}.`]
+  if (move === undefined) return copying
+  const from = move.from.length === 0 ? '' : ` from ${move.from.join(', ')}`
+  const to = move.to.length === 0 ? '' : ` to ${move.to.join(', ')}`
+  return [...copying, `Shard ${shard} moves${from}${to}.`]
 }
 
 type Role = 'leads' | 'follows' | 'leaderless' | 'no replica'

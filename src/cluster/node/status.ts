@@ -2,11 +2,13 @@
 
 import { ByteWriter } from '../../base/bytes.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../base/identity.ts'
-import type { ClusterStatus, MemberStatus } from '../../command/status.ts'
+import type { ClusterStatus, GroupStatus, MemberStatus } from '../../command/status.ts'
+import type { Configuration } from '../../protocol/raft/message.ts'
 import { NO_RANGES } from '../../sharding/ranges.ts'
 import { NO_SHARD } from '../../wire/request.ts'
 import { type ShardOwner, writeTopology } from '../../wire/topology.ts'
 import type { Groups } from '../group/groups.ts'
+import { isSettled } from '../member/replica-change.ts'
 import type { NodeView } from './node-view.ts'
 import { acceptanceOf, hasQuorums } from './reach.ts'
 
@@ -86,6 +88,8 @@ function groupStatus({ groups, leaders }: NodeView, id: GroupId): ClusterStatus[
   const { shards: ranges, splits } = groups.shardMap?.ranges ?? NO_RANGES
   const split = splits.find((one) => one.group === id)
   const [range = split, ...others] = ranges.filter((one) => one.group === id)
+  const replicas = groups.placed(id)?.replicas ?? []
+  const move = group === undefined ? undefined : moveOf(group.core.configuration, replicas)
   return groups.shardsOf(id).map((shard) => ({
     group: id,
     shard: shard === NO_SHARD ? 'meta' : shard,
@@ -95,10 +99,20 @@ function groupStatus({ groups, leaders }: NodeView, id: GroupId): ClusterStatus[
     ...(split === undefined ? {} : { copies: split.source }),
     leader: leaders.leaderOf(id),
     term: group?.core.term ?? 0,
-    replicas: groups.placed(id)?.replicas ?? [],
+    replicas,
+    ...(move === undefined ? {} : { move }),
     commitIndex: group?.core.commit ?? 0,
     appliedIndex: group?.applied.index ?? 0,
     lastIndex: group?.core.last.index ?? 0,
     ...(group?.failure === undefined ? {} : { failure: group.failure.message }),
   }))
+}
+
+/** Compares the voters of a group with the nodes that should have its replicas. */
+function moveOf(present: Configuration, wanted: readonly NodeId[]): GroupStatus['move'] {
+  if (wanted.length === 0 || isSettled(present, { voters: wanted, learners: [] })) return undefined
+  const voters = present.outgoing.length > 0 ? present.outgoing : present.incoming
+  const from = voters.filter((node) => !wanted.includes(node))
+  const to = wanted.filter((node) => !voters.includes(node))
+  return from.length + to.length === 0 ? undefined : { from, to }
 }

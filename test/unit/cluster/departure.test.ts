@@ -116,3 +116,17 @@ test('when a node is removed, watches and workers in its process end with an err
   await cluster.run(1000)
   expect(watched).toEqual(['ann'])
 })
+
+test('while a node leaves the cluster, the status shows which replicas move, and afterwards none', async () => {
+  const cluster = await clusterOf(4)
+  const moves = () =>
+    cluster.nodes
+      .slice(1)
+      .flatMap((node) => node.status().groups.flatMap(({ move }) => (move === undefined ? [] : [move])))
+  expect(moves()).toEqual([])
+  ask(cluster, 'remove', 'n1')
+  for (let ms = 0; ms < 10_000 && moves().length === 0; ms++) await cluster.run(1)
+  expect(moves()[0]).toEqual({ from: ['n1'], to: [expect.stringMatching(/^n[234]$/)] })
+  await cluster.run(30_000)
+  expect(moves()).toEqual([])
+})
