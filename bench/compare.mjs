@@ -9,10 +9,11 @@ import { line } from './line.mjs'
 /** V8 optimizes a function after thousands of calls. The warm-up makes at least this many per measured second. */
 const WARMING_CALLS = 3000
 /**
- * Each workload begins with this many calls per measured second, with many in flight. A node optimizes the code of a
- * workload for about 200,000 calls, and is meanwhile much slower.
+ * Each workload begins with this many calls, with many in flight: a node optimizes its code for about so long, and is
+ * meanwhile much slower. A measurement of less than `FULL_SECONDS` begins with fewer.
  */
-const FIRST_CALLS = 40_000
+const FIRST_CALLS = 200_000
+const FULL_SECONDS = 5
 const FIRST_INFLIGHT = 256
 /** A turn makes at least this many calls per call in flight, so that its start and end hardly affect the result. */
 const LEAST_WAVES = 8
@@ -30,7 +31,7 @@ const DEVIATIONS = 1.96
 export async function compareVersions(versions, options) {
   const { workloads, inflights, json } = options
   if (!json) console.log(line(['system', 'workload', 'in flight', 'ops/s', 'cpu µs/op', 'client µs']))
-  const calls = Math.round(FIRST_CALLS * options.seconds)
+  const calls = Math.round(FIRST_CALLS * Math.min(1, options.seconds / FULL_SECONDS))
   for (const workload of workloads) {
     await orderAll(versions, { cell: { workload, inflight: FIRST_INFLIGHT } })
     await orderAll(versions, { fill: calls, calls })

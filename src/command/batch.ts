@@ -6,7 +6,8 @@ export type LeaderMicros = number
 
 /** The format of a batch: `[level u8, time u53, count u32]`, then for each command `[length u32, bytes]`. */
 const HEADER_BYTES = 13
-const ROOM = 4096
+/** The size of a writer's first buffer, and of the later ones. Each has room for several usual entries. */
+const [FIRST_ROOM, ROOM] = [4096, 32_768]
 
 /**
  * The first byte of an entry that names its shard: `[NAMED u8, shard u32, batch]`. A plain batch has its level there,
@@ -30,7 +31,9 @@ export function readNamed(entry: Uint8Array): { readonly shard: number; readonly
 }
 
 export class BatchWriter {
-  readonly #writer: ByteWriter = new ByteWriter(ROOM)
+  readonly #writer: ByteWriter = new ByteWriter(FIRST_ROOM)
+  /** Where the present batch begins in the buffer. */
+  #start = 0
   #count = 0
 
   constructor() {
@@ -42,7 +45,7 @@ export class BatchWriter {
   }
 
   get size(): number {
-    return this.#writer.length
+    return this.#writer.length - this.#start
   }
 
   /** Returns the command's position in the batch, which identifies its reply. */
@@ -52,11 +55,13 @@ export class BatchWriter {
   }
 
   /**
-   * Returns the log entry, in a buffer of its own, and begins the next batch. Machines need this level to execute the
-   * entry.
+   * Returns the log entry, and begins the next batch. Machines need this level to execute the entry. The entry never
+   * changes, but shares its buffer with others, because allocating a buffer costs more than filling it.
    */
   finish(time: LeaderMicros, level: Level = FIRST_LEVEL): Uint8Array {
-    const entry = this.#writer.copy()
+    const writer = this.#writer
+    const entry = writer.bytes.subarray(this.#start, writer.length)
+    if (writer.length > (ROOM * 3) / 4) writer.take(ROOM)
     entry[0] = level
     putWord(entry, 1, time)
     putWord(entry, 5, Math.floor(time / 2 ** 32))
@@ -66,6 +71,7 @@ export class BatchWriter {
   }
 
   #reserveHeader(): void {
+    this.#start = this.#writer.length
     this.#count = 0
     this.#writer.u8(0)
     this.#writer.u53(0)

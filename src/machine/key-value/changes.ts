@@ -81,7 +81,7 @@ export class ChangeLog implements Changes {
     this.#makeRoom(isKept ? 0 : bytes.length)
     const at = isOfEntry && this.#copiedAt >= 0 ? this.#copiedAt : this.#newest.keep(bytes)
     if (isOfEntry) this.#copiedAt = at
-    this.#newest.add(change, { revision: this.#through, at: at + start })
+    this.#newest.add(change, this.#through, at + start)
   }
 
   /** Forgets the changes of a map up to the newest revision: its watches end, and read the map again. */
@@ -216,10 +216,7 @@ class Segment {
   }
 
   /** Adds a change whose bytes begin at `start` of the log entry. The copy of the entry begins at `at`. */
-  add(
-    { kind, map, start, end }: NewChange,
-    { revision, at }: { readonly revision: number; readonly at: number },
-  ): void {
+  add({ kind, map, start, end }: NewChange, revision: number, at: number): void {
     if (this.count === this.#kinds.length) this.#lengthen()
     this.#kinds[this.count] = kind
     this.#revisions[this.count] = revision

@@ -16,10 +16,10 @@ import {
 } from 'node:fs'
 import { type FileHandle, open, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
+import { crc32 } from 'node:zlib'
 import { assert } from '../../base/assert.ts'
 import type { TroupeError } from '../../base/error.ts'
 import type { Disk, DiskFile, Done } from '../../host/port.ts'
-import { checksumOf } from '../system/checksum.ts'
 import { AppendedFile } from './appended-file.ts'
 import { allocatePages, DIRECT, DirectFile, isRefused } from './direct-file.ts'
 import { type Abandoned, DirectoryLock, isLockFile } from './directory-lock.ts'
@@ -162,7 +162,7 @@ export class DirectoryDisk implements Disk {
   }
 
   crc32(bytes: Uint8Array, seed?: number): number {
-    return checksumOf(bytes, seed)
+    return crc32(bytes, seed)
   }
 
   /**
