@@ -119,5 +119,5 @@ export async function repeat(count, operation, workers = FILLERS) {
   const work = async () => {
     while (begun++ < count) await operation()
   }
-  await Promise.all(Array.from({ length: workers }, work))
+  await Promise.all(Array.from({ length: Math.min(workers, Math.ceil(count)) }, work))
 }

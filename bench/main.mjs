@@ -32,6 +32,8 @@ const USAGE = `npm run bench -- [options]
   --peers              also measure etcd, NATS, RabbitMQ and the baseline of this machine (floor), and print ratios
   --against DIR        compare with another, built checkout of Troupe: both versions warm up, then take 50 short turns,
                        or --rounds. Prints the ratio with its 95 % confidence interval, and whether the versions differ
+  --sampled 0.01       with --against: both clients trace their requests of ten calls with OpenTelemetry's SDK, and
+                       record this part of them
   --rounds 1           number of measurements, of which the median counts
   --system NAME,…      measure only these: troupe, floor, etcd, nats, rabbitmq; embedded, inline, disk, append
   --cpu                also print the CPU time of a call in microseconds, for all servers and for the client
@@ -95,6 +97,7 @@ const ARGUMENTS = {
   peers: { type: 'boolean', default: false },
   system: { type: 'string' },
   against: { type: 'string' },
+  sampled: { type: 'string' },
   rounds: { type: 'string' },
   cpu: { type: 'boolean', default: false },
   profile: { type: 'string' },
@@ -163,6 +166,7 @@ function readOptions() {
       usual.systems = ['troupe', 'before']
       process.env.BENCH_AGAINST = resolve(values.against)
     }
+    if (values.sampled !== undefined) process.env.BENCH_SAMPLED = checkSampled(values.sampled, values.against)
     const systems = values.system?.split(',') ?? usual.systems
     const workloads = values.workload?.split(',') ?? usual.workloads
     const inflights = (values.inflight ?? usual.inflight).split(',').map(Number)
@@ -195,6 +199,17 @@ function readOptions() {
     console.error(`${error instanceof Error ? error.message : String(error)}\n\n${USAGE}`)
     process.exit(2)
   }
+}
+
+/**
+ * @param {string} sampled
+ * @param {string | undefined} against
+ */
+function checkSampled(sampled, against) {
+  if (against === undefined) throw new Error('--sampled needs --against')
+  if (!(Number(sampled) >= 0 && Number(sampled) <= 1))
+    throw new Error(`--sampled must be a number from 0 to 1, got '${sampled}'`)
+  return sampled
 }
 
 /**

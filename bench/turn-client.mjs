@@ -1,6 +1,10 @@
 /** Makes the calls of one version in a process of its own, in short turns; see `compare.mjs`. */
 
+import { CALLS_PER_REQUEST, fillInRequests, startTracing } from './requests.mjs'
+
 const [system, connection] = process.argv.slice(2)
+const { BENCH_SAMPLED: sampled } = process.env
+const request = sampled === undefined ? undefined : startTracing(Number(sampled))
 /** @type {import('./system.d.ts').System} */
 const measured = await import(new URL(`./${system}.mjs`, import.meta.url).href)
 const client = await measured.connect(JSON.parse(String(connection)))
@@ -22,10 +26,17 @@ async function obey({ cell, fill, calls = 0 }) {
     run = await client.begin(cell)
     inflight = cell.inflight
   }
-  if (fill !== undefined) await run?.fill?.(fill)
+  if (fill !== undefined && run?.fill !== undefined) {
+    const store = run.fill.bind(run)
+    await (request === undefined ? store(fill) : fillInRequests(request, store, fill))
+  }
   let left = calls
+  const call = async (/** @type {number} */ worker, /** @type {number} */ most) => {
+    for (let made = 0; made < most && left-- > 0; made++) await run?.operation(worker, sequence++)
+  }
   const work = async (/** @type {number} */ worker) => {
-    while (left-- > 0) await run?.operation(worker, sequence++)
+    if (request === undefined) await call(worker, calls)
+    else while (left > 0) await request(() => call(worker, CALLS_PER_REQUEST))
   }
   await Promise.all(Array.from({ length: inflight }, (_, worker) => work(worker)))
   return performance.now() - begun
