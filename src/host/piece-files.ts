@@ -32,9 +32,12 @@ type Durability = Pick<LogDevice, 'whenDurable'>
 export class PieceFiles implements PieceStores {
   readonly #files: OpenFiles
   readonly #log: Durability
+  readonly #used: () => void
   readonly #groups = new Map<GroupId, GroupPieces>()
 
-  constructor(disk: Disk, log: Durability) {
+  /** @param used called whenever a piece is stored or read */
+  constructor(disk: Disk, log: Durability, used: () => void = () => {}) {
+    this.#used = used
     this.#files = new OpenFiles(disk)
     this.#log = log
     for (const name of disk.list()) {
@@ -57,7 +60,7 @@ export class PieceFiles implements PieceStores {
   }
 
   #pieces(group: GroupId): GroupPieces {
-    const pieces = this.#groups.get(group) ?? new GroupPieces(group, this.#files, this.#log)
+    const pieces = this.#groups.get(group) ?? new GroupPieces(group, this.#files, this.#log, this.#used)
     this.#groups.set(group, pieces)
     return pieces
   }
@@ -67,6 +70,7 @@ class GroupPieces implements PieceStore {
   readonly #group: GroupId
   readonly #files: OpenFiles
   readonly #log: Durability
+  readonly #used: () => void
   readonly #uploads = new Set<number>()
   /** The deleted uploads whose files still exist, each with the number of its deletion. */
   readonly #doomed = new Map<number, number>()
@@ -74,10 +78,11 @@ class GroupPieces implements PieceStore {
   /** The uploads whose pieces were written since the last sync. */
   #dirty = new Set<number>()
 
-  constructor(group: GroupId, files: OpenFiles, log: Durability) {
+  constructor(group: GroupId, files: OpenFiles, log: Durability, used: () => void) {
     this.#group = group
     this.#files = files
     this.#log = log
+    this.#used = used
   }
 
   /** Registers the file of a payload from an earlier start. */
@@ -86,6 +91,7 @@ class GroupPieces implements PieceStore {
   }
 
   put(upload: number, offset: number, bytes: Uint8Array): number {
+    this.#used()
     const hasFile = this.#uploads.has(upload) || this.#doomed.delete(upload)
     const file = this.#files.open(this.#name(upload), !hasFile)
     this.#uploads.add(upload)
@@ -96,6 +102,7 @@ class GroupPieces implements PieceStore {
 
   get({ upload, offset, length, crc }: Piece): Uint8Array | undefined {
     if (!this.#uploads.has(upload)) return undefined
+    this.#used()
     let bytes: Uint8Array | undefined
     // A piece that the disk cannot read counts as damaged: another replica has it.
     catchDiskError(() => {

@@ -37,6 +37,8 @@ export interface StorageSettings {
   readonly join?: readonly unknown[]
   /** Whether this process runs nothing but a node. */
   readonly ownsProcess?: boolean
+  /** Called whenever a piece of a large payload is stored on the disk or read from it. */
+  readonly pieceUsed?: () => void
   /** Shared memory whose first number becomes the part of the log that has been read, from 0 to 1. */
   readonly loaded?: Float64Array | undefined
   /** Tells operators about something that is not an error. */
@@ -163,7 +165,7 @@ async function diskStorage(
       ),
   })
   snapshots.follow(log)
-  const pieces = new PieceFiles(disk, log)
+  const pieces = new PieceFiles(disk, log, settings.pieceUsed)
   const close = (): Promise<void> =>
     new Promise((resolve) => {
       pieces.close()

@@ -69,6 +69,7 @@ export async function startInlineEngine(
     log.add({ level: 'warn', module, code, message })
   const credentials = await CredentialFiles.load(settings, log)
   const scheduler = new EagerScheduler(new RealScheduler(new RealClock()))
+  const reclaimer = ownsProcess ? new BufferReclaimer() : undefined
   const network = await TcpNetwork.bind({
     listen: optionalAddress(settings.listen),
     advertise: optionalAddress(settings.advertise),
@@ -78,7 +79,7 @@ export async function startInlineEngine(
       warn('network', error.code, `cannot connect to the node at ${address}: ${error.message}`),
     refusedStranger: (from, error) =>
       warn('network', error.code, `refused a connection from ${from}: ${error.message}`),
-    reclaimer: ownsProcess ? new BufferReclaimer() : undefined,
+    reclaimer,
     input: scheduler,
   }).catch((error: unknown) => {
     credentials.close()
@@ -92,6 +93,7 @@ export async function startInlineEngine(
       ...settings,
       cluster,
       ownsProcess,
+      pieceUsed: () => reclaimer?.expectPieces(),
       notice: (message, code) => warn('disk', code, message),
     })
     return new InlineEngine(settings, { scheduler, network, credentials, storage, log })

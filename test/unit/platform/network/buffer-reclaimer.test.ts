@@ -21,15 +21,36 @@ async function mostBytes(passed: (bytes: number) => void, turns = 1): Promise<nu
   return most
 }
 
+function passingPieces(): (bytes: number) => void {
+  const reclaimer = new BufferReclaimer()
+  return (bytes) => {
+    reclaimer.expectPieces()
+    reclaimer.passed(bytes)
+  }
+}
+
 // V8 alone waits for about 30 MiB, or less after other tests in the same process.
 test('buffers for network data that nobody uses are freed as soon as they take a few MiB', async () => {
-  const reclaimer = new BufferReclaimer()
-  expect(await mostBytes((bytes) => reclaimer.passed(bytes))).toBeLessThan(8 * MEBIBYTE)
+  expect(await mostBytes(passingPieces())).toBeLessThan(8 * MEBIBYTE)
 })
 
 test('network buffers that stayed in use for 24 turns of the event loop are freed before they take 20 MiB', async () => {
-  const reclaimer = new BufferReclaimer()
-  expect(await mostBytes((bytes) => reclaimer.passed(bytes), 24)).toBeLessThan(20 * MEBIBYTE)
+  expect(await mostBytes(passingPieces(), 24)).toBeLessThan(20 * MEBIBYTE)
+})
+
+test('large frames cause collections only soon after a piece of a large payload', async () => {
+  let collections = 0
+  const reclaimer = new BufferReclaimer(() => collections++)
+  const pass = async (): Promise<number> => {
+    for (let frame = 0; frame < 100; frame++) {
+      reclaimer.passed(MEBIBYTE)
+      await turn()
+    }
+    return collections
+  }
+  expect(await pass()).toBe(0)
+  reclaimer.expectPieces()
+  expect(await pass()).toBe(4)
 })
 
 test('`giveBack` frees a network buffer at once', () => {
