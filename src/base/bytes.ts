@@ -6,8 +6,11 @@ const ENCODER = new TextEncoder()
 const DECODER = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 const NO_BYTES = new Uint8Array(0)
 const HIGH = 2 ** 32
-/** Below this length, a loop over the characters is faster than `TextEncoder` and `TextDecoder`. */
-const SHORT_TEXT = 48
+/**
+ * Up to this length, a loop over the characters is faster than `TextEncoder` and `TextDecoder`. The header `traceparent`
+ * has 55.
+ */
+const SHORT_TEXT = 56
 /** Up to this length, a loop over the bytes is faster than `set`. */
 const SHORT_BYTES = 64
 

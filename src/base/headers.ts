@@ -7,6 +7,7 @@ export type Headers = Readonly<Record<string, string>>
 export const HEADERS_LIMIT_BYTES = 16_384
 
 const NONE = new Uint8Array(0)
+const OWN_PROPERTY: PropertyDescriptor = { enumerable: true, writable: true, configurable: true }
 
 /** Encodes headers as `[count u16, (name text, value text) …]`; no headers take no bytes. */
 export function encodeHeaders(headers: Headers): Uint8Array {
@@ -38,10 +39,16 @@ function writeNamed(writer: ByteWriter, names: readonly string[], headers: Heade
 export function decodeHeaders(bytes: Uint8Array): Headers {
   if (bytes.length === 0) return {}
   const reader = new ByteReader(bytes)
-  const entries: [string, string][] = []
-  for (let left = reader.u16(); left > 0; left--) entries.push([reader.text(), reader.text()])
+  const headers: Record<string, string> = {}
+  for (let left = reader.u16(); left > 0; left--) {
+    const name = reader.likelyText('traceparent', reader.remaining)
+    const value = reader.text()
+    // An assignment to this name would set the prototype.
+    if (name === '__proto__') Object.defineProperty(headers, name, { ...OWN_PROPERTY, value })
+    else headers[name] = value
+  }
   if (reader.remaining > 0) throw malformed(`a list of headers has ${reader.remaining} bytes after its last header`)
-  return Object.fromEntries(entries)
+  return headers
 }
 
 /** The header by which a child message names its flow. Only the driver reads it. */

@@ -2,7 +2,7 @@
 
 import type { Span as ApiSpan, Tracer as ApiTracer, Context, SpanContext, TracerProvider } from '@opentelemetry/api'
 import type { SpanKind, SpanRecord, TraceContext } from '../../telemetry/span.ts'
-import type { Sdk, SdkSpan, SpanStart } from '../../telemetry/trace/scope.ts'
+import type { Sdk, SdkSpan, SpanStart, TraceScope } from '../../telemetry/trace/scope.ts'
 
 export type OpenTelemetry = typeof import('@opentelemetry/api')
 
@@ -23,12 +23,15 @@ export function openTelemetry(): OpenTelemetry | undefined {
 
 const KINDS: readonly SpanKind[] = ['internal', 'server', 'client', 'producer', 'consumer']
 const FAILED = 2
+/** The key under which a context of OpenTelemetry has the scope in which Troupe runs code. */
+const SCOPE = Symbol('the trace scope of Troupe')
 
 /** Passes Troupe's spans to the application's tracer provider, which may be registered at any time. */
 export class OpenTelemetrySdk implements Sdk {
   readonly #api: OpenTelemetry
   #tracer: ApiTracer | undefined
   #isOn = false
+  #followsCode = false
 
   constructor(api: OpenTelemetry) {
     this.#api = api
@@ -39,9 +42,24 @@ export class OpenTelemetrySdk implements Sdk {
     return this.#isOn
   }
 
-  current(): TraceContext | undefined {
+  /** Without a context manager, the API ignores `with`. */
+  get followsCode(): boolean {
+    if (this.#followsCode) return true
+    const { context } = this.#api
+    const probe = context.active().setValue(SCOPE, undefined)
+    this.#followsCode = context.with(probe, () => context.active() === probe)
+    return this.#followsCode
+  }
+
+  current(): TraceScope | undefined {
     const { trace, context } = this.#api
-    return contextOf(trace.getSpanContext(context.active()))
+    const active = context.active()
+    const span = trace.getSpanContext(active)
+    if (span === undefined) return undefined
+    const { traceId, spanId, traceFlags, traceState } = span
+    const entered = active.getValue(SCOPE) as TraceScope | undefined
+    const steps = entered?.traceId === traceId ? entered.steps : 0
+    return { traceId, spanId, isSampled: (traceFlags & 1) === 1, state: traceState?.serialize(), steps }
   }
 
   begin(start: SpanStart, parent: TraceContext | undefined, startUs: number): SdkSpan | undefined {
@@ -57,16 +75,15 @@ export class OpenTelemetrySdk implements Sdk {
       // Before a provider is registered, another copy of the API could only give a tracer that stays silent.
       this.#tracer ??= this.#api.trace.getTracer('troupe')
       const span = this.#tracer.startSpan(name, options, this.#contextWith(parent))
-      const context = contextOf(span.spanContext())
-      return context && { context, end: (ended) => endSpan(span, ended) }
+      return { context: contextOf(span.spanContext()), end: (ended) => endSpan(span, ended) }
     } catch {
       // A fault in the application's tracing must not change the effect of the traced call.
       return undefined
     }
   }
 
-  run<Result>(scope: TraceContext, work: () => Result): Result {
-    return this.#api.context.with(this.#contextWith(scope), work)
+  run<Result>(scope: TraceScope, work: () => Result): Result {
+    return this.#api.context.with(this.#contextWith(scope).setValue(SCOPE, scope), work)
   }
 
   #contextWith(parent: TraceContext | undefined): Context {
@@ -74,14 +91,9 @@ export class OpenTelemetrySdk implements Sdk {
     const active = context.active()
     if (parent === undefined) return active
     const { traceId, spanId, isSampled, state } = parent
-    const traceState = state === undefined ? {} : { traceState: createTraceState(state) }
-    return trace.setSpanContext(active, {
-      traceId,
-      spanId,
-      traceFlags: isSampled ? 1 : 0,
-      isRemote: true,
-      ...traceState,
-    })
+    const span: SpanContext = { traceId, spanId, traceFlags: isSampled ? 1 : 0, isRemote: true }
+    if (state !== undefined) span.traceState = createTraceState(state)
+    return trace.setSpanContext(active, span)
   }
 }
 
@@ -101,9 +113,7 @@ function hasDelegate(provider: ProxyProvider): boolean {
   return provider.getDelegateTracer('troupe') !== undefined
 }
 
-function contextOf(context: SpanContext | undefined): TraceContext | undefined {
-  if (context === undefined) return undefined
-  const { traceId, spanId, traceFlags, traceState } = context
+function contextOf({ traceId, spanId, traceFlags, traceState }: SpanContext): TraceContext {
   const state = traceState?.serialize()
   return { traceId, spanId, isSampled: (traceFlags & 1) === 1, ...(state === undefined ? {} : { state }) }
 }

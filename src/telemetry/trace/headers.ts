@@ -69,7 +69,12 @@ export function originOf(headers: Headers, ageMs: Millis): Origin {
   const context = readTraceparent(headers.traceparent, headers.tracestate)
   if (context === undefined) return {}
   const steps = Number(headers[STEPS_HEADER] ?? 0) + 1
-  return ageMs > LONGEST_MS || !(steps <= MOST_STEPS) ? { cause: context } : { parent: { ...context, steps } }
+  return ageMs > LONGEST_MS || !(steps <= MOST_STEPS) ? { cause: context } : { parent: scopeOf(context, steps) }
+}
+
+/** Names each field, because this runs for every message and request, and copying the object takes several times longer. */
+function scopeOf({ traceId, spanId, isSampled, state }: TraceContext, steps: number): TraceScope {
+  return state === undefined ? { traceId, spanId, isSampled, steps } : { traceId, spanId, isSampled, state, steps }
 }
 
 /** The headers of an HTTP request. A header that came twice is a list. */
@@ -79,12 +84,7 @@ export type RequestHeaders = Readonly<Record<string, string | readonly string[] 
 export function scopeOfRequest({ traceparent, tracestate }: RequestHeaders): TraceScope | undefined {
   if (typeof traceparent !== 'string') return undefined
   const context = readTraceparent(traceparent, typeof tracestate === 'string' ? tracestate : undefined)
-  if (context === undefined) return undefined
-  const { traceId, spanId, isSampled, state } = context
-  // Name each field, because this runs for every request, and copying the whole object takes several times longer.
-  return state === undefined
-    ? { traceId, spanId, isSampled, steps: 0 }
-    : { traceId, spanId, isSampled, state, steps: 0 }
+  return context && scopeOf(context, 0)
 }
 
 /** Encodes the trace of a call between programs as bytes; none if the call belongs to no trace. */

@@ -23,12 +23,14 @@ export interface SpanStart {
 export interface Sdk {
   /** Whether the application has chosen where its spans go. It may choose at any time. */
   readonly isOn: boolean
+  /** Whether the application's tracing follows code through its promises, so that `current` knows the scope of `run`. */
+  readonly followsCode: boolean
   /** Returns the span in which the application's code runs. */
-  current(): TraceContext | undefined
+  current(): TraceScope | undefined
   /** Begins a span. Undefined if the application's tracing has failed. */
   begin(start: SpanStart, parent: TraceContext | undefined, startUs: number): SdkSpan | undefined
   /** Runs code within a span. */
-  run<Result>(scope: TraceContext, work: () => Result): Result
+  run<Result>(scope: TraceScope, work: () => Result): Result
 }
 
 /** A span of the application's tracing that is not finished. */

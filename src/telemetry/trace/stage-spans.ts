@@ -7,19 +7,19 @@ import type { SpanRecord, StageTimes } from '../span.ts'
  * gets half of it.
  */
 export function stageSpans(span: SpanRecord, stages: StageTimes, newId: () => string): readonly SpanRecord[] {
-  const { traceId, spanId: parentId, service, durationUs } = span
+  const { traceId, spanId: parentId, service, durationUs: totalUs } = span
   const append = stages.gatherMs * 1000
   const sync = stages.syncMs * 1000
   const replicate = stages.replicateMs * 1000
   const execute = stages.executeMs * 1000
-  const way = Math.max(0, durationUs - append - sync - replicate - execute) / 2
+  const way = Math.max(0, totalUs - append - sync - replicate - execute) / 2
   const parts = { route: way, append, sync, replicate, execute, reply: way }
   let at = span.startUs
-  return Object.entries(parts).map(([stage, length]) => {
+  return Object.entries(parts).map(([stage, length]): SpanRecord => {
     const startUs = Math.round(at)
     at += length
     const name = `troupe.${stage}`
-    const own = { traceId, parentId, spanId: newId(), name, kind: 'internal', attributes: {}, service } as const
-    return { ...own, startUs, durationUs: Math.round(at) - startUs }
+    const durationUs = Math.round(at) - startUs
+    return { traceId, parentId, spanId: newId(), name, kind: 'internal', attributes: {}, service, startUs, durationUs }
   })
 }

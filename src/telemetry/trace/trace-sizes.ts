@@ -16,7 +16,8 @@ export class TraceSizes {
     // Move the trace to the end, so that the traces that were used least recently come first.
     this.#sizes.delete(traceId)
     this.#sizes.set(traceId, size + 1)
-    const [oldest] = this.#sizes.keys()
-    if (this.#sizes.size > MOST_TRACES && oldest !== undefined) this.#sizes.delete(oldest)
+    if (this.#sizes.size <= MOST_TRACES) return
+    const [oldest = ''] = this.#sizes.keys()
+    this.#sizes.delete(oldest)
   }
 }

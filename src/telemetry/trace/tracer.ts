@@ -83,12 +83,7 @@ export class Tracer implements SpanSink {
 
   #scope(isSdkOn: boolean): TraceScope | undefined {
     const { sdk, scopes } = this.#ports
-    const scope = scopes?.current()
-    const context = isSdkOn ? sdk?.current() : undefined
-    if (context === undefined) return scope
-    const { traceId, spanId, isSampled, state } = context
-    // Name each field, because this runs for every call, and copying the whole object takes several times longer.
-    return { traceId, spanId, isSampled, state, steps: scope?.traceId === traceId ? scope.steps : 0 }
+    return (isSdkOn ? sdk?.current() : undefined) ?? scopes?.current()
   }
 
   /**
@@ -126,7 +121,7 @@ export class Tracer implements SpanSink {
     const { scope } = this
     const context = span?.context ?? scope
     if (context === undefined) return headers
-    if (this.#sizes.isFull(context.traceId)) return withCause(headers, context)
+    if (context.isSampled && this.#sizes.isFull(context.traceId)) return withCause(headers, context)
     return withTrace(headers, context, scope?.steps ?? 0)
   }
 
@@ -164,8 +159,9 @@ export class Tracer implements SpanSink {
   /** Runs code as a part of a trace. */
   run<Result>(scope: TraceScope, work: () => Result): Result {
     const { sdk, scopes } = this.#ports
-    const inScope = (): Result => (scopes === undefined ? work() : scopes.run(scope, work))
-    return this.#isSdkOn && sdk !== undefined ? sdk.run(scope, inScope) : inScope()
+    // Use only one of the two, because each makes all promises slower before Node 24.
+    if (this.#isSdkOn && sdk?.followsCode === true) return sdk.run(scope, work)
+    return scopes === undefined ? work() : scopes.run(scope, work)
   }
 
   /** Runs code as a part of no sampled trace, whatever the present one is. */
@@ -179,7 +175,9 @@ export class Tracer implements SpanSink {
 
   /** Takes a span that has ended. Spans are sent a moment later. */
   ended(span: SpanRecord, stages: StageTimes | undefined): void {
-    const parts = stages === undefined ? [] : stageSpans(span, stages, () => this.#id(16))
+    // The application's tracing gives its spans ids of its own.
+    const newId = this.#ports.outlet?.isWanted === true ? () => this.#id(16) : () => ''
+    const parts = stages === undefined ? [] : stageSpans(span, stages, newId)
     for (const part of parts) this.#toSdk(part)
     this.#toOutlet([span, ...parts])
   }

@@ -109,3 +109,28 @@ test('a fault in the tracing of the application does not change what a call does
   await Promise.all([written, pass(time, 10)])
   await expect(written).resolves.toMatchObject({ revision: expect.any(BigInt) })
 })
+
+test.each([
+  ['with', {}],
+  ['without', { contextManager: null }],
+])(
+  'a handler that sends the next message passes on the trace and counts the step, %s a context manager',
+  async (_, options) => {
+    api.trace.disable()
+    api.context.disable()
+    new NodeTracerProvider().register(options)
+    const time = new EventQueue()
+    const driver = memoryDriver({}, { clock: time, scheduler: time, planCron })
+    const tracing = { service: 'shop', scopes: TRACE_SCOPES, sdk: new OpenTelemetrySdk(api) }
+    const troupe = createTroupe({ driver, clock: time, scheduler: time, random: new SeededRandom(7), tracing })
+    const seen: unknown[] = []
+    const work = troupe.queue(orders).work(async ({ headers }) => {
+      if (seen.push([headers.traceparent?.slice(3, 35), headers['troupe-steps']]) < 3)
+        await troupe.queue(orders).send('next')
+    })
+    const headers = { traceparent: `00-${hex(1, 32)}-${hex(1, 16)}-00` }
+    await Promise.all([troupe.queue(orders).send('first', { headers }), pass(time, 100)])
+    await work.close()
+    expect(seen).toEqual([undefined, '1', '2'].map((steps) => [hex(1, 32), steps]))
+  },
+)
