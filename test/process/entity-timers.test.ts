@@ -75,7 +75,7 @@ class CatchUp {
       // The first call waits for the start of the cluster.
       if (!isFirst) this.slowestCallMs = Math.max(this.slowestCallMs, Math.round(performance.now() - began))
       const { waiting, delayed, leased, dead } = await this.#troupe.queue(alarm.timers).stats(PATIENT)
-      expect(dead).toBe(0)
+      if (dead > 0) throw new Error(`${dead} timers have become dead letters`)
       if (waiting > 0) this.overtaking++
       this.mostLeased = Math.max(this.mostLeased, leased)
       if (waiting + delayed + leased <= most) return
@@ -126,7 +126,7 @@ test(
     })
     expect(await distant.get()).toEqual({ rings: [0], early: 0 })
     await troupe.close()
-    console.log(JSON.stringify({ timers: TIMERS, notDueAtKill: delayed - 1, setMs, firedMs, ...faults, ...catchUp }))
+    console.log(JSON.stringify({ timers: TIMERS, notDueAtKill: delayed - 1, setMs, firedMs, ...faults, catchUp }))
     expect(faults).toEqual({ never: 0, twice: 0, early: 0 })
     expect(catchUp.mostLeased).toBeLessThanOrEqual(MOST_LEASED)
     expect(catchUp.overtaking).toBeGreaterThan(0)

@@ -158,11 +158,11 @@ export class TestApi {
   }
 
   #apiOn(services: Services): ApiPorts {
-    const api = this
+    const present = (): ApiPorts['signer'] => this.signer
     return {
       clock: this.clock,
       get signer() {
-        return api.signer
+        return present()
       },
       hosts: ['ops.example.org'],
       health: () => this.health,
