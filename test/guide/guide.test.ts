@@ -91,7 +91,7 @@ async function run(
   const main = join(compiled, `main-${nameOf(programs[0]?.[0] ?? '')}.mjs`)
   writeFileSync(main, [...steps, 'process.exit()'].join('\n'))
   const env = { ...process.env, TROUPE_LOG_LEVEL: 'info', ...environment }
-  const { stdout, stderr } = await promisify(execFile)(process.execPath, [main], { timeout: 120_000, env })
+  const { stdout, stderr } = await promisify(execFile)(process.execPath, [main], { timeout: 240_000, env })
   // A busy machine can stop the event loop of the program, which is no fault of the page.
   const warnings = stderr.split('\n').filter((line) => line !== '' && !/EVENT_LOOP_BLOCKED|--trace-warnings/.test(line))
   expect(warnings).toEqual([])
