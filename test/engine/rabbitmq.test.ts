@@ -297,6 +297,10 @@ describe.skipIf(!hasRabbitmq)('the rabbitmq driver (these tests are skipped with
     const seen = await values(KILLED)
     const confirmed: number[] = []
     let isOver = false
+    // If the test fails, the closed Troupe refuses each message at once, and the loop would block the process.
+    ends.push(async () => {
+      isOver = true
+    })
     const sending = (async () => {
       for (let value = 0; !isOver; value++) {
         await queue.send(value, { timeout: 1000 }).then(
