@@ -250,6 +250,7 @@ describe.skipIf(!hasRabbitmq)('the rabbitmq driver (these tests are skipped with
     const queue = (await connect()).queue(jobs)
     await queue.send(1)
     server.control('set_vm_memory_high_watermark', '0')
+    ends.push(() => server.control('set_vm_memory_high_watermark', '0.4'))
     const refused = async (): Promise<unknown> => queue.send(2, { timeout: 500 }).catch((error: unknown) => error)
     expect(await refused()).toMatchObject({ code: 'OUTCOME_UNKNOWN', message: expect.stringContaining('blocked') })
     expect(await refused()).toMatchObject({ code: 'TIMEOUT', message: expect.stringContaining('blocked') })
