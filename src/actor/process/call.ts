@@ -62,6 +62,16 @@ export class Call extends Letter {
     this.line?.remove(this)
     this.settled?.()
   }
+
+  /** Adds this call to a set until the call is settled. Returns the set. */
+  keepIn(calls: Set<Call> = new Set()): Set<Call> {
+    const { settled } = this
+    this.settled = () => {
+      calls.delete(this)
+      settled?.()
+    }
+    return calls.add(this)
+  }
 }
 
 /**

@@ -236,13 +236,7 @@ class PlainProcess extends Process {
 
   /** Remembers a call until it is settled, so that the end of this process can fail it. */
   #keep(call: Call): Call {
-    const open = this.#open ?? new Set()
-    this.#open = open.add(call)
-    const { settled } = call
-    call.settled = () => {
-      open.delete(call)
-      settled?.()
-    }
+    this.#open = call.keepIn(this.#open)
     return call
   }
 }

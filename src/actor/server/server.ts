@@ -124,13 +124,7 @@ export class Server extends Process implements Running {
     this.#call = undefined
     if (call === undefined || call.isSettled) return NOBODY
     this.#holding = call
-    const held = this.#held ?? new Set()
-    this.#held = held.add(call)
-    const { settled } = call
-    call.settled = () => {
-      held.delete(call)
-      settled?.()
-    }
+    this.#held = call.keepIn(this.#held)
     return {
       get isWaiting() {
         return !call.isSettled
