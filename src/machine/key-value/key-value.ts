@@ -414,7 +414,7 @@ export class KeyValue {
   #readKeyAndValue(reader: ByteReader, end: number): void {
     readKey(reader, this.#key, this.#hash)
     const value = this.#value
-    if (value.bytes !== reader.bytes) value.bytes = reader.bytes
+    value.bytes = reader.bytes
     value.start = reader.skipBlob(VALUE_LIMIT_BYTES)
     value.end = reader.at
     expectEnd(reader, end)
@@ -424,7 +424,7 @@ export class KeyValue {
     const change = this.#change
     change.kind = kind
     change.map = map
-    if (change.bytes !== bytes) change.bytes = bytes
+    change.bytes = bytes
     change.start = start
     change.end = end
     this.#changes.add(change)

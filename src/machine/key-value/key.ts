@@ -21,8 +21,7 @@ export function keyOf(bytes: Uint8Array, hash: KeyHash): Key {
 
 /** Reads a text as a key, with the errors of `ByteReader.text`. */
 export function readKey(reader: ByteReader, key: Key, hash: KeyHash): void {
-  // Compare first: storing a new object in an old one is work for the garbage collector.
-  if (key.bytes !== reader.bytes) key.bytes = reader.bytes
+  key.bytes = reader.bytes
   key.start = reader.skipText(KEY_LIMIT_BYTES)
   key.end = reader.at
   key.hash = hash.of(key)

@@ -159,7 +159,7 @@ export class Tracer implements SpanSink {
   /** Runs code as a part of a trace. */
   run<Result>(scope: TraceScope, work: () => Result): Result {
     const { sdk, scopes } = this.#ports
-    // Use only one of the two, because each makes all promises slower before Node 24.
+    // Use either the SDK's context or `scopes`, because each makes all promises slower before Node 24.
     if (this.#isSdkOn && sdk?.followsCode === true) return sdk.run(scope, work)
     return scopes === undefined ? work() : scopes.run(scope, work)
   }
@@ -175,9 +175,7 @@ export class Tracer implements SpanSink {
 
   /** Takes a span that has ended. Spans are sent a moment later. */
   ended(span: SpanRecord, stages: StageTimes | undefined): void {
-    // The application's tracing gives its spans ids of its own.
-    const newId = this.#ports.outlet?.isWanted === true ? () => this.#id(16) : () => ''
-    const parts = stages === undefined ? [] : stageSpans(span, stages, newId)
+    const parts = stages === undefined ? [] : stageSpans(span, stages, () => this.#id(16))
     for (const part of parts) this.#toSdk(part)
     this.#toOutlet([span, ...parts])
   }
