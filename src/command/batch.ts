@@ -32,7 +32,7 @@ export function readNamed(entry: Uint8Array): { readonly shard: number; readonly
 
 export class BatchWriter {
   readonly #writer: ByteWriter = new ByteWriter(FIRST_ROOM)
-  /** Where the present batch begins in the buffer. */
+  /** The offset of the present batch in the buffer. */
   #start = 0
   #count = 0
 

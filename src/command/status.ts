@@ -88,8 +88,8 @@ export interface GroupStatus {
   /** The nodes that hold a replica of the group. */
   readonly replicas: readonly string[]
   /**
-   * The nodes that still have to give up their vote, and those that still have to get one. Absent unless replicas of the
-   * group are moving, and if the answering node has no replica of the group.
+   * The nodes that still have to give up their vote, and those that still have to get one. A node reports this only
+   * while replicas of the group are moving, and only if it has one of them.
    */
   readonly move?: { readonly from: readonly string[]; readonly to: readonly string[] }
   /** The index of the last log entry that is on a majority of the group's replicas. */

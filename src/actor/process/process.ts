@@ -70,7 +70,7 @@ export abstract class Process implements Target {
   readonly #kind: ProcessKind
   /** The number of the process in its program. Later processes have higher numbers. */
   readonly number: number
-  /** The process that started this one with a link. An ended process forgets it, or successors would keep all before them. */
+  /** The process that started this one with a link. An ended process drops it, so that its ancestors can be freed. */
   parent: Target | undefined
   readonly mailbox: Mailbox = new Mailbox()
   phase: Phase = 'starting'

@@ -6,7 +6,7 @@ import type { Span } from '../../telemetry/trace/span.ts'
 import type { Tracer } from '../../telemetry/trace/tracer.ts'
 import type { Request } from './request.ts'
 
-/** What a call has thrown. It is wrapped, because a promise that resolves with a thrown promise would wait for it. */
+/** Wraps the error of a failed call. A handler can throw a promise, and `await` would wait for an unwrapped one. */
 export interface Failure {
   readonly error: unknown
 }
