@@ -1,6 +1,7 @@
 /** Numbers are little-endian. */
 
 import { TroupeError } from './error.ts'
+import { copySpan, type Span } from './span.ts'
 
 const ENCODER = new TextEncoder()
 const DECODER = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
@@ -82,6 +83,15 @@ export class ByteWriter {
   blob(bytes: Uint8Array): void {
     this.u32(bytes.length)
     this.raw(bytes)
+  }
+
+  /** Writes the bytes of a span like `blob`. */
+  span(span: Span): void {
+    const length = span.end - span.start
+    this.u32(length)
+    if (this.length + length > this.bytes.length) this.#grow(length)
+    copySpan(span, this.bytes, this.length)
+    this.length += length
   }
 
   /** Writes a 32-bit length in bytes, and the text as UTF-8. */

@@ -1,6 +1,7 @@
 /** Encodes an application's values as bytes and decodes them. The first byte of a value says its format. */
 
 import { Packr, RESET_BUFFER_MODE } from 'msgpackr'
+import type { BytePool } from './byte-pool.ts'
 import { malformed } from './bytes.ts'
 import { DATE_PROTOTYPE, dateAt } from './date.ts'
 import { TroupeError } from './error.ts'
@@ -57,15 +58,15 @@ export class ValueCodec {
   }
 
   /**
-   * Returns a new buffer, which nothing else refers to. Throws `UNSERIALIZABLE` with the path of a part that cannot be
-   * stored, and `TOO_LARGE` above `limit` bytes.
+   * Returns bytes that nothing else refers to: a new buffer, or a part of the pool. Throws `UNSERIALIZABLE` with the
+   * path of a part that cannot be stored, and `TOO_LARGE` above `limit` bytes.
    */
-  encode(value: unknown, limit: number = this.#limit): Uint8Array {
+  encode(value: unknown, limit: number = this.#limit, pool?: BytePool): Uint8Array {
     const short = limit < SHORTEST_LIMIT ? undefined : this.#short.encode(value, MESSAGE_PACK)
     if (short !== undefined) return short
-    if (isBytes(value)) return tagged(RAW, value, limit)
+    if (isBytes(value)) return tagged(RAW, value, limit, pool)
     const check = new SimpleCheck(this.#own, limit, this.#standIns !== undefined)
-    if (check.isSimple(value)) return tagged(MESSAGE_PACK, this.#pack(value), limit)
+    if (check.isSimple(value)) return tagged(MESSAGE_PACK, this.#pack(value), limit, pool)
     const table = new TableBuilder(value, limit, dateAt, this.#standIns)
     // Prefer the MessagePack format, which is the only one that the first version of Troupe reads.
     const plain = table.isPlain ? this.#packPlain(table) : undefined
@@ -122,10 +123,10 @@ function isBytes(value: unknown): value is Uint8Array {
   return ArrayBuffer.isView(value) && Object.prototype.toString.call(value) === '[object Uint8Array]'
 }
 
-function tagged(format: number, content: Uint8Array, limit: number): Uint8Array {
+function tagged(format: number, content: Uint8Array, limit: number, pool?: BytePool): Uint8Array {
   const length = content.length + 1
   if (length > limit) throw tooLarge(`${length}`, length, limit)
-  const bytes = new Uint8Array(length)
+  const bytes = pool === undefined ? new Uint8Array(length) : pool.take(length)
   bytes[0] = format
   bytes.set(content, 1)
   return bytes

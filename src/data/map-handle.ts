@@ -9,6 +9,7 @@ import {
   refuseUnknownOptions,
   shown,
 } from '../base/argument.ts'
+import type { BytePool } from '../base/byte-pool.ts'
 import type { ValueCodec } from '../base/codec.ts'
 import { isTroupeError, TroupeError } from '../base/error.ts'
 import { isRanged } from '../base/ranged-name.ts'
@@ -68,6 +69,8 @@ const SLOT_MS: Millis = 1000
 export interface HandleParts extends WaitingParts {
   readonly driver: CompleteDriver
   readonly codec: ValueCodec
+  /** The memory for values that are passed straight to the driver. Undefined if the driver may keep them. */
+  readonly pool: BytePool | undefined
   /** Aborts when the Troupe ends. The reason is a `CLOSED` error if the application has closed the Troupe. */
   readonly ending: AbortSignal
   /**
@@ -230,7 +233,7 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
 
   #encode(key: string, value: unknown): Uint8Array {
     checkValue(key, value)
-    return this.#codec.encode(value)
+    return this.#codec.encode(value, undefined, this.#parts.pool)
   }
 
   #checked<Result>(key: string, value: unknown, use: (valid: unknown) => Result): Result | Promise<Result> {

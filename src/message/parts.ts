@@ -1,5 +1,6 @@
 /** The parts that all handles of queues and topics share. */
 
+import type { BytePool } from '../base/byte-pool.ts'
 import type { ValueCodec } from '../base/codec.ts'
 import type { Random } from '../base/random.ts'
 import type { Millis } from '../base/time.ts'
@@ -25,6 +26,8 @@ export interface Working {
 export interface MessageParts extends WaitingParts {
   readonly driver: CompleteDriver
   readonly codec: ValueCodec
+  /** The memory for payloads that are passed straight to the driver. Undefined if the driver may keep them. */
+  readonly pool: BytePool | undefined
   readonly random: Random
   /** Aborts when the Troupe ends. The reason is a `CLOSED` error if the application closed it. */
   readonly ending: AbortSignal

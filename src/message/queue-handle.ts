@@ -76,7 +76,7 @@ export class QueueHandle<Value, Input> implements TroupeQueue<Value, Input> {
     this.name = definition.name
     this.#definition = definition
     this.#parts = parts
-    this.#largeCodec = { encode: (value) => parts.codec.encode(value, PAYLOAD_LIMIT_BYTES) }
+    this.#largeCodec = { encode: (value) => parts.codec.encode(value, PAYLOAD_LIMIT_BYTES, parts.pool) }
     this.#queue = { name: definition.name, rules: definition.rules }
   }
 

@@ -192,12 +192,12 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
     checkBound('key', key)
     checkHeaders(headers)
     const { schema, rules } = this.#definition
-    const { codec } = this.#parts
+    const { codec, pool } = this.#parts
     const record = (payload: Uint8Array): OutgoingRecord => ({ key, headers, payload })
     // In a compacted topic, null deletes the key.
     if (rules.compact && value === null) return record(NOTHING)
     return whenValid({ schema, codec }, value, `the record for '${this.name}'`, (valid) =>
-      record(rules.compact && valid === null ? NOTHING : codec.encode(valid)),
+      record(rules.compact && valid === null ? NOTHING : codec.encode(valid, undefined, pool)),
     )
   }
 

@@ -13,6 +13,7 @@ import { type ProgramInfo, Programs } from '../actor/remote/programs.ts'
 import { Survey } from '../actor/remote/survey.ts'
 import { Aborts } from '../base/aborts.ts'
 import { badArgument, checkFunction, refuseUnknownOptions } from '../base/argument.ts'
+import { BytePool } from '../base/byte-pool.ts'
 import { ValueCodec } from '../base/codec.ts'
 import { DEFAULT_DRAIN_MS, type Millis, type WallMillis } from '../base/time.ts'
 import { type Barrier, barrier, type Latch, latch, once } from '../data/barrier.ts'
@@ -33,7 +34,7 @@ import { type AnyMapDefinition, openMap } from '../data/open-map.ts'
 import { readSequencer } from '../data/sequencer.ts'
 import { endingQuietly } from '../data/stream.ts'
 import { UpdateQueues } from '../data/update-queue.ts'
-import { type CompleteDriver, completeDriver } from '../driver/contract/complete.ts'
+import type { CompleteDriver } from '../driver/contract/complete.ts'
 import type {
   CallOptions,
   ClusterStatus,
@@ -43,10 +44,6 @@ import type {
   NamedTopic,
   OperationOutcome,
 } from '../driver/contract.ts'
-import { lackingDriver } from '../driver/lacking.ts'
-import { measuredDriver } from '../driver/measured.ts'
-import { namespacedDriver } from '../driver/namespaced.ts'
-import { tracedDriver } from '../driver/traced.ts'
 import { Entities } from '../entity/call/entities.ts'
 import type { EntityCollection } from '../entity/definition/collection.ts'
 import type { EntityDefinition, EntityHandle, EntityHandlers } from '../entity/definition/entity.ts'
@@ -70,10 +67,10 @@ import { subscribePattern } from '../message/topic-pattern.ts'
 import { type Transaction, transact } from '../message/transaction.ts'
 import type { TroupeQueue } from '../message/troupe-queue.ts'
 import type { LogLevel } from '../telemetry/log/event.ts'
-import { CallMeters } from '../telemetry/metric/call-meters.ts'
 import { HandlerMeters } from '../telemetry/metric/handler-meters.ts'
 import { traceWork } from '../telemetry/trace/traced-work.ts'
-import { Tracer } from '../telemetry/trace/tracer.ts'
+import type { Tracer } from '../telemetry/trace/tracer.ts'
+import { driverLayers } from './driver-layers.ts'
 import { Ending } from './ending.ts'
 import { type Health, HealthChecks, type RetireOptions } from './health.ts'
 import { listMaps, type NamedMap } from './list-maps.ts'
@@ -118,17 +115,13 @@ class OpenTroupe implements Troupe {
   #entities: Entities | undefined
 
   constructor(parts: TroupeParts) {
-    const { tracing } = parts
-    const complete = lackingDriver(completeDriver(parts.driver), parts.driver.lacks ?? [])
+    const { driver, untraced, tracer } = driverLayers(parts)
+    this.#tracer = tracer
+    this.#driver = driver
     const counting = parts.metrics?.counting
-    const counted =
-      counting?.isForCalls === true ? measuredDriver(complete, new CallMeters(counting.meters, parts.clock)) : complete
-    const driver = namespacedDriver(counted, parts.namespace ?? '')
-    this.#tracer = tracing && new Tracer({ ...parts, ...tracing, outlet: driver.spans })
-    this.#driver = this.#tracer === undefined ? driver : tracedDriver(driver, this.#tracer)
     const aborts = new Aborts<() => void>((told) => told())
     this.#ending = new Ending({ ...parts, aborts, closing: () => this.#tracer?.flush() }, () => ({
-      driver,
+      driver: untraced,
       actors: this.#actors,
       programs: this.#programs,
     }))
@@ -139,6 +132,7 @@ class OpenTroupe implements Troupe {
       scheduler: parts.scheduler,
       random: parts.random,
       codec: new ValueCodec(),
+      pool: parts.driver.borrowsValues === true ? new BytePool() : undefined,
       clock: parts.clock,
       aborts,
       updates: new UpdateQueues(),

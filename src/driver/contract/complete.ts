@@ -11,10 +11,10 @@ export interface CompleteDriver extends Facets, CompleteConnection {}
 
 /**
  * All members of `Connection`, also those that a driver may omit. Only `spans` and `measures` stay optional, because
- * without them there is nothing to report.
+ * without them there is nothing to report, and the flag `borrowsValues`.
  */
-type CompleteConnection = Required<Omit<Connection, 'connect' | 'lacks' | 'spans' | 'measures'>> &
-  Pick<Connection, 'spans' | 'measures'>
+type CompleteConnection = Required<Omit<Connection, 'connect' | 'lacks' | 'borrowsValues' | 'spans' | 'measures'>> &
+  Pick<Connection, 'borrowsValues' | 'spans' | 'measures'>
 
 interface FacetPlace<Name extends FacetName> {
   /** The member of the first driver contract that is or contains the facet. */

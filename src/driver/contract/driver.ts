@@ -52,6 +52,11 @@ export interface Connection {
    */
   readonly lacks?: readonly Feature[]
   /**
+   * Set this if the driver keeps no value or payload after its call has settled. Troupe then passes them as parts of
+   * larger buffers, which is faster. Default: each has a buffer of its own.
+   */
+  readonly borrowsValues?: boolean
+  /**
    * Prepares the driver. `open` calls this function, and rejects if it rejects. Reject if the engine is out of reach,
    * refuses the login, or lacks a setting that the driver's promises need. Omit this method if there is nothing to
    * check.

@@ -110,6 +110,7 @@ export function nativeDriver(options: NativeDriverOptions): NativeDriver {
     askMeasures(router, (topic, group) => topics.lagOf(topic, group, call), call)
   return {
     name: 'native',
+    borrowsValues: true,
     maps,
     watches: maps,
     ...leaderless,

@@ -12,6 +12,8 @@ export interface Version {
   readonly valueLength: number
 }
 
+const NO_BYTES: Uint8Array = new Uint8Array(0)
+
 /** Stands for a record that did not exist in a generation. It has no memory of its own. */
 const MISSING: Version = { revision: 0, address: 0, keyLength: 0, valueLength: ABSENT }
 
@@ -22,12 +24,11 @@ export interface MemtableContent {
   readonly values: ValueArena
 }
 
+/** A record whose key and value lie in the memtable's memory. It is valid until the next record or the next write. */
 export interface FrozenRecord {
-  /** A view, not a copy. */
-  readonly key: Uint8Array
-  readonly revision: number
-  /** A view, not a copy. */
-  readonly value: Uint8Array
+  readonly key: Span
+  readonly value: Span
+  revision: number
 }
 
 /**
@@ -69,23 +70,28 @@ export class FrozenMemtable {
   }
 
   /**
-   * Yields every record as it was when the table was frozen, in the order of keys. The memtable may change meanwhile.
+   * Returns a cursor over the records as they were when the table was frozen, in the order of keys. Each call returns
+   * the next record, in the same object, and undefined at the end. The memtable may change between the calls.
    */
-  *records(): Generator<FrozenRecord> {
+  cursor(): () => FrozenRecord | undefined {
     const { index } = this.#content
-    let position = index.seek(spanOf(new Uint8Array(0)))
+    const found = { key: spanOf(NO_BYTES), value: spanOf(NO_BYTES), revision: 0 }
+    let position = index.seek(found.key)
     let { version } = index
-    while (true) {
+    let record = NONE
+    return () => {
       assert(!this.#isReleased, 'a frozen generation is read before it is released')
-      const record = index.next(position)
-      if (record === NONE) return
-      const found = this.#recordOf(record)
-      if (found === undefined) continue
-      yield found
-      if (version === index.version) continue
-      version = index.version
-      position = index.seek(this.#keyOf(record))
-      index.next(position)
+      if (version !== index.version) {
+        position = index.seek(record === NONE ? found.key : this.#keyOf(record))
+        if (record !== NONE) index.next(position)
+        version = index.version
+      }
+      for (let next = index.next(position); next !== NONE; next = index.next(position)) {
+        if (!this.#read(next, found)) continue
+        record = next
+        return found
+      }
+      return undefined
     }
   }
 
@@ -116,12 +122,20 @@ export class FrozenMemtable {
     this.#content.values.free(address, keyLength + valueLength)
   }
 
-  #recordOf(record: RecordNumber): FrozenRecord | undefined {
+  /** Reads a record into `found`. Returns false if the record was absent in this generation. */
+  #read(record: RecordNumber, found: FrozenRecord): boolean {
     const { values } = this.#content
     const { revision, address, keyLength, valueLength } = this.#versionOf(record)
-    if (valueLength === ABSENT || revision > this.revision) return undefined
-    const piece = values.view(address, keyLength + valueLength)
-    return { key: piece.subarray(0, keyLength), revision, value: piece.subarray(keyLength) }
+    if (valueLength === ABSENT || revision > this.revision) return false
+    const { key, value } = found
+    key.bytes = values.bytesAt(address)
+    key.start = values.startOf(address)
+    key.end = key.start + keyLength
+    value.bytes = key.bytes
+    value.start = key.end
+    value.end = key.end + valueLength
+    found.revision = revision
+    return true
   }
 
   #versionOf(record: RecordNumber): Version {

@@ -11,6 +11,12 @@ import { KeyIndex } from './key-index.ts'
 import { KeyTable } from './key-table.ts'
 import { ABSENT, NONE, type RecordNumber, RecordStore } from './record-store.ts'
 
+/**
+ * Lower than all revisions. It is not -1, because V8 discards the optimized code of a class when a field that had a small
+ * integer gets a large number.
+ */
+const NOT_FROZEN = Number.NEGATIVE_INFINITY
+
 /** A range of keys in [from, until); an empty `until` means the end. */
 export interface Range {
   readonly from: Span
@@ -38,8 +44,8 @@ export class Memtable {
   readonly #deleted: Set<RecordNumber> = new Set()
   /** Oldest first. */
   readonly #frozen: FrozenMemtable[] = []
-  /** The revision of the newest frozen generation; -1 if there is none. */
-  #frozenRevision = -1
+  /** The revision of the newest frozen generation. */
+  #frozenRevision: number = NOT_FROZEN
   #size = 0
   #isDiscarded = false
   // The span of each key that is read. One object is reused.
@@ -276,7 +282,7 @@ export class Memtable {
   /** Cleans up after a frozen generation was released. */
   #thaw(): void {
     if (this.#frozen.length > 0) return
-    this.#frozenRevision = -1
+    this.#frozenRevision = NOT_FROZEN
     for (const record of this.#deleted) this.#remove(record)
     this.#deleted.clear()
     if (this.#isDiscarded) this.#values.discard()

@@ -10,7 +10,7 @@ import { compareSpans, type Span, spanOf } from '../../base/span.ts'
 import type { LeaderMicros } from '../../command/batch.ts'
 import { isSettled, STATUS } from '../../command/command.ts'
 import { FIRST_LEVEL, type Level } from '../../command/level.ts'
-import type { FrozenMemtable } from '../key-value/frozen-memtable.ts'
+import type { FrozenMemtable, FrozenRecord } from '../key-value/frozen-memtable.ts'
 import type { Restoration } from '../machine.ts'
 import type { Piece } from '../table/pieces.ts'
 import type { FrozenTable } from '../table/table.ts'
@@ -146,20 +146,8 @@ function* encodeContent(beginning: readonly Uint8Array[], content: FrozenContent
   const frames = new FrameWriter()
   const { writer } = frames
   for (const { name, table } of content.maps) {
-    for (let { key, revision, value } of table.records()) {
-      if (frames.isOpen && writer.length + unitsOf(key) * 3 + value.length > FULL_BYTES) {
-        // The record is a view of memory that can be reused before the next frame is asked for.
-        ;[key, value] = [key.slice(), value.slice()]
-        yield frames.close()
-      }
-      if (!frames.isOpen) {
-        frames.open(FRAME.records)
-        writer.text(name)
-      }
-      writer.blob(key)
-      writer.u53(revision)
-      writer.blob(value)
-    }
+    const next = table.cursor()
+    for (let full = fillFrame(frames, name, next); full !== undefined; full = fillFrame(frames, name, next)) yield full
     if (frames.isOpen) yield frames.close()
   }
   for (const { type, table } of content.tables) {
@@ -170,6 +158,28 @@ function* encodeContent(beginning: readonly Uint8Array[], content: FrozenContent
       yield frames.close()
     }
   }
+}
+
+/**
+ * Writes records of a map until a frame is full, and returns that frame. The record that did not fit begins the next
+ * frame at once, because its memory can be reused later. Returns undefined after the last record.
+ */
+function fillFrame(frames: FrameWriter, map: string, next: () => FrozenRecord | undefined): Uint8Array | undefined {
+  const { writer } = frames
+  for (let record = next(); record !== undefined; record = next()) {
+    const { key, value } = record
+    const isFull = frames.isOpen && writer.length + unitsOf(key) * 3 + value.end - value.start > FULL_BYTES
+    const full = isFull ? frames.close() : undefined
+    if (!frames.isOpen) {
+      frames.open(FRAME.records)
+      writer.text(map)
+    }
+    writer.span(key)
+    writer.u53(record.revision)
+    writer.span(value)
+    if (full !== undefined) return full
+  }
+  return undefined
 }
 
 /** The size of a piece's frame before the bytes of the piece. */
@@ -202,9 +212,12 @@ export function encodePiece(piece: Piece, bytes: Uint8Array | undefined): Uint8A
  * Returns the length of a UTF-8 text in UTF-16 units. This length decides where a frame ends, which is part of the
  * format.
  */
-function unitsOf(text: Uint8Array): number {
+function unitsOf({ bytes, start, end }: Span): number {
   let units = 0
-  for (const byte of text) units += byte >= 0xf0 ? 2 : (byte & 0xc0) === 0x80 ? 0 : 1
+  for (let at = start; at < end; at++) {
+    const byte = bytes[at] ?? 0
+    units += byte >= 0xf0 ? 2 : (byte & 0xc0) === 0x80 ? 0 : 1
+  }
   return units
 }
 

@@ -38,6 +38,7 @@ function handleOf<Value, Input>(
   return new MapHandle(definition, {
     driver: completeDriver({ ...driver, keyValue: facet }),
     codec,
+    pool: undefined,
     clock,
     scheduler: new EventQueue(),
     aborts,
@@ -234,6 +235,7 @@ describe('update', () => {
     const parts = {
       driver,
       codec,
+      pool: undefined,
       scheduler: new EventQueue(),
       aborts,
       updates: new UpdateQueues(),

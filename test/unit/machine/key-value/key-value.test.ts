@@ -15,6 +15,7 @@ import { KeyHash } from '../../../../src/machine/key-value/key-hash.ts'
 import { KeyValue } from '../../../../src/machine/key-value/key-value.ts'
 import { Shard } from '../../../../src/machine/shard/shard.ts'
 import { anyone, apply, batchOf, bytes, command, deleting, get, scan, setting } from '../operations.ts'
+import { recordsOf } from './records.ts'
 
 describe('a map', () => {
   test('a map returns what was set, with the revision of the reply', () => {
@@ -69,7 +70,7 @@ describe('a map', () => {
     const frozen = keyValue.maps().map(([, table]) => table.freeze(1))
     for (let map = 0; map < 1000; map++) keyValue.deleteKey(`m${map}`, 'k', map + 1, map + 2)
     expect(keyValue.maps().length).toBeLessThanOrEqual(1)
-    expect(frozen.flatMap((table) => [...table.records()])).toHaveLength(1000)
+    expect(frozen.flatMap((table) => [...recordsOf(table)])).toHaveLength(1000)
     for (const table of frozen) table.release()
   })
 

@@ -7,6 +7,7 @@ import { KeyHash } from '../../../../src/machine/key-value/key-hash.ts'
 import { Memtable } from '../../../../src/machine/key-value/memtable.ts'
 import { NONE } from '../../../../src/machine/key-value/record-store.ts'
 import { MemoryCold } from '../table/cold.ts'
+import { recordsOf } from './records.ts'
 
 const HASH = new KeyHash({ low: 1, high: 2 })
 /** A value of this length has a buffer of its own, so that the used bytes tell how many are kept. */
@@ -120,7 +121,7 @@ describe('a memtable', () => {
         const isFrozen = pair.frozen.length > 0
         const kept = new Map(pair.content().map(([key, revision]) => [revision, LARGE + bytesOf(key).length]))
         for (const { generation } of pair.frozen) {
-          for (const { key, revision } of generation.records()) kept.set(revision, LARGE + key.length)
+          for (const { key, revision } of recordsOf(generation)) kept.set(revision, LARGE + key.length)
         }
         const needed = [...kept.values()].reduce((sum, length) => sum + length, 0)
         const nameless = pair.model.has(LONG_KEY) || !isFrozen ? [0] : [0, LARGE]
@@ -141,7 +142,7 @@ describe('a memtable', () => {
     const generation = table.freeze(4000)
     const seen: string[] = []
     let revision = 4000
-    for (const { key, value } of generation.records()) {
+    for (const { key, value } of recordsOf(generation)) {
       const number = seen.length * 2
       expect(value[0]).toBe(number & 0xff)
       seen.push(textOf(key))
@@ -157,7 +158,7 @@ describe('a memtable', () => {
 })
 
 function contentOf(generation: FrozenMemtable): unknown[] {
-  return [...generation.records()].map(({ key, revision, value }) => [textOf(key), revision, value.length, value[0]])
+  return [...recordsOf(generation)].map(({ key, revision, value }) => [textOf(key), revision, value.length, value[0]])
 }
 
 function bytesOf(text: string): Uint8Array {

@@ -1,0 +1,29 @@
+/** Wraps the driver of a Troupe in the layers through which its calls pass. */
+
+import { type CompleteDriver, completeDriver } from '../driver/contract/complete.ts'
+import { lackingDriver } from '../driver/lacking.ts'
+import { measuredDriver } from '../driver/measured.ts'
+import { namespacedDriver } from '../driver/namespaced.ts'
+import { tracedDriver } from '../driver/traced.ts'
+import { CallMeters } from '../telemetry/metric/call-meters.ts'
+import { Tracer } from '../telemetry/trace/tracer.ts'
+import type { TroupeParts } from './parts.ts'
+
+export interface DriverLayers {
+  /** The outermost layer, which the application's calls use. */
+  readonly driver: CompleteDriver
+  /** The layer below the tracing. */
+  readonly untraced: CompleteDriver
+  readonly tracer: Tracer | undefined
+}
+
+/** From the inside out: defaults for missing facets, refusal of missing features, metrics, namespace, tracing. */
+export function driverLayers(parts: TroupeParts): DriverLayers {
+  const complete = lackingDriver(completeDriver(parts.driver), parts.driver.lacks ?? [])
+  const counting = parts.metrics?.counting
+  const counted =
+    counting?.isForCalls === true ? measuredDriver(complete, new CallMeters(counting.meters, parts.clock)) : complete
+  const untraced = namespacedDriver(counted, parts.namespace ?? '')
+  const tracer = parts.tracing && new Tracer({ ...parts, ...parts.tracing, outlet: untraced.spans })
+  return { driver: tracer === undefined ? untraced : tracedDriver(untraced, tracer), untraced, tracer }
+}
