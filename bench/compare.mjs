@@ -14,7 +14,7 @@ const WARMING_CALLS = 3000
  */
 const FIRST_CALLS = 200_000
 const FULL_SECONDS = 5
-const FIRST_INFLIGHT = 256
+export const FIRST_INFLIGHT = 256
 /** A turn makes at least this many calls per call in flight, so that its start and end hardly affect the result. */
 const LEAST_WAVES = 8
 /** The normal distribution has 95 % of its values within this many standard deviations. */
@@ -24,6 +24,11 @@ const DEVIATIONS = 1.96
 /** @typedef {{ workloads: string[], inflights: number[], seconds: number, rounds: number, json: boolean }} Options */
 /** @typedef {{ workload: string, inflight: number }} Cell */
 
+/** The number of calls with which a workload begins. @param {number} seconds the length of a measurement */
+export function firstCalls(seconds) {
+  return Math.round(FIRST_CALLS * Math.min(1, seconds / FULL_SECONDS))
+}
+
 /**
  * @param {Version[]} versions this version, then the other one
  * @param {Options} options
@@ -31,7 +36,7 @@ const DEVIATIONS = 1.96
 export async function compareVersions(versions, options) {
   const { workloads, inflights, json } = options
   if (!json) console.log(line(['system', 'workload', 'in flight', 'ops/s', 'cpu µs/op', 'client µs']))
-  const calls = Math.round(FIRST_CALLS * Math.min(1, options.seconds / FULL_SECONDS))
+  const calls = firstCalls(options.seconds)
   for (const workload of workloads) {
     await orderAll(versions, { cell: { workload, inflight: FIRST_INFLIGHT } })
     await orderAll(versions, { fill: calls, calls })

@@ -28,21 +28,29 @@ afterAll(async () => {
   rmSync(directory, { recursive: true, force: true })
 })
 
-/** Calls each entity once. Returns the numbers of those that do not answer as expected. */
-async function callEach(
-  inflight: number,
-  call: (id: string, at: number) => Promise<boolean>,
-): Promise<readonly number[]> {
-  const wrong: number[] = []
+/** Adds its number to each entity. */
+async function createEach(troupe: Troupe): Promise<void> {
   let next = 0
   const work = async (): Promise<void> => {
-    while (next < COUNT) {
-      const at = next++
-      if (!(await call(`id-${at}`, at))) wrong.push(at)
-    }
+    for (let at = next++; at < COUNT; at = next++) await troupe.entity(counter, `id-${at}`).with(PATIENT).add(at)
   }
-  await Promise.all(Array.from({ length: inflight }, work))
-  return wrong
+  await Promise.all(Array.from({ length: INFLIGHT }, work))
+}
+
+/** Calls all entities at once. Returns those whose state is wrong, and after how many milliseconds each has answered. */
+function readAll(troupe: Troupe): Promise<{ readonly wrong: readonly number[]; readonly times: number[] }> {
+  const began = performance.now()
+  const [wrong, times]: [number[], number[]] = [[], []]
+  // An async function for each call would take as much memory and time as the call itself.
+  return new Promise((resolve, reject) => {
+    for (let at = 0; at < COUNT; at++) {
+      const answered = ({ n }: { readonly n: number }): void => {
+        if (n !== at) wrong.push(at)
+        if (times.push(performance.now() - began) === COUNT) resolve({ wrong, times })
+      }
+      troupe.entity(counter, `id-${at}`).with(PATIENT).get().then(answered, reject)
+    }
+  })
 }
 
 async function nodesOf(troupe: Troupe): Promise<readonly string[]> {
@@ -62,20 +70,12 @@ test(
     await Promise.all(nodes.map((node) => node.says('runs entities')))
     const troupe = await open({ connect: addresses })
     await until(async () => (await nodesOf(troupe)).length === 3)
-    const refused = await callEach(
-      INFLIGHT,
-      async (id, at) => (await troupe.entity(counter, id).with(PATIENT).add(at)) === at,
-    )
-    expect(refused).toEqual([])
+    await createEach(troupe)
+    // This also lets V8 optimize the code of queries, as it has in a cluster that is in use.
+    expect((await readAll(troupe)).wrong).toEqual([])
 
     await nodes[0]?.end('SIGKILL')
-    const killedAt = performance.now()
-    const times: number[] = []
-    const wrong = await callEach(COUNT, async (id, at) => {
-      const { n } = await troupe.entity(counter, id).with(PATIENT).get()
-      times.push(performance.now() - killedAt)
-      return n === at
-    })
+    const { wrong, times } = await readAll(troupe)
     const [p50, p90, max] = [0.5, 0.9, 1].map((part) => quantile(times, part))
     if (process.env.ENTITIES !== undefined)
       console.log(JSON.stringify({ entities: COUNT, wrong: wrong.length, killToAnswerMs: { p50, p90, max } }))

@@ -5,6 +5,7 @@ import type { ValueCodec } from '../../base/codec.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { Ring } from '../../base/ring.ts'
 import type { Millis } from '../../base/time.ts'
+import { NO_OPTIONS } from '../../data/call.ts'
 import { AGAIN_MS, isPromise, pause, type WaitingParts } from '../../data/waiting.ts'
 import type { CompleteDriver } from '../../driver/contract/complete.ts'
 import type { TransactionEffect } from '../../driver/contract.ts'
@@ -12,8 +13,16 @@ import { tracedEffects } from '../../message/settlement-trace.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import { copyTree, freeze } from '../state/frozen.ts'
 import { readState, withEvents } from '../state/journal.ts'
-import { type EntityRecord, isPresent, isStored, type StoredCall } from '../state/record.ts'
-import { isUnreadable, loadEntity, loadUnread, nothingStored, type StoredEntity, storing } from '../state/stored.ts'
+import { type EntityRecord, isPresent, isStored, NO_TIMERS, type StoredCall } from '../state/record.ts'
+import {
+  type Found,
+  isUnreadable,
+  loadEntity,
+  loadUnread,
+  nothingStored,
+  type StoredEntity,
+  storing,
+} from '../state/stored.ts'
 import { synchronous } from '../state/synchronous.ts'
 import { cleanupOf, isCleanup } from './cleanup.ts'
 import { cycleError, cycleOf } from './cycle.ts'
@@ -84,7 +93,6 @@ interface Change {
 
 export class Instance implements Before {
   readonly id: string
-  readonly name: string
   /** The run of the present handler; undefined between runs. */
   run: EntityRun | undefined
   readonly #ground: Ground
@@ -106,7 +114,10 @@ export class Instance implements Before {
   constructor(ground: Ground, id: string) {
     this.#ground = ground
     this.id = id
-    this.name = `${ground.definition.name} '${id}'`
+  }
+
+  get name(): string {
+    return `${this.definition.name} '${this.id}'`
   }
 
   /** Whether the entity can be unloaded without losing anything. */
@@ -275,7 +286,7 @@ export class Instance implements Before {
   #change(run: EntityRun, emitted: readonly TransactionEffect[], call: StoredCall | undefined): Change | undefined {
     const record = this.#record
     const { state, view } = this.#stateAfter(run, record)
-    const timers = run.isDestroyed ? new Map() : run.timersAfter
+    const timers = run.isDestroyed ? NO_TIMERS : run.timersAfter
     const isSame = state === record.state && timers === record.timers
     if ((isSame || (run.isDestroyed && !isPresent(record))) && emitted.length === 0) return undefined
     const present = this.#ground.unanswered(record.calls)
@@ -367,28 +378,35 @@ export class Instance implements Before {
     if (this.#quarantine !== undefined && clock.now() < this.#quarantine.until)
       return Promise.reject(this.#quarantine.error)
     const forgotten = this.#forgotten
-    this.#loading ??= loadEntity(parts, definition, this.id, {})
-      .then(
-        (stored) => {
-          if (forgotten !== this.#forgotten) return stored
-          this.#quarantine = undefined
-          const { loaded, ...kept } = stored
-          this.#stored = kept
-          if (loaded !== undefined) this.#view = { state: loaded.state, isTree: freeze(loaded.state) }
-          return kept
-        },
-        (error: unknown) => {
-          if (forgotten === this.#forgotten && isUnreadable(error)) {
-            const wait = Math.min(LONGEST_PAUSE_MS, 2 * (this.#quarantine?.pause ?? FIRST_PAUSE_MS / 2))
-            this.#quarantine = { error, until: clock.now() + wait, pause: wait }
-          }
-          throw error
-        },
-      )
-      .finally(() => {
-        if (forgotten === this.#forgotten) this.#loading = undefined
-      })
+    this.#loading ??= parts.driver.maps.get(definition.map, this.id, NO_OPTIONS).then(
+      (found) => this.#take(found, forgotten === this.#forgotten),
+      (error: unknown) => this.#notLoaded(error, forgotten === this.#forgotten),
+    )
     return this.#loading
+  }
+
+  /** Decodes what a load has found, and keeps it if the load is still current. */
+  #take(found: Found, isCurrent: boolean): StoredEntity {
+    try {
+      const { stored, decoded } = loadEntity(found, this.definition, this.id, this.#ground.parts.codec)
+      if (!isCurrent) return stored
+      this.#loading = undefined
+      this.#quarantine = undefined
+      this.#stored = stored
+      if (decoded !== undefined) this.#view = { state: decoded.state, isTree: freeze(decoded.state) }
+      return stored
+    } catch (error) {
+      return this.#notLoaded(error, isCurrent)
+    }
+  }
+
+  #notLoaded(error: unknown, isCurrent: boolean): never {
+    if (isCurrent) this.#loading = undefined
+    if (isCurrent && isUnreadable(error)) {
+      const wait = Math.min(LONGEST_PAUSE_MS, 2 * (this.#quarantine?.pause ?? FIRST_PAUSE_MS / 2))
+      this.#quarantine = { error, until: this.#ground.parts.clock.now() + wait, pause: wait }
+    }
+    throw error
   }
 
   get definition(): EntityDefinition {

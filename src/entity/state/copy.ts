@@ -12,12 +12,13 @@ export class Input {
   readonly #codec: ValueCodec
   /** The arguments, if they can be used without a copy. Undefined if they have parts that could change. */
   readonly #primitives: readonly unknown[] | undefined
-  #encoded: Uint8Array | undefined
+  /** The other arguments. Primitives are encoded when they are sent, so that a waiting call needs little memory. */
+  readonly #encoded: Uint8Array | undefined
 
   constructor(values: readonly unknown[], codec: ValueCodec) {
     this.#codec = codec
     this.#primitives = values.every(isPrimitive) ? values : undefined
-    if (this.#primitives === undefined) this.#encoded = codec.encode(values)
+    this.#encoded = this.#primitives === undefined ? codec.encode(values) : undefined
   }
 
   get values(): readonly unknown[] {
@@ -25,8 +26,7 @@ export class Input {
   }
 
   get encoded(): Uint8Array {
-    this.#encoded ??= this.#codec.encode(this.#primitives)
-    return this.#encoded
+    return this.#encoded ?? this.#codec.encode(this.#primitives)
   }
 }
 

@@ -38,6 +38,9 @@ export interface EntityRecord {
   readonly calls: readonly StoredCall[]
 }
 
+/** Most entities have no timers, and share this map. */
+export const NO_TIMERS: EntityRecord['timers'] = new Map()
+
 const FIRST_VERSION = 1
 /** The first byte of a record with more than a state. Encoded values begin with a lower byte. */
 const FORMAT = 16
@@ -68,12 +71,11 @@ export function encodeRecord({ version, state, timers, calls }: EntityRecord): U
 export function decodeRecord(bytes: Uint8Array): EntityRecord {
   const reader = new ByteReader(bytes)
   const format = reader.u8()
-  if (format < FORMAT) return { version: FIRST_VERSION, state: bytes, timers: new Map(), calls: [] }
+  if (format < FORMAT) return { version: FIRST_VERSION, state: bytes, timers: NO_TIMERS, calls: [] }
   if (format !== FORMAT)
     throw malformed(`an entity has format ${format}, but this version of Troupe reads only up to format ${FORMAT}`)
   const version = reader.u32()
-  const timers = new Map<string, StoredTimer>()
-  for (let left = reader.u32(); left > 0; left--) timers.set(reader.text(), readTimer(reader))
+  const timers = readTimers(reader)
   const state = reader.blob()
   const calls: StoredCall[] = []
   while (reader.remaining > 0) calls.push({ program: reader.text(), number: reader.u53(), reply: reader.blob() })
@@ -99,6 +101,14 @@ function writeTimer(writer: ByteWriter, name: string, timer: StoredTimer): void 
   writer.text(timer.cron?.cron ?? '')
   writer.text(timer.cron?.timeZone ?? '')
   writer.f64(timer.at ?? 0)
+}
+
+function readTimers(reader: ByteReader): EntityRecord['timers'] {
+  const count = reader.u32()
+  if (count === 0) return NO_TIMERS
+  const timers = new Map<string, StoredTimer>()
+  for (let left = count; left > 0; left--) timers.set(reader.text(), readTimer(reader))
+  return timers
 }
 
 function readTimer(reader: ByteReader): StoredTimer {

@@ -3,25 +3,33 @@
 import type { ValueCodec } from '../../base/codec.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { VALUE_LIMIT_BYTES } from '../../base/limit.ts'
-import type { CallOptions, Maps, Revision, TransactionEffect } from '../../driver/contract.ts'
+import type { Maps, Revision, TransactionEffect } from '../../driver/contract.ts'
 import { failureRecord } from '../../message/failure-record.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import { differences, LEAST_BYTES } from './difference.ts'
 import { readState } from './journal.ts'
-import { decodeRecord, type EntityRecord, encodeRecord, isPresent, isStored } from './record.ts'
+import { decodeRecord, type EntityRecord, encodeRecord, isPresent, isStored, NO_TIMERS } from './record.ts'
 
 const NOTHING = new Uint8Array(0)
 /** Stands for a state that cannot be loaded. It differs from every encoded value. */
 const UNREAD = Uint8Array.of(255)
 
+/** The result of reading an entity's key. */
+export type Found = Awaited<ReturnType<Maps['get']>>
+
 /** An entity as it is stored. One that does not exist has revision 0 and no state. */
 export interface StoredEntity {
   readonly revision: Revision
-  /** The decoded state of the entity. Absent once an instance of the entity has taken it. */
-  readonly loaded?: { readonly state: unknown } | undefined
   /** The bytes of the entity in its map; empty if they are so few that every change writes them all. */
   readonly bytes: Uint8Array
   readonly record: EntityRecord
+}
+
+/** An entity that was just read. */
+export interface LoadedEntity {
+  readonly stored: StoredEntity
+  /** The decoded state; undefined if the entity does not exist, or was upgraded. */
+  readonly decoded: { readonly state: unknown } | undefined
 }
 
 export interface StateParts {
@@ -30,24 +38,19 @@ export interface StateParts {
 }
 
 export function nothingStored({ version }: EntityDefinition): StoredEntity {
-  return { revision: 0n, bytes: NOTHING, record: { version, state: NOTHING, timers: new Map(), calls: [] } }
+  return { revision: 0n, bytes: NOTHING, record: { version, state: NOTHING, timers: NO_TIMERS, calls: [] } }
 }
 
 /**
- * Reads an entity, and upgrades its state in memory. Rejects with `VERSION_SKEW` if a newer definition wrote the state,
- * and with `DATA_DAMAGED` if it cannot be decoded or upgraded.
+ * Decodes the value of an entity's key, and upgrades its state in memory. Throws `VERSION_SKEW` if a newer definition
+ * wrote the state, and `DATA_DAMAGED` if it cannot be decoded or upgraded.
  */
-export async function loadEntity(
-  { driver, codec }: StateParts,
-  definition: EntityDefinition,
-  id: string,
-  options: CallOptions,
-): Promise<StoredEntity> {
-  const found = await driver.maps.get(definition.map, id, options)
-  if (found.value === undefined) return nothingStored(definition)
+export function loadEntity(found: Found, definition: EntityDefinition, id: string, codec: ValueCodec): LoadedEntity {
+  if (found.value === undefined) return { stored: nothingStored(definition), decoded: undefined }
   const { value: bytes, revision } = found
   try {
-    return { revision, bytes: kept(bytes), ...upgraded(decodeRecord(bytes), definition, codec) }
+    const { record, decoded } = upgraded(decodeRecord(bytes), definition, codec)
+    return { stored: { revision, bytes: kept(bytes), record }, decoded }
   } catch (cause) {
     if (isTroupeError(cause, 'VERSION_SKEW')) throw cause
     const reason = failureRecord(cause).message
@@ -84,7 +87,7 @@ function readableOf(bytes: Uint8Array): Pick<EntityRecord, 'timers' | 'calls'> {
   try {
     return decodeRecord(bytes)
   } catch {
-    return { timers: new Map(), calls: [] }
+    return { timers: NO_TIMERS, calls: [] }
   }
 }
 
@@ -92,7 +95,7 @@ function upgraded(
   record: EntityRecord,
   definition: EntityDefinition,
   codec: ValueCodec,
-): Pick<StoredEntity, 'record' | 'loaded'> {
+): { readonly record: EntityRecord; readonly decoded?: LoadedEntity['decoded'] } {
   const { version, name } = definition
   if (!isPresent(record)) return { record: { ...record, version } }
   if (record.version > version)
@@ -103,7 +106,7 @@ function upgraded(
     )
   // Decode the state now, and not in a handler, to find out whether it is readable.
   const state = readState(definition, record, codec)
-  if (record.version === version) return { record, loaded: { state } }
+  if (record.version === version) return { record, decoded: { state } }
   return { record: { ...record, version, state: codec.encode(state) } }
 }
 
