@@ -1,11 +1,15 @@
 /**
  * Encodes and decodes the shortest values, such as the arguments of most calls, several times faster than msgpackr, and
- * as the same bytes: whole numbers, short ASCII texts, booleans, null, and flat arrays of them.
+ * as the same bytes: whole numbers, short ASCII texts, booleans, null, and flat arrays and objects of them.
  */
 
 const MOST_BYTES = 64
 const MOST_ITEMS = 15
 const MOST_CHARACTERS = 31
+/** Numbers from this one on take two bytes, because msgpackr uses the single bytes as the ids of records. */
+const FIRST_RECORD = 0x40
+/** How msgpackr begins an object: it defines the first record, whose keys follow as an array, and then its values. */
+const RECORD = [0xd4, 0x72, FIRST_RECORD] as const
 
 /** The decoder returns this for bytes that msgpackr must decode. */
 export const NOT_SHORT: unique symbol = Symbol('not short')
@@ -13,12 +17,13 @@ export const NOT_SHORT: unique symbol = Symbol('not short')
 export class ShortValues {
   readonly #bytes = new Uint8Array(MOST_BYTES + MOST_CHARACTERS + 1)
   #length = 0
+  /** The keys of the last decoded object. The next one mostly has the same, and a known string needs no new hash. */
+  readonly #keys: string[] = []
 
   /** Encodes a short value. Returns undefined for a value that msgpackr must encode. @param format the first byte */
   encode(value: unknown, format: number): Uint8Array | undefined {
+    const isShort = isPlainObject(value) ? this.#object(value) : this.#other(value)
     this.#bytes[0] = format
-    this.#length = 1
-    const isShort = Array.isArray(value) ? this.#array(value) : this.#item(value)
     return isShort ? this.#bytes.slice(0, this.#length) : undefined
   }
 
@@ -27,6 +32,7 @@ export class ShortValues {
     if (bytes.length > MOST_BYTES || bytes.length < 2) return NOT_SHORT
     this.#length = 1
     const first = bytes[1] ?? 0
+    if (first === RECORD[0]) return this.#end(bytes, this.#readObject(bytes))
     if ((first & 0xf0) !== 0x90) return this.#end(bytes, this.#read(bytes))
     this.#length = 2
     const items: unknown[] = []
@@ -42,10 +48,30 @@ export class ShortValues {
     return this.#length === bytes.length ? value : NOT_SHORT
   }
 
+  #other(value: unknown): boolean {
+    this.#length = 1
+    return Array.isArray(value) ? this.#array(value) : this.#item(value)
+  }
+
+  #object(value: object): boolean {
+    const keys = Object.keys(value)
+    if (keys.length > MOST_ITEMS || !keys.every(isOrdinaryKey)) return false
+    // Read all values before anything is written, because a getter may encode another value.
+    const values: readonly unknown[] = Object.values(value)
+    this.#length = 1
+    for (const byte of RECORD) this.#bytes[this.#length++] = byte
+    this.#bytes[this.#length++] = 0x90 | keys.length
+    return values.length === keys.length && this.#items(keys) && this.#items(values)
+  }
+
   #array(items: readonly unknown[]): boolean {
     // Refuses an array that has properties besides its items.
     if (items.length > MOST_ITEMS || Object.keys(items).length !== items.length) return false
     this.#bytes[this.#length++] = 0x90 | items.length
+    return this.#items(items)
+  }
+
+  #items(items: readonly unknown[]): boolean {
     for (let at = 0; at < items.length; at++) if (!this.#item(items[at])) return false
     return true
   }
@@ -71,7 +97,7 @@ export class ShortValues {
     } else if (value > 255) {
       bytes[this.#length++] = 0xcd
       bytes[this.#length++] = value >>> 8
-    } else if (value > 63) bytes[this.#length++] = 0xcc
+    } else if (value >= FIRST_RECORD) bytes[this.#length++] = 0xcc
     bytes[this.#length++] = value & 255
     return true
   }
@@ -89,9 +115,37 @@ export class ShortValues {
     return true
   }
 
+  #readObject(bytes: Uint8Array): unknown {
+    const count = (bytes[RECORD.length + 1] ?? 0) - 0x90
+    if (bytes[2] !== RECORD[1] || bytes[3] !== RECORD[2] || count < 0 || count > MOST_ITEMS) return NOT_SHORT
+    this.#length = RECORD.length + 2
+    const keys = this.#keys
+    for (let at = 0; at < count; at++) {
+      if (this.#skips(bytes, keys[at])) continue
+      const key = this.#read(bytes)
+      if (typeof key !== 'string' || !isOrdinaryKey(key)) return NOT_SHORT
+      keys[at] = key
+    }
+    const object: Record<string, unknown> = {}
+    for (let at = 0; at < count; at++) {
+      const item = this.#read(bytes)
+      if (item === NOT_SHORT) return item
+      object[keys[at] ?? ''] = item
+    }
+    return object
+  }
+
+  /** Skips the next item if it is this text. */
+  #skips(bytes: Uint8Array, text: string | undefined): boolean {
+    if (text === undefined || bytes[this.#length] !== (0xa0 | text.length)) return false
+    for (let at = 0; at < text.length; at++) if (bytes[this.#length + 1 + at] !== text.charCodeAt(at)) return false
+    this.#length += 1 + text.length
+    return true
+  }
+
   #read(bytes: Uint8Array): unknown {
     const first = bytes[this.#length++] ?? 0xc1
-    if (first < 128) return first
+    if (first < FIRST_RECORD) return first
     if ((first & 0xe0) === 0xa0) return this.#readText(bytes, first & 31)
     if (first === 0xc0) return null
     if (first === 0xc2 || first === 0xc3) return first === 0xc3
@@ -110,4 +164,13 @@ export class ShortValues {
     }
     return text
   }
+}
+
+function isPlainObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype
+}
+
+/** The keys `__proto__` and `__keys__` need special care, which the other encodings have. */
+function isOrdinaryKey(key: string): boolean {
+  return !key.startsWith('__')
 }

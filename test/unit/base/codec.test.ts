@@ -283,11 +283,18 @@ test('short values have the same bytes as msgpackr gives them, and are decoded l
     fc.string({ maxLength: 40 }),
     fc.constantFrom(null, true, false, -0),
   )
+  const key = fc.oneof(
+    fc.constantFrom('n', 'no', 'node', '', '1', 'constructor', 'toJSON'),
+    fc.string({ maxLength: 5 }),
+  )
+  const object = fc.dictionary(key, item, { maxKeys: 5, noNullPrototype: true })
   fc.assert(
-    fc.property(fc.oneof(item, fc.array(item, { maxLength: 17 })), (value) => {
+    fc.property(fc.oneof(item, fc.array(item, { maxLength: 17 }), object), (value) => {
       const bytes = codec.encode(value)
-      expect(codec.decode(bytes)).toStrictEqual(value)
-      const isZero = [value].flat().some((part) => Object.is(part, -0))
+      expect(isSame(codec.decode(bytes), value)).toBe(true)
+      const isZero = (typeof value === 'object' && value !== null ? Object.values(value) : [value]).some((part) =>
+        Object.is(part, -0),
+      )
       // msgpackr turns -0 into 0.
       const wanted = isZero ? bytes.subarray(1) : packr.pack(value)
       expect([...bytes.subarray(1)]).toEqual([...wanted])
@@ -296,6 +303,16 @@ test('short values have the same bytes as msgpackr gives them, and are decoded l
         expect(() => codec.decode(cut)).toThrow(expect.objectContaining({ code: 'DATA_DAMAGED' }))
       }
     }),
-    { numRuns: 300 },
+    { numRuns: 600 },
   )
+})
+
+test('a getter of a short object may encode another value', () => {
+  const value = {
+    first: 'a',
+    get second() {
+      return codec.encode({ other: 'text' }).length
+    },
+  }
+  expect(roundTrip(value)).toEqual({ first: 'a', second: value.second })
 })
