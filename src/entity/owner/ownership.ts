@@ -29,6 +29,11 @@ const LONGEST_REFUSAL_MS: Millis = 60_000
  * a program, each of its entities is loaded once, and not twice.
  */
 const KEEP_BUSY_MS: Millis = 5000
+/**
+ * How long after the loss of a program a new shard counts as busy, even if its entities are idle: the calls that have
+ * waited for the shard may be on their way.
+ */
+const AFTER_LOSS_MS: Millis = LONGEST_TTL_MS + KEEP_BUSY_MS
 /** How often a program asks for the shards that it should run. */
 const ASK_MS: Millis = 250
 
@@ -71,6 +76,8 @@ export class Ownership {
   /** The controllers that end the wait for the lock of a shard. */
   readonly #waits = new Map<number, AbortController>()
   #ttl: Millis = TTL_MS
+  /** When another program that ran this definition was last lost. */
+  #lostAt: Millis = Number.NEGATIVE_INFINITY
   #asking: Timer | undefined
   #isBegun = false
   #isEnding = false
@@ -109,7 +116,9 @@ export class Ownership {
   left(id: string): void {
     this.#refused.delete(id)
     this.#near.delete(id)
-    if (this.#rivals.delete(id)) this.#update()
+    if (!this.#rivals.delete(id)) return
+    this.#lostAt = this.#parts.parts.clock.now()
+    this.#update()
   }
 
   /** Handles the news that another program wants to run the shard. */
@@ -118,7 +127,8 @@ export class Ownership {
     const territory = this.territories[shard]
     if (territory === undefined || rival === undefined || !this.#isAble(rival)) return
     const now = this.#parts.parts.clock.now()
-    const isPlanned = this.#plan[shard]?.[0] === by && (now - territory.since > KEEP_BUSY_MS || territory.isIdle)
+    const mayLeave = now - territory.since > KEEP_BUSY_MS || (now - this.#lostAt > AFTER_LOSS_MS && territory.isIdle)
+    const isPlanned = this.#plan[shard]?.[0] === by && mayLeave
     const isRefused = (this.#refused.get(by)?.until ?? 0) > now
     if ((isPlanned || territory.successor === by) && !isRefused) void territory.leave(by)
   }

@@ -13,7 +13,7 @@ import type { EntityRun } from '../run/run.ts'
  * How many entities stay in memory after their last use. Beyond that number, those that are idle leave the memory
  * earlier.
  */
-const RECENT_LIMIT = 5000
+const RECENT_LIMIT = 10_000
 /** How long handlers may take to finish before the shard is handed over without them. */
 const LEAVE_MS: Millis = 10_000
 const LEAVE_STEP_MS: Millis = 5

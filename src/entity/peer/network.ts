@@ -1,6 +1,6 @@
 /** The connections to the other programs that run or call entities. */
 
-import type { ByteReader } from '../../base/bytes.ts'
+import { ByteReader } from '../../base/bytes.ts'
 import { ValueCodec } from '../../base/codec.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { type Random, randomId } from '../../base/random.ts'
@@ -11,9 +11,9 @@ import type { Request } from '../run/request.ts'
 import { AnsweredCalls } from './answered.ts'
 import { Directory } from './directory.ts'
 import { OpenCalls } from './open-calls.ts'
-import { type Offer, OtherProgram, type ProgramInfo, type Sent, signalsOf } from './program.ts'
+import { type Offer, OtherProgram, type ProgramInfo, type Sent } from './program.ts'
 import { ReceivedCall, type ReceiverParts } from './received-call.ts'
-import { ANSWER, readCall, SIGNAL, writeCall } from './signal.ts'
+import { ANSWER, type CallNames, readCall, SIGNAL, writeCall } from './signal.ts'
 
 /** The name under which the programs join each other. */
 const ROOM = 'entities'
@@ -65,6 +65,7 @@ export class EntityNetwork implements PeerHandler {
   readonly #programs = new Map<Peer, OtherProgram>()
   readonly #answered: AnsweredCalls
   readonly #open = new OpenCalls()
+  #lastNames: CallNames = { definition: '', handler: '' }
 
   constructor(
     parts: NetworkParts,
@@ -198,7 +199,9 @@ export class EntityNetwork implements PeerHandler {
   received(peer: Peer, bytes: Uint8Array): void {
     const program = this.#programs.get(peer)
     if (program === undefined) return
-    for (const reader of signalsOf(bytes)) {
+    const message = new ByteReader(bytes)
+    while (message.remaining > 0) {
+      const reader = new ByteReader(bytes, message.skipBlob(), message.at)
       const signal = reader.u8()
       if (signal === SIGNAL.call) this.#call(program, reader)
       else if (signal === SIGNAL.answer) this.#answer(program, reader)
@@ -234,7 +237,8 @@ export class EntityNetwork implements PeerHandler {
   }
 
   #call(program: OtherProgram, reader: ByteReader): void {
-    const signal = readCall(reader)
+    const signal = readCall(reader, this.#lastNames)
+    this.#lastNames = { definition: signal.definition, handler: signal.handler }
     this.#answered.heard(program.id, signal.oldest)
     const call = new ReceivedCall(program, signal, this.#parts)
     const resident = this.#residentOf(signal.definition)

@@ -1,6 +1,6 @@
 /** Another program, as long as it is there: sends it signals, and knows the calls that it has not answered. */
 
-import { ByteReader, ByteWriter } from '../../base/bytes.ts'
+import { ByteWriter } from '../../base/bytes.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { Peer } from '../../driver/contract.ts'
 import type { Abortable } from '../run/request.ts'
@@ -109,10 +109,4 @@ export class OtherProgram {
     this.sent.clear()
     for (const call of calls) call.lost()
   }
-}
-
-/** Reads the signals of a message. Their bytes are views. */
-export function* signalsOf(message: Uint8Array): Generator<ByteReader> {
-  const reader = new ByteReader(message)
-  while (reader.remaining > 0) yield new ByteReader(reader.blob())
 }

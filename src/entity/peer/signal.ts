@@ -75,8 +75,14 @@ export function writeCall(
   writer.raw(encodedInput)
 }
 
-/** The input is a view of the signal's bytes. */
-export function readCall(reader: ByteReader): CallSignal {
+export type CallNames = Pick<CallSignal, 'definition' | 'handler'>
+
+/**
+ * Reads a call. The input is a view of the signal's bytes.
+ *
+ * @param likely the names in the call before, which are mostly the same
+ */
+export function readCall(reader: ByteReader, likely: CallNames): CallSignal {
   const first = reader.u8()
   const kind = first % REPEAT
   // Read the fields in this order, which is that of the format.
@@ -84,9 +90,9 @@ export function readCall(reader: ByteReader): CallSignal {
     number: reader.u53(),
     oldest: reader.u53(),
     left: reader.f64(),
-    definition: reader.text(),
+    definition: reader.likelyText(likely.definition, reader.remaining),
     id: reader.text(),
-    handler: reader.text(),
+    handler: reader.likelyText(likely.handler, reader.remaining),
     callers: readCallers(reader),
     trace: decodeTrace(reader.blob()),
     due: kind === KIND.timer ? readTimer(reader) : undefined,

@@ -39,7 +39,7 @@ export interface EntityRecord {
 }
 
 /** Most entities have no timers, and share this map. */
-export const NO_TIMERS: EntityRecord['timers'] = new Map()
+export const NO_TIMERS: EntityRecord['timers'] = Object.freeze(new Map())
 
 const FIRST_VERSION = 1
 /** The first byte of a record with more than a state. Encoded values begin with a lower byte. */

@@ -23,6 +23,8 @@ const MOST_STEPS = 100
  */
 const LONGEST_MS: Millis = 15 * 60_000
 
+const NO_BYTES: Uint8Array = new Uint8Array(0)
+
 /** The length up to which every system passes on a `tracestate`. */
 const LONGEST_STATE = 512
 
@@ -89,7 +91,7 @@ export function scopeOfRequest({ traceparent, tracestate }: RequestHeaders): Tra
 
 /** Encodes the trace of a call between programs as bytes; none if the call belongs to no trace. */
 export function encodeTrace(trace: TraceScope | undefined): Uint8Array {
-  return encodeHeaders(trace === undefined ? {} : withTrace({}, trace, trace.steps))
+  return trace === undefined ? NO_BYTES : encodeHeaders(withTrace({}, trace, trace.steps))
 }
 
 export function decodeTrace(bytes: Uint8Array): TraceScope | undefined {

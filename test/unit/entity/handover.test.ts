@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { defineEntity } from '../../../src/entity/definition/define.ts'
 import type { EntitySelf } from '../../../src/entity/definition/entity.ts'
-import { openWorld } from './world.ts'
+import { openWorld, replacing } from './world.ts'
 
 const IDS = Array.from({ length: 40 }, (_, at) => `id-${at}`)
 
@@ -49,4 +49,32 @@ test('a handler that is stopped because its entity moves runs again in the next 
   await pass(10)
   void leaving.drain({ timeout: 30_000 })
   expect(await until(worked)).toBe('next')
+})
+
+test('after the loss of a program, each of its entities is loaded once, also if its calls come a moment later', async () => {
+  const loads: string[] = []
+  const { open, until, pass } = openWorld(({ keyValue }) => ({
+    keyValue: replacing(keyValue, {
+      get: (map, key, options) => {
+        loads.push(key)
+        return keyValue.get(map, key, options)
+      },
+    }),
+  }))
+  const counter = defineEntity('counter', { state: () => 0, handlers: { add: (self) => ++self.state } })
+  const lost = open(counter)
+  await pass(100)
+  for (let others = 0; others < 2; others++) open(counter)
+  const caller = open()
+  const addAll = () => until(Promise.all(IDS.map((id) => caller.entity(counter, id).add())))
+  await pass(3000)
+  await addAll()
+  loads.length = 0
+  await until(lost.close())
+  for (let round = 0; round < 20; round++) {
+    await addAll()
+    await pass(100)
+  }
+  expect(loads.length).toBeGreaterThan(0)
+  expect(loads).toEqual([...new Set(loads)])
 })
