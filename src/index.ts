@@ -13,6 +13,7 @@ export type {
 } from './actor/process/actor-ref.ts'
 export type { HandlersOf, ProcessBody, Spawnable } from './actor/process/definition.ts'
 export type { ExitReason } from './actor/process/exit-reason.ts'
+export type { LostMessages } from './actor/process/lost-messages.ts'
 export type { MailboxOptions } from './actor/process/mailbox.ts'
 export { DownSignal, ExitSignal } from './actor/process/notice.ts'
 export { ActorRequest, ProcessSelf } from './actor/process/plain.ts'

@@ -8,11 +8,12 @@ import { counted } from '../number.ts'
 import { Missing, Silent } from '../part/failure.tsx'
 import { Filter } from '../part/filter.tsx'
 import { type Column, Table } from '../part/table.tsx'
-import { Count, Empty, Span, State } from '../part/text.tsx'
+import { Count, Empty, Span, State, Time } from '../part/text.tsx'
 import { inTree } from '../tree.ts'
 
 type Program = ActorsAnswer['programs'][number]
 type Actor = Program['actors'][number]
+type Loss = Program['losses'][number]
 type Placed = Actor & { readonly depth: number }
 
 export function ActorsPage(): VNode {
@@ -34,7 +35,7 @@ export function ActorsPage(): VNode {
 }
 
 function ProgramActors({ program }: { readonly program: Program }): VNode {
-  const { program: name, isSilent, count, lost, actors } = program
+  const { program: name, isSilent, count, lost, losses, actors } = program
   const filter = address.value.query.get('filter') ?? ''
   const shown =
     filter === ''
@@ -51,6 +52,12 @@ function ProgramActors({ program }: { readonly program: Program }): VNode {
         <Empty>The program did not answer in time. Its event loop may be blocked.</Empty>
       ) : (
         <Table caption={`Actors of ${name}`} columns={COLUMNS} items={shown} keyOf={idOf} />
+      )}
+      {losses.length > 0 && (
+        <>
+          <h3>Lost messages</h3>
+          <Table caption={`Lost messages of ${name}`} columns={LOSS_COLUMNS} items={losses} keyOf={kindOf} />
+        </>
       )}
     </section>
   )
@@ -76,6 +83,18 @@ const COLUMNS: readonly Column<Placed>[] = [
   { title: 'Handled', isNumber: true, width: 110, cell: ({ handled }) => <Count value={handled} /> },
   { title: 'Restarts', isNumber: true, width: 92, cell: ({ restarts }) => <Count value={restarts} tone="warning" /> },
 ]
+
+const LOSS_COLUMNS: readonly Column<Loss>[] = [
+  { title: 'For type', width: 160, cell: ({ type }) => <span class="code">{type}</span> },
+  { title: 'Handler', width: 160, cell: ({ handler }) => <span class="code">{handler || 'message'}</span> },
+  { title: 'Reason', cell: ({ reason }) => reason },
+  { title: 'Messages', isNumber: true, width: 110, cell: ({ count }) => <Count value={count} tone="bad" /> },
+  { title: 'Last', isNumber: true, width: 160, cell: ({ lastAt }) => <Time at={lastAt} /> },
+]
+
+function kindOf({ type, handler, reason }: Loss): string {
+  return `${type} ${handler} ${reason}`
+}
 
 function idOf({ id }: Actor): string {
   return id

@@ -42,7 +42,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
     ['topics', ['clicks']],
     ['topic?topic=clicks', ['Partitions', SCRIPT]],
     ['locks', ['migrations']],
-    ['actors', ['first-cart']],
+    ['actors', ['first-cart', 'Lost messages', 'flood', 'its mailbox is full']],
     ['traces', ['Traces']],
     ['logs', ['Logs']],
     ['audit', ['Audit']],

@@ -44,5 +44,7 @@ async function fillTopics(client: Troupe): Promise<void> {
 
 async function fillRest(client: Troupe): Promise<void> {
   await client.lock('migrations')
-  await client.spawn(defineActor('cart', { state: () => 0, handlers: {} }), { name: 'first-cart' })
+  const cart = defineActor('cart', { state: () => 0, handlers: { flood: () => {} }, mailbox: { count: 2 } })
+  const first = await client.spawn(cart, { name: 'first-cart' })
+  for (let at = 0; at < 100; at++) first.cast.flood()
 }

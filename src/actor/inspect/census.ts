@@ -2,6 +2,7 @@
 
 import type { Millis } from '../../base/time.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
+import type { LostMessages } from '../process/lost-messages.ts'
 import { Process } from '../process/process.ts'
 import type { Program } from '../process/program.ts'
 import { referenceTo } from '../process/reference.ts'
@@ -41,6 +42,8 @@ export interface ProgramActors {
   readonly count: number
   /** How many messages for its actors were lost: because a mailbox was full, or because the actor had ended. */
   readonly lost: number
+  /** The lost messages by their kind and reason: the 50 latest kinds, the latest first. */
+  readonly losses: readonly LostMessages[]
   /** All actors, oldest first; of more than 1,000 those with the longest mailboxes, and their ancestors. */
   readonly actors: readonly ActorInfo[]
 }
@@ -49,9 +52,10 @@ export interface ProgramActors {
 const MOST_ACTORS = 1000
 
 export function censusOf(program: Program): Omit<ProgramActors, 'isSilent'> {
-  const { processes, lost, name } = program
+  const { processes, losses, name } = program
   const described = processes.size <= MOST_ACTORS ? processes : withParents(busiest(processes))
-  return { program: name, count: processes.size, lost, actors: Array.from(described, (each) => infoOf(each, program)) }
+  const actors = Array.from(described, (each) => infoOf(each, program))
+  return { program: name, count: processes.size, lost: losses.count, losses: losses.latest, actors }
 }
 
 export function findActors(program: Program, text: string): readonly ActorRef[] {

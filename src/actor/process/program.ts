@@ -12,6 +12,7 @@ import { hopelessCall, waitingCalls, waitingCycle } from './deadlock.ts'
 import type { Blueprint, ProcessBody } from './definition.ts'
 import type { ExitReason } from './exit-reason.ts'
 import { LETTER, Letter } from './letter.ts'
+import { Losses } from './lost-messages.ts'
 import type { Home, Isolate, Process, ProcessKind, Tally } from './process.ts'
 import { referenceTo } from './reference.ts'
 import type { Target } from './target.ts'
@@ -103,8 +104,8 @@ export class Program implements Home {
   /** When the present turn of the event loop began for processes; undefined if they have not run in it. */
   #turnBegan: Millis | undefined = undefined
   #turnTime = 0
-  /** How many messages to processes of this program were lost. */
-  lost = 0
+  /** The messages to processes of this program that were lost. */
+  readonly losses: Losses = new Losses()
   #ends: Process[] = []
   #isAnnouncing = false
   #waiting: ReadonlyMap<Party, Call> | undefined = undefined
@@ -280,7 +281,7 @@ export class Program implements Home {
   }
 
   discard(letter: Letter, target: Pick<Target, 'type'>, why: string): void {
-    this.lost += 1
+    this.losses.add(target.type, letter.name, why, this.clock.wallTime())
     this.observer.discarded(letter, target, why)
   }
 

@@ -31,7 +31,7 @@ export class Survey {
     const answers = await this.#ask('troupe.actors', options, ['actors'])
     const others = answers.map(([program, answer]) =>
       answer === undefined
-        ? { program, isSilent: true, count: 0, lost: 0, actors: [] }
+        ? { program, isSilent: true, count: 0, lost: 0, losses: [], actors: [] }
         : (answer as Omit<ProgramActors, 'isSilent'>),
     )
     return [censusOf(this.#program), ...others].map((each) => ({ isSilent: false, ...each }))

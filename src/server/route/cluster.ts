@@ -31,7 +31,7 @@ export const CLUSTER_ROUTES: Routes = {
     answer: async ({ troupe }, { options }) => {
       const all = await troupe.actors(options)
       // Leave out programs without actors: most of them are tools, such as this server.
-      const programs = all.filter(({ count, isSilent }) => count > 0 || isSilent)
+      const programs = all.filter(({ count, lost, isSilent }) => count + lost > 0 || isSilent)
       return { programs, silent: programs.filter(({ isSilent }) => isSilent).map(({ program }) => program) }
     },
   }),
