@@ -6,6 +6,8 @@ import { copySpan, type Span } from './span.ts'
 const ENCODER = new TextEncoder()
 const DECODER = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 const NO_BYTES = new Uint8Array(0)
+/** Turns eight bytes into a number. It holds nothing between two calls. */
+const DOUBLE = new DataView(new ArrayBuffer(8))
 const HIGH = 2 ** 32
 /**
  * Up to this length, a loop over the characters is faster than `TextEncoder` and `TextDecoder`. The header `traceparent`
@@ -192,7 +194,9 @@ export class ByteReader {
 
   f64(): number {
     const at = this.#advance(8)
-    return new DataView(this.bytes.buffer, this.bytes.byteOffset + at, 8).getFloat64(0, true)
+    DOUBLE.setInt32(0, wordAt(this.bytes, at), true)
+    DOUBLE.setInt32(4, wordAt(this.bytes, at + 4), true)
+    return DOUBLE.getFloat64(0, true)
   }
 
   /** Returns a view of the next `length` bytes. Copy what you keep, or the view pins the whole buffer in memory. */

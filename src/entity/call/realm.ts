@@ -44,12 +44,15 @@ export class Realm implements Route, Caller, Resident {
   #ownership: Ownership | undefined
   /** The calls for which no program is known, by shard. */
   readonly #waiting = new Map<number, Set<EntityCall>>()
+  /** The arguments of all calls that have none. */
+  readonly #noInput: Input
   #seeking: Timer | undefined
   #sweeping: Timer | undefined
 
   constructor(realm: RealmParts) {
     this.#realm = realm
     this.#definition = realm.definition
+    this.#noInput = new Input([], this.codec)
     // Read these facets, because that throws if the driver lacks one of them.
     void [realm.parts.driver.transactions, realm.parts.driver.locks]
     this.#shards = this.#learnShards()
@@ -84,7 +87,7 @@ export class Realm implements Route, Caller, Resident {
     const { id, handler, due, order } = asked
     let input: Input
     try {
-      input = new Input(asked.input, this.codec)
+      input = asked.input.length === 0 ? this.#noInput : new Input(asked.input, this.codec)
     } catch (error) {
       return Promise.reject(error)
     }
@@ -224,11 +227,10 @@ export class Realm implements Route, Caller, Resident {
     this.#ownership?.left(program)
   }
 
-  moved(shard: number): void {
-    const { directory, programs } = this.#realm.network
-    const owner = directory.ownerOf(this.#definition.name, shard)?.program
+  moved(shard: number, from: OtherProgram | undefined): void {
+    const owner = this.#realm.network.directory.ownerOf(this.#definition.name, shard)?.program
     this.#ownership?.moved(shard, owner?.id ?? this.#realm.network.id)
-    for (const program of programs) if (program !== owner) this.#recall(program, (call) => call.shard === shard)
+    if (from !== undefined && from !== owner) this.#recall(from, (call) => call.shard === shard)
     this.#resend(shard)
   }
 

@@ -24,8 +24,8 @@ const LOST_CALLER_MS: Millis = 10_000
 export interface Resident {
   joined(program: string, offer: Offer): void
   left(program: string): void
-  /** Called when another program runs a shard from now on. */
-  moved(shard: number): void
+  /** Called when another program runs a shard from now on. `from` ran it before, unless that one is lost or this one. */
+  moved(shard: number, from: OtherProgram | undefined): void
   /** Called when another program wants to run a shard. */
   wanted(shard: number, by: string): void
   /** Called when another program asks this one to run a shard. */
@@ -233,7 +233,8 @@ export class EntityNetwork implements PeerHandler {
 
   #change(definition: string, shard: number, program: OtherProgram | undefined, token: number): void {
     const owner = program === undefined ? undefined : { program, token }
-    if (this.directory.owns(definition, shard, owner, token)) this.#residentOf(definition)?.moved(shard)
+    const from = this.directory.ownerOf(definition, shard)?.program
+    if (this.directory.owns(definition, shard, owner, token)) this.#residentOf(definition)?.moved(shard, from)
   }
 
   #call(program: OtherProgram, reader: ByteReader): void {

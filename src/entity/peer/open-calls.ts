@@ -1,7 +1,9 @@
 /** Numbers the calls that leave this program, and knows the lowest number without an answer. */
 
+import { TurnoverSet } from '../../base/turnover.ts'
+
 export class OpenCalls {
-  readonly #open = new Set<number>()
+  readonly #open = new TurnoverSet<number>()
   #last = 0
   #oldest = 1
 

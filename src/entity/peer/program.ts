@@ -2,6 +2,7 @@
 
 import { ByteWriter } from '../../base/bytes.ts'
 import { TroupeError } from '../../base/error.ts'
+import { TurnoverMap } from '../../base/turnover.ts'
 import type { Peer } from '../../driver/contract.ts'
 import type { Abortable } from '../run/request.ts'
 
@@ -42,9 +43,9 @@ export class OtherProgram {
   /** The shards that are near the other program, by definition; see `Shards.isNear`. */
   readonly near: Map<string, ReadonlySet<number>> = new Map()
   /** Calls to the other program that wait for an answer, by number. */
-  readonly sent: Map<number, Sent> = new Map()
+  readonly sent: TurnoverMap<number, Sent> = new TurnoverMap()
   /** Calls of the other program that have not ended, by number. */
-  readonly received: Map<number, Abortable> = new Map()
+  readonly received: TurnoverMap<number, Abortable> = new TurnoverMap()
   readonly #peer: Peer
   readonly #writer = new ByteWriter(1024)
   /** Where the present signal (a message to the other program) begins in the buffer. */
