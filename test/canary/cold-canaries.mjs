@@ -31,8 +31,11 @@ export const COLD_CANARIES = [
   {
     name: 'write a value to a snapshot whose memory has new values since it was read',
     file: 'machine/shard/snapshot.js',
-    find: '[key, value] = [key.slice(), value.slice()];',
-    replace: '',
+    find: 'const next = table.cursor();',
+    replace: `const cursor = table.cursor();
+      const read = (record = cursor()) => record && { ...record, key: { ...record.key }, value: { ...record.value } };
+      let ahead = read();
+      const next = () => { const record = ahead; ahead = record && read(); return record; };`,
     suite: SNAPSHOT,
   },
   {

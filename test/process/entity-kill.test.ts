@@ -29,7 +29,7 @@ test(
     await Promise.all([victim, ...others].map((node) => node.says('runs entities')))
 
     const { code, stdout, stderr } = await start('entity-caller.mjs', addresses, `${COUNT}`, `${victim.pid}`).ended
-    expect(code, stderr).toBe(0)
+    if (code !== 0) throw new Error(`the caller has failed: ${stderr}`)
     expect((await victim.ended).signal).toBe('SIGKILL')
     if (process.env.ENTITIES !== undefined) console.log(stdout.trim())
     const { before, afterKill } = JSON.parse(stdout)
