@@ -89,11 +89,11 @@ export class FrozenQueue {
 
   *#write(writer: ByteWriter, kind: number, records: Iterable<Uint8Array>): Generator<Uint8Array> {
     for (const record of records) {
-      if (writer.length > 0 && writer.length + record.length > FULL_BYTES) yield writer.copy()
+      if (writer.length > 0 && writer.length + record.length > FULL_BYTES) yield writer.lend()
       if (writer.length === 0) this.#open(writer, kind)
       writer.raw(record)
     }
-    if (writer.length > 0) yield writer.copy()
+    if (writer.length > 0) yield writer.lend()
   }
 
   /** Yields the records of messages. Each is a view, valid until the next one. */
@@ -110,8 +110,9 @@ export class FrozenQueue {
 
   #isLongFlow(slot: number): boolean {
     const { details, length } = this.#columns
-    const results = details.get(slot)?.flow?.results ?? []
+    const results = details.size === 0 ? undefined : details.get(slot)?.flow?.results
     let bytes = length[slot] ?? 0
+    if (results === undefined) return bytes > FLOW_BYTES
     for (const result of results) bytes += (result?.length ?? 0) + 5
     return bytes > FLOW_BYTES
   }

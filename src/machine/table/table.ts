@@ -73,7 +73,8 @@ export const NO_RENEWAL: Renewal = { age: 0, pausesQueues: false }
 export interface FrozenTable {
   /**
    * Returns the frozen table in consecutive parts of at most 60,000 bytes or one record, each beginning with a version;
-   * none for an empty table. Later changes of the table do not affect them.
+   * none for an empty table. Later changes of the table do not affect them. A part may be a view that is valid only
+   * until the next one.
    */
   sections(): Iterable<Uint8Array>
   release(): void
