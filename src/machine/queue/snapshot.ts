@@ -70,8 +70,8 @@ export class FrozenQueue {
     const header = this.#header
     yield header
     const writer = new ByteWriter(1024)
-    yield* this.#write(writer, SECTION.live, this.#records(this.#live))
-    yield* this.#write(writer, SECTION.dead, this.#records(this.#dead))
+    yield* this.#writeMessages(writer, SECTION.live, this.#live)
+    yield* this.#writeMessages(writer, SECTION.dead, this.#dead)
     yield* this.#write(writer, SECTION.extras, this.#extras())
     yield* this.#write(writer, SECTION.windows, this.#windows)
     yield* this.#write(writer, SECTION.results, this.#results.map(encodeResultRecord))
@@ -96,23 +96,30 @@ export class FrozenQueue {
     if (writer.length > 0) yield writer.lend()
   }
 
-  /** Yields the records of messages. Each is a view, valid until the next one. */
-  *#records(slots: Int32Array): Generator<Uint8Array> {
-    const writer = new ByteWriter(1024)
+  /** Like `#write`, but encodes each record in its place. The record that overfills a section moves to the next one. */
+  *#writeMessages(writer: ByteWriter, kind: number, slots: Int32Array): Generator<Uint8Array> {
+    if (slots.length === 0) return
+    this.#open(writer, kind)
+    const first = writer.length
     const { address, length } = this.#columns
-    for (const slot of slots) {
-      writer.length = 0
+    for (let at = 0; at < slots.length; at++) {
+      const slot = slots[at] ?? 0
+      const start = writer.length
       encodeRecord(writer, this.#columns, slot, this.#isLongFlow(slot))
       writer.raw(this.#messages.bodies.get(address[slot] ?? 0, length[slot] ?? 0))
-      yield writer.bytes.subarray(0, writer.length)
+      if (start === first || writer.length <= FULL_BYTES) continue
+      yield writer.bytes.subarray(0, start)
+      writer.bytes.copyWithin(first, start, writer.length)
+      writer.length -= start - first
     }
+    yield writer.lend()
   }
 
   #isLongFlow(slot: number): boolean {
     const { details, length } = this.#columns
     const results = details.size === 0 ? undefined : details.get(slot)?.flow?.results
+    if (results === undefined) return false
     let bytes = length[slot] ?? 0
-    if (results === undefined) return bytes > FLOW_BYTES
     for (const result of results) bytes += (result?.length ?? 0) + 5
     return bytes > FLOW_BYTES
   }
