@@ -32,7 +32,8 @@ async function countOwners() {
 async function createAll() {
   let next = 0
   const work = async () => {
-    for (let at = next++; at < COUNT; at = next++) await entity(at).add(at)
+    for (let at = next++; at < COUNT; at = next++)
+      if ((await entity(at).add(at)) !== at) throw new Error(`entity ${at} has given a wrong sum`)
   }
   await Promise.all(Array.from({ length: INFLIGHT }, work))
 }

@@ -283,15 +283,12 @@ test('short values have the same bytes as msgpackr gives them, and are decoded l
     fc.string({ maxLength: 40 }),
     fc.constantFrom(null, true, false, -0),
   )
-  const key = fc.oneof(
-    fc.constantFrom('n', 'no', 'node', '', '1', 'constructor', 'toJSON'),
-    fc.string({ maxLength: 5 }),
-  )
+  const key = fc.oneof(fc.constantFrom('n', 'no', 'node', '', '1', 'toJSON'), fc.string({ maxLength: 5 }))
   const object = fc.dictionary(key, item, { maxKeys: 5, noNullPrototype: true })
   fc.assert(
     fc.property(fc.oneof(item, fc.array(item, { maxLength: 17 }), object), (value) => {
       const bytes = codec.encode(value)
-      expect(isSame(codec.decode(bytes), value)).toBe(true)
+      expect(codec.decode(bytes)).toStrictEqual(value)
       const isZero = (typeof value === 'object' && value !== null ? Object.values(value) : [value]).some((part) =>
         Object.is(part, -0),
       )
@@ -305,6 +302,10 @@ test('short values have the same bytes as msgpackr gives them, and are decoded l
     }),
     { numRuns: 600 },
   )
+})
+
+test('a short object keeps a property named `constructor`', () => {
+  expect(isSame(roundTrip({ constructor: 1 }), { constructor: 1 })).toBe(true)
 })
 
 test('a getter of a short object may encode another value', () => {
