@@ -6,8 +6,8 @@ export type LeaderMicros = number
 
 /** The format of a batch: `[level u8, time u53, count u32]`, then for each command `[length u32, bytes]`. */
 const HEADER_BYTES = 13
-/** The size of a writer's first buffer, and of the later ones. Each has room for several usual entries. */
-const [FIRST_ROOM, ROOM] = [4096, 32_768]
+/** The size of a writer's first buffer, and the least and greatest size of later ones. Each has room for several entries. */
+const [FIRST_ROOM, ROOM, MOST_ROOM] = [4096, 32_768, 131_072]
 
 /**
  * The first byte of an entry that names its shard: `[NAMED u8, shard u32, batch]`. A plain batch has its level there,
@@ -61,7 +61,8 @@ export class BatchWriter {
   finish(time: LeaderMicros, level: Level = FIRST_LEVEL): Uint8Array {
     const writer = this.#writer
     const entry = writer.bytes.subarray(this.#start, writer.length)
-    if (writer.length > (ROOM * 3) / 4) writer.take(ROOM)
+    if (writer.length > (ROOM * 3) / 4 && writer.bytes.length - writer.length < Math.max(ROOM / 4, entry.length))
+      writer.take(Math.min(Math.max(ROOM, 2 * entry.length), MOST_ROOM))
     entry[0] = level
     putWord(entry, 1, time)
     putWord(entry, 5, Math.floor(time / 2 ** 32))

@@ -46,6 +46,8 @@ export interface Machine {
    * memory. Returns how many have. The state stays the same.
    */
   chill(bytes: number): number
+  /** The size of all messages of queues and all records of topics. A snapshot has at least so many bytes. */
+  readonly backlogBytes: number
   /** Deletes everything that is not in memory. The machine must not be used any more. */
   discard(): void
   /** A hash of the whole state (walks all of it): equal on all replicas at the same index. */
@@ -68,7 +70,7 @@ export interface Machine {
 /** The state of a group: one shard or several, whose snapshots form one. */
 export type GroupMachine = Pick<
   Machine,
-  'freeze' | 'beginRestore' | 'chill' | 'discard' | 'digest' | 'pieces' | 'readPiece'
+  'freeze' | 'beginRestore' | 'backlogBytes' | 'chill' | 'discard' | 'digest' | 'pieces' | 'readPiece'
 >
 
 /** Reads a snapshot beside the current state. Throws `DATA_DAMAGED` for an invalid one. */

@@ -32,7 +32,8 @@ export interface CompactionLimits {
   /**
    * How many bytes of log, for all groups together, a node may have to execute when it starts; each group has an equal
    * share. A group whose snapshot is larger than its share waits until as many bytes of log have come, so that at most
-   * twice as much is written to snapshots as to the log. Default 128 MiB. Fewer bytes: a faster start, more writing.
+   * twice as much is written to snapshots as to the log. So does a group whose log consists mostly of messages that still
+   * wait. Default 128 MiB. Fewer bytes: a faster start, more writing.
    */
   readonly bytesBetween: number
   /**
@@ -149,10 +150,15 @@ export class Snapshotter {
     this.#scrubber.stop()
   }
 
+  /**
+   * Whether the group needs a snapshot. While a backlog grows, a snapshot would only copy its messages from the log. So
+   * the group waits until the backlog is at most half of what it has on disk.
+   */
   #isDue(group: Group, share: number): boolean {
-    const { core, applied } = group
+    const { core, applied, machine } = group
     const taken = this.#newest(group)
-    const isLarge = core.bytes(taken.index, applied.index) >= Math.max(share, taken.bytes)
+    const logged = core.bytes(taken.index, applied.index)
+    const isLarge = logged >= Math.max(share, taken.bytes) && taken.bytes + logged >= 2 * machine.backlogBytes
     const entries = Math.max(this.#limits.entriesBetween, taken.bytes / BYTES_OF_ENTRY)
     return isLarge || applied.index - taken.index >= entries
   }

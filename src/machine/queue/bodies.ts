@@ -18,9 +18,15 @@ export class MemoryBodies implements BodyStore {
   #departed: number[] = []
   #frozen = 0
   #isDiscarded = false
+  #bytes = 0
 
   constructor(cold?: ColdStore) {
     this.#arena = new ValueArena(cold)
+  }
+
+  /** The size of all bodies that were not deleted. */
+  get bytes(): number {
+    return this.#bytes
   }
 
   /** Moves bodies to the cold store; see `ValueArena.chill`. */
@@ -35,6 +41,7 @@ export class MemoryBodies implements BodyStore {
   }
 
   put(body: Uint8Array): Address {
+    this.#bytes += body.length
     return this.#arena.put(body)
   }
 
@@ -43,6 +50,7 @@ export class MemoryBodies implements BodyStore {
   }
 
   delete(address: Address, length: number): void {
+    this.#bytes -= length
     if (this.#frozen > 0) this.#departed.push(address, length)
     else this.#arena.free(address, length)
   }

@@ -98,13 +98,21 @@ export class IdList {
   #chunkOf(id: number): number {
     let low = 0
     let high = this.#chunks.length
+    // Look at both ends first, because most ids are added to the last chunk and removed from the first.
+    if (high <= 1 || !this.#beginsBy(1, id)) return 0
+    if (this.#beginsBy(high - 1, id)) return high - 1
     while (high - low > 1) {
       const middle = (low + high) >>> 1
-      const chunk = this.#chunks[middle]
-      if (chunk !== undefined && (chunk.ids[chunk.start] ?? 0) <= id) low = middle
+      if (this.#beginsBy(middle, id)) low = middle
       else high = middle
     }
     return low
+  }
+
+  /** Whether the first id of the chunk at this position is at most `id`. */
+  #beginsBy(position: number, id: number): boolean {
+    const chunk = this.#chunks[position]
+    return chunk !== undefined && (chunk.ids[chunk.start] ?? 0) <= id
   }
 
   #insert(position: number): Chunk {

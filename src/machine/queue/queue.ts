@@ -102,6 +102,11 @@ export class QueueTable implements Table, QueueView {
     this.#queues = new QueueRegistry(this.#context)
   }
 
+  /** The size of the headers and payloads of all messages. */
+  get bytes(): number {
+    return this.#bodies.bytes
+  }
+
   chill(bytes: number): number {
     return this.#bodies.chill(bytes)
   }

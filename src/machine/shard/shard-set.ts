@@ -62,6 +62,12 @@ export class ShardSet implements GroupMachine {
     }
   }
 
+  get backlogBytes(): number {
+    let bytes = 0
+    for (const machine of this.shards.values()) bytes += machine.backlogBytes
+    return bytes
+  }
+
   chill(bytes: number): number {
     let moved = 0
     for (const machine of this.shards.values()) if (moved < bytes) moved += machine.chill(bytes - moved)

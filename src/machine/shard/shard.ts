@@ -255,6 +255,10 @@ export class Shard implements Machine {
     }
   }
 
+  get backlogBytes(): number {
+    return this.#tables.queues.bytes + this.#tables.topics.bytes
+  }
+
   chill(bytes: number): number {
     const moved = this.#tables.chill(bytes)
     return moved < bytes && this.#loading !== undefined ? moved + this.#loading.chill(bytes - moved) : moved

@@ -31,6 +31,8 @@ const SLABS_LIMIT: number = 2 ** (31 - SLOT_BITS)
 const SLOT_BYTES: readonly number[] = makeSlotSizes()
 /** The size class of a value, indexed by its length in grains, rounded up. */
 const CLASSES: Uint8Array = makeClasses()
+/** For each size class, a view of one buffer with the length of a slot. It holds nothing between two calls. */
+const STAGES: readonly Uint8Array[] = makeStages()
 
 /** A slab: a buffer that is cut into slots of one size. A large value is a slab of one slot. */
 interface Slab extends BlockShape {
@@ -91,7 +93,7 @@ export class ValueArena {
 
   put(value: Uint8Array): Address {
     const address = this.allocate(value.length)
-    this.bytesAt(address).set(value, this.startOf(address))
+    this.bytesAt(address).set(aligned(value), this.startOf(address))
     return address
   }
 
@@ -318,6 +320,21 @@ function isFull(slab: Slab): boolean {
 
 function classOf(length: number): number {
   return CLASSES[(length + GRAIN_BYTES - 1) >>> 4] ?? 0
+}
+
+/**
+ * Returns the content for a value's slot, which begins at a multiple of eight bytes. V8 copies from other addresses to
+ * shared memory byte by byte, which is slower than two aligned copies.
+ */
+function aligned(value: Uint8Array): Uint8Array {
+  const stage = value.length > LARGEST_SLOT_BYTES ? undefined : STAGES[classOf(value.length)]
+  stage?.set(value)
+  return stage ?? value
+}
+
+function makeStages(): readonly Uint8Array[] {
+  const bytes = new Uint8Array(LARGEST_SLOT_BYTES)
+  return SLOT_BYTES.map((length) => bytes.subarray(0, length))
 }
 
 function makeSlotSizes(): readonly number[] {

@@ -95,6 +95,14 @@ export class TopicTable implements Table, TopicView {
     return this.#sweepAt > 0 ? Math.min(this.#due.lowest, this.#sweepAt) : this.#due.lowest
   }
 
+  /** The size of all records. Visits each partition. */
+  get bytes(): number {
+    let bytes = 0
+    for (const { partitions } of this.#topics.values())
+      for (const { log } of partitions?.values() ?? []) bytes += log.bytes
+    return bytes
+  }
+
   leaseEnded(lease: number, at: Moment): void {
     this.#groups.leaseEnded(lease, at)
   }

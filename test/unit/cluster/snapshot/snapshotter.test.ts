@@ -8,12 +8,18 @@ import { MemoryPieceStores } from '../../../../src/host/piece-files.ts'
 import { MemorySnapshots } from '../../../../src/host/snapshot/memory-snapshots.ts'
 import { EventQueue } from '../../../../src/simulation/world/event-queue.ts'
 import { TestCluster } from '../cluster.ts'
+import { RULES } from '../rules.ts'
 
 const SHARE = 64 * 1024
 /** The shard gets half of `bytesBetween`, which is `SHARE`; the meta group gets the other half. */
 const compaction = { bytesBetween: 2 * SHARE, entriesBetween: Number.POSITIVE_INFINITY, entriesKept: 4096 }
 const value = new Uint8Array(1000).fill(7)
 const shard = 1 as GroupId
+const QUEUE = { name: 'jobs', rules: RULES }
+const TOPIC = {
+  name: 'events',
+  rules: { partitions: 1, keepMs: 3_600_000, keepBytes: 2 ** 30, keepCount: 1000, compact: false },
+}
 
 /** Counts what is written to snapshots. */
 class CountedSnapshots extends MemorySnapshots {
@@ -33,6 +39,11 @@ function groupOf(cluster: TestCluster): Group | undefined {
   return cluster.nodes[0]?.groups.get(shard)
 }
 
+function keptBytes(cluster: TestCluster): number {
+  const core = groupOf(cluster)?.core
+  return core?.bytes(core.first.index, core.last.index) ?? Number.NaN
+}
+
 /** Writes `count` values, a hundred each second, to the keys that `key` names. */
 async function fill(cluster: TestCluster, count: number, key: (at: number) => string, settleMs = 3000): Promise<void> {
   const { maps } = cluster.application(true)
@@ -46,9 +57,8 @@ async function fill(cluster: TestCluster, count: number, key: (at: number) => st
 test('a Raft group takes a snapshot once it has used up its share of the log, and then keeps only half of its share', async () => {
   const cluster = new TestCluster(['n1'], 1, { snapshots: () => new MemorySnapshots(), compaction })
   await fill(cluster, 500, (at) => `key ${at % 10}`)
-  const core = groupOf(cluster)?.core
-  expect(core?.last.index).toBeGreaterThan(400)
-  const kept = core?.bytes(core.first.index, core.last.index) ?? 0
+  expect(groupOf(cluster)?.core.last.index).toBeGreaterThan(400)
+  const kept = keptBytes(cluster)
   expect(kept).toBeGreaterThan(SHARE / 4)
   // The log may also have the entries that came before the next review.
   expect(kept).toBeLessThan(SHARE * 3)
@@ -60,6 +70,30 @@ test('a node writes at most twice as many bytes to snapshots as to its log, howe
   await fill(cluster, 2000, (at) => `key ${at % 1000}`)
   expect(snapshots.newest(shard)?.bytes).toBeGreaterThan(1_000_000)
   expect(snapshots.bytes).toBeLessThan(2 * 2000 * value.length)
+})
+
+test('a group takes no snapshot while its log has mostly waiting messages, and takes one when they are gone', async () => {
+  const snapshots = new CountedSnapshots()
+  const cluster = new TestCluster(['n1'], 1, { snapshots: () => snapshots, compaction })
+  const { queues, queueAdmin } = cluster.application(true)
+  const message = { key: 'a', payload: value, headers: {}, delay: 0, ttl: Number.POSITIVE_INFINITY, priority: 0 }
+  for (let at = 0; at < 500; at++) void queues.send(QUEUE, { ...message, deduplication: undefined }, {})
+  await cluster.run(5000)
+  expect(keptBytes(cluster)).toBeGreaterThan(500 * value.length)
+  expect(snapshots.bytes).toBe(0)
+  void queueAdmin.purge(QUEUE.name, 'all', {})
+  await cluster.run(5000)
+  expect(keptBytes(cluster)).toBeLessThan(SHARE)
+})
+
+test('a group takes no snapshot while its log has mostly records that a topic keeps', async () => {
+  const snapshots = new CountedSnapshots()
+  const cluster = new TestCluster(['n1'], 1, { snapshots: () => snapshots, compaction })
+  const { topics } = cluster.application(true)
+  for (let at = 0; at < 500; at++) void topics.publish(TOPIC, { key: 'a', payload: value, headers: {} }, {})
+  await cluster.run(5000)
+  expect(keptBytes(cluster)).toBeGreaterThan(500 * value.length)
+  expect(snapshots.bytes).toBe(0)
 })
 
 test('a node that starts loads its snapshot in many turns of the event loop, and then answers reads', async () => {
