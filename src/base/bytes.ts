@@ -9,11 +9,8 @@ const NO_BYTES = new Uint8Array(0)
 /** Turns eight bytes into a number. It holds nothing between two calls. */
 const DOUBLE = new DataView(new ArrayBuffer(8))
 const HIGH = 2 ** 32
-/**
- * Up to this length, a loop over the characters is faster than `TextEncoder` and `TextDecoder`. The header `traceparent`
- * has 55.
- */
-const SHORT_TEXT = 56
+/** Up to this length, a loop over the characters is faster than `TextEncoder` and `TextDecoder`. */
+const SHORT_TEXT = 32
 /** Up to this length, a loop over the bytes is faster than `set`. */
 const SHORT_BYTES = 64
 

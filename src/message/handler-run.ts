@@ -2,13 +2,14 @@
 
 import { checkDuration, invalidArgument } from '../base/argument.ts'
 import { isTroupeError, TroupeError } from '../base/error.ts'
-import { PARENT_HEADER, REQUEST_HEADER } from '../base/headers.ts'
+import { type Headers, PARENT_HEADER, REQUEST_HEADER } from '../base/headers.ts'
 import { PROGRESS_LIMIT_BYTES } from '../base/limit.ts'
 import type { Millis } from '../base/time.ts'
 import { NO_OPTIONS } from '../data/call.ts'
 import { endOfCall, within } from '../data/waiting.ts'
 import type { TracedOptions } from '../driver/contract/call.ts'
 import type { Delivery, Effect } from '../driver/contract.ts'
+import type { Span } from '../telemetry/trace/span.ts'
 import { overrunError } from './attempt-limit.ts'
 import { EffectBuffer } from './effects.ts'
 import { outcomeOf } from './flow.ts'
@@ -17,7 +18,7 @@ import { idempotencyKeyOf } from './idempotency-key.ts'
 import { NO_HEADERS } from './outgoing.ts'
 import type { MessageParts } from './parts.ts'
 import type { QueueMessage } from './queue.ts'
-import { commit, noEffects, progress, settleReliably } from './settlement.ts'
+import { acknowledge, commit, noEffects, progress, settleReliably } from './settlement.ts'
 import { settlementSpan, tracedEffects } from './settlement-trace.ts'
 
 const DAY_MS: Millis = 24 * 3_600_000
@@ -184,38 +185,63 @@ export class HandlerRun implements HandlerContext {
     return this.#committing
   }
 
-  async #settle(): Promise<void> {
+  #settle(): Promise<void> {
+    const { headers = NO_HEADERS } = this.message ?? {}
+    const isAwaited = headers[PARENT_HEADER] !== undefined || headers[REQUEST_HEADER] !== undefined
+    if (isAwaited || this.#effects?.isEmpty === false)
+      return this.#finish(this.#sendEffects(isAwaited ? headers : undefined))
+    const span = settlementSpan(this.#parts.tracer, this.#queue)
+    if (span !== undefined) return this.#finish(this.#send(undefined, span))
+    // Most messages take this way. It needs few promises, which are slow in a traced application.
+    const first = acknowledge(this.delivered)
+    return first.then(
+      () => this.#ended(true),
+      () => this.#finish(this.#send(undefined, undefined, first)),
+    )
+  }
+
+  async #finish(settlement: Promise<void>): Promise<void> {
     try {
-      const { headers = NO_HEADERS } = this.message ?? {}
-      const isAwaited = headers[PARENT_HEADER] !== undefined || headers[REQUEST_HEADER] !== undefined
-      if (isAwaited) this.#open().addResult(headers)
-      try {
-        await this.#send()
-      } catch (error) {
-        // The result is too large for the flow. Trying the message again would only produce the same result, so an
-        // error takes its place.
-        if (!isTroupeError(error, 'TOO_LARGE') || this.#effects?.replaceResult(error) !== true) throw error
-        await this.#send()
-      }
-      this.isCommitted = true
-    } finally {
-      this.#committing = undefined
+      await settlement
+    } catch (error) {
+      this.#ended(false)
+      throw error
+    }
+    this.#ended(true)
+  }
+
+  #ended(isCommitted: boolean): void {
+    this.isCommitted = isCommitted
+    this.#committing = undefined
+  }
+
+  /** @param awaited the headers of the message, if a flow or a sender waits for its result */
+  async #sendEffects(awaited: Headers | undefined): Promise<void> {
+    const effects = this.#open()
+    if (awaited !== undefined) effects.addResult(awaited)
+    const send = async (): Promise<void> => {
+      const all = effects.isEmpty ? undefined : await this.#all(effects)
+      return this.#send(all, settlementSpan(this.#parts.tracer, this.#queue))
+    }
+    try {
+      await send()
+    } catch (error) {
+      // The result is too large for the flow. Trying the message again would only produce the same result, so an error
+      // takes its place.
+      if (!isTroupeError(error, 'TOO_LARGE') || !effects.replaceResult(error)) throw error
+      await send()
     }
   }
 
-  #send(): Promise<void> {
-    const effects = this.#effects
-    if (effects === undefined || effects.isEmpty) return this.#sendWith(undefined)
-    return this.#all(effects).then((all) => this.#sendWith(all))
-  }
-
-  #sendWith(all: readonly Effect[] | undefined): Promise<void> {
+  /** @param first the first attempt, if it was made already */
+  #send(all: readonly Effect[] | undefined, span: Span | undefined, first?: Promise<void>): Promise<void> {
     const { delivered } = this
     const { tracer, clock } = this.#parts
-    const span = settlementSpan(tracer, this.#queue)
     const call: TracedOptions = span === undefined ? NO_OPTIONS : { trace: span }
+    const made = first === undefined ? [] : [first]
     const settle = (): Promise<void> =>
-      all === undefined ? delivered.acknowledge(call) : commit(delivered, tracedEffects(tracer, all), call)
+      made.pop() ??
+      (all === undefined ? delivered.acknowledge(call) : commit(delivered, tracedEffects(tracer, all), call))
     let end: Millis | undefined
     const settled = settleReliably(this.#parts, delivered, settle, (error) => {
       if (!isTroupeError(error, 'FULL')) return false

@@ -1,41 +1,64 @@
 /** Makes the run of a handler a part of the trace in which its message was sent. */
 
 import { hashText } from '../base/hash.ts'
+import type { Millis } from '../base/time.ts'
 import { type Origin, originOf } from '../telemetry/trace/headers.ts'
-import type { SpanStart } from '../telemetry/trace/scope.ts'
+import type { SpanStart, TraceScope } from '../telemetry/trace/scope.ts'
+import type { Span } from '../telemetry/trace/span.ts'
 import type { Tracer } from '../telemetry/trace/tracer.ts'
 import type { HandlerRun } from './handler-run.ts'
 
-/** Runs a handler, and reports it as a span: always if it fails, otherwise if its trace belongs to a sample. */
-export async function traceHandler(
-  tracer: Tracer,
-  queue: string,
-  runs: readonly HandlerRun[],
-  work: () => Promise<void>,
-): Promise<void> {
-  const began = tracer.now
-  const origins = runs.map((run) => originOfRun(tracer, run))
-  const [first] = origins
-  // A batch can have messages of several traces. Its span then belongs to none of them, and has links to all.
-  const parent = runs.length === 1 ? first?.parent : undefined
-  const start = (): SpanStart => startOf(tracer, queue, runs, linksOf(origins, parent === undefined))
-  const isSampled = parent?.isSampled ?? (origins.some(isSampledOrigin) || tracer.takesHandler())
-  if (!isSampled) {
-    await (parent === undefined ? work() : tracer.run(parent, work))
-    const failed = runs.find(({ failure }) => failure !== undefined)
-    if (failed !== undefined) tracer.begin(start(), parent, began).end(failed.failure)
-    return
+/** The trace of a handler's run. The run becomes a span: always if it fails, otherwise if its trace belongs to a sample. */
+export class HandlerTrace {
+  readonly #tracer: Tracer
+  readonly #queue: string
+  readonly #runs: readonly HandlerRun[]
+  readonly #began: Millis
+  readonly #origins: readonly Origin[]
+  /** A batch can have messages of several traces. Its span then belongs to none of them, and has links to all. */
+  readonly #parent: TraceScope | undefined
+  #span: Span | undefined
+
+  constructor(tracer: Tracer, queue: string, runs: readonly HandlerRun[]) {
+    this.#tracer = tracer
+    this.#queue = queue
+    this.#runs = runs
+    this.#began = tracer.now
+    this.#origins = runs.map((run) => originOfRun(tracer, run))
+    this.#parent = runs.length === 1 ? this.#origins[0]?.parent : undefined
   }
-  if (parent !== undefined && runs[0]?.attempt === 1) waited(tracer, parent, runs[0])
-  const span = tracer.begin(start(), parent, began)
-  await tracer.run({ ...span.context, steps: parent?.steps ?? 0 }, work)
-  for (const { failure, retryDelay } of runs) {
-    if (failure === undefined) continue
-    span.end(failure)
-    if (parent !== undefined && retryDelay !== undefined) tracer.waits(parent, 'troupe.delay', retryDelay)
-    return
+
+  run(work: () => Promise<void>): Promise<void> {
+    const tracer = this.#tracer
+    const parent = this.#parent
+    const isSampled = parent?.isSampled ?? (this.#origins.some(isSampledOrigin) || tracer.takesHandler())
+    if (!isSampled) return parent === undefined ? work() : tracer.run(parent, work)
+    const [first] = this.#runs
+    if (parent !== undefined && first?.attempt === 1) waited(tracer, parent, first)
+    this.#span = this.#begin()
+    return tracer.run({ ...this.#span.context, steps: parent?.steps ?? 0 }, work)
   }
-  span.end()
+
+  /** Call this when the messages are settled. */
+  end(): void {
+    const failed = this.#runs.find(hasFailed)
+    if (this.#span === undefined) {
+      if (failed !== undefined) this.#begin().end(failed.failure)
+      return
+    }
+    this.#span.end(failed?.failure)
+    if (this.#parent !== undefined && failed?.retryDelay !== undefined)
+      this.#tracer.waits(this.#parent, 'troupe.delay', failed.retryDelay)
+  }
+
+  #begin(): Span {
+    const links = linksOf(this.#origins, this.#parent === undefined)
+    return this.#tracer.begin(startOf(this.#tracer, this.#queue, this.#runs, links), this.#parent, this.#began)
+  }
+}
+
+function hasFailed({ failure }: HandlerRun): boolean {
+  return failure !== undefined
 }
 
 /**
@@ -57,7 +80,7 @@ function isSampledOrigin({ parent, cause }: Origin): boolean {
 /**
  * The time that a message waited between sending and handling, by the clocks of the shard's leader and of this program.
  */
-function waited(tracer: Tracer, parent: NonNullable<Origin['parent']>, { delivered }: HandlerRun): void {
+function waited(tracer: Tracer, parent: TraceScope, { delivered }: HandlerRun): void {
   tracer.waited(parent, 'troupe.wait', delivered.sentAt)
 }
 

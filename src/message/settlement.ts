@@ -5,6 +5,7 @@
 
 import { isTroupeError, TroupeError } from '../base/error.ts'
 import type { Millis } from '../base/time.ts'
+import { NO_OPTIONS } from '../data/call.ts'
 import { pause } from '../data/waiting.ts'
 import type { CallOptions, Delivery, Effect } from '../driver/contract.ts'
 import type { MessageParts } from './parts.ts'
@@ -46,6 +47,15 @@ export async function settleReliably(
       if (outcome === 'unknown') throw doubt
     }
     throw refusal
+  }
+}
+
+/** Acknowledges a message once. Rejects if the driver throws. */
+export function acknowledge(delivered: Delivery): Promise<void> {
+  try {
+    return delivered.acknowledge(NO_OPTIONS)
+  } catch (error) {
+    return Promise.reject(error)
   }
 }
 

@@ -13,13 +13,14 @@ import { TurnoverSet } from '../base/turnover.ts'
 import { checkSignal, NO_OPTIONS } from '../data/call.ts'
 import { checkBound } from '../data/key.ts'
 import { isTransient, pause, waitAtMost } from '../data/waiting.ts'
+import type { PolledIterator } from '../driver/contract/call.ts'
 import type { Delivery } from '../driver/contract.ts'
 import { withinLimit } from './attempt-limit.ts'
 import { BatchRun } from './batch-run.ts'
 import { encodeFailure, failureRecord } from './failure-record.ts'
 import type { BatchHandler, BatchWorkOptions, DrainResult, Handler, Worker, WorkOptions } from './handler.ts'
 import { HandlerRun } from './handler-run.ts'
-import { traceHandler } from './handler-trace.ts'
+import { HandlerTrace } from './handler-trace.ts'
 import { MessageReader } from './message-reader.ts'
 import type { MessageParts } from './parts.ts'
 import type { QueueDefinition, QueueMessage } from './queue.ts'
@@ -62,7 +63,7 @@ export class QueueWorker<Value, Input> implements Worker {
   readonly #concurrency: number
   readonly #prefetch: number
   readonly #reader: MessageReader<Value, Input>
-  #deliveries: AsyncIterator<Delivery>
+  #deliveries: PolledIterator<Delivery>
   #waiting: HandlerRun[] = []
   readonly #running = new TurnoverSet<HandlerRun>()
   /** The number of handlers that run now. */
@@ -170,7 +171,7 @@ export class QueueWorker<Value, Input> implements Worker {
     return this.close()
   }
 
-  #consume(): AsyncIterator<Delivery> {
+  #consume(): PolledIterator<Delivery> {
     const { name, rules } = this.#definition
     const { consumer = 'worker' } = this.#options
     const credit = this.#concurrency * this.#size + this.#prefetch
@@ -206,9 +207,10 @@ export class QueueWorker<Value, Input> implements Worker {
 
   async #pull(): Promise<void> {
     for (;;) {
-      const { done, value } = await this.#deliveries.next()
+      const deliveries = this.#deliveries
+      const { done, value } = await deliveries.next()
       if (done === true) return
-      this.#take(value)
+      for (let next: Delivery | undefined = value; next !== undefined; next = deliveries.poll?.()) this.#take(next)
     }
   }
 
@@ -289,16 +291,20 @@ export class QueueWorker<Value, Input> implements Worker {
     let left = runs.length
     const begun = (): void => {
       left -= 1
-      if (left === 0) void this.#handleTraced(runs).then(() => this.#finish(runs))
+      if (left === 0) this.#handleTraced(runs)
     }
     for (const run of runs) this.#running.add(run)
     for (const run of runs) run.begin(begun)
   }
 
-  #handleTraced(runs: readonly HandlerRun[]): Promise<void> {
+  #handleTraced(runs: readonly HandlerRun[]): void {
     const { tracer } = this.#parts
-    if (tracer?.isOn !== true) return this.#handleAll(runs)
-    return traceHandler(tracer, this.#definition.name, runs, () => this.#handleAll(runs))
+    const trace = tracer?.isOn === true ? new HandlerTrace(tracer, this.#definition.name, runs) : undefined
+    const handled = trace === undefined ? this.#handleAll(runs) : trace.run(() => this.#handleAll(runs))
+    void handled.then(() => {
+      trace?.end()
+      this.#finish(runs)
+    })
   }
 
   /** Runs the handler for messages. Leaves out those whose lease ended while the process was suspended. */

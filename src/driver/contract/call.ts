@@ -23,6 +23,12 @@ export interface TracedOptions extends CallOptions {
   readonly trace?: TracedCall | undefined
 }
 
+/** An iterator of a driver, as Troupe itself reads it. */
+export interface PolledIterator<Item> extends AsyncIterator<Item> {
+  /** Returns the next item without a promise, if it has arrived. After undefined, call `next`. */
+  poll?(): Item | undefined
+}
+
 /**
  * A number that grows with every change of a shard: the time of the shard's leader in microseconds since 1970, raised
  * where needed. Compare only revisions of the same key, because leaders' clocks differ.

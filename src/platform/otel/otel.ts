@@ -26,6 +26,42 @@ const FAILED = 2
 /** The key under which a context of OpenTelemetry has the scope in which Troupe runs code. */
 const SCOPE = Symbol('the trace scope of Troupe')
 
+/**
+ * The context in which Troupe runs code. It becomes a context of the API only when somebody reads it, because that
+ * copies all values twice, and most handlers never look.
+ */
+class ScopeContext implements Context {
+  readonly scope: TraceScope
+  readonly #api: OpenTelemetry
+  readonly #outer: Context
+  #whole: Context | undefined
+
+  constructor(api: OpenTelemetry, scope: TraceScope) {
+    this.scope = scope
+    this.#api = api
+    const active = api.context.active()
+    // One handler often starts the next. A chain of their contexts would never be freed.
+    this.#outer = active instanceof ScopeContext ? active.#outer : active
+  }
+
+  getValue(key: symbol): unknown {
+    return this.#built().getValue(key)
+  }
+
+  setValue(key: symbol, value: unknown): Context {
+    return this.#built().setValue(key, value)
+  }
+
+  deleteValue(key: symbol): Context {
+    return this.#built().deleteValue(key)
+  }
+
+  #built(): Context {
+    this.#whole ??= contextWith(this.#api, this.#outer, this.scope).setValue(SCOPE, this.scope)
+    return this.#whole
+  }
+}
+
 /** Passes Troupe's spans to the application's tracer provider, which may be registered at any time. */
 export class OpenTelemetrySdk implements Sdk {
   readonly #api: OpenTelemetry
@@ -54,6 +90,7 @@ export class OpenTelemetrySdk implements Sdk {
   current(): TraceScope | undefined {
     const { trace, context } = this.#api
     const active = context.active()
+    if (active instanceof ScopeContext) return active.scope
     const span = trace.getSpanContext(active)
     if (span === undefined) return undefined
     const { traceId, spanId, traceFlags, traceState } = span
@@ -74,7 +111,8 @@ export class OpenTelemetrySdk implements Sdk {
     try {
       // Before a provider is registered, another copy of the API could only give a tracer that stays silent.
       this.#tracer ??= this.#api.trace.getTracer('troupe')
-      const span = this.#tracer.startSpan(name, options, this.#contextWith(parent))
+      const active = this.#api.context.active()
+      const span = this.#tracer.startSpan(name, options, parent ? contextWith(this.#api, active, parent) : active)
       return { context: contextOf(span.spanContext()), end: (ended) => endSpan(span, ended) }
     } catch {
       // A fault in the application's tracing must not change the effect of the traced call.
@@ -83,18 +121,16 @@ export class OpenTelemetrySdk implements Sdk {
   }
 
   run<Result>(scope: TraceScope, work: () => Result): Result {
-    return this.#api.context.with(this.#contextWith(scope).setValue(SCOPE, scope), work)
+    return this.#api.context.with(new ScopeContext(this.#api, scope), work)
   }
+}
 
-  #contextWith(parent: TraceContext | undefined): Context {
-    const { trace, context, createTraceState } = this.#api
-    const active = context.active()
-    if (parent === undefined) return active
-    const { traceId, spanId, isSampled, state } = parent
-    const span: SpanContext = { traceId, spanId, traceFlags: isSampled ? 1 : 0, isRemote: true }
-    if (state !== undefined) span.traceState = createTraceState(state)
-    return trace.setSpanContext(active, span)
-  }
+/** Returns a context in which new spans are children of `parent`. */
+function contextWith({ trace, createTraceState }: OpenTelemetry, outer: Context, parent: TraceContext): Context {
+  const { traceId, spanId, isSampled, state } = parent
+  const span: SpanContext = { traceId, spanId, traceFlags: isSampled ? 1 : 0, isRemote: true }
+  if (state !== undefined) span.traceState = createTraceState(state)
+  return trace.setSpanContext(outer, span)
 }
 
 /**

@@ -230,11 +230,12 @@ export class Tracer implements SpanSink {
 
   #id(digits: number): string {
     let id = ''
-    while (id.length < digits)
-      id += this.#ports.random
-        .below(2 ** 32)
-        .toString(16)
-        .padStart(8, '0')
+    while (id.length < digits) id += hexOf(this.#ports.random.below(2 ** 32))
     return NOTHING.test(id) ? this.#id(digits) : id
   }
+}
+
+/** Writes 32 bits as eight digits. V8 converts each half several times faster than the whole, which is no small integer. */
+function hexOf(word: number): string {
+  return (word >>> 16).toString(16).padStart(4, '0') + (word & 0xffff).toString(16).padStart(4, '0')
 }

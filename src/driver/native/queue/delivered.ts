@@ -2,7 +2,7 @@
 
 import { badArgument } from '../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
-import { decodeHeaders } from '../../../base/headers.ts'
+import { decodeHeaders, type Headers } from '../../../base/headers.ts'
 import type { HeapEntry } from '../../../base/heap.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import { COMMAND, decodeCommandReply } from '../../../command/command.ts'
@@ -72,6 +72,7 @@ export class DeliveredMessage implements Delivered, Beginning, Begun {
   readonly #sentId: number
   readonly #holder: Holder
   readonly #headers: Uint8Array
+  #decoded: Headers | undefined
   readonly #time: number
   /** The message's entry in the holder's heap of deadlines. */
   deadline: HeapEntry<DeliveredMessage> | undefined
@@ -114,8 +115,9 @@ export class DeliveredMessage implements Delivered, Beginning, Begun {
     return messageId(this.#holder.shard, this.#sentId)
   }
 
-  get headers(): Readonly<Record<string, string>> {
-    return decodeHeaders(this.#headers)
+  get headers(): Headers {
+    this.#decoded ??= decodeHeaders(this.#headers)
+    return this.#decoded
   }
 
   get large(): LargePayload | undefined {
@@ -265,18 +267,20 @@ export class DeliveredMessage implements Delivered, Beginning, Begun {
     return bodies.end()
   }
 
-  async #settle(verb: Verb<Done>, value: Uint8Array, options: CallOptions): Promise<void> {
-    this.#checkHeld()
+  #settle(verb: Verb<Done>, value: Uint8Array, options: CallOptions): Promise<void> {
+    if (this.#state !== 'open') return Promise.reject(this.#notHeld())
     const { router, shard, queue } = this.#holder
     this.#state = 'settling'
     this.#holder.settling(this)
-    try {
-      await router.submit(new Operation(verb, { map: queue, shard, value, token: this.token }), options)
-    } catch (error) {
-      throw this.#failed(error)
-    }
-    this.#state = 'settled'
-    this.#holder.settled(this)
+    return router.submit(new Operation(verb, { map: queue, shard, value, token: this.token }), options).then(
+      () => {
+        this.#state = 'settled'
+        this.#holder.settled(this)
+      },
+      (error: unknown) => {
+        throw this.#failed(error)
+      },
+    )
   }
 
   /** Handles a failed extension or progress. Once a settlement has begun, only its own answer counts. */
@@ -298,11 +302,14 @@ export class DeliveredMessage implements Delivered, Beginning, Begun {
   }
 
   #checkHeld(): void {
-    if (this.#state === 'open') return
+    if (this.#state !== 'open') throw this.#notHeld()
+  }
+
+  #notHeld(): TroupeError {
     const message = `message ${this.id} of '${this.#holder.queue}'`
     if (this.#state === 'lost')
-      throw new TroupeError('FENCED', `the lease of ${message} is over: stop handling the message`)
-    throw new TroupeError('FENCED', `${message} is settled already: settle each message once`)
+      return new TroupeError('FENCED', `the lease of ${message} is over: stop handling the message`)
+    return new TroupeError('FENCED', `${message} is settled already: settle each message once`)
   }
 }
 

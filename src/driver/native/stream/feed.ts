@@ -42,15 +42,18 @@ export class Feed<Item> implements AsyncIterator<Item, undefined>, Subscriber {
 
   next(): Promise<IteratorResult<Item, undefined>> {
     if (this.#state === 'new') this.#begin()
-    // Return a waiting item at once, unless `#serve` must shorten the list.
-    const item =
-      this.#taken + 1 < this.#items.length && this.#taken < MOST_TAKEN ? this.#items[this.#taken++] : undefined
+    const item = this.poll()
     if (item !== undefined) return Promise.resolve({ done: false, value: item })
     return new Promise((resolve, reject) => {
       this.#waiting.push({ resolve, reject })
       this.#serve()
       if (this.isAwaited) this.#source.asked?.()
     })
+  }
+
+  /** Takes a waiting item, unless `#serve` must shorten the list. */
+  poll(): Item | undefined {
+    return this.#taken + 1 < this.#items.length && this.#taken < MOST_TAKEN ? this.#items[this.#taken++] : undefined
   }
 
   /** Whether the consumer waits for an item. */

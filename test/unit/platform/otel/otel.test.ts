@@ -134,3 +134,16 @@ test.each([
     expect(seen).toEqual([undefined, '1', '2'].map((steps) => [hex(1, 32), steps]))
   },
 )
+
+test("code that Troupe runs in a trace sees the application's other values, however many handlers started each other", () => {
+  new NodeTracerProvider().register()
+  const sdk = new OpenTelemetrySdk(api)
+  const key = api.createContextKey('tenant')
+  const scope = { traceId: hex(1, 32), spanId: hex(2, 16), isSampled: false, steps: 3 }
+  let context = api.ROOT_CONTEXT.setValue(key, 'ann')
+  for (let at = 0; at < 50_000; at++)
+    context = api.context.with(context, () => sdk.run(scope, () => api.context.active()))
+  expect(context.getValue(key)).toBe('ann')
+  expect(api.trace.getSpanContext(context)).toMatchObject({ traceId: scope.traceId, spanId: scope.spanId })
+  expect(api.context.with(context.deleteValue(key), () => sdk.current())).toMatchObject(scope)
+})
