@@ -6,8 +6,12 @@ export type LeaderMicros = number
 
 /** The format of a batch: `[level u8, time u53, count u32]`, then for each command `[length u32, bytes]`. */
 const HEADER_BYTES = 13
-/** The size of a writer's first buffer, and the least and greatest size of later ones. Each has room for several entries. */
-const [FIRST_ROOM, ROOM, MOST_ROOM] = [4096, 32_768, 131_072]
+/** The size of a writer's first buffer, and of the later ones. Each has room for several usual entries. */
+const [FIRST_ROOM, ROOM] = [4096, 32_768]
+/** A longer entry is copied to a buffer of its own, so that the writer can reuse its room. */
+const SHARED_BYTES = ROOM / 4
+/** The largest buffer that a writer keeps for reuse. */
+const MOST_ROOM = 131_072
 
 /**
  * The first byte of an entry that names its shard: `[NAMED u8, shard u32, batch]`. A plain batch has its level there,
@@ -56,13 +60,16 @@ export class BatchWriter {
 
   /**
    * Returns the log entry, and begins the next batch. Machines need this level to execute the entry. The entry never
-   * changes, but shares its buffer with others, because allocating a buffer costs more than filling it.
+   * changes. A short one shares its buffer with others, because allocating a buffer costs more than filling it.
    */
   finish(time: LeaderMicros, level: Level = FIRST_LEVEL): Uint8Array {
     const writer = this.#writer
-    const entry = writer.bytes.subarray(this.#start, writer.length)
-    if (writer.length > (ROOM * 3) / 4 && writer.bytes.length - writer.length < Math.max(ROOM / 4, entry.length))
-      writer.take(Math.min(Math.max(ROOM, 2 * entry.length), MOST_ROOM))
+    const isCopied = this.size > SHARED_BYTES && writer.bytes.length <= MOST_ROOM
+    const entry = isCopied
+      ? writer.bytes.slice(this.#start, writer.length)
+      : writer.bytes.subarray(this.#start, writer.length)
+    if (isCopied) writer.length = this.#start
+    if (writer.length > (ROOM * 3) / 4) writer.take(ROOM)
     entry[0] = level
     putWord(entry, 1, time)
     putWord(entry, 5, Math.floor(time / 2 ** 32))

@@ -6,9 +6,13 @@
 import { badArgument } from '../base/argument.ts'
 
 const MESSAGE_ID = /^(\d{1,5})\.(\d{1,16})$/
+const LOW = 100_000_000
 
 export function messageId(shard: number, number: number): string {
-  return `${shard}.${number}`
+  if (number < LOW) return `${shard}.${number}`
+  // V8 writes two small integers three times as fast as one large number.
+  const high = Math.floor(number / LOW) | 0
+  return `${shard}.${high}${`${(number - high * LOW) | 0}`.padStart(8, '0')}`
 }
 
 /**

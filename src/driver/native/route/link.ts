@@ -21,10 +21,10 @@ import { type Carrier, inOrder, type Operation } from './operation.ts'
 import { RequestTable } from './request-table.ts'
 
 /**
- * The length from which on a frame is sent before the turn of the event loop ends, so that none comes near the
- * channel's limit.
+ * The length from which on a frame is sent before the turn of the event loop ends. The node then works on it while the
+ * application makes more calls. With larger frames, both take turns in waiting for each other.
  */
-const FRAME_BYTES = 1024 * 1024
+const FRAME_BYTES = 32 * 1024
 /** Pause before a frame is offered again that the channel had no room for. */
 const OFFER_AGAIN_MS: Millis = 5
 /** How often a link is checked while an answer is awaited. */
@@ -144,8 +144,12 @@ export class Link implements Carrier {
     if (this.#check === undefined) this.#checkLater()
     const start = this.#open(operation.requestId, operation.verb.operation, operation.shard)
     operation.verb.encode(this.#writer, operation)
-    this.#seal(start)
-    if (operation.trace !== undefined && operation.verb.isWrite) this.#trace(operation.trace, operation.shard)
+    if (operation.trace === undefined || !operation.verb.isWrite) this.#seal(start)
+    else {
+      // The question must be in the same frame as the write.
+      this.#complete(start)
+      this.#trace(operation.trace, operation.shard)
+    }
   }
 
   /** Asks the shard's leader how long it takes for each stage of the write that was just sent. */
@@ -274,9 +278,12 @@ export class Link implements Carrier {
   }
 
   #seal(start: number): void {
-    const writer = this.#writer
-    writer.patchU32(start, writer.length - start - REQUEST_OVERHEAD_BYTES)
-    if (writer.length > FRAME_BYTES) this.#flush()
+    this.#complete(start)
+    if (this.#writer.length > FRAME_BYTES) this.#flush()
+  }
+
+  #complete(start: number): void {
+    this.#writer.patchU32(start, this.#writer.length - start - REQUEST_OVERHEAD_BYTES)
   }
 
   #flush(): void {

@@ -5,6 +5,7 @@ import type { SessionId } from '../../../../src/base/identity.ts'
 import { BatchWriter } from '../../../../src/command/batch.ts'
 import { COMMAND, encodeHead, encodeSet, sequenceAt } from '../../../../src/command/command.ts'
 import { LEVEL } from '../../../../src/command/level.ts'
+import type { TracedOptions } from '../../../../src/driver/contract/call.ts'
 import { SHARD_LIMITS, Shard } from '../../../../src/machine/shard/shard.ts'
 import { OPERATION } from '../../../../src/wire/request.ts'
 import { text, World } from './world.ts'
@@ -41,7 +42,7 @@ describe('a call', () => {
     expect(found.receipt).toMatchObject({ guarantee: 'local', ageMs: 7 })
   })
 
-  test('all calls of one turn of the event loop leave in one frame', async () => {
+  test('small calls of one turn of the event loop leave in one frame', async () => {
     const world = new World()
     const { maps } = world.driver()
     await world.time.until(maps.get('m', 'a', {}))
@@ -49,6 +50,19 @@ describe('a call', () => {
     const before = peer?.frames ?? 0
     await world.time.until(Promise.all(Array.from({ length: 100 }, (_, at) => maps.set('m', `${at}`, text(''), {}))))
     expect((peer?.frames ?? 0) - before).toBe(1)
+  })
+
+  test('a frame leaves as soon as it is large, but a traced write stays with the question for its durations', async () => {
+    const world = new World()
+    const { maps } = world.driver()
+    await world.time.until(maps.set('m', 'a', text(''), {}))
+    const peer = world.engines[0]?.channels[0]?.peer
+    const before = peer?.frames ?? 0
+    const traced: TracedOptions = { trace: { context: { traceId: '1', spanId: '2', isSampled: true } } }
+    const writes = [{}, traced].map((options) => maps.set('m', 'a', new Uint8Array(40_000), options))
+    expect((peer?.frames ?? 0) - before).toBe(2)
+    await world.time.until(Promise.all(writes))
+    expect((peer?.frames ?? 0) - before).toBe(2)
   })
 
   test('`settled` waits for writes under way, but not for reads', async () => {
