@@ -87,6 +87,13 @@ export class OpenTelemetrySdk implements Sdk {
     return this.#followsCode
   }
 
+  get isUnsampled(): boolean {
+    const active = this.#api.context.active()
+    if (active instanceof ScopeContext) return !active.scope.isSampled
+    const flags = this.#api.trace.getSpanContext(active)?.traceFlags
+    return flags !== undefined && (flags & 1) === 0
+  }
+
   current(): TraceScope | undefined {
     const { trace, context } = this.#api
     const active = context.active()
@@ -113,10 +120,24 @@ export class OpenTelemetrySdk implements Sdk {
       this.#tracer ??= this.#api.trace.getTracer('troupe')
       const active = this.#api.context.active()
       const span = this.#tracer.startSpan(name, options, parent ? contextWith(this.#api, active, parent) : active)
-      return { context: contextOf(span.spanContext()), end: (ended) => endSpan(span, ended) }
+      return { context: contextOf(span.spanContext()), end: (ended, children = []) => this.#end(span, ended, children) }
     } catch {
       // A fault in the application's tracing must not change the effect of the traced call.
       return undefined
+    }
+  }
+
+  #end(span: ApiSpan, ended: SpanRecord, children: readonly SpanRecord[]): void {
+    try {
+      const { trace, context } = this.#api
+      const parent = children.length === 0 ? undefined : trace.setSpan(context.active(), span)
+      for (const { name, startUs, durationUs } of children)
+        this.#tracer?.startSpan(name, { startTime: startUs / 1000 }, parent).end((startUs + durationUs) / 1000)
+      span.setAttributes(ended.attributes)
+      if (ended.hasFailed) span.setStatus({ code: FAILED })
+      span.end((ended.startUs + ended.durationUs) / 1000)
+    } catch {
+      // A fault in the application's tracing must not change the effect of the call, which has ended already.
     }
   }
 
@@ -152,14 +173,4 @@ function hasDelegate(provider: ProxyProvider): boolean {
 function contextOf({ traceId, spanId, traceFlags, traceState }: SpanContext): TraceContext {
   const state = traceState?.serialize()
   return { traceId, spanId, isSampled: (traceFlags & 1) === 1, ...(state === undefined ? {} : { state }) }
-}
-
-function endSpan(span: ApiSpan, { attributes, hasFailed, startUs, durationUs }: SpanRecord): void {
-  try {
-    span.setAttributes(attributes)
-    if (hasFailed) span.setStatus({ code: FAILED })
-    span.end((startUs + durationUs) / 1000)
-  } catch {
-    // A fault in the application's tracing must not change the effect of the call, which has ended already.
-  }
 }

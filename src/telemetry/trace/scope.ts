@@ -25,6 +25,8 @@ export interface Sdk {
   readonly isOn: boolean
   /** Whether the application's tracing follows code through its promises, so that `current` knows the scope of `run`. */
   readonly followsCode: boolean
+  /** Whether the application's code runs in a trace that is not recorded. Faster than `current`. */
+  readonly isUnsampled: boolean
   /** Returns the span in which the application's code runs. */
   current(): TraceScope | undefined
   /** Begins a span. Undefined if the application's tracing has failed. */
@@ -36,5 +38,6 @@ export interface Sdk {
 /** A span of the application's tracing that is not finished. */
 export interface SdkSpan {
   readonly context: TraceContext
-  end(span: SpanRecord): void
+  /** Ends the span, and adds finished spans as its children. */
+  end(span: SpanRecord, children?: readonly SpanRecord[]): void
 }

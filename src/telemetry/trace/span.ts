@@ -8,7 +8,7 @@ import type { SdkSpan, SpanStart, TraceScope } from './scope.ts'
 export interface SpanSink {
   readonly service: string
   microsSince(began: Millis): number
-  ended(span: SpanRecord, stages: StageTimes | undefined): void
+  ended(span: SpanRecord, stages: StageTimes | undefined, sdkSpan: SdkSpan | undefined): void
 }
 
 export interface SpanParts {
@@ -50,21 +50,21 @@ export class Span implements TracedCall {
     const { start, began, startUs, parent, sdkSpan } = this.#parts
     const { traceId, spanId } = this.context
     const failed = failure === undefined ? undefined : { 'error.type': errorType(failure) }
-    const span: SpanRecord = {
+    // Add optional fields one by one, because spreading takes several times longer.
+    const span: { -readonly [Field in keyof SpanRecord]: SpanRecord[Field] } = {
       traceId,
       spanId,
-      ...(parent === undefined ? {} : { parentId: parent.spanId }),
       name: start.name,
       kind: start.kind,
       startUs,
       durationUs: this.#sink.microsSince(began),
-      ...(failure === undefined ? {} : { hasFailed: true }),
-      attributes: { ...start.attributes, ...learnt, ...failed },
-      ...(start.links === undefined ? {} : { links: start.links }),
+      attributes: Object.assign({}, start.attributes, learnt, failed),
       service: this.#sink.service,
     }
-    this.#sink.ended(span, this.stages)
-    sdkSpan?.end(span)
+    if (parent !== undefined) span.parentId = parent.spanId
+    if (failure !== undefined) span.hasFailed = true
+    if (start.links !== undefined) span.links = start.links
+    this.#sink.ended(span, this.stages, sdkSpan)
   }
 }
 

@@ -6,7 +6,7 @@ import type { Millis, TimePorts, WallMillis } from '../../base/time.ts'
 import type { SpanRecord, StageTimes, TraceContext } from '../span.ts'
 import { withCause, withTrace } from './headers.ts'
 import { RootSampler } from './root-sampler.ts'
-import type { Sdk, SpanStart, TraceScope } from './scope.ts'
+import type { Sdk, SdkSpan, SpanStart, TraceScope } from './scope.ts'
 import { Span, type SpanSink } from './span.ts'
 import { stageSpans } from './stage-spans.ts'
 import { TraceSizes } from './trace-sizes.ts'
@@ -93,10 +93,11 @@ export class Tracer implements SpanSink {
    * Ask once for each call, before anything is allocated for its span.
    */
   takesCall(): boolean {
-    const { outlet } = this.#ports
+    const { outlet, sdk } = this.#ports
     // Look for the application's tracing only once, because that takes longer than the rest.
     const isSdkOn = this.#isSdkOn
     if (!isSdkOn && (outlet === undefined || outlet.isWanted === false)) return false
+    if (isSdkOn && sdk?.isUnsampled === true) return false
     const scope = this.#scope(isSdkOn)
     return scope === undefined ? !isSdkOn && this.#roots.take() : this.#mayGrow(scope)
   }
@@ -174,9 +175,11 @@ export class Tracer implements SpanSink {
   }
 
   /** Takes a span that has ended. Spans are sent a moment later. */
-  ended(span: SpanRecord, stages: StageTimes | undefined): void {
-    const parts = stages === undefined ? [] : stageSpans(span, stages, () => this.#id(16))
-    for (const part of parts) this.#toSdk(part)
+  ended(span: SpanRecord, stages: StageTimes | undefined, sdkSpan: SdkSpan | undefined): void {
+    // The application's tracing chooses its own ids.
+    const newId = this.#ports.outlet?.isWanted === true ? () => this.#id(16) : () => ''
+    const parts = stages === undefined ? [] : stageSpans(span, stages, newId)
+    sdkSpan?.end(span, parts)
     this.#toOutlet([span, ...parts])
   }
 
