@@ -3,6 +3,7 @@
 import type { Random } from '../base/random.ts'
 import type { Clock, Scheduler } from '../base/time.ts'
 import { Log } from '../telemetry/log/log.ts'
+import type { HandlerMeters } from '../telemetry/metric/handler-meters.ts'
 import type { Tracer } from '../telemetry/trace/tracer.ts'
 import { plainBlueprint } from './process/plain.ts'
 import { type ProcessContext, Program, type ProgramObserver } from './process/program.ts'
@@ -26,6 +27,7 @@ export interface ActorPorts {
   /** Starts threads for isolated actors. Default: they run in the program's thread like all others. */
   readonly startThread?: StartThread | undefined
   readonly tracer?: Tracer | undefined
+  readonly handlers?: HandlerMeters | undefined
 }
 
 export function createProgram(ports: ActorPorts): Program {
@@ -43,6 +45,7 @@ export function createProgram(ports: ActorPorts): Program {
     log,
     trackProcesses,
     tracer: ports.tracer,
+    handlers: ports.handlers,
     ...(startThread === undefined
       ? {}
       : { isolate: (kind, parent, isolation) => new IsolatedProcess(kind, parent, isolation, startThread) }),

@@ -1,4 +1,4 @@
-import { ByteReader, type ByteWriter, malformed } from '../base/bytes.ts'
+import { ByteReader, ByteWriter, malformed } from '../base/bytes.ts'
 import { COMMAND } from './command.ts'
 
 /** A range of keys of one map in [from, until); an empty `until` means the end of the map. */
@@ -14,6 +14,18 @@ export interface MapChange {
   readonly revision: number
   /** The new value, as a view into the encoded changes; empty for `'delete'`. */
   readonly value: Uint8Array
+  /** The encoded headers with the trace of the write, if they came with the change. */
+  readonly trace?: Uint8Array
+}
+
+/** The kind of `[TRACE u8, headers blob]`, which precedes the change of a traced write in the events of a watch. */
+const TRACE = 0
+
+export function encodeChangeTrace(headers: Uint8Array): Uint8Array {
+  const writer = new ByteWriter(5 + headers.length)
+  writer.u8(TRACE)
+  writer.blob(headers)
+  return writer.take(0)
 }
 
 /** `[kind u8, revision u53]`, with which an encoded change begins. */
@@ -36,12 +48,17 @@ export function decodeChanges(changes: Uint8Array): readonly MapChange[] {
   const decoded: MapChange[] = []
   while (reader.remaining > 0) {
     const kind = reader.u8()
-    if (kind !== COMMAND.set && kind !== COMMAND.delete)
-      throw malformed(`a change must be a set or a delete, got kind ${kind}`)
-    const revision = reader.u53()
-    const key = reader.text()
-    if (kind === COMMAND.delete) decoded.push({ type: 'delete', key, revision, value: new Uint8Array(0) })
-    else decoded.push({ type: 'set', key, revision, value: reader.blob() })
+    if (kind !== TRACE) decoded.push(readChange(reader, kind))
+    else decoded.push({ trace: reader.blob(), ...readChange(reader, reader.u8()) })
   }
   return decoded
+}
+
+function readChange(reader: ByteReader, kind: number): MapChange {
+  if (kind !== COMMAND.set && kind !== COMMAND.delete)
+    throw malformed(`a change must be a set or a delete, got kind ${kind}`)
+  const revision = reader.u53()
+  const key = reader.text()
+  if (kind === COMMAND.delete) return { type: 'delete', key, revision, value: new Uint8Array(0) }
+  return { type: 'set', key, revision, value: reader.blob() }
 }

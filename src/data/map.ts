@@ -238,8 +238,17 @@ export type MapChange<Value> =
       readonly value: Value
       readonly revision: Revision
       readonly cursor: string
+      /** The trace of the write, for `troupe.trace`. Only a change of a recorded trace may have it. */
+      readonly headers?: Readonly<Record<string, string>>
     }
-  | { readonly type: 'delete'; readonly key: string; readonly revision: Revision; readonly cursor: string }
+  | {
+      readonly type: 'delete'
+      readonly key: string
+      readonly revision: Revision
+      readonly cursor: string
+      /** The trace of the write, for `troupe.trace`. Only a change of a recorded trace may have it. */
+      readonly headers?: Readonly<Record<string, string>>
+    }
 
 /** Options of `map.scan`: which entries it yields, and in which direction. */
 export interface MapScanOptions extends ReadOptions {

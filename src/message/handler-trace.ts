@@ -53,7 +53,9 @@ export class HandlerTrace {
 
   #begin(): Span {
     const links = linksOf(this.#origins, this.#parent === undefined)
-    return this.#tracer.begin(startOf(this.#tracer, this.#queue, this.#runs, links), this.#parent, this.#began)
+    const start = startOf(this.#tracer, this.#queue, this.#runs, links)
+    const baggage = this.#runs.length === 1 ? this.#origins[0]?.cause?.baggage : undefined
+    return this.#tracer.begin(baggage === undefined ? start : { ...start, baggage }, this.#parent, this.#began)
   }
 }
 
@@ -119,5 +121,7 @@ const MOST_LINKS = 128
 function linksOf(origins: readonly Origin[], isRoot: boolean): SpanStart['links'] {
   if (!isRoot) return undefined
   const contexts = origins.flatMap(({ parent, cause }) => parent ?? cause ?? [])
-  return contexts.length === 0 ? undefined : contexts.slice(0, MOST_LINKS)
+  return contexts.length === 0
+    ? undefined
+    : contexts.slice(0, MOST_LINKS).map(({ traceId, spanId }) => ({ traceId, spanId }))
 }

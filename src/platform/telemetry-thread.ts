@@ -17,9 +17,11 @@ import { CredentialFiles } from './network/credentials.ts'
 import { RealClock, RealScheduler } from './system/clock.ts'
 import { randomSeed } from './system/random.ts'
 import { type Client, connectThrough, connectTo } from './telemetry/client.ts'
+import { LAST_EXPORT_MS } from './telemetry/collector.ts'
 import { ConsoleFiles } from './telemetry/console-files.ts'
 import { keyOf, signer } from './telemetry/http-key.ts'
 import { HttpServer } from './telemetry/http-server.ts'
+import { logExport } from './telemetry/log-export.ts'
 import type { FromTelemetry, SpansMessage, TelemetryData, ToTelemetry } from './telemetry/message.ts'
 import { MetricExport } from './telemetry/metric-export.ts'
 import { recordSeries } from './telemetry/series-recorder.ts'
@@ -53,6 +55,16 @@ const traces = new TraceExport(data, {
   warn: (message, code) => tell({ type: 'warning', module: 'traces', message, code }),
   lost: (collector, spans) => lostSpans.of(collector).add(spans),
 })
+const lostEvents = meters.fixed('troupe_log_events_lost_total')
+const events =
+  data.otlp === undefined
+    ? undefined
+    : logExport(data.otlp, {
+        ...ports,
+        environment: process.env,
+        warn: (message, code) => tell({ type: 'warning', module: 'log', message, code }),
+        lose: (count) => lostEvents.add(count),
+      })
 const startedAt = clock.wallTime() - process.uptime() * 1000
 let health: HealthAnswer = { state: 'starting' }
 let services: Services | undefined
@@ -105,6 +117,7 @@ parent.on('message', (message: ToTelemetry) => {
     health = message.health
     if (health.state === 'stopping') server?.endStreams()
   } else if (message.type === 'spans') receive(message)
+  else if (message.type === 'event') events?.add([message.event])
   else if (message.type === 'engine') {
     const { door, node } = message
     const metrics = { memories: [memory, ...data.meters, message.meters], origin: { node } }
@@ -172,7 +185,7 @@ async function close(): Promise<void> {
   stopWatching()
   isClosing = true
   credentials.close()
-  await Promise.all([server?.close(), traces.close(), metricExport?.close()])
+  await Promise.all([server?.close(), traces.close(), metricExport?.close(), events?.close(LAST_EXPORT_MS)])
   await Promise.all([connected?.troupe.close(), connected?.room.close()])
   parent.close()
 }

@@ -148,7 +148,7 @@ class OpenTroupe implements Troupe {
       status: (options) => this.#driver.status(options),
       retire: () => parts.retire?.() ?? false,
     })
-    this.#actors = createProgram({ ...parts, tracer: this.#tracer })
+    this.#actors = createProgram({ ...parts, tracer: this.#tracer, handlers: this.#handleParts.handlers })
     this.#programs = new Programs(this.#actors, () => this.#driver.peers, undefined, parts.room)
     this.#names = new Names(this.#programs, this.#driver)
     this.#survey = new Survey(this.#actors, this.#programs, this.#names)

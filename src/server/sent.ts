@@ -1,8 +1,7 @@
 /** Reads the value and the headers of a message or record that a client sends. */
 
 import { invalidArgument } from '../base/argument.ts'
-import { readTraceparent } from '../telemetry/span.ts'
-import { withTrace } from '../telemetry/trace/headers.ts'
+import { scopeOfRequest, withTrace } from '../telemetry/trace/headers.ts'
 import type { RecordBody } from './body.ts'
 import type { HttpRequest } from './exchange.ts'
 import { fromJson } from './json-value.ts'
@@ -12,12 +11,14 @@ export function sentValue({ value }: RecordBody): unknown {
   return fromJson(value)
 }
 
+const TRACE_HEADERS = ['traceparent', 'tracestate', 'baggage']
+
 /** Adds the trace of the request to the headers in its body. Wrong headers stay as they are, for the call to refuse. */
 export function tracedHeaders(
   { headers = {} }: RecordBody,
   header: HttpRequest['header'],
 ): Pick<RecordBody, 'headers'> {
-  const context = readTraceparent(header('traceparent'), header('tracestate'))
+  const context = scopeOfRequest(Object.fromEntries(TRACE_HEADERS.map((name) => [name, header(name)])))
   if (context === undefined || !isTexts(headers)) return {}
   return { headers: withTrace(headers, context, 0) }
 }

@@ -10,6 +10,8 @@ export interface TraceContext {
   readonly isSampled: boolean
   /** The header `tracestate` as it came, for other tracing systems. */
   readonly state?: string | undefined
+  /** The header `baggage` as it came: values of the application that travel with the trace. */
+  readonly baggage?: string | undefined
 }
 
 export type SpanKind = 'internal' | 'server' | 'client' | 'producer' | 'consumer'

@@ -223,6 +223,8 @@ export interface WatchRequest {
   readonly revision: number
   /** How many bytes of events the leader may send before it needs more credit. */
   readonly creditBytes: number
+  /** Whether the client reads the traces of changes. Version 0.1.0 neither sends nor reads this last byte. */
+  readonly readsTraces?: boolean
 }
 
 export function writeWatchRequest(writer: ByteWriter, watch: WatchRequest): void {
@@ -231,6 +233,7 @@ export function writeWatchRequest(writer: ByteWriter, watch: WatchRequest): void
   writer.text(watch.until)
   writer.u53(watch.revision)
   writer.u32(watch.creditBytes)
+  if (watch.readsTraces === true) writer.u8(1)
 }
 
 export function readWatchRequest(reader: ByteReader): WatchRequest {
@@ -240,6 +243,7 @@ export function readWatchRequest(reader: ByteReader): WatchRequest {
     until: reader.text(),
     revision: reader.u53(),
     creditBytes: reader.u32(),
+    readsTraces: reader.remaining > 0,
   }
 }
 

@@ -1,7 +1,6 @@
 /** Calls: messages whose sender waits for a reply, for a limited time. */
 
 import type { Clock, Millis, Scheduler, Timer } from '../../base/time.ts'
-import type { TraceScope } from '../../telemetry/trace/scope.ts'
 import { LETTER, Letter } from './letter.ts'
 
 /** An actor at one end of a call. */
@@ -21,8 +20,6 @@ export class Call extends Letter {
   target: Party | undefined = undefined
   /** The error with which the call has failed. */
   failure: unknown = undefined
-  /** The trace of the caller, if that trace is sampled. */
-  trace: TraceScope | undefined = undefined
   /** A function that runs once, when the call is settled. */
   settled: (() => void) | undefined = undefined
   /** The list of calls with the same timeout to which this call belongs. */

@@ -1,5 +1,8 @@
 /** A letter is anything that waits in a mailbox: a message, a call, or a notice of the runtime. */
 
+import type { Millis } from '../../base/time.ts'
+import type { TraceScope } from '../../telemetry/trace/scope.ts'
+
 export const LETTER = { message: 0, cast: 1, call: 2, exit: 3, down: 4, step: 5, stop: 6 } as const
 
 /** The kinds from here on are notices of the runtime: a full mailbox accepts them too. */
@@ -11,6 +14,12 @@ const WEIGHED_PARTS = 16
 const WEIGHED_LEVELS = 3
 /** The bytes that a letter in a mailbox takes besides its content. */
 export const LETTER_BYTES = 64
+
+/** The trace of a letter's sender, and when the letter came to this program, by its monotonic clock. */
+export interface LetterTrace {
+  readonly scope: TraceScope
+  readonly at: Millis
+}
 
 /** Letters form linked lists, so that a selective receive can take one from the middle. */
 export class Letter {
@@ -25,6 +34,7 @@ export class Letter {
   bytes = 0
   /** When the letter arrived, in whole milliseconds, modulo 2^32. */
   since = 0
+  trace: LetterTrace | undefined = undefined
 
   constructor(kind: number, name: string, content: unknown) {
     this.kind = kind

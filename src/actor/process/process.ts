@@ -1,7 +1,7 @@
 /** A process: a mailbox, links, monitors and an end. Subclasses handle the letters. */
 
 import { TroupeError } from '../../base/error.ts'
-import type { Timer } from '../../base/time.ts'
+import type { Millis, Timer } from '../../base/time.ts'
 import { Call } from './call.ts'
 import { type ExitReason, isOrderly, readable } from './exit-reason.ts'
 import { LETTER, Letter } from './letter.ts'
@@ -33,6 +33,8 @@ export interface Home extends World {
   turnTime(): number
   /** Counts a step of work. True if processes have run for so long that the event loop needs a turn. */
   mustYield(): boolean
+  /** Records how long a handler of this type of actors took. */
+  timed(type: string, duration: Millis): void
   /** Lets the process run soon. */
   schedule(process: Process): void
   /**
@@ -43,10 +45,12 @@ export interface Home extends World {
   ended(process: Process, hasRun: boolean): void
 }
 
-/** The numbers of messages and crashes of the ended processes of a type. */
+/** The counters of a type of processes. Messages and crashes are those of its ended processes. */
 export interface Tally {
   handled: number
   crashes: number
+  /** The `turnTime` in which a handler of the type was last timed. */
+  timedIn: number
 }
 
 /** The facts that all processes of one definition share. */
@@ -148,6 +152,15 @@ export abstract class Process implements Target {
     if (!letter.isNotice && !this.mailbox.hasRoom(mailbox) && !this.#makeRoom(letter)) return
     this.mailbox.push(letter, this.#kind.home.turnTime())
     if (this.phase === 'idle') this.schedule()
+  }
+
+  /** Whether to time the next handler. One of each type in a turn is timed, because the clock takes as long as a cast. */
+  protected takesTime(): boolean {
+    const { home, tally } = this.#kind
+    const turn = home.turnTime()
+    if (tally.timedIn === turn) return false
+    tally.timedIn = turn
+    return true
   }
 
   schedule(): void {

@@ -5,6 +5,7 @@ import { TroupeError } from '../../base/error.ts'
 import { type Random, randomId } from '../../base/random.ts'
 import type { Clock, Millis, Scheduler } from '../../base/time.ts'
 import type { Log } from '../../telemetry/log/log.ts'
+import type { HandlerMeters } from '../../telemetry/metric/handler-meters.ts'
 import { OTHER } from '../../telemetry/metric/meters.ts'
 import type { Tracer } from '../../telemetry/trace/tracer.ts'
 import { type Call, Deadlines, type Party } from './call.ts'
@@ -68,6 +69,7 @@ export interface ProgramPorts {
   readonly trackProcesses: () => ProcessContext
   readonly isolate?: Isolate | undefined
   readonly tracer?: Tracer | undefined
+  readonly handlers?: HandlerMeters | undefined
 }
 
 /**
@@ -79,7 +81,8 @@ export class Program implements Home {
   readonly scheduler: Scheduler
   readonly deadlines: Deadlines
   readonly aborts: Aborts<() => void> = new Aborts((aborted) => aborted())
-  readonly tracer: Tracer | undefined
+  /** Whether anybody wants spans, as it was when this turn of the event loop began for processes. */
+  #isTraced = false
   #context: ProcessContext = { current: undefined }
   #isTracking = false
   readonly ports: ProgramPorts
@@ -115,7 +118,6 @@ export class Program implements Home {
     this.scheduler = ports.scheduler
     this.ports = ports
     this.observer = ports.observer
-    this.tracer = ports.tracer
     this.#name = ports.name
     this.deadlines = new Deadlines(ports, (call, timeout) =>
       call.fail(waitingCycle(call, this.#waitingCalls()) ?? timeoutError(call, timeout)),
@@ -145,6 +147,11 @@ export class Program implements Home {
     return this.#context.current
   }
 
+  get tracer(): Tracer | undefined {
+    if (this.#turnBegan === undefined) this.#beginTurn()
+    return this.#isTraced ? this.ports.tracer : undefined
+  }
+
   nextNumber(): number {
     this.#number += 1
     return this.#number
@@ -156,7 +163,7 @@ export class Program implements Home {
     if (kind === undefined) {
       const { type, protocol, mailbox } = blueprint
       const counted = this.tallies.has(type) || this.tallies.size < MOST_TALLIES ? type : OTHER
-      const tally = this.tallies.get(counted) ?? { handled: 0, crashes: 0 }
+      const tally = this.tallies.get(counted) ?? { handled: 0, crashes: 0, timedIn: Number.NaN }
       this.tallies.set(counted, tally)
       kind = { tally, home: this, type, protocol, mailbox }
       this.#kinds.set(blueprint, kind)
@@ -280,6 +287,10 @@ export class Program implements Home {
     return (this.clock.now() - since) >>> 0
   }
 
+  timed(type: string, duration: Millis): void {
+    this.ports.handlers?.sampled(type, duration)
+  }
+
   discard(letter: Letter, target: Pick<Target, 'type'>, why: string): void {
     this.losses.add(target.type, letter.name, why, this.clock.wallTime())
     this.observer.discarded(letter, target, why)
@@ -313,6 +324,7 @@ export class Program implements Home {
     const now = this.clock.now()
     this.#turnBegan = now
     this.#turnTime = now | 0
+    this.#isTraced = this.ports.tracer?.isOn === true
     this.#steps = 0
     this.#nextLook = 0
     this.scheduler.defer(this.#continue)

@@ -1,12 +1,12 @@
 import { badArgument, checkDurationOrInfinity, refuseUnknownOptions } from '../../base/argument.ts'
 import { UNSTORABLE } from '../../base/simple-value.ts'
 import { DEFAULT_TIMEOUT_MS } from '../../base/time.ts'
+import { nextStep } from '../../telemetry/trace/headers.ts'
 import { rpcStart } from '../../telemetry/trace/rpc.ts'
-import type { TraceScope } from '../../telemetry/trace/scope.ts'
 import type { ActorCallOptions, ActorRef, Calls, Casts, Handlers } from './actor-ref.ts'
 import { Call } from './call.ts'
 import type { ExitReason } from './exit-reason.ts'
-import { LETTER, Letter } from './letter.ts'
+import { LETTER, Letter, type LetterTrace } from './letter.ts'
 import type { Sender } from './protocol.ts'
 import { endedError, type Monitor, type Target } from './target.ts'
 
@@ -66,13 +66,14 @@ class Reference implements ActorRef, Sender {
 
   ask(name: string, given: readonly unknown[]): Promise<unknown> {
     const { tracer } = this.target.world
-    const span =
-      tracer?.isOn === true ? tracer.part(() => rpcStart('client', `${this.target.type}/${name}`)) : undefined
-    if (span === undefined) return this.#ask(name, given)
-    return span.follow(this.#ask(name, given, { ...span.context, steps: tracer?.scope?.steps ?? 0 }))
+    const scope = tracer?.scope
+    if (tracer === undefined || scope === undefined) return this.#ask(name, given)
+    const span = tracer.part(() => rpcStart('client', `${this.target.type}/${name}`))
+    if (span === undefined) return this.#ask(name, given, { scope, at: tracer.now })
+    return span.follow(this.#ask(name, given, { scope: { ...span.context, steps: scope.steps }, at: tracer.now }))
   }
 
-  #ask(name: string, given: readonly unknown[], trace?: TraceScope): Promise<unknown> {
+  #ask(name: string, given: readonly unknown[], trace?: LetterTrace): Promise<unknown> {
     const { target } = this
     return new Promise((resolve, reject) => {
       const call = new Call(name, given, resolve, reject)
@@ -86,11 +87,19 @@ class Reference implements ActorRef, Sender {
   }
 
   tell(name: string, given: readonly unknown[]): void {
-    this.target.deliver(new Letter(LETTER.cast, name, given))
+    this.#post(new Letter(LETTER.cast, name, given))
   }
 
   send(message: unknown): void {
-    this.target.deliver(new Letter(LETTER.message, '', message))
+    this.#post(new Letter(LETTER.message, '', message))
+  }
+
+  #post(letter: Letter): void {
+    const { tracer } = this.target.world
+    const present = tracer?.scope
+    const scope = present && nextStep(present)
+    if (tracer !== undefined && scope !== undefined) letter.trace = { scope, at: tracer.now }
+    this.target.deliver(letter)
   }
 
   async stop(reason: ExitReason = 'normal', options: ActorCallOptions = NO_LIMIT): Promise<void> {

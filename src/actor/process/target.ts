@@ -16,6 +16,7 @@ export interface World {
   readonly deadlines: Deadlines
   /** Ends calls whose callers have aborted. */
   readonly aborts: Aborts<() => void>
+  /** The tracer, if anybody wants spans. */
   readonly tracer: Tracer | undefined
   /** The process whose code runs right now, if it is known. */
   readonly current: Target | undefined

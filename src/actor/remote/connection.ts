@@ -8,7 +8,7 @@ import type { Peer } from '../../driver/contract.ts'
 import { decodeTrace, encodeTrace } from '../../telemetry/trace/headers.ts'
 import { Call } from '../process/call.ts'
 import type { ExitReason } from '../process/exit-reason.ts'
-import { LETTER_BYTES, Letter } from '../process/letter.ts'
+import { LETTER_BYTES, Letter, type LetterTrace } from '../process/letter.ts'
 import { Process } from '../process/process.ts'
 import { endedError, type Monitor, type Target, type World } from '../process/target.ts'
 import { Bonds } from './bonds.ts'
@@ -139,8 +139,8 @@ export class Connection implements Carrier {
     else {
       writer.u32(this.#calls.begin(call, to))
       writer.u53(call.caller instanceof Process ? call.caller.number : 0)
-      writer.blob(encodeTrace(call.trace))
     }
+    writer.blob(encodeTrace(letter.trace?.scope))
     writer.text(letter.name)
     this.#wire.send(content)
   }
@@ -272,7 +272,9 @@ export class Connection implements Carrier {
   #letter(to: number, reader: ByteReader): void {
     const bytes = reader.remaining
     const kind = reader.u8()
+    const trace = this.#trace(reader)
     const letter = new Letter(kind, reader.text(), this.#value(reader))
+    letter.trace = trace
     letter.bytes = LETTER_BYTES + bytes
     const near = this.#ports.exports.find(to)
     if (near !== undefined) near.deliver(letter)
@@ -284,7 +286,7 @@ export class Connection implements Carrier {
     const number = reader.u32()
     const caller = this.#processes.get(reader.u53())?.deref()
     if (near !== undefined) {
-      const trace = decodeTrace(reader.blob())
+      const trace = this.#trace(reader)
       const bytes = reader.remaining
       const call = this.#calls.accept(number, reader.text(), this.#value(reader) as readonly unknown[])
       call.trace = trace
@@ -296,6 +298,11 @@ export class Connection implements Carrier {
     }
     this.#wire.begin(SIGNAL.missing).u32(number)
     this.#wire.send()
+  }
+
+  #trace(reader: ByteReader): LetterTrace | undefined {
+    const scope = decodeTrace(reader.blob())
+    return scope && { scope, at: this.world.clock.now() }
   }
 
   #tidy(): void {

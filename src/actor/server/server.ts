@@ -48,6 +48,8 @@ export class Server extends Process implements Running {
   #steps: Mailbox | undefined = undefined
   #run: AbortController | undefined = undefined
   #signals: CallSignals | undefined = undefined
+  /** When the present handler began, if it is timed. */
+  #began: Millis | undefined = undefined
   #idleMs: Millis | undefined = undefined
   #idleTimer: Timer | undefined = undefined
   /** The reason with which the actor ends after the present function; undefined if it goes on. */
@@ -204,7 +206,7 @@ export class Server extends Process implements Running {
       case LETTER.down:
         return down === undefined || this.#perform(down as Handler, [content])
       default:
-        if (message !== undefined) return this.#perform(message, [content])
+        if (message !== undefined) return this.#performFor(letter, message, [content])
         this.world.discard(letter, this, 'its definition has no `message`')
         return true
     }
@@ -219,17 +221,27 @@ export class Server extends Process implements Running {
     const handler = this.#behaviour.handlers.get(letter.name)
     if (handler !== undefined) {
       this.#call = call
-      const given = letter.content as readonly unknown[]
-      const { tracer } = this.world
-      const trace = call?.trace
-      if (trace === undefined || tracer?.isOn !== true) return this.#perform(handler, given)
-      const method = `${this.type}/${letter.name}`
-      return this.#perform((self) => traceHandler(tracer, trace, method, () => handler(self, ...given)), NOTHING)
+      return this.#performFor(letter, handler, letter.content as readonly unknown[])
     }
     const known = this.#behaviour.handlers.keys()
     if (call === undefined) this.world.discard(letter, this, 'it has no such handler')
     else call.fail(invalidArgument(unknownName(`${this.type} has no handler`, letter.name, known)))
     return true
+  }
+
+  /** Runs the handler of a letter, in the trace of its sender. */
+  #performFor({ name, trace }: Letter, handler: Handler, given: readonly unknown[]): boolean {
+    if (this.takesTime()) this.#began = this.world.clock.now()
+    const tracer = trace && this.world.tracer
+    if (trace === undefined || tracer === undefined) return this.#perform(handler, given)
+    const method = `${this.type}/${name || '(message)'}`
+    return this.#perform((self) => traceHandler(tracer, trace, method, () => handler(self, ...given)), NOTHING)
+  }
+
+  #measure(): void {
+    if (this.#began === undefined) return
+    this.world.timed(this.type, this.world.clock.now() - this.#began)
+    this.#began = undefined
   }
 
   #perform(perform: Handler, given: readonly unknown[]): boolean {
@@ -248,6 +260,7 @@ export class Server extends Process implements Running {
   }
 
   #returned(value: unknown): boolean {
+    this.#measure()
     if (this.phase !== 'busy') return false
     const call = this.#call
     const stop = this.#stop
@@ -260,6 +273,7 @@ export class Server extends Process implements Running {
   }
 
   #threw(value: unknown): boolean {
+    this.#measure()
     if (this.phase !== 'busy') return false
     const thrown = readable(value)
     if (thrown instanceof Rejection) {

@@ -194,13 +194,13 @@ export class Execution {
   }
 
   /** Executes an entry. Returns false if it cannot be executed. */
-  #execute({ machine, proposals, time, shard }: ShardReplica, entry: Entry, batch: Uint8Array): boolean {
+  #execute({ machine, proposals, time, shard, watches }: ShardReplica, entry: Entry, batch: Uint8Array): boolean {
     const waiters = proposals.applied(entry)
     const { clock, meters } = this.#ports
     waiters?.stages?.committed(clock.now())
     if (waiters !== undefined) meters?.replicated(shard, this.#begunAt - waiters.at, waiters.ids.length)
     try {
-      machine.apply(batch, replyTo(waiters))
+      machine.apply(batch, replyTo(waiters, watches))
       waiters?.stages?.executed(clock.now())
     } catch (error) {
       if (isTroupeError(error)) throw error

@@ -5,13 +5,16 @@
 
 import type { Clock, Millis } from '../../base/time.ts'
 import { BatchWriter, type LeaderMicros } from '../../command/batch.ts'
+import { decodeCommandReply, STATUS } from '../../command/command.ts'
 import type { Level } from '../../command/level.ts'
 import type { ReplySink } from '../../machine/machine.ts'
 import type { LogIndex, LogPosition } from '../../protocol/core.ts'
 import type { RaftOutput } from '../../protocol/raft/message.ts'
 import { REPLY } from '../../wire/request.ts'
+import type { TracedKey } from '../../wire/trace.ts'
 import { leaderHint, refusal } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
+import type { Watches } from '../stream/watches.ts'
 import { answerUntraced, Stages } from './stages.ts'
 
 /** The clients that wait for the replies to one log entry's commands, in the order of the commands. */
@@ -61,13 +64,14 @@ export class Proposals {
   }
 
   /** Measures the stages of the next log entry for a trace. */
-  trace(target: ReplyTarget, id: number, now: Millis): void {
+  trace(target: ReplyTarget, id: number, now: Millis, written: TracedKey | undefined): void {
     if (this.isEmpty) {
       answerUntraced(target, id)
       return
     }
     this.#stages ??= new Stages(now)
     this.#stages.add(target, id)
+    if (written !== undefined && this.#sources.at(-1) === target) this.#stages.keys.set(this.#ids.length - 1, written)
   }
 
   /** Returns the entry of this turn of the event loop, which may be empty. Its outcome is reported under `number`. */
@@ -128,11 +132,15 @@ export class Proposals {
   }
 }
 
-/** Passes each command's reply to its client. */
-export function replyTo(waiters: Waiters | undefined): ReplySink {
+/** Passes each command's reply to its client, and the traces of written keys to the watches. */
+export function replyTo(waiters: Waiters | undefined, watches: Pick<Watches, 'trace'>): ReplySink {
   if (waiters === undefined) return ignoreReply
-  const { sources, ids } = waiters
-  return (position, reply) => sources[position]?.reply(ids[position] ?? 0, REPLY.answered, reply)
+  const { sources, ids, stages } = waiters
+  return (position, reply) => {
+    const written = stages?.keys.get(position)
+    if (written !== undefined && reply[0] === STATUS.ok) watches.trace(decodeCommandReply(reply).revision, written)
+    sources[position]?.reply(ids[position] ?? 0, REPLY.answered, reply)
+  }
 }
 
 function ignoreReply(): void {}

@@ -9,6 +9,7 @@ import type { Machine } from '../../machine/machine.ts'
 import type { LogIndex, LogPosition } from '../../protocol/core.ts'
 import type { RaftOutput } from '../../protocol/raft/message.ts'
 import { REPLY, type Request } from '../../wire/request.ts'
+import { readTracedKey } from '../../wire/trace.ts'
 import { Duties } from '../duty/duties.ts'
 import { LeaderTime } from '../duty/leader-time.ts'
 import type { ShardSender } from '../duty/outbox-relay.ts'
@@ -132,8 +133,8 @@ export class ShardReplica {
   }
 
   /** Measures the write that this connection has just sent, for a trace. */
-  trace(source: Source, id: number): void {
-    this.proposals.trace(source, id, this.#ports.clock.now())
+  trace(source: Source, { id, bytes }: Pick<Request, 'id' | 'bytes'>): void {
+    this.proposals.trace(source, id, this.#ports.clock.now(), readTracedKey(bytes))
   }
 
   /** Notes that this node's disk has confirmed the log up to `index`. */

@@ -3,7 +3,7 @@
 import type { Millis } from '../../base/time.ts'
 import type { LogIndex } from '../../protocol/core.ts'
 import { REPLY } from '../../wire/request.ts'
-import { writeStageTimes } from '../../wire/trace.ts'
+import { type TracedKey, writeStageTimes } from '../../wire/trace.ts'
 import { NO_BYTES } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
 
@@ -13,6 +13,8 @@ export function answerUntraced(target: ReplyTarget, id: number): void {
 }
 
 export class Stages {
+  /** The traced writes of keys, by their positions in the entry. */
+  readonly keys: Map<number, TracedKey> = new Map()
   readonly #begun: Millis
   readonly #requests: { readonly target: ReplyTarget; readonly id: number }[] = []
   #index: LogIndex = Number.POSITIVE_INFINITY

@@ -434,7 +434,7 @@ export class Router {
     } else if (READS.has(request.operation)) group.read(source, request)
     else if (request.operation === OPERATION.watch) {
       shard.watches.open(source, request.id, readWatchRequest(new ByteReader(request.bytes)))
-    } else if (request.operation === OPERATION.trace) shard.trace(source, request.id)
+    } else if (request.operation === OPERATION.trace) shard.trace(source, request)
     else shard.request(source, request)
   }
 

@@ -3,9 +3,10 @@
 import { ByteWriter } from '../../base/bytes.ts'
 import { intervalOf } from '../../base/key-interval.ts'
 import type { LeaderMicros } from '../../command/batch.ts'
-import type { Selection } from '../../command/change.ts'
+import { encodeChangeTrace, type Selection } from '../../command/change.ts'
 import type { Machine, VisitedChange } from '../../machine/machine.ts'
 import { REPLY, type WatchEvent, type WatchRequest, writeWatchEvent } from '../../wire/request.ts'
+import type { TracedKey } from '../../wire/trace.ts'
 import { Ranges } from './ranges.ts'
 import { refusal } from './refusal.ts'
 import type { Source } from './source.ts'
@@ -13,6 +14,7 @@ import type { Source } from './source.ts'
 interface Watch extends Selection {
   readonly source: Source
   readonly id: number
+  readonly readsTraces: boolean
   /** The revision up to which changes were sent, or do not concern this watch. */
   through: number
   creditBytes: number
@@ -51,6 +53,8 @@ export class Watches {
   readonly #all = new Set<Watch>()
   /** The watches that have unsent changes. */
   readonly #withPending = new Set<Watch>()
+  /** The traced writes whose changes were not passed to their watches yet, by revision. */
+  readonly #traces = new Map<number, TracedKey>()
   /** The revision up to which changes were passed to their watches. */
   #through = 0
   /** The version of the shard's intervals for which the watches were opened. */
@@ -75,6 +79,7 @@ export class Watches {
     const watch: Watch = {
       source,
       id,
+      readsTraces: request.readsTraces === true,
       map: request.map,
       from: request.from,
       until: request.until,
@@ -106,12 +111,18 @@ export class Watches {
     return isFound
   }
 
+  /** Notes the trace of a write that was just executed. Only watches that are up to date get it, with the change. */
+  trace(revision: number, written: TracedKey): void {
+    if (this.#all.size > 0) this.#traces.set(revision, written)
+  }
+
   /**
    * Sends new changes, as far as each watch has credit. If the shard's intervals have changed, all watches end: clients
    * open them again at the shards that have their keys now.
    */
   advance(): void {
     this.#pass()
+    if (this.#traces.size > 0) this.#traces.clear()
     const { version } = this.#machine.view.intervals
     if (version === this.#interval) return
     this.#interval = version
@@ -145,16 +156,16 @@ export class Watches {
     this.#byMap.get(change.map)?.at(change.key, (watch) => this.#take(watch, change))
   }
 
-  #take(watch: Watch, { revision, encoded }: VisitedChange): void {
+  #take(watch: Watch, { key, revision, encoded }: VisitedChange): void {
     if (watch.isBehind || revision <= watch.through) return
     if (watch.creditBytes <= 0 || watch.source.isCongested) {
       watch.isBehind = true
       watch.through = revision - 1
       return
     }
-    watch.pending.push(encoded)
-    watch.pendingBytes += encoded.length
-    watch.creditBytes -= encoded.length
+    const traced = watch.readsTraces ? this.#traces.get(revision) : undefined
+    if (traced?.key === key) append(watch, encodeChangeTrace(traced.headers))
+    append(watch, encoded)
     watch.through = revision
     if (watch.pendingBytes >= EVENT_BYTES) this.#send(watch, 'changes')
     else this.#withPending.add(watch)
@@ -245,6 +256,12 @@ export class Watches {
     this.#all.delete(watch)
     this.#all.add(watch)
   }
+}
+
+function append(watch: Watch, bytes: Uint8Array): void {
+  watch.pending.push(bytes)
+  watch.pendingBytes += bytes.length
+  watch.creditBytes -= bytes.length
 }
 
 function eventOf(event: WatchEvent): Uint8Array {

@@ -125,8 +125,17 @@ export type Change =
       readonly value: Uint8Array
       readonly revision: Revision
       readonly cursor: string
+      /** The trace of the write, for `troupe.trace`. Only a change of a recorded trace may have it. */
+      readonly headers?: Readonly<Record<string, string>>
     }
-  | { readonly type: 'delete'; readonly key: string; readonly revision: Revision; readonly cursor: string }
+  | {
+      readonly type: 'delete'
+      readonly key: string
+      readonly revision: Revision
+      readonly cursor: string
+      /** The trace of the write, for `troupe.trace`. Only a change of a recorded trace may have it. */
+      readonly headers?: Readonly<Record<string, string>>
+    }
 
 /** Where a watch begins, and when it ends. */
 export interface WatchOptions {

@@ -2,6 +2,9 @@
 
 import { TroupeError } from '../../base/error.ts'
 import { isInRange, positionOf } from '../../base/key-order.ts'
+import type { TracedCall } from '../../telemetry/span.ts'
+import { withTrace } from '../../telemetry/trace/headers.ts'
+import type { TracedOptions } from '../contract/call.ts'
 import type {
   Absent,
   CallOptions,
@@ -67,19 +70,23 @@ export class MemoryKeyValue implements KeyValueFacet {
     })
   }
 
-  set(map: string, key: string, value: Uint8Array, options: WriteOptions): Promise<Written> {
+  set(map: string, key: string, value: Uint8Array, options: WriteOptions & TracedOptions): Promise<Written> {
     return this.#calls.answer(options, () => {
       if (options.fence !== undefined) this.#checkFence(options.fence, map, key)
       this.checkRevision(map, key, options.ifRevision)
-      return { revision: this.put(map, key, value), receipt: WRITTEN }
+      return { revision: this.put(map, key, value, options.trace), receipt: WRITTEN }
     })
   }
 
-  delete(map: string, key: string, options: WriteOptions): Promise<Written & { readonly existed: boolean }> {
+  delete(
+    map: string,
+    key: string,
+    options: WriteOptions & TracedOptions,
+  ): Promise<Written & { readonly existed: boolean }> {
     return this.#calls.answer(options, () => {
       if (options.fence !== undefined) this.#checkFence(options.fence, map, key)
       this.checkRevision(map, key, options.ifRevision)
-      const revision = this.remove(map, key)
+      const revision = this.remove(map, key, options.trace)
       return { existed: revision !== undefined, revision: revision ?? this.#revision, receipt: WRITTEN }
     })
   }
@@ -104,22 +111,22 @@ export class MemoryKeyValue implements KeyValueFacet {
     checkCondition(this.#table(map).records.get(key), ifRevision)
   }
 
-  put(map: string, key: string, value: Uint8Array): Revision {
+  put(map: string, key: string, value: Uint8Array, trace?: TracedCall): Revision {
     const { keys, records } = this.#table(map)
     if (!records.has(key)) keys.splice(positionOf(keys, key), 0, key)
     const stored = { value: value.slice(), revision: this.#nextRevision() }
     records.set(key, stored)
-    this.#history.add(map, { type: 'set', key, ...stored, cursor: `${stored.revision}` })
+    this.#history.add(map, { type: 'set', key, ...stored, cursor: `${stored.revision}`, ...headersOf(trace) })
     return stored.revision
   }
 
   /** Removes a key. Undefined if the key was absent. */
-  remove(map: string, key: string): Revision | undefined {
+  remove(map: string, key: string, trace?: TracedCall): Revision | undefined {
     const { keys, records } = this.#table(map)
     if (!records.delete(key)) return undefined
     keys.splice(positionOf(keys, key), 1)
     const revision = this.#nextRevision()
-    this.#history.add(map, { type: 'delete', key, revision, cursor: `${revision}` })
+    this.#history.add(map, { type: 'delete', key, revision, cursor: `${revision}`, ...headersOf(trace) })
     return revision
   }
 
@@ -316,6 +323,10 @@ function checkCondition(stored: Stored | undefined, ifRevision: Revision | undef
 
 function copyOf(change: Change): Change {
   return change.type === 'delete' ? change : { ...change, value: change.value.slice() }
+}
+
+function headersOf(trace: TracedCall | undefined): Pick<Change, 'headers'> {
+  return trace === undefined ? {} : { headers: withTrace({}, trace.context, 0) }
 }
 
 /** Returns the revision that a cursor stands for: a cursor of this driver is a revision in decimal digits. */

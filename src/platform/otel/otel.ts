@@ -57,7 +57,10 @@ class ScopeContext implements Context {
   }
 
   #built(): Context {
-    this.#whole ??= contextWith(this.#api, this.#outer, this.scope).setValue(SCOPE, this.scope)
+    this.#whole ??= contextWith(this.#api, withBaggage(this.#api, this.#outer, this.scope), this.scope).setValue(
+      SCOPE,
+      this.scope,
+    )
     return this.#whole
   }
 }
@@ -103,7 +106,21 @@ export class OpenTelemetrySdk implements Sdk {
     const { traceId, spanId, traceFlags, traceState } = span
     const entered = active.getValue(SCOPE) as TraceScope | undefined
     const steps = entered?.traceId === traceId ? entered.steps : 0
-    return { traceId, spanId, isSampled: (traceFlags & 1) === 1, state: traceState?.serialize(), steps }
+    const isSampled = (traceFlags & 1) === 1
+    return { traceId, spanId, isSampled, state: traceState?.serialize(), baggage: this.#baggage(active), steps }
+  }
+
+  /** Writes the header `baggage` with the application's propagator, which decides what may leave the process. */
+  #baggage(active: Context): string | undefined {
+    const { propagation } = this.#api
+    if (propagation.getBaggage(active) === undefined) return undefined
+    const headers: { baggage?: unknown } = {}
+    try {
+      propagation.inject(active, headers)
+    } catch {
+      // A fault in the application's tracing must not change the effect of the traced call.
+    }
+    return typeof headers.baggage === 'string' ? headers.baggage : undefined
   }
 
   begin(start: SpanStart, parent: TraceContext | undefined, startUs: number): SdkSpan | undefined {
@@ -144,6 +161,13 @@ export class OpenTelemetrySdk implements Sdk {
   run<Result>(scope: TraceScope, work: () => Result): Result {
     return this.#api.context.with(new ScopeContext(this.#api, scope), work)
   }
+}
+
+/** Returns a context with the baggage of a scope, and without that of another trace. */
+function withBaggage({ trace, propagation }: OpenTelemetry, outer: Context, { traceId, baggage }: TraceScope): Context {
+  const isOwn = (trace.getSpanContext(outer)?.traceId ?? traceId) === traceId
+  const without = isOwn ? outer : propagation.deleteBaggage(outer)
+  return baggage === undefined ? without : propagation.extract(without, { baggage })
 }
 
 /** Returns a context in which new spans are children of `parent`. */

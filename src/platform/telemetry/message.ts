@@ -3,6 +3,7 @@
 import type { MessagePort } from 'node:worker_threads'
 import type { Settings } from '../../runtime/options.ts'
 import type { HealthAnswer } from '../../server/answer.ts'
+import type { LogEvent } from '../../telemetry/log/event.ts'
 import type { SpanRecord } from '../../telemetry/span.ts'
 import type { CredentialSettings } from '../network/credentials.ts'
 
@@ -31,6 +32,7 @@ export type ToTelemetry =
     }
   | { readonly type: 'health'; readonly health: HealthAnswer }
   | SpansMessage
+  | { readonly type: 'event'; readonly event: LogEvent }
   | { readonly type: 'close' }
 
 /** Brings the spans that this program has finished, and how many it had to drop before. */
@@ -49,7 +51,7 @@ export type FromTelemetry =
   | { readonly type: 'probed' }
   | {
       readonly type: 'warning'
-      readonly module: 'http' | 'traces' | 'metrics' | 'queue'
+      readonly module: 'http' | 'traces' | 'metrics' | 'log' | 'queue'
       readonly message: string
       readonly code: string
     }

@@ -18,6 +18,7 @@ import { credentialsIn } from '../network/credentials.ts'
 import type { ProcessLog } from '../system/process-log.ts'
 import { threadFile } from '../thread/thread-file.ts'
 import { httpKey, signer } from './http-key.ts'
+import { exportsLog } from './log-export.ts'
 import type { FromTelemetry, TelemetryData, ToTelemetry } from './message.ts'
 
 /** How long the thread may take to answer its last requests. */
@@ -94,6 +95,7 @@ export class Telemetry implements SpanExchange {
     })
     // Unreference the thread, because the application decides how long the process lives.
     this.#worker.unref()
+    if (otlp !== undefined && exportsLog(process.env)) log.showAlso((event) => this.#post({ type: 'event', event }))
     this.#ended = new Promise((resolve) => this.#worker.once('exit', () => resolve()))
     this.#worker.on('error', (error) => warn(`the telemetry thread has failed: ${error.message}`, 'INTERNAL'))
     this.opened = new Promise((resolve) => {

@@ -5,7 +5,10 @@ type Variables = Readonly<Record<string, string | undefined>>
 /**
  * Returns the headers for one kind of telemetry: those for all kinds, and those for this kind, which take precedence.
  */
-export function otlpHeaders(variables: Variables, signal: 'TRACES' | 'METRICS'): Readonly<Record<string, string>> {
+export function otlpHeaders(
+  variables: Variables,
+  signal: 'TRACES' | 'METRICS' | 'LOGS',
+): Readonly<Record<string, string>> {
   return {
     ...readHeaders(variables.OTEL_EXPORTER_OTLP_HEADERS),
     ...readHeaders(variables[`OTEL_EXPORTER_OTLP_${signal}_HEADERS`]),

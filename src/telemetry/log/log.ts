@@ -19,15 +19,24 @@ export class Log {
   /** The name of the node in this process, as soon as it is known. */
   node: string | undefined
   readonly levels: LogLevels
-  /** Shows an event to the people who run this process. Call `show` directly for an event that another thread keeps. */
-  readonly show: Outlet
   readonly #ports: LogPorts
+  readonly #viewers: Outlet[]
   readonly #keepers: Outlet[] = []
 
   constructor(ports: LogPorts, show: Outlet = () => {}) {
     this.#ports = ports
-    this.show = show
+    this.#viewers = [show]
     this.levels = ports.levels ?? new LogLevels()
+  }
+
+  /** Shows an event to the people who run this process. Call this directly for an event that another thread keeps. */
+  show(event: LogEvent): void {
+    for (const view of this.#viewers) view(event)
+  }
+
+  /** Shows all events from now on to `view`, too. */
+  showAlso(view: Outlet): void {
+    this.#viewers.push(view)
   }
 
   /** Passes all events from now on to `keep`, too. */

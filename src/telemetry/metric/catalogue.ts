@@ -50,6 +50,12 @@ export const METRICS = {
     help: 'Messages that the actors of a type have taken from their mailboxes.',
     labels: ['type'],
   },
+  troupe_actor_handler_duration_seconds: {
+    type: 'histogram',
+    unit: 'seconds',
+    help: 'Time that a handler of an actor took. A sample: at most one handler of a type in each millisecond.',
+    labels: ['type'],
+  },
   troupe_actor_crashes_total: {
     type: 'counter',
     help: 'Actors of a type that have ended with an error.',
@@ -218,6 +224,11 @@ export const METRICS = {
     type: 'counter',
     help: 'Spans that a collector never got: otlp, zipkin, or all of them.',
     labels: ['collector'],
+  },
+  troupe_log_events_lost_total: {
+    type: 'counter',
+    help: 'Events of the log that the OTLP collector never got.',
+    labels: [],
   },
   troupe_metric_exports_lost_total: {
     type: 'counter',

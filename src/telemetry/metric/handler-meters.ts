@@ -8,7 +8,7 @@ type Kind = 'queue' | 'entity'
 export class HandlerMeters {
   readonly #durations: Readonly<Record<Kind, Family>>
   readonly #errors: Readonly<Record<Kind, Family>>
-
+  readonly #actors: Family
   readonly #meters: Meters
 
   constructor(meters: Meters) {
@@ -21,6 +21,12 @@ export class HandlerMeters {
     })
     this.#durations = family('troupe_handler_duration_seconds')
     this.#errors = family('troupe_handler_errors_total')
+    this.#actors = meters.family('troupe_actor_handler_duration_seconds')
+  }
+
+  /** Records the duration of one of the handlers of a type of actors. */
+  sampled(type: string, duration: Millis): void {
+    this.#actors.of(type).record(duration)
   }
 
   /**

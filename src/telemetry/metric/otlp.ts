@@ -1,6 +1,7 @@
 /** Writes samples of metrics in the format of OTLP/HTTP with JSON (`/v1/metrics`). */
 
 import type { WallMillis } from '../../base/time.ts'
+import { otlpAttributes, otlpTime } from '../export/otlp-value.ts'
 import { BUCKET_BOUNDS } from './buckets.ts'
 import type { Metric } from './catalogue.ts'
 import type { Sample } from './memory.ts'
@@ -28,10 +29,10 @@ export function otlpMetrics(samples: readonly Sample[], origin: ExportOrigin, no
     if (others === undefined) byMetric.set(sample.metric.name, [sample])
     else others.push(sample)
   }
-  const times = { startTimeUnixNano: nanos(origin.startedAt), timeUnixNano: nanos(now) }
+  const times = { startTimeUnixNano: otlpTime(origin.startedAt), timeUnixNano: otlpTime(now) }
   const metrics = Array.from(byMetric.values(), (family) => metricOf(family, times))
   const scope = { name: 'troupe', version: origin.version }
-  return { resource: { attributes: attributes(origin.resource) }, scopeMetrics: [{ scope, metrics }] }
+  return { resource: { attributes: otlpAttributes(origin.resource) }, scopeMetrics: [{ scope, metrics }] }
 }
 
 interface Times {
@@ -57,18 +58,10 @@ function nameOf({ name, unit }: Metric): string {
 
 function pointOf({ metric, labels, value, buckets }: Sample, times: Times): object {
   const named = Object.fromEntries(metric.labels.map((label, at) => [label, labels[at] ?? '']))
-  const point = { attributes: attributes(named), ...times }
+  const point = { attributes: otlpAttributes(named), ...times }
   // Write infinity as a text, because JSON has no number for it.
   if (buckets === undefined) return { ...point, asDouble: Number.isFinite(value) ? value : 'Infinity' }
   const count = buckets.reduce((sum, each) => sum + each, 0)
   const bucketCounts = buckets.map((each) => `${each}`)
   return { ...point, count: `${count}`, sum: value, bucketCounts, explicitBounds: BUCKET_BOUNDS }
-}
-
-function attributes(values: Readonly<Record<string, string>>): readonly object[] {
-  return Object.entries(values).map(([key, value]) => ({ key, value: { stringValue: value } }))
-}
-
-function nanos(time: WallMillis): string {
-  return `${Math.round(time * 1000)}000`
 }

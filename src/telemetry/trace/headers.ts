@@ -27,16 +27,19 @@ const NO_BYTES: Uint8Array = new Uint8Array(0)
 
 /** The length up to which every system passes on a `tracestate`. */
 const LONGEST_STATE = 512
+/** The longest `baggage` that is passed on, as W3C Baggage demands it. */
+const LONGEST_BAGGAGE = 8192
 
 /** Adds the trace in which a message is sent to its headers. A trace that the application has given stays as it is. */
 export function withTrace(headers: Headers, context: TraceContext, steps: number): Headers {
   if (headers.traceparent !== undefined) return headers
-  const { state = '' } = context
+  const { state = '', baggage = '' } = context
   const traceparent = writeTraceparent(context)
-  if (state === '' && steps === 0) return fitting(headers, { traceparent })
+  if (state === '' && baggage === '' && steps === 0) return fitting(headers, { traceparent })
   return fitting(headers, {
     traceparent,
     ...(state === '' || state.length > LONGEST_STATE ? {} : { tracestate: state }),
+    ...(baggage === '' || baggage.length > LONGEST_BAGGAGE ? {} : { baggage: headers.baggage ?? baggage }),
     ...(steps === 0 ? {} : { [STEPS_HEADER]: `${steps}` }),
   })
 }
@@ -71,22 +74,29 @@ export function originOf(headers: Headers, ageMs: Millis): Origin {
   const context = readTraceparent(headers.traceparent, headers.tracestate)
   if (context === undefined) return {}
   const steps = Number(headers[STEPS_HEADER] ?? 0) + 1
-  return ageMs > LONGEST_MS || !(steps <= MOST_STEPS) ? { cause: context } : { parent: scopeOf(context, steps) }
+  const scope = scopeOf(context, steps, headers.baggage)
+  return ageMs > LONGEST_MS || !(steps <= MOST_STEPS) ? { cause: scope } : { parent: scope }
+}
+
+/** Returns the trace for a message to an actor. Undefined after too many messages in a row. */
+export function nextStep(scope: TraceScope): TraceScope | undefined {
+  return scope.steps < MOST_STEPS ? scopeOf(scope, scope.steps + 1, scope.baggage) : undefined
 }
 
 /** Names each field, because this runs for every message and request, and copying the object takes several times longer. */
-function scopeOf({ traceId, spanId, isSampled, state }: TraceContext, steps: number): TraceScope {
+function scopeOf({ traceId, spanId, isSampled, state }: TraceContext, steps: number, baggage?: string): TraceScope {
+  if (baggage !== undefined) return { traceId, spanId, isSampled, state, baggage, steps }
   return state === undefined ? { traceId, spanId, isSampled, steps } : { traceId, spanId, isSampled, state, steps }
 }
 
 /** The headers of an HTTP request. A header that came twice is a list. */
 export type RequestHeaders = Readonly<Record<string, string | readonly string[] | undefined>>
 
-/** Returns the trace to which an HTTP request belongs. A header that came twice is invalid. */
-export function scopeOfRequest({ traceparent, tracestate }: RequestHeaders): TraceScope | undefined {
+/** Returns the trace to which an HTTP request belongs. A `traceparent` that came twice is invalid. */
+export function scopeOfRequest({ traceparent, tracestate, baggage }: RequestHeaders): TraceScope | undefined {
   if (typeof traceparent !== 'string') return undefined
   const context = readTraceparent(traceparent, typeof tracestate === 'string' ? tracestate : undefined)
-  return context && scopeOf(context, 0)
+  return context && scopeOf(context, 0, typeof baggage === 'object' ? baggage.join(',') : baggage)
 }
 
 /** Encodes the trace of a call between programs as bytes; none if the call belongs to no trace. */

@@ -1,5 +1,6 @@
 /** Writes spans in the format of OTLP/HTTP with JSON (`/v1/traces`). */
 
+import { type OtlpAttribute, otlpAttributes } from '../export/otlp-value.ts'
 import type { SpanKind, SpanRecord } from '../span.ts'
 
 /** The OpenTelemetry semantic conventions that the names in `attribute.ts` follow. */
@@ -28,18 +29,6 @@ interface OtlpResourceSpans {
   }[]
 }
 
-export interface OtlpAttribute {
-  readonly key: string
-  readonly value: OtlpValue
-}
-
-/** The value of an attribute. 64-bit integers are strings, as always in the JSON form of Protocol Buffers. */
-type OtlpValue =
-  | { readonly stringValue: string }
-  | { readonly boolValue: boolean }
-  | { readonly intValue: string }
-  | { readonly doubleValue: number | string }
-
 interface OtlpSpan {
   readonly traceId: string
   readonly spanId: string
@@ -67,10 +56,6 @@ export function otlpTraces(spans: readonly SpanRecord[], version: string): OtlpT
     else others.push(span)
   }
   return { resourceSpans: [...byProcess.values()].map((each) => resourceSpans(each, version)) }
-}
-
-function otlpAttributes(attributes: SpanRecord['attributes']): readonly OtlpAttribute[] {
-  return Object.entries(attributes).map(([key, value]) => ({ key, value: otlpValue(value) }))
 }
 
 function resourceSpans(spans: readonly SpanRecord[], version: string): OtlpResourceSpans {
@@ -105,11 +90,4 @@ function otlpSpan(span: SpanRecord): OtlpSpan {
 /** Writes a time as nanoseconds since 1970 in a text, because they do not fit into a number. */
 function nanoseconds(microseconds: number): string {
   return `${Math.round(microseconds)}000`
-}
-
-function otlpValue(value: string | number | boolean): OtlpValue {
-  if (typeof value === 'string') return { stringValue: value }
-  if (typeof value === 'boolean') return { boolValue: value }
-  if (Number.isSafeInteger(value)) return { intValue: String(value) }
-  return { doubleValue: Number.isFinite(value) ? value : String(value) }
 }

@@ -17,6 +17,8 @@ export interface SpanStart {
   readonly links?: SpanRecord['links']
   /** The id of the trace that the span begins if it has no parent. Default: a random one. */
   readonly traceId?: string | undefined
+  /** The baggage of the trace that the span begins if it has no parent. */
+  readonly baggage?: string | undefined
 }
 
 /** The tracing of the application itself, which gets Troupe's spans too. */

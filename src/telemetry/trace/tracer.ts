@@ -99,16 +99,17 @@ export class Tracer implements SpanSink {
     if (!isSdkOn && (outlet === undefined || outlet.isWanted === false)) return false
     if (isSdkOn && sdk?.isUnsampled === true) return false
     const scope = this.#scope(isSdkOn)
-    return scope === undefined ? !isSdkOn && this.#roots.take() : this.#mayGrow(scope)
+    return scope === undefined ? !isSdkOn && this.#roots.take() : this.mayGrow(scope)
   }
 
   /** Begins a span only if the running code belongs to a sampled trace. */
   part(start: () => SpanStart): Span | undefined {
     const scope = this.isOn ? this.scope : undefined
-    return scope !== undefined && this.#mayGrow(scope) ? this.begin(start(), scope) : undefined
+    return scope !== undefined && this.mayGrow(scope) ? this.begin(start(), scope) : undefined
   }
 
-  #mayGrow({ isSampled, traceId }: TraceScope): boolean {
+  /** Whether a trace is recorded, and has room for another span. */
+  mayGrow({ isSampled, traceId }: TraceScope): boolean {
     return isSampled && !this.#sizes.isFull(traceId)
   }
 
@@ -145,7 +146,9 @@ export class Tracer implements SpanSink {
     const { sdk } = this.#ports
     const startUs = Math.round(this.#wallTime(began) * 1000)
     const sdkSpan = this.#isSdkOn ? sdk?.begin(start, parent, startUs) : undefined
-    const context = sdkSpan?.context ?? this.#context(parent, start.traceId)
+    const own = sdkSpan?.context ?? this.#context(parent, start.traceId)
+    const baggage = parent?.baggage ?? start.baggage
+    const context = baggage === undefined ? own : { ...own, baggage }
     this.#sizes.add(context.traceId)
     return new Span(this, { start, began, startUs, context, parent, sdkSpan })
   }

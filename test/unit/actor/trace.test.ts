@@ -48,3 +48,45 @@ test('a call of an actor outside of any trace begins no trace', async () => {
   await pass(100)
   expect(spans).toEqual([])
 })
+
+test.each(['near', 'far'])(
+  'casts and messages to an actor that is %s carry their trace, which shows the wait in the mailbox',
+  async (place) => {
+    const spans: SpanRecord[] = []
+    const { openTraced, until, pass, sleep } = openWorld()
+    const [near, far] = [openTraced(spans), openTraced(spans)]
+    const clerk = defineActor('clerk', {
+      state: () => undefined,
+      handlers: { work: () => sleep(300) },
+      message: () => {},
+    })
+    await until(far.offer(clerk))
+    const [program] = await until(near.programs())
+    const actor = await until(place === 'near' ? near.spawn(clerk) : near.spawnOn(program?.id ?? '', clerk))
+    actor.cast.work()
+    await until(near.trace('GET /', () => [actor.cast.work(), actor.send('hello')]))
+    await pass(1_000)
+    const root = spans.find(({ name }) => name === 'GET /')
+    expect(
+      spans.filter((span) => span !== root).map(({ name, parentId, durationUs }) => [name, parentId, durationUs]),
+    ).toEqual([
+      ['troupe.mailbox', root?.spanId, 300_000],
+      ['clerk/work', root?.spanId, 300_000],
+      ['troupe.mailbox', root?.spanId, 600_000],
+      ['clerk/(message)', root?.spanId, 0],
+    ])
+  },
+)
+
+test('an actor that casts to itself for ever leaves the trace in which it began', async () => {
+  const spans: SpanRecord[] = []
+  const { openTraced, until, pass, sleep } = openWorld()
+  const troupe = openTraced(spans)
+  let again = (): void => {}
+  const clock = defineActor('clock', { state: () => undefined, handlers: { tick: () => sleep(10).then(again) } })
+  const actor = await until(troupe.spawn(clock))
+  again = () => actor.cast.tick()
+  await until(troupe.trace('GET /', again))
+  await pass(3_000)
+  expect(spans.filter(({ name }) => name === 'clock/tick')).toHaveLength(100)
+})

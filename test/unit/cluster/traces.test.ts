@@ -74,3 +74,28 @@ test('a report of spans that is too long for one frame is sent in parts, and a s
   await cluster.run(100)
   expect(received).toEqual([long, long])
 })
+
+test('a watch gets the trace of a write with its change, also through other nodes, and no trace with other changes', async () => {
+  const cluster = new TestCluster(['n1', 'n2', 'n3'], 4)
+  const [writer, watcher] = [cluster.applicationAt('n1'), cluster.applicationAt('n2')]
+  await cluster.run(2_000)
+  const seen: Record<string, unknown> = {}
+  const watch = async (): Promise<void> => {
+    for await (const { type, key, headers } of watcher.watches.watch('users', { from: '', until: '' }, {}))
+      seen[`${type} ${key}`] = headers
+  }
+  void watch()
+  await cluster.run(500)
+  const traced: TracedOptions = { trace: { context: { ...context, baggage: 'tenant=7' } } }
+  for (const key of ['a', 'b', 'c', 'd']) void writer.maps.set('users', key, new Uint8Array(8), key < 'c' ? traced : {})
+  void writer.maps.delete('users', 'c', traced)
+  await cluster.run(500)
+  const headers = { traceparent: `00-${context.traceId}-${context.spanId}-01`, baggage: 'tenant=7' }
+  expect(seen).toStrictEqual({
+    'set a': headers,
+    'set b': headers,
+    'set c': undefined,
+    'set d': undefined,
+    'delete c': headers,
+  })
+})

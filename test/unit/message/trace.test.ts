@@ -175,3 +175,39 @@ test('if the headers of a message leave no room for its trace, the message is se
   await Promise.all([troupe.queue(orders).send('ann', { headers }), pass(100)])
   expect(seen).toEqual([headers])
 })
+
+test.each([
+  ['is recorded', '01', 1_000],
+  ['is not recorded', '00', 1_000],
+  ['ends before a long delay', '01', 3_600_000],
+])(
+  'the baggage of a request whose trace %s reaches the messages that a handler sends in a retry',
+  async (_, flags, delay) => {
+    const { troupe, spans, pass } = openTraced()
+    const mails = defineQueue<string>('mails')
+    const carried: unknown[] = []
+    troupe.queue(orders).work(async ({ attempt }) => {
+      if (attempt === 1) throw new RangeError('the first attempt fails')
+      await troupe.queue(mails).send('sent')
+    })
+    troupe.queue(mails).work(({ headers }) => void carried.push(headers.baggage))
+    const headers = { traceparent: `00-${TRACE}-${SPAN}-${flags}`, baggage: ['tenant=7', 'plan=gold'] }
+    void troupe.trace('POST /', () => troupe.queue(orders).send('ann', { delay }), { headers })
+    await pass(delay + 10_000)
+    expect(carried).toEqual(['tenant=7,plan=gold'])
+    expect(JSON.stringify(spans)).not.toContain('gold')
+  },
+)
+
+test('the work for a change of a watch can continue the trace of the write', async () => {
+  const { troupe, spans, pass } = openTraced()
+  const watch = async (): Promise<void> => {
+    for await (const { headers = {} } of troupe.map(users).watch()) await troupe.trace('react', () => {}, { headers })
+  }
+  void watch()
+  await pass(100)
+  void troupe.trace('POST /', () => troupe.map(users).set('ann', 'new'))
+  await pass(100)
+  const named = (name: string) => spans.find((span) => span.name === name)
+  expect(named('react')).toMatchObject({ traceId: named('POST /')?.traceId, parentId: named('set users')?.spanId })
+})

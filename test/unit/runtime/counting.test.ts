@@ -99,12 +99,32 @@ test('actors are counted by type with their messages and crashes, even after the
   for (const actor of [kept, lost]) actor.cast.add(1)
   lost.cast.fail()
   await pass(100)
-  expect(await lines('troupe_actor')).toEqual([
+  expect((await lines('troupe_actor')).filter((line) => !line.includes('duration'))).toEqual([
     'troupe_actors{node="n1",type="counter"} 1',
     'troupe_actor_messages_total{node="n1",type="counter"} 3',
     'troupe_actor_crashes_total{node="n1",type="counter"} 1',
     'troupe_actor_waiting_messages{node="n1",type="counter"} 0',
     'troupe_actor_oldest_seconds{node="n1",type="counter"} 0',
+  ])
+  await troupe.close()
+})
+
+test('the handlers of actors are timed until their promises settle, but only one of a type in each millisecond', async () => {
+  const { troupe, pass, lines } = openCounted()
+  let finish = (): void => {}
+  const wait = () =>
+    new Promise<void>((resolve) => {
+      finish = resolve
+    })
+  const actor = await troupe.spawn(defineActor('clerk', { state: () => undefined, handlers: { wait, skip: () => {} } }))
+  actor.cast.wait()
+  for (let at = 0; at < 100; at++) actor.cast.skip()
+  await pass(250)
+  finish()
+  await pass(100)
+  expect(await lines('troupe_actor_handler')).toEqual([
+    'troupe_actor_handler_duration_seconds_sum{node="n1",type="clerk"} 0.25',
+    'troupe_actor_handler_duration_seconds_count{node="n1",type="clerk"} 2',
   ])
   await troupe.close()
 })

@@ -2,8 +2,10 @@
 
 import { ByteReader, ByteWriter, malformed } from '../../../base/bytes.ts'
 import { isTroupeError, type TroupeError } from '../../../base/error.ts'
+import { encodeHeaders } from '../../../base/headers.ts'
 import type { Millis, TimePorts, Timer } from '../../../base/time.ts'
 import type { TracedCall } from '../../../telemetry/span.ts'
+import { withTrace } from '../../../telemetry/trace/headers.ts'
 import { type Channel, sendView } from '../../../wire/channel.ts'
 import {
   FRAME,
@@ -15,7 +17,7 @@ import {
   readReply,
 } from '../../../wire/request.ts'
 import { readTopology, type Topology } from '../../../wire/topology.ts'
-import { readStageTimes } from '../../../wire/trace.ts'
+import { readStageTimes, writeTracedKey } from '../../../wire/trace.ts'
 import { readRefusal } from './failure.ts'
 import { type Carrier, inOrder, type Operation } from './operation.ts'
 import { RequestTable } from './request-table.ts'
@@ -148,16 +150,19 @@ export class Link implements Carrier {
     else {
       // The question must be in the same frame as the write.
       this.#complete(start)
-      this.#trace(operation.trace, operation.shard)
+      this.#trace(operation.trace, operation)
     }
   }
 
-  /** Asks the shard's leader how long it takes for each stage of the write that was just sent. */
-  #trace(call: TracedCall, shard: number): void {
+  /** Asks the shard's leader how long each stage of the last write takes, and tells it the trace for watches. */
+  #trace(call: TracedCall, { shard, key }: Operation<unknown>): void {
+    const encode = (writer: ByteWriter): void => {
+      if (key !== '') writeTracedKey(writer, { key, headers: encodeHeaders(withTrace({}, call.context, 0)) })
+    }
     const event = (bytes: Uint8Array): void => {
       call.stages = readStageTimes(new ByteReader(bytes))
     }
-    this.stream({ operation: OPERATION.trace, shard, encode: () => {} }, { shard, event, lost: () => {} })
+    this.stream({ operation: OPERATION.trace, shard, encode }, { shard, event, lost: () => {} })
   }
 
   /** Whether the answer to this request is still awaited. */

@@ -1,6 +1,7 @@
 /** Yields every change of a key range: in order for each shard, and as they arrive between shards. */
 
 import { TroupeError } from '../../../base/error.ts'
+import { decodeHeaders } from '../../../base/headers.ts'
 import { isRanged } from '../../../base/ranged-name.ts'
 import type { MapChange } from '../../../command/change.ts'
 import type { RangeOwner } from '../../../wire/topology.ts'
@@ -204,7 +205,8 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
     return this.#present(change)
   }
 
-  #present({ type, key, value, revision }: MapChange): Change {
+  #present({ type, key, value, revision, trace }: MapChange): Change {
+    if (trace !== undefined) return { ...this.#present({ type, key, value, revision }), headers: decodeHeaders(trace) }
     const cursor = this.#spread?.cursor ?? ''
     if (type === 'delete') return { type, key, revision: BigInt(revision), cursor }
     return { type, key, value, revision: BigInt(revision), cursor }

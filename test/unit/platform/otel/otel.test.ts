@@ -147,3 +147,23 @@ test("code that Troupe runs in a trace sees the application's other values, howe
   expect(api.trace.getSpanContext(context)).toMatchObject({ traceId: scope.traceId, spanId: scope.spanId })
   expect(api.context.with(context.deleteValue(key), () => sdk.current())).toMatchObject(scope)
 })
+
+test("a handler sees the baggage of its message's sender, and not that of the request in which its worker began", async () => {
+  new NodeTracerProvider().register()
+  const time = new EventQueue()
+  const driver = memoryDriver({}, { clock: time, scheduler: time, planCron })
+  const tracing = { service: 'shop', scopes: TRACE_SCOPES, sdk: new OpenTelemetrySdk(api) }
+  const troupe = createTroupe({ driver, clock: time, scheduler: time, random: new SeededRandom(7), tracing })
+  const request = <Result>(tenant: string | undefined, work: () => Result): Result => {
+    const baggage = api.propagation.createBaggage(tenant === undefined ? {} : { tenant: { value: tenant } })
+    const context = api.propagation.setBaggage(api.ROOT_CONTEXT, baggage)
+    return api.trace.getTracer('shop').startActiveSpan('GET /', {}, context, work)
+  }
+  const seen: unknown[] = []
+  request('admin', () =>
+    troupe.queue(orders).work(() => void seen.push(api.propagation.getActiveBaggage()?.getEntry('tenant')?.value)),
+  )
+  for (const tenant of ['ann & bob', undefined])
+    await Promise.all([request(tenant, () => troupe.queue(orders).send('')), pass(time, 100)])
+  expect(seen).toEqual(['ann & bob', undefined])
+})
