@@ -353,7 +353,8 @@ export class Program implements Home {
     if (!this.#isAwake) return
     this.#ready = this.#ready.slice(this.#next)
     this.#next = 0
-    this.#run()
+    // Do not run the processes here: this task has the async context of the code that began the last turn.
+    this.#wake()
   }
 }
 

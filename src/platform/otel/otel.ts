@@ -107,11 +107,11 @@ export class OpenTelemetrySdk implements Sdk {
     const entered = active.getValue(SCOPE) as TraceScope | undefined
     const steps = entered?.traceId === traceId ? entered.steps : 0
     const isSampled = (traceFlags & 1) === 1
-    return { traceId, spanId, isSampled, state: traceState?.serialize(), baggage: this.#baggage(active), steps }
+    return { traceId, spanId, isSampled, state: traceState?.serialize(), baggage: this.baggage(active), steps }
   }
 
   /** Writes the header `baggage` with the application's propagator, which decides what may leave the process. */
-  #baggage(active: Context): string | undefined {
+  baggage(active: Context = this.#api.context.active()): string | undefined {
     const { propagation } = this.#api
     if (propagation.getBaggage(active) === undefined) return undefined
     const headers: { baggage?: unknown } = {}
@@ -163,9 +163,9 @@ export class OpenTelemetrySdk implements Sdk {
   }
 }
 
-/** Returns a context with the baggage of a scope, and without that of another trace. */
+/** Returns a context with the baggage of a scope, and without any that belongs to other code. */
 function withBaggage({ trace, propagation }: OpenTelemetry, outer: Context, { traceId, baggage }: TraceScope): Context {
-  const isOwn = (trace.getSpanContext(outer)?.traceId ?? traceId) === traceId
+  const isOwn = trace.getSpanContext(outer)?.traceId === traceId
   const without = isOwn ? outer : propagation.deleteBaggage(outer)
   return baggage === undefined ? without : propagation.extract(without, { baggage })
 }

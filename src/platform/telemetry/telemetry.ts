@@ -95,7 +95,7 @@ export class Telemetry implements SpanExchange {
     })
     // Unreference the thread, because the application decides how long the process lives.
     this.#worker.unref()
-    if (otlp !== undefined && exportsLog(process.env)) log.showAlso((event) => this.#post({ type: 'event', event }))
+    if (otlp !== undefined && exportsLog(process.env)) log.exportTo((event) => this.#post({ type: 'event', event }))
     this.#ended = new Promise((resolve) => this.#worker.once('exit', () => resolve()))
     this.#worker.on('error', (error) => warn(`the telemetry thread has failed: ${error.message}`, 'INTERNAL'))
     this.opened = new Promise((resolve) => {

@@ -42,6 +42,7 @@ export function watchEventLoop(context: ProcessContext, log: ProcessLog): void {
   worker.on('error', () => undefined)
   worker.on('message', (event: LogEvent) => {
     if (log.hasLogger) log.show(event)
+    else log.export(event)
     // Keep the event unless this process has an engine, which has got it already.
     if (log.node === undefined) log.keep(event)
   })

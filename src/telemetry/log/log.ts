@@ -20,23 +20,30 @@ export class Log {
   node: string | undefined
   readonly levels: LogLevels
   readonly #ports: LogPorts
-  readonly #viewers: Outlet[]
+  readonly #show: Outlet
+  readonly #exports: Outlet[] = []
   readonly #keepers: Outlet[] = []
 
   constructor(ports: LogPorts, show: Outlet = () => {}) {
     this.#ports = ports
-    this.#viewers = [show]
+    this.#show = show
     this.levels = ports.levels ?? new LogLevels()
   }
 
   /** Shows an event to the people who run this process. Call this directly for an event that another thread keeps. */
   show(event: LogEvent): void {
-    for (const view of this.#viewers) view(event)
+    this.#show(event)
+    this.export(event)
   }
 
-  /** Shows all events from now on to `view`, too. */
-  showAlso(view: Outlet): void {
-    this.#viewers.push(view)
+  /** Passes an event on to other systems. Call this directly for an event that another thread has printed. */
+  export(event: LogEvent): void {
+    for (const send of this.#exports) send(event)
+  }
+
+  /** Passes each event that is shown from now on to `send`, too. */
+  exportTo(send: Outlet): void {
+    this.#exports.push(send)
   }
 
   /** Passes all events from now on to `keep`, too. */

@@ -27,8 +27,8 @@ const NO_BYTES: Uint8Array = new Uint8Array(0)
 
 /** The length up to which every system passes on a `tracestate`. */
 const LONGEST_STATE = 512
-/** The longest `baggage` that is passed on, as W3C Baggage demands it. */
-const LONGEST_BAGGAGE = 8192
+/** The `baggage` that is passed on. W3C Baggage allows only these characters, and asks for at least this length. */
+const BAGGAGE = /^[\t\x20-\x7e]{1,8192}$/
 
 /** Adds the trace in which a message is sent to its headers. A trace that the application has given stays as it is. */
 export function withTrace(headers: Headers, context: TraceContext, steps: number): Headers {
@@ -36,12 +36,14 @@ export function withTrace(headers: Headers, context: TraceContext, steps: number
   const { state = '', baggage = '' } = context
   const traceparent = writeTraceparent(context)
   if (state === '' && baggage === '' && steps === 0) return fitting(headers, { traceparent })
-  return fitting(headers, {
+  const traced = fitting(headers, {
     traceparent,
     ...(state === '' || state.length > LONGEST_STATE ? {} : { tracestate: state }),
-    ...(baggage === '' || baggage.length > LONGEST_BAGGAGE ? {} : { baggage: headers.baggage ?? baggage }),
     ...(steps === 0 ? {} : { [STEPS_HEADER]: `${steps}` }),
   })
+  return traced === headers || headers.baggage !== undefined || !BAGGAGE.test(baggage)
+    ? traced
+    : fitting(traced, { baggage })
 }
 
 /** Names the cause in the headers of a message that begins a trace of its own, such as that of a schedule. */
@@ -93,10 +95,16 @@ function scopeOf({ traceId, spanId, isSampled, state }: TraceContext, steps: num
 export type RequestHeaders = Readonly<Record<string, string | readonly string[] | undefined>>
 
 /** Returns the trace to which an HTTP request belongs. A `traceparent` that came twice is invalid. */
-export function scopeOfRequest({ traceparent, tracestate, baggage }: RequestHeaders): TraceScope | undefined {
+export function scopeOfRequest(headers: RequestHeaders): TraceScope | undefined {
+  const { traceparent, tracestate } = headers
   if (typeof traceparent !== 'string') return undefined
   const context = readTraceparent(traceparent, typeof tracestate === 'string' ? tracestate : undefined)
-  return context && scopeOf(context, 0, typeof baggage === 'object' ? baggage.join(',') : baggage)
+  return context && scopeOf(context, 0, baggageOfRequest(headers))
+}
+
+export function baggageOfRequest({ baggage }: RequestHeaders): string | undefined {
+  if (Array.isArray(baggage)) return baggage.join(',')
+  return typeof baggage === 'string' ? baggage : undefined
 }
 
 /** Encodes the trace of a call between programs as bytes; none if the call belongs to no trace. */

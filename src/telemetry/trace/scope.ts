@@ -31,6 +31,8 @@ export interface Sdk {
   readonly isUnsampled: boolean
   /** Returns the span in which the application's code runs. */
   current(): TraceScope | undefined
+  /** Returns the header `baggage` for the application's running code. */
+  baggage(): string | undefined
   /** Begins a span. Undefined if the application's tracing has failed. */
   begin(start: SpanStart, parent: TraceContext | undefined, startUs: number): SdkSpan | undefined
   /** Runs code within a span. */

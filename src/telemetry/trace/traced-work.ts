@@ -1,4 +1,4 @@
-import { type RequestHeaders, scopeOfRequest } from './headers.ts'
+import { baggageOfRequest, type RequestHeaders, scopeOfRequest } from './headers.ts'
 import type { SpanStart } from './scope.ts'
 import type { Tracer } from './tracer.ts'
 
@@ -15,7 +15,10 @@ export async function traceWork<Result>(
 ): Promise<Result> {
   if (tracer?.isOn !== true) return work()
   const parent = headers === undefined ? tracer.scope : scopeOfRequest(headers)
-  const start = (): SpanStart => ({ name, kind: headers === undefined ? 'internal' : 'server', attributes: {} })
+  const start = (): SpanStart =>
+    headers === undefined
+      ? { name, kind: 'internal', attributes: {}, baggage: tracer.baggage }
+      : { name, kind: 'server', attributes: {}, baggage: baggageOfRequest(headers) }
   const began = tracer.now
   if (parent?.isSampled ?? tracer.takesHandler()) {
     const span = tracer.begin(start(), parent)

@@ -81,6 +81,11 @@ export class Tracer implements SpanSink {
     return this.#scope(this.#isSdkOn)
   }
 
+  /** The baggage that the application has set for the running code, even outside of any trace. */
+  get baggage(): string | undefined {
+    return this.#isSdkOn ? this.#ports.sdk?.baggage() : undefined
+  }
+
   #scope(isSdkOn: boolean): TraceScope | undefined {
     const { sdk, scopes } = this.#ports
     return (isSdkOn ? sdk?.current() : undefined) ?? scopes?.current()

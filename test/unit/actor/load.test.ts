@@ -31,8 +31,10 @@ test('while an actor works off many slow messages, the event loop gets a turn ev
   flood()
   await settle()
   let longest = work.handled
-  for (let before = work.handled; time.step(time.now()); before = work.handled)
+  for (let before = work.handled; time.step(time.now()); before = work.handled) {
+    await settle()
     longest = Math.max(longest, work.handled - before)
+  }
   expect(work.handled).toBe(5000)
   expect(longest).toBeLessThan(20)
 })

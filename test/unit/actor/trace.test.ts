@@ -1,7 +1,13 @@
 import { expect, test } from 'vitest'
+import { createProgram } from '../../../src/actor/actors.ts'
+import type { Process } from '../../../src/actor/process/process.ts'
 import { defineActor } from '../../../src/actor/server/definition.ts'
+import { SeededRandom } from '../../../src/base/random.ts'
 import { defineMap } from '../../../src/data/map.ts'
+import { TRACE_SCOPES } from '../../../src/platform/otel/trace-scopes.ts'
+import { EventQueue } from '../../../src/simulation/world/event-queue.ts'
 import type { SpanRecord } from '../../../src/telemetry/span.ts'
+import { Tracer } from '../../../src/telemetry/trace/tracer.ts'
 import { openWorld } from '../entity/world.ts'
 
 const users = defineMap<string>('users')
@@ -89,4 +95,29 @@ test('an actor that casts to itself for ever leaves the trace in which it began'
   await until(troupe.trace('GET /', again))
   await pass(3_000)
   expect(spans.filter(({ name }) => name === 'clock/tick')).toHaveLength(100)
+})
+
+test('an actor that runs in a later turn of the event loop does not inherit the trace of the code that began the turn', async () => {
+  const spans: SpanRecord[] = []
+  const time = new EventQueue()
+  let busyMs = 0
+  const clock = { now: () => time.now() + busyMs, wallTime: () => time.wallTime() }
+  const scheduler = { at: time.at.bind(time), defer: (task: () => void) => void setImmediate(task) }
+  const outlet = { isWanted: true, report: (ended: readonly SpanRecord[]) => spans.push(...ended) }
+  const random = new SeededRandom(1)
+  const tracer = new Tracer({ clock, scheduler, random, outlet, service: 'shop', scopes: TRACE_SCOPES })
+  const program = createProgram({ clock, scheduler, random, tracer })
+  const seen = new Promise((resolve) => {
+    const turn = (): void => {
+      busyMs += 1_000
+      if (busyMs > 1_000) resolve(tracer.scope)
+    }
+    const scope = { traceId: '1'.repeat(32), spanId: '2'.repeat(16), isSampled: true, steps: 0 }
+    void tracer.run(scope, async () => {
+      program.turnTime()
+      for (const process of [{ turn }, { turn }]) program.schedule(process as Process)
+      await new Promise((later) => setImmediate(() => setImmediate(later)))
+    })
+  })
+  expect(await seen).toBe(undefined)
 })

@@ -167,3 +167,20 @@ test("a handler sees the baggage of its message's sender, and not that of the re
     await Promise.all([request(tenant, () => troupe.queue(orders).send('')), pass(time, 100)])
   expect(seen).toEqual(['ann & bob', undefined])
 })
+
+test('baggage outside of any span goes into a trace that begins there, and into no other', async () => {
+  new NodeTracerProvider().register()
+  const time = new EventQueue()
+  const driver = memoryDriver({}, { clock: time, scheduler: time, planCron })
+  const tracing = { service: 'shop', scopes: TRACE_SCOPES, sdk: new OpenTelemetrySdk(api) }
+  const troupe = createTroupe({ driver, clock: time, scheduler: time, random: new SeededRandom(7), tracing })
+  const seen: unknown[] = []
+  const send = () => troupe.queue(orders).send('')
+  const baggage = api.propagation.createBaggage({ user: { value: 'ann' } })
+  await api.context.with(api.propagation.setBaggage(api.ROOT_CONTEXT, baggage), async () => {
+    troupe.queue(orders).work(() => void seen.push(api.propagation.getActiveBaggage()?.getEntry('user')?.value))
+    for (const options of [{}, { headers: { baggage: 'user=bob' } }, { headers: {} }])
+      await Promise.all([troupe.trace('GET /', send, options), pass(time, 100)])
+  })
+  expect(seen).toEqual(['ann', 'bob', undefined])
+})
