@@ -18,6 +18,8 @@ import { built, VALUE_BYTES } from '../built.mjs'
  */
 
 const IN_FLIGHT = 256
+/** How many messages are consumed for each second of a measurement: enough that the start of a worker hardly counts. */
+const DRAINED_A_SECOND = 10_000
 export const VALUE = 'x'.repeat(VALUE_BYTES)
 
 const [engine = '', address = '', seconds = '2', rounds = '5'] = process.argv.slice(2)
@@ -29,6 +31,8 @@ for (const work of /** @type {const} */ (['set', 'publish', 'send', 'consume']))
   if (sides.some((side) => side[work] === undefined)) continue
   /** @type {number[][]} */
   const rates = [[], []]
+  // The first round lets V8 optimize the code, and does not count.
+  for (const side of sides) await measure(side, work)
   for (let round = 0; round < Number(rounds); round++) {
     for (const [at, side] of sides.entries()) rates[at]?.push(await measure(side, work))
   }
@@ -69,7 +73,7 @@ async function rate(call) {
  * @param {Works} side
  */
 async function drain(side) {
-  const count = 2000 * Number(seconds)
+  const count = DRAINED_A_SECOND * Number(seconds)
   let left = count
   const sender = async () => {
     while (left-- > 0) await side.send?.('drained')

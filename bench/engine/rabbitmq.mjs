@@ -21,9 +21,23 @@ export async function bare(address, value) {
   const options = { durable: true, arguments: { 'x-queue-type': 'quorum' } }
   for (const queue of ['sent', 'drained']) await connection.queueDeclare({ queue: `bare-${queue}`, ...options })
   const bytes = Buffer.from(value)
+  let sent = 0
   return {
-    /** @param {string} queue */
-    send: (queue) => publisher.send({ routingKey: `bare-${queue}`, durable: true }, bytes),
+    /**
+     * Does the same work as the driver: each message has an id and a type, and comes back if no queue takes it.
+     * @param {string} queue
+     */
+    send: (queue) =>
+      publisher.send(
+        {
+          routingKey: `bare-${queue}`,
+          durable: true,
+          mandatory: true,
+          messageId: `m-${sent++}`,
+          contentType: 'application/octet-stream',
+        },
+        bytes,
+      ),
     /**
      * @param {string} queue
      * @param {number} count

@@ -58,6 +58,11 @@ export class Inbox<Item> implements AsyncIterator<Item, undefined> {
     return new Promise((resolve, reject) => this.#waiting.push({ resolve, reject }))
   }
 
+  /** Takes the next item if it has arrived. */
+  poll(): Item | undefined {
+    return this.#items.shift()
+  }
+
   return(): Promise<IteratorResult<Item, undefined>> {
     this.#error = undefined
     this.#end()

@@ -62,6 +62,27 @@ describe.skipIf(!hasRedis)('situations of Redis (these tests are skipped without
     expect((await troupe.map(notes).get('before'))?.value).toBe('a')
   })
 
+  test('Redis keeps the last 16 MiB of changes of a map, and a watch that needs older ones ends with COMPACTED', async () => {
+    const map = (await connect((await start()).address)).map(notes)
+    const writes = Array.from({ length: 400 }, (_, at) => map.set(`${at % 7}`, 'é'.repeat(32_768)))
+    const revisions = (await Promise.all(writes)).map(({ revision }) => revision)
+    const after = async (from: number): Promise<readonly bigint[]> => {
+      const seen: bigint[] = []
+      for await (const { revision } of map.watch({ from: revisions[from] ?? 0n }))
+        if (seen.push(revision) === 399 - from) break
+      return seen
+    }
+    expect(await after(145)).toEqual(revisions.slice(146))
+    await expect(after(130)).rejects.toMatchObject({ code: 'COMPACTED' })
+  })
+
+  test('a write to Redis sees the earlier writes of the same turn of the event loop', async () => {
+    const map = (await connect((await start()).address)).map(notes)
+    const created = await Promise.allSettled(['a', 'b'].map((value) => map.set('k', value, { ifRevision: 0n })))
+    expect(created).toMatchObject([{ status: 'fulfilled' }, { reason: { code: 'CONFLICT' } }])
+    expect(await Promise.all([map.delete('k'), map.delete('k')])).toMatchObject([{ existed: true }, { existed: false }])
+  })
+
   test('a program that replaces the options of a queue or topic in Redis prints a warning', async () => {
     const server = await start()
     const [one, two] = [await connect(server.address), await connect(server.address)]

@@ -1,14 +1,25 @@
 /** Ends the calls of a driver: when their signal aborts, when their timeout passes, and when the driver closes. */
 
 import { setMaxListeners } from 'node:events'
+import { performance } from 'node:perf_hooks'
 import { clearTimeout, setTimeout } from 'node:timers'
 import { Aborts, JoinedSignal } from '../../base/aborts.ts'
 import { TroupeError } from '../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, LONGEST_TIMER_MS } from '../../base/time.ts'
 import type { CallOptions } from '../contract.ts'
 import { closed } from '../refused.ts'
+import { type PendingCall, PendingCalls } from './pending-calls.ts'
+
+interface Watched extends PendingCall {
+  readonly late: string
+  readonly end: (reason: unknown) => void
+}
 
 export class Calls {
+  readonly #watched = new PendingCalls<Watched>({
+    late: (call) => this.#giveUp(call, new TroupeError('TIMEOUT', call.late)),
+    aborted: (call) => this.#giveUp(call, call.signal?.reason),
+  })
   readonly #aborts = new Aborts<() => void>((aborted) => aborted())
   readonly #closing = new AbortController()
 
@@ -47,6 +58,22 @@ export class Calls {
     }
   }
 
+  /**
+   * Calls `end` where `run` would abort its signal, and is much cheaper. Returns a function to call when the call is
+   * over. Throws if the call must not begin.
+   */
+  watch(
+    { signal, timeout = DEFAULT_TIMEOUT_MS }: CallOptions,
+    end: (reason: unknown) => void,
+    late: string,
+  ): () => void {
+    signal?.throwIfAborted()
+    this.throwIfClosed()
+    const call = { dueAt: performance.now() + timeout, signal, late, end }
+    this.#watched.add(call)
+    return () => void this.#watched.delete(call)
+  }
+
   /** Returns a signal that aborts when `signal` does, or when the driver closes. Throws if that has happened. */
   follow(signal: AbortSignal | undefined): JoinedSignal {
     signal?.throwIfAborted()
@@ -56,6 +83,11 @@ export class Calls {
 
   close(): void {
     this.#closing.abort(closed())
+    for (const call of this.#watched) this.#giveUp(call, this.closing.reason)
+  }
+
+  #giveUp(call: Watched, reason: unknown): void {
+    if (this.#watched.delete(call)) call.end(reason)
   }
 }
 

@@ -128,6 +128,10 @@ class BrokerConsumer implements AsyncIterator<Delivery, undefined>, MessageFeed 
     return this.#inbox.next()
   }
 
+  poll(): Delivery | undefined {
+    return this.#inbox.poll()
+  }
+
   /** Resolves when the messages of this consumer are back at the broker, or when that has failed. */
   async return(): Promise<IteratorResult<Delivery, undefined>> {
     const end = await this.#inbox.return()

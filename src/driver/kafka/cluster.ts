@@ -61,11 +61,25 @@ export class KafkaCluster {
     what: string,
     call: (signal: AbortSignal) => Promise<Result>,
   ): Promise<Result> {
-    const late = `Kafka did not ${what} within the \`timeout\` of the call: check Kafka, or allow more time`
     try {
-      return await this.#calls.run(options, call, late)
+      return await this.#calls.run(options, call, lateFor(what))
     } catch (error) {
       throw this.errorOf(error, what)
+    }
+  }
+
+  /** Like `run`, for work that goes on when its caller gives up. It needs no signal, which is faster. */
+  async wait(options: CallOptions, what: string, work: () => Promise<void>): Promise<void> {
+    let leave = (): void => undefined
+    try {
+      await new Promise((resolve, reject) => {
+        leave = this.#calls.watch(options, reject, lateFor(what))
+        work().then(resolve, reject)
+      })
+    } catch (error) {
+      throw this.errorOf(error, what)
+    } finally {
+      leave()
     }
   }
 
@@ -294,4 +308,8 @@ function reasonOf(signal: AbortSignal, last: unknown): unknown {
 /** Resolves after a time, or when the signal aborts. */
 export async function pause(delay: Millis, signal: AbortSignal): Promise<void> {
   await sleep(delay, undefined, { signal }).catch(() => {})
+}
+
+function lateFor(what: string): string {
+  return `Kafka did not ${what} within the \`timeout\` of the call: check Kafka, or allow more time`
 }

@@ -2,7 +2,6 @@
 
 import { TroupeError } from '../../base/error.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
-import { orAborted } from '../broker/calls.ts'
 import type { HeldMessage } from '../broker/delivery.ts'
 import type { CallOptions, DeathReason, QueueRules } from '../contract.ts'
 import type { KafkaCluster } from './cluster.ts'
@@ -67,7 +66,7 @@ export class KafkaDelivery implements HeldMessage {
 
   #acknowledge(options: CallOptions): Promise<void> {
     const { cluster, reader } = this.#parts
-    return cluster.run(options, 'acknowledge a message', (signal) => orAborted(reader.finish(this.#entry), signal))
+    return cluster.wait(options, 'acknowledge a message', () => reader.finish(this.#entry))
   }
 
   async #retry(delay: Millis, error: Uint8Array, options: CallOptions): Promise<void> {
@@ -92,7 +91,7 @@ export class KafkaDelivery implements HeldMessage {
   async release(options: CallOptions): Promise<void> {
     const { signal, ended, cluster, reader } = this.#parts
     if (!signal.aborted) reader.offer(this.#entry, 0)
-    else await cluster.run(options, 'release a message', (ending) => orAborted(ended, ending))
+    else await cluster.wait(options, 'release a message', () => ended)
   }
 
   async postpone(delay: Millis): Promise<void> {

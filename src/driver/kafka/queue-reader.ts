@@ -60,22 +60,19 @@ export class QueueReader implements GroupReader {
 
   /** Resolves with the next message, and undefined when the signal has aborted. */
   async next(signal: AbortSignal): Promise<Entry | undefined> {
-    const wake = (): void => this.#wake?.()
-    signal.addEventListener('abort', wake)
-    try {
-      for (;;) {
-        if (this.#failure !== undefined) throw this.#failure.error
-        if (signal.aborted) return undefined
-        const entry = this.#take()
-        if (entry !== undefined) {
-          this.#delivered.add(entry)
-          return entry
-        }
-        await new Promise<void>((resolve) => {
-          this.#wake = resolve
-        })
+    for (;;) {
+      if (this.#failure !== undefined) throw this.#failure.error
+      if (signal.aborted) return undefined
+      const entry = this.#take()
+      if (entry !== undefined) {
+        this.#delivered.add(entry)
+        return entry
       }
-    } finally {
+      const wake = (): void => this.#wake?.()
+      signal.addEventListener('abort', wake)
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve
+      })
       signal.removeEventListener('abort', wake)
     }
   }

@@ -7,6 +7,9 @@ import { badArgument } from '../../base/argument.ts'
 import type { Millis } from '../../base/time.ts'
 import { listAddresses, urlOf } from '../addresses.ts'
 
+/** How many bytes a socket buffers before the client waits for it. This is more than `Session.gather` holds back. */
+const SOCKET_BYTES = 128 * 1024
+
 /** How the driver for RabbitMQ logs in. */
 export interface RabbitmqLogin {
   /** The name of the user. Default: the user in the address, otherwise `guest`. */
@@ -50,7 +53,7 @@ export function connectionOptions(
   const isSecure = url.protocol === SECURE || tls !== undefined
   const hostname = url.hostname.replace(/^\[|\]$/g, '')
   // The client passes these options to `net.connect`, which also takes a signal.
-  const socket = { signal: end } as unknown as NonNullable<ConnectionOptions['socket']>
+  const socket = { signal: end, highWaterMark: SOCKET_BYTES } as unknown as NonNullable<ConnectionOptions['socket']>
   return {
     hostname,
     port: url.port || (isSecure ? 5671 : 5672),

@@ -11,7 +11,7 @@ import type { ConsumeOptions, QueueRules } from '../contract.ts'
 import { staleDelivery } from '../refused.ts'
 import type { Envelopes } from './envelope.ts'
 import { type Origin, RabbitmqMessage } from './held-message.ts'
-import type { Link } from './link.ts'
+import type { Link, Session } from './link.ts'
 import type { Post } from './post.ts'
 import type { Destination, Topology } from './topology.ts'
 
@@ -49,7 +49,7 @@ export async function consume(
     try {
       const session = await parts.link.lasting(signal)
       await parts.topology.create(session, { queue, delay: 0 })
-      const channel = new ConsumerChannel(await session.channel(), { queue, rules, post: parts.post })
+      const channel = new ConsumerChannel(session, await session.channel(), { queue, rules, post: parts.post })
       pause = FIRST_PAUSE_MS
       if ((await channel.serve(feed, parts.envelopes, options)) === 'idle') continue
     } catch (error) {
@@ -67,6 +67,7 @@ class ConsumerChannel implements Origin {
   readonly queue: string
   readonly rules: QueueRules
   readonly post: Post<Destination>
+  readonly #session: Session
   readonly #channel: Channel
   /** The functions that revoke the messages which are not settled, by their delivery tags. */
   readonly #held = new TurnoverMap<number, (reason: Error) => void>()
@@ -76,7 +77,8 @@ class ConsumerChannel implements Origin {
   /** Ends the waiting for the end of the consumer. */
   #leave = (): void => {}
 
-  constructor(channel: Channel, { queue, rules, post }: Pick<Origin, 'queue' | 'rules' | 'post'>) {
+  constructor(session: Session, channel: Channel, { queue, rules, post }: Pick<Origin, 'queue' | 'rules' | 'post'>) {
+    this.#session = session
     this.#channel = channel
     this.queue = queue
     this.rules = rules
@@ -108,9 +110,11 @@ class ConsumerChannel implements Origin {
     }
   }
 
-  done(deliveryTag: number): void {
+  async done(deliveryTag: number): Promise<void> {
     this.#take(deliveryTag)
+    const sent = this.#session.gather()
     this.#channel.basicAck({ deliveryTag })
+    await sent
   }
 
   /**

@@ -64,6 +64,9 @@ export class Envelopes {
   readonly #json = new JsonValues()
   readonly #process = randomBytes(6).toString('base64url')
   #packed = 0
+  #packedAt: WallMillis = 0
+  /** The beginning of the ids of the messages of that time. */
+  #prefix = ''
 
   /** @param codec `'json'`: other programs can read the values */
   constructor(codec: 'troupe' | 'json') {
@@ -71,7 +74,7 @@ export class Envelopes {
   }
 
   pack({ key, payload, headers: more }: Content, { exchange, routingKey }: Address): Letter {
-    const messageId = `troupe-${Date.now().toString(36)}-${this.#process}${(++this.#packed).toString(36)}`
+    const messageId = this.#nextId()
     const headers = key === '' ? more : { ...more, [KEY]: key }
     for (const name of Object.keys(more)) checkHeaderName(name)
     const { buffer, byteOffset, length } = this.#isJson ? this.#json.toJson(payload) : payload
@@ -94,6 +97,14 @@ export class Envelopes {
       attempt: Number(headers[ATTEMPT] ?? 1),
       sentAt: timeOf(messageId) ?? (timestamp * 1000 || Date.now()),
     }
+  }
+
+  #nextId(): string {
+    const now = Date.now()
+    // Write the time only when it has changed, because that is slow for so large a number.
+    if (now !== this.#packedAt) this.#prefix = `troupe-${now.toString(36)}-${this.#process}`
+    this.#packedAt = now
+    return `${this.#prefix}${++this.#packed}`
   }
 
   #payloadOf({ contentType }: AsyncMessage, body: Buffer): Uint8Array {
@@ -141,8 +152,8 @@ function timeOf(id = ''): WallMillis | undefined {
 }
 
 function ownHeaders(headers: Readonly<Record<string, unknown>>): Readonly<Record<string, string>> {
-  const own = Object.entries(headers).filter(([name]) => !name.startsWith(OURS) && !BROKERS.test(name))
-  return Object.fromEntries(own.map(([name, value]) => [name, textOf(value)]))
+  const names = Object.keys(headers).filter((name) => !name.startsWith(OURS) && !BROKERS.test(name))
+  return names.length === 0 ? {} : Object.fromEntries(names.map((name) => [name, textOf(headers[name])]))
 }
 
 /** Turns a header into a text, because other programs also use numbers, tables and lists. */

@@ -22,8 +22,8 @@ export interface Origin {
   readonly queue: string
   readonly rules: QueueRules
   readonly post: Post<Destination>
-  /** Takes the message out of the queue. Throws if its channel has closed. */
-  done(deliveryTag: number): void
+  /** Takes the message out of the queue. Rejects if its channel has closed. */
+  done(deliveryTag: number): Promise<void>
   /** Returns the message to the head of the queue. */
   back(deliveryTag: number): Promise<void>
 }
@@ -55,8 +55,8 @@ export class RabbitmqMessage implements HeldMessage {
     this.#origin = origin
   }
 
-  async acknowledge(): Promise<void> {
-    this.#origin.done(this.#message.deliveryTag)
+  acknowledge(): Promise<void> {
+    return this.#origin.done(this.#message.deliveryTag)
   }
 
   /**
@@ -111,6 +111,6 @@ export class RabbitmqMessage implements HeldMessage {
     const { post } = this.#origin
     const place = { queue, delay }
     await post.send(place, continued(this.#message, this.id, change, post.addressOf(place)), options)
-    this.#origin.done(this.#message.deliveryTag)
+    await this.#origin.done(this.#message.deliveryTag)
   }
 }

@@ -1,6 +1,7 @@
 /** Keeps a connection to RabbitMQ, which is opened when it is first needed, and again whenever it breaks. */
 
-import { setTimeout as sleep } from 'node:timers/promises'
+import { Socket } from 'node:net'
+import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises'
 import type { Channel, Connection } from 'rabbitmq-client'
 import type { Millis } from '../../base/time.ts'
 import { type Calls, orAborted } from '../broker/calls.ts'
@@ -15,6 +16,9 @@ const LONGEST_PAUSE_MS: Millis = 2000
 /** How long `close` waits for the orderly end of a connection. */
 const CLOSE_MS: Millis = 1000
 
+/** From this size on, gathered messages leave at once, so that RabbitMQ works while the application sends more. */
+const GATHERED_BYTES = 16 * 1024
+
 /** One connection, from its opening to its end. */
 export class Session {
   /** Resolves when the connection has ended, whatever the reason. */
@@ -24,6 +28,7 @@ export class Session {
   readonly #connection: Connection
   readonly #end: AbortController
   readonly #channels = new Set<Channel>()
+  #gathered: Promise<void> | undefined
 
   constructor(connection: Connection, end: AbortController) {
     this.#connection = connection
@@ -54,6 +59,27 @@ export class Session {
     channel.on('close', () => this.#channels.delete(channel))
     channel.on('error', () => undefined)
     return channel
+  }
+
+  /**
+   * Sends what is written in this turn of the event loop with one system call. The client would make one for each
+   * message. It does not document its socket; without one, messages leave one by one. Resolves when
+   * they have left.
+   */
+  gather(): Promise<void> | undefined {
+    const { _socket: socket } = this.#connection as { readonly _socket?: unknown }
+    if (!(socket instanceof Socket)) return undefined
+    if (this.#gathered === undefined) {
+      socket.cork()
+      this.#gathered = turn().then(() => {
+        this.#gathered = undefined
+        socket.uncork()
+      })
+    } else if (socket.writableLength >= GATHERED_BYTES) {
+      socket.uncork()
+      socket.cork()
+    }
+    return this.#gathered
   }
 
   /** Calls `unblocked` when RabbitMQ accepts messages again, until the channel closes. */

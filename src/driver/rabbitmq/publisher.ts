@@ -1,13 +1,12 @@
 /** Publishes messages over a channel, and waits until RabbitMQ has confirmed each of them. */
 
-import { clearTimeout, setImmediate, setTimeout } from 'node:timers'
+import { setImmediate } from 'node:timers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Channel, Envelope } from 'rabbitmq-client'
-import { Aborts } from '../../base/aborts.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
-import { DEFAULT_TIMEOUT_MS, LONGEST_TIMER_MS, type Millis } from '../../base/time.ts'
-import { TurnoverSet } from '../../base/turnover.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
 import type { Backlog } from '../broker/backlog.ts'
+import { type PendingCall, PendingCalls } from '../broker/pending-calls.ts'
 import type { CallOptions } from '../contract.ts'
 import { closed } from '../refused.ts'
 import type { Link, Session } from './link.ts'
@@ -31,10 +30,8 @@ export type Resend = (left: Millis) => Promise<void>
 const FIRST_PAUSE_MS: Millis = 50
 const LONGEST_PAUSE_MS: Millis = 1000
 
-interface Sending {
+interface Sending extends PendingCall {
   readonly letter: Letter
-  readonly signal: AbortSignal | undefined
-  readonly dueAt: Millis
   readonly resolve: (sent?: Promise<void>) => void
   readonly reject: (error: unknown) => void
   readonly resend: Resend
@@ -51,17 +48,17 @@ export class Publisher {
   readonly #link: Link
   readonly #backlog: Backlog
   readonly #forgetExchanges: () => void
-  readonly #aborts = new Aborts<Sending>((sending) => this.#abort(sending))
   /** The messages that are not confirmed yet, in the order of the calls. */
-  readonly #sendings = new TurnoverSet<Sending>()
+  readonly #sendings = new PendingCalls<Sending>({
+    late: (sending) => this.#expire(sending),
+    aborted: (sending) => this.#abort(sending),
+  })
   #session: Session | undefined
   #channel: Channel | undefined
   #isRunning = false
   /** The ids of messages that RabbitMQ has returned, until it confirms them. */
   readonly #returned = new Set<string>()
   #confirmed: Sending[] = []
-  #timer: NodeJS.Timeout | undefined
-  #timerAt: Millis = Number.POSITIVE_INFINITY
   #settled: (() => void)[] = []
   #failure: string | undefined
   #pause: Millis = FIRST_PAUSE_MS
@@ -98,8 +95,6 @@ export class Publisher {
       const dueAt = performance.now() + timeout
       const sending: Sending = { letter, signal, dueAt, resolve, reject, resend, isSent: false }
       this.#sendings.add(sending)
-      if (signal !== undefined) this.#aborts.add(sending, signal)
-      this.#wakeAt(dueAt)
       if (this.#channel === undefined) this.#run()
       else this.#write(this.#channel, sending)
     })
@@ -166,6 +161,7 @@ export class Publisher {
     if (!channel.active || this.#session?.blocked !== undefined) return
     const { envelope, body } = sending.letter
     sending.isSent = true
+    void this.#session?.gather()
     channel.basicPublish(envelope, body).then(
       () => this.#confirm(sending),
       (error: unknown) => this.#fail(sending, error),
@@ -230,31 +226,12 @@ export class Publisher {
   #forget(sending: Sending): boolean {
     if (!this.#sendings.delete(sending)) return false
     this.#backlog.remove(sending.letter.body)
-    if (sending.signal !== undefined) this.#aborts.remove(sending, sending.signal)
     if (this.#sendings.size === 0) for (const settled of this.#settled.splice(0)) settled()
     return true
   }
 
-  /**
-   * Sets the timer to a time. One timer serves all messages, because most are confirmed long before their time is over.
-   */
-  #wakeAt(at: Millis): void {
-    if (at >= this.#timerAt) return
-    clearTimeout(this.#timer)
-    this.#timerAt = at
-    const left = Math.max(0, at - performance.now())
-    this.#timer = setTimeout(() => this.#expire(), Math.min(left, LONGEST_TIMER_MS)).unref()
-  }
-
-  #expire(): void {
-    const now = performance.now()
-    this.#timerAt = Number.POSITIVE_INFINITY
-    let next = Number.POSITIVE_INFINITY
-    for (const sending of this.#sendings) {
-      if (sending.dueAt > now) next = Math.min(next, sending.dueAt)
-      else this.#end(sending, sending.isSent ? unanswered(sending, undefined, this.#why) : this.#unsent())
-    }
-    this.#wakeAt(next)
+  #expire(sending: Sending): void {
+    this.#end(sending, sending.isSent ? unanswered(sending, undefined, this.#why) : this.#unsent())
   }
 
   /** The reason why RabbitMQ accepts no messages at present, as a part of a sentence. */

@@ -78,6 +78,7 @@ export function rabbitmq(addresses: string | readonly string[], options: Rabbitm
   return {
     name: 'rabbitmq',
     lacks: LACKS,
+    borrowsValues: true,
     queues,
     topics,
     async connect(call) {

@@ -18,7 +18,15 @@ import { listOf, textOf } from './reply.ts'
 
 /** How often a consumer looks for messages while none comes, because a notification of Redis can get lost. */
 const LOOK_MS: Millis = 1000
-const MOST_TAKEN = 100
+const MOST_TAKEN = 128
+
+interface Taken {
+  readonly count: number
+  /** Whether the queue had fewer messages than were asked for. */
+  readonly isLast: boolean
+  /** The time until the next timer of the queue; negative if there is none. */
+  readonly nextMs: Millis
+}
 
 export class Consumption implements Holder {
   rules: Pick<QueueRules, 'leaseMs' | 'attemptMs'>
@@ -29,6 +37,9 @@ export class Consumption implements Holder {
   /** The functions that revoke the messages of this consumer, by the tokens of the messages. */
   readonly #held = new TurnoverMap<string, (reason: Error) => void>()
   #wake = (): void => undefined
+  #room: Promise<number> | undefined
+  /** How many messages the requests that are under way may bring. */
+  #asked = 0
 
   /** @param name of the consumer, for people */
   constructor(programs: Programs, queue: NamedQueue, name: string) {
@@ -40,19 +51,16 @@ export class Consumption implements Holder {
 
   async run(feed: MessageFeed, bells: Bells): Promise<void> {
     const leave = await bells.listen(this.#programs.bellOf(this.#queue.name), (news) => this.#hear(news))
-    let room: Promise<number> | undefined
     try {
       for (;;) {
-        // Ask Redis even without room: the timers of a queue run only when a program asks, and one of them may end a
-        // lease of this consumer.
-        room ??= feed.whenRoom()
-        const isFree = (await Promise.race([room, sleep(LOOK_MS, 0, { ref: false })])) > 0
-        if (isFree) {
-          room = undefined
-          // Wait for the other settlements of this turn of the event loop, because they make room, too.
-          await new Promise((resolve) => setImmediate(resolve))
-        }
-        await this.#take(feed, feed.room)
+        await this.#whenRoom(feed)
+        const rung = new Promise<void>((resolve) => {
+          this.#wake = resolve
+        })
+        const { count, isLast, nextMs } = await this.#take(feed)
+        if (isLast) await waitFor(rung, nextMs, feed.signal)
+        // With two requests under way, Redis takes messages while the application handles others.
+        else if (count === MOST_TAKEN) await this.#drain(feed)
       }
     } finally {
       await leave()
@@ -61,13 +69,11 @@ export class Consumption implements Holder {
     }
   }
 
-  async settle([id, token, change, ...rest]: Parameters<Holder['settle']>[0], options: CallOptions): Promise<void> {
+  async settle(given: Parameters<Holder['settle']>[0], options: CallOptions): Promise<void> {
+    const [id, , change] = given
     const isAcknowledgement = change === 'acknowledge'
-    const given = [id, token, change, ...rest]
-    const { reply, isUnclear } = await this.#programs.settle(this.#queue.name, given, {
-      ...options,
-      isRepeatable: isAcknowledgement || change === 'extend',
-    })
+    const isRepeatable = isAcknowledgement || change === 'extend'
+    const { reply, isUnclear } = await this.#programs.settle(this.#queue.name, given, isRepeatable, options)
     // Accept that the message is gone if the call was repeated: an acknowledgement whose answer was lost finds no
     // message the next time.
     if (reply !== 1 && !(reply === 2 && isUnclear && isAcknowledgement)) throw staleDelivery(id)
@@ -91,16 +97,41 @@ export class Consumption implements Holder {
     this.forget(news.slice(1))
   }
 
-  async #take(feed: MessageFeed, room: number): Promise<void> {
-    const rung = new Promise<void>((resolve) => {
-      this.#wake = resolve
-    })
+  /**
+   * Resolves when the consumer has room, and at the latest after `LOOK_MS`: the timers of a queue run only when a program
+   * asks, and one of them may end a lease of this consumer.
+   */
+  async #whenRoom(feed: MessageFeed): Promise<void> {
+    this.#room ??= feed.whenRoom()
+    if ((await Promise.race([this.#room, sleep(LOOK_MS, 0, { ref: false })])) === 0) return
+    this.#room = undefined
+    // Wait for the other settlements of this turn of the event loop, because they make room, too.
+    await new Promise((resolve) => setImmediate(resolve))
+  }
+
+  /** Takes messages in two loops, until the queue has no more or one of them fails. */
+  async #drain(feed: MessageFeed): Promise<void> {
+    let isOver = false
+    const loop = async (): Promise<void> => {
+      try {
+        do await this.#whenRoom(feed)
+        while (!isOver && !(await this.#take(feed)).isLast)
+      } finally {
+        isOver = true
+      }
+    }
+    for (const end of await Promise.allSettled([loop(), loop()])) if (end.status === 'rejected') throw end.reason
+  }
+
+  async #take(feed: MessageFeed): Promise<Taken> {
     const takenAt = performance.now()
-    const count = Math.min(room, MOST_TAKEN)
+    const count = Math.max(0, Math.min(feed.room - this.#asked, MOST_TAKEN))
     const call = { timeout: Number.POSITIVE_INFINITY, signal: feed.signal }
+    this.#asked += count
     const [next, rules, messages] = listOf(
       await this.#programs.run('take', this.#queue, [this.#id, this.#name, count], call),
     )
+    this.#asked -= count
     const text = textOf(rules)
     if (text !== '') this.rules = JSON.parse(text)
     const found = listOf(messages)
@@ -108,7 +139,7 @@ export class Consumption implements Holder {
       const message = new RedisMessage(reply, this)
       this.#held.set(message.token, feed.deliver(message, takenAt))
     }
-    if (found.length < count) await waitFor(rung, Number(textOf(next)), feed.signal)
+    return { count: found.length, isLast: found.length < count, nextMs: Number(textOf(next)) }
   }
 }
 

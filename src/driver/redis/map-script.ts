@@ -4,80 +4,105 @@
  * - `values`: each value behind its revision, by key
  * - `keys`: the keys in order
  * - `log`: the latest changes, a stream whose ids are revisions
- * - `meta`: the last revision, the size of the log, and the last revision that the log has lost
+ * - `parts`: for each full part of the log its last revision, its changes and its bytes. The log loses whole parts.
+ * - `meta`: the last revision, the size of the log and of its newest part, and the last revision that the log has lost
  */
 
-import { forEachCall, type Program, programOf } from './program.ts'
+import { CALLS, COMMANDS, forEachCall, type Program, programOf, WHOLE } from './program.ts'
 
 /** The number of digits of a revision, which is a time in microseconds. They are enough until the year 2286. */
 export const REVISION_DIGITS = 16
 /** How much of the latest changes Redis keeps for watches of a map. */
 const LOG_BYTES = 16_777_216
+const PART_BYTES = LOG_BYTES / 64
 
-const LIBRARY = `
-local base, call = KEYS[1], redis.call
+const LIBRARY = `${COMMANDS}${WHOLE}
+local base = KEYS[1]
 local function key(name) return base .. ':' .. name end
 local values, keys, log, meta = key('values'), key('keys'), key('log'), key('meta')
+`
+
+/** The beginning of the programs that write. They read the counters and the present values once for all calls. */
+const WRITING = `${CALLS}
+local clock = call('TIME')
+local counters = call('HMGET', meta, 'last', 'size', 'partBytes', 'partChanges')
+local first = math.max(tonumber(counters[1] or 0), clock[1] * 1000000 + clock[2] - 1)
+local last = first
+local bytes, partBytes, partChanges = tonumber(counters[2] or 0), tonumber(counters[3] or 0), tonumber(counters[4] or 0)
+local names, present, isChanged = {}, {}, false
+for at, given in ipairs(calls) do names[at] = given[1] end
+for at, stored in ipairs(call('HMGET', values, unpack(names))) do present[names[at]] = stored end
 
 local function newRevision()
-  local clock = call('TIME')
-  local last = tonumber(call('HGET', meta, 'last') or 0)
-  local revision = string.format('%.0f', math.max(last + 1, clock[1] * 1000000 + clock[2]))
-  call('HSET', meta, 'last', revision)
-  return revision
+  last = last + 1
+  return whole(last)
 end
 
-local function sizeOf(name, value) return #name + #value + 100 end
+local function revisionOf(stored) return stored and string.sub(stored, 1, ${REVISION_DIGITS}) or '0' end
+
+local function endPart(revision)
+  call('RPUSH', key('parts'), revision .. ' ' .. partChanges .. ' ' .. partBytes)
+  partBytes, partChanges = 0, 0
+  while true do
+    local lost, changes, size = string.match(call('LINDEX', key('parts'), 0), '(%d+) (%d+) (%d+)')
+    if bytes - size < ${LOG_BYTES} then return end
+    call('LPOP', key('parts'))
+    call('XTRIM', log, 'MAXLEN', call('XLEN', log) - changes)
+    call('HSET', meta, 'lost', lost)
+    bytes = bytes - size
+  end
+end
 
 local function record(revision, name, value)
-  call('XADD', log, revision .. '-0', name, value)
-  local size = call('HINCRBY', meta, 'bytes', sizeOf(name, value))
-  while size > ${LOG_BYTES} do
-    local oldest = call('XRANGE', log, '-', '+', 'COUNT', 1)[1]
-    call('XDEL', log, oldest[1])
-    call('HSET', meta, 'lost', string.match(oldest[1], '%d+'))
-    size = call('HINCRBY', meta, 'bytes', -sizeOf(oldest[2][1], oldest[2][2]))
-  end
-  if call('EXISTS', key('watched')) == 1 then call('PUBLISH', key('bell'), 'w') end
+  redis.call('XADD', log, revision, name, value)
+  local size = #name + #value + 100
+  bytes, partBytes, partChanges, isChanged = bytes + size, partBytes + size, partChanges + 1, true
+  if partBytes >= ${PART_BYTES} then endPart(revision) end
 end
 
-local function isOther(wanted, stored)
-  return wanted ~= '' and wanted ~= (stored and string.sub(stored, 1, ${REVISION_DIGITS}) or '0')
-end
-`
+local function done(answers)
+  if last == first then return answers end
+  flush()
+  call('HSET', meta, 'last', whole(last), 'size', bytes, 'partBytes', partBytes, 'partChanges', partChanges)
+  if isChanged and call('EXISTS', key('watched')) == 1 then call('PUBLISH', key('bell'), 'w') end
+  return answers
+end`
 
 type MapProgram = 'set' | 'delete' | 'scan' | 'changes'
 
+/**
+ * The programs that write answer a call with a text: a letter and a revision. `w`: written. `a`: there was nothing to
+ * delete. `c`: the condition does not hold, and the revision is that of the key.
+ */
 const PROGRAMS: Readonly<Record<MapProgram, string>> = {
-  /** Sets a key: `key, value, ifRevision`. Returns 1 and the new revision, or 0 and the present one. */
-  set: `${forEachCall(
-    1,
-    3,
-    `
-local stored = call('HGET', values, given[1])
-if isOther(given[3], stored) then return { 0, stored and string.sub(stored, 1, ${REVISION_DIGITS}) or '0' } end
+  /** Sets a key: `key, value, ifRevision`. */
+  set: `${WRITING}${forEachCall(`
+local name, value, stored = given[1], given[2], present[given[1]]
+if given[3] ~= '' and given[3] ~= revisionOf(stored) then return 'c' .. revisionOf(stored) end
 local revision = newRevision()
-call('HSET', values, given[1], revision .. given[2])
-if not stored then call('ZADD', keys, 0, given[1]) end
-record(revision, given[1], 's' .. given[2])
-return { 1, revision, stored and 0 or 1 }`,
-  )}
-return answers`,
+record(revision, name, 's' .. value)
+present[name] = revision
+later('HSET', values, name, revision .. value)
+if not stored then later('ZADD', keys, '0', name) end
+return 'w' .. revision`)}
+return done(answers)`,
 
-  /** Deletes a key: `key, ifRevision`. Returns like `set`, and whether the key existed. */
-  delete: `${forEachCall(
-    1,
-    2,
-    `
-local stored = call('HGET', values, given[1])
-if isOther(given[2], stored) then return { 0, stored and string.sub(stored, 1, ${REVISION_DIGITS}) or '0' } end
-call('HDEL', values, given[1])
-call('ZREM', keys, given[1])
+  /**
+   * Deletes a key: `key, ifRevision`. The program begins by removing nothing, so that Redis lets it write at its memory
+   * limit.
+   */
+  delete: `${WRITING}
+call('HDEL', meta, '')${forEachCall(`
+local name, stored = given[1], present[given[1]]
+if given[2] ~= '' and given[2] ~= revisionOf(stored) then return 'c' .. revisionOf(stored) end
 local revision = newRevision()
-if stored then record(revision, given[1], 'd') end
-return { 1, revision, stored and 1 or 0 }`,
-  )}
-return answers`,
+if not stored then return 'a' .. revision end
+present[name] = false
+later('HDEL', values, name)
+later('ZREM', keys, name)
+record(revision, name, 'd')
+return 'w' .. revision`)}
+return done(answers)`,
 
   /**
    * Reads a page of a range: `from, until, isReverse, count`, with bounds as in `ZRANGEBYLEX`. Returns keys and values,

@@ -20,7 +20,7 @@ import type { WatchStarts } from '../watch-starts.ts'
 import type { Argument, RedisLink, Reply } from './link.ts'
 import { MAP_PROGRAMS, REVISION_DIGITS } from './map-script.ts'
 import type { Names } from './names.ts'
-import { listOf, numberOf, textOf } from './reply.ts'
+import { listOf, textOf } from './reply.ts'
 import type { Turns } from './turns.ts'
 
 const PAGE = 200
@@ -62,8 +62,8 @@ export class RedisMaps implements Maps {
   }
 
   async delete(map: string, key: string, options: WriteOptions): Promise<Written & { readonly existed: boolean }> {
-    const { revision, detail } = await this.#write('delete', map, [key], options)
-    return { revision, receipt: this.#receipt(), existed: detail === 1 }
+    const { revision, isAbsent } = await this.#write('delete', map, [key], options)
+    return { revision, receipt: this.#receipt(), existed: !isAbsent }
   }
 
   async *scan(map: string, { from, until }: KeyRange, options: ScanOptions): AsyncGenerator<ScannedEntry, void> {
@@ -95,17 +95,18 @@ export class RedisMaps implements Maps {
     program: 'set' | 'delete',
     map: string,
     given: readonly Argument[],
-    { ifRevision, ...options }: WriteOptions,
-  ): Promise<{ readonly revision: bigint; readonly detail: number }> {
+    options: WriteOptions,
+  ): Promise<{ readonly revision: bigint; readonly isAbsent: boolean }> {
+    const { ifRevision } = options
     const args = [...given, ifRevision === undefined ? '' : `${ifRevision}`]
     const shared = { program: MAP_PROGRAMS[program], key: this.#names.map(map), isRepeatable: false }
     const starting = this.#starts.wait(map)
     if (starting !== undefined) await this.#link.run(options, (signal) => orAborted(starting, signal))
     const { reply } = await this.#turns.run(shared, args, options)
-    const [isWritten, revision, detail] = listOf(reply)
-    const present = BigInt(textOf(revision))
-    if (numberOf(isWritten) === 1) return { revision: present, detail: numberOf(detail) }
-    throw wrongRevision(ifRevision ?? 0n, present)
+    const answer = textOf(reply)
+    const revision = BigInt(answer.slice(1))
+    if (answer[0] === 'c') throw wrongRevision(ifRevision ?? 0n, revision)
+    return { revision, isAbsent: answer[0] === 'a' }
   }
 }
 

@@ -15,13 +15,57 @@ export function programOf(text: string): Program {
 /**
  * Lua that runs `body` for each call of a run, and then has the list of their answers in `answers`.
  *
- * @param first the position of the first argument of the calls
- * @param width how many arguments a call has; `body` finds them in `given`
+ * @param body finds the arguments of its call in `given`, and those of all calls in `calls`
  */
-export function forEachCall(first: number, width: number, body: string): string {
+export function forEachCall(body: string): string {
   return `
 local function one(given)${body}
 end
 local answers = {}
-for at = ${first}, #ARGV, ${width} do answers[#answers + 1] = one({ unpack(ARGV, at, at + ${width - 1}) }) end`
+for at, given in ipairs(calls) do answers[at] = one(given) end`
 }
+
+/** Lua that reads the calls of a run, which are its last argument; see `packCalls`. */
+export const CALLS = `
+local calls = cmsgpack.unpack(ARGV[#ARGV])`
+
+/** Lua with `whole`, which writes all digits of a number. `%.0f` is several times slower, and `%d` may have only 32 bits. */
+export const WHOLE = `
+local format = string.format
+local function whole(number)
+  if number < 1e8 then return format('%d', number) end
+  local low = number % 1e8
+  return format('%d%08d', (number - low) / 1e8, low)
+end`
+
+/**
+ * Lua with `later`, which joins commands of one kind on one key, because Redis spends most time on the call itself.
+ * `call` first runs what waits for its key. A program must end with `flush()`.
+ */
+export const COMMANDS = `
+local waiting = {}
+local function runWaiting(name)
+  local words = waiting[name]
+  waiting[name] = nil
+  redis.call(unpack(words))
+end
+local function call(command, ...)
+  if waiting[(...)] then runWaiting((...)) end
+  return redis.call(command, ...)
+end
+local function later(command, name, first, second)
+  local words = waiting[name]
+  if words and (words[1] ~= command or #words > 1000) then
+    runWaiting(name)
+    words = nil
+  end
+  if not words then
+    words = { command, name }
+    waiting[name] = words
+  end
+  local length = #words
+  words[length + 1], words[length + 2] = first, second
+end
+local function flush()
+  for name in pairs(waiting) do runWaiting(name) end
+end`

@@ -6,6 +6,7 @@ import type { Argument, Executed, RedisLink, Reply } from './link.ts'
 import type { Names } from './names.ts'
 import type { Program } from './program.ts'
 import { type QueueProgram, queuePrograms } from './queue-script.ts'
+import { listOf } from './reply.ts'
 import type { Turns } from './turns.ts'
 
 export const QUEUE_PROGRAMS: Readonly<Record<QueueProgram, Program>> = queuePrograms(rulesText(DEFAULT_QUEUE_RULES))
@@ -42,16 +43,13 @@ export class Programs {
     return executed.reply
   }
 
-  async send(queue: NamedQueue, given: readonly Argument[], options: CallOptions): Promise<Reply> {
+  async send(queue: NamedQueue, given: readonly Argument[], options: CallOptions): Promise<readonly Reply[]> {
     const [program, key, first] = [QUEUE_PROGRAMS.send, this.#names.queue(queue.name), this.#textOf(queue.rules)]
-    return (await this.#turns.run({ program, key, first, isRepeatable: false }, given, options)).reply
+    const { reply } = await this.#turns.run({ program, key, first, isRepeatable: false }, given, options)
+    return Buffer.isBuffer(reply) ? [reply] : listOf(reply)
   }
 
-  settle(
-    queue: string,
-    given: readonly Argument[],
-    { isRepeatable, ...options }: CallOptions & { readonly isRepeatable: boolean },
-  ): Promise<Executed> {
+  settle(queue: string, given: readonly Argument[], isRepeatable: boolean, options: CallOptions): Promise<Executed> {
     const shared = { program: QUEUE_PROGRAMS.settle, key: this.#names.queue(queue), first: '', isRepeatable }
     return this.#turns.run(shared, given, options)
   }

@@ -15,14 +15,14 @@
  * - `notes`: attempts, errors, progress and death of a message, as far as there are any
  */
 
-import { forEachCall, type Program, programOf } from './program.ts'
+import { CALLS, COMMANDS, forEachCall, type Program, programOf, WHOLE } from './program.ts'
 
 /**
  * Redis at its memory limit refuses commands that add data, unless the program has sent another write before. So workers
  * can finish messages: their programs begin by removing nothing. A program that sends begins with a command that is refused.
  */
-const LIBRARY = `
-local base, call = KEYS[1], redis.call
+const LIBRARY = `${COMMANDS}${WHOLE}
+local base = KEYS[1]
 local function key(name) return base .. ':' .. name end
 local meta, bodies, live, dead, lanes = key('meta'), key('bodies'), key('live'), key('dead'), key('lanes')
 local ready, busy, held, late, timers = key('ready'), key('busy'), key('held'), key('late'), key('timers')
@@ -31,8 +31,6 @@ local clock = call('TIME')
 local now = clock[1] * 1000 + math.floor(clock[2] / 1000)
 local rings = false
 local LEVEL = 2 ^ 40
-
-local function whole(number) return string.format('%.0f', number) end
 
 local stored = call('HGET', meta, 'rules')
 if ARGV[1] ~= '' and ARGV[1] ~= stored then
@@ -70,7 +68,8 @@ local function bodyOf(id)
   return packed and cmsgpack.unpack(packed)
 end
 
-local function isKeyed(lane) return string.sub(lane, 1, 1) == 'k' end
+-- The lanes of keys begin with 'k'.
+local function isKeyed(lane) return string.byte(lane) == 107 end
 
 local function firstOf(lane)
   if not isKeyed(lane) then return string.sub(lane, 2) end
@@ -78,16 +77,21 @@ local function firstOf(lane)
   return first and string.sub(first, #lane + 1)
 end
 
+local function scoreOf(id, isNext)
+  local level = has(levels) and call('HGET', levels, id) or 0
+  rings = true
+  return whole((9 - level) * LEVEL + (isNext and 0 or count('turn')))
+end
+
 local function offer(lane, isNext)
   local id = firstOf(lane)
   if not id or isKeyed(lane) and call('HEXISTS', busy, lane) == 1 then return end
-  local level = has(levels) and call('HGET', levels, id) or 0
-  call('ZADD', ready, 'NX', (9 - level) * LEVEL + (isNext and 0 or count('turn')), lane)
-  rings = true
+  call('ZADD', ready, 'NX', scoreOf(id, isNext), lane)
 end
 
 local function enter(id, lane)
-  if isKeyed(lane) then call('ZADD', lanes, 0, lane .. id) end
+  if not isKeyed(lane) then return later('ZADD', ready, scoreOf(id), lane) end
+  call('ZADD', lanes, 0, lane .. id)
   offer(lane)
 end
 
@@ -99,28 +103,29 @@ local function await(id, delay)
 end
 
 local function leave(id, lane)
-  call('ZREM', live, id)
-  call('ZREM', timers, 'd' .. id, 't' .. id)
+  later('ZREM', live, id)
+  later('ZREM', timers, 'd' .. id, 't' .. id)
   if has(late) then call('SREM', late, id) end
-  if not isKeyed(lane) then return call('ZREM', ready, lane) end
+  if not isKeyed(lane) then return later('ZREM', ready, lane) end
   call('ZREM', lanes, lane .. id)
   if call('HGET', busy, lane) == id then call('HDEL', busy, lane) end
   offer(lane)
 end
 
 local function put(id, message, delay)
-  call('HSET', bodies, id, cmsgpack.pack(message))
-  if message.level ~= '0' then
+  later('HSET', bodies, id, cmsgpack.pack(message))
+  if message.level then
     present[levels] = true
     call('HSET', levels, id, message.level)
   end
-  if message.ttl ~= '' then call('ZADD', timers, now + message.ttl, 't' .. id) end
-  call('ZADD', live, id, id)
+  if message.ttl then call('ZADD', timers, now + message.ttl, 't' .. id) end
+  later('ZADD', live, id, id)
   if delay > 0 then await(id, delay) else enter(id, message.lane) end
 end
 
+local micros = clock[1] * 1000000 + clock[2]
 local function add(message, delay)
-  counters.last = math.max(count('last'), clock[1] * 1000000 + clock[2])
+  counters.last = math.max(count('last'), micros)
   local id = whole(counters.last)
   if message.lane == '' then message.lane = 'm' .. id end
   put(id, message, delay)
@@ -141,7 +146,7 @@ local function follow(id)
 end
 
 local function drop(id)
-  call('HDEL', bodies, id)
+  later('HDEL', bodies, id)
   if has(notes) then call('HDEL', notes, id) end
   if has(levels) then call('HDEL', levels, id) end
 end
@@ -151,11 +156,15 @@ local function forget(id, lane)
   leave(id, lane)
 end
 
+-- The leases that a program has read in advance; false for a message that nobody holds.
+local holds = {}
 local function free(id)
-  local hold = call('HGET', held, id)
+  local hold = holds[id]
+  if hold == nil then hold = call('HGET', held, id) end
   if not hold then return end
-  call('ZREM', timers, 'l' .. id)
-  call('HDEL', held, id)
+  holds[id] = false
+  later('ZREM', timers, 'l' .. id)
+  later('HDEL', held, id)
   local token, lane = string.match(hold, '^(%d+) (%S+)')
   return lane, token
 end
@@ -230,7 +239,7 @@ local function show(id)
   local name = member and string.match(member, '^%d+ (.*)$')
   local due = call('ZSCORE', timers, 'd' .. id)
   return {
-    id, stateOf(id), body.key, body.headers, body.payload, body.level, due or false, found.attempts,
+    id, stateOf(id), body.key, body.headers, body.payload, body.level or '0', due or false, found.attempts,
     found.first or false, found.last or false, found.progress or false, found.death or false, found.diedAt or false,
     name or false, begun or false,
   }
@@ -244,6 +253,7 @@ local function cancel(id)
 end
 
 local function done(answer)
+  flush()
   for name, number in pairs(counters) do call('HSET', meta, name, whole(number)) end
   if rings and call('DEL', key('idle')) == 1 then call('PUBLISH', bell, 'w') end
   return answer
@@ -270,17 +280,24 @@ export type QueueProgram =
  * has.
  */
 const PROGRAMS: Readonly<Record<QueueProgram, string>> = {
-  /** Sends a message: `lane, key, headers, payload, delay, ttl, level, deduplication, mode, window` */
+  /**
+   * Sends a message: `lane, key, headers, payload`, and unless all have their defaults `delay, ttl, level, deduplication,
+   * mode, window`. Returns its id, or a list: the id or nothing if the queue is full, whether it is a duplicate, and whether the queue is new.
+   */
   send: `
 counters.turn = call('HINCRBY', meta, 'turn', 1)
 local isNew
-tick()
+tick()${CALLS}
+local isNearLimit = rules.limit and call('ZCARD', live) + #calls > rules.limit
 ${forEachCall(
-  2,
-  10,
   `
-local message = { lane = given[1], key = given[2], headers = given[3], payload = given[4], ttl = given[6], level = given[7] }
-local delay, dup, mode, window = tonumber(given[5]), given[8], given[9], tonumber(given[10])
+local message = { lane = given[1], key = given[2], headers = given[3], payload = given[4] }
+local delay, dup, mode, window = 0, '', '', 0
+if given[5] then
+  delay, dup, mode, window = tonumber(given[5]), given[8], given[9], tonumber(given[10])
+  if given[6] ~= '' then message.ttl = given[6] end
+  if given[7] ~= '0' then message.level = given[7] end
+end
 if message.lane ~= '' and rules.order ~= 'key' then message.lane = '' end
 if dup ~= '' then
   message.dedup = dup
@@ -304,7 +321,7 @@ if dup ~= '' then
     return { id, 1 }
   end
 end
-while rules.limit and call('ZCARD', live) >= rules.limit do
+while isNearLimit and call('ZCARD', live) >= rules.limit do
   if rules.overflow ~= 'drop-oldest' then return { '', 0 } end
   local oldest = call('ZRANGE', live, 0, 0)[1]
   die(oldest, revoke(oldest), 'overflow')
@@ -319,7 +336,7 @@ end
 isNew = isNew or call('HSETNX', meta, 'listed', 1)
 local id = add(message, delay)
 if dup ~= '' then remember(dup, id, window) end
-return { id, 0, isNew }`,
+return isNew == 1 and { id, 0, 1 } or id`,
 )}
 return done(answers)`,
 
@@ -342,7 +359,13 @@ if rules.rate and room > 0 then
   redis.pcall('HSET', meta, 'rateAt', began, 'rateCount', count)
   if room <= 0 then call('ZADD', timers, began + rules.ratePeriodMs, 'r') end
 end
-for _ = 1, room do
+local taken, ids = {}, {}
+if room > 0 and not has(levels) then
+  taken = call('ZRANGE', ready, 0, room - 1)
+  call('ZREMRANGEBYRANK', ready, 0, room - 1)
+  room = 0
+end
+for at = 1, room do
   local lane = call('ZRANGE', ready, 0, 0)[1]
   if not lane then break end
   if count('taken') % 16 == 0 then
@@ -350,13 +373,16 @@ for _ = 1, room do
     lane = call('ZRANGEBYSCORE', ready, whole(math.floor(last / LEVEL) * LEVEL), '+inf', 'LIMIT', 0, 1)[1]
   end
   call('ZREM', ready, lane)
-  local id = firstOf(lane)
-  local body, noted = bodyOf(id), noteOf(id)
-  if isKeyed(lane) then call('HSET', busy, lane, id) end
-  local token = whole(count('token'))
-  call('HSET', held, id, token .. ' ' .. lane .. ' ' .. consumer .. ' ' .. whole(now))
-  call('ZADD', timers, now + rules.leaseMs, 'l' .. id)
-  found[#found + 1] = { id, token, noted.attempts + 1, body.key, body.headers, body.payload }
+  taken[at] = lane
+end
+for at, lane in ipairs(taken) do ids[at] = firstOf(lane) end
+local holder, expiry = ' ' .. consumer .. ' ' .. whole(now), whole(now + rules.leaseMs)
+for at, packed in ipairs(#ids > 0 and call('HMGET', bodies, unpack(ids)) or {}) do
+  local id, lane, body, token = ids[at], taken[at], cmsgpack.unpack(packed), whole(count('token'))
+  if isKeyed(lane) then later('HSET', busy, lane, id) end
+  later('HSET', held, id, token .. ' ' .. lane .. holder)
+  later('ZADD', timers, expiry, 'l' .. id)
+  found[at] = { id, token, has(notes) and noteOf(id).attempts + 1 or 1, body.key, body.headers, body.payload }
 end
 if rules.rate and #found > 0 then call('HINCRBY', meta, 'rateCount', #found) end
 if #found < tonumber(ARGV[4]) then redis.pcall('SET', key('idle'), 1, 'PX', 60000) end
@@ -369,12 +395,14 @@ return done({ next and whole(math.max(0, next - now)) or '-1', stored or '', fou
    */
   settle: `
 call('ZREM', timers, '')
+${CALLS}
+local ids = {}
+for at, given in ipairs(calls) do ids[at] = given[1] end
+for at, hold in ipairs(call('HMGET', held, unpack(ids))) do holds[ids[at]] = hold end
 ${forEachCall(
-  2,
-  5,
   `
 local id, action, number, text = given[1], given[3], tonumber(given[4]), given[5]
-local hold = call('HGET', held, id)
+local hold = holds[id]
 if not hold or string.match(hold, '^%d+') ~= given[2] then return call('HEXISTS', bodies, id) == 1 and 0 or 2 end
 if action == 'extend' then
   call('ZADD', timers, now + number, 'l' .. id)
@@ -387,7 +415,13 @@ if action == 'progress' then
   return 1
 end
 local lane = free(id)
-if action == 'acknowledge' then
+if action == 'acknowledge' and not isKeyed(lane) then
+  -- A held message is neither ready nor late.
+  drop(id)
+  later('ZREM', live, id)
+  later('ZREM', timers, 't' .. id)
+  follow(id)
+elseif action == 'acknowledge' then
   forget(id, lane)
   follow(id)
 elseif action == 'retry' then fail(id, lane, number, text)

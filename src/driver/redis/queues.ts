@@ -24,7 +24,7 @@ import { Consumption } from './consumption.ts'
 import type { Argument, RedisLink, Reply } from './link.ts'
 import type { Names } from './names.ts'
 import { type Programs, rulesText } from './programs.ts'
-import { listOf, numberOf, textOf } from './reply.ts'
+import { numberOf, textOf } from './reply.ts'
 
 /** How often a sender looks whether a full queue has room. */
 const ROOM_MS: Millis = 100
@@ -61,7 +61,7 @@ export class RedisQueues implements Queues {
     const { timeout = DEFAULT_TIMEOUT_MS } = options
     const end = performance.now() + timeout
     const isKnown = !this.#isNew(queue) && this.#listed.get(queue.name) !== undefined
-    const reply = isKnown ? listOf(await this.#programs.send(queue, given, options)) : []
+    const reply = isKnown ? await this.#programs.send(queue, given, options) : []
     if (textOf(reply[0]) !== '' && numberOf(reply[2]) !== 1) return this.#sentOf(reply)
     const left = { ...options, timeout: Math.max(0, end - performance.now()) }
     return this.#link.run(left, async (signal) => {
@@ -93,7 +93,7 @@ export class RedisQueues implements Queues {
     signal: AbortSignal,
   ): Promise<Sent> {
     const call = { signal, timeout: Number.POSITIVE_INFINITY }
-    for (let reply = first; ; reply = listOf(await this.#programs.send(queue, given, call))) {
+    for (let reply = first; ; reply = await this.#programs.send(queue, given, call)) {
       if (textOf(reply[0]) !== '') {
         if (numberOf(reply[2]) === 1 || this.#listed.get(queue.name) === undefined) await this.#list(queue.name, signal)
         return this.#sentOf(reply)
@@ -131,11 +131,10 @@ export class RedisQueues implements Queues {
 
 /** Returns the arguments of the program `send` for a message. */
 function argumentsOf({ key, headers, payload, delay, ttl, priority, deduplication }: OutgoingMessage): Argument[] {
+  const content = [laneOf(key), key, encodeHeaders(headers), payload]
+  if (delay === 0 && ttl === Number.POSITIVE_INFINITY && priority === 0 && deduplication === undefined) return content
   return [
-    laneOf(key),
-    key,
-    encodeHeaders(headers),
-    payload,
+    ...content,
     Math.max(0, Math.ceil(typeof delay === 'number' ? delay : delay.at - Date.now())),
     ttl === Number.POSITIVE_INFINITY ? '' : Math.ceil(ttl),
     priority,

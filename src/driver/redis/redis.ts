@@ -83,6 +83,7 @@ export function redis(addresses: string | readonly string[], options: RedisOptio
   return {
     name: 'redis',
     lacks: LACKS,
+    borrowsValues: true,
     maps: new RedisMaps(link, names, { turns, starts, receipt }),
     watches: new RedisWatches(link, names, bells, starts),
     queues,

@@ -7,11 +7,11 @@ export function listOf(reply: Reply | undefined): readonly Reply[] {
 }
 
 export function textOf(reply: Reply | undefined): string {
-  return reply === null || reply === undefined ? '' : String(reply)
+  return reply === null || reply === undefined ? '' : reply.toString()
 }
 
 export function numberOf(reply: Reply | undefined): number {
-  return Number(textOf(reply))
+  return typeof reply === 'number' ? reply : Number(textOf(reply))
 }
 
 /** Returns a copy of the bytes of a reply; undefined if there are none. */

@@ -6,7 +6,7 @@
  * - `groups`: the state of each consumer group, as a text
  */
 
-import { forEachCall, type Program, programOf } from './program.ts'
+import { CALLS, forEachCall, type Program, programOf } from './program.ts'
 
 /** How many bytes of records one call reads. */
 const PAGE_BYTES = 1_048_576
@@ -61,9 +61,8 @@ if partitions == wanted and stored ~= ARGV[1] then
   stored = ARGV[1]
 end
 local touched = {}
+${CALLS}
 ${forEachCall(
-  2,
-  4,
   `
 if partitions ~= wanted then return { -1, partitions } end
 local partition = given[1]

@@ -3,17 +3,18 @@
  * time between calls.
  */
 
-import { Aborts } from '../../base/aborts.ts'
 import { TroupeError } from '../../base/error.ts'
-import { DEFAULT_TIMEOUT_MS, LONGEST_TIMER_MS, type Millis } from '../../base/time.ts'
-import { TurnoverSet } from '../../base/turnover.ts'
+import { DEFAULT_TIMEOUT_MS } from '../../base/time.ts'
 import { Backlog } from '../broker/backlog.ts'
+import { type PendingCall, PendingCalls } from '../broker/pending-calls.ts'
 import type { CallOptions } from '../contract.ts'
 import { type Argument, type Executed, LATE, type Progress, type RedisLink, reasonOf, unclear } from './link.ts'
+import { packCalls } from './packed-calls.ts'
 import type { Program } from './program.ts'
 import { listOf } from './reply.ts'
 
-const MOST_CALLS = 200
+/** A run with so many calls leaves at once, so that Redis works while the application makes more calls. */
+const MOST_CALLS = 128
 const MOST_BYTES: number = 1024 * 1024
 
 /** The Lua program of several calls, and the arguments that these calls share. */
@@ -21,22 +22,21 @@ export interface Shared {
   readonly program: Program
   readonly key: string
   /** Arguments of the Lua program before those of the single calls. */
-  readonly first?: string
+  readonly first?: string | undefined
   /** Whether a second execution does no harm. */
   readonly isRepeatable: boolean
 }
 
-interface Waiting {
+interface Waiting extends PendingCall {
   readonly turn: Turn
   readonly given: readonly Argument[]
   readonly length: number
-  readonly dueAt: Millis
-  readonly signal: AbortSignal | undefined
   readonly resolve: (executed: Executed) => void
   readonly reject: (error: unknown) => void
 }
 
 interface Turn extends Shared {
+  readonly name: string
   readonly calls: Waiting[]
   readonly progress: Progress
   /** Aborts when no caller waits any more. */
@@ -50,11 +50,12 @@ export class Turns {
   /** The runs that still take calls. */
   readonly #open = new Map<string, Turn>()
   /** The calls that have no answer yet. */
-  readonly #waiting = new TurnoverSet<Waiting>()
+  readonly #waiting = new PendingCalls<Waiting>({
+    late: (call) => this.#giveUp(call, new TroupeError('TIMEOUT', LATE)),
+    aborted: (call) => this.#giveUp(call, call.signal?.reason),
+  })
   readonly #backlog = new Backlog('Redis')
-  readonly #aborts = new Aborts<Waiting>((call) => this.#giveUp(call, call.signal?.reason))
-  #timer: NodeJS.Timeout | undefined
-  #timerAt: Millis = Number.POSITIVE_INFINITY
+  #last: Turn | undefined
 
   constructor(link: RedisLink) {
     this.#link = link
@@ -83,30 +84,40 @@ export class Turns {
       const call: Waiting = { turn, given, length, dueAt, signal, resolve, reject }
       turn.calls.push(call)
       this.#waiting.add(call)
-      if (signal !== undefined) this.#aborts.add(call, signal)
-      this.#wakeAt(dueAt)
+      // Send the other runs too, so that this one overtakes none.
+      if (turn.calls.length >= MOST_CALLS || turn.bytes >= MOST_BYTES)
+        for (const open of this.#open.values()) this.#close(open)
     })
   }
 
-  #turnFor(shared: Shared): Turn {
-    const name = `${shared.program.sha} ${shared.isRepeatable} ${shared.key} ${shared.first}`
-    const present = this.#open.get(name)
-    if (present !== undefined && present.calls.length < MOST_CALLS && present.bytes < MOST_BYTES) return present
+  #turnFor({ program, key, first, isRepeatable }: Shared): Turn {
+    const last = this.#last
+    if (last?.program === program && last.key === key && last.first === first && last.isRepeatable === isRepeatable)
+      return last
+    const name = `${program.sha} ${isRepeatable} ${key} ${first}`
+    this.#last = this.#open.get(name)
+    if (this.#last !== undefined) return this.#last
     const progress: Progress = { mayHaveHappened: false, last: undefined }
-    const turn: Turn = { ...shared, calls: [], progress, end: new AbortController(), bytes: 0, left: 0 }
+    const end = new AbortController()
+    const turn: Turn = { name, program, key, first, isRepeatable, calls: [], progress, end, bytes: 0, left: 0 }
     this.#open.set(name, turn)
-    setImmediate(() => {
-      if (this.#open.get(name) === turn) this.#open.delete(name)
-      void this.#send(turn)
-    })
+    this.#last = turn
+    setImmediate(() => this.#close(turn))
     return turn
+  }
+
+  /** Sends a run, unless it has left already. */
+  #close(turn: Turn): void {
+    if (this.#open.get(turn.name) !== turn) return
+    this.#open.delete(turn.name)
+    this.#last = undefined
+    void this.#send(turn)
   }
 
   async #send({ program, key, first, calls, isRepeatable, progress, end }: Turn): Promise<void> {
     const left = calls.filter((call) => this.#waiting.has(call))
     if (left.length === 0) return
-    const given: Argument[] = first === undefined ? [] : [first]
-    for (const call of left) given.push(...call.given)
+    const given = [...(first === undefined ? [] : [first]), packCalls(left.map((call) => call.given))]
     try {
       const options = { signal: end.signal, isRepeatable, progress }
       const { reply, isUnclear } = await this.#link.program(program, key, given, options)
@@ -132,27 +143,6 @@ export class Turns {
     if (!this.#waiting.delete(call)) return false
     call.turn.left--
     this.#backlog.remove(call)
-    if (call.signal !== undefined) this.#aborts.remove(call, call.signal)
     return true
-  }
-
-  /** Sets the timer to a time. One timer serves all calls, because most have their answer long before. */
-  #wakeAt(at: Millis): void {
-    if (at >= this.#timerAt) return
-    clearTimeout(this.#timer)
-    this.#timerAt = at
-    const left = Math.max(0, at - performance.now())
-    this.#timer = setTimeout(() => this.#expire(), Math.min(left, LONGEST_TIMER_MS)).unref()
-  }
-
-  #expire(): void {
-    const now = performance.now()
-    this.#timerAt = Number.POSITIVE_INFINITY
-    let next = Number.POSITIVE_INFINITY
-    for (const call of this.#waiting) {
-      if (call.dueAt > now) next = Math.min(next, call.dueAt)
-      else this.#giveUp(call, new TroupeError('TIMEOUT', LATE))
-    }
-    if (next < Number.POSITIVE_INFINITY) this.#wakeAt(next)
   }
 }

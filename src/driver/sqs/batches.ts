@@ -14,7 +14,7 @@ import { refusalOf } from './refusal.ts'
 const MOST_ENTRIES = 10
 const MOST_BYTES: number = 1024 * 1024
 /** How many requests of one kind may be on their way for a queue. */
-const MOST_REQUESTS = 16
+const MOST_REQUESTS = 32
 /** How many calls may wait for an answer. */
 const MOST_WAITING = 20_000
 
@@ -54,7 +54,6 @@ export interface Entry<Body> {
 }
 
 interface Waiting<Body, Answer> extends Entry<Body> {
-  readonly signal: AbortSignal
   readonly resolve: (answer: Answer) => void
   readonly reject: (error: unknown) => void
   /** Whether the call is in a request that has no answer yet. */
@@ -77,13 +76,15 @@ export class Requests<Body extends object, Answer> {
 
   /** Resolves with the answer of SQS to this entry. */
   add(url: string, entry: Entry<Body>, options: CallOptions): Promise<Answer> {
-    return this.#ports.client.run(options, (signal) => this.#to(url).add(entry, signal))
+    return this.#to(url).add(entry, options)
   }
 
   #to(url: string): Batches<Body, Answer> {
     const busy = this.#busy.get(url)
     if (busy !== undefined) return busy
-    const batches = new Batches(this.#ports, url, () => this.#busy.delete(url))
+    const batches: Batches<Body, Answer> = new Batches(this.#ports, url, () => {
+      if (this.#busy.get(url) === batches) this.#busy.delete(url)
+    })
     this.#busy.set(url, batches)
     return batches
   }
@@ -108,17 +109,18 @@ class Batches<Body extends object, Answer> {
     this.#onIdle = onIdle
   }
 
-  async add(entry: Entry<Body>, signal: AbortSignal): Promise<Answer> {
+  async add({ body, bytes, group }: Entry<Body>, options: CallOptions): Promise<Answer> {
     if (this.#waiting >= MOST_WAITING) {
       throw new TroupeError('OVERLOADED', `${this.#waiting} calls wait for SQS already: send more slowly`)
     }
     this.#waiting++
-    let abort = (): void => undefined
+    let leave = (): void => undefined
     try {
       return await new Promise<Answer>((resolve, reject) => {
         const call = {
-          ...entry,
-          signal,
+          body,
+          bytes,
+          group,
           resolve,
           reject,
           isSent: false,
@@ -126,13 +128,16 @@ class Batches<Body extends object, Answer> {
           isOver: false,
           last: undefined,
         }
-        abort = () => end(call, call.isSent || call.isUnclear ? unclear(signal.reason) : reasonOf(signal, call.last))
-        signal.addEventListener('abort', abort, { once: true })
+        leave = this.#ports.client.watch(options, (reason) =>
+          end(call, call.isSent || call.isUnclear ? unclear(reason) : reasonOf({ reason }, call.last)),
+        )
         this.#enqueue(call)
       })
     } finally {
-      signal.removeEventListener('abort', abort)
+      leave()
       this.#waiting--
+      // A call that was refused at once has not made the queue busy.
+      if (this.#requests === 0 && this.#ready.length === 0) this.#onIdle()
     }
   }
 
@@ -196,7 +201,7 @@ class Batches<Body extends object, Answer> {
     const isRepeatable = this.#ports.isRepeatable(this.#url)
     for (const call of calls) call.isSent = true
     try {
-      const request = { QueueUrl: this.#url, Entries: calls.map(({ body }, at) => ({ ...body, Id: `${at}` })) }
+      const request = { QueueUrl: this.#url, Entries: calls.map(({ body }, at) => ({ Id: `${at}`, ...body })) }
       const answer = await client.attempt((sqs, options) => send(sqs, request, options), undefined)
       for (const success of answer.Successful ?? []) end(calls[Number(success.Id)], undefined, success)
       for (const { Id, Code = 'Failed', Message = '', SenderFault } of answer.Failed ?? []) {

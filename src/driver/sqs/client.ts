@@ -70,6 +70,11 @@ export class SqsClient {
     return this.#calls.run(options, call, LATE)
   }
 
+  /** Like `run`, for a call that needs no signal; see `Calls.watch`. */
+  watch(options: CallOptions, end: (reason: unknown) => void): () => void {
+    return this.#calls.watch(options, end, LATE)
+  }
+
   /**
    * Checks the connection: rejects if SQS is out of reach or refuses the login. The user need not be allowed to list
    * queues.
@@ -140,7 +145,7 @@ export function* pauses(): Generator<Millis, never> {
 }
 
 /** Returns the last failure instead of a timeout, because it says more. */
-export function reasonOf(signal: AbortSignal, last: TroupeError | undefined): unknown {
+export function reasonOf(signal: Pick<AbortSignal, 'reason'>, last: TroupeError | undefined): unknown {
   return isTroupeError(signal.reason, 'TIMEOUT') && last !== undefined ? last : signal.reason
 }
 

@@ -7,14 +7,14 @@ import type { Headers } from '../../base/headers.ts'
 import type { OutgoingMessage } from '../contract.ts'
 import type { JsonValues } from '../json-value.ts'
 
-/** The attribute with everything for which SQS has no field: the key, headers, and how the body is encoded. */
+/** The attribute with everything for which SQS has no field: the key and the headers. */
 const OWN = 'troupe'
 /** The attributes into which OpenTelemetry writes the trace context. */
 const TRACE = ['traceparent', 'tracestate']
 /** The most bytes of a message, and of all messages in a request. */
 const SIZE_LIMIT_BYTES: number = 1024 * 1024
-/** The body that stands for an empty payload, because SQS refuses an empty body. */
-const EMPTY = '='
+/** The beginning of a body that has a payload in base64. No JSON begins like this. */
+const BASE64 = 'data:application/vnd.troupe;base64,'
 
 const ENCODER = new TextEncoder()
 
@@ -24,8 +24,6 @@ interface Own {
    */
   readonly key?: string
   readonly headers?: Headers
-  /** Missing for JSON. */
-  readonly body?: 'base64'
 }
 
 /** A message in the form of SQS, without the id in its batch. */
@@ -41,14 +39,14 @@ export interface Outgoing {
  */
 export function encodeMessage(message: OutgoingMessage, isFifo: boolean, json: JsonValues | undefined): Outgoing {
   const { payload, key } = message
-  const base64 = (): string => (payload.length === 0 ? EMPTY : Buffer.from(payload).toString('base64'))
+  const base64 = (): string =>
+    BASE64 + Buffer.from(payload.buffer, payload.byteOffset, payload.length).toString('base64')
   const text = json === undefined ? base64() : escaped(Buffer.from(json.toJson(payload)).toString())
   const [traces, headers] = divide(message.headers)
   const group = isFifo ? groupOf(key) : undefined
   const own: Own = {
     ...(key !== '' && group !== key && { key }),
     ...(Object.keys(headers).length > 0 && { headers }),
-    ...(json === undefined && { body: 'base64' }),
   }
   const texts = Object.keys(own).length === 0 ? traces : { ...traces, [OWN]: escaped(JSON.stringify(own)) }
   const attributes = Object.entries(texts).map(([name, value]) => [name, { DataType: 'String', StringValue: value }])
@@ -82,7 +80,9 @@ export function decodeMessage(
   const { MessageGroupId: group = '' } = Attributes
   return {
     key: own.key ?? (group.startsWith(KEYLESS) ? '' : group),
-    payload: own.body === 'base64' ? new Uint8Array(Buffer.from(Body, 'base64')) : json.fromJson(ENCODER.encode(Body)),
+    payload: Body.startsWith(BASE64)
+      ? new Uint8Array(Buffer.from(Body.slice(BASE64.length), 'base64'))
+      : json.fromJson(ENCODER.encode(Body)),
     headers: { ...Object.fromEntries(texts), ...own.headers },
   }
 }

@@ -28,6 +28,8 @@ interface Known {
   /** The rules that this program has last used for the queue. */
   readonly rules: QueueRules | undefined
   found: Promise<SqsQueue> | undefined
+  /** The result of `found`, once it has one. */
+  queue?: SqsQueue | undefined
 }
 
 type Attributes = Partial<Record<QueueAttributeName, string>>
@@ -65,9 +67,15 @@ export class QueueBook {
     const known = this.learn(queue)
     if (known.found === undefined) {
       known.found = this.#client.run({ timeout: FIND_MS }, (end) => this.#search(queue.name, known.rules, end))
-      known.found.catch(() => {
-        known.found = undefined
-      })
+      const { found } = known
+      found.then(
+        (result) => {
+          if (known.found === found) known.queue = result
+        },
+        () => {
+          known.found = undefined
+        },
+      )
     }
     return orAborted(known.found, signal)
   }
@@ -75,7 +83,9 @@ export class QueueBook {
   /** Forgets the address of a queue that was deleted, so that the next call searches it. */
   forget(name: string): void {
     const known = this.#known.get(name)
-    if (known !== undefined) known.found = undefined
+    if (known === undefined) return
+    known.found = undefined
+    known.queue = undefined
   }
 
   /** Returns the address of a queue that exists in SQS; undefined if there is none. */

@@ -11,7 +11,7 @@ import type {
 } from '@aws-sdk/client-sqs'
 import { badArgument } from '../../base/argument.ts'
 import { TroupeError } from '../../base/error.ts'
-import type { Millis } from '../../base/time.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
 import { Backlog } from '../broker/backlog.ts'
 import { Consumers } from '../broker/consumers.ts'
 import { Members } from '../broker/members.ts'
@@ -58,6 +58,8 @@ export class SqsQueues implements Queues {
   readonly #backlog = new Backlog('SQS')
   /** The receivers of queues that have consumers or open requests. */
   readonly #receivers = new Map<string, Receiver>()
+  /** The number of messages that wait for the address of their queue. */
+  #searching = 0
   readonly #sending: Requests<Body<SendMessageBatchRequestEntry>, SendMessageBatchResultEntry>
   readonly #removing: Requests<Body<DeleteMessageBatchRequestEntry>, DeleteMessageBatchResultEntry>
   readonly #hiding: Requests<Body<ChangeMessageVisibilityBatchRequestEntry>, ChangeMessageVisibilityBatchResultEntry>
@@ -82,19 +84,22 @@ export class SqsQueues implements Queues {
     })
   }
 
-  async send(queue: NamedQueue, message: OutgoingMessage, options: CallOptions): Promise<Sent> {
-    const { client, book } = this.#ports
-    const send = async (signal: AbortSignal): Promise<Sent> => {
-      const found = await book.find(queue, signal)
+  send(queue: NamedQueue, message: OutgoingMessage, options: CallOptions): Promise<Sent> {
+    return this.#backlog.during(message.payload, async () => {
+      const { book } = this.#ports
+      const end = performance.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
+      // Earlier messages that still wait for the queue's address must not be overtaken.
+      const found = this.#searching === 0 ? book.learn(queue).queue : undefined
       try {
-        return await this.#send(found, message, signal)
+        return await (found === undefined
+          ? this.#findAndSend(queue, message, options)
+          : this.#send(found, message, options))
       } catch (error) {
         if (!isGone(error)) throw error
         book.forget(queue.name)
-        return this.#send(await book.find(queue, signal), message, signal)
+        return this.#findAndSend(queue, message, { ...options, timeout: Math.max(0, end - performance.now()) })
       }
-    }
-    return client.run(options, (signal) => this.#backlog.during(message.payload, () => send(signal)))
+    })
   }
 
   consume(queue: NamedQueue, options: ConsumeOptions): AsyncIterable<Delivery> {
@@ -111,7 +116,21 @@ export class SqsQueues implements Queues {
     await Promise.all(Array.from(this.#receivers.values(), (receiver) => receiver.end()))
   }
 
-  async #send(queue: SqsQueue, message: OutgoingMessage, signal: AbortSignal): Promise<Sent> {
+  #findAndSend(queue: NamedQueue, message: OutgoingMessage, options: CallOptions): Promise<Sent> {
+    const { client, book } = this.#ports
+    return client.run(options, async (signal) => {
+      let found: SqsQueue
+      this.#searching++
+      try {
+        found = await book.find(queue, signal)
+      } finally {
+        this.#searching--
+      }
+      return this.#send(found, message, { signal, timeout: Number.POSITIVE_INFINITY })
+    })
+  }
+
+  async #send(queue: SqsQueue, message: OutgoingMessage, options: CallOptions): Promise<Sent> {
     const { json, sendsJson } = this.#ports
     const seconds = delayOf(queue, message.delay)
     const { body, bytes } = encodeMessage(message, queue.isFifo, sendsJson ? json : undefined)
@@ -120,7 +139,7 @@ export class SqsQueues implements Queues {
       bytes,
       group: body.MessageGroupId,
     }
-    const { MessageId = '' } = await this.#sending.add(queue.url, entry, untilEnd(signal))
+    const { MessageId = '' } = await this.#sending.add(queue.url, entry, options)
     return { id: MessageId, isDuplicate: false, receipt: RECEIPT }
   }
 
@@ -173,10 +192,6 @@ export class SqsQueues implements Queues {
 }
 
 const MOST_ATTRIBUTES = 10
-
-function untilEnd(signal: AbortSignal): CallOptions {
-  return { signal, timeout: Number.POSITIVE_INFINITY }
-}
 
 function delayOf({ isFifo, name }: SqsQueue, delay: OutgoingMessage['delay']): number {
   const wait = Math.max(0, typeof delay === 'number' ? delay : delay.at - Date.now())

@@ -62,6 +62,7 @@ export function sqs(options: SqsOptions = {}): SqsDriver {
   return {
     name: 'sqs',
     lacks: LACKS,
+    borrowsValues: true,
     queues,
     queueAdmin: new SqsQueueAdmin(client, book, queues.members),
     connect: (call) => client.check(call),

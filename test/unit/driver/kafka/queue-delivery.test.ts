@@ -36,7 +36,7 @@ function deliveryOf(order: 'key' | 'none'): KafkaDelivery {
     offer: (again: Entry) => offered.push(again),
     countFailure: ({ offset }: Entry) => lane.progress.fail(offset),
   }
-  const cluster = { run: (_options: object, _what: string, call: (signal: AbortSignal) => unknown) => call(signal) }
+  const cluster = { wait: (_options: object, _what: string, work: () => unknown) => work() }
   const { signal } = new AbortController()
   const sendAgain = async (): Promise<void> => {
     copies += 1

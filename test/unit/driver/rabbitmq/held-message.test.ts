@@ -12,7 +12,7 @@ test('a message of RabbitMQ that is sent again for its next attempt is sent once
       addressOf: () => ({ exchange: '', routingKey: 'q' }),
       send: () => new Promise<void>((resolve) => copies.push(resolve)),
     },
-    done: (tag: number) => void ended.push(tag),
+    done: async (tag: number) => void ended.push(tag),
     back: async () => undefined,
   } as unknown as Origin
   const received = { consumerTag: 'c', deliveryTag: 1, redelivered: false, exchange: '', routingKey: 'q', body: 'a' }

@@ -20,7 +20,7 @@ function letter(messageId: string): Letter {
 
 test('a message that RabbitMQ returns as undeliverable is sent again, even if another one was confirmed just before', async () => {
   const channel = new TestChannel()
-  const session = { channel: async () => channel, onUnblocked: () => undefined }
+  const session = { channel: async () => channel, gather: () => {}, onUnblocked: () => undefined }
   const link = { closing: new AbortController().signal, session: async () => session } as unknown as Link
   const publisher = new Publisher({ link, backlog: new Backlog('RabbitMQ') }, () => undefined)
   const again: string[] = []

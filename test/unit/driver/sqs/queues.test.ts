@@ -19,7 +19,7 @@ const MESSAGE = { key: '', headers: {}, delay: 0, ttl: 1, priority: 0, deduplica
 test('once 64 MiB of messages to SQS wait until their queue is found, further ones are refused with OVERLOADED', async () => {
   const never = new Promise<never>(() => {})
   const run = (_: object, call: (end: AbortSignal) => unknown): unknown => call(new AbortController().signal)
-  const ports = { client: { run }, book: { find: () => never } } as unknown as SqsQueuesPorts
+  const ports = { client: { run }, book: { learn: () => ({}), find: () => never } } as unknown as SqsQueuesPorts
   const queues = new SqsQueues(ports)
   const payload = new Uint8Array(1024 * 1024)
   for (let count = 0; count < 64; count++) void queues.send({ name: 'q' }, { ...MESSAGE, payload }, {})
@@ -31,7 +31,7 @@ test('a program that uses ever new queues in SQS takes a limited amount of memor
   setMaxListeners(0, signal)
   const ask = (request: (sqs: typeof EMPTY, options: object) => unknown): unknown => request(EMPTY, {})
   const run = (_: object, call: (end: AbortSignal) => unknown): unknown => call(signal)
-  const client = { run, send: ask, attempt: ask } as unknown as SqsClient
+  const client = { run, watch: () => () => {}, send: ask, attempt: ask } as unknown as SqsClient
   const ports = { client, book: new QueueBook(client, false), json: new JsonValues(), sendsJson: false, waitMs: 0 }
   const queues = new SqsQueues(ports)
   const message = { ...MESSAGE, payload: new Uint8Array([1]) }

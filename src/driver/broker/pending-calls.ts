@@ -1,0 +1,80 @@
+/**
+ * Ends waiting calls when their timeout passes or their signal aborts. One timer serves all calls, and none needs an
+ * `AbortController`, which costs more than a whole call of a fast broker.
+ */
+
+import { performance } from 'node:perf_hooks'
+import { clearTimeout, setTimeout } from 'node:timers'
+import { Aborts } from '../../base/aborts.ts'
+import { LONGEST_TIMER_MS, type Millis } from '../../base/time.ts'
+import { TurnoverSet } from '../../base/turnover.ts'
+
+export interface PendingCall {
+  /** When the call is late, by `performance.now()`. */
+  readonly dueAt: Millis
+  readonly signal: AbortSignal | undefined
+}
+
+/** Both functions must delete the call. */
+export interface PendingHandler<Call> {
+  late(call: Call): void
+  aborted(call: Call): void
+}
+
+export class PendingCalls<Call extends PendingCall> {
+  readonly #calls = new TurnoverSet<Call>()
+  readonly #handler: PendingHandler<Call>
+  readonly #aborts: Aborts<Call>
+  #timer: NodeJS.Timeout | undefined
+  #timerAt: Millis = Number.POSITIVE_INFINITY
+
+  constructor(handler: PendingHandler<Call>) {
+    this.#handler = handler
+    this.#aborts = new Aborts((call) => handler.aborted(call))
+  }
+
+  get size(): number {
+    return this.#calls.size
+  }
+
+  has(call: Call): boolean {
+    return this.#calls.has(call)
+  }
+
+  add(call: Call): void {
+    this.#calls.add(call)
+    if (call.signal !== undefined) this.#aborts.add(call, call.signal)
+    this.#wakeAt(call.dueAt)
+  }
+
+  /** Returns false if the call was deleted before. */
+  delete(call: Call): boolean {
+    if (!this.#calls.delete(call)) return false
+    if (call.signal !== undefined) this.#aborts.remove(call, call.signal)
+    return true
+  }
+
+  /** Yields the calls, oldest first. */
+  [Symbol.iterator](): Iterator<Call> {
+    return this.#calls[Symbol.iterator]()
+  }
+
+  #wakeAt(at: Millis): void {
+    if (at >= this.#timerAt) return
+    clearTimeout(this.#timer)
+    this.#timerAt = at
+    const left = Math.max(0, at - performance.now())
+    this.#timer = setTimeout(() => this.#expire(), Math.min(left, LONGEST_TIMER_MS)).unref()
+  }
+
+  #expire(): void {
+    const now = performance.now()
+    this.#timerAt = Number.POSITIVE_INFINITY
+    let next = Number.POSITIVE_INFINITY
+    for (const call of this.#calls) {
+      if (call.dueAt > now) next = Math.min(next, call.dueAt)
+      else this.#handler.late(call)
+    }
+    this.#wakeAt(next)
+  }
+}
