@@ -44,7 +44,10 @@ class TracedNode {
     const options = ['--listen', '127.0.0.1:0', '--http', '127.0.0.1:0', ...systems.flatMap(({ option }) => option)]
     const server = new OsProcess(process.execPath, [main, 'start', '--json', ...options], { TROUPE_SECRET: SECRET })
     await server.says('"ready"')
-    return new TracedNode(JSON.parse(server.stdout))
+    const node = new TracedNode(JSON.parse(server.stdout))
+    // The node is ready before its telemetry thread collects spans, and programs make none until then.
+    await until(async () => Object.hasOwn((await node.read('/api/traces')) as object, 'items'))
+    return node
   }
 
   async read(path: string): Promise<unknown> {
