@@ -14,7 +14,7 @@ const dist = packageIn(new URL(`${pathToFileURL(String(process.env.BENCH_AGAINST
  * @param {string | undefined} profileDirectory
  */
 export function serve(site, profileDirectory) {
-  return serveFrom(dist, name, site, profileDirectory)
+  return serveFrom(dist, name, site, { profileDirectory })
 }
 
 /** @param {string[]} addresses */

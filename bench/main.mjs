@@ -34,6 +34,7 @@ const USAGE = `npm run bench -- [options]
                        or --rounds. Prints the ratio with its 95 % confidence interval, and whether the versions differ
   --sampled 0.01       with --against: both clients trace their requests of ten calls with OpenTelemetry's SDK, and
                        record this part of them
+  --exported 0.01      with --against: the nodes of this version collect traces, and export this part of them over OTLP
   --rounds 1           number of measurements, of which the median counts
   --system NAME,…      measure only these: troupe, floor, etcd, nats, rabbitmq; embedded, inline, disk, append
   --cpu                also print the CPU time of a call in microseconds, for all servers and for the client
@@ -98,6 +99,7 @@ const ARGUMENTS = {
   system: { type: 'string' },
   against: { type: 'string' },
   sampled: { type: 'string' },
+  exported: { type: 'string' },
   rounds: { type: 'string' },
   cpu: { type: 'boolean', default: false },
   profile: { type: 'string' },
@@ -166,7 +168,8 @@ function readOptions() {
       usual.systems = ['troupe', 'before']
       process.env.BENCH_AGAINST = resolve(values.against)
     }
-    if (values.sampled !== undefined) process.env.BENCH_SAMPLED = checkSampled(values.sampled, values.against)
+    if (values.sampled !== undefined) process.env.BENCH_SAMPLED = checkPart('sampled', values)
+    if (values.exported !== undefined) process.env.BENCH_EXPORTED = checkPart('exported', values)
     const systems = values.system?.split(',') ?? usual.systems
     const workloads = values.workload?.split(',') ?? usual.workloads
     const inflights = (values.inflight ?? usual.inflight).split(',').map(Number)
@@ -202,14 +205,14 @@ function readOptions() {
 }
 
 /**
- * @param {string} sampled
- * @param {string | undefined} against
+ * Checks an option that is a part of all traces.
+ * @param {'sampled' | 'exported'} name
+ * @param {Partial<Record<'sampled' | 'exported' | 'against', string>>} values
  */
-function checkSampled(sampled, against) {
-  if (against === undefined) throw new Error('--sampled needs --against')
-  if (!(Number(sampled) >= 0 && Number(sampled) <= 1))
-    throw new Error(`--sampled must be a number from 0 to 1, got '${sampled}'`)
-  return sampled
+function checkPart(name, { [name]: part, against }) {
+  if (against === undefined) throw new Error(`--${name} needs --against`)
+  if (!(Number(part) >= 0 && Number(part) <= 1)) throw new Error(`--${name} must be a number from 0 to 1, got '${part}'`)
+  return part
 }
 
 /**

@@ -3,6 +3,7 @@
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { PACKAGE } from './built.mjs'
+import { startCollector } from './collector.mjs'
 import { eventually, freePorts } from './site.mjs'
 import { runsOf } from './troupe-runs.mjs'
 
@@ -17,8 +18,10 @@ export function missing() {
  * @param {import('./site.mjs').Site} site
  * @param {string | undefined} profileDirectory
  */
-export function serve(site, profileDirectory) {
-  return serveFrom(PACKAGE, name, site, profileDirectory)
+export async function serve(site, profileDirectory) {
+  const { BENCH_EXPORTED: exported } = process.env
+  const environment = exported === undefined ? {} : await startCollector(exported)
+  return serveFrom(PACKAGE, name, site, { profileDirectory, environment })
 }
 
 /** @param {string[]} addresses */
@@ -31,10 +34,10 @@ export function connect(addresses) {
  * @param {URL} dist
  * @param {string} system begins the names of its logs and directories
  * @param {import('./site.mjs').Site} site
- * @param {string | undefined} profileDirectory
+ * @param {{ profileDirectory: string | undefined, environment?: Record<string, string> }} options
  * @returns {Promise<string[]>}
  */
-export async function serveFrom(dist, system, site, profileDirectory) {
+export async function serveFrom(dist, system, site, { profileDirectory, environment }) {
   const main = fileURLToPath(new URL('cli/main.js', dist))
   const addresses = (await freePorts(3)).map((port) => `127.0.0.1:${port}`)
   for (const [at, address] of addresses.entries()) {
@@ -52,14 +55,8 @@ export async function serveFrom(dist, system, site, profileDirectory) {
       '--data-dir',
       site.folder(`${system}-${node}`),
     ]
-    site.start(`${system}-${node}`, process.execPath, [
-      ...profile,
-      main,
-      'start',
-      ...place,
-      '--join',
-      addresses.join(','),
-    ])
+    const words = [...profile, main, 'start', ...place, '--join', addresses.join(',')]
+    site.start(`${system}-${node}`, process.execPath, words, environment)
   }
   return addresses
 }

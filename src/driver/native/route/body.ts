@@ -21,6 +21,8 @@ import type { Operation, Verb } from './operation.ts'
 import { refusal } from './refusal.ts'
 
 const BUFFER_BYTES = 65_536
+/** A buffer with less room is replaced. A longer body makes it grow, which copies the earlier ones. */
+const LEAST_ROOM = 8192
 
 export class Bodies {
   readonly #writer = new ByteWriter(BUFFER_BYTES)
@@ -28,7 +30,7 @@ export class Bodies {
 
   /** Begins the body of a command or query, which `end` completes. */
   begin(): ByteWriter {
-    if (this.#writer.length > BUFFER_BYTES / 2) this.#writer.take(BUFFER_BYTES)
+    if (this.#writer.length > BUFFER_BYTES - LEAST_ROOM) this.#writer.take(BUFFER_BYTES)
     this.#start = this.#writer.length
     return this.#writer
   }
