@@ -211,7 +211,8 @@ function readOptions() {
  */
 function checkPart(name, { [name]: part, against }) {
   if (against === undefined) throw new Error(`--${name} needs --against`)
-  if (!(Number(part) >= 0 && Number(part) <= 1)) throw new Error(`--${name} must be a number from 0 to 1, got '${part}'`)
+  if (!(Number(part) >= 0 && Number(part) <= 1))
+    throw new Error(`--${name} must be a number from 0 to 1, got '${part}'`)
   return part
 }
 

@@ -34,11 +34,14 @@ for (const work of /** @type {const} */ (['set', 'publish', 'send', 'consume']))
   // The first round lets V8 optimize the code, and does not count.
   for (const side of sides) await measure(side, work)
   for (let round = 0; round < Number(rounds); round++) {
-    for (const [at, side] of sides.entries()) rates[at]?.push(await measure(side, work))
+    const order = [...sides.entries()]
+    for (const [at, side] of round % 2 === 0 ? order : order.toReversed()) rates[at]?.push(await measure(side, work))
   }
-  const [ours = 0, theirs = 0] = rates.map(median)
+  // The speed of a shared machine changes within seconds, so each round gives a ratio of its own.
+  const [ours = [], theirs = []] = rates
+  const ratio = Number(median(ours.map((own, round) => own / (theirs[round] ?? 0))).toFixed(2))
   console.log(
-    JSON.stringify({ engine, work, troupe: Math.round(ours), bare: Math.round(theirs), ratio: ours / theirs }),
+    JSON.stringify({ engine, work, troupe: Math.round(median(ours)), bare: Math.round(median(theirs)), ratio }),
   )
 }
 await Promise.all(sides.map((side) => side.close()))
@@ -86,7 +89,7 @@ async function drain(side) {
 
 /** @param {number[]} numbers */
 function median(numbers) {
-  return numbers.sort((a, b) => a - b)[Math.floor(numbers.length / 2)] ?? 0
+  return numbers.toSorted((a, b) => a - b)[Math.floor(numbers.length / 2)] ?? 0
 }
 
 /**

@@ -3,11 +3,11 @@
 import { performance } from 'node:perf_hooks'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import { TurnoverSet } from '../../base/turnover.ts'
 import type { ConsumeOptions, Delivery } from '../contract.ts'
 import { Inbox } from '../inbox.ts'
 import { closed } from '../refused.ts'
-import { BrokerDelivery, type HeldMessage } from './delivery.ts'
+import { BrokerDelivery, type DeliveryOwner, type HeldMessage } from './delivery.ts'
+import { PendingCalls } from './pending-calls.ts'
 
 /** How long a consumer that ends tries to return its messages to the message broker. */
 const RETURN_MS: Millis = 2000
@@ -66,21 +66,17 @@ interface Owner {
   ended(): void
 }
 
-class BrokerConsumer implements AsyncIterator<Delivery, undefined>, MessageFeed {
+class BrokerConsumer implements AsyncIterator<Delivery, undefined>, MessageFeed, DeliveryOwner {
   readonly #options: ConsumeOptions
   readonly #run: Feeding
   readonly #owner: Owner
-  readonly #held = new TurnoverSet<BrokerDelivery>()
+  readonly #held = new PendingCalls<BrokerDelivery>({ late: (delivery) => delivery.expire() })
   readonly #ending = new AbortController()
   readonly #inbox = new Inbox<Delivery>(
     () => this.#begin(),
     () => this.#finish(),
   )
   readonly #aborted = (): void => void this.fail(this.#options.signal?.reason)
-  readonly #settled = (delivery: BrokerDelivery): void => {
-    this.#held.delete(delivery)
-    this.#wake()
-  }
   #waiting: ((room: number) => void)[] = []
   #returned: Promise<unknown> = Promise.resolve()
 
@@ -114,7 +110,7 @@ class BrokerConsumer implements AsyncIterator<Delivery, undefined>, MessageFeed 
   }
 
   deliver(message: HeldMessage, takenAt: Millis = performance.now()): (reason: Error) => void {
-    const delivery = new BrokerDelivery(message, takenAt, this.#settled)
+    const delivery = new BrokerDelivery(message, takenAt, this)
     if (this.#ending.signal.aborted) {
       this.#returned = Promise.all([this.#returned, giveBack(delivery)])
       return () => undefined
@@ -122,6 +118,15 @@ class BrokerConsumer implements AsyncIterator<Delivery, undefined>, MessageFeed 
     this.#held.add(delivery)
     this.#inbox.push(delivery)
     return (reason) => delivery.lose(reason)
+  }
+
+  extended(delivery: BrokerDelivery): void {
+    this.#held.add(delivery)
+  }
+
+  ended(delivery: BrokerDelivery): void {
+    this.#held.delete(delivery)
+    this.#wake()
   }
 
   next(): Promise<IteratorResult<Delivery, undefined>> {

@@ -1,11 +1,11 @@
 /** The delivery of a message that a broker has given to a consumer. A delivery is settled once, or its lease ends. */
 
 import { performance } from 'node:perf_hooks'
-import { clearTimeout, setTimeout } from 'node:timers'
 import { TroupeError } from '../../base/error.ts'
-import { LONGEST_TIMER_MS, type Millis, type WallMillis } from '../../base/time.ts'
+import type { Millis, WallMillis } from '../../base/time.ts'
 import type { CallOptions, DeathReason, Delivery, Effect } from '../contract.ts'
 import { staleDelivery } from '../refused.ts'
+import type { PendingCall } from './pending-calls.ts'
 
 /**
  * A message that a broker has given to a consumer, and the calls that settle it at the broker. `HeldMessage` need not
@@ -45,15 +45,24 @@ export interface HeldMessage {
 /** The states of a delivery. While a settlement is on its way, others are refused. */
 type State = 'held' | 'settling' | 'over'
 
-export class BrokerDelivery implements Delivery {
+/** The consumer of a delivery. It calls `expire` when the lease ends. */
+export interface DeliveryOwner {
+  /** Called when `dueAt` has changed. */
+  extended(delivery: BrokerDelivery): void
+  /** Called once, when the message is settled or lost. */
+  ended(delivery: BrokerDelivery): void
+}
+
+export class BrokerDelivery implements Delivery, PendingCall {
   declare readonly postpone?: NonNullable<Delivery['postpone']>
   declare readonly progress?: NonNullable<Delivery['progress']>
   declare readonly commit?: NonNullable<Delivery['commit']>
   readonly large: undefined
+  /** When the lease ends, by `performance.now()`. */
+  dueAt: Millis
   readonly #message: HeldMessage
-  readonly #onEnd: (delivery: BrokerDelivery) => void
+  readonly #owner: DeliveryOwner
   #state: State = 'held'
-  #lease: NodeJS.Timeout | undefined
   #lost: Error | undefined
   #controller: AbortController | undefined
   #tell: ((reason: Error) => void) | undefined
@@ -63,11 +72,11 @@ export class BrokerDelivery implements Delivery {
    *
    * @param takenAt the time of `performance.now()` before the broker was asked for the message, when its lease may have
    * begun
-   * @param onEnd called once, when the message is settled or lost
    */
-  constructor(message: HeldMessage, takenAt: Millis, onEnd: (delivery: BrokerDelivery) => void) {
+  constructor(message: HeldMessage, takenAt: Millis, owner: DeliveryOwner) {
     this.#message = message
-    this.#onEnd = onEnd
+    this.#owner = owner
+    this.dueAt = takenAt + message.leaseMs
     if (message.postpone !== undefined)
       this.postpone = (delay, error, options) =>
         this.#settle(options, async () => message.postpone?.(delay, error, options))
@@ -75,7 +84,6 @@ export class BrokerDelivery implements Delivery {
       this.progress = (value, options) => this.#use(options, async () => message.progress?.(value, options))
     if (message.commit !== undefined)
       this.commit = (effects, options) => this.#settle(options, async () => message.commit?.(effects, options))
-    this.#startLease(message.leaseMs, takenAt)
   }
 
   get id(): string {
@@ -143,7 +151,9 @@ export class BrokerDelivery implements Delivery {
     return this.#use(options, async () => {
       const from = performance.now()
       await this.#message.extend(lease, options)
-      if (this.#state !== 'over') this.#startLease(lease, from)
+      if (this.#state === 'over') return
+      this.dueAt = from + lease
+      this.#owner.extended(this)
     })
   }
 
@@ -178,18 +188,10 @@ export class BrokerDelivery implements Delivery {
 
   #end(): void {
     this.#state = 'over'
-    clearTimeout(this.#lease)
-    this.#onEnd(this)
+    this.#owner.ended(this)
   }
 
-  #startLease(lease: Millis, from: Millis): void {
-    clearTimeout(this.#lease)
-    if (lease === Number.POSITIVE_INFINITY) return
-    const left = Math.max(0, from + lease - performance.now())
-    this.#lease = setTimeout(() => this.#expire(), Math.min(left, LONGEST_TIMER_MS)).unref()
-  }
-
-  #expire(): void {
+  expire(): void {
     this.lose(
       new TroupeError(
         'LEASE_LOST',

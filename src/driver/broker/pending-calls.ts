@@ -12,13 +12,14 @@ import { TurnoverSet } from '../../base/turnover.ts'
 export interface PendingCall {
   /** When the call is late, by `performance.now()`. */
   readonly dueAt: Millis
-  readonly signal: AbortSignal | undefined
+  readonly signal?: AbortSignal | undefined
 }
 
 /** Both functions must delete the call. */
 export interface PendingHandler<Call> {
   late(call: Call): void
-  aborted(call: Call): void
+  /** Needed only for calls with a signal. */
+  aborted?(call: Call): void
 }
 
 export class PendingCalls<Call extends PendingCall> {
@@ -30,7 +31,7 @@ export class PendingCalls<Call extends PendingCall> {
 
   constructor(handler: PendingHandler<Call>) {
     this.#handler = handler
-    this.#aborts = new Aborts((call) => handler.aborted(call))
+    this.#aborts = new Aborts((call) => handler.aborted?.(call))
   }
 
   get size(): number {
@@ -41,6 +42,7 @@ export class PendingCalls<Call extends PendingCall> {
     return this.#calls.has(call)
   }
 
+  /** Adds a call. Add it again when its `dueAt` has changed. */
   add(call: Call): void {
     this.#calls.add(call)
     if (call.signal !== undefined) this.#aborts.add(call, call.signal)

@@ -12,9 +12,10 @@ import type { MessageFeed } from '../broker/consumers.ts'
 import type { CallOptions, NamedQueue, QueueRules } from '../contract.ts'
 import { staleDelivery } from '../refused.ts'
 import type { Bells } from './bells.ts'
-import { type Holder, RedisMessage } from './held-message.ts'
+import { type Holder, RedisMessage, type Settlement } from './held-message.ts'
+import type { Reply } from './link.ts'
 import type { Programs } from './programs.ts'
-import { listOf, textOf } from './reply.ts'
+import { listOf, numberOf, textOf } from './reply.ts'
 
 /** How often a consumer looks for messages while none comes, because a notification of Redis can get lost. */
 const LOOK_MS: Millis = 1000
@@ -34,7 +35,7 @@ export class Consumption implements Holder {
   readonly #queue: NamedQueue
   readonly #name: string
   readonly #id: string = randomUUID()
-  /** The functions that revoke the messages of this consumer, by the tokens of the messages. */
+  /** The functions that revoke the messages of this consumer, by the names of the deliveries. */
   readonly #held = new TurnoverMap<string, (reason: Error) => void>()
   #wake = (): void => undefined
   #room: Promise<number> | undefined
@@ -69,22 +70,24 @@ export class Consumption implements Holder {
     }
   }
 
-  async settle(given: Parameters<Holder['settle']>[0], options: CallOptions): Promise<void> {
-    const [id, , change] = given
-    const isAcknowledgement = change === 'acknowledge'
+  async settle({ id, token, delivery }: RedisMessage, settlement: Settlement, options: CallOptions): Promise<void> {
+    const change = settlement[0]
+    const isAcknowledgement = change === undefined
     const isRepeatable = isAcknowledgement || change === 'extend'
+    const given = [id, token, ...settlement]
     const { reply, isUnclear } = await this.#programs.settle(this.#queue.name, given, isRepeatable, options)
     // Accept that the message is gone if the call was repeated: an acknowledgement whose answer was lost finds no
     // message the next time.
     if (reply !== 1 && !(reply === 2 && isUnclear && isAcknowledgement)) throw staleDelivery(id)
+    if (change !== 'extend' && change !== 'progress') this.forget(delivery)
   }
 
-  forget(token: string): void {
-    this.#held.delete(token)
+  forget(delivery: string): void {
+    this.#held.delete(delivery)
   }
 
   /**
-   * Handles a notification: Redis says `w` when there may be messages, and `x` with the token of a delivery that it has
+   * Handles a notification: Redis says `w` when there may be messages, and `x` with the name of a delivery that it has
    * revoked.
    */
   #hear(news: string): void {
@@ -128,18 +131,23 @@ export class Consumption implements Holder {
     const count = Math.max(0, Math.min(feed.room - this.#asked, MOST_TAKEN))
     const call = { timeout: Number.POSITIVE_INFINITY, signal: feed.signal }
     this.#asked += count
-    const [next, rules, messages] = listOf(
+    const [next, rules, ...messages] = listOf(
       await this.#programs.run('take', this.#queue, [this.#id, this.#name, count], call),
     )
     this.#asked -= count
     const text = textOf(rules)
     if (text !== '') this.rules = JSON.parse(text)
-    const found = listOf(messages)
-    for (const reply of found) {
-      const message = new RedisMessage(reply, this)
-      this.#held.set(message.token, feed.deliver(message, takenAt))
-    }
+    const found = this.#messagesOf(messages)
+    for (const message of found) this.#held.set(message.delivery, feed.deliver(message, takenAt))
     return { count: found.length, isLast: found.length < count, nextMs: Number(textOf(next)) }
+  }
+
+  #messagesOf(reply: readonly Reply[]): RedisMessage[] {
+    const [token, ids, attempts] = [textOf(reply[0]), textOf(reply[1]).split(' '), listOf(reply[3])]
+    return listOf(reply[2]).map((body, at) => {
+      const taken = { id: ids[at] ?? '', token, attempt: numberOf(attempts[at] ?? 0) + 1, body: body as Buffer }
+      return new RedisMessage(taken, this)
+    })
   }
 }
 

@@ -4,46 +4,52 @@ import { decodeHeaders } from '../../base/headers.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import type { HeldMessage } from '../broker/delivery.ts'
 import type { CallOptions, DeathReason, QueueRules } from '../contract.ts'
-import type { Argument, Reply } from './link.ts'
-import { bytesOf, listOf, numberOf, textOf } from './reply.ts'
+import type { Argument } from './link.ts'
+import { unpackBody } from './packed-body.ts'
 
-/** The changes that a consumer can make to its message; a reason of death turns it into a dead letter. */
-type Change = 'acknowledge' | 'retry' | 'release' | 'extend' | 'progress' | DeathReason
+/** The changes of a message other than its acknowledgement. A reason of death turns it into a dead letter. */
+type Change = 'retry' | 'release' | 'extend' | 'progress' | DeathReason
+
+/** What the program `settle` gets after the id and the token of a message; nothing to acknowledge it. */
+export type Settlement = readonly [] | readonly [change: Change, number: number, text: Argument]
 
 /** The consumer of a message. */
 export interface Holder {
   readonly rules: Pick<QueueRules, 'leaseMs' | 'attemptMs'>
   /** Settles a message. Rejects with `FENCED` if another consumer has the message now. */
-  settle(
-    given: readonly [id: string, token: string, change: Change, ...Argument[]],
-    options: CallOptions,
-  ): Promise<void>
-  /** Forgets a delivery, because its message is settled or its lease is lost. */
-  forget(token: string): void
+  settle(message: RedisMessage, settlement: Settlement, options: CallOptions): Promise<void>
+  /** Forgets a delivery whose lease is lost. */
+  forget(delivery: string): void
+}
+
+/** A message in the answer to the program `take`. */
+interface Taken {
+  readonly id: string
+  readonly token: string
+  readonly attempt: number
+  readonly body: Buffer
 }
 
 export class RedisMessage implements HeldMessage {
   readonly id: string
   readonly token: string
+  /** Names this delivery of the message, as Redis does when it revokes it. */
+  readonly delivery: string
   readonly key: string
   readonly payload: Uint8Array
   readonly headers: Readonly<Record<string, string>>
   readonly attempt: number
   readonly #holder: Holder
 
-  /**
-   * Reads a message.
-   *
-   * @param reply an item of the answer to the program `take`
-   */
-  constructor(reply: Reply, holder: Holder) {
-    const [id, token, attempt, key, headers, payload] = listOf(reply)
-    this.id = textOf(id)
-    this.token = textOf(token)
-    this.attempt = numberOf(attempt)
-    this.key = textOf(key)
-    this.headers = decodeHeaders(bytesOf(headers) ?? new Uint8Array(0))
-    this.payload = bytesOf(payload) ?? new Uint8Array(0)
+  constructor({ id, token, attempt, body }: Taken, holder: Holder) {
+    const { key, headers, payload } = unpackBody(body)
+    this.id = id
+    this.token = token
+    this.delivery = `${id} ${token}`
+    this.attempt = attempt
+    this.key = key
+    this.headers = decodeHeaders(headers)
+    this.payload = payload
     this.#holder = holder
   }
 
@@ -60,7 +66,7 @@ export class RedisMessage implements HeldMessage {
   }
 
   acknowledge(options: CallOptions): Promise<void> {
-    return this.#settle('acknowledge', 0, '', options)
+    return this.#holder.settle(this, [], options)
   }
 
   retry(delay: Millis, error: Uint8Array, options: CallOptions): Promise<void> {
@@ -80,20 +86,19 @@ export class RedisMessage implements HeldMessage {
   }
 
   extend(lease: Millis, options: CallOptions): Promise<void> {
-    return this.#holder.settle([this.id, this.token, 'extend', Math.ceil(lease), ''], options)
+    return this.#settle('extend', lease, '', options)
   }
 
   progress(value: Uint8Array, options: CallOptions): Promise<void> {
-    return this.#holder.settle([this.id, this.token, 'progress', 0, value], options)
+    return this.#settle('progress', 0, value, options)
   }
 
   expired(): void {
-    this.#holder.forget(this.token)
+    this.#holder.forget(this.delivery)
   }
 
-  async #settle(change: Change, delay: Millis, text: Argument, options: CallOptions): Promise<void> {
-    await this.#holder.settle([this.id, this.token, change, Math.ceil(delay), text], options)
-    this.#holder.forget(this.token)
+  #settle(change: Change, time: Millis, text: Argument, options: CallOptions): Promise<void> {
+    return this.#holder.settle(this, [change, Math.ceil(time), text], options)
   }
 }
 

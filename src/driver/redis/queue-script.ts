@@ -8,7 +8,8 @@
  * - `lanes`: the messages of each key in order. A message without a key has a lane of its own, which is not here.
  * - `ready`: the lanes whose first message can be delivered, by priority and turn
  * - `busy`: for each key the message that its later ones wait for
- * - `held`: the messages that consumers have, with token, lane and consumer
+ * - `held`: the messages that consumers have, with token, lane and consumer. Messages that were taken together share a
+ *   token, and those without a key have the lane `m` here.
  * - `late`: the messages that are not due yet
  * - `timers`: what happens at which time: a message is due (`d`), its lease (`l`) or ttl (`t`) ends, a dead letter (`k`)
  *   or a deduplication id (`w`) is forgotten
@@ -142,7 +143,7 @@ local function follow(id)
   if not packed then return end
   call('HDEL', again, id)
   local next = cmsgpack.unpack(packed)
-  remember(next.dedup, add(next, tonumber(next.delay)), next.window)
+  remember(next.dedup, add(next, tonumber(next.delay)), tonumber(next.window))
 end
 
 local function drop(id)
@@ -166,12 +167,12 @@ local function free(id)
   later('ZREM', timers, 'l' .. id)
   later('HDEL', held, id)
   local token, lane = string.match(hold, '^(%d+) (%S+)')
-  return lane, token
+  return lane == 'm' and lane .. id or lane, token
 end
 
 local function revoke(id)
   local lane, token = free(id)
-  if token then call('PUBLISH', bell, 'x' .. token) end
+  if token then call('PUBLISH', bell, 'x' .. id .. ' ' .. token) end
   return lane or bodyOf(id).lane
 end
 
@@ -305,7 +306,7 @@ if dup ~= '' then
   local isLive = id and call('ZSCORE', live, id)
   if id and mode == 'drop' and (isLive or tonumber(till) > now) then return { id, 1 } end
   if isLive and mode == 'requeue' then
-    message.delay, message.window = given[5], window
+    message.delay, message.window = given[5], given[10]
     present[again] = true
     call('HSET', again, id, cmsgpack.pack(message))
     return { id, 1 }
@@ -341,13 +342,13 @@ return isNew == 1 and { id, 0, 1 } or id`,
 return done(answers)`,
 
   /**
-   * Takes messages for a consumer: `consumer, name, count`. Returns the time until the next timer, the rules, and the
-   * messages.
+   * Takes messages for a consumer: `consumer, name, count`. Returns the time until the next timer, the rules, the token,
+   * and of the messages their ids in one text, their bodies and, if any has failed, their earlier attempts.
    */
   take: `
 call('ZREM', timers, '')
 tick()
-local consumer, found = ARGV[2], {}
+local consumer = ARGV[2]
 redis.pcall('HSET', key('consumers'), consumer, whole(now) .. ' ' .. ARGV[3])
 local room = tonumber(ARGV[4])
 if call('HEXISTS', meta, 'paused') == 1 then room = 0 end
@@ -375,23 +376,38 @@ for at = 1, room do
   call('ZREM', ready, lane)
   taken[at] = lane
 end
-for at, lane in ipairs(taken) do ids[at] = firstOf(lane) end
-local holder, expiry = ' ' .. consumer .. ' ' .. whole(now), whole(now + rules.leaseMs)
-for at, packed in ipairs(#ids > 0 and call('HMGET', bodies, unpack(ids)) or {}) do
-  local id, lane, body, token = ids[at], taken[at], cmsgpack.unpack(packed), whole(count('token'))
-  if isKeyed(lane) then later('HSET', busy, lane, id) end
-  later('HSET', held, id, token .. ' ' .. lane .. holder)
-  later('ZADD', timers, expiry, 'l' .. id)
-  found[at] = { id, token, has(notes) and noteOf(id).attempts + 1 or 1, body.key, body.headers, body.payload }
+local token, found, attempts = '', {}, {}
+if #taken > 0 then
+  token = whole(count('token'))
+  local holder, expiry = ' ' .. consumer .. ' ' .. whole(now), whole(now + rules.leaseMs)
+  local keyless, holders, leases = token .. ' m' .. holder, {}, {}
+  for at, lane in ipairs(taken) do
+    local id, hold = firstOf(lane), keyless
+    if isKeyed(lane) then
+      later('HSET', busy, lane, id)
+      hold = token .. ' ' .. lane .. holder
+    end
+    ids[at], holders[2 * at - 1], holders[2 * at], leases[2 * at - 1], leases[2 * at] = id, id, hold, expiry, 'l' .. id
+  end
+  -- Redis keeps a few short items in a list, and searches it for each new one. Once it has seen a long item, it uses an
+  -- index until the key is empty.
+  local long = string.rep('-', 65)
+  call('HSET', held, long, '', unpack(holders))
+  call('ZADD', timers, expiry, long, unpack(leases))
+  call('HDEL', held, long)
+  call('ZREM', timers, long)
+  found = call('HMGET', bodies, unpack(ids))
+  for at = 1, has(notes) and #ids or 0 do attempts[at] = noteOf(ids[at]).attempts end
+  if rules.rate then call('HINCRBY', meta, 'rateCount', #ids) end
 end
-if rules.rate and #found > 0 then call('HINCRBY', meta, 'rateCount', #found) end
 if #found < tonumber(ARGV[4]) then redis.pcall('SET', key('idle'), 1, 'PX', 60000) end
 local next = call('ZRANGE', timers, 0, 0, 'WITHSCORES')[2]
-return done({ next and whole(math.max(0, next - now)) or '-1', stored or '', found })`,
+local wait = next and whole(math.max(0, next - now)) or '-1'
+return done({ wait, stored or '', token, table.concat(ids, ' '), found, attempts })`,
 
   /**
-   * Settles a message: `id, token, action, number, text`. Returns 1, 0 if another consumer has the message now, or 2 if
-   * it is gone.
+   * Settles a message: `id, token`, and unless it is acknowledged `action, number, text`. Returns 1, 0 if another
+   * consumer has the message now, or 2 if it is gone.
    */
   settle: `
 call('ZREM', timers, '')
@@ -399,11 +415,20 @@ ${CALLS}
 local ids = {}
 for at, given in ipairs(calls) do ids[at] = given[1] end
 for at, hold in ipairs(call('HMGET', held, unpack(ids))) do holds[ids[at]] = hold end
+-- The messages without a key that are acknowledged. They are neither ready nor late, and no message waits for them.
+local finished, ended, last = {}, {}, {}
 ${forEachCall(
   `
-local id, action, number, text = given[1], given[3], tonumber(given[4]), given[5]
+local id, action = given[1], given[3]
 local hold = holds[id]
-if not hold or string.match(hold, '^%d+') ~= given[2] then return call('HEXISTS', bodies, id) == 1 and 0 or 2 end
+if hold and hold ~= last.hold then last.hold, last.token, last.lane = hold, string.match(hold, '^(%d+) (%S+)') end
+if not hold or last.token ~= given[2] then return call('HEXISTS', bodies, id) == 1 and 0 or 2 end
+if not action and last.lane == 'm' then
+  local at = #finished + 1
+  holds[id], finished[at], ended[2 * at - 1], ended[2 * at] = false, id, 'l' .. id, 't' .. id
+  return 1
+end
+local number, text = tonumber(given[4]), given[5]
 if action == 'extend' then
   call('ZADD', timers, now + number, 'l' .. id)
   return 1
@@ -415,13 +440,7 @@ if action == 'progress' then
   return 1
 end
 local lane = free(id)
-if action == 'acknowledge' and not isKeyed(lane) then
-  -- A held message is neither ready nor late.
-  drop(id)
-  later('ZREM', live, id)
-  later('ZREM', timers, 't' .. id)
-  follow(id)
-elseif action == 'acknowledge' then
+if not action then
   forget(id, lane)
   follow(id)
 elseif action == 'retry' then fail(id, lane, number, text)
@@ -439,6 +458,12 @@ else
 end
 return 1`,
 )}
+if #finished > 0 then
+  for _, name in ipairs({ held, bodies, notes, levels }) do call('HDEL', name, unpack(finished)) end
+  call('ZREM', live, unpack(finished))
+  call('ZREM', timers, unpack(ended))
+  for at = 1, has(again) and #finished or 0 do follow(finished[at]) end
+end
 tick()
 return done(answers)`,
 

@@ -56,6 +56,8 @@ export interface Entry<Body> {
 interface Waiting<Body, Answer> extends Entry<Body> {
   readonly resolve: (answer: Answer) => void
   readonly reject: (error: unknown) => void
+  /** Stops watching the timeout and the signal of the call. */
+  readonly leave: () => void
   /** Whether the call is in a request that has no answer yet. */
   isSent: boolean
   /** Whether SQS may have executed the call in an earlier request. */
@@ -76,17 +78,13 @@ export class Requests<Body extends object, Answer> {
 
   /** Resolves with the answer of SQS to this entry. */
   add(url: string, entry: Entry<Body>, options: CallOptions): Promise<Answer> {
-    return this.#to(url).add(entry, options)
-  }
-
-  #to(url: string): Batches<Body, Answer> {
     const busy = this.#busy.get(url)
-    if (busy !== undefined) return busy
-    const batches: Batches<Body, Answer> = new Batches(this.#ports, url, () => {
-      if (this.#busy.get(url) === batches) this.#busy.delete(url)
-    })
-    this.#busy.set(url, batches)
-    return batches
+    if (busy !== undefined) return busy.add(entry, options)
+    const batches = new Batches(this.#ports, url, () => this.#busy.delete(url))
+    const answer = batches.add(entry, options)
+    // A call that was refused at once has not made the queue busy.
+    if (!batches.isIdle) this.#busy.set(url, batches)
+    return answer
   }
 }
 
@@ -109,36 +107,33 @@ class Batches<Body extends object, Answer> {
     this.#onIdle = onIdle
   }
 
-  async add({ body, bytes, group }: Entry<Body>, options: CallOptions): Promise<Answer> {
-    if (this.#waiting >= MOST_WAITING) {
-      throw new TroupeError('OVERLOADED', `${this.#waiting} calls wait for SQS already: send more slowly`)
-    }
-    this.#waiting++
-    let leave = (): void => undefined
-    try {
-      return await new Promise<Answer>((resolve, reject) => {
-        const call = {
-          body,
-          bytes,
-          group,
-          resolve,
-          reject,
-          isSent: false,
-          isUnclear: false,
-          isOver: false,
-          last: undefined,
-        }
-        leave = this.#ports.client.watch(options, (reason) =>
-          end(call, call.isSent || call.isUnclear ? unclear(reason) : reasonOf({ reason }, call.last)),
-        )
-        this.#enqueue(call)
-      })
-    } finally {
-      leave()
-      this.#waiting--
-      // A call that was refused at once has not made the queue busy.
-      if (this.#requests === 0 && this.#ready.length === 0) this.#onIdle()
-    }
+  add({ body, bytes, group }: Entry<Body>, options: CallOptions): Promise<Answer> {
+    return new Promise((resolve, reject) => {
+      if (this.#waiting >= MOST_WAITING)
+        throw new TroupeError('OVERLOADED', `${this.#waiting} calls wait for SQS already: send more slowly`)
+      const leave = this.#ports.client.watch(options, (reason) =>
+        this.#end(call, call.isSent || call.isUnclear ? unclear(reason) : reasonOf({ reason }, call.last)),
+      )
+      const call: Waiting<Body, Answer> = {
+        body,
+        bytes,
+        group,
+        resolve,
+        reject,
+        leave,
+        isSent: false,
+        isUnclear: false,
+        isOver: false,
+        last: undefined,
+      }
+      this.#waiting++
+      this.#enqueue(call)
+    })
+  }
+
+  /** Whether no call is under way. */
+  get isIdle(): boolean {
+    return this.#requests === 0 && this.#ready.length === 0
   }
 
   #enqueue(call: Waiting<Body, Answer>): void {
@@ -191,7 +186,7 @@ class Batches<Body extends object, Answer> {
     }
     this.#requests--
     for (const group of new Set(batch.map((call) => call.group))) if (group !== undefined) this.#release(group)
-    if (this.#requests === 0 && this.#ready.length === 0) this.#onIdle()
+    if (this.isIdle) this.#onIdle()
     else this.#schedule()
   }
 
@@ -201,9 +196,12 @@ class Batches<Body extends object, Answer> {
     const isRepeatable = this.#ports.isRepeatable(this.#url)
     for (const call of calls) call.isSent = true
     try {
-      const request = { QueueUrl: this.#url, Entries: calls.map(({ body }, at) => ({ Id: `${at}`, ...body })) }
+      const request = {
+        QueueUrl: this.#url,
+        Entries: calls.map(({ body }, at) => Object.assign({ Id: `${at}` }, body)),
+      }
       const answer = await client.attempt((sqs, options) => send(sqs, request, options), undefined)
-      for (const success of answer.Successful ?? []) end(calls[Number(success.Id)], undefined, success)
+      for (const success of answer.Successful ?? []) this.#end(calls[Number(success.Id)], undefined, success)
       for (const { Id, Code = 'Failed', Message = '', SenderFault } of answer.Failed ?? []) {
         const call = calls[Number(Id)]
         const { error, isPassing } = refusalOf({
@@ -213,16 +211,16 @@ class Batches<Body extends object, Answer> {
         })
         // End a failed call of a group: a later call of the group may have succeeded, and repeating this one would
         // change their order.
-        if (!isPassing || call?.group !== undefined) refuse(call, error)
+        if (!isPassing || call?.group !== undefined) this.#refuse(call, error)
         else if (call !== undefined) Object.assign(call, { isSent: false, last: error })
       }
-      for (const call of calls.filter(({ isSent }) => isSent)) {
+      for (const call of calls.filter(({ isSent, isOver }) => isSent && !isOver)) {
         call.isUnclear = true
-        if (!isRepeatable) end(call, unclear('SQS has left it out'))
+        if (!isRepeatable) this.#end(call, unclear('SQS has left it out'))
       }
     } catch (error) {
       if (!(error instanceof FailedAttempt)) {
-        for (const call of calls) end(call, unclear(error))
+        for (const call of calls) this.#end(call, unclear(error))
         return
       }
       const { refusal } = error
@@ -230,7 +228,7 @@ class Batches<Body extends object, Answer> {
         call.last = refusal.error
         call.isSent = false
         call.isUnclear ||= refusal.isUnclear
-        if (!refusal.isPassing || (call.isUnclear && !isRepeatable)) refuse(call, refusal.error)
+        if (!refusal.isPassing || (call.isUnclear && !isRepeatable)) this.#refuse(call, refusal.error)
       }
     }
   }
@@ -240,18 +238,20 @@ class Batches<Body extends object, Answer> {
     if (next === undefined) this.#groups.delete(group)
     else this.#ready.push(next)
   }
-}
 
-/** Ends a refused call. The refusal does not tell whether an earlier request took effect, unless the message is gone. */
-function refuse<Body, Answer>(call: Waiting<Body, Answer> | undefined, error: TroupeError): void {
-  end(call, call?.isUnclear === true && error.code !== 'FENCED' ? unclear(error) : error)
-}
+  /** Ends a refused call. The refusal does not tell whether an earlier request took effect, unless the message is gone. */
+  #refuse(call: Waiting<Body, Answer> | undefined, error: TroupeError): void {
+    this.#end(call, call?.isUnclear === true && error.code !== 'FENCED' ? unclear(error) : error)
+  }
 
-function end<Body, Answer>(call: Waiting<Body, Answer> | undefined, error: unknown, answer?: Answer): void {
-  if (call === undefined || call.isOver) return
-  call.isOver = true
-  if (answer === undefined) call.reject(error)
-  else call.resolve(answer)
+  #end(call: Waiting<Body, Answer> | undefined, error: unknown, answer?: Answer): void {
+    if (call === undefined || call.isOver) return
+    call.isOver = true
+    call.leave()
+    this.#waiting--
+    if (answer === undefined) call.reject(error)
+    else call.resolve(answer)
+  }
 }
 
 function unclear(cause: unknown): TroupeError {

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { SQS } from '@aws-sdk/client-sqs'
 import { isTroupeError, type TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import { Calls, orAborted } from '../broker/calls.ts'
+import { Calls } from '../broker/calls.ts'
 import type { CallOptions } from '../contract.ts'
 import { missingClient } from '../refused.ts'
 import { type Refusal, refusalOf } from './refusal.ts'
@@ -40,6 +40,8 @@ export type Request<Answer> = (sqs: SQS, options: { readonly abortSignal: AbortS
 /** How long SQS may take for an answer, beyond the time for which it waits for messages. */
 const ANSWER_MS: Millis = 5000
 const CONNECT_MS: Millis = 3000
+/** After this time without a byte, the SDK closes the connection of a request. SQS waits 20 s at most for messages. */
+const SILENCE_MS: Millis = 30_000
 /** The most connections to SQS: each waiting request for messages needs one. */
 const MOST_CONNECTIONS = 1000
 const FIRST_PAUSE_MS: Millis = 50
@@ -116,12 +118,23 @@ export class SqsClient {
     waitMs: Millis = 0,
   ): Promise<Answer> {
     const sqs = await this.#load()
-    const limit = { timeout: waitMs + ANSWER_MS, ...(signal && { signal }) }
+    const timeout = waitMs + ANSWER_MS
+    const end = new AbortController()
+    let leave = (): void => undefined
     try {
-      return await this.#calls.run(limit, (end) => orAborted(request(sqs, { abortSignal: end }), end), 'no answer came')
+      return await new Promise<Answer>((resolve, reject) => {
+        const giveUp = (reason: unknown): void => {
+          reject(reason)
+          end.abort(reason)
+        }
+        leave = this.#calls.watch(signal === undefined ? { timeout } : { timeout, signal }, giveUp, 'no answer came')
+        request(sqs, { abortSignal: end.signal }).then(resolve, reject)
+      })
     } catch (error) {
       if (signal?.aborted === true || isTroupeError(error, 'CLOSED')) throw error
       throw new FailedAttempt(refusalOf(factsOf(error)))
+    } finally {
+      leave()
     }
   }
 
@@ -159,8 +172,10 @@ async function connect({ region, endpoint, credentials }: SqsAccess): Promise<SQ
     ...(endpoint && { endpoint, useQueueUrlAsEndpoint: false }),
     // Let the driver repeat requests itself, because it knows which ones may be repeated.
     maxAttempts: 1,
+    cacheMiddleware: true,
     requestHandler: {
       connectionTimeout: CONNECT_MS,
+      socketTimeout: SILENCE_MS,
       httpAgent: { keepAlive: true, maxSockets: MOST_CONNECTIONS },
       httpsAgent: { keepAlive: true, maxSockets: MOST_CONNECTIONS },
     },

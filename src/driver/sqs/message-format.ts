@@ -38,28 +38,20 @@ export interface Outgoing {
  * @param json set if bodies are written as plain JSON
  */
 export function encodeMessage(message: OutgoingMessage, isFifo: boolean, json: JsonValues | undefined): Outgoing {
-  const { payload, key } = message
-  const base64 = (): string =>
-    BASE64 + Buffer.from(payload.buffer, payload.byteOffset, payload.length).toString('base64')
-  const text = json === undefined ? base64() : escaped(Buffer.from(json.toJson(payload)).toString())
-  const [traces, headers] = divide(message.headers)
-  const group = isFifo ? groupOf(key) : undefined
-  const own: Own = {
-    ...(key !== '' && group !== key && { key }),
-    ...(Object.keys(headers).length > 0 && { headers }),
-  }
-  const texts = Object.keys(own).length === 0 ? traces : { ...traces, [OWN]: escaped(JSON.stringify(own)) }
-  const attributes = Object.entries(texts).map(([name, value]) => [name, { DataType: 'String', StringValue: value }])
-  const body = {
-    MessageBody: text,
-    ...(attributes.length > 0 && { MessageAttributes: Object.fromEntries(attributes) }),
+  const { payload, key, headers } = message
+  const text = json === undefined ? base64Of(payload) : escaped(Buffer.from(json.toJson(payload)).toString())
+  const body: Outgoing['body'] = { MessageBody: text }
+  let bytes = json === undefined ? text.length : Buffer.byteLength(text)
+  if (isFifo) {
+    body.MessageGroupId = groupOf(key)
     // Give each message an id of its own: without it, SQS would drop the second of two equal messages.
-    ...(group !== undefined && { MessageGroupId: group, MessageDeduplicationId: randomUUID() }),
+    body.MessageDeduplicationId = randomUUID()
   }
-  const bytes = Object.entries(texts).reduce(
-    (sum, [name, value]) => sum + name.length + 'String'.length + Buffer.byteLength(value),
-    Buffer.byteLength(text),
-  )
+  for (const [name, value] of attributesOf(body.MessageGroupId === key ? '' : key, headers)) {
+    body.MessageAttributes ??= {}
+    body.MessageAttributes[name] = { DataType: 'String', StringValue: value }
+    bytes += name.length + 'String'.length + Buffer.byteLength(value)
+  }
   if (bytes <= SIZE_LIMIT_BYTES) return { body, bytes }
   throw new TroupeError(
     'TOO_LARGE',
@@ -108,12 +100,19 @@ function groupOf(key: string): string {
   return isAllowed ? key : createHash('sha256').update(key).digest('hex')
 }
 
-/** Divides headers into the trace context and the others. */
-function divide(headers: Headers): readonly [traces: Headers, others: Headers] {
+function base64Of({ buffer, byteOffset, length }: Uint8Array): string {
+  return BASE64 + Buffer.from(buffer, byteOffset, length).toString('base64')
+}
+
+/** Returns an attribute for each header of the trace context, and one for the key and all other headers. */
+function attributesOf(key: string, headers: Headers): readonly (readonly [name: string, value: string])[] {
   const entries = Object.entries(headers)
-  if (entries.length === 0) return [headers, headers]
+  if (key === '' && entries.length === 0) return entries
   const isTrace = ([name, value]: readonly [string, string]): boolean => TRACE.includes(name) && /^[ -~]+$/.test(value)
-  return [Object.fromEntries(entries.filter(isTrace)), Object.fromEntries(entries.filter((entry) => !isTrace(entry)))]
+  const [traces, others] = [entries.filter(isTrace), entries.filter((entry) => !isTrace(entry))]
+  if (key === '' && others.length === 0) return traces
+  const own: Own = { ...(key !== '' && { key }), ...(others.length > 0 && { headers: Object.fromEntries(others) }) }
+  return [...traces, [OWN, escaped(JSON.stringify(own))]]
 }
 
 /** Escapes characters of JSON: the last two that SQS refuses, and those above U+FFFF, which its emulators refuse. */

@@ -40,6 +40,7 @@ const LONGEST_DELAY_MS: Millis = 15 * 60_000
 const RECEIPT: Receipt = { guarantee: 'linearizable', shard: 0, ageMs: 0, durability: 'disk' }
 
 type Body<Entry> = Omit<Entry, 'Id'>
+type Stored = SendMessageBatchResultEntry
 
 export interface SqsQueuesPorts {
   readonly client: SqsClient
@@ -60,7 +61,7 @@ export class SqsQueues implements Queues {
   readonly #receivers = new Map<string, Receiver>()
   /** The number of messages that wait for the address of their queue. */
   #searching = 0
-  readonly #sending: Requests<Body<SendMessageBatchRequestEntry>, SendMessageBatchResultEntry>
+  readonly #sending: Requests<Body<SendMessageBatchRequestEntry>, Stored>
   readonly #removing: Requests<Body<DeleteMessageBatchRequestEntry>, DeleteMessageBatchResultEntry>
   readonly #hiding: Requests<Body<ChangeMessageVisibilityBatchRequestEntry>, ChangeMessageVisibilityBatchResultEntry>
 
@@ -69,8 +70,10 @@ export class SqsQueues implements Queues {
     this.#ports = ports
     this.#sending = new Requests({
       client,
-      isRepeatable: (url) => url.endsWith('.fifo'),
-      send: (sqs, request, options) => sqs.sendMessageBatch(request, options),
+      isRepeatable: isFifo,
+      // The SDK reuses its middleware only for requests without a signal. Only a FIFO queue needs the signal, so that a
+      // request that the driver has given up cannot follow later ones.
+      send: (sqs, request, options) => sqs.sendMessageBatch(request, isFifo(request.QueueUrl) ? options : undefined),
     })
     this.#removing = new Requests({
       client,
@@ -84,22 +87,22 @@ export class SqsQueues implements Queues {
     })
   }
 
-  send(queue: NamedQueue, message: OutgoingMessage, options: CallOptions): Promise<Sent> {
-    return this.#backlog.during(message.payload, async () => {
-      const { book } = this.#ports
-      const end = performance.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
-      // Earlier messages that still wait for the queue's address must not be overtaken.
-      const found = this.#searching === 0 ? book.learn(queue).queue : undefined
-      try {
-        return await (found === undefined
-          ? this.#findAndSend(queue, message, options)
-          : this.#send(found, message, options))
-      } catch (error) {
-        if (!isGone(error)) throw error
-        book.forget(queue.name)
-        return this.#findAndSend(queue, message, { ...options, timeout: Math.max(0, end - performance.now()) })
-      }
-    })
+  async send(queue: NamedQueue, message: OutgoingMessage, options: CallOptions): Promise<Sent> {
+    const { book } = this.#ports
+    const end = performance.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
+    // Earlier messages that still wait for the queue's address must not be overtaken.
+    const found = this.#searching === 0 ? book.learn(queue).queue : undefined
+    this.#backlog.add(message.payload)
+    try {
+      return sentOf(await (found ? this.#send(found, message, options) : this.#findAndSend(queue, message, options)))
+    } catch (error) {
+      if (!isGone(error)) throw error
+      book.forget(queue.name)
+      const left = { ...options, timeout: Math.max(0, end - performance.now()) }
+      return sentOf(await this.#findAndSend(queue, message, left))
+    } finally {
+      this.#backlog.remove(message.payload)
+    }
   }
 
   consume(queue: NamedQueue, options: ConsumeOptions): AsyncIterable<Delivery> {
@@ -116,7 +119,7 @@ export class SqsQueues implements Queues {
     await Promise.all(Array.from(this.#receivers.values(), (receiver) => receiver.end()))
   }
 
-  #findAndSend(queue: NamedQueue, message: OutgoingMessage, options: CallOptions): Promise<Sent> {
+  #findAndSend(queue: NamedQueue, message: OutgoingMessage, options: CallOptions): Promise<Stored> {
     const { client, book } = this.#ports
     return client.run(options, async (signal) => {
       let found: SqsQueue
@@ -130,7 +133,7 @@ export class SqsQueues implements Queues {
     })
   }
 
-  async #send(queue: SqsQueue, message: OutgoingMessage, options: CallOptions): Promise<Sent> {
+  #send(queue: SqsQueue, message: OutgoingMessage, options: CallOptions): Promise<Stored> {
     const { json, sendsJson } = this.#ports
     const seconds = delayOf(queue, message.delay)
     const { body, bytes } = encodeMessage(message, queue.isFifo, sendsJson ? json : undefined)
@@ -139,8 +142,7 @@ export class SqsQueues implements Queues {
       bytes,
       group: body.MessageGroupId,
     }
-    const { MessageId = '' } = await this.#sending.add(queue.url, entry, options)
-    return { id: MessageId, isDuplicate: false, receipt: RECEIPT }
+    return this.#sending.add(queue.url, entry, options)
   }
 
   #receiverOf(name: string): Receiver {
@@ -193,13 +195,21 @@ export class SqsQueues implements Queues {
 
 const MOST_ATTRIBUTES = 10
 
-function delayOf({ isFifo, name }: SqsQueue, delay: OutgoingMessage['delay']): number {
+function isFifo(url: string): boolean {
+  return url.endsWith('.fifo')
+}
+
+function sentOf({ MessageId = '' }: Stored): Sent {
+  return { id: MessageId, isDuplicate: false, receipt: RECEIPT }
+}
+
+function delayOf(queue: SqsQueue, delay: OutgoingMessage['delay']): number {
   const wait = Math.max(0, typeof delay === 'number' ? delay : delay.at - Date.now())
   if (wait === 0) return 0
-  if (isFifo) {
+  if (queue.isFifo) {
     throw new TroupeError(
       'UNSUPPORTED',
-      `SQS cannot delay messages of a queue with \`order: 'key'\`: define '${name}' with \`order: 'none'\`, or send without \`delay\` and \`at\``,
+      `SQS cannot delay messages of a queue with \`order: 'key'\`: define '${queue.name}' with \`order: 'none'\`, or send without \`delay\` and \`at\``,
       { details: { driver: 'sqs', feature: 'queues.delay' } },
     )
   }
