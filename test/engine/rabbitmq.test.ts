@@ -209,6 +209,27 @@ describe.skipIf(!hasRabbitmq)('the rabbitmq driver (these tests are skipped with
     expect(runs).toHaveLength(21)
   })
 
+  test('acknowledgements to RabbitMQ leave out an earlier message whose handler still runs', async () => {
+    const jobs = defineQueue<number>('overtaken', { order: 'none' })
+    const troupe = await connect()
+    const runs: number[] = []
+    const committed = new Set<number>()
+    await troupe.queue(jobs).sendAll([0, 1, 2, 3, 4])
+    const isAgain = (): boolean => runs.filter((value) => value === 2).length > 1
+    troupe.queue(jobs).work(
+      async ({ value }, context) => {
+        runs.push(value)
+        if (value === 2) await until(isAgain)
+        else await context.commit().then(() => committed.add(value))
+      },
+      { concurrency: 10 },
+    )
+    await until(() => committed.size === 4)
+    server.control('close_all_connections', 'test')
+    await until(isAgain)
+    expect(runs.toSorted((a, b) => a - b)).toEqual([0, 1, 2, 2, 3, 4])
+  })
+
   test('a subscription whose connection to RabbitMQ was closed continues after its last record, and misses none', async () => {
     const prices = defineTopic<number>('prices', { partitions: 2 })
     const reading = (await connect()).topic(prices)

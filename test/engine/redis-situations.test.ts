@@ -83,6 +83,26 @@ describe.skipIf(!hasRedis)('situations of Redis (these tests are skipped without
     expect(await Promise.all([map.delete('k'), map.delete('k')])).toMatchObject([{ existed: true }, { existed: false }])
   })
 
+  test('when one of the messages that a worker took together is removed from Redis, only its handler is aborted', async () => {
+    const queue = (await connect((await start()).address)).queue(jobs)
+    const [, removed] = await queue.sendAll([0, 1, 2])
+    const signals: AbortSignal[] = []
+    const isAborted = (): boolean[] => signals.map(({ aborted }) => aborted)
+    const worker = queue.work(
+      async (_, { signal }) => {
+        signals.push(signal)
+        await until(() => isAborted().includes(true))
+      },
+      { concurrency: 3 },
+    )
+    await until(() => signals.length === 3)
+    await queue.remove(removed?.id ?? '')
+    await until(() => isAborted().includes(true))
+    expect(isAborted()).toEqual([false, true, false])
+    await worker.drain()
+    expect(await queue.stats()).toMatchObject({ waiting: 0, leased: 0, dead: 0 })
+  })
+
   test('a program that replaces the options of a queue or topic in Redis prints a warning', async () => {
     const server = await start()
     const [one, two] = [await connect(server.address), await connect(server.address)]

@@ -9,6 +9,7 @@ import { TurnoverMap } from '../../base/turnover.ts'
 import type { MessageFeed } from '../broker/consumers.ts'
 import type { ConsumeOptions, QueueRules } from '../contract.ts'
 import { staleDelivery } from '../refused.ts'
+import { Acknowledgements } from './acknowledgements.ts'
 import type { Envelopes } from './envelope.ts'
 import { type Origin, RabbitmqMessage } from './held-message.ts'
 import type { Link, Session } from './link.ts'
@@ -67,9 +68,9 @@ class ConsumerChannel implements Origin {
   readonly queue: string
   readonly rules: QueueRules
   readonly post: Post<Destination>
-  readonly #session: Session
   readonly #channel: Channel
-  /** The functions that revoke the messages which are not settled, by their delivery tags. */
+  readonly #acknowledgements: Acknowledgements
+  /** The functions that revoke the messages which are not settled, in the order of their delivery tags. */
   readonly #held = new TurnoverMap<number, (reason: Error) => void>()
   #received = 0
   #isOver = false
@@ -78,8 +79,12 @@ class ConsumerChannel implements Origin {
   #leave = (): void => {}
 
   constructor(session: Session, channel: Channel, { queue, rules, post }: Pick<Origin, 'queue' | 'rules' | 'post'>) {
-    this.#session = session
     this.#channel = channel
+    this.#acknowledgements = new Acknowledgements({
+      channel,
+      oldestHeld: () => this.#held[Symbol.iterator]().next().value?.[0] ?? Number.POSITIVE_INFINITY,
+      gather: () => session.gather(),
+    })
     this.queue = queue
     this.rules = rules
     this.post = post
@@ -105,6 +110,8 @@ class ConsumerChannel implements Origin {
       return end
     } finally {
       this.#isOver = true
+      // Acknowledge first: after the revocation, one frame would acknowledge the revoked messages too.
+      this.#acknowledgements.flush()
       this.#revoke()
       void channel.close()
     }
@@ -112,9 +119,7 @@ class ConsumerChannel implements Origin {
 
   async done(deliveryTag: number): Promise<void> {
     this.#take(deliveryTag)
-    const sent = this.#session.gather()
-    this.#channel.basicAck({ deliveryTag })
-    await sent
+    await this.#acknowledgements.add(deliveryTag)
   }
 
   /**

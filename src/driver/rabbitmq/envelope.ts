@@ -75,19 +75,26 @@ export class Envelopes {
 
   pack({ key, payload, headers: more }: Content, { exchange, routingKey }: Address): Letter {
     const messageId = this.#nextId()
-    const headers = key === '' ? more : { ...more, [KEY]: key }
-    for (const name of Object.keys(more)) checkHeaderName(name)
+    const names = Object.keys(more)
+    for (const name of names) checkHeaderName(name)
     const { buffer, byteOffset, length } = this.#isJson ? this.#json.toJson(payload) : payload
     const contentType = this.#isJson ? JSON_TYPE : OWN_TYPE
     // Name each field here: an object that is built by spreading makes every later access slow on Node 20.
-    return {
-      envelope: { exchange, routingKey, messageId, contentType, headers, durable: true, mandatory: true },
-      body: Buffer.from(buffer, byteOffset, length),
+    const envelope: Letter['envelope'] = {
+      exchange,
+      routingKey,
+      messageId,
+      contentType,
+      durable: true,
+      mandatory: true,
     }
+    if (key !== '') envelope.headers = { ...more, [KEY]: key }
+    else if (names.length > 0) envelope.headers = more
+    return { envelope, body: Buffer.from(buffer, byteOffset, length) }
   }
 
   unpack(message: AsyncMessage): ReceivedContent {
-    const { messageId, timestamp = 0, headers = {} } = message
+    const { messageId, headers = {} } = message
     const body = bodyOf(message)
     return {
       id: messageId ?? createHash('sha1').update(body).digest('hex'),
@@ -95,7 +102,7 @@ export class Envelopes {
       payload: this.#payloadOf(message, body),
       headers: ownHeaders(headers),
       attempt: Number(headers[ATTEMPT] ?? 1),
-      sentAt: timeOf(messageId) ?? (timestamp * 1000 || Date.now()),
+      sentAt: timeOf(messageId) ?? ((message.timestamp ?? 0) * 1000 || Date.now()),
     }
   }
 

@@ -101,6 +101,20 @@ describe('the consumers that all drivers of brokers share', () => {
     await consumer.return?.()
   })
 
+  test('each lease of a consumer ends at its own time, also after it was extended or shortened', async () => {
+    const run = async (feed: MessageFeed): Promise<void> => {
+      for (const [id, lease] of Object.entries({ longer: 20, shorter: 3_600_000 })) feed.deliver(new Message(id, lease))
+      await never
+    }
+    const consumer = consumers.consume({ ...options, credit: 2 }, run)[Symbol.asyncIterator]()
+    const [longer, shorter] = [await first(consumer), await first(consumer)]
+    await longer.extend(3_600_000, {})
+    await shorter.extend(40, {})
+    await new Promise((resolve) => shorter.onLost(resolve))
+    expect(longer.lost.aborted).toBe(false)
+    await consumer.return?.()
+  })
+
   test('closing the driver of a message broker gives all messages back first, and then ends each consumer with CLOSED', async () => {
     const closing = new Consumers()
     const message = new Message('a')
