@@ -14,6 +14,7 @@ import { compareVersions } from './compare.mjs'
 import { Conversation } from './conversation.mjs'
 import { cpuSeconds, idle } from './cpu.mjs'
 import { benchEntities } from './entities.mjs'
+import { printIdle } from './idle.mjs'
 import { printKeys } from './keys.mjs'
 import { line } from './line.mjs'
 import { benchOutage } from './outage.mjs'
@@ -56,6 +57,8 @@ const USAGE = `npm run bench -- [options]
                        nodes have a memory limit of 1,000 MB, or TROUPE_MEMORY_MB
   --outage             kill the node that leads a key, and print for how long writes of this key wait in a strong, an
                        eventually consistent and a Paxos map; default 5 rounds
+  --idle 1000          start three nodes with so many groups, wait two minutes, and print which part of a core each node
+                       uses for --seconds; default 60
   --waiting 1000000    fill a queue of three nodes with so many messages, and print the memory of each node
 
 Each system runs as three processes, stores values of 256 bytes, and is used in its fastest usual way. For a consumer,
@@ -94,7 +97,7 @@ const ARGUMENTS = {
   json: { type: 'boolean', default: false },
   inflight: { type: 'string' },
   workload: { type: 'string' },
-  seconds: { type: 'string', default: '5' },
+  seconds: { type: 'string' },
   peers: { type: 'boolean', default: false },
   system: { type: 'string' },
   against: { type: 'string' },
@@ -111,6 +114,7 @@ const ARGUMENTS = {
   engines: { type: 'string' },
   keys: { type: 'string', default: '0' },
   waiting: { type: 'string', default: '0' },
+  idle: { type: 'string', default: '0' },
   help: { type: 'boolean', short: 'h', default: false },
 }
 
@@ -122,6 +126,7 @@ try {
   else if (options.entities) await benchEntities(site, CLIENT, options)
   else if (options.tracing) await benchTracing(options)
   else if (options.keys > 0) await printKeys(site, options)
+  else if (options.idle > 0) await printIdle(site, options)
   else if (options.outage) await benchOutage(options)
   else if (options.waiting > 0) await printWaiting(site, options.waiting, options.json)
   else if (options.against !== undefined) await compareVersions(await startAll(TURN_CLIENT), options)
@@ -161,7 +166,8 @@ function readOptions() {
       console.log(USAGE)
       process.exit(0)
     }
-    if (values.engines !== undefined) benchEngines(values.engines, values.seconds, values.rounds)
+    const seconds = Number(values.seconds ?? (values.idle === '0' ? 5 : 60))
+    if (values.engines !== undefined) benchEngines(values.engines, `${seconds}`, values.rounds)
     const usual = values.embedded ? EMBEDDED : { systems: ['troupe'], workloads: WORKLOADS, inflight: '1,64,256' }
     if (values.peers) usual.systems = SYSTEMS
     if (values.against !== undefined) {
@@ -173,11 +179,11 @@ function readOptions() {
     const systems = values.system?.split(',') ?? usual.systems
     const workloads = values.workload?.split(',') ?? usual.workloads
     const inflights = (values.inflight ?? usual.inflight).split(',').map(Number)
-    const [seconds, waiting, keys] = [Number(values.seconds), Number(values.waiting), Number(values.keys)]
+    const [waiting, keys, groups] = [Number(values.waiting), Number(values.keys), Number(values.idle)]
     const rounds = Number(values.rounds ?? usualRounds(values))
     refuse(workloads, [...WORKLOADS, EVENTUAL, ...EMBEDDED.workloads], 'workload')
     refuse(systems, [...SYSTEMS, ...EMBEDDED.systems, 'before'], 'system')
-    const wrong = [...inflights, seconds, rounds, waiting + 1, keys + 1].filter((number) => !(number > 0))
+    const wrong = [...inflights, seconds, rounds, waiting + 1, keys + 1, groups + 1].filter((number) => !(number > 0))
     refuse(wrong.map(String), [], 'number')
     const profile = values.profile === undefined ? undefined : resolve(values.profile)
     if (profile !== undefined) mkdirSync(profile, { recursive: true })
@@ -196,6 +202,7 @@ function readOptions() {
       rounds,
       waiting,
       keys,
+      idle: groups,
       profile,
     }
   } catch (error) {

@@ -317,9 +317,10 @@ class WriteAheadLog implements LogDevice {
   }
 
   groupsToCompact(): readonly GroupId[] {
+    if (this.#segments.bytes <= this.#limitBytes) return []
     const groups = [...this.#content.groups.values()]
     const needed = groups.reduce((bytes, { table }) => bytes + table.bytes, 0)
-    if (this.#segments.bytes <= Math.max(this.#limitBytes, 2 * needed)) return []
+    if (this.#segments.bytes <= 2 * needed) return []
     const oldest = this.#segments.oldest.number
     return groups
       .filter(({ table }) => table.has(table.first) && table.segment(table.first) === oldest)
