@@ -200,6 +200,7 @@ export type { PlaceOptions, TenantPlacement } from './runtime/tenants.ts'
 export type { DrainOptions, MetricsOptions, MetricsText, TraceOptions, Troupe } from './runtime/troupe.ts'
 export type {
   Carried,
+  Consuming,
   FacetNeeds,
   FeatureOptions,
   LackedOptions,

@@ -37,6 +37,11 @@ const FEATURES: Readonly<Record<Feature, readonly [ability: string, remedy: stri
   ],
   'queues.perKey': ['limit or weigh single keys', 'define the queue without `perKey`'],
   'queues.large': ['carry messages above 1 MiB', 'send a smaller message that names the data'],
+  'queues.effects': [
+    'commit the changes of a handler together with its message',
+    'send and write through `troupe` instead of the context',
+  ],
+  'queues.progress': ['store the progress of a message', 'leave out `progress`'],
   'topics.offsets': [
     'tell the offset of a published record, or how far a reader is behind',
     'use the offsets of the records that you read',

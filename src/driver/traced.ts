@@ -35,7 +35,7 @@ export function tracedDriver(driver: CompleteDriver, tracer: Tracer): CompleteDr
 /** Avoids spreading: on Node 20 that gives a new shape each time, which slows the driver's code for all other calls. */
 function withSpan<Options extends CallOptions>(options: Options, trace: Span): Options {
   const traced: TracedOptions = { trace }
-  return Object.assign(traced, options)
+  return Object.assign({}, options, traced)
 }
 
 function tracedMaps(maps: Maps, tracer: Tracer): Partial<Maps> {

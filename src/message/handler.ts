@@ -9,7 +9,7 @@ import type { PublishOptions, TopicDefinition } from './topic.ts'
  * The function that handles a message. When it returns or its promise resolves, the message is done. If it throws, the
  * attempt has failed.
  */
-export type Handler<Value> = (message: QueueMessage<Value>, context: HandlerContext) => unknown
+export type Handler<Value, Context = HandlerContext> = (message: QueueMessage<Value>, context: Context) => unknown
 
 /**
  * The handler's access to its message. You may destructure it: `({ value }, { emit, signal }) => …`. Messages, changes
@@ -80,10 +80,13 @@ export interface HandlerContext {
  * The function that handles a batch. When it returns, all messages are done except those that it passed to `fail`. If
  * it throws, the attempt has failed for all of them.
  */
-export type BatchHandler<Value> = (messages: readonly QueueMessage<Value>[], context: BatchContext<Value>) => unknown
+export type BatchHandler<Value, Context = HandlerContext> = (
+  messages: readonly QueueMessage<Value>[],
+  context: BatchContext<Value, Context>,
+) => unknown
 
 /** The handler's access to its batch. Each message is acknowledged or fails by itself. */
-export interface BatchContext<Value> {
+export interface BatchContext<Value, Context = HandlerContext> {
   /**
    * Aborts when the lease of any message is lost, when the call takes longer than the `attemptTimeout`, and when the
    * worker or the Troupe closes before the handler has finished.
@@ -92,7 +95,7 @@ export interface BatchContext<Value> {
   /** Marks the attempt for this message as failed. The queue's retry policy decides when the next one follows. */
   fail(this: void, message: QueueMessage<Value>, error: unknown): void
   /** Returns the context of a single message, to emit messages or change maps together with its acknowledgement. */
-  of(this: void, message: QueueMessage<Value>): HandlerContext
+  of(this: void, message: QueueMessage<Value>): Context
 }
 
 /** Options of `queue.workBatches`. */

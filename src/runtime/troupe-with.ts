@@ -2,12 +2,20 @@
 
 import type { MapDefinition, TroupeMap } from '../data/map.ts'
 import type { FacetDriver, FacetName, Feature } from '../driver/contract.ts'
+import type {
+  BatchHandler,
+  BatchWorkOptions,
+  Handler,
+  HandlerContext,
+  Worker,
+  WorkOptions,
+} from '../message/handler.ts'
 import type { QueueDefinition } from '../message/queue.ts'
 import type { TopicDefinition, TroupeTopic } from '../message/topic.ts'
-import type { TroupeQueue } from '../message/troupe-queue.ts'
+import type { ReceivedMessage, ReceiveOptions, TroupeQueue } from '../message/troupe-queue.ts'
 import type { Troupe } from './troupe.ts'
 
-/** The facets that methods need: of `Troupe`, of its maps, of its queues and of its topics. */
+/** The facets and features that methods need: of `Troupe`, of its maps, queues and topics, and of handlers. */
 export interface FacetNeeds {
   readonly troupe: {
     readonly map: 'maps'
@@ -76,6 +84,16 @@ export interface FacetNeeds {
     readonly deadLetters: 'messages'
     readonly redrive: 'messages'
   }
+  readonly handler: {
+    readonly emit: 'queues.effects'
+    readonly set: 'queues.effects' | 'maps'
+    readonly delete: 'queues.effects' | 'maps'
+    readonly publish: 'queues.effects' | 'topics'
+    readonly result: 'flows'
+    readonly children: 'flows'
+    readonly childOutcomes: 'flows'
+    readonly progress: 'queues.progress'
+  }
   readonly topic: {
     readonly peek: 'topicAdmin'
     readonly table: 'topicAdmin'
@@ -91,6 +109,16 @@ export type Carried<Whole, Needs, Has> = Omit<
   Whole,
   { [Method in keyof Needs]: [Needs[Method]] extends [Has] ? never : Method }[keyof Needs]
 >
+
+/** The methods of a queue that give messages to your code. It can use only the facets and features in `Has`. */
+export interface Consuming<Value, Has, Context = Carried<HandlerContext, FacetNeeds['handler'], Has>> {
+  /** See {@link TroupeQueue.work}. */
+  work(handler: Handler<Value, Context>, options?: WorkOptions<Value>): Worker
+  /** See {@link TroupeQueue.workBatches}. */
+  workBatches(handler: BatchHandler<Value, Context>, options: BatchWorkOptions<Value>): Worker
+  /** See {@link TroupeQueue.receive}. */
+  receive(options?: ReceiveOptions): AsyncIterable<Carried<ReceivedMessage<Value>, FacetNeeds['handler'], Has>>
+}
 
 /** The option with which a call uses a feature. */
 export interface FeatureOptions {
@@ -146,7 +174,11 @@ export type TroupeWith<
         queue<Value, Input>(
           definition: QueueDefinition<Value, Input>,
         ): Carried<
-          WithoutOptions<TroupeQueue<Value, Input>, 'send' | 'sendAll', LackedOptions<'queues', Lacks>>,
+          Omit<
+            WithoutOptions<TroupeQueue<Value, Input>, 'send' | 'sendAll', LackedOptions<'queues', Lacks>>,
+            keyof Consuming<Value, Has>
+          > &
+            Consuming<Value, Has | Exclude<Feature, Lacks>>,
           FacetNeeds['queue'],
           Has
         >

@@ -3,15 +3,23 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, expect, test } from 'vitest'
 import { conformance, type FacetCase } from '../../src/driver/conformance/suite.ts'
-import type { FacetDriver } from '../../src/driver/contract.ts'
+import type { FacetDriver, Feature } from '../../src/driver/contract.ts'
 import { endAll, root } from '../process/os-process.ts'
 import { ENGINES, type Engine } from './engines.ts'
 
 /** Cases that run at once. Most of them wait. */
 const CONCURRENCY = 4
 
-/** `undefined`: the engine keeps the promise. Otherwise the facet or feature that it lacks. */
-type Results = ReadonlyMap<string, string | undefined>
+/** The cell of each promise: `kept`, `emulated`, or the facet or feature that the engine lacks. */
+type Results = ReadonlyMap<string, string>
+
+/** Returns the driver without what it emulates, so that a case names the emulation that it needs. */
+function withoutEmulations(driver: FacetDriver): FacetDriver {
+  const names = (driver.emulates ?? []).map(({ name }) => name)
+  const features = names.filter((name): name is Feature => name.includes('.'))
+  const facets = names.filter((name) => !name.includes('.')).map((name) => [name, undefined])
+  return { ...driver, ...Object.fromEntries(facets), lacks: [...(driver.lacks ?? []), ...features] }
+}
 
 async function tryAll(engine: Engine, broken: string[]): Promise<Results> {
   const server = await engine.start()
@@ -20,14 +28,20 @@ async function tryAll(engine: Engine, broken: string[]): Promise<Results> {
   const patiently = (duration: number): Promise<void> => sleep(duration === 300 ? patienceMs : duration)
   const driver = await connect()
   await driver.connect?.({})
-  const results = new Map<string, string | undefined>()
+  const results = new Map<string, string>()
   const left = [...conformance.entries()]
   const work = async (): Promise<void> => {
     for (let next = left.shift(); next !== undefined; next = left.shift()) {
       const [at, { name, run }] = next
       // Try a case twice, because a call can exceed its timeout on a busy machine.
-      const attempt = async (time: string): Promise<string | undefined> =>
-        run({ driver, name: `case-${at}-${time}`, connect, sleep: patiently })
+      const attempt = async (time: string): Promise<string> => {
+        const context = { name: `case-${at}-${time}`, connect, sleep: patiently }
+        let missing = await run({ ...context, driver: withoutEmulations(driver) })
+        const isEmulated = driver.emulates?.some((emulation) => emulation.name === missing) === true
+        if (isEmulated) missing = await run({ ...context, driver, name: `${context.name}-emulated` })
+        if (missing !== undefined) return `no \`${missing}\``
+        return isEmulated ? 'emulated' : 'kept'
+      }
       try {
         results.set(name, await attempt('first').catch(() => attempt('second')))
       } catch (error) {
@@ -60,23 +74,23 @@ test('for each guarantee of the driver contract, each driver either gives it or 
 function page(columns: readonly (readonly [Engine, Results])[]): string {
   const heads = columns.map(([{ version, page: link }]) => `[${version}](../guide/${link})`)
   const row = ({ name }: FacetCase): string => {
-    const cells = columns.map(([, results]) => {
-      const lacked = results.get(name)
-      return lacked === undefined ? 'kept' : `no \`${lacked}\``
-    })
+    const cells = columns.map(([, results]) => results.get(name))
     return `| ${[name.replaceAll('|', '\\|'), ...cells].join(' | ')} |`
   }
-  const kept = columns.map(([, results]) => `${[...results.values()].filter((lacked) => lacked === undefined).length}`)
+  const counts = (cell: string): string =>
+    columns.map(([, results]) => [...results.values()].filter((each) => each === cell).length).join(' | ')
   return [
     '# Promises of each engine',
     '',
     "Troupe's own engine and the memory driver keep all promises of the driver contract. This table says what the",
     'drivers for other engines keep. Where a cell says *no*, calls that need this facet or feature do not compile, or are',
-    'refused with `UNSUPPORTED`. `npm run engines -- --table` runs each line on real engines and writes this page.',
+    'refused with `UNSUPPORTED`. *Emulated* promises hold too, [at a cost](../guide/engines.md#emulations).',
+    `\`npm run engines -- --table\` ran each line on real engines on ${new Date().toISOString().slice(0, 10)}, and wrote this page.`,
     '',
     `| promise | ${heads.join(' | ')} |`,
     `| --- |${' --- |'.repeat(columns.length)}`,
-    `| number of promises kept, of ${conformance.length} | ${kept.join(' | ')} |`,
+    `| number of promises kept, of ${conformance.length} | ${counts('kept')} |`,
+    `| number of promises emulated | ${counts('emulated')} |`,
     ...conformance.map(row),
     '',
   ].join('\n')

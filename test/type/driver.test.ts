@@ -3,8 +3,10 @@ import { defineMap } from '../../src/data/map.ts'
 import type { Driver, FacetDriver, Facets } from '../../src/driver/contract.ts'
 import { etcd } from '../../src/driver/etcd/etcd.ts'
 import { kafka } from '../../src/driver/kafka/kafka.ts'
+import { nats } from '../../src/driver/nats/nats.ts'
 import { postgres } from '../../src/driver/postgres/postgres.ts'
 import { rabbitmq } from '../../src/driver/rabbitmq/rabbitmq.ts'
+import { redis } from '../../src/driver/redis/redis.ts'
 import { sqs } from '../../src/driver/sqs/sqs.ts'
 import { defineQueue } from '../../src/message/queue.ts'
 import { defineTopic } from '../../src/message/topic.ts'
@@ -174,7 +176,39 @@ async function onPostgres(openWith: Open): Promise<unknown> {
   ]
 }
 
+/** Only compiled, never called. These are the calls of the example for orders. */
+async function inHandlers(openWith: Open): Promise<unknown> {
+  const [orders, totals] = [defineQueue<number>('orders'), defineMap<number>('totals')]
+  const onPostgres = (await openWith({ driver: postgres('postgres://127.0.0.1/shop') })).queue(orders)
+  const onRedis = (await openWith({ driver: redis('redis://127.0.0.1') })).queue(orders)
+  const onNats = (await openWith({ driver: nats('nats://127.0.0.1') })).queue(orders)
+  for await (const message of onNats.receive()) {
+    await message.acknowledge()
+    // @ts-expect-error NATS does not store the progress of a message
+    await message.progress(1)
+  }
+  return [
+    onPostgres.work(({ value }, context) => [context.set(totals, 'ann', value), context.emit(orders, value)]),
+    // @ts-expect-error PostgreSQL has no topics
+    onPostgres.work((_, context) => context.publish),
+    onRedis.work(({ value }, context) => [context.attempt, context.progress(value), context.commit()]),
+    // @ts-expect-error Redis cannot commit a write together with a message
+    onRedis.work(({ value }, context) => context.set(totals, 'ann', value)),
+    // @ts-expect-error Redis cannot commit another message together with a message
+    onRedis.work(({ value }, context) => context.emit(orders, value)),
+    // @ts-expect-error Redis has no flows
+    onRedis.work((_, context) => context.result(1)),
+    onNats.workBatches((messages, batch) => messages.map((each) => batch.of(each).extend(1000)), { size: 2 }),
+    // @ts-expect-error NATS cannot commit another message together with a message
+    onNats.workBatches((messages, batch) => messages.map((each) => batch.of(each).emit), { size: 2 }),
+  ]
+}
+
 describe('the type of a Troupe', () => {
+  test('the context of a handler has only the methods that the engine supports', () => {
+    expectTypeOf(inHandlers).toBeFunction()
+  })
+
   test('on each broker, a Troupe has only the calls and options that the broker supports', () => {
     expectTypeOf(onBrokers).toBeFunction()
   })

@@ -117,6 +117,8 @@ export class Groups {
   readonly #emptied = new Map<GroupId, RecoveredGroup>()
   #shardMap: ShardMap | undefined
   #shards: ReadonlyMap<GroupId, readonly number[]> = new Map()
+  /** Whether all replicas were loaded at the last look, and no review has taken one since. */
+  #wereLoaded = false
   #level: Level
   #hasLeft = false
 
@@ -162,6 +164,7 @@ export class Groups {
   takeReviewed(): readonly Group[] {
     const reviewed = [...this.#all.values()].filter(({ needsReview }) => needsReview)
     for (const group of reviewed) group.needsReview = false
+    this.#wereLoaded &&= reviewed.length === 0
     return reviewed
   }
 
@@ -210,8 +213,12 @@ export class Groups {
 
   /** Which part of their logs the replicas have executed since this node started, from 0 to 1. */
   get loaded(): number {
-    const loading = [...this.#all.values()].filter(({ isLoaded }) => !isLoaded)
-    if (loading.length === 0) return 1
+    // Idle replicas stay loaded, and `needsReview` is much faster to read.
+    const loading = [...this.#all.values()].filter(
+      (group) => (group.needsReview || !this.#wereLoaded) && !group.isLoaded,
+    )
+    this.#wereLoaded = loading.length === 0
+    if (this.#wereLoaded) return 1
     const sum = (of: (group: Group) => number): number => loading.reduce((total, group) => total + of(group), 0)
     return sum(({ applied }) => applied.index) / (1 + sum(({ core }) => core.last.index))
   }

@@ -59,7 +59,6 @@ export class ClusterNode {
   #isStopped = false
   /** Whether this node has ever had all data that it should have. Replicas that it gets later do not change this. */
   #hasArrived = false
-  #isLoaded = false
   #mended = 0
 
   constructor(ports: NodePorts, settings: NodeSettings) {
@@ -444,12 +443,10 @@ export class ClusterNode {
   }
 
   /** Reviews which node should lead each group. Returns true if this must be done again soon. */
-  #reviewLeaders(reviewed?: readonly Group[]): boolean {
+  #reviewLeaders(reviewed?: Iterable<Group>): boolean {
     const isDiskWell = !this.#host.hasStalled(this.settings.timing.electionTimeoutMs)
     this.#hasArrived ||= this.#groups.shardMap !== undefined && !this.#groups.hasNew
-    // Idle groups stay loaded, so an idle node need not look at each of them.
-    if (!this.#isLoaded || reviewed?.length !== 0) this.#isLoaded = this.loaded === 1
-    this.#readiness.review(isDiskWell && this.#isLoaded && this.#hasArrived, () => this.#groups.wereCurrent)
+    this.#readiness.review(isDiskWell && this.loaded === 1 && this.#hasArrived, () => this.#groups.wereCurrent)
     return this.#leaders.review(this.#ports.clock.now(), isDiskWell, reviewed)
   }
 

@@ -84,6 +84,7 @@ export class Calls {
   close(): void {
     this.#closing.abort(closed())
     for (const call of this.#watched) this.#giveUp(call, this.closing.reason)
+    this.#watched.stop()
   }
 
   #giveUp(call: Watched, reason: unknown): void {

@@ -169,6 +169,7 @@ class BrokerConsumer implements AsyncIterator<Delivery, undefined>, MessageFeed,
   #finish(): void {
     this.#options.signal?.removeEventListener('abort', this.#aborted)
     this.#returned = Promise.all(Array.from(this.#held, giveBack))
+    this.#held.stop()
     this.#ending.abort(
       new TroupeError('LEASE_LOST', 'the consumer has ended, and its messages go to other workers: stop handling them'),
     )

@@ -11,4 +11,6 @@ export const BROKER_LACKS: readonly BrokerLack[] = [
   'queues.concurrency',
   'queues.perKey',
   'queues.large',
+  'queues.effects',
+  'queues.progress',
 ]

@@ -61,6 +61,12 @@ export class PendingCalls<Call extends PendingCall> {
     return this.#calls[Symbol.iterator]()
   }
 
+  /** Cancels the timer, which would keep the owner in memory. The next `add` sets it again. */
+  stop(): void {
+    clearTimeout(this.#timer)
+    this.#timerAt = Number.POSITIVE_INFINITY
+  }
+
   #wakeAt(at: Millis): void {
     if (at >= this.#timerAt) return
     clearTimeout(this.#timer)

@@ -199,6 +199,12 @@ export const OPERATOR_CASES: readonly Case[] = queueCases({
     checkEqual(await scene.driver.messages.remove(scene.name, id, {}), false, 'removed again')
     checkEqual(await scene.drain(600), [], 'messages')
   },
+  async 'other messages are delivered after the only message of a key was removed'(scene) {
+    const id = await scene.send('a', { key: 'ann' })
+    await scene.driver.messages.remove(scene.name, id, {})
+    await scene.send('b', { key: 'bob' })
+    checkEqual(await scene.drain(), ['b'], 'messages')
+  },
   async '`purge` removes messages, returns their number, and revokes their deliveries'(scene) {
     scene.needs?.('queues.revoke')
     for (const text of ['1', '2']) await scene.send(text)

@@ -13,7 +13,9 @@ export interface CompleteDriver extends Facets, CompleteConnection {}
  * All members of `Connection`, also those that a driver may omit. Only `spans` and `measures` stay optional, because
  * without them there is nothing to report, and the flag `borrowsValues`.
  */
-type CompleteConnection = Required<Omit<Connection, 'connect' | 'lacks' | 'borrowsValues' | 'spans' | 'measures'>> &
+type CompleteConnection = Required<
+  Omit<Connection, 'connect' | 'lacks' | 'emulates' | 'borrowsValues' | 'spans' | 'measures'>
+> &
   Pick<Connection, 'borrowsValues' | 'spans' | 'measures'>
 
 interface FacetPlace<Name extends FacetName> {

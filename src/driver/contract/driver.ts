@@ -42,6 +42,14 @@ export interface Facets {
 /** The name of a facet. */
 export type FacetName = keyof Facets
 
+/** A facet or feature that an engine does not have, and that its driver provides nevertheless. */
+export interface Emulation {
+  /** The facet or feature. */
+  readonly name: FacetName | Feature
+  /** How the driver provides it, and what that costs, as one or two sentences. */
+  readonly cost: string
+}
+
 /** The members that every driver has. */
 export interface Connection {
   /** The name of the engine, for error messages. */
@@ -51,6 +59,8 @@ export interface Connection {
    * the driver. If the type of this member names the features, such calls of a Troupe do not compile.
    */
   readonly lacks?: readonly Feature[]
+  /** The facets and features that the driver builds from others of its engine, each with its cost. `open` logs them. */
+  readonly emulates?: readonly Emulation[]
   /**
    * Set this if the driver keeps no value or payload after its call has settled. Troupe then passes them as parts of
    * larger buffers, which is faster. Default: each has a buffer of its own.

@@ -12,6 +12,8 @@ export type BrokerLack =
   | 'queues.concurrency'
   | 'queues.perKey'
   | 'queues.large'
+  | 'queues.effects'
+  | 'queues.progress'
 
 /** A part of a facet that an engine may lack. Using it is then refused with `UNSUPPORTED`. */
 export type Feature =

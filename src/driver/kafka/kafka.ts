@@ -5,7 +5,7 @@ import { badArgument, checkChoice, checkInteger, refuseUnknownOptions } from '..
 import type { Millis } from '../../base/time.ts'
 import { listAddresses } from '../addresses.ts'
 import { BROKER_LACKS } from '../broker/lacks.ts'
-import type { BrokerLack, Connection, FacetDriver, Facets } from '../contract.ts'
+import type { BrokerLack, Connection, Emulation, FacetDriver, Facets } from '../contract.ts'
 import { TopicCatalog } from './catalog.ts'
 import { KafkaCluster } from './cluster.ts'
 import { checkBrokers } from './durability.ts'
@@ -77,6 +77,11 @@ export interface KafkaQueueDriver extends Connection, Pick<Facets, 'topics' | 't
 const TOPICS_LACK: KafkaDriver['lacks'] = ['topics.fence', 'topics.count']
 const QUEUES_LACK: KafkaQueueDriver['lacks'] = [...BROKER_LACKS, 'queues.delay']
 
+const QUEUES: Emulation = {
+  name: 'queues',
+  cost: 'A queue is a consumer group, so at most as many workers get messages as it has partitions.',
+}
+
 const OPTIONS: ReadonlySet<string> = new Set<keyof KafkaOptions>([
   'brokers',
   'login',
@@ -134,7 +139,9 @@ export function kafka(options: KafkaOptions): KafkaDriver | KafkaQueueDriver {
       cluster.close()
     },
   } satisfies FacetDriver & KafkaDriver
-  return queues === undefined ? driver : { ...driver, queues, lacks: [...TOPICS_LACK, ...QUEUES_LACK] }
+  return queues === undefined
+    ? driver
+    : { ...driver, queues, lacks: [...TOPICS_LACK, ...QUEUES_LACK], emulates: [QUEUES] }
 }
 
 function addressesOf(given: string | readonly string[]): readonly Address[] {

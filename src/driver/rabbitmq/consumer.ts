@@ -73,6 +73,8 @@ class ConsumerChannel implements Origin {
   /** The functions that revoke the messages which are not settled, in the order of their delivery tags. */
   readonly #held = new TurnoverMap<number, (reason: Error) => void>()
   #received = 0
+  /** The first delivery tag that the client has not passed on. No frame may acknowledge it together with others. */
+  #missed = Number.POSITIVE_INFINITY
   #isOver = false
   #settled: (() => void) | undefined
   /** Ends the waiting for the end of the consumer. */
@@ -82,7 +84,7 @@ class ConsumerChannel implements Origin {
     this.#channel = channel
     this.#acknowledgements = new Acknowledgements({
       channel,
-      oldestHeld: () => this.#held[Symbol.iterator]().next().value?.[0] ?? Number.POSITIVE_INFINITY,
+      oldestHeld: () => Math.min(this.#held[Symbol.iterator]().next().value?.[0] ?? this.#missed, this.#missed),
       gather: () => session.gather(),
     })
     this.queue = queue
@@ -141,7 +143,7 @@ class ConsumerChannel implements Origin {
     // Leave this message alone: RabbitMQ gets it back when the channel has closed.
     if (this.#isOver) return
     const { deliveryTag } = message
-    this.#received++
+    if (deliveryTag !== ++this.#received) this.#missed = Math.min(this.#missed, this.#received)
     this.#held.set(deliveryTag, () => undefined)
     const revoke = feed.deliver(new RabbitmqMessage(message, envelopes.unpack(message), this))
     this.#held.set(deliveryTag, revoke)

@@ -39,8 +39,8 @@ export class RabbitmqMessage implements HeldMessage {
   readonly attemptMs: Millis | undefined
   readonly #message: AsyncMessage
   readonly #origin: Origin
-  /** Resolves when the last copy has replaced the message; undefined if none was sent. */
-  #replaced: Promise<void> | undefined
+  /** Resolves when the message is acknowledged, or a copy has replaced it; undefined if neither was tried. */
+  #settled: Promise<void> | undefined
 
   constructor(message: AsyncMessage, { id, key, payload, headers, attempt, sentAt }: ReceivedContent, origin: Origin) {
     this.id = id
@@ -56,7 +56,8 @@ export class RabbitmqMessage implements HeldMessage {
   }
 
   acknowledge(): Promise<void> {
-    return this.#origin.done(this.#message.deliveryTag)
+    this.#settled = this.#origin.done(this.#message.deliveryTag)
+    return this.#settled
   }
 
   /**
@@ -90,17 +91,17 @@ export class RabbitmqMessage implements HeldMessage {
   async extend(): Promise<void> {}
 
   expired(): void {
-    // Wait for the copy that a settlement may be sending: a second one would be a duplicate.
-    const replaced = this.#replaced ?? this.retry(0, EXPIRED, {})
-    replaced
+    // Wait for a settlement that is on its way: a copy beside it would be a duplicate.
+    const settled = this.#settled ?? this.retry(0, EXPIRED, {})
+    settled
       .catch(() => this.#origin.back(this.#message.deliveryTag))
       // Ignore the failure: the channel has closed, so RabbitMQ has the message back already.
       .catch(() => undefined)
   }
 
   #replace(queue: string, delay: Millis, change: Continuation, options: CallOptions): Promise<void> {
-    this.#replaced = this.#copy(queue, delay, change, options)
-    return this.#replaced
+    this.#settled = this.#copy(queue, delay, change, options)
+    return this.#settled
   }
 
   /**

@@ -4,7 +4,7 @@ import { checkChoice, refuseUnknownOptions } from '../../base/argument.ts'
 import { Backlog } from '../broker/backlog.ts'
 import { Calls, orAborted } from '../broker/calls.ts'
 import { BROKER_LACKS } from '../broker/lacks.ts'
-import type { BrokerLack, Connection, FacetDriver, Facets } from '../contract.ts'
+import type { BrokerLack, Connection, Emulation, FacetDriver, Facets } from '../contract.ts'
 import { addressesOf, type RabbitmqLogin } from './address.ts'
 import { Envelopes } from './envelope.ts'
 import { Link } from './link.ts'
@@ -50,6 +50,10 @@ const LACKS: RabbitmqDriver['lacks'] = [
   'topics.compact',
   'topics.count',
 ]
+const DELAY: Emulation = {
+  name: 'queues.delay',
+  cost: 'Delayed messages and retries pass through up to 26 shared queues, each of which stores them again.',
+}
 
 /**
  * A driver that keeps queues and topics in RabbitMQ (3.10 or later). It needs the package `rabbitmq-client`.
@@ -78,6 +82,7 @@ export function rabbitmq(addresses: string | readonly string[], options: Rabbitm
   return {
     name: 'rabbitmq',
     lacks: LACKS,
+    emulates: [DELAY],
     borrowsValues: true,
     queues,
     topics,

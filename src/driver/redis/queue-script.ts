@@ -110,7 +110,7 @@ local function leave(id, lane)
   if not isKeyed(lane) then return later('ZREM', ready, lane) end
   call('ZREM', lanes, lane .. id)
   if call('HGET', busy, lane) == id then call('HDEL', busy, lane) end
-  offer(lane)
+  if firstOf(lane) then offer(lane) else call('ZREM', ready, lane) end
 end
 
 local function put(id, message, delay)

@@ -36,6 +36,7 @@ export interface RedisDriver
     | 'queues.fence'
     | 'queues.perKey'
     | 'queues.large'
+    | 'queues.effects'
     | 'topics.fence'
     | 'topics.patterns'
     | 'topics.compact'
@@ -47,6 +48,7 @@ const LACKS: RedisDriver['lacks'] = [
   'queues.fence',
   'queues.perKey',
   'queues.large',
+  'queues.effects',
   'topics.fence',
   'topics.patterns',
   'topics.compact',

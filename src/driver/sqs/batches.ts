@@ -5,10 +5,9 @@
 
 import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { SQS } from '@aws-sdk/client-sqs'
 import { TroupeError } from '../../base/error.ts'
 import type { CallOptions } from '../contract.ts'
-import { FailedAttempt, pauses, reasonOf, type SqsClient } from './client.ts'
+import { FailedAttempt, pauses, type Request, reasonOf, type SqsClient } from './client.ts'
 import { refusalOf } from './refusal.ts'
 
 const MOST_ENTRIES = 10
@@ -33,11 +32,10 @@ export interface BatchAnswer<Answer> {
 
 export interface BatchPorts<Body, Answer> {
   readonly client: SqsClient
-  readonly send: (
-    sqs: SQS,
-    request: { readonly QueueUrl: string; readonly Entries: (Body & { readonly Id: string })[] },
-    options: { readonly abortSignal: AbortSignal },
-  ) => Promise<BatchAnswer<Answer>>
+  readonly send: (request: {
+    readonly QueueUrl: string
+    readonly Entries: (Body & { readonly Id: string })[]
+  }) => Request<BatchAnswer<Answer>>
   /** Whether a request to this queue does no harm if SQS executes it twice. */
   readonly isRepeatable: (url: string) => boolean
 }
@@ -200,7 +198,7 @@ class Batches<Body extends object, Answer> {
         QueueUrl: this.#url,
         Entries: calls.map(({ body }, at) => Object.assign({ Id: `${at}` }, body)),
       }
-      const answer = await client.attempt((sqs, options) => send(sqs, request, options), undefined)
+      const answer = await client.attempt(send(request), undefined)
       for (const success of answer.Successful ?? []) this.#end(calls[Number(success.Id)], undefined, success)
       for (const { Id, Code = 'Failed', Message = '', SenderFault } of answer.Failed ?? []) {
         const call = calls[Number(Id)]

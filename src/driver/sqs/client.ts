@@ -34,14 +34,19 @@ export interface SqsAccess {
   readonly credentials?: SqsCredentials | (() => Promise<SqsCredentials>)
 }
 
-/** A request, such as `(sqs, options) => sqs.listQueues({}, options)`. */
-export type Request<Answer> = (sqs: SQS, options: { readonly abortSignal: AbortSignal }) => Promise<Answer>
+/**
+ * A request, such as `(sqs, options) => sqs.listQueues({}, options)`.
+ *
+ * @param quick a client for requests without options. It is faster, because the SDK then reuses its middleware. It ends
+ * a request when the connection was silent for `ANSWER_MS`.
+ */
+export type Request<Answer> = (sqs: SQS, options: { readonly abortSignal: AbortSignal }, quick: SQS) => Promise<Answer>
+
+type Clients = readonly [usual: SQS, quick: SQS]
 
 /** How long SQS may take for an answer, beyond the time for which it waits for messages. */
 const ANSWER_MS: Millis = 5000
 const CONNECT_MS: Millis = 3000
-/** After this time without a byte, the SDK closes the connection of a request. SQS waits 20 s at most for messages. */
-const SILENCE_MS: Millis = 30_000
 /** The most connections to SQS: each waiting request for messages needs one. */
 const MOST_CONNECTIONS = 1000
 const FIRST_PAUSE_MS: Millis = 50
@@ -61,7 +66,7 @@ export class FailedAttempt extends Error {
 export class SqsClient {
   readonly #access: SqsAccess
   readonly #calls = new Calls()
-  #loading: Promise<SQS> | undefined
+  #loading: Promise<Clients> | undefined
 
   constructor(access: SqsAccess) {
     this.#access = access
@@ -117,7 +122,7 @@ export class SqsClient {
     signal: AbortSignal | undefined,
     waitMs: Millis = 0,
   ): Promise<Answer> {
-    const sqs = await this.#load()
+    const [sqs, quick] = await this.#load()
     const timeout = waitMs + ANSWER_MS
     const end = new AbortController()
     let leave = (): void => undefined
@@ -128,7 +133,7 @@ export class SqsClient {
           end.abort(reason)
         }
         leave = this.#calls.watch(signal === undefined ? { timeout } : { timeout, signal }, giveUp, 'no answer came')
-        request(sqs, { abortSignal: end.signal }).then(resolve, reject)
+        request(sqs, { abortSignal: end.signal }, quick).then(resolve, reject)
       })
     } catch (error) {
       if (signal?.aborted === true || isTroupeError(error, 'CLOSED')) throw error
@@ -141,12 +146,14 @@ export class SqsClient {
   close(): void {
     this.#calls.close()
     this.#loading?.then(
-      (sqs) => sqs.destroy(),
+      (clients) => {
+        for (const client of clients) client.destroy()
+      },
       () => undefined,
     )
   }
 
-  #load(): Promise<SQS> {
+  #load(): Promise<Clients> {
     this.#loading ??= connect(this.#access)
     return this.#loading
   }
@@ -162,9 +169,10 @@ export function reasonOf(signal: Pick<AbortSignal, 'reason'>, last: TroupeError 
   return isTroupeError(signal.reason, 'TIMEOUT') && last !== undefined ? last : signal.reason
 }
 
-async function connect({ region, endpoint, credentials }: SqsAccess): Promise<SQS> {
+async function connect({ region, endpoint, credentials }: SqsAccess): Promise<Clients> {
   const { SQS: Client } = await load()
-  return new Client({
+  const agent = { keepAlive: true, maxSockets: MOST_CONNECTIONS }
+  const settings = {
     ...(region && { region }),
     ...(credentials && { credentials }),
     // Use only the given `endpoint`, if there is one: the addresses of queues name a host too, to which no request may
@@ -172,14 +180,14 @@ async function connect({ region, endpoint, credentials }: SqsAccess): Promise<SQ
     ...(endpoint && { endpoint, useQueueUrlAsEndpoint: false }),
     // Let the driver repeat requests itself, because it knows which ones may be repeated.
     maxAttempts: 1,
-    cacheMiddleware: true,
-    requestHandler: {
-      connectionTimeout: CONNECT_MS,
-      socketTimeout: SILENCE_MS,
-      httpAgent: { keepAlive: true, maxSockets: MOST_CONNECTIONS },
-      httpsAgent: { keepAlive: true, maxSockets: MOST_CONNECTIONS },
-    },
-  })
+    requestHandler: { connectionTimeout: CONNECT_MS, httpAgent: agent, httpsAgent: agent },
+  }
+  const usual = new Client(settings)
+  const requestHandler = { ...settings.requestHandler, socketTimeout: ANSWER_MS }
+  return [
+    usual,
+    new Client({ ...settings, credentials: usual.config.credentials, cacheMiddleware: true, requestHandler }),
+  ]
 }
 
 async function load(): Promise<Pick<typeof import('@aws-sdk/client-sqs'), 'SQS'>> {

@@ -71,19 +71,19 @@ export class SqsQueues implements Queues {
     this.#sending = new Requests({
       client,
       isRepeatable: isFifo,
-      // The SDK reuses its middleware only for requests without a signal. Only a FIFO queue needs the signal, so that a
-      // request that the driver has given up cannot follow later ones.
-      send: (sqs, request, options) => sqs.sendMessageBatch(request, isFifo(request.QueueUrl) ? options : undefined),
+      // A FIFO queue needs the signal, so that a request that the driver has given up cannot follow later ones.
+      send: (request) => (sqs, options, quick) =>
+        isFifo(request.QueueUrl) ? sqs.sendMessageBatch(request, options) : quick.sendMessageBatch(request),
     })
     this.#removing = new Requests({
       client,
       isRepeatable: () => true,
-      send: (sqs, request, options) => sqs.deleteMessageBatch(request, options),
+      send: (request) => (sqs, options) => sqs.deleteMessageBatch(request, options),
     })
     this.#hiding = new Requests({
       client,
       isRepeatable: () => true,
-      send: (sqs, request, options) => sqs.changeMessageVisibilityBatch(request, options),
+      send: (request) => (sqs, options) => sqs.changeMessageVisibilityBatch(request, options),
     })
   }
 

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { DEFAULT_QUEUE_RULES } from '../../../../src/command/rules.ts'
 import { type Origin, RabbitmqMessage } from '../../../../src/driver/rabbitmq/held-message.ts'
 
-test('a message of RabbitMQ that is sent again for its next attempt is sent once, even if its lease ends meanwhile', async () => {
+function held() {
   const copies: (() => void)[] = []
   const ended: number[] = []
   const origin = {
@@ -17,7 +17,19 @@ test('a message of RabbitMQ that is sent again for its next attempt is sent once
   } as unknown as Origin
   const received = { consumerTag: 'c', deliveryTag: 1, redelivered: false, exchange: '', routingKey: 'q', body: 'a' }
   const content = { id: '1', key: '', payload: new Uint8Array(0), headers: {}, attempt: 1, sentAt: 1 }
-  const message = new RabbitmqMessage(received, content, origin)
+  return { message: new RabbitmqMessage(received, content, origin), copies, ended }
+}
+
+test('a message of RabbitMQ is not sent again if its lease ends while its acknowledgement is on its way', async () => {
+  const { message, copies, ended } = held()
+  const acknowledged = message.acknowledge()
+  message.expired()
+  await acknowledged
+  expect([copies.length, ended]).toEqual([0, [1]])
+})
+
+test('a message of RabbitMQ that is sent again for its next attempt is sent once, even if its lease ends meanwhile', async () => {
+  const { message, copies, ended } = held()
   const retried = message.retry(0, new Uint8Array(0), {})
   message.expired()
   for (const stored of copies) stored()
