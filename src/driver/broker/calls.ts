@@ -78,7 +78,10 @@ export class Calls {
   follow(signal: AbortSignal | undefined): JoinedSignal {
     signal?.throwIfAborted()
     this.throwIfClosed()
-    return new JoinedSignal(this.#aborts, [signal, this.#closing.signal])
+    const joined = new JoinedSignal(this.#aborts, [signal, this.#closing.signal])
+    // One call can make many requests at once, such as one for each topic.
+    setMaxListeners(0, joined.signal)
+    return joined
   }
 
   close(): void {

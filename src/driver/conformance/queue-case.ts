@@ -177,6 +177,16 @@ export const ORDER_CASES: readonly Case[] = queueCases({
     checkEqual((await scene.driver.queueAdmin.stats(scene.name, {})).delayed, 1, 'delayed')
     checkEqual(await scene.drain(1500), ['later'], 'in time')
   },
+  async 'with `order: none`, a delayed message is delivered after its delay'(context) {
+    const scene = new QueueScene(context, { order: 'none' })
+    const events: string[] = []
+    const nearlyDue = scene.sleep(800).then(() => events.push('nearly due'))
+    await scene.send('later', { delay: 1000 })
+    const consumer = scene.consume()
+    events.push(...texts(await scene.take(consumer, 1)))
+    await Promise.all([nearlyDue, consumer.return?.()])
+    checkEqual(events, ['nearly due', 'later'], 'events')
+  },
 })
 
 interface Revocation {
