@@ -1,7 +1,9 @@
 /** Wraps a driver, so that its calls become spans, and messages carry the trace in which they were sent. */
 
 import type { Headers } from '../base/headers.ts'
+import type { NotableCall } from '../telemetry/metric/meters.ts'
 import type { SpanAttributes } from '../telemetry/trace/attribute.ts'
+import type { SpanStart } from '../telemetry/trace/scope.ts'
 import type { Span } from '../telemetry/trace/span.ts'
 import type { Tracer } from '../telemetry/trace/tracer.ts'
 import type { TracedOptions } from './contract/call.ts'
@@ -32,6 +34,14 @@ export function tracedDriver(driver: CompleteDriver, tracer: Tracer): CompleteDr
   })
 }
 
+/** Gives a call that has failed or was slow a trace of its own, afterwards. That costs other calls nothing. */
+export function traceNotable(tracer: Tracer, { kind, operation, name, startedAt, error }: NotableCall): void {
+  // The span of the handler has the outcome of an acknowledgement.
+  if (operation === 'acknowledge' || !tracer.takesNotable()) return
+  const start = { map: mapStart, queue: producerStart, topic: producerStart, lock: lockStart }[kind](operation, name)
+  tracer.begin(start, undefined, startedAt).end(error)
+}
+
 /** Avoids spreading: on Node 20 that gives a new shape each time, which slows the driver's code for all other calls. */
 function withSpan<Options extends CallOptions>(options: Options, trace: Span): Options {
   const traced: TracedOptions = { trace }
@@ -60,12 +70,23 @@ function tracedMaps(maps: Maps, tracer: Tracer): Partial<Maps> {
 }
 
 function mapSpan(tracer: Tracer, name: string, map: string): Span {
-  const attributes = { 'db.system.name': 'troupe', 'db.collection.name': map, 'db.operation.name': name }
-  return tracer.begin({ name: `${name} ${map}`, kind: 'client', attributes }, tracer.scope)
+  return tracer.begin(mapStart(name, map), tracer.scope)
 }
 
-function producer(tracer: Tracer, name: string, destination: string, more: SpanAttributes = {}): Span | undefined {
-  if (!tracer.takesCall()) return undefined
+function mapStart(name: string, map: string): SpanStart {
+  const attributes = { 'db.system.name': 'troupe', 'db.collection.name': map, 'db.operation.name': name }
+  return { name: `${name} ${map}`, kind: 'client', attributes }
+}
+
+function lockStart(name: string, lock: string): SpanStart {
+  return { name: `${name} ${lock}`, kind: 'client', attributes: { 'troupe.lock.name': lock } }
+}
+
+function producer(tracer: Tracer, name: string, destination: string, more?: SpanAttributes): Span | undefined {
+  return tracer.takesCall() ? tracer.begin(producerStart(name, destination, more), tracer.scope) : undefined
+}
+
+function producerStart(name: string, destination: string, more: SpanAttributes = {}): SpanStart {
   const attributes = {
     'messaging.system': 'troupe',
     'messaging.operation.name': name,
@@ -73,7 +94,7 @@ function producer(tracer: Tracer, name: string, destination: string, more: SpanA
     'messaging.destination.name': destination,
     ...more,
   }
-  return tracer.begin({ name: `${name} ${destination}`, kind: 'producer', attributes }, tracer.scope)
+  return { name: `${name} ${destination}`, kind: 'producer', attributes }
 }
 
 /**
@@ -156,10 +177,7 @@ function tracedTopics(topics: Topics, tracer: Tracer): Partial<Topics> {
 function tracedLocks(locks: Locks, tracer: Tracer): Partial<Locks> {
   return {
     acquire: (name, options) => {
-      const attributes = { 'troupe.lock.name': name }
-      const span = tracer.takesCall()
-        ? tracer.begin({ name: `acquire ${name}`, kind: 'client', attributes }, tracer.scope)
-        : undefined
+      const span = tracer.takesCall() ? tracer.begin(lockStart('acquire', name), tracer.scope) : undefined
       return follow(span, options, (call) => locks.acquire(name, call))
     },
   }

@@ -4,11 +4,15 @@ import { hashText } from '../base/hash.ts'
 import type { Millis } from '../base/time.ts'
 import { type Origin, originOf } from '../telemetry/trace/headers.ts'
 import type { SpanStart, TraceScope } from '../telemetry/trace/scope.ts'
+import { SLOW_MS } from '../telemetry/trace/slow.ts'
 import type { Span } from '../telemetry/trace/span.ts'
 import type { Tracer } from '../telemetry/trace/tracer.ts'
 import type { HandlerRun } from './handler-run.ts'
 
-/** The trace of a handler's run. The run becomes a span: always if it fails, otherwise if its trace belongs to a sample. */
+/**
+ * The trace of a handler's run. The run becomes a span if its trace belongs to a sample, and always if it fails, is
+ * slow, or is not the first attempt.
+ */
 export class HandlerTrace {
   readonly #tracer: Tracer
   readonly #queue: string
@@ -19,12 +23,13 @@ export class HandlerTrace {
   readonly #parent: TraceScope | undefined
   #span: Span | undefined
 
-  constructor(tracer: Tracer, queue: string, runs: readonly HandlerRun[]) {
+  /** @param isLinked whether the run begins a trace of its own, with a link to that of its message */
+  constructor(tracer: Tracer, queue: string, runs: readonly HandlerRun[], isLinked: boolean) {
     this.#tracer = tracer
     this.#queue = queue
     this.#runs = runs
     this.#began = tracer.now
-    this.#origins = runs.map((run) => originOfRun(tracer, run))
+    this.#origins = runs.map((run) => originOfRun(tracer, run, isLinked))
     this.#parent = runs.length === 1 ? this.#origins[0]?.parent : undefined
   }
 
@@ -43,7 +48,8 @@ export class HandlerTrace {
   end(): void {
     const failed = this.#runs.find(hasFailed)
     if (this.#span === undefined) {
-      if (failed !== undefined) this.#begin().end(failed.failure)
+      const isNotable = failed !== undefined || this.#runs.some(isRepeated) || this.#tracer.now - this.#began >= SLOW_MS
+      if (isNotable) this.#begin().end(failed?.failure)
       return
     }
     this.#span.end(failed?.failure)
@@ -59,6 +65,10 @@ export class HandlerTrace {
   }
 }
 
+function isRepeated({ attempt }: HandlerRun): boolean {
+  return attempt > 1
+}
+
 function hasFailed({ failure }: HandlerRun): boolean {
   return failure !== undefined
 }
@@ -67,9 +77,10 @@ function hasFailed({ failure }: HandlerRun): boolean {
  * The trace in which a message was sent. A message with malformed headers belongs to no trace. Its handler reports the
  * fault.
  */
-function originOfRun(tracer: Tracer, { delivered }: HandlerRun): Origin {
+function originOfRun(tracer: Tracer, { delivered }: HandlerRun, isLinked: boolean): Origin {
   try {
-    return originOf(delivered.headers, tracer.wallTime - delivered.sentAt)
+    const origin = originOf(delivered.headers, tracer.wallTime - delivered.sentAt)
+    return isLinked && origin.parent !== undefined ? { cause: origin.parent } : origin
   } catch {
     return {}
   }

@@ -140,6 +140,10 @@ export interface WorkOptions<Value = unknown> {
    * schema. Errors of this function are ignored. After the last attempt, `queue.inspect` shows the state `'dead'`.
    */
   readonly onFailure?: (failure: FailureRecord, message: FailedMessage<Value>) => unknown
+  /**
+   * The trace of a handler. Default `'continue'`: that of its message. `'link'`: a new trace with a link to that one.
+   */
+  readonly trace?: 'continue' | 'link'
 }
 
 /** The result of `worker.drain`. */

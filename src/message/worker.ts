@@ -1,6 +1,7 @@
 /** Runs handlers for the messages of a queue, and extends the leases of these messages meanwhile. */
 
 import {
+  checkChoice,
   checkDuration,
   checkDurationOrInfinity,
   checkFunction,
@@ -34,6 +35,7 @@ export const WORK_OPTIONS: ReadonlySet<string> = new Set([
   'signal',
   'attemptTimeout',
   'onFailure',
+  'trace',
 ])
 export const BATCH_WORK_OPTIONS: ReadonlySet<string> = new Set([...WORK_OPTIONS, 'size', 'linger'])
 const MOST_BATCHED = 1000
@@ -98,6 +100,7 @@ export class QueueWorker<Value, Input> implements Worker {
     if (batch !== undefined) checkBatch(batch)
     checkFunction('handler', handler)
     if (attemptTimeout !== undefined) checkDurationOrInfinity('attemptTimeout', attemptTimeout, 1)
+    checkChoice('trace', options.trace ?? 'continue', ['continue', 'link'])
     checkInteger('concurrency', concurrency, 1)
     checkInteger('prefetch', prefetch, 0)
     parts.handling?.()
@@ -299,7 +302,8 @@ export class QueueWorker<Value, Input> implements Worker {
 
   #handleTraced(runs: readonly HandlerRun[]): void {
     const { tracer } = this.#parts
-    const trace = tracer?.isOn === true ? new HandlerTrace(tracer, this.#definition.name, runs) : undefined
+    const isLinked = this.#options.trace === 'link'
+    const trace = tracer?.isOn === true ? new HandlerTrace(tracer, this.#definition.name, runs, isLinked) : undefined
     const handled = trace === undefined ? this.#handleAll(runs) : trace.run(() => this.#handleAll(runs))
     void handled.then(() => {
       trace?.end()

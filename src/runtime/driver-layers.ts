@@ -4,7 +4,7 @@ import { type CompleteDriver, completeDriver } from '../driver/contract/complete
 import { lackingDriver } from '../driver/lacking.ts'
 import { measuredDriver } from '../driver/measured.ts'
 import { namespacedDriver } from '../driver/namespaced.ts'
-import { tracedDriver } from '../driver/traced.ts'
+import { tracedDriver, traceNotable } from '../driver/traced.ts'
 import { CallMeters } from '../telemetry/metric/call-meters.ts'
 import { Tracer } from '../telemetry/trace/tracer.ts'
 import type { TroupeParts } from './parts.ts'
@@ -25,5 +25,6 @@ export function driverLayers(parts: TroupeParts): DriverLayers {
     counting?.isForCalls === true ? measuredDriver(complete, new CallMeters(counting.meters, parts.clock)) : complete
   const untraced = namespacedDriver(counted, parts.namespace ?? '')
   const tracer = parts.tracing && new Tracer({ ...parts, ...parts.tracing, outlet: untraced.spans })
+  if (tracer !== undefined && counting !== undefined) counting.meters.onNotable = (call) => traceNotable(tracer, call)
   return { driver: tracer === undefined ? untraced : tracedDriver(untraced, tracer), untraced, tracer }
 }

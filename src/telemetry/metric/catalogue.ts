@@ -141,6 +141,11 @@ export const METRICS = {
     help: 'Commands that the leader of a shard has executed for callers. One log entry carries many.',
     labels: ['shard'],
   },
+  troupe_shard_errors_total: {
+    type: 'counter',
+    help: 'Calls to a shard that failed, by the code of the error, in the program that called.',
+    labels: ['shard', 'code'],
+  },
   troupe_log_stage_duration_seconds: {
     type: 'histogram',
     unit: 'seconds',

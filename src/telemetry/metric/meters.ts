@@ -71,7 +71,20 @@ interface Candidate {
   uses: number
 }
 
+/** A call that has failed or was slow. */
+export interface NotableCall {
+  readonly kind: 'map' | 'queue' | 'topic' | 'lock'
+  readonly operation: string
+  /** The name of the map, queue, topic or lock. */
+  readonly name: string
+  readonly startedAt: Millis
+  /** Undefined if the call has succeeded. */
+  readonly error: unknown
+}
+
 export class Meters {
+  /** Gets each failed or slow call that has no span. */
+  onNotable: ((call: NotableCall) => void) | undefined
   /** Gets each measurement of a call besides the series. */
   sink: MeterSink | undefined
   readonly #memory: MeterMemory

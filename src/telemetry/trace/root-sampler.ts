@@ -2,20 +2,25 @@
 
 import type { Clock, Millis } from '../../base/time.ts'
 
-/** How many traces may begin in a row, and then in each second. */
-const MOST_PER_SECOND = 20
 /** After the traces of a second have begun, only one of this many calls reads the clock. */
 const CALLS_PER_LOOK = 64
 
-/** Lets a few calls a second begin traces. They show how a program works, and cost nothing that could be measured. */
+/** Lets a limited number of calls a second begin traces. */
 export class RootSampler {
   readonly #clock: Clock
-  #left = MOST_PER_SECOND
+  readonly #perSecond: number
+  #left: number
   #since: Millis = 0
   #skipped = 0
 
-  constructor(clock: Clock) {
+  /**
+   * @param perSecond how many traces may begin in a row, and then in each second. The default shows how a program
+   * works, and costs nothing that could be measured.
+   */
+  constructor(clock: Clock, perSecond = 20) {
     this.#clock = clock
+    this.#perSecond = perSecond
+    this.#left = perSecond
   }
 
   take(): boolean {
@@ -23,7 +28,7 @@ export class RootSampler {
     const now = this.#clock.now()
     if (now - this.#since >= 1000) {
       this.#since = now
-      this.#left = MOST_PER_SECOND
+      this.#left = this.#perSecond
     }
     if (this.#left === 0) return false
     this.#left--

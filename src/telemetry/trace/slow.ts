@@ -1,13 +1,14 @@
 /** Tells slow spans from others by comparing them with earlier spans of the same name. */
 
+import type { Millis } from '../../base/time.ts'
 import type { SpanRecord } from '../span.ts'
 
 /** A span that takes this many times as long as usual is slow. */
 const FACTOR = 10
 /** The shortest duration of a slow span: a short pause of the process can delay any span by as much. */
 const LEAST_US = 10_000
-/** The longest duration of a span that is not slow, whatever is usual. */
-const MOST_US = 1_000_000
+/** From this duration on, work is slow whatever is usual. It then gets a span, even outside of the sample. */
+export const SLOW_MS: Millis = 1000
 /** How much the newest trace span counts in the average duration of the spans with its name. */
 const WEIGHT = 1 / 16
 const MAX_NAMES = 1_000
@@ -23,6 +24,6 @@ export class UsualDurations {
     // Limit how much one slow span counts, so that it does not hide the next one.
     const counted = Math.min(durationUs, usual * FACTOR + 1)
     this.#usual.set(name, usual + (counted - usual) * WEIGHT)
-    return durationUs >= MOST_US || (durationUs >= LEAST_US && durationUs >= usual * FACTOR)
+    return durationUs >= SLOW_MS * 1000 || (durationUs >= LEAST_US && durationUs >= usual * FACTOR)
   }
 }

@@ -1,5 +1,6 @@
 import { baggageOfRequest, type RequestHeaders, scopeOfRequest } from './headers.ts'
 import type { SpanStart } from './scope.ts'
+import { SLOW_MS } from './slow.ts'
 import type { Tracer } from './tracer.ts'
 
 /**
@@ -25,7 +26,9 @@ export async function traceWork<Result>(
     return span.follow(tracer.run({ ...span.context, steps: parent?.steps ?? 0 }, async () => work()))
   }
   try {
-    return await (parent === undefined ? work() : tracer.run(parent, () => asPromise(work())))
+    const result = await (parent === undefined ? work() : tracer.run(parent, () => asPromise(work())))
+    if (tracer.now - began >= SLOW_MS) tracer.begin(start(), parent, began).end()
+    return result
   } catch (error) {
     tracer.begin(start(), parent, began).end(error)
     throw error

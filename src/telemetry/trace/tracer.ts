@@ -42,11 +42,14 @@ const ORIGIN_MS: Millis = 10_000
 const GATHER_MS: Millis = 50
 /** How many finished spans are sent at once, before that time has passed. */
 const BATCH = 256
+/** How many failed or slow calls a second get a trace afterwards, so that an outage does not flood the collector. */
+const NOTABLE_PER_SECOND = 1000
 const NOTHING = /^0+$/
 
 export class Tracer implements SpanSink {
   readonly #ports: TracerPorts
   readonly #roots: RootSampler
+  readonly #notable: RootSampler
   readonly #sizes = new TraceSizes()
   #finished: SpanRecord[] = []
   #origin: Millis = 0
@@ -55,6 +58,7 @@ export class Tracer implements SpanSink {
   constructor(ports: TracerPorts) {
     this.#ports = ports
     this.#roots = new RootSampler(ports.clock)
+    this.#notable = new RootSampler(ports.clock, NOTABLE_PER_SECOND)
   }
 
   get service(): string {
@@ -105,6 +109,11 @@ export class Tracer implements SpanSink {
     if (isSdkOn && sdk?.isUnsampled === true) return false
     const scope = this.#scope(isSdkOn)
     return scope === undefined ? !isSdkOn && this.#roots.take() : this.mayGrow(scope)
+  }
+
+  /** Whether a failed or slow call without a span gets a trace. The application's own tracing decides for itself. */
+  takesNotable(): boolean {
+    return this.#ports.outlet?.isWanted === true && !this.#isSdkOn && this.#notable.take()
   }
 
   /** Begins a span only if the running code belongs to a sampled trace. */

@@ -89,6 +89,52 @@ test('if a handler fails, its message gets a trace, even if the sender had none'
   expect(ofSender.map(({ name, hasFailed }) => [name, hasFailed])).toEqual([['process orders', true]])
 })
 
+test('a handler gets a span outside of the sample if it is slow, or if its message was delivered before', async () => {
+  const { troupe, spans, pass } = openTraced()
+  const queue = troupe.queue(orders)
+  const headers = { traceparent: `00-${TRACE}-${SPAN}-00` }
+  await Promise.all([queue.send('again', { headers }), pass(0)])
+  const receiver = queue.receive()[Symbol.asyncIterator]()
+  const retried = receiver.next().then(({ value }) => value.retry(new Error('not yet'), { delay: 0 }))
+  await Promise.all([retried.then(() => receiver.return?.()), pass(0)])
+  await Promise.all([queue.sendAll(['quick', 'slow'], { headers }), pass(0)])
+  let end = (): void => {}
+  const slow = new Promise<void>((resolve) => {
+    end = resolve
+  })
+  queue.work(({ value }) => (value === 'slow' ? slow : undefined), { concurrency: 3 })
+  await pass(1_000)
+  end()
+  await pass(100)
+  const runs = spans.filter(({ name }) => name === 'process orders')
+  const shown = runs.map(({ traceId, attributes, durationUs }) => [
+    traceId,
+    attributes['troupe.message.attempt'],
+    durationUs,
+  ])
+  expect(shown).toEqual([
+    [TRACE, 2, 0],
+    [TRACE, 1, 1_000_000],
+  ])
+})
+
+test("with `trace: 'link'`, and for a batch, a handler begins a trace with links to those of its messages", async () => {
+  const { troupe, spans, pass } = openTraced()
+  const [single, batched] = [troupe.queue(orders), troupe.queue(defineQueue<string>('batched', { order: 'none' }))]
+  const traces = ['3', '4', '5'].map((digit) => digit.repeat(32))
+  const sent = traces.map((trace, at) =>
+    (at === 0 ? single : batched).send('ann', { headers: { traceparent: `00-${trace}-${SPAN}-01` } }),
+  )
+  await Promise.all([...sent, pass(0)])
+  single.work(() => undefined, { trace: 'link' })
+  batched.workBatches(() => undefined, { size: 2 })
+  await pass(100)
+  const runs = spans.filter(({ name }) => name.startsWith('process'))
+  const linked = Object.fromEntries(runs.map(({ name, links }) => [name, links?.map(({ traceId }) => traceId)]))
+  expect(linked).toEqual({ 'process orders': traces.slice(0, 1), 'process batched': traces.slice(1) })
+  expect(runs.filter(({ traceId, parentId }) => traces.includes(traceId) || parentId !== undefined)).toEqual([])
+})
+
 test('all attempts to handle a message belong to one trace, even if its sender was not traced', async () => {
   const { troupe, spans, pass } = openTraced()
   for (let count = 0; count < 25; count++) await Promise.all([troupe.map(users).get('ann'), pass(0)])

@@ -1,18 +1,24 @@
 /** Measures the operations of the native driver, whose answers come in frames. */
 
+import { isTroupeError } from '../../../base/error.ts'
 import type { Clock, Millis } from '../../../base/time.ts'
 import { CallMeters } from '../../../telemetry/metric/call-meters.ts'
-import type { Meters } from '../../../telemetry/metric/meters.ts'
+import type { Family, Meters } from '../../../telemetry/metric/meters.ts'
+import { SLOW_MS } from '../../../telemetry/trace/slow.ts'
 import type { Operation } from './operation.ts'
 
 export class OperationMeters extends CallMeters {
+  readonly #meters: Meters
   readonly #clock: Clock
+  /** The failures of shards, by their codes. */
+  readonly #shardErrors = new Map<string, Family>()
   /** When the present frame of answers arrived: one reading of the clock serves all of them. */
   #now: Millis = 0
   #sample: ((operation: Operation<unknown>, answer: unknown) => void) | undefined
 
   constructor(meters: Meters, clock: Clock) {
     super(meters, clock)
+    this.#meters = meters
     this.#clock = clock
   }
 
@@ -25,7 +31,10 @@ export class OperationMeters extends CallMeters {
   answered(operation: Operation<unknown>, answer: unknown): void {
     const { measured, isSentOnce } = operation.verb
     if (measured === undefined) return
-    this.record(measured, operation.map, this.#now - operation.startedAt)
+    const duration = this.#now - operation.startedAt
+    this.record(measured, operation.map, duration)
+    // Waiting for a lock is not slow.
+    if (duration >= SLOW_MS && measured.kind !== 'lock') this.#tell(operation, undefined)
     // Check only writes to ordinary maps, because the check reads the value from a shard.
     if (this.#sample === undefined || measured.operation !== 'set' || isSentOnce === true) return
     this.#sample(operation, answer)
@@ -34,7 +43,22 @@ export class OperationMeters extends CallMeters {
 
   failed(operation: Operation<unknown>, error: unknown): void {
     const { measured } = operation.verb
-    if (measured !== undefined) this.fail(measured, operation.map, this.#clock.now() - operation.startedAt, error)
+    if (measured === undefined) return
+    this.fail(measured, operation.map, this.#clock.now() - operation.startedAt, error)
+    if (operation.shard >= 0 && isTroupeError(error)) this.#errorsOf(error.code).of(`${operation.shard}`).add()
+    this.#tell(operation, error)
+  }
+
+  #errorsOf(code: string): Family {
+    const family = this.#shardErrors.get(code) ?? this.#meters.family('troupe_shard_errors_total', { code })
+    this.#shardErrors.set(code, family)
+    return family
+  }
+
+  /** Tells of a failed or slow call, unless it has a span. */
+  #tell({ verb: { measured }, map, startedAt, trace }: Operation<unknown>, error: unknown): void {
+    if (measured !== undefined && trace === undefined)
+      this.#meters.onNotable?.({ ...measured, name: map, startedAt, error })
   }
 
   /** Calls `take` with the next value that is written to a map, to check later that the value is still there. */

@@ -10,13 +10,13 @@ import { handle, settle, work } from './handler-calls.ts'
 import { CHILD, FLOW, SEND, timeOf } from './message-options.ts'
 import { attemptOf, contentOf, countOf, headersOf, keyOf, queueFor } from './things.ts'
 
-const WORK: OptionsOf<Omit<WorkOptions, 'onFailure'>> = {
+const WORK: OptionsOf<Omit<WorkOptions, 'onFailure' | 'trace'>> = {
   concurrency: countOf,
   prefetch: countOf,
   consumer: (actor) => actor.pick('w1', 'w2'),
   attemptTimeout: attemptOf,
 }
-const BATCH: OptionsOf<Omit<BatchWorkOptions, 'size' | 'onFailure'>> = {
+const BATCH: OptionsOf<Omit<BatchWorkOptions, 'size' | 'onFailure' | 'trace'>> = {
   ...WORK,
   linger: (actor) => actor.pick(0, 10, 100),
 }
