@@ -8,6 +8,7 @@ import { defineQueue } from '../../src/message/queue.ts'
 import { fixedDelay } from '../../src/message/retry.ts'
 import { open } from '../../src/platform/open.ts'
 import { until } from '../process/os-process.ts'
+import { COMMON_FIELDS, fieldsOn } from './handler-fields.ts'
 
 export interface ConformingEngine {
   /** The driver that all cases share. */
@@ -44,6 +45,10 @@ export function conform({ driver, connect, lacked, patienceMs = 300 }: Conformin
   test.concurrent('the queue of the example for orders runs on this engine, with its retries', async ({ skip }) => {
     if (driver().queues === undefined) skip('the engine has no queues')
     expect(await handleOrders(connect())).toEqual({ ann: [10, 20, 30], failures: [-5, -5, 20] })
+  })
+  test.concurrent('a handler sees the same fields on this engine as on all others', async ({ skip }) => {
+    if (driver().queues === undefined) skip('the engine has no queues')
+    expect(await fieldsOn(connect())).toStrictEqual(COMMON_FIELDS)
   })
 }
 
