@@ -9,7 +9,7 @@ import { defineMap } from '../../src/data/map.ts'
 import { type PostgresOptions, postgres } from '../../src/driver/postgres/postgres.ts'
 import { defineQueue } from '../../src/message/queue.ts'
 import { open } from '../../src/platform/open.ts'
-import { endAll, until } from '../process/os-process.ts'
+import { endAll, OsProcess, root, until } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
 import { WeakLine } from './weak-line.ts'
 
@@ -298,6 +298,30 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL in use (skipped w
     await client.query('BEGIN')
     const change = troupe.driver.within(client, () => troupe.map(notes).set('a', 'note'))
     await expect(change).rejects.toMatchObject({ code: 'UNSUPPORTED' })
+  })
+
+  test('a program that is killed after its PostgreSQL transaction commits has sent its message once, and one that is killed before has sent none', async () => {
+    const queue = (await connect()).queue(jobs)
+    await server.run('CREATE TABLE sold (name text)')
+    for (const moment of ['before', 'after']) {
+      const words = [join(root, 'test/engine/postgres-sender.mjs'), server.address, `test_${tests}`, moment]
+      expect(await new OsProcess(process.execPath, words).ended).toMatchObject({ signal: 'SIGKILL', stderr: '' })
+    }
+    // An open transaction hides its message, so wait until PostgreSQL has ended those of the killed programs.
+    await until(
+      async () => (await server.run("SELECT 1 FROM pg_stat_activity WHERE application_name = 'sender'")) === '',
+    )
+    expect(await server.run('SELECT name FROM sold')).toBe('after')
+    const stored: unknown[] = []
+    for await (const { value } of queue.peek()) stored.push(value)
+    expect(stored).toEqual(['after'])
+
+    const handled: unknown[] = []
+    const worker = queue.work(({ value, attempt }) => void handled.push({ value, attempt }))
+    await until(() => handled.length > 0)
+    await worker.drain()
+    expect(handled).toEqual([{ value: 'after', attempt: 1 }])
+    for await (const left of queue.peek()) expect.unreachable(`the queue still has ${left.id}`)
   })
 
   test('a handler can acknowledge its message in its own PostgreSQL transaction, and gets the message again if the transaction fails', async () => {
