@@ -28,7 +28,8 @@
  *   npm run kills -- --members --minutes 10
  *       replaces, adds and removes nodes while clients write
  *   npm run kills -- --engine rabbitmq --messages 100000
- *       kills the server of another engine five times, while its driver sends and handles messages
+ *       kills the server of another engine five times and suspends it once, while its driver sends and handles messages,
+ *       or writes to a map if the engine has no queues
  */
 
 import { spawnSync } from 'node:child_process'

@@ -4,6 +4,7 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type OsProcess, type Signal, until } from '../process/os-process.ts'
+import { resume, suspend } from '../process/suspension.ts'
 
 /** A directory in memory, where there is one: the tests are about the driver, not about the disk. */
 const SCRATCH = existsSync('/dev/shm') ? '/dev/shm' : tmpdir()
@@ -30,6 +31,15 @@ export abstract class EngineServer {
 
   async kill(signal: Signal = 'SIGKILL'): Promise<void> {
     await this.#process?.end(signal)
+  }
+
+  /** Stops the server with SIGSTOP. Its connections stay open. */
+  async suspend(): Promise<void> {
+    if (this.#process !== undefined) await suspend(this.#process)
+  }
+
+  async resume(): Promise<void> {
+    if (this.#process !== undefined) await resume(this.#process)
   }
 
   async end(): Promise<void> {

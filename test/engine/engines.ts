@@ -20,7 +20,7 @@ import { hasRedis, RedisServer } from './redis-server.ts'
 import { localSqs, SqsServer } from './sqs-server.ts'
 
 /** A server that the kill campaign can interrupt. */
-export type Interruptible = Pick<EngineServer, 'address' | 'kill' | 'restart' | 'end'>
+export type Interruptible = Pick<EngineServer, 'address' | 'kill' | 'restart' | 'suspend' | 'resume' | 'end'>
 
 export interface Engine {
   /** The name and version, such as `etcd 3.4.23`; undefined if the engine is not installed. */

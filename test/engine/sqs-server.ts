@@ -15,19 +15,31 @@ const SEALED = {
   AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED: 'true',
 }
 
+/** The requests that wait for the end of a suspension. */
+interface Held {
+  requests: (() => void)[] | undefined
+}
+
 export class SqsServer {
   readonly address: string
   readonly #app: ReturnType<typeof buildApp>
+  readonly #held: Held
 
-  private constructor(app: ReturnType<typeof buildApp>, address: string) {
+  private constructor(app: ReturnType<typeof buildApp>, address: string, held: Held) {
     this.#app = app
+    this.#held = held
     this.address = address
   }
 
   static async start(): Promise<SqsServer> {
     Object.assign(process.env, SEALED)
     const app = buildApp({ logger: false })
-    return new SqsServer(app, await app.listen({ port: 0, host: '127.0.0.1' }))
+    const held: Held = { requests: undefined }
+    app.addHook('preHandler', (_request, _reply, next) => {
+      if (held.requests === undefined) next()
+      else held.requests.push(next)
+    })
+    return new SqsServer(app, await app.listen({ port: 0, host: '127.0.0.1' }), held)
   }
 
   /** Breaks all connections, and refuses new ones. The queues stay: real ones would, too. */
@@ -41,6 +53,17 @@ export class SqsServer {
   async restart(): Promise<void> {
     this.#app.server.listen(Number(new URL(this.address).port), '127.0.0.1')
     await once(this.#app.server, 'listening')
+  }
+
+  /** Holds new requests back. SIGSTOP would also stop the test, because the emulator runs in its process. */
+  async suspend(): Promise<void> {
+    this.#held.requests = []
+  }
+
+  async resume(): Promise<void> {
+    const { requests = [] } = this.#held
+    this.#held.requests = undefined
+    for (const next of requests) next()
   }
 
   async end(): Promise<void> {

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { promisify } from 'node:util'
 import { freePorts, OsProcess, until } from './os-process.ts'
+import { resume, suspend } from './suspension.ts'
 
 const DEBIAN = '/usr/lib/postgresql'
 /** Postgres refuses to run as root, so the server runs as the user `nobody`. */
@@ -77,6 +78,15 @@ export class Postgres {
       this.#server = this.#run()
       return Promise.race([this.#server.ended.then(() => false), this.#answers().then(() => true)])
     })
+  }
+
+  /** Stops all processes of the server with SIGSTOP. Its connections stay open. */
+  suspend(): Promise<void> {
+    return suspend(this.#server)
+  }
+
+  resume(): Promise<void> {
+    return resume(this.#server)
   }
 
   async end(): Promise<void> {
