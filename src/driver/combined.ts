@@ -8,6 +8,7 @@ import type {
   Delivery,
   Driver,
   Effect,
+  Emulation,
   FacetDriver,
   FacetName,
   Facets,
@@ -110,6 +111,7 @@ export function combineDrivers(drivers: Drivers, own?: Driver | FacetDriver): Fa
     ...connectionOf(engines, own),
     ...(Object.fromEntries(Object.entries(facets).filter(([, facet]) => facet !== undefined)) as Partial<Facets>),
     lacks: KINDS.flatMap((kind) => lackedIn(kind, drivers[kind])),
+    emulates: KINDS.flatMap((kind) => emulatedIn(kind, drivers[kind])),
   }
 }
 
@@ -151,6 +153,10 @@ function connectionOf(engines: Engines, own: Driver | FacetDriver | undefined): 
 
 function lackedIn(kind: Kind, driver: Driver | FacetDriver | undefined): readonly Feature[] {
   return (driver?.lacks ?? []).filter((feature) => feature.startsWith(`${kind}.`))
+}
+
+function emulatedIn(kind: Kind, driver: Pick<FacetDriver, 'name' | 'emulates'> | undefined): readonly Emulation[] {
+  return (driver?.emulates ?? []).filter(({ name }) => name.split('.')[0] === kind)
 }
 
 /** The effects of a message's handler that concern another kind of data than queues. */

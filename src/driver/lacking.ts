@@ -100,12 +100,12 @@ const IN_READ: Uses<[ReadOptions]> = {
 /**
  * Wraps a driver, so that it refuses calls which need a missing feature.
  *
- * @param refuse throws when a call needs a feature that the driver lacks
+ * @param refuse called when a call needs one of these features. The call goes on unless it throws.
  */
 export function lackingDriver(
   driver: CompleteDriver,
   lacks: readonly Feature[],
-  refuse: (feature: Feature) => never = (feature) => unsupported(driver.name, feature),
+  refuse: (feature: Feature) => void = (feature) => unsupported(driver.name, feature),
 ): CompleteDriver {
   if (lacks.length === 0) return driver
   const checkFor = <Call extends readonly unknown[]>(uses: Uses<Call>): ((...call: Call) => void) => {
@@ -185,6 +185,10 @@ function checkedTopics(
       return topics.subscribe(topic, options)
     },
   }
+}
+
+export function isFeature(name: string): name is Feature {
+  return name in FEATURES
 }
 
 /** Refuses the use of a feature. A driver calls this where a caller reads what its engine cannot tell. */

@@ -99,7 +99,6 @@ export async function open(
   const log = new ProcessLog(settings)
   await loadOpenTelemetry()
   const { driver, drivers } = settings
-  logEmulations(driver === undefined ? Object.values(drivers ?? {}) : [driver], log)
   if (driver !== undefined) return openDriver(driver, settings, log)
   const start = (): Promise<Troupe> =>
     settings.connect.length > 0 ? openClient(settings, log) : openNode(settings, log, hooks)
@@ -262,15 +261,6 @@ async function openClient(settings: Settings, log: ProcessLog): Promise<Troupe> 
 }
 
 /** Opens a Troupe with the option `driver`. Its timers follow the fake timers of a test. */
-function logEmulations(drivers: readonly (Driver | FacetDriver | undefined)[], log: ProcessLog): void {
-  for (const driver of new Set<Pick<FacetDriver, 'name' | 'emulates'> | undefined>(drivers)) {
-    for (const { name, cost } of driver?.emulates ?? []) {
-      const message = `the driver '${driver?.name}' emulates \`${name}\`. ${cost}`
-      log.add({ level: 'info', module: 'driver', code: 'EMULATED', message })
-    }
-  }
-}
-
 async function openDriver(
   driver: Driver | FacetDriver,
   { entities, namespace }: Settings,

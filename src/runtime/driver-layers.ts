@@ -1,7 +1,8 @@
 /** Wraps the driver of a Troupe in the layers through which its calls pass. */
 
 import { type CompleteDriver, completeDriver } from '../driver/contract/complete.ts'
-import { lackingDriver } from '../driver/lacking.ts'
+import type { Emulation, FacetDriver } from '../driver/contract.ts'
+import { isFeature, lackingDriver, unsupported } from '../driver/lacking.ts'
 import { measuredDriver } from '../driver/measured.ts'
 import { namespacedDriver } from '../driver/namespaced.ts'
 import { tracedDriver, traceNotable } from '../driver/traced.ts'
@@ -19,7 +20,7 @@ export interface DriverLayers {
 
 /** From the inside out: defaults for missing facets, refusal of missing features, metrics, namespace, tracing. */
 export function driverLayers(parts: TroupeParts): DriverLayers {
-  const complete = lackingDriver(completeDriver(parts.driver), parts.driver.lacks ?? [])
+  const complete = checkedDriver(parts)
   const counting = parts.metrics?.counting
   const counted =
     counting?.isForCalls === true ? measuredDriver(complete, new CallMeters(counting.meters, parts.clock)) : complete
@@ -27,4 +28,24 @@ export function driverLayers(parts: TroupeParts): DriverLayers {
   const tracer = parts.tracing && new Tracer({ ...parts, ...parts.tracing, outlet: untraced.spans })
   if (tracer !== undefined && counting !== undefined) counting.meters.onNotable = (call) => traceNotable(tracer, call)
   return { driver: tracer === undefined ? untraced : tracedDriver(untraced, tracer), untraced, tracer }
+}
+
+/** Refuses the features that the driver lacks, and logs what it emulates. */
+function checkedDriver({ driver, log }: TroupeParts): CompleteDriver {
+  const { lacks = [], emulates = [] }: Pick<FacetDriver, 'name' | 'lacks' | 'emulates'> = driver
+  const unlogged = new Map(emulates.map(({ name, cost }) => [name, cost]))
+  const logOnce = (name: Emulation['name']): void => {
+    const cost = unlogged.get(name)
+    if (!unlogged.delete(name)) return
+    const message = `the driver '${driver.name}' emulates \`${name}\`. ${cost}`
+    log?.add({ level: 'info', module: 'driver', code: 'EMULATED', message })
+  }
+  const features = [...lacks]
+  for (const { name } of emulates) {
+    if (isFeature(name)) features.push(name)
+    else logOnce(name)
+  }
+  return lackingDriver(completeDriver(driver), features, (feature) =>
+    lacks.includes(feature) ? unsupported(driver.name, feature) : logOnce(feature),
+  )
 }

@@ -3,7 +3,8 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, expect, test } from 'vitest'
 import { conformance, type FacetCase } from '../../src/driver/conformance/suite.ts'
-import type { FacetDriver, Feature } from '../../src/driver/contract.ts'
+import type { FacetDriver } from '../../src/driver/contract.ts'
+import { isFeature } from '../../src/driver/lacking.ts'
 import { endAll, root } from '../process/os-process.ts'
 import { ENGINES, type Engine } from './engines.ts'
 
@@ -16,8 +17,8 @@ type Results = ReadonlyMap<string, string>
 /** Returns the driver without what it emulates, so that a case names the emulation that it needs. */
 function withoutEmulations(driver: FacetDriver): FacetDriver {
   const names = (driver.emulates ?? []).map(({ name }) => name)
-  const features = names.filter((name): name is Feature => name.includes('.'))
-  const facets = names.filter((name) => !name.includes('.')).map((name) => [name, undefined])
+  const features = names.filter(isFeature)
+  const facets = names.filter((name) => !isFeature(name)).map((name) => [name, undefined])
   return { ...driver, ...Object.fromEntries(facets), lacks: [...(driver.lacks ?? []), ...features] }
 }
 

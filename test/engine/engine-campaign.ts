@@ -133,6 +133,9 @@ class EngineCampaign {
       }
     })
     try {
+      // RabbitMQ 3.10 confirms no more messages for a queue if it is killed in the first second of that queue.
+      await this.#reaches(1)
+      await sleep(this.#plan.awayMs.kill)
       for (const [at, fault] of faults.entries()) {
         await this.#reaches((size * (at + 1)) / (faults.length + 1))
         await this.#interrupt(fault, callNext)

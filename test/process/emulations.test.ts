@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { kafka } from '../../src/driver/kafka/kafka.ts'
 import { memoryDriver } from '../../src/driver.ts'
+import { defineQueue } from '../../src/message/queue.ts'
 import { open } from '../../src/platform/open.ts'
 import { ENGINES } from '../engine/engines.ts'
 import { root } from './os-process.ts'
@@ -37,11 +38,19 @@ test('the driver for Kafka emulates nothing without the option `queues`', () => 
   expect(kafka({ brokers: '127.0.0.1:1' }).emulates).toBeUndefined()
 })
 
-test('`open` logs each emulation once, also if its driver has several kinds of data', async () => {
-  const driver = { ...memoryDriver(), emulates: [{ name: 'queues.delay', cost: 'It is slow.' }] } as const
+test('a program logs an emulated facet at `open`, and an emulated feature at its first use', async () => {
+  const emulates = [
+    { name: 'queues.delay', cost: 'It is slow.' },
+    { name: 'queues', cost: 'They are few.' },
+    { name: 'topics', cost: 'No program uses them.' },
+  ] as const
   const lines: string[] = []
   const note = (_: unknown, message: string): void => void lines.push(message)
   const logger = { debug: note, info: note, warn: note, error: note }
-  await (await open({ drivers: { queues: driver, topics: driver }, logger })).close()
+  await using troupe = await open({ drivers: { queues: { ...memoryDriver(), emulates } }, logger })
+  const jobs = troupe.queue(defineQueue<number>('jobs'))
+  await jobs.send(0)
+  expect(lines.splice(0)).toEqual(["the driver 'memory' emulates `queues`. They are few."])
+  await jobs.sendAll([1, 2], { delay: 1 })
   expect(lines).toEqual(["the driver 'memory' emulates `queues.delay`. It is slow."])
 })

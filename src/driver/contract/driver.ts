@@ -59,7 +59,10 @@ export interface Connection {
    * the driver. If the type of this member names the features, such calls of a Troupe do not compile.
    */
   readonly lacks?: readonly Feature[]
-  /** The facets and features that the driver builds from others of its engine, each with its cost. `open` logs them. */
+  /**
+   * The facets and features that the driver builds from others of its engine, each with its cost. Troupe logs a facet
+   * at `open`, and a feature when a call first uses it.
+   */
   readonly emulates?: readonly Emulation[]
   /**
    * Set this if the driver keeps no value or payload after its call has settled. Troupe then passes them as parts of
