@@ -16,8 +16,9 @@ export async function bare(address, value) {
   const pool = new pg.Pool({ connectionString: address, max: 10 })
   const bytes = Buffer.from(value)
   await pool.query('create table if not exists bare_map (key text primary key, value bytea)')
-  await pool.query('create table if not exists bare_queue (id bigserial primary key, queue text, value bytea)')
-  await pool.query('create index if not exists bare_order on bare_queue (queue, id)')
+  // Each queue has a table. In a shared one, PostgreSQL sometimes chooses to read all messages of the other queue.
+  for (const queue of ['sent', 'drained'])
+    await pool.query(`create table if not exists bare_${queue} (id bigserial primary key, value bytea)`)
   return {
     /** @param {number} number */
     set: (number) =>
@@ -26,7 +27,7 @@ export async function bare(address, value) {
         bytes,
       ]),
     /** @param {string} queue */
-    send: (queue) => pool.query('insert into bare_queue (queue, value) values ($1, $2)', [queue, bytes]),
+    send: (queue) => pool.query(`insert into bare_${queue} (value) values ($1)`, [bytes]),
     /**
      * @param {string} queue
      * @param {number} count
@@ -39,10 +40,9 @@ export async function bare(address, value) {
           // The message is locked while it is handled, and deleted when it is done.
           await client.query('begin')
           const { rows } = await client.query(
-            'select id, value from bare_queue where queue = $1 order by id limit 1 for update skip locked',
-            [queue],
+            `select id, value from bare_${queue} order by id limit 1 for update skip locked`,
           )
-          if (rows.length > 0) await client.query('delete from bare_queue where id = $1', [rows[0].id])
+          if (rows.length > 0) await client.query(`delete from bare_${queue} where id = $1`, [rows[0].id])
           await client.query('commit')
           left -= rows.length
         }
