@@ -103,6 +103,19 @@ describe.skipIf(!hasRedis)('situations of Redis (these tests are skipped without
     expect(await queue.stats()).toMatchObject({ waiting: 0, leased: 0, dead: 0 })
   })
 
+  test('messages with and without a key that are sent to Redis together are delivered in their order', async () => {
+    const queue = (await connect((await start()).address)).queue(jobs)
+    const values = Array.from({ length: 300 }, (_, at) => at)
+    await queue.send(-1)
+    const sent = await Promise.all(values.map((at) => queue.send(at, at % 7 === 3 ? { key: `${at}` } : {})))
+    expect(await queue.inspect(sent[2]?.id ?? '')).toMatchObject({ value: 2, key: '', state: 'waiting' })
+    expect(await queue.remove(sent[2]?.id ?? '')).toBe(true)
+    const runs: number[] = []
+    queue.work(({ value }) => void runs.push(value))
+    await until(() => runs.length === 300)
+    expect(runs).toEqual([-1, ...values.filter((at) => at !== 2)])
+  })
+
   test('a program that replaces the options of a queue or topic in Redis prints a warning', async () => {
     const server = await start()
     const [one, two] = [await connect(server.address), await connect(server.address)]

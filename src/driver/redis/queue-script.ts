@@ -66,7 +66,9 @@ end
 
 local function bodyOf(id)
   local packed = call('HGET', bodies, id)
-  return packed and cmsgpack.unpack(packed)
+  local body = packed and cmsgpack.unpack(packed)
+  if body then body.lane = body.lane or 'm' .. id end
+  return body
 end
 
 -- The lanes of keys begin with 'k'.
@@ -282,17 +284,31 @@ export type QueueProgram =
  */
 const PROGRAMS: Readonly<Record<QueueProgram, string>> = {
   /**
-   * Sends a message: `lane, key, headers, payload`, and unless all have their defaults `delay, ttl, level, deduplication,
-   * mode, window`. Returns its id, or a list: the id or nothing if the queue is full, whether it is a duplicate, and whether the queue is new.
+   * Sends a message: `lane, key, headers, payload`, and unless all have their defaults `delay, ttl, level,
+   * deduplication, mode, window`. A plain message without a key is only its packed body. Returns its id, or a list: the
+   * id or nothing if the queue is full, whether it is a duplicate, and whether the queue is new.
    */
   send: `
 counters.turn = call('HINCRBY', meta, 'turn', 1)
 local isNew
 tick()${CALLS}
 local isNearLimit = rules.limit and call('ZCARD', live) + #calls > rules.limit
+-- The plain messages without a key, as arguments for three commands. No other call of this run looks at them.
+local turn, score
+local plain, newBodies, newLive, newReady = 0, {}, {}, {}
 ${forEachCall(
   `
-local message = { lane = given[1], key = given[2], headers = given[3], payload = given[4] }
+if #given == 1 and isNew == 0 and not isNearLimit then
+  -- Neighbours share a turn, within which their lanes have the order of their ids.
+  if turn ~= counters.turn then turn, score = counters.turn + 1, scoreOf('') end
+  counters.last, plain = counters.last + 1, plain + 2
+  local id = whole(counters.last)
+  newBodies[plain - 1], newLive[plain - 1], newReady[plain - 1] = id, id, score
+  newBodies[plain], newLive[plain], newReady[plain] = given[1], id, 'm' .. id
+  return id
+end
+local message = #given == 1 and cmsgpack.unpack(given[1]) or { key = given[2], headers = given[3], payload = given[4] }
+message.lane = #given == 1 and '' or given[1]
 local delay, dup, mode, window = 0, '', '', 0
 if given[5] then
   delay, dup, mode, window = tonumber(given[5]), given[8], given[9], tonumber(given[10])
@@ -339,6 +355,11 @@ local id = add(message, delay)
 if dup ~= '' then remember(dup, id, window) end
 return isNew == 1 and { id, 0, 1 } or id`,
 )}
+if plain > 0 then
+  call('HSET', bodies, unpack(newBodies))
+  call('ZADD', live, unpack(newLive))
+  call('ZADD', ready, unpack(newReady))
+end
 return done(answers)`,
 
   /**

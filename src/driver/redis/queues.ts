@@ -23,6 +23,7 @@ import type { Bells } from './bells.ts'
 import { Consumption } from './consumption.ts'
 import type { Argument, RedisLink, Reply } from './link.ts'
 import type { Names } from './names.ts'
+import { packBody } from './packed-body.ts'
 import { type Programs, rulesText } from './programs.ts'
 import { numberOf, textOf } from './reply.ts'
 
@@ -131,8 +132,10 @@ export class RedisQueues implements Queues {
 
 /** Returns the arguments of the program `send` for a message. */
 function argumentsOf({ key, headers, payload, delay, ttl, priority, deduplication }: OutgoingMessage): Argument[] {
+  const isPlain = delay === 0 && ttl === Number.POSITIVE_INFINITY && priority === 0 && deduplication === undefined
+  if (isPlain && key === '') return [packBody(encodeHeaders(headers), payload)]
   const content = [laneOf(key), key, encodeHeaders(headers), payload]
-  if (delay === 0 && ttl === Number.POSITIVE_INFINITY && priority === 0 && deduplication === undefined) return content
+  if (isPlain) return content
   return [
     ...content,
     Math.max(0, Math.ceil(typeof delay === 'number' ? delay : delay.at - Date.now())),
