@@ -306,7 +306,8 @@ export function connectChannel(address: string, options: ConnectOptions = {}): P
   const { signal, cluster = '', credentials = NO_CREDENTIALS, timeoutMs = HANDSHAKE_LIMITS.timeoutMs } = options
   return new Promise((resolve, reject) => {
     signal?.throwIfAborted()
-    const [secret, formerSecret] = credentials.secrets
+    const { secrets } = credentials
+    const [secret, formerSecret] = secrets
     const self = { role: 'client', cluster, node: '', generation: 0, address: '', secret, formerSecret } as const
     const dialling = new ParallelDial(address, {
       handshake: (identify) => new Handshake('dialer', { ...self, identify }, systemCrypto),
@@ -315,6 +316,11 @@ export function connectChannel(address: string, options: ConnectOptions = {}): P
       done: (socket, result) => {
         signal?.removeEventListener('abort', abort)
         if (result.type === 'refused') return reject(unreachable(address, result.error))
+        // A change of the secret during the handshake has not reached this connection.
+        if (credentials.secrets !== secrets) {
+          hangUp(socket)
+          return resolve(connectChannel(address, options))
+        }
         const { peer, features, secret: used } = result.agreement
         readInTurns(socket)
         const channel = new TcpChannel(socket, { budgetBytes: CLIENT_BUDGET_BYTES, features })

@@ -278,6 +278,16 @@ describe('open connections', () => {
     expect(b.peers).toHaveLength(5)
   })
 
+  test('a client whose secret changes during its handshake connects with the new one', async () => {
+    const node = await startNode('a', await load({ secretFile: folder.file('a', `${SECOND}\n${FIRST}`) }))
+    const [first, second] = [Buffer.from(FIRST), Buffer.from(SECOND)]
+    const credentials = { ...NO_CREDENTIALS, secrets: [first] }
+    const echoed = echo(node.address, credentials)
+    credentials.secrets = [second, first]
+    await echoed
+    await until(() => expect(node.network.formerSecret).toEqual({ nodes: [], clients: 0 }))
+  })
+
   test('when the certificate authority changes, connections open again, and at no step do two nodes refuse each other', async () => {
     const names = ['a', 'b']
     const credentials = await Promise.all(names.map((name) => load(folder.write(name))))
