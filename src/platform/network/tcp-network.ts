@@ -376,8 +376,13 @@ export class TcpNetwork implements Network {
     else this.#acceptPeer(socket, result.agreement)
   }
 
+  /** Whether the secret of a handshake was removed before its end, so that `#renew` has missed the connection. */
+  #isRemoved(secret: Uint8Array | undefined): boolean {
+    return secret !== undefined && !this.#credentials.secrets.includes(secret)
+  }
+
   #acceptClient(socket: Socket, { features, secret }: Agreement): void {
-    if (this.#clientHandler === undefined) {
+    if (this.#clientHandler === undefined || this.#isRemoved(secret)) {
       hangUp(socket)
       return
     }
@@ -420,6 +425,10 @@ export class TcpNetwork implements Network {
   }
 
   #established(socket: Socket, { peer, features, secret }: Agreement): void {
+    if (this.#isRemoved(secret)) {
+      hangUp(socket)
+      return
+    }
     const node = peer.node as NodeId
     const former = this.#peers.get(node)
     const channel = this.#channel(socket, { budgetBytes: this.#limits.peerBudgetBytes, features })
