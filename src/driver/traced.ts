@@ -42,10 +42,9 @@ export function traceNotable(tracer: Tracer, { kind, operation, name, startedAt,
   tracer.begin(start, undefined, startedAt).end(error)
 }
 
-/** Avoids spreading: on Node 20 that gives a new shape each time, which slows the driver's code for all other calls. */
 function withSpan<Options extends CallOptions>(options: Options, trace: Span): Options {
-  const traced: TracedOptions = { trace }
-  return Object.assign({}, options, traced)
+  const traced: Options & TracedOptions = { ...options, trace }
+  return traced
 }
 
 function tracedMaps(maps: Maps, tracer: Tracer): Partial<Maps> {

@@ -74,6 +74,32 @@ export class Calls {
     return () => void this.#watched.delete(call)
   }
 
+  /**
+   * Waits for work that takes no signal. Rejects where `run` would abort its signal, and is much cheaper.
+   *
+   * @param gaveUp called if the wait ends before the work
+   */
+  async wait<Result>(
+    options: CallOptions,
+    work: () => Promise<Result>,
+    late: string,
+    gaveUp?: (reason: unknown) => void,
+  ): Promise<Result> {
+    let leave = (): void => undefined
+    try {
+      return await new Promise<Result>((resolve, reject) => {
+        const giveUp = (reason: unknown): void => {
+          reject(reason)
+          gaveUp?.(reason)
+        }
+        leave = this.watch(options, giveUp, late)
+        work().then(resolve, reject)
+      })
+    } finally {
+      leave()
+    }
+  }
+
   /** Returns a signal that aborts when `signal` does, or when the driver closes. Throws if that has happened. */
   follow(signal: AbortSignal | undefined): JoinedSignal {
     signal?.throwIfAborted()

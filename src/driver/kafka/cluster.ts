@@ -70,16 +70,10 @@ export class KafkaCluster {
 
   /** Like `run`, for work that goes on when its caller gives up. It needs no signal, which is faster. */
   async wait(options: CallOptions, what: string, work: () => Promise<void>): Promise<void> {
-    let leave = (): void => undefined
     try {
-      await new Promise((resolve, reject) => {
-        leave = this.#calls.watch(options, reject, lateFor(what))
-        work().then(resolve, reject)
-      })
+      await this.#calls.wait(options, work, lateFor(what))
     } catch (error) {
       throw this.errorOf(error, what)
-    } finally {
-      leave()
     }
   }
 

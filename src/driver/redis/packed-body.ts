@@ -1,11 +1,12 @@
-/** Writes and reads the body of a message as Redis stores it, because Lua takes several times longer for that. */
+/** Writes and reads the body of a message as Redis stores it, because Lua is slow at this. */
 
 import { malformed } from '../../base/bytes.ts'
+import { writeString } from './packed-calls.ts'
 
-/** The types of MessagePack that a body has. Those of short maps and strings contain the length. */
+/** The type bytes of MessagePack. For short maps and short strings, this byte also contains the length. */
 const [SHORT_MAP, SHORT_STRING, STRING_8, STRING_32] = [0x80, 0xa0, 0xd9, 0xdb]
-/** The bytes of a body without a key: up to the length of its headers, and from them to the length of its payload. */
-const [HEAD, MIDDLE] = ['\x83\xa3key\xa0\xa7headers\xdb', '\xa7payload\xdb']
+/** The bytes that a body without a key needs beside its headers and payload. */
+const OVERHEAD_BYTES = 32
 const NONE = new Uint8Array(0)
 
 export interface Body {
@@ -16,17 +17,11 @@ export interface Body {
 
 /** Writes the body of a message without a key. */
 export function packBody(headers: Uint8Array, payload: Uint8Array): Buffer {
-  const bytes = Buffer.allocUnsafe(HEAD.length + MIDDLE.length + 8 + headers.length + payload.length)
-  writeField(bytes, writeField(bytes, 0, HEAD, headers), MIDDLE, payload)
+  const bytes = Buffer.allocUnsafe(OVERHEAD_BYTES + headers.length + payload.length)
+  bytes[0] = SHORT_MAP + FIELDS.length
+  let at = 1
+  for (const each of ['key', '', 'headers', headers, 'payload', payload]) at = writeString(bytes, at, each)
   return bytes
-}
-
-/** Writes what precedes a long string, its length, and the string. Returns the position after it. */
-function writeField(bytes: Buffer, at: number, before: string, value: Uint8Array): number {
-  for (let index = 0; index < before.length; index++) bytes[at + index] = before.charCodeAt(index)
-  const start = bytes.writeUInt32BE(value.length, at + before.length)
-  bytes.set(value, start)
-  return start + value.length
 }
 
 /** Reads a map of at most 15 strings in MessagePack. The result shares no memory with `bytes`. */

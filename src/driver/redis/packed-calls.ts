@@ -23,8 +23,8 @@ function mostBytes(argument: Argument): number {
   return typeof argument === 'number' ? 32 : typeof argument === 'string' ? 3 * argument.length : argument.length
 }
 
-/** Returns the position after the string. */
-function writeString(bytes: Buffer, at: number, value: string | Uint8Array): number {
+/** Writes a string in MessagePack. Returns the position after it. */
+export function writeString(bytes: Buffer, at: number, value: string | Uint8Array): number {
   if (typeof value === 'string' && value.length < 32 && writeAscii(bytes, at + 1, value)) {
     bytes[at] = SHORT_STRING + value.length
     return at + 1 + value.length

@@ -124,22 +124,14 @@ export class SqsClient {
   ): Promise<Answer> {
     const [sqs, quick] = await this.#load()
     const timeout = waitMs + ANSWER_MS
+    const limit = signal === undefined ? { timeout } : { timeout, signal }
     const end = new AbortController()
-    let leave = (): void => undefined
+    const send = (): Promise<Answer> => request(sqs, { abortSignal: end.signal }, quick)
     try {
-      return await new Promise<Answer>((resolve, reject) => {
-        const giveUp = (reason: unknown): void => {
-          reject(reason)
-          end.abort(reason)
-        }
-        leave = this.#calls.watch(signal === undefined ? { timeout } : { timeout, signal }, giveUp, 'no answer came')
-        request(sqs, { abortSignal: end.signal }, quick).then(resolve, reject)
-      })
+      return await this.#calls.wait(limit, send, 'no answer came', (reason) => end.abort(reason))
     } catch (error) {
       if (signal?.aborted === true || isTroupeError(error, 'CLOSED')) throw error
       throw new FailedAttempt(refusalOf(factsOf(error)))
-    } finally {
-      leave()
     }
   }
 

@@ -1,6 +1,6 @@
-import { pack } from 'msgpackr'
+import { pack, unpack } from 'msgpackr'
 import { expect, test } from 'vitest'
-import { unpackBody } from '../../../../src/driver/redis/packed-body.ts'
+import { packBody, unpackBody } from '../../../../src/driver/redis/packed-body.ts'
 
 /** Packs a body as Redis does: a short map, with strings for bytes. */
 function packed(fields: Readonly<Record<string, string | number>>): Buffer {
@@ -13,6 +13,10 @@ test.each([0, 1, 31, 32, 255, 256, 65_535, 65_536])('the driver for Redis reads 
   const body = unpackBody(packed({ lane: 'key', payload, ttl: '5', key: 'größe', headers: 'h' }))
   const texts = [body.key, Buffer.from(body.headers).toString(), Buffer.from(body.payload).toString()]
   expect(texts).toEqual(['größe', 'h', payload])
+})
+
+test('the driver for Redis writes the body of a message without a key as MessagePack', () => {
+  expect(unpack(packBody(Buffer.from('h'), Buffer.from('p')))).toEqual({ key: '', headers: 'h', payload: 'p' })
 })
 
 test('the driver for Redis refuses a body with other values than strings', () => {
