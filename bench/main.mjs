@@ -212,7 +212,7 @@ function readOptions() {
 }
 
 /**
- * Checks an option that is a part of all traces.
+ * Checks that a sampling ratio is a number from 0 to 1.
  * @param {'sampled' | 'exported'} name
  * @param {Partial<Record<'sampled' | 'exported' | 'against', string>>} values
  */

@@ -34,7 +34,7 @@ export function tracedDriver(driver: CompleteDriver, tracer: Tracer): CompleteDr
   })
 }
 
-/** Gives a call that has failed or was slow a trace of its own, afterwards. That costs other calls nothing. */
+/** Creates a trace for a failed or slow call after the call has ended. */
 export function traceNotable(tracer: Tracer, { kind, operation, name, startedAt, error }: NotableCall): void {
   // The span of the handler has the outcome of an acknowledgement.
   if (operation === 'acknowledge' || !tracer.takesNotable()) return

@@ -117,7 +117,7 @@ export class Groups {
   readonly #emptied = new Map<GroupId, RecoveredGroup>()
   #shardMap: ShardMap | undefined
   #shards: ReadonlyMap<GroupId, readonly number[]> = new Map()
-  /** Whether all replicas were loaded at the last look, and no review has taken one since. */
+  /** Caches that all replicas were loaded. `takeReviewed` clears it when it finds a changed replica. */
   #wereLoaded = false
   #level: Level
   #hasLeft = false

@@ -73,7 +73,7 @@ class ConsumerChannel implements Origin {
   /** The functions that revoke the messages which are not settled, in the order of their delivery tags. */
   readonly #held = new TurnoverMap<number, (reason: Error) => void>()
   #received = 0
-  /** The first delivery tag that the client has not passed on. No frame may acknowledge it together with others. */
+  /** The first delivery tag that the client has dropped. A multiple acknowledgement must not cover it. */
   #missed = Number.POSITIVE_INFINITY
   #isOver = false
   #settled: (() => void) | undefined

@@ -91,7 +91,7 @@ export class RabbitmqMessage implements HeldMessage {
   async extend(): Promise<void> {}
 
   expired(): void {
-    // Wait for a settlement that is on its way: a copy beside it would be a duplicate.
+    // Wait for a pending settlement, because another copy would deliver the message twice.
     const settled = this.#settled ?? this.retry(0, EXPIRED, {})
     settled
       .catch(() => this.#origin.back(this.#message.deliveryTag))

@@ -7,10 +7,10 @@ import type { CallOptions, DeathReason, QueueRules } from '../contract.ts'
 import type { Argument } from './link.ts'
 import { unpackBody } from './packed-body.ts'
 
-/** The changes of a message other than its acknowledgement. A reason of death turns it into a dead letter. */
+/** A consumer can make these changes to a message. A `DeathReason` turns the message into a dead letter. */
 type Change = 'retry' | 'release' | 'extend' | 'progress' | DeathReason
 
-/** What the program `settle` gets after the id and the token of a message; nothing to acknowledge it. */
+/** A settlement tells the Lua script `settle` how to change a message. An empty one acknowledges the message. */
 export type Settlement = readonly [] | readonly [change: Change, number: number, text: Argument]
 
 /** The consumer of a message. */
@@ -33,7 +33,7 @@ interface Taken {
 export class RedisMessage implements HeldMessage {
   readonly id: string
   readonly token: string
-  /** Names this delivery of the message, as Redis does when it revokes it. */
+  /** The id and the token in one text. Redis publishes this text when it revokes the delivery. */
   readonly delivery: string
   readonly key: string
   readonly payload: Uint8Array

@@ -284,22 +284,23 @@ export type QueueProgram =
  */
 const PROGRAMS: Readonly<Record<QueueProgram, string>> = {
   /**
-   * Sends a message: `lane, key, headers, payload`, and unless all have their defaults `delay, ttl, level,
-   * deduplication, mode, window`. A plain message without a key is only its packed body. Returns its id, or a list: the
-   * id or nothing if the queue is full, whether it is a duplicate, and whether the queue is new.
+   * Sends a message: `lane, key, headers, payload`. A message with options adds `delay, ttl, level, deduplication, mode,
+   * window`. A message without key and options has one argument, its packed body.
+   *
+   * Returns the id, or `[id, isDuplicate, isNewQueue]`. The id is empty if the queue is full.
    */
   send: `
 counters.turn = call('HINCRBY', meta, 'turn', 1)
 local isNew
 tick()${CALLS}
 local isNearLimit = rules.limit and call('ZCARD', live) + #calls > rules.limit
--- The plain messages without a key, as arguments for three commands. No other call of this run looks at them.
+-- Three commands at the end store all messages without key and options. No other call of this run reads them.
 local turn, score
 local plain, newBodies, newLive, newReady = 0, {}, {}, {}
 ${forEachCall(
   `
 if #given == 1 and isNew == 0 and not isNearLimit then
-  -- Neighbours share a turn, within which their lanes have the order of their ids.
+  -- Consecutive messages share a score. Redis sorts equal scores by lane, which is the order of the ids.
   if turn ~= counters.turn then turn, score = counters.turn + 1, scoreOf('') end
   counters.last, plain = counters.last + 1, plain + 2
   local id = whole(counters.last)
@@ -363,8 +364,8 @@ end
 return done(answers)`,
 
   /**
-   * Takes messages for a consumer: `consumer, name, count`. Returns the time until the next timer, the rules, the token,
-   * and of the messages their ids in one text, their bodies and, if any has failed, their earlier attempts.
+   * Takes messages for a consumer: `consumer, name, count`. Returns `[wait, rules, token, ids, bodies, attempts]`.
+   * `wait` is the time until the next timer. `ids` is one text. `attempts` is empty if the queue has no notes.
    */
   take: `
 call('ZREM', timers, '')
@@ -427,8 +428,8 @@ local wait = next and whole(math.max(0, next - now)) or '-1'
 return done({ wait, stored or '', token, table.concat(ids, ' '), found, attempts })`,
 
   /**
-   * Settles a message: `id, token`, and unless it is acknowledged `action, number, text`. Returns 1, 0 if another
-   * consumer has the message now, or 2 if it is gone.
+   * Settles a message: `id, token, action, number, text`. An acknowledgement has only `id, token`. Returns 1 on success,
+   * 0 if another consumer has the message now, and 2 if the message is gone.
    */
   settle: `
 call('ZREM', timers, '')
@@ -436,7 +437,7 @@ ${CALLS}
 local ids = {}
 for at, given in ipairs(calls) do ids[at] = given[1] end
 for at, hold in ipairs(call('HMGET', held, unpack(ids))) do holds[ids[at]] = hold end
--- The messages without a key that are acknowledged. They are neither ready nor late, and no message waits for them.
+-- The script removes acknowledged messages without a key together at its end, because no message waits for them.
 local finished, ended, last = {}, {}, {}
 ${forEachCall(
   `

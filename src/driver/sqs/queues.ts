@@ -71,7 +71,7 @@ export class SqsQueues implements Queues {
     this.#sending = new Requests({
       client,
       isRepeatable: isFifo,
-      // A FIFO queue needs the signal, so that a request that the driver has given up cannot follow later ones.
+      // The driver must abort abandoned requests to a FIFO queue, or they could arrive after later ones.
       send: (request) => (sqs, options, quick) =>
         isFifo(request.QueueUrl) ? sqs.sendMessageBatch(request, options) : quick.sendMessageBatch(request),
     })

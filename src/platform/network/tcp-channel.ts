@@ -316,7 +316,7 @@ export function connectChannel(address: string, options: ConnectOptions = {}): P
       done: (socket, result) => {
         signal?.removeEventListener('abort', abort)
         if (result.type === 'refused') return reject(unreachable(address, result.error))
-        // A change of the secret during the handshake has not reached this connection.
+        // Connect again if the secret has changed during the handshake, because this connection used the old one.
         if (credentials.secrets !== secrets) {
           hangUp(socket)
           return resolve(connectChannel(address, options))

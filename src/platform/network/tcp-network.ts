@@ -376,7 +376,7 @@ export class TcpNetwork implements Network {
     else this.#acceptPeer(socket, result.agreement)
   }
 
-  /** Whether the secret of a handshake was removed before its end, so that `#renew` has missed the connection. */
+  /** Whether this node no longer accepts a secret. `#renew` misses connections that are still in their handshake. */
   #isRemoved(secret: Uint8Array | undefined): boolean {
     return secret !== undefined && !this.#credentials.secrets.includes(secret)
   }

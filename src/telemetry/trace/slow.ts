@@ -7,7 +7,7 @@ import type { SpanRecord } from '../span.ts'
 const FACTOR = 10
 /** The shortest duration of a slow span: a short pause of the process can delay any span by as much. */
 const LEAST_US = 10_000
-/** From this duration on, work is slow whatever is usual. It then gets a span, even outside of the sample. */
+/** Work that takes this long always counts as slow. It gets a span even if its trace is not sampled. */
 export const SLOW_MS: Millis = 1000
 /** How much the newest trace span counts in the average duration of the spans with its name. */
 const WEIGHT = 1 / 16

@@ -21,7 +21,7 @@ import type { Operation, Verb } from './operation.ts'
 import { refusal } from './refusal.ts'
 
 const BUFFER_BYTES = 65_536
-/** A buffer with less room is replaced. A longer body makes it grow, which copies the earlier ones. */
+/** `begin` replaces a buffer with less room than this. A body that does not fit makes the writer copy its buffer. */
 const LEAST_ROOM = 8192
 
 export class Bodies {
