@@ -1,4 +1,4 @@
-/** `troupe status`, `members`, `leave`, `replace`, `transfer` and `where`: the nodes of a cluster, and the place of a key. */
+/** `troupe status`, `members`, `leave`, `replace`, `activate`, `transfer` and `where`: nodes, and the place of a key. */
 
 import { comparePoints, indexOfPoint, type KeyPoint, pointOf } from '../base/key-interval.ts'
 import { isDirectory, isRanged } from '../base/ranged-name.ts'
@@ -36,9 +36,15 @@ const members: Command = {
   name: 'members',
   summary: 'list the nodes, and whether they are up',
   parameters: [],
-  flags: CLIENT_FLAGS,
+  flags: {
+    agreed: {
+      help: 'print only what the nodes have agreed on, which is equal on all nodes with the same version of the list',
+    },
+    ...CLIENT_FLAGS,
+  },
   examples: [
     ['troupe members', 'one line per node'],
+    ['troupe members --agreed --connect 127.0.0.1:7402', 'to compare with another node'],
     ['troupe members --json', 'one JSON document'],
   ],
   notes: [
@@ -50,8 +56,8 @@ const members: Command = {
 
 const leave: Command = {
   name: 'leave',
-  summary: 'remove a node from the cluster, after others have taken over its data',
-  parameters: ['NODE'],
+  summary: 'remove nodes from the cluster, after others have taken over their data',
+  parameters: ['NODE', '[NODE…]'],
   flags: {
     'fewer-copies': { help: 'remove it even if fewer than three copies of the data remain' },
     ...CLIENT_FLAGS,
@@ -59,6 +65,7 @@ const leave: Command = {
   },
   examples: [
     ['troupe leave n3', 'wait until the node can be stopped'],
+    ['troupe leave n1 n2 n3', 'move all data to the nodes that have joined since'],
     ['troupe leave n3 --fewer-copies', 'from three nodes to two'],
   ],
   notes: [
@@ -67,9 +74,9 @@ the change goes on; the same command waits for it again.`,
   ],
   run: (line, terminal) =>
     withClient(line, terminal, async (client) => {
-      const node = line.parameter(0)
-      await client.removeNode(node, { ...callOptions(line), fewerCopies: line.has('fewer-copies') })
-      await terminal.print(`${node} is no longer a member: you can stop it`)
+      const nodes = line.parameters(0)
+      await client.removeNode(nodes, { ...callOptions(line), fewerCopies: line.has('fewer-copies') })
+      for (const node of nodes) await terminal.print(`${node} is no longer a member: you can stop it`)
       return EXIT.done
     }),
 }
@@ -89,6 +96,25 @@ const replace: Command = {
       const node = line.parameter(0)
       await client.replaceNode(node, callOptions(line))
       await terminal.print(`a node with the name ${node} can join now: start it with an empty data directory`)
+      return EXIT.done
+    }),
+}
+
+const activate: Command = {
+  name: 'activate',
+  summary: 'let an upgraded cluster use its new version, which ends the way back',
+  parameters: [],
+  flags: {
+    without: { value: 'NODE', help: 'do not wait for this node, which is down' },
+    ...CLIENT_FLAGS,
+  },
+  examples: [['troupe activate', 'after the last node has been upgraded']],
+  notes: ['Only nodes that were started with --activation manual wait for this command.'],
+  run: (line, terminal) =>
+    withClient(line, terminal, async (client) => {
+      const without = line.text('without')
+      await client.activateVersion({ ...callOptions(line), ...(without === undefined ? {} : { without }) })
+      await terminal.print('the cluster uses the version that its nodes run')
       return EXIT.done
     }),
 }
@@ -173,7 +199,7 @@ the new shard.`,
   },
 }
 
-export const CLUSTER_COMMANDS: readonly Command[] = [status, members, leave, replace, transfer, where, split]
+export const CLUSTER_COMMANDS: readonly Command[] = [status, members, leave, replace, activate, transfer, where, split]
 
 function withStatus(
   line: CommandLine,
@@ -206,8 +232,19 @@ async function printStatus(found: ClusterStatus, line: CommandLine, terminal: Te
 }
 
 async function printMembers(found: ClusterStatus, line: CommandLine, terminal: Terminal): Promise<number> {
-  await terminal.print(line.has('json') ? json({ cluster: found.cluster, members: found.members }) : memberTable(found))
+  if (line.has('agreed')) await terminal.print(agreedMembers(found, line.has('json')))
+  else
+    await terminal.print(
+      line.has('json') ? json({ cluster: found.cluster, members: found.members }) : memberTable(found),
+    )
   return EXIT.done
+}
+
+function agreedMembers({ cluster, membersVersion: version = 0, members: all }: ClusterStatus, isJson: boolean): string {
+  const listed = all.map(({ node, isLeaving = false }) => ({ node, isLeaving }))
+  if (isJson) return json({ cluster, version, members: listed })
+  const names = listed.map(({ node, isLeaving }) => (isLeaving ? `${node} (leaving)` : node))
+  return `version ${version} of the members: ${names.join(', ')}`
 }
 
 function memberTable({ members: all, groups }: ClusterStatus): string {

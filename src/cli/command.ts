@@ -42,6 +42,7 @@ export type Client = Pick<
   | 'nodes'
   | 'removeNode'
   | 'replaceNode'
+  | 'activateVersion'
   | 'transferLeadership'
   | 'splitMap'
   | 'placeTenant'

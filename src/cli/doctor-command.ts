@@ -15,6 +15,8 @@ const SAMPLE_MS = 1_000
  */
 const PATIENCE_MS = 3_000
 const RECENT_MS = 60_000
+/** Nodes read their cold data and compare their states once a day, so a report of damage is shown that long. */
+const DAMAGE_MS = 86_400_000
 
 export const DOCTOR_COMMAND: Command = {
   name: 'doctor',
@@ -63,7 +65,10 @@ async function observe(client: Client, dial: Dial, timeout: number): Promise<Obs
   ])
   const since = Date.now() - RECENT_MS
   const events = (recent?.events ?? []).filter(({ time }) => time > since)
-  return { status, nodes, reachable: found, queues, locks, events }
+  const damages = (recent?.events ?? []).filter(
+    ({ code, time }) => code === 'DATA_DAMAGED' && time > Date.now() - DAMAGE_MS,
+  )
+  return { status, nodes, reachable: found, queues, locks, events, damages }
 }
 
 /** Finds the nodes that the first node does not reach, but this process does. */

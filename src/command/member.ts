@@ -1,9 +1,11 @@
 /** A change of the members. */
 export type MemberChange =
-  /** Lets a node leave: other nodes take over its replicas first. */
-  | (LeavingNode & { readonly type: 'remove'; readonly fewerCopies: boolean })
+  /** Lets a node leave: other nodes take over its replicas first. The nodes in `others` begin to leave with it. */
+  | (LeavingNode & { readonly type: 'remove'; readonly fewerCopies: boolean; readonly others?: readonly string[] })
   /** Lets a new node take the name of one that is lost for good, or that was removed. */
   | (LeavingNode & { readonly type: 'replace' })
+  /** Lets an upgraded cluster use the formats of its new version. `without` is down, and its version does not count. */
+  | { readonly type: 'activate'; readonly without?: string | undefined }
   | LeaderChange
   | RangeChange
 

@@ -21,6 +21,11 @@ export interface ClusterStatus {
   readonly mendedPieces: number
   /** All members, also those that are down. */
   readonly members: readonly MemberStatus[]
+  /**
+   * Counts the changes of the members: nodes with the same number list the same members. Undefined for drivers without
+   * nodes, and from nodes of earlier versions.
+   */
+  readonly membersVersion?: number
   /** The Raft groups: one for each shard, and the meta group. */
   readonly groups: readonly GroupStatus[]
   /**

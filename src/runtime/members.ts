@@ -3,9 +3,10 @@
 import { badArgument, invalidArgument, refuseUnknownOptions } from '../base/argument.ts'
 import { isTroupeError, TroupeError } from '../base/error.ts'
 import { isNodeId } from '../base/identity.ts'
+import { MEMBERS_LIMIT } from '../base/limit.ts'
 import { isRanged } from '../base/ranged-name.ts'
 import type { Millis } from '../base/time.ts'
-import type { LeaderChange, MemberChange, RangeChange } from '../command/member.ts'
+import type { LeaderChange, MemberChange } from '../command/member.ts'
 import { CALL_OPTIONS, checkCall } from '../data/call.ts'
 import { checkKey } from '../data/key.ts'
 import type { MapDefinition } from '../data/map.ts'
@@ -18,6 +19,13 @@ export interface RemoveNodeOptions extends CallOptions {
   readonly fewerCopies?: boolean
 }
 
+/** The options of `troupe.activateVersion`. */
+export interface ActivateOptions extends CallOptions {
+  /** A member that is down, and whose version does not count. It must be upgraded before it can return. */
+  readonly without?: string
+}
+
+const ACTIVATE_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'without'])
 const REMOVE_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'fewerCopies'])
 const LEADERSHIP: ReadonlySet<string> = new Set(['node', 'shard', 'to'])
 /** The pause between two questions about the progress of a change. */
@@ -37,11 +45,31 @@ export interface MemberParts extends WaitingParts {
   readonly driver: CompleteDriver
 }
 
-export async function removeNode(parts: MemberParts, node: string, options: RemoveNodeOptions): Promise<void> {
+export async function removeNode(
+  parts: MemberParts,
+  nodes: string | readonly string[],
+  options: RemoveNodeOptions,
+): Promise<void> {
   refuseUnknownOptions('troupe.removeNode', options, REMOVE_OPTIONS)
   const { fewerCopies = false, ...call } = options
   if (typeof fewerCopies !== 'boolean') throw badArgument('fewerCopies', 'true or false', fewerCopies)
-  await change(parts, 'troupe.removeNode', { type: 'remove', node, fewerCopies }, call)
+  const given: readonly unknown[] = Array.isArray(nodes) ? nodes : [nodes]
+  if (given.length === 0 || given.length > MEMBERS_LIMIT)
+    throw badArgument('node', `the name of a node, or a list of 1 to ${MEMBERS_LIMIT} names`, nodes)
+  const names = [...new Set(given.map((node) => checkNode('node', node)))]
+  for (const [at, node] of names.entries()) {
+    const others = at + 1 < names.length ? { others: names.slice(at + 1) } : {}
+    await change(parts, 'troupe.removeNode', { type: 'remove', node, fewerCopies, ...others }, call)
+  }
+}
+
+export async function activateVersion(parts: MemberParts, options: ActivateOptions): Promise<void> {
+  checkCall('troupe.activateVersion', options, ACTIVATE_OPTIONS)
+  const { without, ...call } = options
+  const wanted = { type: 'activate', without: without === undefined ? without : checkNode('without', without) } as const
+  await retryOutages(parts, call, async (attempt) => {
+    while (!(await parts.driver.nodes.change(wanted, attempt)).isDone) await pause(parts, ASK_MS, call.signal)
+  })
 }
 
 export async function replaceNode(parts: MemberParts, node: string, options: CallOptions): Promise<void> {
@@ -109,7 +137,7 @@ export function checkNode(name: string, node: unknown): string {
 async function change(
   parts: MemberParts,
   method: string,
-  wanted: Exclude<MemberChange, LeaderChange | RangeChange>,
+  wanted: Extract<MemberChange, { readonly type: 'remove' | 'replace' }>,
   options: CallOptions,
 ): Promise<void> {
   checkCall(method, options, CALL_OPTIONS)

@@ -75,6 +75,8 @@ import { Ending } from './ending.ts'
 import { type Health, HealthChecks, type RetireOptions } from './health.ts'
 import { listMaps, type NamedMap } from './list-maps.ts'
 import {
+  type ActivateOptions,
+  activateVersion,
   type Leadership,
   type OrderedMap,
   type RemoveNodeOptions,
@@ -398,12 +400,16 @@ class OpenTroupe implements Troupe {
     return this.#driver.status(options)
   }
 
-  removeNode(node: string, options: RemoveNodeOptions = NO_OPTIONS): Promise<void> {
+  removeNode(node: string | readonly string[], options: RemoveNodeOptions = NO_OPTIONS): Promise<void> {
     return removeNode(this.#handleParts, node, options)
   }
 
   replaceNode(node: string, options: CallOptions = NO_OPTIONS): Promise<void> {
     return replaceNode(this.#handleParts, node, options)
+  }
+
+  activateVersion(options: ActivateOptions = NO_OPTIONS): Promise<void> {
+    return activateVersion(this.#handleParts, options)
   }
 
   transferLeadership(leadership: Leadership, options: CallOptions = NO_OPTIONS): Promise<void> {

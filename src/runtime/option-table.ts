@@ -39,6 +39,8 @@ export type Durability = 'disk' | 'os' | 'memory'
 export type EngineMode = 'thread' | 'inline'
 /** How a leader makes sure that its answer to a read is current. */
 export type ReadProof = 'quorum' | 'lease'
+/** Whether the cluster takes a step by itself, or waits for the command of an operator. */
+export type Trigger = 'automatic' | 'manual'
 /** How events are printed: as warnings for people, or as lines of JSON. */
 export type LogFormat = 'text' | 'json'
 
@@ -61,6 +63,8 @@ export interface OptionValues {
   readonly shards: number
   readonly copies: number
   readonly takeOverAfterMs: Millis
+  readonly rejoin: Trigger
+  readonly activation: Trigger
   readonly reads: ReadProof
   readonly engine: EngineMode
   readonly electionTimeoutMs: Millis
@@ -279,6 +283,26 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
       'How long a node may stay away before the others take over its copies of the data: one node at a time, never during an upgrade, and only if there are enough others. The node gets its share again when it is back. Set it on all nodes.',
     cost: 'Lower: the data has all its copies again sooner, but also moves when a machine is only restarted.',
     read: number(60_000, 2_592_000_000),
+  },
+  rejoin: {
+    kind: 'text',
+    type: "'manual' | 'automatic'",
+    default: "'manual'",
+    variable: 'TROUPE_REJOIN',
+    meaning:
+      "What happens when a member returns with an empty data directory. With 'manual' it is refused until you run `troupe replace`. With 'automatic' the cluster replaces it, as long as all other members are up. Set it on all nodes.",
+    cost: "With 'automatic', a node whose disk was only not mounted counts as emptied, and its old directory is never accepted again.",
+    read: oneOf('manual', 'automatic'),
+  },
+  activation: {
+    kind: 'text',
+    type: "'automatic' | 'manual'",
+    default: "'automatic'",
+    variable: 'TROUPE_ACTIVATION',
+    meaning:
+      "When an upgraded cluster begins to use the new version's formats, which ends the way back. With 'automatic' it does once all members run that version. With 'manual' it waits for `troupe activate`. Set it on all nodes.",
+    cost: "With 'manual', the new version's features and changes of members wait for the command, too.",
+    read: oneOf('automatic', 'manual'),
   },
   reads: {
     kind: 'text',

@@ -12,7 +12,7 @@ import { DEFAULT_LEVELS, type LevelTable } from '../telemetry/log/levels.ts'
 import type { Logger } from '../telemetry/log/logger.ts'
 import type { Address } from './address.ts'
 import { formatAddress, isLoopback, isWildcard, parseAddress } from './address.ts'
-import type { Durability, EngineMode, LogFormat, OptionName, OptionValues, ReadProof } from './option-table.ts'
+import type { Durability, EngineMode, LogFormat, OptionName, OptionValues, ReadProof, Trigger } from './option-table.ts'
 import { OPTIONS } from './option-table.ts'
 
 /**
@@ -86,6 +86,16 @@ export interface OpenOptions extends LogOptions {
    * ever.
    */
   readonly takeOverAfterMs?: Millis
+  /**
+   * Whether a member that returns with an empty data directory joins again by itself, or only after `troupe replace`.
+   * Default `'manual'`.
+   */
+  readonly rejoin?: Trigger
+  /**
+   * Whether an upgraded cluster uses the formats of its new version by itself, or only after `troupe activate`. Default
+   * `'automatic'`.
+   */
+  readonly activation?: Trigger
   /**
    * How a leader makes sure that its answer to a read is current: it asks a majority, or it has a lease, which needs
    * clocks that run within 5 % of true speed. Default `'quorum'`.
@@ -191,6 +201,8 @@ export interface Settings {
   readonly shards: number
   readonly copies: number | undefined
   readonly takeOverAfterMs: Millis | undefined
+  readonly rejoin: Trigger
+  readonly activation: Trigger
   readonly reads: ReadProof
   readonly engine: EngineMode
   readonly electionTimeoutMs: Millis
@@ -360,6 +372,8 @@ function settle(given: Given): Settings {
     shards: given.shards ?? 16,
     copies: given.copies,
     takeOverAfterMs: given.takeOverAfterMs,
+    rejoin: given.rejoin ?? 'manual',
+    activation: given.activation ?? 'automatic',
     reads: given.reads ?? 'quorum',
     engine: given.engine ?? 'thread',
     electionTimeoutMs: given.electionTimeoutMs ?? 1000,

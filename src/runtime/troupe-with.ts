@@ -50,6 +50,7 @@ export interface FacetNeeds {
     readonly nodes: 'nodes'
     readonly removeNode: 'nodes'
     readonly replaceNode: 'nodes'
+    readonly activateVersion: 'nodes'
     readonly transferLeadership: 'nodes'
     readonly splitMap: 'nodes'
     readonly placeTenant: 'nodes'

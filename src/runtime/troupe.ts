@@ -38,7 +38,7 @@ import type { TroupeQueue } from '../message/troupe-queue.ts'
 import type { LogLevel } from '../telemetry/log/event.ts'
 import type { Health, RetireOptions } from './health.ts'
 import type { NamedMap } from './list-maps.ts'
-import type { Leadership, OrderedMap, RemoveNodeOptions } from './members.ts'
+import type { ActivateOptions, Leadership, OrderedMap, RemoveNodeOptions } from './members.ts'
 import type { Events, EventsOptions, NodeReport, NodesOptions } from './nodes.ts'
 import type { PlaceOptions, TenantPlacement } from './tenants.ts'
 
@@ -416,12 +416,13 @@ export interface Troupe {
   /**
    * Removes a node from the cluster. Other nodes take over its data first, which can take minutes: the call resolves
    * after that, and the node can be stopped. A node that is lost can be removed, too. Rejects with `CONFLICT` if fewer
-   * than three copies of the data would be left, unless `fewerCopies` is true.
+   * than three copies of the data would be left, unless `fewerCopies` is true. Several nodes leave together, or none
+   * does.
    *
    * @example
    * await troupe.removeNode('n3')
    */
-  removeNode(node: string, options?: RemoveNodeOptions): Promise<void>
+  removeNode(node: string | readonly string[], options?: RemoveNodeOptions): Promise<void>
   /**
    * Lets a node with an empty data directory take the place of one that has lost its directory, or that was removed.
    * Resolves once the new node can join under this name.
@@ -430,6 +431,14 @@ export interface Troupe {
    * await troupe.replaceNode('n3')
    */
   replaceNode(node: string, options?: CallOptions): Promise<void>
+  /**
+   * Lets a cluster with `activation: 'manual'` use the formats of the version to which all its nodes were upgraded. The
+   * former version cannot run on its data afterwards. Resolves at once if there is nothing to activate.
+   *
+   * @example
+   * await troupe.activateVersion()
+   */
+  activateVersion(options?: ActivateOptions): Promise<void>
   /**
    * Lets other nodes lead what a node leads, or lets a node lead a shard. Resolves once they do. They go on leading until
    * the members of the cluster change.

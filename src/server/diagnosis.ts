@@ -19,6 +19,8 @@ export interface Observation {
   readonly locks: readonly [before: readonly LockState[], after: readonly LockState[]] | undefined
   /** The events that all logs of the cluster got in the last minute. */
   readonly events: readonly LogEvent[]
+  /** The reports of damaged data that the logs got in the last day. Default: none. */
+  readonly damages?: readonly LogEvent[]
 }
 
 const SLOW_SYNC_MS = 100
@@ -32,12 +34,14 @@ const MOST_SKEW_MS = 500
 const LEAST_CALLS = 100
 const HOT_PART = 0.5
 const LEAST_REDRIVES = 3
+const MOST_DAMAGES = 10
 
 /** Lists the causes of slow and stuck parts: the worst first. */
 export function diagnose(observation: Observation): readonly Found[] {
   const found = [
     ...partitions(observation),
     ...disks(observation),
+    ...damages(observation),
     ...clocks(observation),
     ...loops(observation),
     ...versions(observation),
@@ -93,6 +97,12 @@ function disks({ nodes }: Observation): readonly Found[] {
       ...(freeBytes / totalBytes > LEAST_FREE ? [] : [error('DISK_NEARLY_FULL', full)]),
     ]
   })
+}
+
+/** The cluster repairs damaged data by itself, but the machine that has damaged it needs a look. */
+function damages({ damages: events = [] }: Observation): readonly Found[] {
+  const messages = new Set(events.map(({ node = 'a client', message }) => `${node} has reported: ${message}`))
+  return Array.from(messages, (message) => warning('DATA_DAMAGED', message)).slice(-MOST_DAMAGES)
 }
 
 /** Compares each node's clock with the median clock, because most clocks are right. */

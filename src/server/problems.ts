@@ -26,7 +26,13 @@ const WAITING_MS = 10_000
 
 export function findProblems({ status, events, queues = [] }: Situation): readonly Found[] {
   const shards = writeProblems(status).map((problem): Found => ({ ...problem, severity: 'error' }))
-  return [...shards, ...nodeProblems(status), ...loopProblems(events), ...queueProblems(queues)]
+  return [
+    ...shards,
+    ...nodeProblems(status),
+    ...sizeProblems(status),
+    ...loopProblems(events),
+    ...queueProblems(queues),
+  ]
 }
 
 function nodeProblems({ members }: ClusterStatus): readonly Found[] {
@@ -39,6 +45,13 @@ function nodeProblems({ members }: ClusterStatus): readonly Found[] {
     const message = `${node} at ${address} does not answer. Start it, or check its network.`
     return [{ code: 'NODE_DOWN', severity: 'error', message }]
   })
+}
+
+/** Only Troupe's own engine has a level. The status of another engine lists servers, which need not vote. */
+function sizeProblems({ members, level }: ClusterStatus): readonly Found[] {
+  if (level === undefined || members.length !== 2) return []
+  const message = 'The cluster has two members, and stops when one of them fails. Add a third node.'
+  return [{ code: 'TWO_MEMBERS', severity: 'warning', message }]
 }
 
 /** Finds blocked event loops: the watchdog repeats its event while a handler blocks the loop. */

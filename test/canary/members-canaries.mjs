@@ -104,7 +104,7 @@ export const MEMBERS_CANARIES = [
     file: 'cluster/member/list.js',
     find: "if (namesake.departure === 'replaced' || sameMember(namesake, candidate))",
     replace: 'if (namesake.node === candidate.node)',
-    suite: 'test/unit/cluster',
+    suite: 'test/unit/cluster/member',
   },
   {
     name: 'let a removed node join again by itself',

@@ -3,7 +3,7 @@
 import { assert } from '../../base/assert.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../base/identity.ts'
 import type { Random } from '../../base/random.ts'
-import { expectLevel, type Level } from '../../command/level.ts'
+import { expectLevel, FIRST_LEVEL, type Level } from '../../command/level.ts'
 import type { Host } from '../../host/host.ts'
 import type { RecoveredGroup, SnapshotHeader, SnapshotStore } from '../../host/log-device.ts'
 import type { PieceStores } from '../../host/piece-files.ts'
@@ -89,6 +89,8 @@ interface GroupSettings {
   readonly machine?: MachineLimits | undefined
   /** Whether leaders answer reads under a lease. */
   readonly leaseReads?: boolean | undefined
+  /** Whether the level rises after an upgrade only when an operator asks for it. */
+  readonly holdsLevel?: boolean | undefined
   /** Whether replicas of this node may have promised, before it started, to elect nobody for a while. */
   readonly mayHavePromised: boolean
 }
@@ -367,13 +369,22 @@ export class Groups {
     if (leader !== undefined) this.#add({ group: META_GROUP, replicas, leader })
   }
 
+  /** Whether only an operator raises the level. A new cluster has no version to go back to, and does not wait. */
+  get isLevelHeld(): boolean {
+    return this.#settings.holdsLevel === true && this.#level > FIRST_LEVEL
+  }
+
+  reviewLevel(): void {
+    if (!this.isLevelHeld) this.raiseLevel()
+  }
+
   /**
    * Raises the agreed level to what all members can execute, if this node leads the meta group. Returns whether there is
    * anything to raise.
    *
    * @param lost a member that never comes back, so that its version does not count
    */
-  reviewLevel(lost?: NodeId): boolean {
+  raiseLevel(lost?: NodeId): boolean {
     const meta = this.#all.get(META_GROUP)
     if (meta === undefined || !meta.isLeader) return false
     const common = this.#handlers.commonLevel(lost)

@@ -12,18 +12,19 @@ interface Departure {
   readonly isAlive: (node: NodeId) => boolean
 }
 
-/** Throws if the cluster would stop or lose data without a node. */
-export function checkDeparture(name: string, { present, copies, fewerCopies, isAlive }: Departure): void {
-  const node = name as NodeId
-  const left = present.filter((other) => other !== node)
+/** Throws if the cluster would stop or lose data without these nodes. */
+export function checkDeparture(names: readonly string[], { present, copies, fewerCopies, isAlive }: Departure): void {
+  const node = names.join(', ')
+  const left = present.filter((other) => !names.includes(other))
   if (left.length === 0) {
-    throw new TroupeError(
-      'CONFLICT',
-      `${node} is the last member, and has the only copy of all data: let another node join first`,
-    )
+    const what =
+      names.length === 1
+        ? 'is the last member, and has the only copy'
+        : 'are the last members, and have the only copies'
+    throw new TroupeError('CONFLICT', `${node} ${what} of all data: let another node join first`)
   }
   const lost = left.filter((other) => !isAlive(other))
-  if (isAlive(node) && left.length - lost.length < Math.min(left.length, 2)) {
+  if (names.some((name) => isAlive(name as NodeId)) && left.length - lost.length < Math.min(left.length, 2)) {
     throw new TroupeError(
       'CONFLICT',
       `without ${node}, the cluster would stop, because ${lost.join(', ')} cannot be reached: start ${lost[0]} first, ` +

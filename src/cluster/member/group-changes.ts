@@ -1,4 +1,7 @@
-/** Changes the members of the groups that this node leads, and deletes its replicas that other nodes have taken over. */
+/**
+ * Changes the members of the groups that this node leads, and deletes its replicas that other nodes have taken over. The
+ * node copies only one of its groups to each other node at a time, so that moves leave disk and network to the clients.
+ */
 
 import { type GroupId, META_GROUP, type NodeId } from '../../base/identity.ts'
 import type { LogIndex } from '../../protocol/core.ts'
@@ -59,36 +62,56 @@ export class GroupChanges {
       this.#list = groups.memberList
       for (const id of groups.all.keys()) this.#pending.add(id)
     }
+    const receivers = new Set([...this.#pending].flatMap((id) => this.#receiversOf(groups.get(id))))
     let isChanging = false
     for (const id of this.#pending) {
       const group = groups.get(id)
-      if (group?.isLeader === true) isChanging = this.#lead(group, shardMap) || isChanging
+      if (group?.isLeader === true) isChanging = this.#lead(group, shardMap, receivers) || isChanging
       else if (group === undefined || this.#isPlacedHere(id)) this.#pending.delete(id)
       else if (this.#isTakenOver(id, shardMap)) this.#ports.drop(id)
     }
     return isChanging
   }
 
-  /** Changes the members of a group that this node leads. Returns whether more changes will follow. */
-  #lead(group: Group, shardMap: ShardMap): boolean {
+  /**
+   * Changes the members of a group that this node leads. Returns whether more changes will follow.
+   *
+   * @param receivers the nodes that are copying a group from this one; nodes that begin to are added
+   */
+  #lead(group: Group, shardMap: ShardMap, receivers: Set<NodeId>): boolean {
     const { core, id } = group
+    const { isAlive } = this.#ports
+    const { incoming, learners } = core.configuration
     const wanted = this.#wantedFor(group)
-    const progress = new Map(core.progress().map((peer) => [peer.node, peer]))
-    const hasCaughtUp = (node: NodeId): boolean => {
-      const peer = progress.get(node)
-      if (peer === undefined || peer.commit === 0) return false
-      const goal = this.#goalFor(`${id} ${core.term} ${node}`, core.commit)
-      return peer.commit >= goal && core.bytes(peer.match, core.commit) <= LAG_BYTES
-    }
-    const change = nextChange(core.configuration, wanted, hasCaughtUp, (node) => this.#ports.isAlive(node))
+    const isComplete = isSettled(core.configuration, wanted)
+    // The meta group is small, and a lost node must not hold up a group that does not need its vote.
+    const isThrottled = (node: NodeId): boolean => id !== META_GROUP && (!isComplete || isAlive(node))
+    const added = wanted.voters.filter((node) => !incoming.includes(node) && !learners.includes(node))
+    const waiting = added.filter((node) => isThrottled(node) && receivers.has(node))
+    for (const node of added.filter(isThrottled)) receivers.add(node)
+    const hasCaughtUp = (node: NodeId): boolean => this.#lagOf(group, node) <= LAG_BYTES
+    const change = nextChange(core.configuration, wanted, { hasCaughtUp, isAlive, waiting })
     if (change !== undefined) group.submit({ type: 'change-members', ...change })
-    else if (isSettled(core.configuration, wanted) && isCommitted(core)) {
-      for (const replica of this.#goals.keys()) if (replica.startsWith(`${id} `)) this.#goals.delete(replica)
-      const { incoming, learners } = core.configuration
-      if (this.#isReported(id, shardMap.epoch, [...incoming, ...learners])) this.#pending.delete(id)
-      return false
-    }
-    return true
+    const isCopying = waiting.length > 0 || this.#receiversOf(group).some(isAlive)
+    if (change !== undefined || isCopying || !isComplete || !isCommitted(core)) return true
+    if (!this.#isReported(id, shardMap.epoch, [...incoming, ...learners])) return false
+    for (const replica of this.#goals.keys()) if (replica.startsWith(`${id} `)) this.#goals.delete(replica)
+    this.#pending.delete(id)
+    return false
+  }
+
+  /** Returns the nodes that are copying a shard's group from this node. */
+  #receiversOf(group: Group | undefined): readonly NodeId[] {
+    if (group?.isLeader !== true || group.id === META_GROUP) return []
+    return group.core.configuration.learners.filter((node) => this.#lagOf(group, node) === Number.POSITIVE_INFINITY)
+  }
+
+  /** Returns how many bytes of the log a new replica lacks; infinitely many until it has reached its goal. */
+  #lagOf({ id, core }: Group, node: NodeId): number {
+    const peer = core.progress().find((other) => other.node === node)
+    if (peer === undefined || peer.commit === 0) return Number.POSITIVE_INFINITY
+    const goal = this.#goalFor(`${id} ${core.term} ${node}`, core.commit)
+    return peer.commit >= goal ? core.bytes(peer.match, core.commit) : Number.POSITIVE_INFINITY
   }
 
   /**

@@ -26,6 +26,11 @@ export function refusalOfCandidate(list: MemberList, candidate: Member): string 
   return `${node} has returned with another data directory: if the old one is lost, run \`troupe replace ${node}\``
 }
 
+/** Whether a node has the name of a member that stays, but another data directory. */
+export function isEmptied({ members }: MemberList, { node, directory }: Member): boolean {
+  return members.some((one) => one.node === node && one.directory !== directory && one.departure === undefined)
+}
+
 /** Says that an operator has removed the node with this name, and how to let another one join. */
 export function removalOf({ members, removed }: MemberList, node: string): string | undefined {
   const isRemoved = removed.includes(node) || members.some((one) => one.node === node && one.departure === 'removed')
@@ -56,6 +61,12 @@ export function withDeparture(
   }
   if (member.departure === departure || member.departure === 'replaced') return
   return changed(list, { members: list.members.map((other) => (other === member ? { ...member, departure } : other)) })
+}
+
+/** Lets several nodes leave in one change, so that no replica moves to a node that leaves next. */
+export function withRemovals(list: MemberList, nodes: readonly string[]): MemberList | undefined {
+  const next = nodes.reduce((last, node) => withDeparture(last, node, 'removed') ?? last, list)
+  return next === list ? undefined : changed(list, { members: next.members })
 }
 
 export function withoutMember(list: MemberList, { node, departure }: ListedMember): MemberList {

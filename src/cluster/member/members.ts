@@ -14,11 +14,12 @@ import type { Group } from '../group/group.ts'
 import { appliedAcceptors, appliedReplicas, proposeMembers, proposeReplicas, proposeShardMap } from '../group/meta.ts'
 import { abandonedMember } from './abandonment.ts'
 import { Absences } from './absences.ts'
+import { activate, awaitLevel } from './activation.ts'
 import { checkDeparture, checkHeirs } from './departure.ts'
 import { GroupChanges, type GroupChangesPorts } from './group-changes.ts'
 import { withLeaders } from './leaders.ts'
-import { sameMember, withCopies, withDeparture } from './list.ts'
-import { type ClusterState, countReplicas, nextList, nextShardMap, staying } from './plan.ts'
+import { sameMember, withCopies, withDeparture, withRemovals } from './list.ts'
+import { type ClusterState, countReplicas, listWithoutEmptied, nextList, nextShardMap, staying } from './plan.ts'
 import { RangeChanges } from './range-changes.ts'
 import type { MemberRequest } from './request.ts'
 
@@ -119,20 +120,14 @@ export class Members {
       this.#rangeChanges.taken(request.shard, { meta, shardMap })
       return { isDone: true, replicas: 0 }
     }
+    if (request.type === 'activate') {
+      this.#checkMember(request.without)
+      return activate(this.#ports, request.without as NodeId | undefined)
+    }
     if (groups.level < CORRECTED_LEVEL) {
-      // Let the members agree on their level first, as in a new cluster. A lost node can never be upgraded.
+      // A lost node can never be upgraded.
       const lost = request.type === 'replace' && !isAlive(request.node as NodeId) ? (request.node as NodeId) : undefined
-      if (groups.reviewLevel(lost)) return { isDone: false, replicas: 0 }
-      const away = groups.members.filter((node) => !isAlive(node))
-      if (away.length > 0)
-        throw new TroupeError(
-          'NO_QUORUM',
-          `the members have not agreed on their version yet, which needs all of them: start ${away.join(', ')}, or replace it`,
-        )
-      throw new TroupeError(
-        'UNSUPPORTED',
-        'a node runs an older version, which cannot change members: upgrade it first',
-      )
+      return awaitLevel(this.#ports, lost)
     }
     if (request.type === 'copies') {
       const next = withCopies(list, request.copies)
@@ -180,24 +175,28 @@ export class Members {
     }
     // The node that was to leave has left, and a new one has its name.
     if ((request.directory ?? member?.directory) !== member?.directory) return { isDone: true, replicas: 0 }
-    const next = withDeparture(list, node, request.type === 'remove' ? 'removed' : 'replaced')
+    const others = request.type === 'remove' ? (request.others ?? []) : []
+    for (const other of others) if (!list.removed.includes(other)) this.#checkMember(other)
+    const next =
+      request.type === 'remove' ? withRemovals(list, [node, ...others]) : withDeparture(list, node, 'replaced')
     const state = this.#stateOf(meta, shardMap)
+    const leaving = [node, ...others].filter((name) => staying(list).includes(name as NodeId))
     if (member?.departure !== undefined) checkHeirs(state, node)
-    else if (member !== undefined) this.#checkDeparture(request, { ...state, list: next ?? list })
+    if (leaving.length > 0) this.#checkDeparture(request, leaving, { ...state, list: next ?? list })
     if (next !== undefined) proposeMembers(meta, next)
     if (member === undefined) return { isDone: next === undefined || request.type === 'remove', replicas: 0 }
     return { isDone: false, directory: member.directory, replicas: countReplicas(state, member) }
   }
 
-  #checkDeparture(request: Departing, state: ClusterState): void {
+  #checkDeparture(request: Departing, leaving: readonly string[], state: ClusterState): void {
     const { groups, isAlive } = this.#ports
     const { memberList: list } = groups
     const isReplaced = request.type === 'replace'
     const fewerCopies = isReplaced || request.fewerCopies
-    checkDeparture(request.node, { present: staying(list), copies: list.copies, fewerCopies, isAlive })
+    checkDeparture(leaving, { present: staying(list), copies: list.copies, fewerCopies, isAlive })
     // Let a replaced node wait even if only a missing member could take over its data, because that member may be
     // replaced next.
-    if (!isReplaced) checkHeirs({ ...state, isAway: (node) => !isAlive(node) }, request.node)
+    if (!isReplaced) for (const name of leaving) checkHeirs({ ...state, isAway: (node) => !isAlive(node) }, name)
   }
 
   /** Plans the members and the places of the replicas, if this node leads the meta group. */
@@ -216,7 +215,8 @@ export class Members {
     const abandoned = this.#abandoned(known)
     if (isPlanned && !isLeaving && this.#candidates.size === 0 && abandoned === undefined) return false
     const state = { ...known, abandoned }
-    const members = nextList(state, [...this.#candidates.values()])
+    const candidates = [...this.#candidates.values()]
+    const members = nextList(state, candidates) ?? listWithoutEmptied(list, candidates, isAlive)
     const map = nextShardMap(state)
     if (members !== undefined) proposeMembers(meta, members)
     if (map !== undefined) proposeShardMap(meta, map)

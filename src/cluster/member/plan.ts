@@ -5,7 +5,7 @@ import { place } from '../../sharding/placement.ts'
 import { homesOf } from '../../sharding/ranges.ts'
 import type { ShardMap } from '../../sharding/shard-map.ts'
 import type { ListedMember, Member, MemberList } from '../../wire/member.ts'
-import { refusalOfCandidate, withMember, withoutMember } from './list.ts'
+import { isEmptied, refusalOfCandidate, withDeparture, withMember, withoutMember } from './list.ts'
 
 export interface ClusterState {
   readonly list: MemberList
@@ -40,6 +40,22 @@ export function nextList(state: ClusterState, candidates: readonly Member[]): Me
     if (next !== undefined) return next
   }
   return
+}
+
+/**
+ * Returns the list in which a member that has returned with an empty directory is to be replaced. Undefined unless all
+ * others are up and stay: only then is it certain that they have all its data.
+ */
+export function listWithoutEmptied(
+  list: MemberList,
+  candidates: readonly Member[],
+  isAlive: (node: NodeId) => boolean,
+): MemberList | undefined {
+  const [emptied, another] = candidates.filter((candidate) => isEmptied(list, candidate))
+  if (emptied === undefined || another !== undefined) return
+  const others = list.members.filter(({ node }) => node !== emptied.node)
+  const areWell = others.every(({ node, departure }) => departure === undefined && isAlive(node as NodeId))
+  return areWell ? withDeparture(list, emptied.node, 'replaced') : undefined
 }
 
 /** Counts the groups that still have a replica on a node, or may have one. */

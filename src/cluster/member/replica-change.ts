@@ -12,17 +12,20 @@ export interface WantedMembers {
   readonly learners: readonly NodeId[]
 }
 
-/**
- * Returns the next change that brings a group closer to the wanted members; undefined if there is none now.
- *
- * @param hasCaughtUp whether a learner has nearly the whole log
- * @param isAlive whether a node answers: the votes of lost nodes are replaced first
- */
+export interface Peers {
+  /** Whether a learner has nearly the whole log. */
+  readonly hasCaughtUp: (node: NodeId) => boolean
+  /** Whether a node answers: the votes of lost nodes are replaced first. */
+  readonly isAlive: (node: NodeId) => boolean
+  /** The nodes that must not begin to copy this group yet. Default: none. */
+  readonly waiting?: readonly NodeId[]
+}
+
+/** Returns the next change that brings a group closer to the wanted members; undefined if there is none now. */
 export function nextChange(
   present: Configuration,
   wanted: WantedMembers,
-  hasCaughtUp: (node: NodeId) => boolean,
-  isAlive: (node: NodeId) => boolean,
+  { hasCaughtUp, isAlive, waiting = [] }: Peers,
 ): WantedMembers | undefined {
   if (present.outgoing.length > 0) return
   const voters = present.incoming
@@ -35,7 +38,7 @@ export function nextChange(
   })
   // Give the new members their votes only if a majority of them answers: otherwise the group would stop.
   const next = 2 * candidates.filter(isAlive).length > candidates.length ? candidates : voters
-  const learners = [...missing, ...wanted.learners].filter((node) => !next.includes(node))
+  const learners = [...missing, ...wanted.learners].filter((node) => !next.includes(node) && !waiting.includes(node))
   if (sameNodes(next, voters) && sameNodes(learners, present.learners)) return
   return { voters: next, learners }
 }

@@ -3,6 +3,7 @@
 import { shown } from '../../base/argument.ts'
 import { malformed } from '../../base/bytes.ts'
 import type { GroupId, NodeId } from '../../base/identity.ts'
+import { MEMBERS_LIMIT } from '../../base/limit.ts'
 import { isTenant } from '../../base/tenant.ts'
 import type { MemberChange } from '../../command/member.ts'
 
@@ -35,12 +36,15 @@ const MOST_COPIES = 5
 
 /** Reads a request. Throws `DATA_DAMAGED` if it is invalid, or if only a node may send it. */
 export function readMemberRequest(bytes: Uint8Array, isFromNode: boolean): MemberRequest {
-  const { type, node, group, epoch, nodes, fewerCopies, directory, copies, shard, to, ...others } = parse(bytes)
-  const { life, scanned, floor, isUsed, map, key, tenant, isWaiting } = others
+  const { type, node, group, epoch, nodes, fewerCopies, directory, copies, shard, to, ...rest } = parse(bytes)
+  const { life, scanned, floor, isUsed, map, key, tenant, isWaiting, others, without } = rest
   if ((type === 'remove' || type === 'replace') && typeof node === 'string') {
     const leaving = { node, ...(typeof directory === 'string' ? { directory } : {}) }
-    return type === 'remove' ? { type, ...leaving, fewerCopies: fewerCopies === true } : { type, ...leaving }
+    if (type === 'replace') return { type, ...leaving }
+    const together = Array.isArray(others) ? { others: others.slice(0, MEMBERS_LIMIT).map(String) } : {}
+    return { type, ...leaving, ...together, fewerCopies: fewerCopies === true }
   }
+  if (type === 'activate') return { type, ...(typeof without === 'string' ? { without } : {}) }
   if (type === 'lead' && typeof node === 'string') return { type, node, ...(typeof to === 'string' ? { to } : {}) }
   if (type === 'lead' && isNumber(shard) && typeof to === 'string') return { type, shard, to }
   if (type === 'copies' && isFromNode && isNumber(copies)) return { type, copies: Math.min(copies, MOST_COPIES) }

@@ -2,7 +2,7 @@
 
 import type { Introduction as Whole } from '../../wire/introduction.ts'
 import { listOf, type Member, type MemberList } from '../../wire/member.ts'
-import { refusalOfCandidate, removalOf, sameMember, sameMembers } from '../member/list.ts'
+import { isEmptied, refusalOfCandidate, removalOf, sameMember, sameMembers } from '../member/list.ts'
 
 /** The fields of a node's introduction (its first message to a peer) that matter for the members of a cluster. */
 export type Introduction = Omit<Whole, 'levels' | 'past' | 'damaged'> & Partial<Pick<Whole, 'past'>>
@@ -45,6 +45,7 @@ export class Founding {
   readonly #self: Member
   readonly #expected: number
   readonly #shards: number
+  readonly #replacesEmptied: boolean
   readonly #met = new Map<string, Introduction>()
   readonly #hasLostCharter: boolean
   #membership: Membership
@@ -53,17 +54,19 @@ export class Founding {
 
   /**
    * @param expected from the settings: `nodes` is how many nodes found the cluster, this one included, or 0 if this
-   * node only joins an existing one; `shards` is how many shards a new cluster gets
+   * node only joins an existing one; `shards` is how many shards a new cluster gets; `replacesEmptied` lets a
+   * member with an empty directory ask to join
    */
   constructor(
     self: Member,
-    expected: { readonly nodes: number; readonly shards: number },
+    expected: { readonly nodes: number; readonly shards: number; readonly replacesEmptied?: boolean | undefined },
     stored: Membership | 'forgotten',
     members?: MemberList,
   ) {
     this.#self = self
     this.#expected = expected.nodes
     this.#shards = expected.shards
+    this.#replacesEmptied = expected.replacesEmptied === true
     this.#hasLostCharter = stored === 'forgotten'
     this.#membership = stored === 'forgotten' ? NOTHING_AGREED : stored
     this.members = members ?? listOf(this.#membership.founders)
@@ -145,7 +148,7 @@ export class Founding {
     const removal = removalOf(members, node)
     if (removal !== undefined) return { type: 'stranger', reason: removal }
     if (this.#hasLostCharter) return { type: 'excluded', reason: foreignData(node) }
-    if (namesake !== undefined && namesake.departure === undefined) {
+    if (namesake !== undefined && namesake.departure === undefined && !this.#replacesEmptied) {
       const reason =
         `node ${node} was a member with another data directory. This one is new, or was emptied. If the old directory ` +
         `is lost, run \`troupe replace ${node}\` on another machine, and start this node again: it then gets all data ` +
@@ -160,6 +163,7 @@ export class Founding {
     const isKnown = this.members.members.some((member) => sameMember(member, self))
     // Only a node that has data can be outdated.
     const isForeign = past?.isOutdated === true && !isKnown
+    if (!isForeign && this.#replacesEmptied && isEmptied(this.members, self)) return { type: 'candidate' }
     const reason = isForeign ? foreignData(self.node) : refusalOfCandidate(this.members, self)
     return reason === undefined ? { type: 'candidate' } : { type: 'stranger', reason }
   }

@@ -9,6 +9,8 @@ export type HealthEvent =
   | { readonly type: 'leader-lost'; readonly shards: number }
   /** Every shard of the cluster has a leader again. */
   | { readonly type: 'leader-back' }
+  /** The cluster has had exactly two members for a while. */
+  | { readonly type: 'two-members' }
 
 export interface Reach {
   /** The number of members that this node reaches, itself included. */
@@ -28,6 +30,9 @@ export interface HealthPorts extends TimePorts {
 /** The time that a planned change of leader may take before the leader counts as lost. */
 const HANDOVER_MS: Millis = 250
 
+/** How long a cluster may have two members on its way to three before that is reported. */
+const GROWTH_MS: Millis = 10_000
+
 export class Health {
   readonly #ports: HealthPorts
   readonly #lost = new Set<NodeId>()
@@ -38,6 +43,7 @@ export class Health {
   #hasMajority = true
   #isLeaderless = false
   #isChecking = false
+  #isPair = false
 
   constructor(ports: HealthPorts) {
     this.#ports = ports
@@ -46,6 +52,7 @@ export class Health {
   /** Call this when a connection or a leader has changed. */
   review(): void {
     this.#reviewNodes()
+    this.#reviewSize()
     if (this.#leaderless() > 0) this.#checkLater()
     else if (this.#isLeaderless) {
       this.#isLeaderless = false
@@ -61,6 +68,16 @@ export class Health {
       else if (this.#led.has(id)) count += shards
     }
     return count
+  }
+
+  #reviewSize(): void {
+    const { clock, scheduler } = this.#ports
+    const wasPair = this.#isPair
+    this.#isPair = this.#ports.members().length === 2
+    if (!this.#isPair || wasPair) return
+    scheduler.at(clock.now() + GROWTH_MS, () => {
+      if (this.#isPair) this.#ports.report({ type: 'two-members' })
+    })
   }
 
   #reviewNodes(): void {

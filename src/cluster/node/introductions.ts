@@ -69,9 +69,9 @@ export class Introductions {
     this.charter = stored === undefined ? absentCharter(ports.node.log.recovered) : decodeCharter(stored)
     this.level = settings.level ?? LEVEL
     expectLevel('this data directory is of a cluster', this.charter.level, this.level)
-    const { node, directory, address, shards } = settings
+    const { node, directory, address, shards, replacesEmptied } = settings
     const nodes = settings.founders ?? settings.join.filter((other) => other !== address).length + 1
-    const expected = { nodes, shards }
+    const expected = { nodes, shards, replacesEmptied }
     const isForgotten = hasForgotten(this.charter)
     checkCharter(isForgotten, expected.nodes)
     const membership = isForgotten ? 'forgotten' : this.charter.membership

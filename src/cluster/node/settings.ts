@@ -33,6 +33,10 @@ export interface NodeSettings {
   readonly leaseReads?: boolean | undefined
   /** How long a member may stay away before the others take over its replicas. Default: any time. */
   readonly takeOverAfterMs?: Millis | undefined
+  /** Whether a member that returns with an empty directory is replaced without an operator. Default: false. */
+  readonly replacesEmptied?: boolean | undefined
+  /** Whether the level rises after an upgrade only when an operator asks for it. Default: false. */
+  readonly holdsLevel?: boolean | undefined
   /**
    * How many groups own the shards of a new cluster. Default: each shard has a group of its own. Only simulations
    * change this.

@@ -27,6 +27,7 @@ export function statusOf(view: NodeView): ClusterStatus {
     level: groups.level,
     mendedPieces: view.mended,
     members,
+    membersVersion: groups.memberList.version,
     groups: groupIds(groups).flatMap((id) => groupStatus(view, id)),
     accepts: acceptanceOf(view),
   }

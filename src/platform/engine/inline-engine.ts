@@ -265,6 +265,8 @@ function nodeSettings(settings: EngineSettings, { identity }: Storage, address: 
     shards,
     copies: settings.copies,
     takeOverAfterMs: settings.takeOverAfterMs,
+    replacesEmptied: settings.rejoin === 'automatic',
+    holdsLevel: settings.activation === 'manual',
     leaseReads: settings.reads === 'lease',
     durability,
     hashSecret: randomSecret(),

@@ -82,6 +82,7 @@ export class FakeTerminal implements Terminal {
       findActors: (name, options) => troupe.findActors(name, options),
       status: (options) => troupe.status(options),
       removeNode: (node, options) => troupe.removeNode(node, options),
+      activateVersion: (options) => troupe.activateVersion(options),
       replaceNode: (node, options) => troupe.replaceNode(node, options),
       transferLeadership: (leadership, options) => troupe.transferLeadership(leadership, options),
       splitMap: (map, key, options) => troupe.splitMap(map, key, options),

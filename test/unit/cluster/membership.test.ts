@@ -124,6 +124,84 @@ describe('members', () => {
     for (const voters of votersOf(cluster).values()) expect(voters).toEqual(['n1', 'n2', 'n3'])
   })
 
+  test('each leader copies only one shard to a new node at a time', async () => {
+    const cluster = clusterOf(['n1', 'n2', 'n3'], 24)
+    await cluster.run(3000)
+    cluster.join('n4', 'n2')
+    let most = 0
+    for (let step = 0; step < 3000; step++) {
+      await cluster.run(2)
+      for (const { groups } of cluster.nodes) {
+        const copied = [...groups.values()].filter(
+          ({ id, isLeader, core }) =>
+            id > 0 &&
+            isLeader &&
+            core.configuration.learners.includes('n4' as NodeId) &&
+            core.progress().some(({ node, match }) => node === 'n4' && match === 0),
+        )
+        most = Math.max(most, copied.length)
+      }
+    }
+    expect(most).toBe(1)
+    expect([...votersOf(cluster).values()].filter((voters) => voters.includes('n4' as NodeId))).toHaveLength(18)
+  })
+
+  test('one request moves all data from three nodes to three others, or is refused as a whole', async () => {
+    const cluster = clusterOf(['n1', 'n2', 'n3'])
+    await cluster.run(3000)
+    for (const node of ['n4', 'n5']) cluster.join(node, 'n1')
+    await cluster.run(10_000)
+    const request = { type: 'remove', node: 'n1', others: ['n2', 'n3'], fewerCopies: false } as const
+    await expect(ask(cluster, request)).rejects.toThrow('without n1, n2, n3, the cluster has only 2 copies')
+    await expect(ask(cluster, { ...request, others: ['n9'] })).rejects.toThrow("the cluster has no member 'n9'")
+    expect(cluster.nodes[0]?.status().members.filter(({ isLeaving }) => isLeaving)).toEqual([])
+    cluster.join('n6', 'n1')
+    await cluster.run(10_000)
+    const stop = count(cluster)
+    await ask(cluster, request)
+    await cluster.run(15_000)
+    const stopped = stop()
+    await cluster.run(1000)
+    await stopped
+    for (const voters of votersOf(cluster).values()) expect(voters).toEqual(['n4', 'n5', 'n6'])
+    const agreed = cluster.nodes.slice(3).map((node, at) => [node.status().membersVersion, membersOf(cluster, at + 3)])
+    // Three nodes have joined, three have begun to leave in one change, and each of them has left.
+    expect(agreed).toEqual(Array(3).fill([7, ['n4', 'n5', 'n6']]))
+  })
+
+  test('by option, an emptied node joins again without an operator, once all other members are up', async () => {
+    const names = ['n1', 'n2', 'n3', 'n4', 'n5']
+    const settings = { replacesEmptied: true }
+    const cluster = new TestCluster(names, 4, { snapshots: () => new MemorySnapshots(), settings })
+    await cluster.run(3000)
+    cluster.computers[4]?.pause()
+    cluster.network.paused('n5' as NodeId)
+    cluster.crash('n3')
+    await cluster.run(5000)
+    const again = cluster.join('n3', 'n1', 'a new directory')
+    await cluster.run(20_000)
+    expect([again.groups.size, cluster.nodes[0]?.status().membersVersion]).toEqual([0, 0])
+    cluster.computers[4]?.resume()
+    await cluster.run(40_000)
+    expect(again.status().members.map(({ node, state }) => `${node} ${state}`)).toEqual(
+      names.map((node) => `${node} up`),
+    )
+    expect(again.groups.size).toBeGreaterThan(1)
+  })
+
+  test('each node of a cluster with two members warns of it, unless the third joins within seconds', async () => {
+    const warnings = async (thirdAfterMs: number): Promise<number> => {
+      const cluster = clusterOf(['n1'], 1)
+      await cluster.run(1000)
+      cluster.join('n2', 'n1')
+      await cluster.run(thirdAfterMs)
+      cluster.join('n3', 'n1')
+      await cluster.run(30_000)
+      return cluster.events.filter(({ type }) => type === 'two-members').length
+    }
+    expect([await warnings(3000), await warnings(30_000)]).toEqual([0, 2])
+  })
+
   test('a node that restarts after others have taken over some of its replicas serves the groups that it still has', async () => {
     const [self, heir] = ['n1', 'n2'].map((node) => ({
       node,

@@ -46,7 +46,7 @@ test('`troupe doctor` lists a full disk before mere warnings, and each message h
     memoryBytes: 9e8,
     version: '1.1.0',
   })
-  expect(codesOf(observed([report('n1'), sick]))).toEqual([
+  expect(codesOf(observed([report('n1'), sick, report('n3')]))).toEqual([
     'DISK_NEARLY_FULL',
     'SLOW_DISK',
     'ENGINE_BUSY',
@@ -123,4 +123,8 @@ test('`troupe doctor` names certificates that expire, and who still uses the for
 test('`troupe doctor` finds no loop of dead letters in a queue that has the name of a member of all objects', () => {
   const counts = { waiting: 0, delayed: 0, leased: 0, dead: 1, isPaused: false, oldestWaitingMs: 0, consumers: [] }
   expect(codesOf(observed([report('n1')], { queues: [{ name: 'constructor', ...counts }] }))).toEqual([])
+})
+
+test('`troupe doctor` warns of a cluster with two members', () => {
+  expect(codesOf(observed([report('n1'), report('n2')]))).toEqual(['TWO_MEMBERS'])
 })

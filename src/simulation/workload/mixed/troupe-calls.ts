@@ -107,6 +107,7 @@ type OtherCalls =
   | 'setLogLevel'
   | 'removeNode'
   | 'replaceNode'
+  | 'activateVersion'
   | 'transferLeadership'
 
 const TROUPE_CALLS: CallsOf<Omit<Troupe, OtherCalls>> = {

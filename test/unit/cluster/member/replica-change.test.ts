@@ -19,8 +19,7 @@ function next(present: ReturnType<typeof group>, wanted: string, { ready = '', l
   const change = nextChange(
     present,
     { voters: nodes(wanted), learners: [] },
-    (node) => nodes(ready).includes(node),
-    (node) => !nodes(lost).includes(node),
+    { hasCaughtUp: (node) => nodes(ready).includes(node), isAlive: (node) => !nodes(lost).includes(node) },
   )
   return change && `${change.voters.toSorted().join(' ')} | ${change.learners.toSorted().join(' ')}`
 }

@@ -1,7 +1,11 @@
 import { expect, test } from 'vitest'
 import type { Group } from '../../../../src/cluster/group/group.ts'
+import type { ClusterNode } from '../../../../src/cluster/node/node.ts'
 import { DEFAULT_COMPACTION } from '../../../../src/cluster/snapshot/snapshotter.ts'
 import { MemorySnapshots } from '../../../../src/host/snapshot/memory-snapshots.ts'
+import { EventLog } from '../../../../src/platform/engine/event-log.ts'
+import { diagnose } from '../../../../src/server/diagnosis.ts'
+import type { LogEvent, LogReport } from '../../../../src/telemetry/log/event.ts'
 import { TestCluster } from '../cluster.ts'
 
 const VALUE = Uint8Array.of(66, 6, 66, 6)
@@ -17,6 +21,17 @@ function corrupt({ machine: { shards } }: Group): void {
       apply(changed, reply)
     }
   }
+}
+
+/** Returns the messages of `troupe doctor` if the events of the cluster stood in the log of n2. */
+function findingsOf(cluster: TestCluster): readonly string[] {
+  const damages: LogEvent[] = []
+  const add = (report: LogReport): void => void damages.push({ ...report, node: 'n2', time: 0 } as LogEvent)
+  const log = new EventLog('n2', { add, isEnabled: () => false })
+  for (const event of cluster.events) if (event.type === 'damaged') log.add(event)
+  const status = (cluster.nodes[0] as ClusterNode).status()
+  const observation = { status, nodes: [], reachable: new Set<string>(), queues: [], locks: undefined, events: [] }
+  return diagnose({ ...observation, damages }).map(({ message }) => message)
 }
 
 test('a replica whose state differs from that of the others is replaced by a copy of theirs, even if it leads', async () => {
@@ -36,6 +51,9 @@ test('a replica whose state differs from that of the others is replaced by a cop
     await cluster.run(12_000)
     expect([digests(), replicas().length]).toEqual([1, 3])
     expect(replicas().includes(wrong as Group)).toBe(false)
+    expect(findingsOf(cluster)).toEqual([
+      expect.stringMatching(/^n2 has reported: .*group 1 has another state .* at entry \d+\./),
+    ])
   }
 })
 

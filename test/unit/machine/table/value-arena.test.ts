@@ -90,6 +90,19 @@ describe('ValueArena', () => {
     expect(addresses.every((address, at) => Buffer.compare(arena.view(address, 250), filled(at)) === 0)).toBe(true)
   })
 
+  test('a value on the disk is not mistaken for the deleted one that had its address', () => {
+    const arena = new ValueArena(new MemoryCold())
+    const roundTrip = (byte: number): readonly [Address, number | undefined] => {
+      const address = arena.put(new Uint8Array(20_000).fill(byte))
+      arena.chill(20_000)
+      const [first] = arena.view(address, 20_000)
+      arena.free(address, 20_000)
+      return [address, first]
+    }
+    const [address] = roundTrip(1)
+    expect(roundTrip(2)).toEqual([address, 2])
+  })
+
   test('values that were not used lately are moved to the disk first, and none are moved while the disk is full', () => {
     const cold = new MemoryCold()
     const arena = new ValueArena(cold)
