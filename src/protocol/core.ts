@@ -79,4 +79,6 @@ export interface Liveness {
    * timer. Default: false.
    */
   isSteady?(node: NodeId): boolean
+  /** Whether the node's clock runs so nearly as fast as this node's that a lease may rely on it. Default: true. */
+  clockAgrees?(node: NodeId): boolean
 }

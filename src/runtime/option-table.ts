@@ -311,7 +311,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     variable: 'TROUPE_READS',
     meaning:
       "How a leader makes sure that its answer to a read is current. With 'quorum' it asks a majority in each turn. With 'lease' the others promise for half a second at a time to elect nobody else, and the leader answers alone. Set it on all nodes.",
-    cost: "With 'lease', reads may return old data if the clock of a node runs more than 5 % too fast or too slow, or stands still while a virtual machine is suspended. A new leader may have to wait half a second longer.",
+    cost: "With 'lease', nodes compare their clocks, and ask a majority again while the speeds differ by more than 11 %. A sudden change is noticed too late: reads may return old data just after a clock changes its speed, or has stood still while a virtual machine was suspended. A new leader may have to wait half a second longer.",
     read: oneOf('quorum', 'lease'),
   },
   engine: {

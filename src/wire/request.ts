@@ -30,6 +30,10 @@ export const FRAME = {
   digest: 27,
   /** The sender has heard nothing from the receiver for a second. Versions that do not know the frame ignore it. */
   unheard: 28,
+  /** Asks for the receiver's monotonic time; contains the sender's (f64). Versions that do not know it ignore it. */
+  clock: 29,
+  /** Answers `clock`: the time in the question (f64), then the monotonic time of the node that answers (f64). */
+  clockReply: 30,
 } as const
 
 /**

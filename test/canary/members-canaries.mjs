@@ -198,10 +198,10 @@ export const MEMBERS_CANARIES = [
     suite: 'test/unit/protocol/raft/lease.test.ts',
   },
   {
-    name: 'let clocks run much faster and slower than a lease for reads allows',
-    file: 'simulation/world/computer.js',
-    find: 'this.#rate = rate;',
-    replace: 'this.#rate = rate ** 25;',
+    name: 'rely on a lease for reads although the clocks drift',
+    file: 'protocol/raft/leader.js',
+    find: 'replica.liveness.clockAgrees?.(voter) === false',
+    replace: 'false',
     suite: 'test/simulation/read-lease.test.ts',
   },
   {

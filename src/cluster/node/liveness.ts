@@ -8,6 +8,8 @@
 import type { NodeId } from '../../base/identity.ts'
 import type { Clock, Millis, Scheduler, TimePorts, Timer } from '../../base/time.ts'
 import type { Liveness } from '../../protocol/core.ts'
+import { ClockRates } from './clock-rates.ts'
+import type { NodePorts } from './ports.ts'
 
 /** How often a node sends each peer a heartbeat, unless it has sent something else. */
 const NODE_HEARTBEAT_MS: Millis = 100
@@ -17,6 +19,8 @@ const SILENCE_MS: Millis = 3 * NODE_HEARTBEAT_MS
 const ANSWER_MS: Millis = 2000
 /** After how long without a sign of a peer this node no longer waits for the peer's answers. */
 const PATIENCE_MS: Millis = 1000
+/** At every how many heartbeats a node that uses leases asks its peers for their time. */
+const BEATS_PER_READING = 2
 
 interface Peer {
   lastHeard: Millis
@@ -35,6 +39,8 @@ interface Contacts {
   beat(peer: NodeId): void
   /** Tells a peer that this node does not hear it. */
   complain(peer: NodeId): void
+  /** Asks a peer for its time. */
+  askTime(peer: NodeId, now: Millis): void
   /** Called when data no longer passes in both directions, although the connection is open. */
   contactLost(peer: NodeId): void
   /** Called when a peer that was steady has sent nothing for 300 ms. */
@@ -46,12 +52,16 @@ export class NodeLiveness implements Liveness {
   readonly #scheduler: Scheduler
   readonly #contacts: () => Contacts
   readonly #peers = new Map<NodeId, Peer>()
+  /** Undefined unless this node uses leases for reads. */
+  readonly #rates: ClockRates | undefined
+  #ticks = 0
   #timer: Timer | undefined
   #tickAt: Millis = Infinity
   /** Whether the last tick was late. */
   #wasLate = false
 
-  constructor(ports: TimePorts, contacts: () => Contacts) {
+  constructor(ports: TimePorts & Pick<NodePorts, 'observe'>, contacts: () => Contacts, usesLeases = false) {
+    this.#rates = usesLeases ? new ClockRates(ports) : undefined
     this.#clock = ports.clock
     this.#scheduler = ports.scheduler
     this.#contacts = contacts
@@ -74,6 +84,7 @@ export class NodeLiveness implements Liveness {
 
   disconnected(node: NodeId): void {
     this.#peers.delete(node)
+    this.#rates?.forget(node)
   }
 
   heard(node: NodeId): void {
@@ -98,6 +109,20 @@ export class NodeLiveness implements Liveness {
 
   isSteady(node: NodeId): boolean {
     return this.#peers.get(node)?.isSteady === true
+  }
+
+  /** This node's time, for a peer that asks. */
+  get time(): Millis {
+    return this.#clock.now()
+  }
+
+  /** Notes a peer's answer to the question for its time that this node sent at `asked`. */
+  toldTime(node: NodeId, asked: Millis, time: Millis): void {
+    this.#rates?.read(node, asked, time)
+  }
+
+  clockAgrees(node: NodeId): boolean {
+    return this.#rates?.agrees(node) === true
   }
 
   isConnected(node: NodeId): boolean {
@@ -134,6 +159,8 @@ export class NodeLiveness implements Liveness {
     // After this node was busy, frames of its peers may still wait to be read. They are by the next tick.
     const isLate = now - this.#tickAt > NODE_HEARTBEAT_MS && !this.#wasLate
     for (const [node, peer] of Array.from(this.#peers)) this.#review(node, peer, isLate ? 0 : now - peer.lastHeard)
+    if (this.#rates !== undefined && this.#ticks++ % BEATS_PER_READING === 0)
+      for (const node of this.#peers.keys()) this.#contacts().askTime(node, now)
     this.#wasLate = isLate
     this.#tickAt = now + this.#untilNextBeat()
     this.#timer = this.#scheduler.at(this.#tickAt, () => this.#tick())

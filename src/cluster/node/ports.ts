@@ -12,6 +12,7 @@ import type { LogIndex } from '../../protocol/core.ts'
 import type { RaftEvent } from '../../protocol/raft/message.ts'
 import type { NodeMeters } from '../group/execution.ts'
 import type { CharterStore } from './charter.ts'
+import type { ClockEvent } from './clock-rates.ts'
 import type { HealthEvent } from './health.ts'
 import type { AnswerQuestion } from './inspection.ts'
 import type { MemoryBudget } from './memory-budget.ts'
@@ -39,6 +40,7 @@ export interface NodePorts extends TimePorts {
 /** The events of a node, as facts for programs. `platform/engine/event-log.ts` turns them into lines for people. */
 export type NodeEvent =
   | HealthEvent
+  | ClockEvent
   | { readonly type: 'raft'; readonly group: GroupId; readonly event: RaftEvent }
   | { readonly type: 'connected' | 'disconnected'; readonly node: NodeId }
   | { readonly type: 'founded'; readonly members: readonly string[] }

@@ -6,6 +6,7 @@
 import { ByteReader, ByteWriter, malformed } from '../../base/bytes.ts'
 import { isTroupeError, type TroupeError } from '../../base/error.ts'
 import type { GroupId, NodeId } from '../../base/identity.ts'
+import type { Millis } from '../../base/time.ts'
 import type { Network } from '../../host/port.ts'
 import type { RaftMessage } from '../../protocol/raft/message.ts'
 import { type GroupMessage, readGroupMessage, writeGroupMessage } from '../../wire/envelope.ts'
@@ -127,6 +128,10 @@ export class Transport {
     this.#network.send(to, Uint8Array.of(FRAME.unheard))
   }
 
+  askTime(to: NodeId, now: Millis): void {
+    if (this.isTrusted(to)) this.#network.send(to, timeFrame(FRAME.clock, [now]))
+  }
+
   contactLost(node: NodeId): void {
     this.#handler.contactLost(node)
   }
@@ -210,6 +215,11 @@ export class Transport {
       while (reader.remaining > 0) this.#handler.message(peer.node, readGroupMessage(reader))
     } else if (frame[0] === FRAME.unheard) {
       this.#liveness.unheard(peer.node)
+    } else if (frame[0] === FRAME.clock) {
+      this.#network.send(peer.node, timeFrame(FRAME.clockReply, [new ByteReader(frame, 1).f64(), this.#liveness.time]))
+    } else if (frame[0] === FRAME.clockReply) {
+      const reader = new ByteReader(frame, 1)
+      this.#liveness.toldTime(peer.node, reader.f64(), reader.f64())
     } else if (frame[0] === FRAME.handled) {
       peer.window?.confirmed(new ByteReader(frame, 1).u32())
     } else {
@@ -227,6 +237,13 @@ export class Transport {
     // If the connection has no room, the next frame that is handled triggers another attempt.
     if (this.sendFrame(peer.node, writer.take())) peer.handledBytes = 0
   }
+}
+
+function timeFrame(type: number, times: readonly Millis[]): Uint8Array {
+  const writer = new ByteWriter(1 + 8 * times.length)
+  writer.u8(type)
+  for (const time of times) writer.f64(time)
+  return writer.take()
 }
 
 const FOR_APPLICATIONS: ReadonlySet<number | undefined> = new Set([

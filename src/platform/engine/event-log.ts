@@ -1,5 +1,6 @@
 /** Turns the events of a node into events of the log: what has happened, what it means, and what to do. */
 
+import type { ClockEvent } from '../../cluster/node/clock-rates.ts'
 import type { HealthEvent, Reach } from '../../cluster/node/health.ts'
 import type { NodeEvent } from '../../cluster/node/ports.ts'
 import type { RaftEvent } from '../../protocol/raft/message.ts'
@@ -93,6 +94,9 @@ function reportOf(event: NodeEvent, self: string): LogReport {
       const remedy = "Check that node's memory and disk, and who else has the secret."
       return report('error', 'network', 'DATA_DAMAGED', `${message} ${remedy}`)
     }
+    case 'clock-drift':
+    case 'clock-back':
+      return reportOfClock(event)
     case 'failed':
     case 'damaged':
     case 'mended':
@@ -120,6 +124,17 @@ function reportOf(event: NodeEvent, self: string): LogReport {
 
 function report(level: LogLevel, module: string, code: string, message: string): LogReport {
   return { level, module, code, message }
+}
+
+function reportOfClock(event: ClockEvent): LogReport {
+  const clock = `the clock of node ${event.node}`
+  if (event.type === 'clock-back')
+    return report('info', 'cluster', 'CLOCK_BACK', `${clock} agrees with this node's again`)
+  const message =
+    `${clock} runs at ${Math.round(100 * event.rate)} % of the speed of this node's, but \`reads: 'lease'\` needs ` +
+    'clocks within 5 % of true speed. This node asks a majority for reads until the clocks agree. Check the clocks ' +
+    'of both machines'
+  return report('warn', 'cluster', 'CLOCK_DRIFT', message)
 }
 
 function reportOfGroup(

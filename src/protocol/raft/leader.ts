@@ -191,8 +191,10 @@ function answerReads(replica: Replica, leadership: Leadership): void {
   const confirmedBy = (voter: NodeId): number =>
     voter === replica.self ? reads.newest : (leadership.peer(voter)?.round ?? 0)
   if (replica.usesLeases) {
-    const promisedBy = (voter: NodeId): number =>
-      voter === replica.self ? reads.newest : (leadership.peer(voter)?.promised ?? 0)
+    const promisedBy = (voter: NodeId): number => {
+      if (voter === replica.self) return reads.newest
+      return replica.liveness.clockAgrees?.(voter) === false ? 0 : (leadership.peer(voter)?.promised ?? 0)
+    }
     leadership.lease.confirm(committedIndex(replica.configuration, promisedBy))
   }
   for (const round of reads.takeConfirmed(committedIndex(replica.configuration, confirmedBy))) {

@@ -3,7 +3,8 @@
  * round of reads promise to elect nobody else for a while. If a majority has promised that, there is no other leader.
  *
  * This holds only while the clocks of all nodes run within 5 % of true speed. A lease is therefore shorter than the
- * promises, and begins when the round was sent.
+ * promises, and begins when the round was sent. The leader counts only the promises of replicas whose clocks are known
+ * to agree with its own: see `Liveness.clockAgrees`.
  */
 
 import type { Millis } from '../../base/time.ts'
@@ -12,6 +13,8 @@ import type { Millis } from '../../base/time.ts'
 export const PROMISE_MS: Millis = 500
 /** How long a lease lasts on the leader's clock: at 95 % of true speed, it ends before promises do at 105 %. */
 const LEASE_MS: Millis = 0.9 * PROMISE_MS
+/** How many times as fast as the leader's clock another one may run, so that its promise outlasts the lease. */
+export const MOST_CLOCK_RATIO: number = PROMISE_MS / LEASE_MS
 /** The most rounds that wait for promises. Older ones are forgotten, because newer ones give longer leases. */
 const MOST_ROUNDS = 16
 

@@ -25,6 +25,20 @@ test('the log says what the loss of a majority means, and what to do', () => {
   ])
 })
 
+test('the log says that a drifting clock switches leases off, and when the clocks agree again', () => {
+  const lines: string[] = []
+  const log = new EventLog(
+    'a',
+    new Log({ wallTime: () => 0 }, ({ code, message }) => lines.push(`${code}: ${message}`)),
+  )
+  log.add({ type: 'clock-drift', node: b, rate: 1.2 })
+  log.add({ type: 'clock-back', node: b })
+  expect(lines).toEqual([
+    expect.stringMatching(/^CLOCK_DRIFT: the clock of node b runs at 120 % .* asks a majority for reads until/),
+    "CLOCK_BACK: the clock of node b agrees with this node's again",
+  ])
+})
+
 test('the log reports each loss and return of a node, but reports an outdated directory or a refused node only once', () => {
   const lost: NodeEvent = { type: 'node-lost', node: b, ...reach }
   expect(codesOf([lost, { ...lost, type: 'node-back' }, lost])).toEqual(['NODE_LOST', 'NODE_BACK', 'NODE_LOST'])
