@@ -48,7 +48,7 @@ export const PAGES = [
     page: 'maps.md',
     title: 'Maps',
     about: 'Replicated maps, and the schemas that check the values of maps, queues and topics.',
-    files: ['data/map', 'data/receipt', 'data/schema', 'message/transaction'],
+    files: ['data/map', 'data/ack', 'data/receipt', 'data/schema', 'message/transaction'],
     names: ['ReadOptions', 'ReadLevel', 'OnPartition', 'Receipt', 'WriteOptions', 'Written', 'KeyRange'],
   },
   {

@@ -45,6 +45,7 @@ export type { ErrorCode, ErrorDetails, Outcome } from './base/error.ts'
 export { isTroupeError, TroupeError } from './base/error.ts'
 export type { Random } from './base/random.ts'
 export type { Millis, Timer, WallMillis } from './base/time.ts'
+export type { LeaderWriteOptions, MapWriteOptions } from './data/ack.ts'
 export type { Barrier, Latch } from './data/barrier.ts'
 export type {
   CounterDraft,

@@ -338,6 +338,15 @@ export function readHead(reader: ByteReader, head: CommandHead): void {
   head.acknowledged = reader.u53()
 }
 
+/** Returns the head of a `set` or `delete` without a condition; undefined for any other command. */
+export function unconditionalHead(command: Uint8Array): CommandHead | undefined {
+  const isWrite = command[0] === COMMAND.set || command[0] === COMMAND.delete
+  if (!isWrite || command[COMMAND_HEAD_BYTES] !== 0) return undefined
+  const head = { kind: 0, session: 0, sequence: 0, acknowledged: 0 }
+  readHead(new ByteReader(command), head)
+  return head
+}
+
 export function expectEnd(reader: ByteReader, end: number): void {
   if (reader.at !== end)
     throw malformed(`a command must end after its last field, at byte ${reader.at}, but ends at byte ${end}`)

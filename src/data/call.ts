@@ -2,7 +2,8 @@
 
 import { badArgument, refuseUnknownOptions } from '../base/argument.ts'
 import type { TroupeError } from '../base/error.ts'
-import type { CallOptions, Fence, ReadLevel, ReadOptions, WriteOptions } from '../driver/contract.ts'
+import type { CallOptions, Fence, ReadLevel, ReadOptions } from '../driver/contract.ts'
+import { type AnyWriteOptions, checkAck } from './ack.ts'
 import { checkBound } from './key.ts'
 
 export type FencedCall = CallOptions & { readonly fence?: Fence }
@@ -13,7 +14,7 @@ export const NO_OPTIONS: Readonly<Record<string, never>> = Object.freeze({})
 const CALL = ['signal', 'timeout'] as const
 export const CALL_OPTIONS: ReadonlySet<string> = new Set(CALL)
 export const READ_OPTIONS: ReadonlySet<string> = new Set([...CALL, 'read'])
-const WRITE_OPTIONS: ReadonlySet<string> = new Set([...CALL, 'ifRevision', 'fence'])
+const WRITE_OPTIONS: ReadonlySet<string> = new Set([...CALL, 'ifRevision', 'fence', 'ack'])
 export const FENCED_OPTIONS: ReadonlySet<string> = new Set([...CALL, 'fence'])
 
 /**
@@ -43,8 +44,9 @@ export function checkRead(call: string, options: ReadOptions, known: ReadonlySet
   }
 }
 
-export function checkWrite(call: string, options: WriteOptions): void {
+export function checkWrite(call: string, options: AnyWriteOptions): void {
   checkCall(call, options, WRITE_OPTIONS)
+  checkAck(options)
   checkFence(options.fence)
   const { ifRevision } = options
   if (ifRevision !== undefined && !(typeof ifRevision === 'bigint' && ifRevision >= 0n)) {

@@ -17,14 +17,15 @@ import type { Millis } from '../base/time.ts'
 import type { CompleteDriver } from '../driver/contract/complete.ts'
 import type {
   Absent,
+  Accepted,
   CallOptions,
   Change,
   Maps,
   OnPartition,
   StoredValue,
-  WriteOptions,
   Written,
 } from '../driver/contract.ts'
+import { type AnyWriteOptions, hasAck, type LeaderWriteOptions, type MapWriteOptions, writeWithAck } from './ack.ts'
 import {
   CALL_OPTIONS,
   checkCall,
@@ -126,27 +127,29 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     }
   }
 
-  set(key: string, value: Input, options: WriteOptions = NO_OPTIONS): Promise<Written> {
+  set(key: string, value: Input, options: LeaderWriteOptions): Promise<Accepted>
+  set(key: string, value: Input, options?: MapWriteOptions): Promise<Written>
+  set(key: string, value: Input, options: AnyWriteOptions = NO_OPTIONS): Promise<Accepted> {
     try {
       checkKeyOf(this.name, key)
       checkWrite('map.set', options)
-      if (this.#schema === undefined) return this.#put(key, value, options)
+      if (this.#schema === undefined) return this.#write(key, this.#encode(key, value), options)
       const bytes = this.#checked(key, value, (valid) => this.#encode(key, valid))
-      if (!(bytes instanceof Promise)) return this.#maps.set(this.name, key, bytes, plainWrite(this.name, options))
+      if (!(bytes instanceof Promise)) return this.#write(key, bytes, options)
       const checked = { promised: bytes, what: `the schema of '${this.name}'` }
-      return afterwards(checked, options, this.#parts, (late, left) =>
-        this.#maps.set(this.name, key, late, plainWrite(this.name, left)),
-      )
+      return afterwards(checked, options, this.#parts, (late, left) => this.#write(key, late, left))
     } catch (error) {
       return Promise.reject(error)
     }
   }
 
-  delete(key: string, options: WriteOptions = NO_OPTIONS): Promise<Written & { readonly existed: boolean }> {
+  delete(key: string, options: LeaderWriteOptions): Promise<Accepted>
+  delete(key: string, options?: MapWriteOptions): Promise<Written & { readonly existed: boolean }>
+  delete(key: string, options: AnyWriteOptions = NO_OPTIONS): Promise<Accepted> {
     try {
       checkKeyOf(this.name, key)
       checkWrite('map.delete', options)
-      return this.#maps.delete(this.name, key, plainWrite(this.name, options))
+      return this.#write(key, undefined, options)
     } catch (error) {
       return Promise.reject(error)
     }
@@ -227,8 +230,12 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     )
   }
 
-  #put(key: string, value: Input | Value, options: WriteOptions): Promise<Written> {
-    return this.#maps.set(this.name, key, this.#encode(key, value), plainWrite(this.name, options))
+  /** Writes a key, or deletes it if `value` is undefined. */
+  #write(key: string, value: Uint8Array | undefined, given: AnyWriteOptions): Promise<Accepted> {
+    const map = this.name
+    const options = plainWrite(map, given)
+    if (hasAck(options)) return writeWithAck(this.#parts.driver, { map, key, value }, options)
+    return value === undefined ? this.#maps.delete(map, key, options) : this.#maps.set(map, key, value, options)
   }
 
   #encode(key: string, value: unknown): Uint8Array {
@@ -341,7 +348,7 @@ interface Changed<Value> {
 }
 
 /** Replaces a lock that was passed as the option `fence` by its name and token. Copies the options only then. */
-function plainWrite(map: string, options: WriteOptions): WriteOptions {
+function plainWrite(map: string, options: AnyWriteOptions): AnyWriteOptions {
   if (options.fence === undefined) return options
   refuseFence(map)
   return { ...options, ...plainFence(options.fence) }

@@ -1,6 +1,7 @@
 import { badArgument, checkChoice, invalidArgument, refuseUnknownOptions } from '../base/argument.ts'
 import { DIRECTORY_PLACEMENT, directoryName, RANGE_PLACEMENT, rangedName } from '../base/ranged-name.ts'
 import type {
+  Accepted,
   CallOptions,
   Fence,
   KeyRange,
@@ -8,9 +9,9 @@ import type {
   ReadOptions,
   Receipt,
   Revision,
-  WriteOptions,
   Written,
 } from '../driver/contract.ts'
+import type { LeaderWriteOptions, MapWriteOptions } from './ack.ts'
 import { type Crdt, checkCrdt } from './crdt.ts'
 import type {
   CrdtMapDefinition,
@@ -329,18 +330,22 @@ export interface TroupeMap<Value, Input = Value> {
 
   /**
    * Writes a value. With `ifRevision` the call succeeds only if the key still has this revision, or for `0n` only if
-   * the key is absent. Otherwise it fails with `CONFLICT`.
+   * the key is absent. Otherwise it fails with `CONFLICT`. `ack` says which replicas must have the write; with
+   * `ack: 'leader'` the write can be lost, and the result has no revision.
    *
    * @example
    * await map.set('ann', { name: 'Ann' }, { ifRevision: 0n })
    */
-  set(key: string, value: Input, options?: WriteOptions): Promise<Written>
+  set(key: string, value: Input, options: LeaderWriteOptions): Promise<Accepted>
+  set(key: string, value: Input, options?: MapWriteOptions): Promise<Written>
 
   /**
    * Deletes a key. The result's `existed` is false if the key was absent. With `ifRevision` the call succeeds only if
-   * the key still has this revision; otherwise it fails with `CONFLICT`.
+   * the key still has this revision; otherwise it fails with `CONFLICT`. With `ack: 'leader'` the deletion can be lost,
+   * and the result has neither `revision` nor `existed`.
    */
-  delete(key: string, options?: WriteOptions): Promise<Written & { readonly existed: boolean }>
+  delete(key: string, options: LeaderWriteOptions): Promise<Accepted>
+  delete(key: string, options?: MapWriteOptions): Promise<Written & { readonly existed: boolean }>
 
   /**
    * Deletes the map with all its keys, and resolves with the number of deleted keys. The next write creates the map

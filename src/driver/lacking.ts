@@ -1,5 +1,6 @@
 /** Refuses calls that need a feature which the driver's engine lacks, before anything is sent. */
 
+import { required } from '../base/assert.ts'
 import { TroupeError } from '../base/error.ts'
 import { VALUE_LIMIT_BYTES } from '../base/limit.ts'
 import { DEFAULT_QUEUE_RULES } from '../command/rules.ts'
@@ -144,6 +145,10 @@ function checkedMaps(
     delete: async (map, key, options) => {
       checkWrite(options)
       return maps.delete(map, key, options)
+    },
+    writeWithAck: async (map, key, value, options) => {
+      checkWrite(options)
+      return required(maps.writeWithAck?.(map, key, value, options), 'a write with `ack`')
     },
     scan: (map, range, options) => {
       checkRead(options)

@@ -1,5 +1,6 @@
 /** Wraps a driver that does not count its calls itself, so that programs on any engine have the same metrics. */
 
+import { required } from '../base/assert.ts'
 import type { CallMeters, Measured } from '../telemetry/metric/call-meters.ts'
 import type { CompleteDriver } from './contract/complete.ts'
 import { wrapDriver } from './wrap.ts'
@@ -19,6 +20,10 @@ export function measuredDriver(driver: CompleteDriver, meters: CallMeters): Comp
       get: (map, key, options) => meters.measure(MAP.get, map, () => maps.get(map, key, options)),
       set: (map, key, value, options) => meters.measure(MAP.set, map, () => maps.set(map, key, value, options)),
       delete: (map, key, options) => meters.measure(MAP.delete, map, () => maps.delete(map, key, options)),
+      writeWithAck: (map, key, value, options) =>
+        meters.measure(value === undefined ? MAP.delete : MAP.set, map, () =>
+          required(maps.writeWithAck?.(map, key, value, options), 'a write with `ack`'),
+        ),
     }),
     queues: (queues) => ({
       send: (queue, message, options) => meters.measure(SEND, queue.name, () => queues.send(queue, message, options)),

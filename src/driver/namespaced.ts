@@ -3,6 +3,7 @@
  * `shop~orders`, and so do metrics and the errors of the cluster.
  */
 
+import { required } from '../base/assert.ts'
 import type { CompleteDriver } from './contract/complete.ts'
 import type {
   Delivery,
@@ -97,6 +98,8 @@ function mapsIn(names: Namespace, maps: Maps): Required<Maps> {
     get: (map, key, options) => maps.get(names.full(map), key, options),
     set: (map, key, value, options) => maps.set(names.full(map), key, value, fencedIn(names, options)),
     delete: (map, key, options) => maps.delete(names.full(map), key, fencedIn(names, options)),
+    writeWithAck: (map, key, value, options) =>
+      required(maps.writeWithAck?.(names.full(map), key, value, fencedIn(names, options)), 'a write with `ack`'),
     clear: async (map, options) => (await maps.clear?.(names.full(map), options)) ?? 0,
     scan: (map, range, options) => maps.scan(names.full(map), range, options),
     list: async (options) => names.ofList((await maps.list?.(options)) ?? []),

@@ -1,5 +1,6 @@
 /** Wraps a driver, so that its calls become spans, and messages carry the trace in which they were sent. */
 
+import { required } from '../base/assert.ts'
 import type { Headers } from '../base/headers.ts'
 import type { NotableCall } from '../telemetry/metric/meters.ts'
 import type { SpanAttributes } from '../telemetry/trace/attribute.ts'
@@ -64,6 +65,12 @@ function tracedMaps(maps: Maps, tracer: Tracer): Partial<Maps> {
       const span = begin('delete', map)
       if (span === undefined) return maps.delete(map, key, options)
       return span.follow(maps.delete(map, key, withSpan(options, span)))
+    },
+    writeWithAck: (map, key, value, options) => {
+      const span = begin(value === undefined ? 'delete' : 'set', map)
+      const call = span === undefined ? options : withSpan(options, span)
+      const written = required(maps.writeWithAck?.(map, key, value, call), 'a write with `ack`')
+      return span === undefined ? written : span.follow(written)
     },
   }
 }

@@ -2,6 +2,7 @@
 
 import type { LeaderMicros } from '../command/batch.ts'
 import type { Selection } from '../command/change.ts'
+import type { Level } from '../command/level.ts'
 import type { LeaderView } from './table/leader-view.ts'
 import type { Piece } from './table/pieces.ts'
 
@@ -19,6 +20,11 @@ export interface Machine {
    * Answers a query about the current state, without changing it. A malformed query gets a reply and does not throw.
    */
   query(query: Uint8Array): Uint8Array
+  /**
+   * Whether this command is a write of a key that nothing would refuse, if it were executed next, at this time and level.
+   * False in case of doubt.
+   */
+  willRun(command: Uint8Array, time: LeaderMicros, level: Level): boolean
   /** The revision of the newest change in the shard; 0 before the first. */
   readonly revision: number
   /** The time of the newest batch that was executed. */

@@ -132,6 +132,13 @@ export const OPERATION = {
   eventual: 25,
   /** Reads or changes a register; see `RegisterCall` in `wire/register.ts`. Any node can carry it out. */
   register: 26,
+  /**
+   * Like `command`, but the answer is empty, and comes once the leader's disk has the command. The leader may wait for
+   * the commit instead, and then sends the machine's reply.
+   */
+  commandOnLeader: 27,
+  /** Like `command`, but a success is answered once all voters have the command. Their number (u8) follows the reply. */
+  commandOnAll: 28,
 } as const
 
 /** The statuses of replies, each with the bytes that follow it. */

@@ -126,6 +126,8 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
       shards: { shard, send: (to, command, target, id) => ports.sendToLeader(to, command, target, id) },
       isNamed,
       isActive: () => this.isLeader && this.applied.term === this.core.term && !machine.isClosed,
+      core: this.core,
+      level: () => ports.level(),
       standstill: this.#standstill,
       last: () => this.core.last.index,
       applied: () => this.applied.index,
@@ -257,9 +259,9 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
     return this.#shards.get(shard)
   }
 
-  command(shard: ShardReplica, source: Source, { id, bytes }: Request): void {
-    if (this.#execution.isRestoring) source.reply(id, REPLY.refused, LOADING)
-    else shard.command(source, { id, bytes })
+  command(shard: ShardReplica, source: Source, request: Request): void {
+    if (this.#execution.isRestoring) source.reply(request.id, REPLY.refused, LOADING)
+    else shard.command(source, request)
   }
 
   /**
@@ -316,7 +318,10 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
       for (const { id, payload } of this.#standstill.takeReleased())
         this.core.submit({ type: 'propose', id, payload }, now)
     }
-    for (const shard of this.#shards.values()) this.#propose(shard)
+    for (const shard of this.#shards.values()) {
+      shard.acks?.review()
+      this.#propose(shard)
+    }
     const id = ++this.#requests
     if (this.#reads.take(id)) this.core.submit({ type: 'read', id }, now)
   }
@@ -338,8 +343,9 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   }
 
   persisted(upTo: Written): boolean {
+    const hasNews = this.core.persisted(upTo)
     for (const shard of this.#shards.values()) shard.synced(upTo.index)
-    return this.core.persisted(upTo)
+    return hasNews
   }
 
   perform(output: RaftOutput): void {

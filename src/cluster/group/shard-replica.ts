@@ -8,7 +8,8 @@ import type { Level } from '../../command/level.ts'
 import type { Machine } from '../../machine/machine.ts'
 import type { LogIndex, LogPosition } from '../../protocol/core.ts'
 import type { RaftOutput } from '../../protocol/raft/message.ts'
-import { REPLY, type Request } from '../../wire/request.ts'
+import type { Raft } from '../../protocol/raft/raft.ts'
+import { OPERATION, REPLY, type Request } from '../../wire/request.ts'
 import { readTracedKey } from '../../wire/trace.ts'
 import { Duties } from '../duty/duties.ts'
 import { LeaderTime } from '../duty/leader-time.ts'
@@ -17,6 +18,7 @@ import { DueTimer } from '../duty/timers.ts'
 import { CLOSED_SHARD, leaderHint } from '../stream/refusal.ts'
 import type { ReplyTarget, Source } from '../stream/source.ts'
 import { Watches } from '../stream/watches.ts'
+import { Acks, TOO_MANY_HELD } from './acks.ts'
 import { Answers, refuseFailed } from './answers.ts'
 import { Copies } from './copies.ts'
 import type { Question } from './piece-repair.ts'
@@ -29,6 +31,9 @@ export interface ShardPorts extends TimePorts {
   readonly isNamed: boolean
   /** Whether this replica leads the group, and has executed everything that was committed before. */
   isActive(): boolean
+  readonly core: Raft
+  /** The level that the members have agreed on. */
+  level(): Level
   readonly standstill: Standstill
   /** The last index of the group's log. */
   last(): LogIndex
@@ -57,6 +62,8 @@ export class ShardReplica {
   readonly proposals: Proposals = new Proposals()
   readonly time: LeaderTime
   readonly copies: Copies
+  /** Undefined until a command asks for another acknowledgement than that of a majority. */
+  acks: Acks | undefined = undefined
   readonly #ports: ShardPorts
   readonly #dueTimer: DueTimer
   #isDue = false
@@ -114,9 +121,21 @@ export class ShardReplica {
   }
 
   /** Adds a client's command, unless the shard is being restored. */
-  command(source: Source, { id, bytes }: Pick<Request, 'id' | 'bytes'>): void {
+  command(source: Source, request: Request): void {
+    const { id, operation, bytes } = request
     if (this.machine.isClosed && bytes[0] !== COMMAND.restore) source.reply(id, REPLY.refused, CLOSED_SHARD)
-    else this.add(source, id, bytes)
+    else if (operation === OPERATION.command) this.add(source, id, bytes)
+    else this.#addWithAck(source, request)
+  }
+
+  #addWithAck(source: Source, { id, operation, bytes }: Request): void {
+    this.acks ??= new Acks(this.#ports.core)
+    if (operation === OPERATION.commandOnLeader) {
+      // After an early answer, the client would not learn of a refusal. So a command in doubt waits for its commit.
+      const isCertain = this.isActive && this.machine.willRun(bytes, this.time.next(), this.#ports.level())
+      this.add(isCertain ? this.acks.early(source, id) : source, id, bytes)
+    } else if (this.acks.isFull) source.reply(id, REPLY.refused, TOO_MANY_HELD)
+    else this.add(this.acks.late(source), id, bytes)
   }
 
   /** Handles a request that only a leader answers. Throws `malformed` if its bytes are not such a request. */
@@ -140,6 +159,7 @@ export class ShardReplica {
   /** Notes that this node's disk has confirmed the log up to `index`. */
   synced(index: LogIndex): void {
     if (this.proposals.isTraced) this.proposals.synced(index, this.#ports.clock.now())
+    this.acks?.review()
   }
 
   get hasProposal(): boolean {
@@ -149,6 +169,7 @@ export class ShardReplica {
   /** Returns the next log entry. Its outcome is reported under `number`. */
   take(number: number, level: Level): Uint8Array {
     const batch = this.proposals.take(number, { micros: this.time.next(), at: this.time.at }, level)
+    this.acks?.taken(number)
     if (this.#isDue) this.#due = { number, index: Number.POSITIVE_INFINITY }
     this.#isDue = false
     return this.#ports.isNamed ? nameShard(batch, this.#ports.shards.shard) : batch
@@ -159,6 +180,7 @@ export class ShardReplica {
    */
   placed(number: number, position: LogPosition): boolean {
     if (!this.proposals.placed(number, position, this.#ports.clock)) return false
+    this.acks?.placed(number, position)
     if (this.#due?.number === number) this.#due.index = position.index
     return true
   }
@@ -166,11 +188,13 @@ export class ShardReplica {
   refused(output: Extract<RaftOutput, { type: 'refused' }>, applied: () => LogIndex): void {
     if (this.#due?.number === output.id) this.#due = undefined
     this.proposals.refused(output)
+    this.acks?.placed(output.id, undefined)
     if (output.reason === 'transferring') this.duties.leadLater(() => this.lead(applied()))
   }
 
   /** Does a leader's work after the entries up to `applied`. One batch for due items is under way at a time. */
   lead(applied: LogIndex): void {
+    this.acks?.review()
     this.copies.advance()
     if (this.machine.isClosed) {
       this.#rest()
@@ -205,6 +229,7 @@ export class ShardReplica {
     this.#isDue = false
     this.#due = undefined
     this.proposals.abandon()
+    this.acks?.abandon()
     this.watches.stepDown()
     this.duties.stepDown()
   }

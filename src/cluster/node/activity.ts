@@ -6,6 +6,7 @@ import type { Clock, Millis } from '../../base/time.ts'
 import { COMMAND, COMMAND_HEAD_BYTES, QUERY } from '../../command/command.ts'
 import { QUEUE_COMMAND } from '../../command/queue.ts'
 import type { BusyKey } from '../../telemetry/node/facts.ts'
+import { isCommand } from '../../wire/command.ts'
 import { OPERATION, type Request } from '../../wire/request.ts'
 
 /** How many keys one sample counts by name. Later ones count only in the sum. */
@@ -105,7 +106,7 @@ export class Activity {
 function placeOf({ operation, bytes }: Request): string | undefined {
   const kind = bytes[0]
   if (operation === OPERATION.query) return kind === QUERY.get ? placeAt('map', bytes, 1) : undefined
-  if (operation !== OPERATION.command) return undefined
+  if (!isCommand(operation)) return undefined
   if (kind === COMMAND.set || kind === COMMAND.delete)
     return placeAt('map', bytes, COMMAND_HEAD_BYTES + CONDITION_BYTES)
   return kind === QUEUE_COMMAND.send ? placeAt('queue', bytes, COMMAND_HEAD_BYTES) : undefined

@@ -9,7 +9,7 @@ import { engineKind, needsMemory } from '../../command/admission.ts'
 import type { MemberProgress } from '../../command/member.ts'
 import { ownerOf } from '../../sharding/shard-map.ts'
 import { type Channel, sendView } from '../../wire/channel.ts'
-import { settledCommand } from '../../wire/delivery.ts'
+import { commandOf, isCommand } from '../../wire/command.ts'
 import { FRAME, NO_SHARD, OPERATION, REPLY, type Request, readRequest, readWatchRequest } from '../../wire/request.ts'
 import type { Groups } from '../group/groups.ts'
 import type { Question } from '../group/piece-repair.ts'
@@ -322,6 +322,8 @@ export class Router {
   #dispatch(source: Source, request: Request): void {
     switch (request.operation) {
       case OPERATION.command:
+      case OPERATION.commandOnLeader:
+      case OPERATION.commandOnAll:
       case OPERATION.query:
       case OPERATION.watch:
       case OPERATION.consume:
@@ -427,7 +429,7 @@ export class Router {
     const group = this.#ports.groups.get(owner)
     const shard = group?.isLeader === true ? group.shard(request.shard) : undefined
     if (group === undefined || shard === undefined) this.#forward(source, request, owner)
-    else if (request.operation === OPERATION.command) {
+    else if (isCommand(request.operation)) {
       const isRefused = this.#ports.isFull() && needsMemory(request.bytes)
       if (isRefused) source.reply(request.id, REPLY.refused, OUT_OF_MEMORY)
       else group.command(shard, source, request)
@@ -506,9 +508,4 @@ function toStream(source: Source, { operation, bytes }: Request): void {
   const stream = source.stream(reader.u32())
   if (operation === OPERATION.end) stream?.close()
   else stream?.credit(reader.u32())
-}
-
-function commandOf({ operation, bytes }: Request): Uint8Array | undefined {
-  if (operation === OPERATION.command) return bytes
-  return operation === OPERATION.settle ? settledCommand(bytes) : undefined
 }

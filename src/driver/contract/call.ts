@@ -40,9 +40,9 @@ export interface Receipt {
   /**
    * `'linearizable'`: the answer includes every write that was acknowledged before the call. `'local'`: it comes from a
    * replica that may be behind, and whose state was the newest one `ageMs` ago. `'eventual'`: it comes from one node of
-   * an eventually consistent map.
+   * an eventually consistent map. `'leader'`: only the leader is known to have the write, which can still be lost.
    */
-  readonly guarantee: 'linearizable' | 'local' | 'eventual'
+  readonly guarantee: 'linearizable' | 'local' | 'eventual' | 'leader'
   /** The shard that answered; -1 for maps without shards. */
   readonly shard: number
   /**

@@ -23,6 +23,11 @@ export interface Written {
   readonly receipt: Receipt
 }
 
+/** The result of a write with `ack: 'leader'`. It has no revision, because the write may not have been executed yet. */
+export interface Accepted {
+  readonly receipt: Receipt
+}
+
 /**
  * How fresh a read is. `'linearizable'`: it sees every write that was acknowledged before the call. `'local'`: the
  * nearest replica answers with what it has, and `receipt.ageMs` says how old that is. `{ maxStalenessMs }`: the same,
@@ -60,6 +65,12 @@ export interface WriteOptions extends CallOptions {
    * token of this name.
    */
   readonly fence?: Fence
+}
+
+/** Options of a write that waits for fewer or more replicas than a majority. */
+export interface AckOptions extends WriteOptions {
+  /** Which replicas must have the write. With `'leader'`, there is no `ifRevision` and no `fence`. */
+  readonly ack: 'leader' | 'all'
 }
 
 /**
@@ -102,6 +113,12 @@ export interface Maps {
   set(map: string, key: string, value: Uint8Array, options: WriteOptions): Promise<Written>
   /** Deletes a key. `existed` in the result is false if the key was absent. */
   delete(map: string, key: string, options: WriteOptions): Promise<Written & { readonly existed: boolean }>
+  /**
+   * Writes a key, or deletes it if `value` is undefined, and waits for the replicas that `ack` names. With `'all'`, the
+   * result is that of `set` or `delete`. If this method is omitted, Troupe calls `set` or `delete` for `'leader'`, and
+   * refuses `'all'` with `UNSUPPORTED`.
+   */
+  writeWithAck?(map: string, key: string, value: Uint8Array | undefined, options: AckOptions): Promise<Accepted>
   /**
    * Deletes all keys of a map, and resolves with the number of deleted keys. Each shard deletes its keys at one moment:
    * keys that are written there later stay. Watches see the deletions, or end with `COMPACTED`. Omit this method if the

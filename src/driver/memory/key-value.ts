@@ -7,6 +7,8 @@ import { withTrace } from '../../telemetry/trace/headers.ts'
 import type { TracedOptions } from '../contract/call.ts'
 import type {
   Absent,
+  Accepted,
+  AckOptions,
   CallOptions,
   Change,
   Fence,
@@ -89,6 +91,11 @@ export class MemoryKeyValue implements KeyValueFacet {
       const revision = this.remove(map, key, options.trace)
       return { existed: revision !== undefined, revision: revision ?? this.#revision, receipt: WRITTEN }
     })
+  }
+
+  /** The only copy is that of the leader and of all replicas, so `ack` makes no difference. */
+  writeWithAck(map: string, key: string, value: Uint8Array | undefined, options: AckOptions): Promise<Accepted> {
+    return value === undefined ? this.delete(map, key, options) : this.set(map, key, value, options)
   }
 
   clear(map: string, options: CallOptions): Promise<number> {

@@ -11,6 +11,8 @@ import type { CompleteDriver } from '../contract/complete.ts'
 import type { SpanExchange } from '../contract/spans.ts'
 import type {
   Absent,
+  Accepted,
+  AckOptions,
   CallOptions,
   Change,
   ClusterStatus,
@@ -31,6 +33,7 @@ import type {
 import { NativeBackups } from './backup/backups.ts'
 import { NativeEventualMaps } from './eventual.ts'
 import { NativeLeases } from './lease/lease.ts'
+import { explained, onAll, onLeader } from './map/ack.ts'
 import { type ChangeEffect, changePart, revisionNumber } from './map/change.ts'
 import { clearMap } from './map/clear.ts'
 import { listMaps } from './map/list.ts'
@@ -49,7 +52,7 @@ import { NativeRegisters } from './registers.ts'
 import { Bodies, commandVerb } from './route/body.ts'
 import { fenceOf } from './route/fence.ts'
 import type { Connect } from './route/links.ts'
-import { Operation } from './route/operation.ts'
+import { Operation, type Verb } from './route/operation.ts'
 import { Router } from './route/router.ts'
 import { askStatus } from './status.ts'
 import { watch } from './stream/watch.ts'
@@ -182,19 +185,43 @@ class NativeMaps implements Maps, Watches {
     return this.#submit(new Operation(DELETE, { map, key, ifRevision }), options)
   }
 
+  async writeWithAck(map: string, key: string, value: Uint8Array | undefined, options: AckOptions): Promise<Accepted> {
+    const change = value === undefined ? ({ type: 'delete' } as const) : ({ type: 'set', value } as const)
+    try {
+      if (options.fence === undefined) {
+        const verb: Verb<Accepted> = WITH_ACK[options.ack][change.type]
+        const ifRevision = revisionNumber(options.ifRevision)
+        return await this.#submit(new Operation(verb, { map, key, ...change, ifRevision }), options)
+      }
+      const { existed, ...written } = await this.#fenced(
+        { ...change, map, key, ...conditionOf(options) },
+        options,
+        FENCED_ON_ALL,
+      )
+      const result = value === undefined ? { existed, ...written } : written
+      return result
+    } catch (error) {
+      throw explained(error, options)
+    }
+  }
+
   scan(map: string, range: KeyRange, options: ScanOptions): AsyncIterable<ScannedEntry> {
     return isRanged(map) ? this.#ranged.scan(map, range, options) : scan(this.#router, map, range, options)
   }
 
   /** Writes a change of a map in one transaction with its fence. */
-  async #fenced(change: ChangeEffect, options: WriteOptions): Promise<Written & { readonly existed: boolean }> {
+  async #fenced(
+    change: ChangeEffect,
+    options: WriteOptions,
+    verbs = FENCED,
+  ): Promise<Written & { readonly existed: boolean }> {
     const { fence } = options
     await this.#router.whenReady(options)
     const shard = this.#router.shardOf(change.map, change.key)
     const guard = fence === undefined ? [] : [fenceOf(this.#router, fence, shard)]
     const value = this.#bodies.transaction([...guard, changePart(change)])
     const done = await this.#router.submit(
-      new Operation(FENCED[change.type], { map: change.map, key: change.key, shard, value }),
+      new Operation(verbs[change.type], { map: change.map, key: change.key, shard, value }),
       options,
     )
     return { existed: done.status === 'ok', revision: BigInt(done.revision), receipt: done.receipt }
@@ -218,6 +245,11 @@ class NativeMaps implements Maps, Watches {
 const FENCED = {
   set: commandVerb(COMMAND.transaction, SET.measured),
   delete: commandVerb(COMMAND.transaction, DELETE.measured),
+}
+const FENCED_ON_ALL = { set: onAll(FENCED.set), delete: onAll(FENCED.delete) }
+const WITH_ACK = {
+  leader: { set: onLeader(SET), delete: onLeader(DELETE) },
+  all: { set: onAll(SET), delete: onAll(DELETE) },
 }
 
 function conditionOf({ ifRevision }: WriteOptions): { readonly ifRevision?: bigint } {

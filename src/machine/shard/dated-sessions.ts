@@ -63,6 +63,15 @@ export class DatedSessions {
     return this.enter({ session: id, sequence, acknowledged }, now, { status: 0, revision: 0 })
   }
 
+  /** Whether `enter` will find or create the session of a command, even if a few other sessions begin before. */
+  willAdmit({ session, sequence, acknowledged }: CommandHead, now: LeaderMicros): boolean {
+    if (sequence > sequenceAt(now) + AHEAD_MICROS) return false
+    const known = this.#live.get(session)
+    if (known !== undefined) return now - known.touched < SESSION_IDLE_MICROS / 2
+    // A session that began long ago may count from below the sessions that are forgotten next.
+    return acknowledged > Math.max(this.forgotten, sequenceAt(now - SESSION_IDLE_MICROS / 2))
+  }
+
   load(session: Session): void {
     this.#live.set(session.id, session)
   }

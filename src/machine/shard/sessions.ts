@@ -7,6 +7,7 @@ import {
   type Outcome,
   type Resolution,
   STATUS,
+  unconditionalHead,
 } from '../../command/command.ts'
 import { CORRECTED_LEVEL, type Level } from '../../command/level.ts'
 import type { MachineLimits } from '../table/limits.ts'
@@ -74,6 +75,12 @@ export class Sessions {
       : this.#enter(head.session, head.acknowledged === 1, time, outcome)
     session?.acknowledge(head.acknowledged)
     return session?.admits(head.sequence, outcome) === true ? session : undefined
+  }
+
+  /** Whether the command is a write without a condition, whose session `admit` will accept. False in case of doubt. */
+  willAdmit(command: Uint8Array, time: LeaderMicros, level: Level): boolean {
+    const head = unconditionalHead(command)
+    return head !== undefined && isDated(head.sequence, level) && this.dated.willAdmit(head, time)
   }
 
   /** Decides the outcome of a command: if the command has not run yet, it never will. */

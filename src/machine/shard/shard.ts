@@ -185,6 +185,11 @@ export class Shard implements Machine {
     return new Uint8Array(this.#encodeReply())
   }
 
+  willRun(command: Uint8Array, time: LeaderMicros, level: Level): boolean {
+    // The keys of an interval may move to another shard at any time.
+    return this.#limits.hasInterval !== true && this.#sessions.willAdmit(command, Math.max(time, this.#time), level)
+  }
+
   freeze(): FrozenState {
     const { revision } = this
     const { hasForgottenIds, dated } = this.#sessions

@@ -12,6 +12,7 @@ import { UpdateQueues } from '../../../src/data/update-queue.ts'
 import { completeDriver } from '../../../src/driver/contract/complete.ts'
 import type { Driver, KeyValueFacet } from '../../../src/driver/contract.ts'
 import { memoryDriver } from '../../../src/driver/memory/memory.ts'
+import { namespacedDriver } from '../../../src/driver/namespaced.ts'
 import { EventQueue } from '../../../src/simulation/world/event-queue.ts'
 import { openWorld } from '../message/world.ts'
 
@@ -440,4 +441,37 @@ test('a stored value that cannot be decoded throws an error only when its `value
     if (change.key === 'c') break
   }
   expect(seen).toEqual([1, 'DATA_DAMAGED', 3])
+})
+
+describe('the option `ack`', () => {
+  test.each([
+    [{ ack: 'majority' }, "`ack` must be 'leader', 'quorum' or 'all', got 'majority'"],
+    [{ ack: 'leader', ifRevision: 0n }, "`ifRevision` cannot be used with `ack: 'leader'`"],
+    [{ ack: 'leader', fence: { name: 'l', token: 1n } }, "`fence` cannot be used with `ack: 'leader'`"],
+  ])('a write with the options %o is refused, and changes nothing', async (options, message) => {
+    const map = handleOf(counted)
+    await map.set('a', 1)
+    const refusal = { code: 'INVALID_ARGUMENT', message: expect.stringContaining(message) }
+    await expect(map.set('a', 2, options as never)).rejects.toMatchObject(refusal)
+    await expect(map.delete('a', options as never)).rejects.toMatchObject(refusal)
+    expect((await map.get('a'))?.value).toBe(1)
+  })
+
+  test("a driver without levels of acknowledgement refuses 'all', and gives 'leader' its ordinary guarantee", async () => {
+    const map = handleOf(counted)
+    const receipt = expect.objectContaining({ guarantee: 'linearizable' })
+    expect(await map.set('a', 1, { ack: 'leader' })).toEqual({ receipt })
+    await expect(map.set('a', 2, { ack: 'all' })).rejects.toMatchObject({ code: 'UNSUPPORTED' })
+    expect((await map.get('a'))?.value).toBe(1)
+    expect(await map.delete('a', { ack: 'leader' })).toEqual({ receipt })
+    expect(await map.get('a')).toBeUndefined()
+  })
+
+  test('a write with `ack` stays in its namespace', async () => {
+    const driver = completeDriver(memoryDriver())
+    const { maps } = namespacedDriver(driver, 'shop')
+    await maps.writeWithAck?.('m', 'a', Uint8Array.of(1), { ack: 'all' })
+    expect((await maps.get('m', 'a', {})).value).toEqual(Uint8Array.of(1))
+    expect((await driver.maps.get('m', 'a', {})).value).toBeUndefined()
+  })
 })

@@ -5,6 +5,7 @@ import type { Clock, Millis } from '../../../base/time.ts'
 import { CallMeters } from '../../../telemetry/metric/call-meters.ts'
 import type { Family, Meters } from '../../../telemetry/metric/meters.ts'
 import { SLOW_MS } from '../../../telemetry/trace/slow.ts'
+import { OPERATION } from '../../../wire/request.ts'
 import type { Operation } from './operation.ts'
 
 export class OperationMeters extends CallMeters {
@@ -37,6 +38,8 @@ export class OperationMeters extends CallMeters {
     if (duration >= SLOW_MS && measured.kind !== 'lock') this.#tell(operation, undefined)
     // Check only writes to ordinary maps, because the check reads the value from a shard.
     if (this.#sample === undefined || measured.operation !== 'set' || isSentOnce === true) return
+    // A write that only the leader has acknowledged may be lost.
+    if (operation.verb.operation === OPERATION.commandOnLeader) return
     this.#sample(operation, answer)
     this.#sample = undefined
   }

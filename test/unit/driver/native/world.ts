@@ -156,7 +156,15 @@ export class DirectChannel implements Channel {
 }
 
 /** The reaction of an engine to a request: execute and answer, one of the two, neither, or say something else. */
-export type Conduct = 'answer' | 'execute-silently' | 'ignore' | 'not-leader' | 'leader-lost' | 'refuse' | 'moved'
+export type Conduct =
+  | 'answer'
+  | 'execute-silently'
+  | 'ignore'
+  | 'not-leader'
+  | 'leader-lost'
+  | 'refuse'
+  | 'unsupported'
+  | 'moved'
 
 /** The answer of a shard that has handed the key over to another one: the status, and the number 0. */
 const MOVED = Uint8Array.of(STATUS.moved, ...new Uint8Array(8))
@@ -347,6 +355,7 @@ export class Engine {
       else if (conduct === 'moved') this.#reply(channel, id, REPLY.answered, MOVED)
       else if (conduct === 'refuse') this.#reply(channel, id, REPLY.refused, blob('OVERLOADED', 'too much'))
       else if (conduct === 'ignore') return
+      else if (conduct === 'unsupported') this.#reply(channel, id, REPLY.refused, blob('UNSUPPORTED', 'unknown here'))
       else if (operation === OPERATION.watch) this.#watch(channel, request)
       else this.#answer(channel, { ...request, bytes: bytes.slice() }, conduct === 'answer')
     }
