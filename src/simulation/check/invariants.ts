@@ -60,6 +60,8 @@ export class Invariants {
   readonly #damaged = new Set<NodeId>()
   /** Nodes whose disk was replaced by an older copy, and that have not caught up yet. */
   readonly #outdated = new Set<NodeId>()
+  /** The second processes that have run as each node, on copies of its disk. */
+  readonly #twins = new Map<NodeId, readonly NodeId[]>()
   /** Whether a check runs. It may read the disk of a node, which is no step of that node. */
   isChecking = false
   /** A violation that was found in the middle of an event. */
@@ -157,6 +159,11 @@ export class Invariants {
     this.#outdated.add(node)
   }
 
+  /** Notes that a second process runs as a node. Entries on its disk count as those of the node. */
+  copied(node: NodeId, twin: NodeId): void {
+    this.#twins.set(node, [...(this.#twins.get(node) ?? []), twin])
+  }
+
   /** Notes that a stopped node has lost its disk. */
   erased(node: NodeId): void {
     this.#lost.set(node, this.#reach.get(node) ?? new Map())
@@ -204,7 +211,7 @@ export class Invariants {
     const { last, term, role, commit, configuration } = core
     const ledger = this.#ledger(group.id)
     const replica: LedgerReplica = {
-      node: id,
+      node: inspected.node.settings.node,
       term,
       last,
       configuration,
@@ -281,7 +288,7 @@ export class Invariants {
     ledger: Ledger,
     { commit, voters }: { readonly commit: LogIndex; readonly voters: readonly NodeId[] },
   ): void {
-    const holders = voters.filter((voter) => {
+    const holds = (voter: NodeId): boolean => {
       // A voter with an older copy of its disk counts as a holder: it does not vote until it has the entry again.
       if (this.#outdated.has(voter)) return true
       // A voter may have confirmed the entry just before its disk was lost. A new disk has no vote.
@@ -290,7 +297,8 @@ export class Invariants {
       if (running === undefined) return (this.#reach.get(voter)?.get(group.id) ?? 0) >= commit
       const isThere = onDisk(running, group.id) >= commit
       return isThere && ledger.has({ chainAt: (index) => running.log.chainAt(group.id, index) }, commit)
-    })
+    }
+    const holders = voters.filter((voter) => holds(voter) || this.#twins.get(voter)?.some(holds) === true)
     if (holders.length * 2 <= voters.length) {
       throw new Violation(
         `entry ${commit} of group ${group.id} is committed, but only on the disks of: ${holders.join(', ') || 'no node'}`,
@@ -302,7 +310,7 @@ export class Invariants {
     const { id, node, log } = inspected
     const durable = log.durable(group)
     if (message.type === 'vote-reply' && message.granted) {
-      this.#ledger(group).voted(id, message.term, to)
+      this.#ledger(group).voted(node.settings.node, message.term, to)
       const isThere = durable.term > message.term || (durable.term === message.term && durable.vote === to)
       if (!isThere)
         throw new Violation(`${id} voted for ${to} in term ${message.term} of group ${group} before its disk knew`)

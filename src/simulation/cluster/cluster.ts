@@ -1,35 +1,35 @@
 /** Runs the production engine on virtual computers, disks and a virtual network. */
 
-import { isTroupeError, TroupeError } from '../../base/error.ts'
+import { isTroupeError } from '../../base/error.ts'
 import type { NodeId } from '../../base/identity.ts'
 import { SeededRandom } from '../../base/random.ts'
 import type { Millis } from '../../base/time.ts'
 import { ClusterNode } from '../../cluster/node/node.ts'
 import type { NodeEvent } from '../../cluster/node/ports.ts'
 import type { Level } from '../../command/level.ts'
-import { type ClusterStatus, isServing } from '../../command/status.ts'
+import { type ClusterStatus } from '../../command/status.ts'
 import { type NativeDriver, nativeDriver } from '../../driver/native/native.ts'
 import type { PieceSizes } from '../../driver/native/queue/large.ts'
 import type { NoteFile } from '../../host/port.ts'
 import type { NodeQuestion } from '../../telemetry/node/facts.ts'
-import type { Channel } from '../../wire/channel.ts'
 import { Invariants } from '../check/invariants.ts'
 import { type Election, Violation } from '../check/ledger.ts'
-import { bugOf } from '../check/node-events.ts'
 import type { Victim } from '../fault/nemesis.ts'
-import { connectChannels, type SimulatedChannel } from '../world/client-channel.ts'
 import { Computer } from '../world/computer.ts'
 import { Coverage } from '../world/coverage.ts'
 import { EventQueue } from '../world/event-queue.ts'
 import { MacrotaskTurn } from '../world/macrotask-turn.ts'
 import { SimulatedNetwork } from '../world/network.ts'
 import type { Scenario } from '../world/scenario.ts'
-import { type OpenStorage, Storage } from '../world/storage.ts'
+import type { OpenStorage, Storage } from '../world/storage.ts'
 import { Trace } from '../world/trace.ts'
 import { countEvent } from './event-coverage.ts'
-import { askMembers, replaceMember } from './operator.ts'
+import { ClientConnections } from './client-connections.ts'
+import { askMembers, changeVoters, isKnownTo, replaceMember } from './operator.ts'
+import { Roster } from './roster.ts'
+import { noteCaughtUp, noteEvent } from './site-events.ts'
 import { resourcesOf } from './resources.ts'
-import { addressOf, directoryOf, newSite, recoverSite, type Site, settingsOf } from './site.ts'
+import { addressOf, directoryOf, recoverSite, type Site, settingsOf } from './site.ts'
 
 /** How long a node may take to hand over its leaderships before it stops. */
 const DRAIN_MS: Millis = 3000
@@ -43,6 +43,7 @@ export class SimulatedCluster implements Victim {
   readonly coverage: Coverage
   readonly network: SimulatedNetwork
   readonly scenario: Scenario
+  readonly roster: Roster
   /** The first failure of the run, such as a broken promise. */
   failure: unknown
   /** Called when a node has started and when it has stopped. */
@@ -54,9 +55,9 @@ export class SimulatedCluster implements Victim {
   onStep: (node: NodeId | undefined) => void = () => {}
   readonly #random: SeededRandom
   readonly #invariants: Invariants
-  readonly #sites = new Map<NodeId, Site>()
+  readonly #sites: ReadonlyMap<NodeId, Site>
   readonly #owners = new Map<Computer, Site>()
-  readonly #channels = new Set<{ readonly computer: Computer; readonly node: NodeId; readonly far: SimulatedChannel }>()
+  readonly #clients: ClientConnections
   readonly #microtasks = new MacrotaskTurn()
 
   constructor(scenario: Scenario, print?: (line: string) => void) {
@@ -72,11 +73,14 @@ export class SimulatedCluster implements Victim {
       this.#step(this.#site(from))
       this.#guard(() => this.#invariants.sent(from, to, frame))
     })
-    for (let number = 0; number < scenario.nodes; number++) this.#addSite(number)
+    this.roster = new Roster(this, this.#invariants)
+    this.#sites = this.roster.sites
+    this.#clients = new ClientConnections(this, this.#sites)
+    for (let number = 0; number < scenario.nodes; number++) this.roster.create()
   }
 
   get nodes(): readonly NodeId[] {
-    return [...this.#sites.keys()]
+    return this.roster.present.map(({ id }) => id)
   }
 
   storageOf(node: NodeId): Storage {
@@ -132,11 +136,12 @@ export class SimulatedCluster implements Victim {
    */
   connect(computer: Computer, seeds: readonly NodeId[], sizes: PieceSizes = SIZES, notes?: NoteFile): NativeDriver {
     computer.hasPromises = true
+    if (seeds.length === 1) for (const node of seeds) this.#site(node).isNeeded = true
     return nativeDriver({
       clock: computer,
       scheduler: computer,
       random: this.#random.fork(),
-      connect: (address) => this.#dial(computer, address),
+      connect: (address) => this.#clients.dial(computer, address),
       seeds: seeds.map(addressOf),
       direct: seeds.length > 1,
       sizes,
@@ -147,11 +152,7 @@ export class SimulatedCluster implements Victim {
   /** Cuts the power of an application's computer. The nodes see broken connections. */
   abandon(computer: Computer): void {
     computer.powerOff()
-    for (const channel of this.#channels) {
-      if (channel.computer !== computer) continue
-      channel.far.break()
-      this.#channels.delete(channel)
-    }
+    this.#clients.breakFrom(computer)
   }
 
   /** Returns an independent random generator, for a program on the cluster. */
@@ -182,7 +183,7 @@ export class SimulatedCluster implements Victim {
   }
 
   leader(): NodeId | undefined {
-    for (const { id, running } of this.#sites.values()) {
+    for (const { id, running } of this.roster.present) {
       for (const group of running?.node.groups.values() ?? []) if (group.id > 0 && group.isLeader) return id
     }
     return undefined
@@ -214,17 +215,13 @@ export class SimulatedCluster implements Victim {
     site.running?.node.stop()
     site.storage.crash(torn)
     site.running = undefined
-    this.onNode.stopped(node)
-    for (const channel of this.#channels) {
-      if (channel.node !== node) continue
-      channel.far.close()
-      this.#channels.delete(channel)
-    }
+    if (site.stage !== 'twin') this.onNode.stopped(node)
+    this.#clients.closeTo(node)
   }
 
   restart(node: NodeId): void {
     const site = this.#site(node)
-    if (!site.computer.isOff) return
+    if (!site.computer.isOff || site.stage === 'gone') return
     this.trace.record(`start ${node}`)
     site.computer = new Computer(this.queue, node, this.scenario.clockRates[site.number])
     this.#owners.set(site.computer, site)
@@ -232,7 +229,7 @@ export class SimulatedCluster implements Victim {
     computer.hasPromises = true
     computer.defer(() => {
       site.storage
-        .open(site.id, computer, () => this.#step(site))
+        .open(site.name, computer, () => this.#step(site))
         .then(
           (storage) => {
             computer.hasPromises = false
@@ -329,7 +326,7 @@ export class SimulatedCluster implements Victim {
   }
 
   get hasOutdatedNode(): boolean {
-    return [...this.#sites.values()].some((site) => site.isOutdated || site.isReplaced)
+    return this.roster.present.some((site) => site.isOutdated || site.isReplaced || site.hasTwin)
   }
 
   replace(node: NodeId): void {
@@ -356,25 +353,12 @@ export class SimulatedCluster implements Victim {
   }
 
   isKnown(node: NodeId): boolean {
-    const generation = this.status(node)?.members.find((member) => member.node === node)?.generation
-    const others = this.nodes.filter((other) => other !== node)
-    return others.every((other) => {
-      const member = this.status(other)?.members.find((known) => known.node === node)
-      return member !== undefined && isServing(member) && member.generation === generation
-    })
+    const others = this.roster.present.filter(({ id }) => id !== node)
+    return isKnownTo(others, node, this.#site(node))
   }
 
   changeMembers(node: NodeId, choose: (replicas: readonly NodeId[]) => readonly NodeId[]): void {
-    const { computer, running } = this.#site(node)
-    computer.defer(() => {
-      for (const group of running?.node.groups.values() ?? []) {
-        if (!group.isLeader) continue
-        const { incoming, learners } = group.core.configuration
-        const replicas = [...incoming, ...learners].sort()
-        const voters = choose(replicas)
-        group.submit({ type: 'change-members', voters, learners: replicas.filter((other) => !voters.includes(other)) })
-      }
-    })
+    changeVoters(this.#site(node), choose)
   }
 
   damage(node: NodeId, isChosen: (file: string) => boolean): number {
@@ -394,17 +378,9 @@ export class SimulatedCluster implements Victim {
     this.network.slowDown(from, to, bytesPerMs)
   }
 
-  #addSite(number: number): void {
-    const id = `n${number + 1}` as NodeId
-    const computer = new Computer(this.queue, id)
-    computer.powerOff()
-    const storage = new Storage(this.scenario, this.#random.fork(), this.coverage)
-    this.#sites.set(id, newSite({ id, number, storage, random: this.#random.fork(), computer }))
-  }
-
   #begin(site: Site, storage: OpenStorage): void {
     const { id, computer } = site
-    const network = this.network.join(id, computer, storage.generation)
+    const network = this.network.join(id, computer, storage.generation, site.name)
     const ports = {
       ...storage,
       ...resourcesOf(computer, this.scenario, this.coverage),
@@ -420,17 +396,9 @@ export class SimulatedCluster implements Victim {
         if (computer.isOff) throw new PowerCut(`${id} has stopped, so its callers must not use its disk again`)
       },
       observe: (event: NodeEvent) => {
-        this.failure ??= bugOf(event, site.isBroken || computer.isOff)
-        if (event.type === 'raft' && event.event.type === 'forgot' && !site.isRestored)
-          this.failure ??= `${id} lost entries of group ${event.group} that it had confirmed`
-        if (event.type === 'recovered' && event.node === id) this.#caughtUp(site)
-        if (event.type === 'outdated' && event.node === id) site.isOutdated = true
-        if (event.type === 'damaged') {
-          site.isOutdated = true
-          this.#invariants.restored(id)
-        }
-        if (event.type === 'repaired' && node.isWhole && !site.isCopy) this.#caughtUp(site)
-        countEvent(this.coverage, id, event)
+        const bug = noteEvent(site, event, this.#invariants)
+        this.failure ??= bug
+        countEvent(this.coverage, site, event)
       },
     }
     const node = new ClusterNode(ports, settingsOf(site, storage, { scenario: this.scenario, nodes: this.nodes }))
@@ -438,14 +406,8 @@ export class SimulatedCluster implements Victim {
     site.isBroken = false
     this.#invariants.started({ id, node, log: storage.log })
     node.start()
-    if (site.isOutdated && !site.isCopy && node.isWhole && node.isFounded) this.#caughtUp(site)
-    this.onNode.started(id)
-  }
-
-  /** Notes that a node has everything again that its disk may have lost. */
-  #caughtUp(site: Site): void {
-    site.isOutdated = site.isCopy = false
-    this.#invariants.recovered(site.id)
+    if (site.isOutdated && !site.isCopy && node.isWhole && node.isFounded) noteCaughtUp(site, this.#invariants)
+    if (site.stage !== 'twin') this.onNode.started(id)
   }
 
   /**
@@ -470,28 +432,8 @@ export class SimulatedCluster implements Victim {
     if (!site.computer.isOff) this.#crash(site)
   }
 
-  #dial(computer: Computer, address: string): Promise<Channel> {
-    const site = this.#sites.get(address.slice(0, address.lastIndexOf(':')) as NodeId)
-    return new Promise((resolve, reject) => {
-      computer.at(computer.now() + 2 * this.scenario.network.delayMs[0], () => {
-        if (site?.running === undefined || site.computer.isPaused) {
-          reject(new TroupeError('UNREACHABLE', `no simulated node answers at ${address}`))
-          return
-        }
-        const { queue, trace } = this
-        const ports = { queue, trace, random: this.#random.fork() }
-        const [near, far] = connectChannels([computer, site.computer], () => this.network.quality, ports)
-        this.#channels.add({ computer, node: site.id, far })
-        site.running.node.accept(far)
-        resolve(near)
-      })
-    })
-  }
-
   #site(node: NodeId): Site {
-    const site = this.#sites.get(node)
-    if (site === undefined) throw new RangeError(`the simulated cluster has no node '${node}'`)
-    return site
+    return this.roster.site(node)
   }
 
   #guard(task: () => void): void {

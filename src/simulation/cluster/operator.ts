@@ -1,10 +1,12 @@
-/** Acts as the operator of a simulated cluster: replaces nodes that have lost their disks. */
+/** Acts as the operator of a simulated cluster: adds, removes and replaces nodes. */
 
 import { isTroupeError } from '../../base/error.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../base/identity.ts'
 import type { Millis } from '../../base/time.ts'
 import type { MemberRequest } from '../../cluster/member/request.ts'
 import type { ClusterNode } from '../../cluster/node/node.ts'
+import type { MemberProgress } from '../../command/member.ts'
+import { isServing } from '../../command/status.ts'
 import type { Member } from '../../wire/member.ts'
 import type { Computer } from '../world/computer.ts'
 import type { EventQueue } from '../world/event-queue.ts'
@@ -36,14 +38,50 @@ export function replaceMember(
   })
 }
 
+/** Calls `done` as soon as `isDone` returns true. */
+export function waitUntil(queue: EventQueue, isDone: () => boolean, done: () => void): void {
+  queue.at(queue.now() + ASK_MS, () => (isDone() ? done() : waitUntil(queue, isDone, done)))
+}
+
+/** Asks the cluster to remove a member, until the member has left. Then calls `done`. */
+export function removeMember(queue: EventQueue, node: NodeId, nodes: ReadonlyMap<NodeId, Running>, done: () => void): void {
+  let hasLeft = false
+  const ask = (): boolean => {
+    askMembers(nodes, { type: 'remove', node, fewerCopies: true }, ({ isDone }) => {
+      hasLeft ||= isDone
+    })
+    return hasLeft
+  }
+  waitUntil(queue, ask, done)
+}
+
+/** Whether all other nodes hear a node, and know its latest start. */
+export function isKnownTo(others: readonly Running[], node: NodeId, own: Running): boolean {
+  const seenBy = ({ running }: Running) => running?.node.status().members.find((member) => member.node === node)
+  const generation = seenBy(own)?.generation
+  return others.map(seenBy).every((member) => member !== undefined && isServing(member) && member.generation === generation)
+}
+
+/** Lets the groups that a node leads change which of their replicas vote. */
+export function changeVoters({ computer, running }: Running, choose: (replicas: readonly NodeId[]) => readonly NodeId[]): void {
+    computer.defer(() => {
+      for (const group of running?.node.groups.values() ?? []) {
+        if (!group.isLeader) continue
+        const { incoming, learners } = group.core.configuration
+        const replicas = [...incoming, ...learners].sort()
+        const voters = choose(replicas)
+        group.submit({ type: 'change-members', voters, learners: replicas.filter((other) => !voters.includes(other)) })
+      }
+    })
+  }
+
 /** Sends a request to each node that leads the meta group. Calls `accepted` if the node does not refuse the request. */
-export function askMembers(nodes: ReadonlyMap<NodeId, Running>, request: MemberRequest, accepted: () => void): void {
+export function askMembers(nodes: ReadonlyMap<NodeId, Running>, request: MemberRequest, accepted: (progress: MemberProgress) => void): void {
   for (const { computer, running } of nodes.values()) {
     if (running?.node.groups.get(META_GROUP)?.isLeader !== true) continue
     computer.defer(() => {
       try {
-        running.node.changeMembers(request)
-        accepted()
+        accepted(running.node.changeMembers(request))
       } catch (error) {
         if (!isTroupeError(error, 'NO_QUORUM', 'NOT_FOUND', 'UNSUPPORTED', 'CONFLICT')) throw error
       }

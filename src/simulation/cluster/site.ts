@@ -15,7 +15,15 @@ import { CLUSTER, type OpenStorage, type Storage } from '../world/storage.ts'
 
 export interface Site {
   readonly id: NodeId
+  /** The name of the node in its cluster. Only the name of a twin differs from its `id`. */
+  readonly name: NodeId
   readonly number: number
+  /** A site that is `'gone'` never starts again. */
+  stage: 'joining' | 'member' | 'leaving' | 'twin' | 'gone'
+  /** Whether a twin of the node runs, or some nodes may still take the twin for this node. */
+  hasTwin: boolean
+  /** Whether a program uses only this node, and so cannot go on without it. */
+  isNeeded: boolean
   readonly storage: Storage
   readonly random: SeededRandom
   computer: Computer
@@ -40,6 +48,10 @@ export interface Site {
 export function newSite(parts: Pick<Site, 'id' | 'number' | 'storage' | 'random' | 'computer'>): Site {
   return {
     ...parts,
+    name: parts.id,
+    stage: 'member',
+    hasTwin: false,
+    isNeeded: false,
     level: LEVEL,
     isRestored: false,
     isOutdated: false,
@@ -51,8 +63,15 @@ export function newSite(parts: Pick<Site, 'id' | 'number' | 'storage' | 'random'
   }
 }
 
-export function directoryOf({ id, losses }: Site): string {
-  return `directory-${losses}-of-${id}`
+/** Returns the site of a second process of a node, on the copy of its disk. */
+export function twinOf(original: Site, id: NodeId, computer: Computer): Site {
+  const { name, number, level, losses } = original
+  const site = newSite({ id, number, computer, storage: original.storage.fromBackup(), random: original.random.fork() })
+  return { ...site, name, level, losses, stage: 'twin', isRestored: true }
+}
+
+export function directoryOf({ name, losses }: Site): string {
+  return `directory-${losses}-of-${name}`
 }
 
 export function addressOf(node: NodeId): string {
@@ -66,13 +85,14 @@ export function settingsOf(
 ): NodeSettings {
   const { id } = site
   return {
-    node: id,
+    node: site.name,
     directory: directoryOf(site),
     generation,
     starts,
     cluster: CLUSTER,
     address: addressOf(id),
     join: nodes.length > 1 ? nodes.map(addressOf) : [],
+    founders: site.number < scenario.nodes ? scenario.nodes : 0,
     shards: scenario.shards,
     groups: groupsOf(scenario),
     ...optionsOf(scenario),

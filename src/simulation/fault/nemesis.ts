@@ -10,9 +10,24 @@ import { type PartitionKind, partition } from '../world/partition.ts'
 import { EXILE_FAULT, type FaultKind, PIECE_FAULT, type Scenario } from '../world/scenario.ts'
 import type { Trace } from '../world/trace.ts'
 
+/** The faults that change which processes a cluster has. */
+export interface Staffing {
+  /** The nodes that neither join nor leave. */
+  readonly members: readonly NodeId[]
+  /** The members without which all programs can go on. */
+  readonly removable: readonly NodeId[]
+  /** Starts a new node, which joins the cluster. Returns its name. */
+  add(): NodeId
+  /** Asks the cluster to remove a member, and stops the node for good some time after it has left. */
+  remove(node: NodeId): void
+  /** Starts a second process as this node, on the copy of its disk. Returns a function that stops the process. */
+  startTwin(node: NodeId): () => void
+}
+
 /** The faults that a cluster supports. Calling one of these methods twice has the same effect as once. */
 export interface Victim {
   readonly nodes: readonly NodeId[]
+  readonly roster: Staffing
   isRunning(node: NodeId): boolean
   /** Returns a node that leads at least one group; undefined if there is none. */
   leader(): NodeId | undefined
@@ -78,6 +93,8 @@ interface ActiveFault {
   heal(): void
 }
 
+/** How many nodes a cluster may have beyond the number of its founders. */
+const MORE_NODES = 2
 const HOUR_MS: Millis = 3_600_000
 /** How long a node is suspended: longer than leases last in most workloads. */
 const SLEEP_MS: Millis = 10_000
@@ -89,13 +106,15 @@ export class Nemesis {
   readonly #scenario: Scenario
   readonly #ports: NemesisPorts
   readonly #active = new Set<ActiveFault>()
+  readonly #founders: readonly NodeId[]
   #hasStopped = false
-  /** The node whose disk will be replaced by an older copy. */
+  /** The node whose disk was copied, until the copy is used. */
   #copied: NodeId | undefined
   faults = 0
 
   constructor(victim: Victim, scenario: Scenario, ports: NemesisPorts) {
     this.#victim = victim
+    this.#founders = victim.nodes
     this.#scenario = scenario
     this.#ports = ports
   }
@@ -136,7 +155,9 @@ export class Nemesis {
     else if (kind === 'power') this.#power(3000)
     else if (kind === 'brownout') this.#brownout(1 + random.below(5))
     else if (kind === 'slow-link') this.#slowLink(node)
-    else if (kind === 'old-copy') this.#copy(node)
+    else if (kind === 'old-copy') this.#copy(node, () => this.#restoreLater(node))
+    else if (kind === 'twin') this.#copy(node, () => this.#startTwin(node))
+    else if (kind === 'resize') this.#resize()
     else if (kind === 'members') this.#changeMembers(node)
     else if (kind === 'replacement') this.#replace(node)
     else if (kind === 'damaged-disk') this.#damageDisk(node)
@@ -283,25 +304,43 @@ export class Nemesis {
     this.#healLater('slow-link', [from, to], { for: 12_000, heal: () => victim.slowLink(from, to, undefined) })
   }
 
-  /**
-   * Copies the disk of a node, which gets this older copy later. Only one disk at a time is replaced, because a cluster
-   * of three does not survive two outdated nodes.
-   */
-  #copy(node: NodeId): void {
+  /** Adds a node or removes one. At least three members stay, or as many as have founded the cluster. */
+  #resize(): void {
+    const { nodes, roster } = this.#victim
+    const { random, trace } = this.#ports
+    const founders = this.#founders.length
+    const removable = roster.members.length > Math.min(founders, 3) ? roster.removable : []
+    const leaving = removable.filter((node) => node !== this.#copied)
+    const node = leaving[Math.floor(random.next() * leaving.length)]
+    const mayGrow = nodes.length < founders + MORE_NODES
+    if (mayGrow && (node === undefined || random.next() < 0.5)) trace.record(`fault add ${roster.add()}`)
+    else if (node !== undefined) {
+      trace.record(`fault remove ${node}`)
+      roster.remove(node)
+    }
+  }
+
+  /** Whether a member may lose data now. Only one may at a time, because a cluster of three does not survive two. */
+  #mayLoseData(node: NodeId): boolean {
+    const { roster, hasOutdatedNode } = this.#victim
+    return this.#founders.length >= 3 && !hasOutdatedNode && this.#copied === undefined && roster.members.includes(node)
+  }
+
+  /** Copies the disk of a node and restarts the node. Calls `use` when the other nodes can tell that the copy is older. */
+  #copy(node: NodeId, use: () => void): void {
     const victim = this.#victim
-    if (victim.nodes.length < 3 || victim.hasOutdatedNode || this.#copied !== undefined) return
+    if (!this.#mayLoseData(node)) return
     this.#copied = node
     victim.crash(node)
     victim.backUp(node)
     victim.restart(node)
-    this.#replaceLater(node)
+    this.#whenKnown(node, use)
   }
 
   /** Damages the disk of a node. Only one disk at a time, because the others may have the only copies of its data. */
   #damageDisk(node: NodeId): void {
     const victim = this.#victim
-    if (victim.nodes.length < 3 || victim.hasOutdatedNode || this.#copied !== undefined) return
-    if (!victim.isRunning(node)) return
+    if (!this.#mayLoseData(node) || !victim.isRunning(node)) return
     victim.crash(node)
     victim.damageDisk(node)
     this.#healLater('damaged-disk', [node], { for: 3000, heal: () => victim.restart(node) })
@@ -313,7 +352,7 @@ export class Nemesis {
    */
   #replace(node: NodeId): void {
     const victim = this.#victim
-    if (victim.nodes.length < 3 || this.#scenario.faults.includes('old-copy') || victim.hasOutdatedNode) return
+    if (!this.#mayLoseData(node) || this.#scenario.faults.includes('old-copy')) return
     victim.replace(node)
     this.#healLater('replacement', [node], { for: 5000, heal: () => victim.restart(node) })
   }
@@ -322,22 +361,27 @@ export class Nemesis {
    * Waits until all other nodes know of the node's last start. Otherwise they could not notice the older copy of its
    * disk.
    */
-  #replaceLater(node: NodeId): void {
-    const victim = this.#victim
+  #whenKnown(node: NodeId, then: () => void): void {
     const { queue } = this.#ports
     queue.at(queue.now() + 100, () => {
       if (this.#hasStopped) return
-      if (!victim.isKnown(node)) {
-        this.#replaceLater(node)
-        return
-      }
-      const heal = (): void => {
-        this.#copied = undefined
-        victim.crash(node)
-        victim.restore(node)
-      }
-      this.#healLater('old-copy', [node], { for: 5000, heal })
+      if (this.#victim.isKnown(node)) then()
+      else this.#whenKnown(node, then)
     })
+  }
+
+  #restoreLater(node: NodeId): void {
+    const heal = (): void => {
+      this.#copied = undefined
+      this.#victim.crash(node)
+      this.#victim.restore(node)
+    }
+    this.#healLater('old-copy', [node], { for: 5000, heal })
+  }
+
+  #startTwin(node: NodeId): void {
+    this.#copied = undefined
+    this.#healLater('twin', [node], { for: 15_000, heal: this.#victim.roster.startTwin(node) })
   }
 
   /**
@@ -347,7 +391,7 @@ export class Nemesis {
   #changeMembers(node: NodeId): void {
     const { random, trace } = this.#ports
     const { faults } = this.#scenario
-    const least = faults.includes('old-copy') || faults.includes('damaged-disk') ? 3 : 1
+    const least = faults.some((fault) => fault === 'old-copy' || fault === 'damaged-disk' || fault === 'twin') ? 3 : 1
     trace.record(`fault members ${node}`)
     this.#victim.changeMembers(node, (replicas) => {
       const voters = replicas.filter(() => random.next() < 0.6)
@@ -358,7 +402,7 @@ export class Nemesis {
   /** Damages payloads on one node only, so that the other replicas have them. */
   #rot(): void {
     const victim = this.#victim
-    const node = victim.nodes[this.#scenario.seed % victim.nodes.length]
+    const node = this.#founders[this.#scenario.seed % this.#founders.length]
     if (node === undefined || !victim.isRunning(node)) return
     this.#ports.trace.record(`fault rot ${node}`)
     victim.damage(node, (file) => file.startsWith('pieces-'))

@@ -1,4 +1,4 @@
-/** Checks that replication does not stall: after the faults, each replica on a healed node catches up. */
+/** Checks that replication does not stall: after the faults, each replica on a healed node catches up, and changes of members end. */
 
 import type { NodeId } from '../../base/identity.ts'
 import type { Millis } from '../../base/time.ts'
@@ -18,7 +18,7 @@ export async function catchUp(cluster: SimulatedCluster, healed: readonly NodeId
   for (let look = 0; look < LOOKS; look++) {
     const goals = goalsOf(cluster, healed)
     await cluster.run(cluster.queue.now() + SETTLING_MS)
-    behind = healed.flatMap((node) => laggingOf(cluster, node, goals))
+    behind = [...healed.flatMap((node) => laggingOf(cluster, node, goals)), ...cluster.roster.unfinished]
     if (behind.length === 0) return
   }
   cluster.failure ??= new Violation(`replicas do not catch up after the faults: ${behind.join(', ')}`)

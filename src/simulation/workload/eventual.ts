@@ -35,7 +35,7 @@ interface Log {
 }
 
 /** The faults by which a node loses writes that it has confirmed and not sent yet. */
-const LOSSES = ['old-copy', 'replacement', 'damaged-disk'] as const
+const LOSSES = ['old-copy', 'replacement', 'damaged-disk', 'twin'] as const
 
 export function eventualWorkload({ scenario, random }: WorkloadPorts): Workload {
   const log: Log = { events: [], working: new Set(), tokens: new Map(), isAudited: false }

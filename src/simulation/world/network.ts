@@ -48,6 +48,8 @@ export class SimulatedNetwork {
   readonly #stations = new Map<NodeId, Station>()
   readonly #pairs = new Map<string, Pair>()
   readonly #links = new Map<string, Link>()
+  /** The node as which each twin introduces itself. A twin is a second process of a node, at another address. */
+  readonly #twins = new Map<NodeId, NodeId>()
   #connections = 0
   #observe: (from: NodeId, to: NodeId, frame: Uint8Array) => void = () => {}
 
@@ -61,8 +63,9 @@ export class SimulatedNetwork {
     this.#observe = observe
   }
 
-  /** Returns the network port of a starting node. Its address is `<node>:7400`. */
-  join(node: NodeId, computer: Computer, generation: number): Network {
+  /** Returns the network port of a starting node. Its address is `<node>:7400`. A twin has the `name` of another node. */
+  join(node: NodeId, computer: Computer, generation: number, name: NodeId = node): Network {
+    if (name !== node) this.#twins.set(node, name)
     const station = new Station(this, { node, computer, generation })
     this.#stations.set(node, station)
     return station
@@ -110,22 +113,23 @@ export class SimulatedNetwork {
   }
 
   /** @internal */
-  send(from: NodeId, to: NodeId, frame: Uint8Array): boolean {
+  send(from: NodeId, name: NodeId, frame: Uint8Array): boolean {
+    const to = this.#connectedAs(from, name) ?? name
     const pair = this.#pair(from, to)
     const { connection } = endOf(pair, from)
     if (connection === 0) return false
-    this.#observe(from, to, frame)
+    this.#observe(from, name, frame)
     return this.#link(from, to).send(frame, () => {
       const station = this.#stations.get(to)
       if (endOf(pair, to).connection !== connection) return
       this.#ports.trace.record(`${from} > ${to}`, frame)
-      station?.handler?.frame(from, frame)
+      station?.handler?.frame(this.#nameOf(from), frame)
     })
   }
 
   /** @internal */
-  hangUp(from: NodeId, to: NodeId): void {
-    const pair = this.#pair(from, to)
+  hangUp(from: NodeId, name: NodeId): void {
+    const pair = this.#pair(from, this.#connectedAs(from, name) ?? name)
     if (pair.connection === 0) return
     this.#lose(pair, NOTICE_MS.closed)
   }
@@ -166,7 +170,7 @@ export class SimulatedNetwork {
     end.connection = 0
     const peer = otherEnd(pair, end).node
     this.#ports.trace.record(`${end.node} lost ${peer}`)
-    station.handler?.disconnected(peer)
+    station.handler?.disconnected(this.#nameOf(peer))
   }
 
   /**
@@ -181,7 +185,7 @@ export class SimulatedNetwork {
       const [a, b] = pair.ends.map((end) => this.#stations.get(end.node))
       if (!(a?.wants(pair.ends[1].node) || b?.wants(pair.ends[0].node))) return
       const isOpen = a !== undefined && b !== undefined && !a.computer.isPaused && !b.computer.isPaused
-      if (isOpen && !this.#isCut(pair)) this.#connect(pair)
+      if (isOpen && !this.#isCut(pair) && !this.#refuses(a, b) && !this.#refuses(b, a)) this.#connect(pair)
       else this.#attempt(pair)
     })
   }
@@ -206,10 +210,39 @@ export class SimulatedNetwork {
     station.computer.atTrue(this.#ports.queue.now() + delay, () => {
       if (pair.connection !== connection) return
       if (end.connection !== 0) this.#noticeLoss(pair, end, station)
+      this.#dropNamesake(station, peer)
       end.connection = connection
       this.#ports.trace.record(`${end.node} connected to ${peer}`)
-      station.handler?.connected(peer, generation)
+      station.handler?.connected(this.#nameOf(peer), generation)
     })
+  }
+
+  #nameOf(node: NodeId): NodeId {
+    return this.#twins.get(node) ?? node
+  }
+
+  /** Returns the process with this name to which a node is connected; undefined if there is none, or no twin at all. */
+  #connectedAs(from: NodeId, name: NodeId): NodeId | undefined {
+    if (this.#twins.size === 0) return
+    const twins = [...this.#twins.keys()].filter((twin) => this.#nameOf(twin) === name)
+    return [name, ...twins].find((to) => endOf(this.#pair(from, to), from).connection !== 0)
+  }
+
+  /** Like the real network, a node refuses its own name, and a second process of a peer that it still hears. */
+  #refuses(station: Station, peer: Station): boolean {
+    const name = this.#nameOf(peer.node)
+    if (name === this.#nameOf(station.node)) return true
+    const standing = this.#connectedAs(station.node, name) ?? peer.node
+    return standing !== peer.node && station.handler?.isAlive?.(name) === true
+  }
+
+  /** Closes the connection of a node to another process with the name of a new peer. */
+  #dropNamesake(station: Station, peer: NodeId): void {
+    const former = this.#connectedAs(station.node, this.#nameOf(peer))
+    if (former === undefined) return
+    const pair = this.#pair(station.node, former)
+    this.#noticeLoss(pair, endOf(pair, station.node), station)
+    if (pair.connection !== 0) this.#lose(pair, NOTICE_MS.silent)
   }
 
   #isCut(pair: Pair): boolean {

@@ -34,12 +34,20 @@ export const FAULTS = [
   'replacement',
   'damaged-disk',
   'transfer',
+  'resize',
+  'twin',
 ] as const
 /**
  * How many faults at the beginning of the list are usual: each of them is in half of the seeds with faults. The others
  * are rarer.
  */
 const USUAL_FAULTS = 8
+/**
+ * The last seed that does not draw `LATER_FAULTS`. Tests and planted bugs rely on what happens in the seeds up to this
+ * one.
+ */
+const LAST_RECORDED_SEED = 400
+const LATER_FAULTS: readonly FaultKind[] = ['resize', 'twin']
 /** The faults of programs, not of nodes. */
 export const PROGRAM_FAULTS = ['kill', 'stall'] as const
 /** The fault that damages the files of large payloads, on one node of at least three. */
@@ -74,6 +82,8 @@ export const EXILE_FAULT = 'exile'
  * - `'damaged-disk'`: while one of at least three nodes is down, its disk damages a bit or a sector of the log or of a
  *   snapshot.
  * - `'transfer'`: an operator lets other nodes lead in the place of a node.
+ * - `'resize'`: a new node joins the cluster, or an operator removes a member that no program uses as its only node.
+ * - `'twin'`: a second process runs beside one of at least three nodes, on a copy of its disk from before its last start.
  * - `'kill'` and `'stall'`: a program of the workload is killed and started again, or suspended.
  * - `'rot'` (workload `queue`): one node damages a bit of each large payload.
  * - `'exile'` (workloads `lock` and `share`): a leader is cut off together with the programs that use it.
@@ -81,7 +91,7 @@ export const EXILE_FAULT = 'exile'
 export type FaultKind = (typeof FAULTS)[number] | (typeof PROGRAM_FAULTS)[number] | 'rot' | 'exile'
 
 /** The faults after which a group may need every node: one may have the only vote, or data that no other has. */
-export const NEED_ALL_NODES: readonly FaultKind[] = [PIECE_FAULT, 'old-copy', 'members', 'replacement', 'damaged-disk']
+export const NEED_ALL_NODES: readonly FaultKind[] = [PIECE_FAULT, 'old-copy', 'members', 'replacement', 'damaged-disk', 'resize', 'twin']
 
 /** The size and speed of the workload of `simulate`. */
 export interface WorkloadShape {
@@ -99,7 +109,7 @@ export interface WorkloadShape {
 export interface Scenario {
   /** The seed from which all other settings were drawn. */
   readonly seed: number
-  /** The number of nodes. */
+  /** The number of nodes that found the cluster. */
   readonly nodes: number
   /** The number of shards. */
   readonly shards: number
@@ -173,8 +183,14 @@ export function drawScenario(seed: number, choice: ScenarioChoice, random: Seede
     },
   }
   // Draw the rare faults last, so that seeds keep their scenarios when a fault is added.
-  const rare = FAULTS.slice(USUAL_FAULTS).filter(() => random.next() < 0.2)
+  const rare = FAULTS.slice(USUAL_FAULTS).filter((fault) => random.next() < shareOf(fault, seed))
   return drawn.length === 0 || choice.faults !== undefined ? scenario : { ...scenario, faults: [...drawn, ...rare] }
+}
+
+/** The probability that a seed with faults has this rare fault. */
+function shareOf(fault: FaultKind, seed: number): number {
+  if (!LATER_FAULTS.includes(fault)) return 0.2
+  return seed > LAST_RECORDED_SEED ? 0.4 : 0
 }
 
 /** How many groups own the shards. Every fourth seed has groups with two shards. */

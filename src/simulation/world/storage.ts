@@ -187,6 +187,14 @@ export class Storage {
     this.#disk?.kill()
   }
 
+  /** Returns the storage of another computer, whose disk is the copy. */
+  fromBackup(): Storage {
+    const other = new Storage(this.#scenario, this.#random.fork(), this.#coverage)
+    other.#backup = this.#backup
+    other.restore()
+    return other
+  }
+
   /** Fills the disk of the node, except for this many bytes. */
   leaveRoom(bytes: number): void {
     this.#capacity = (this.#disk?.bytes ?? 0) + bytes
