@@ -2,7 +2,7 @@
 
 import { planRecovery, recoverDirectory } from '../cluster/node/recover-directory.ts'
 import { type ExaminedDirectory, examineDirectory, giveUpDamage } from '../cluster/node/repair-directory.ts'
-import { lastWriteIn, newDirectoryName, withIdleDirectory } from '../platform/disk/idle-directory.ts'
+import { currentOperator, lastWriteIn, newDirectoryName, withIdleDirectory } from '../platform/disk/idle-directory.ts'
 import { HELP_FLAG } from './client-command.ts'
 import type { Command, Terminal } from './command.ts'
 import type { CommandLine } from './command-line.ts'
@@ -65,12 +65,11 @@ if the lost nodes return. To add them again, start them with empty data director
       const plan = await planRecovery(directory)
       const lastWrite = lastWriteIn(path, directory.disk.list()).toISOString()
       const accepted = line.text('without')
-      if (accepted !== undefined) {
-        checkNames(line, 'without', { accepted, present: plan.others })
-        await recoverDirectory(directory, { directory: newDirectoryName(), now: Date.now() })
-      }
+      if (accepted !== undefined) checkNames(line, 'without', { accepted, present: plan.others })
+      const order = { directory: newDirectoryName(), now: Date.now(), ...currentOperator() }
+      const record = accepted === undefined ? undefined : await recoverDirectory(directory, order)
       if (line.has('json')) {
-        await terminal.print(json({ ...plan, lastWrite, isRecovered: accepted !== undefined }))
+        await terminal.print(json({ ...plan, lastWrite, isRecovered: record !== undefined, record }))
         return EXIT.done
       }
       await terminal.print(

@@ -19,7 +19,7 @@ const MAP = '~cluster'
 const SHARD_MAP_KEY = 'shard-map'
 const LEVEL_KEY = 'level'
 const MEMBERS_KEY = 'members'
-/** The last recovery after the loss of a majority: when it happened, and the members before. */
+/** The last recovery after the loss of a majority: a `RecoveryRecord` as JSON. */
 const RECOVERY_KEY = 'recovery'
 const ACCEPTORS_KEY = 'acceptors'
 
@@ -132,18 +132,33 @@ export interface RecoveredFacts {
   readonly acceptors: Acceptors | undefined
 }
 
-/**
- * Returns the commands that make a cluster of the one node that is left, and record what happened.
- *
- * @param lost the members before
- */
+/** Who has recovered the cluster after the loss of a majority, when, and from which entries. */
+export interface RecoveryRecord {
+  /** The time, in milliseconds since 1970. */
+  readonly at: number
+  /** The user of the operating system who ran the command. */
+  readonly user: string
+  /** The name of the machine on which the command ran. */
+  readonly host: string
+  /** The members before. */
+  readonly members: readonly string[]
+  /** The index of the last entry that the node had of each group, by group. Later entries are lost. */
+  readonly lastIndexes: Readonly<Record<number, number>>
+}
+
+/** Returns the record of the last recovery that this replica has executed; undefined if there was none. */
+export function appliedRecovery(meta: Group): RecoveryRecord | undefined {
+  const { value } = get(meta, RECOVERY_KEY)
+  return value && JSON.parse(new TextDecoder().decode(value))
+}
+
+/** Returns the commands that make a cluster of the one node that is left, and record what happened. */
 export function recoveryCommands(
   { shardMap, members, acceptors }: RecoveredFacts,
-  { now, lost }: { readonly now: number; readonly lost: MemberList },
+  record: RecoveryRecord,
 ): readonly Uint8Array[] {
   const list = new ByteWriter()
   writeMemberList(list, members)
-  const record = { at: now, members: lost.members.map(({ node }) => node) }
   const values: [key: string, value: Uint8Array][] = [
     [MEMBERS_KEY, list.take()],
     [RECOVERY_KEY, new TextEncoder().encode(JSON.stringify(record))],

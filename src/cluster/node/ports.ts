@@ -11,6 +11,7 @@ import type { ColdStore } from '../../machine/table/cold-store.ts'
 import type { LogIndex } from '../../protocol/core.ts'
 import type { RaftEvent } from '../../protocol/raft/message.ts'
 import type { NodeMeters } from '../group/execution.ts'
+import type { RecoveryRecord } from '../group/meta.ts'
 import type { CharterStore } from './charter.ts'
 import type { ClockEvent } from './clock-rates.ts'
 import type { HealthEvent } from './health.ts'
@@ -68,5 +69,7 @@ export type NodeEvent =
   | { readonly type: 'outdated'; readonly node: NodeId }
   /** The data directory of this node is up to date again. */
   | { readonly type: 'recovered'; readonly node: NodeId }
+  /** An operator has made this cluster from one node of a lost one. Each node reports this once after each start. */
+  | { readonly type: 'rescued'; readonly record: RecoveryRecord }
   /** A peer has sent a malformed frame. Its connection was closed. */
   | { readonly type: 'malformed'; readonly node: NodeId; readonly error: TroupeError }

@@ -10,7 +10,7 @@ import { BatchWriter } from '../../command/batch.ts'
 import { CharterFile } from '../../host/directory/charter-file.ts'
 import { nameFile } from '../../host/directory/data-directory.ts'
 import { LOCAL_GROUP, LoggedStore } from '../../host/local-store.ts'
-import type { LogDevice, RecoveredGroup } from '../../host/log-device.ts'
+import type { LogDevice, RecoveredGroup, SnapshotHeader } from '../../host/log-device.ts'
 import type { Disk } from '../../host/port.ts'
 import type { SnapshotFiles } from '../../host/snapshot/snapshot-files.ts'
 import { toPromise } from '../../host/to-promise.ts'
@@ -21,7 +21,7 @@ import { allRanges, type FirstNode } from '../../sharding/ranges.ts'
 import type { ShardMap } from '../../sharding/shard-map.ts'
 import { listOf, type MemberList } from '../../wire/member.ts'
 import { EMPTY, reaches } from '../group/groups.ts'
-import { recoveryCommands } from '../group/meta.ts'
+import { type RecoveryRecord, recoveryCommands } from '../group/meta.ts'
 import { keepRegisters } from '../paxos/kept-registers.ts'
 import { type Charter, encodeCharter } from './charter.ts'
 import { type IdleDirectory, openData, readOwner } from './repair-directory.ts'
@@ -36,7 +36,7 @@ export interface Recovery {
   readonly lost: readonly number[]
 }
 
-export interface NewIdentity {
+export interface RecoveryOrder extends Pick<RecoveryRecord, 'user' | 'host'> {
   /** A new random name of the data directory. */
   readonly directory: string
   readonly now: number
@@ -62,9 +62,10 @@ export async function planRecovery(directory: IdleDirectory): Promise<Recovery> 
 /**
  * Makes this directory a cluster of one node. The identity changes before the log, so that after a crash in between the
  * node has no majority. The other members stay in the charter until the end, so that the recovery can be repeated.
- * Throws `DATA_DAMAGED` if the directory is damaged.
+ * Returns the record that it has written to the log. Throws `DATA_DAMAGED` if the directory is damaged.
  */
-export async function recoverDirectory(directory: IdleDirectory, { directory: name, now }: NewIdentity): Promise<void> {
+export async function recoverDirectory(directory: IdleDirectory, order: RecoveryOrder): Promise<RecoveryRecord> {
+  const { directory: name, now, user, host } = order
   const { disk } = directory
   const { charter, identity } = readOwner(disk)
   const { log, snapshots } = await openData(directory)
@@ -80,14 +81,17 @@ export async function recoverDirectory(directory: IdleDirectory, { directory: na
   const registers = registersIn(log, snapshots)
   const acceptors = keepRegisters(registers, identity.node, directory.salt)
   registers.flush()
-  for (const group of [META_GROUP, ...(changed.shardMap?.groups ?? []).map((placed) => placed.group)]) {
-    const commands =
-      group === META_GROUP ? recoveryCommands({ ...changed, acceptors }, { now, lost: charter.members }) : []
+  const groups = [META_GROUP, ...(changed.shardMap?.groups ?? []).map((placed) => placed.group)]
+  const lastIndexes = Object.fromEntries(groups.map((group) => [group, lastIndexOf(log, snapshots, group)]))
+  const record = { at: now, user, host, members: members.map(({ node }) => node), lastIndexes }
+  for (const group of groups) {
+    const commands = group === META_GROUP ? recoveryCommands({ ...changed, acceptors }, record) : []
     becomeOnlyVoter(log, snapshots, { group, node: identity.node, payload: entryOf(commands, changed.level, now) })
   }
   await toPromise((done) => log.commit(done))
   await new Promise<void>((resolve) => log.close(resolve))
   await store(changed)
+  return record
 }
 
 function registersIn(log: LogDevice, snapshots: SnapshotFiles): LoggedStore {
@@ -168,20 +172,32 @@ const TERMS_LATER = 1024
 /** Appends a change of members to the log of a group, in a later term than all others of the old cluster. */
 function becomeOnlyVoter(log: LogDevice, snapshots: SnapshotFiles, { group, node, payload }: NewVoter): void {
   const recovered = log.recovered.get(group) ?? EMPTY
-  const snapshot = snapshots.newest(group)
-  snapshot?.close()
-  let last = endOf(recovered)
-  if (snapshot !== undefined && !reaches(recovered, snapshot.header.position)) {
-    const { position, chain } = snapshot.header
-    log.stage(group, { type: 'snapshot', position, chain })
-    last = position
-  }
+  const snapshot = newerSnapshot(recovered, snapshots, group)
+  if (snapshot !== undefined) log.stage(group, { type: 'snapshot', position: snapshot.position, chain: snapshot.chain })
+  const last = snapshot?.position ?? endOf(recovered)
   const term = Math.max(recovered.term, last.term) + TERMS_LATER
   log.stage(group, { type: 'hard-state', term, vote: node })
   const configuration = encodeConfiguration({ incoming: [node], outgoing: [], learners: [] })
   const entries: Entry[] = [{ index: last.index + 1, term, kind: 'configuration', payload: configuration }]
   if (payload !== undefined) entries.push({ index: last.index + 2, term, kind: 'command', payload })
   log.stage(group, { type: 'entries', entries })
+}
+
+/** The index of the last entry of a group that a node has, in its log or in a snapshot that replaces the log. */
+function lastIndexOf(log: LogDevice, snapshots: SnapshotFiles, group: GroupId): number {
+  const recovered = log.recovered.get(group) ?? EMPTY
+  return (newerSnapshot(recovered, snapshots, group)?.position ?? endOf(recovered)).index
+}
+
+/** The header of a group's newest snapshot, if the log does not reach that snapshot. */
+function newerSnapshot(
+  recovered: RecoveredGroup,
+  snapshots: SnapshotFiles,
+  group: GroupId,
+): SnapshotHeader | undefined {
+  const snapshot = snapshots.newest(group)
+  snapshot?.close()
+  return snapshot === undefined || reaches(recovered, snapshot.header.position) ? undefined : snapshot.header
 }
 
 function endOf({ start, log }: RecoveredGroup): LogPosition {

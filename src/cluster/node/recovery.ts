@@ -1,13 +1,14 @@
 /**
  * Recovers a node whose data directory was replaced by an older copy. The node notes that on its disk before it sends
  * anything else, tells its peers, and votes again once all its replicas are up to date
- * (`protocol/raft/recovery.ts`).
+ * (`protocol/raft/recovery.ts`). Also reports the record that `troupe recover` has left in the cluster.
  */
 
 import type { GroupId, NodeId } from '../../base/identity.ts'
 import { isLocal } from '../../host/local-store.ts'
 import type { Group } from '../group/group.ts'
 import type { Groups } from '../group/groups.ts'
+import { appliedRecovery } from '../group/meta.ts'
 import { withDamaged } from './charter.ts'
 import type { Introductions } from './introductions.ts'
 import type { NodeEvent } from './ports.ts'
@@ -24,7 +25,7 @@ export interface NodeRecoveryPorts {
   hasRest(): boolean
   /** Calls `task` once everything that the log has by now is on disk. */
   whenCommitted(task: () => void): void
-  observe(event: Extract<NodeEvent, { readonly type: 'outdated' | 'recovered' | 'repaired' }>): void
+  observe(event: Extract<NodeEvent, { readonly type: 'outdated' | 'recovered' | 'repaired' | 'rescued' }>): void
 }
 
 export class NodeRecovery {
@@ -34,6 +35,8 @@ export class NodeRecovery {
    * vote.
    */
   isNoting = false
+  /** The time of the last recovery of the cluster that this node has reported. */
+  #reportedAt: number | undefined
 
   constructor(ports: NodeRecoveryPorts) {
     this.#ports = ports
@@ -95,11 +98,19 @@ export class NodeRecovery {
     })
   }
 
+  #reportRescue(meta: Group): void {
+    const record = appliedRecovery(meta)
+    if (record === undefined || record.at === this.#reportedAt) return
+    this.#reportedAt = record.at
+    this.#ports.observe({ type: 'rescued', record })
+  }
+
   /** @param reviewed the replicas to which something has happened since the last review */
   review(reviewed: Iterable<Group>): void {
     const { node, groups, introductions } = this.#ports
     for (const group of reviewed) {
       const { leader } = group.core
+      if (group === groups.meta) this.#reportRescue(group)
       if (group.isDamaged && !group.isStopped && leader !== undefined && leader !== node) this.#renew(group)
     }
     // While the disk notes that the node is outdated, its replicas do not know it yet, and seem to be whole.

@@ -2,6 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { existsSync, statSync } from 'node:fs'
+import { hostname, userInfo } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { TroupeError } from '../../base/error.ts'
@@ -37,6 +38,16 @@ export async function withIdleDirectory<Result>(
 export function lastWriteIn(path: string, files: readonly string[]): Date {
   const times = files.filter((name) => name.startsWith('log-')).map((name) => statSync(join(path, name)).mtimeMs)
   return new Date(Math.max(0, ...times))
+}
+
+/** The user who runs this process, and the name of the machine. */
+export function currentOperator(): { readonly user: string; readonly host: string } {
+  try {
+    return { user: userInfo().username, host: hostname() }
+  } catch {
+    // A container may run under a user id that has no name.
+    return { user: String(process.getuid?.() ?? 'unknown'), host: hostname() }
+  }
 }
 
 /** A new random name for a data directory. */

@@ -1,6 +1,7 @@
 /** Turns the events of a node into events of the log: what has happened, what it means, and what to do. */
 
 import type { ClockEvent } from '../../cluster/node/clock-rates.ts'
+import type { RecoveryRecord } from '../../cluster/group/meta.ts'
 import type { HealthEvent, Reach } from '../../cluster/node/health.ts'
 import type { NodeEvent } from '../../cluster/node/ports.ts'
 import type { RaftEvent } from '../../protocol/raft/message.ts'
@@ -58,6 +59,14 @@ export class EventLog {
   }
 }
 
+function describeRecovery({ at, user, host, members, lastIndexes }: RecoveryRecord): string {
+  const entries = Object.entries(lastIndexes).map(([group, index]) => `${index} in group ${group}`)
+  return (
+    `user ${user} on ${host} ran \`troupe recover\` at ${new Date(at).toISOString()}, on one node of the cluster of ` +
+    `${members.join(', ')}. Writes after these log entries were lost, if there were any: ${entries.join(', ')}`
+  )
+}
+
 function reportOf(event: NodeEvent, self: string): LogReport {
   switch (event.type) {
     case 'raft':
@@ -87,6 +96,8 @@ function reportOf(event: NodeEvent, self: string): LogReport {
         event.node === self ? `${what}. ${remedy}` : what,
       )
     }
+    case 'rescued':
+      return report('info', 'cluster', 'CLUSTER_RECOVERED', describeRecovery(event.record))
     case 'stranger':
       return report('warn', 'cluster', 'WRONG_CLUSTER', `node ${event.node} is refused: ${event.reason}`)
     case 'malformed': {

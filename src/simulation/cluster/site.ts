@@ -109,7 +109,7 @@ export function settingsOf(
 /** Makes the disk of a stopped node the beginning of a new cluster. */
 export async function recoverSite(site: Site): Promise<void> {
   site.losses++
-  const identity = { directory: directoryOf(site), now: site.computer.wallTime() }
+  const identity = { directory: directoryOf(site), now: site.computer.wallTime(), user: 'operator', host: site.id }
   const salt = 1 + site.random.below(2 ** 32)
   await site.storage.whileStopped((disk) => recoverDirectory({ disk, salt }, identity))
 }

@@ -136,7 +136,7 @@ export class Storage {
   }
 
   /** Runs a task on the disk of a stopped node, as a command of the operator does. */
-  async whileStopped(task: (disk: VirtualDisk) => Promise<void>): Promise<void> {
+  async whileStopped(task: (disk: VirtualDisk) => Promise<unknown>): Promise<void> {
     const disk = this.#disk?.clone({ random: this.#random })
     if (disk === undefined) return
     await task(disk)

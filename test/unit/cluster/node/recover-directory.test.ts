@@ -13,6 +13,8 @@ import type { VirtualDisk } from '../../../../src/simulation/world/disk.ts'
 import { listOf } from '../../../../src/wire/member.ts'
 import { append, bytes, entry, group, node, open, virtualDisk } from '../../host/log/scene.ts'
 
+const OPERATOR = { user: 'ann', host: 'laptop' }
+
 /** The directory of the node n1, whose cluster has two other members. */
 async function directory(): Promise<VirtualDisk> {
   const disk = virtualDisk()
@@ -32,7 +34,7 @@ async function directory(): Promise<VirtualDisk> {
 
 test('the recovery of a cluster from one node can be repeated after a crash at any of its steps', async () => {
   const whole = await directory()
-  const identity = { directory: 'new', now: 1 }
+  const identity = { directory: 'new', now: 1, ...OPERATOR }
   let steps = 0
   for (let isDone = false; !isDone; steps++) {
     let left = steps
@@ -42,7 +44,10 @@ test('the recovery of a cluster from one node can be repeated after a crash at a
     let disk = whole.clone()
     disk.kill()
     disk = disk.reopen({ random: { next: () => 0.5, below: () => 0 }, before })
-    const error = await recoverDirectory({ disk, salt: 7 }, identity).catch((caught: unknown) => caught)
+    const error = await recoverDirectory({ disk, salt: 7 }, identity).then(
+      () => undefined,
+      (caught: unknown) => caught,
+    )
     isDone = error === undefined
     expect(isDone || isTroupeError(error, 'DISK_FAILED')).toBe(true)
     disk.kill()
@@ -65,12 +70,13 @@ test('the recovery of a cluster from one node can be repeated after a crash at a
 test('a node that is recovered alone keeps a snapshot that is newer than its log, and gets a higher Raft term than any lost node', async () => {
   const disk = await directory()
   // The node crashed after it had stored a snapshot of its leader, and before its log had dropped the entries.
-  const header = { position: { index: 2, term: 4 }, chain: 9, configuration: new Uint8Array(0) }
+  const header = { position: { index: 5, term: 4 }, chain: 9, configuration: new Uint8Array(0) }
   const writer = new SnapshotFiles(disk).begin(group(1), header)
   await toPromise((done) => writer.finish(done))
-  await recoverDirectory({ disk, salt: 7 }, { directory: 'new', now: 1 })
+  const record = await recoverDirectory({ disk, salt: 7 }, { directory: 'new', now: 1, ...OPERATOR })
+  expect(record).toEqual({ at: 1, ...OPERATOR, members: ['n1', 'n2', 'n3'], lastIndexes: { 0: 2, 1: 5, 2: 2 } })
   const log = await open(disk, { salt: 8 })
   const recovered = log.recovered.get(group(1))
-  expect(recovered).toMatchObject({ start: header.position, configurations: [3], vote: 'n1' })
+  expect(recovered).toMatchObject({ start: header.position, configurations: [6], vote: 'n1' })
   expect(recovered?.term).toBeGreaterThan(1000)
 })
