@@ -5,6 +5,8 @@
 
 import { type GroupId, META_GROUP, type NodeId } from '../../base/identity.ts'
 import type { LogIndex } from '../../protocol/core.ts'
+import type { Configuration } from '../../protocol/raft/message.ts'
+import { homesOf } from '../../sharding/ranges.ts'
 import type { ShardMap } from '../../sharding/shard-map.ts'
 import type { MemberList } from '../../wire/member.ts'
 import type { Group } from '../group/group.ts'
@@ -125,7 +127,7 @@ export class GroupChanges {
   }
 
   #wantedFor({ id, core }: Group): WantedMembers {
-    if (id !== META_GROUP) return { voters: this.#ports.groups.placed(id)?.replicas ?? [], learners: [] }
+    if (id !== META_GROUP) return this.#wantedForShards(id, core.configuration)
     const { members, memberList } = this.#ports.groups
     const { incoming } = core.configuration
     const all = staying(memberList)
@@ -137,6 +139,19 @@ export class GroupChanges {
     const voters = [...present, ...nodes.filter((node) => !present.includes(node))]
     const most = Math.max(META_VOTERS, present.length)
     return { voters: voters.slice(0, most), learners: [...voters.slice(most), ...leaving] }
+  }
+
+  /**
+   * With an even number of replicas, one may stay without a vote. If that is the home of a tenant, which must lead, it
+   * gets the vote of another replica.
+   */
+  #wantedForShards(id: GroupId, present: Configuration): WantedMembers {
+    const { groups, isAlive } = this.#ports
+    const wanted = { voters: groups.placed(id)?.replicas ?? [], learners: [] }
+    const idle = wanted.voters.find((node) => !present.incoming.includes(node))
+    if (idle === undefined || !isSettled(present, wanted) || !isAlive(idle)) return wanted
+    if (homesOf(groups.shardMap?.ranges).get(id) !== idle) return wanted
+    return { voters: [idle, ...present.incoming.slice(1)], learners: present.incoming.slice(0, 1) }
   }
 
   /** Reports the replicas of a group, until the meta group has noted them. Returns whether it has. */
