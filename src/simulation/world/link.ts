@@ -51,6 +51,8 @@ interface Waiting {
 
 export class Link {
   isCut = false
+  /** How much longer each frame takes than the quality says. */
+  lagMs: Millis = 0
   readonly #ports: LinkPorts
   /** The frames of a stream that wait for the end of a cut, or for earlier frames on a slow link. */
   #waiting: Waiting[] = []
@@ -168,7 +170,7 @@ export class Link {
   #delay(): Millis {
     const { random } = this.#ports
     const [least, mean] = this.#ports.quality().delayMs
-    const usual = least - (mean - least) * Math.log(1 - random.next())
+    const usual = least - (mean - least) * Math.log(1 - random.next()) + this.lagMs
     return random.next() < this.#ports.quality().tail ? usual + random.next() * this.#ports.quality().tailMs : usual
   }
 }

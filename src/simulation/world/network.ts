@@ -104,6 +104,11 @@ export class SimulatedNetwork {
     this.#link(from, to).slowDown(bytesPerMs)
   }
 
+  /** Lets each frame from one node to another take this much longer. */
+  delay(from: NodeId, to: NodeId, byMs: Millis): void {
+    this.#link(from, to).lagMs = byMs
+  }
+
   /**
    * @internal Connects a node to an address; the node's port calls this.
    */

@@ -1,0 +1,44 @@
+import { expect, test } from 'vitest'
+import type { Millis } from '../../src/base/time.ts'
+import { defineMap, isTroupeError } from '../../src/index.ts'
+import { Scene } from './scene.ts'
+
+const values = defineMap<number>('values')
+
+test('a replica refuses reads with `maxStalenessMs: 200` while it hears nothing, and its answers are older only by the delay of the network', async () => {
+  const scene = await Scene.begin()
+  const { leader, followers } = scene
+  const [late = leader] = followers
+  const writer = scene.application([leader]).troupe.map(values)
+  const reader = scene.application([late]).troupe.map(values)
+  /** When each value was acknowledged. A value is its index here. */
+  const writtenAt: Millis[] = []
+  /** Writes for a while. Returns for each read how long its value had been replaced, or the code of its error. */
+  const agesOf = async (read: 'local' | { readonly maxStalenessMs: Millis }): Promise<(Millis | string)[]> => {
+    const reads: Promise<Millis | string>[] = []
+    for (let round = 0; round < 50; round++) {
+      await scene.settled(writer.set('key', writtenAt.length))
+      writtenAt.push(scene.now)
+      await scene.pass(50)
+      const begun = scene.now
+      reads.push(
+        reader.get('key', { read, timeout: 3000 }).then(
+          (found) => Math.max(0, begun - (writtenAt[(found?.value ?? -1) + 1] ?? begun)),
+          (error: unknown) => (isTroupeError(error) ? error.code : String(error)),
+        ),
+      )
+    }
+    return scene.settled(Promise.all(reads))
+  }
+  const bounded = { maxStalenessMs: 200 }
+  const isTooOld = (age: Millis | string): boolean => typeof age === 'number' && age > 200
+  expect((await agesOf(bounded)).filter((age) => typeof age === 'string' || isTooOld(age))).toEqual([])
+
+  for (const other of scene.cluster.nodes) scene.cluster.network.delay(other, late, 1000)
+  const ages = await agesOf(bounded)
+  // The first delayed frame arrives after a second. From then on the replica hears its leader all the time.
+  expect(ages.slice(5, 15)).toEqual(Array(10).fill('NO_QUORUM'))
+  const answered = ages.filter((age) => typeof age === 'number')
+  expect(Math.max(...answered)).toBeLessThan(200 + 1000)
+  scene.close()
+})
