@@ -1,5 +1,7 @@
 import { describe, expect, test } from 'vitest'
+import { SeededRandom } from '../../src/base/random.ts'
 import { defineMap } from '../../src/index.ts'
+import { drawScenario } from '../../src/simulation/world/scenario.ts'
 import { FAULTS, type FaultKind, type RareState, simulate, simulateApplication } from '../../src/simulation.ts'
 
 /** Describes the result, with the command that replays a failure. */
@@ -29,6 +31,7 @@ describe('a fault reaches the state for which it exists', () => {
     ['brownout', 'start-interrupted'],
     ['direct-disk', 'stood-still'],
     ['members', 'members-changed'],
+    ['resize', 'node-removed'],
   ]
   test.each(states)('the simulated fault %s brings a cluster into the state %s', async (fault, state) => {
     let count = 0
@@ -54,6 +57,15 @@ describe('a seed', () => {
     expect(again.traceHash).toBe(once.traceHash)
     expect(again.history.toJsonLines()).toBe(once.history.toJsonLines())
     expect(other.traceHash).not.toBe(once.traceHash)
+  })
+
+  test('only seeds above 400 add nodes and start twins by themselves, so that recorded seeds keep their traces', () => {
+    const count = (first: number): number =>
+      Array.from({ length: 400 }, (_, at) => drawScenario(first + at, {}, new SeededRandom(first + at))).filter(
+        ({ faults }) => faults.includes('resize') || faults.includes('twin'),
+      ).length
+    expect(count(1)).toBe(0)
+    expect(count(401)).toBeGreaterThan(150)
   })
 
   test('every operation succeeds in a run without faults', async () => {

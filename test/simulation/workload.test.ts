@@ -129,6 +129,10 @@ describe('bugs that a seed has found', () => {
 })
 
 test('if a replica wins each pre-vote but no election, because a disk hangs, a replica with a longer log becomes a candidate', async () => {
-  const { failure } = await simulateWorkload({ workload: 'lock', seed: 2109 })
+  const { failure } = await simulateWorkload({
+    workload: 'lock',
+    seed: 2109,
+    faults: ['network', 'direct-disk', 'hanging-disk'],
+  })
   expect(resultOf('lock', 2109, failure)).toBe('all promises kept')
 })

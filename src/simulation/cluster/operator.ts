@@ -44,7 +44,12 @@ export function waitUntil(queue: EventQueue, isDone: () => boolean, done: () => 
 }
 
 /** Asks the cluster to remove a member, until the member has left. Then calls `done`. */
-export function removeMember(queue: EventQueue, node: NodeId, nodes: ReadonlyMap<NodeId, Running>, done: () => void): void {
+export function removeMember(
+  queue: EventQueue,
+  node: NodeId,
+  nodes: ReadonlyMap<NodeId, Running>,
+  done: () => void,
+): void {
   let hasLeft = false
   const ask = (): boolean => {
     askMembers(nodes, { type: 'remove', node, fewerCopies: true }, ({ isDone }) => {
@@ -59,24 +64,33 @@ export function removeMember(queue: EventQueue, node: NodeId, nodes: ReadonlyMap
 export function isKnownTo(others: readonly Running[], node: NodeId, own: Running): boolean {
   const seenBy = ({ running }: Running) => running?.node.status().members.find((member) => member.node === node)
   const generation = seenBy(own)?.generation
-  return others.map(seenBy).every((member) => member !== undefined && isServing(member) && member.generation === generation)
+  return others
+    .map(seenBy)
+    .every((member) => member !== undefined && isServing(member) && member.generation === generation)
 }
 
 /** Lets the groups that a node leads change which of their replicas vote. */
-export function changeVoters({ computer, running }: Running, choose: (replicas: readonly NodeId[]) => readonly NodeId[]): void {
-    computer.defer(() => {
-      for (const group of running?.node.groups.values() ?? []) {
-        if (!group.isLeader) continue
-        const { incoming, learners } = group.core.configuration
-        const replicas = [...incoming, ...learners].sort()
-        const voters = choose(replicas)
-        group.submit({ type: 'change-members', voters, learners: replicas.filter((other) => !voters.includes(other)) })
-      }
-    })
-  }
+export function changeVoters(
+  { computer, running }: Running,
+  choose: (replicas: readonly NodeId[]) => readonly NodeId[],
+): void {
+  computer.defer(() => {
+    for (const group of running?.node.groups.values() ?? []) {
+      if (!group.isLeader) continue
+      const { incoming, learners } = group.core.configuration
+      const replicas = [...incoming, ...learners].sort()
+      const voters = choose(replicas)
+      group.submit({ type: 'change-members', voters, learners: replicas.filter((other) => !voters.includes(other)) })
+    }
+  })
+}
 
 /** Sends a request to each node that leads the meta group. Calls `accepted` if the node does not refuse the request. */
-export function askMembers(nodes: ReadonlyMap<NodeId, Running>, request: MemberRequest, accepted: (progress: MemberProgress) => void): void {
+export function askMembers(
+  nodes: ReadonlyMap<NodeId, Running>,
+  request: MemberRequest,
+  accepted: (progress: MemberProgress) => void,
+): void {
   for (const { computer, running } of nodes.values()) {
     if (running?.node.groups.get(META_GROUP)?.isLeader !== true) continue
     computer.defer(() => {

@@ -49,7 +49,9 @@ export class Roster implements Staffing {
   get removable(): readonly NodeId[] {
     const members = this.present.filter(({ stage }) => stage === 'member')
     const kept = members.find(({ isNeeded }) => isNeeded) ?? members[0]
-    return members.filter((site) => site !== kept && !site.isNeeded && !site.hasTwin && !site.isReplaced).map(({ id }) => id)
+    return members
+      .filter((site) => site !== kept && !site.isNeeded && !site.hasTwin && !site.isReplaced)
+      .map(({ id }) => id)
   }
 
   /** Describes the changes of members that have not ended. */
@@ -79,10 +81,14 @@ export class Roster implements Staffing {
     const site = this.create()
     site.stage = 'joining'
     world.restart(site.id)
-    waitUntil(world.queue, () => site.running?.node.isFounded === true, () => {
-      site.stage = 'member'
-      world.coverage.reached('node-added')
-    })
+    waitUntil(
+      world.queue,
+      () => site.running?.node.isFounded === true,
+      () => {
+        site.stage = 'member'
+        world.coverage.reached('node-added')
+      },
+    )
     return site.id
   }
 

@@ -7,7 +7,7 @@ import type { Millis } from '../../base/time.ts'
 import type { Coverage } from '../world/coverage.ts'
 import type { EventQueue } from '../world/event-queue.ts'
 import { type PartitionKind, partition } from '../world/partition.ts'
-import { EXILE_FAULT, type FaultKind, PIECE_FAULT, type Scenario } from '../world/scenario.ts'
+import { EXILE_FAULT, type FaultKind, PIECE_FAULT, PROCESS_FAULTS, type Scenario } from '../world/scenario.ts'
 import type { Trace } from '../world/trace.ts'
 
 /** The faults that change which processes a cluster has. */
@@ -95,6 +95,8 @@ interface ActiveFault {
 
 /** How many nodes a cluster may have beyond the number of its founders. */
 const MORE_NODES = 2
+/** The mean time between two of `PROCESS_FAULTS`. */
+const PROCESS_FAULT_EVERY_MS: Millis = 3000
 const HOUR_MS: Millis = 3_600_000
 /** How long a node is suspended: longer than leases last in most workloads. */
 const SLEEP_MS: Millis = 10_000
@@ -119,13 +121,26 @@ export class Nemesis {
     this.#ports = ports
   }
 
+  /** Lets faults happen. `PROCESS_FAULTS` have a pace of their own, so that they overlap with the others. */
   start(): void {
+    const { faults, faultEveryMs } = this.#scenario
+    this.#repeat(
+      faults.filter((kind) => !PASSIVE.has(kind) && !PROCESS_FAULTS.includes(kind)),
+      faultEveryMs,
+    )
+    this.#repeat(
+      faults.filter((kind) => PROCESS_FAULTS.includes(kind)),
+      PROCESS_FAULT_EVERY_MS,
+    )
+  }
+
+  #repeat(kinds: readonly FaultKind[], everyMs: Millis): void {
     const { queue, random } = this.#ports
-    if (this.#kinds().length === 0) return
-    queue.at(queue.now() - this.#scenario.faultEveryMs * Math.log(1 - random.next()), () => {
+    if (kinds.length === 0) return
+    queue.at(queue.now() - everyMs * Math.log(1 - random.next()), () => {
       if (this.#hasStopped) return
-      this.#inject()
-      this.start()
+      this.#inject(kinds)
+      this.#repeat(kinds, everyMs)
     })
   }
 
@@ -138,13 +153,8 @@ export class Nemesis {
     }
   }
 
-  #kinds(): readonly FaultKind[] {
-    return this.#scenario.faults.filter((kind) => !PASSIVE.has(kind))
-  }
-
-  #inject(): void {
+  #inject(kinds: readonly FaultKind[]): void {
     const { random } = this.#ports
-    const kinds = this.#kinds()
     const kind = kinds[random.below(kinds.length)]
     const node = this.#target()
     if (kind === undefined || node === undefined) return

@@ -43,11 +43,12 @@ export const FAULTS = [
  */
 const USUAL_FAULTS = 8
 /**
- * The last seed that does not draw `LATER_FAULTS`. Tests and planted bugs rely on what happens in the seeds up to this
+ * The last seed that does not draw `PROCESS_FAULTS`. Tests and planted bugs rely on what happens in the seeds up to this
  * one.
  */
 const LAST_RECORDED_SEED = 400
-const LATER_FAULTS: readonly FaultKind[] = ['resize', 'twin']
+/** The faults that start more processes of nodes. */
+export const PROCESS_FAULTS: readonly FaultKind[] = ['resize', 'twin']
 /** The faults of programs, not of nodes. */
 export const PROGRAM_FAULTS = ['kill', 'stall'] as const
 /** The fault that damages the files of large payloads, on one node of at least three. */
@@ -91,7 +92,15 @@ export const EXILE_FAULT = 'exile'
 export type FaultKind = (typeof FAULTS)[number] | (typeof PROGRAM_FAULTS)[number] | 'rot' | 'exile'
 
 /** The faults after which a group may need every node: one may have the only vote, or data that no other has. */
-export const NEED_ALL_NODES: readonly FaultKind[] = [PIECE_FAULT, 'old-copy', 'members', 'replacement', 'damaged-disk', 'resize', 'twin']
+export const NEED_ALL_NODES: readonly FaultKind[] = [
+  PIECE_FAULT,
+  'old-copy',
+  'members',
+  'replacement',
+  'damaged-disk',
+  'resize',
+  'twin',
+]
 
 /** The size and speed of the workload of `simulate`. */
 export interface WorkloadShape {
@@ -189,7 +198,7 @@ export function drawScenario(seed: number, choice: ScenarioChoice, random: Seede
 
 /** The probability that a seed with faults has this rare fault. */
 function shareOf(fault: FaultKind, seed: number): number {
-  if (!LATER_FAULTS.includes(fault)) return 0.2
+  if (!PROCESS_FAULTS.includes(fault)) return 0.2
   return seed > LAST_RECORDED_SEED ? 0.4 : 0
 }
 
