@@ -16,7 +16,7 @@ import { nativeDriver } from '../../../src/driver/native/native.ts'
 import { MemoryLog } from '../../../src/host/log/memory-log.ts'
 import type { SnapshotStore } from '../../../src/host/log-device.ts'
 import { MemoryPieceStores } from '../../../src/host/piece-files.ts'
-import type { NoteFile } from '../../../src/host/port.ts'
+import type { Network, NoteFile } from '../../../src/host/port.ts'
 import { DEFAULT_LIMITS, DEFAULT_TIMING } from '../../../src/protocol/raft/config.ts'
 import { connectChannels, type SimulatedChannel } from '../../../src/simulation/world/client-channel.ts'
 import { Computer } from '../../../src/simulation/world/computer.ts'
@@ -48,6 +48,8 @@ interface ClusterOptions {
   readonly recovered?: MemoryLog['recovered']
   /** Answers the questions to a node. */
   readonly answer?: (node: string) => AnswerQuestion
+  /** Returns the network port that a node gets in the place of the simulated one. */
+  readonly network?: (node: string, simulated: Network) => Network
   /** How many groups own the shards. */
   readonly groups?: number
   /** Settings of every node, besides those that the cluster chooses. */
@@ -111,13 +113,14 @@ export class TestCluster {
       charter,
       groups,
       answer,
+      network = (_, simulated) => simulated,
     } = this.#options
     const node = new ClusterNode(
       {
         clock: computer,
         scheduler: computer,
         random: this.random.fork(),
-        network: this.network.join(name as NodeId, computer, 1),
+        network: network(name, this.network.join(name as NodeId, computer, 1)),
         log: this.#countedLog(),
         snapshots: snapshots(),
         pieces: new MemoryPieceStores(),

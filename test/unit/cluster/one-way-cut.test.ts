@@ -60,3 +60,42 @@ describe.each(['sends', 'receives'] as const)('when nothing arrives of what a no
     expect(written).toBe(KEYS.length)
   })
 })
+
+test('when one link carries nothing in one direction for five minutes, all nodes serve within 30 s, and their views of members and leaders do not change after that', async () => {
+  const names = NAMES.slice(0, 3)
+  const cluster = new TestCluster(names, 6)
+  const programs = names.map((node) => cluster.applicationAt(node).maps)
+  await cluster.run(10_000)
+  cluster.network.cut('n1' as NodeId, 'n2' as NodeId)
+  await cluster.run(30_000)
+  const views = () =>
+    cluster.nodes.map((node) => {
+      const { members, groups } = node.status()
+      return {
+        members: members.map(({ node, state }) => `${node} ${state}`),
+        groups: groups.map(({ leader, term }) => `${leader} ${term}`),
+      }
+    })
+  const settled = views()
+  const [one, two, three] = settled
+  expect(three?.members).toEqual(['n1 up', 'n2 up', 'n3 up'])
+  expect([one?.members, two?.members]).toEqual([
+    ['n1 up', 'n2 down', 'n3 up'],
+    ['n1 down', 'n2 up', 'n3 up'],
+  ])
+  // A node does not know the leaders that it cannot hear, but no two nodes name different ones.
+  for (const [at, leader] of three?.groups.entries() ?? []) {
+    expect(leader).toMatch(/^n\d /)
+    for (const view of [one, two]) expect(view?.groups[at]).toBeOneOf([leader, leader.replace(/^n\d/, 'undefined')])
+  }
+  const reported = cluster.events.length
+  let written = 0
+  for (let round = 0; round < 27; round++) {
+    for (const maps of programs)
+      for (const key of KEYS.slice(0, 12)) void maps.set('m', key, VALUE, { timeout: 1000 }).then(() => written++)
+    await cluster.run(10_000)
+    expect(views()).toEqual(settled)
+  }
+  expect(written).toBe(27 * 3 * 12)
+  expect(cluster.events.slice(reported).filter(({ type }) => type !== 'raft')).toEqual([])
+})
