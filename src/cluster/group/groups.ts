@@ -25,6 +25,7 @@ import { listOf, type MemberList } from '../../wire/member.ts'
 import { NO_SHARD } from '../../wire/request.ts'
 import { Group, type GroupPorts } from './group.ts'
 import { appliedLevel, appliedMembers, appliedShardMap, proposeFirstShardMap, proposeLevel } from './meta.ts'
+import { EMPTY, reaches } from './recovered-log.ts'
 import { newRelief, type Relieve } from './relief.ts'
 
 type RaftHost = Host<RaftMessage, RaftRequest, RaftOutput, RaftWrite, RaftEvent>
@@ -96,8 +97,6 @@ interface GroupSettings {
 }
 
 const NO_SNAPSHOT: SnapshotHeader = { position: ORIGIN, chain: 0, configuration: new Uint8Array(0) }
-/** The empty log of a group that has no replica on this node. */
-export const EMPTY: RecoveredGroup = { term: 0, vote: undefined, start: ORIGIN, log: [], configurations: [] }
 
 export class Groups {
   readonly #host: RaftHost
@@ -513,14 +512,4 @@ export class Groups {
       now: clock.now(),
     })
   }
-}
-
-/**
- * Whether the log has the last entry that the snapshot covers. The log lacks the entry if the node crashed just after
- * it installed the snapshot, or if the snapshot holds entries that were committed before this node had them on disk.
- * The log begins anew then, because its later entries may have been overwritten on other replicas.
- */
-export function reaches({ start, log }: RecoveredGroup, applied: LogPosition): boolean {
-  if (applied.index === start.index) return true
-  return log[applied.index - start.index - 1]?.term === applied.term
 }

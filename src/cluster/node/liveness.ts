@@ -9,7 +9,9 @@ import type { NodeId } from '../../base/identity.ts'
 import type { Clock, Millis, Scheduler, TimePorts, Timer } from '../../base/time.ts'
 import type { Liveness } from '../../protocol/core.ts'
 import { ClockRates } from './clock-rates.ts'
+import { Delay } from './delay.ts'
 import type { NodePorts } from './ports.ts'
+import type { NodeSettings } from './settings.ts'
 
 /** How often a node sends each peer a heartbeat, unless it has sent something else. */
 const NODE_HEARTBEAT_MS: Millis = 100
@@ -21,9 +23,12 @@ const ANSWER_MS: Millis = 2000
 const PATIENCE_MS: Millis = 1000
 /** At every how many heartbeats a node that uses leases asks its peers for their time. */
 const BEATS_PER_READING = 2
+/** At every how many heartbeats another node asks, to know the delay of their frames. */
+const BEATS_PER_ROUND_TRIP = 5
 
 interface Peer {
   lastHeard: Millis
+  readonly delay: Delay
   hasSpoken: boolean
   /** When the peer last said that it does not hear this node. */
   unheardAt: Millis
@@ -39,8 +44,8 @@ interface Contacts {
   beat(peer: NodeId): void
   /** Tells a peer that this node does not hear it. */
   complain(peer: NodeId): void
-  /** Asks a peer for its time. */
-  askTime(peer: NodeId, now: Millis): void
+  /** Asks a peer for its time. Returns false if the peer would not answer. */
+  askTime(peer: NodeId, now: Millis): boolean
   /** Called when data no longer passes in both directions, although the connection is open. */
   contactLost(peer: NodeId): void
   /** Called when a peer that was steady has sent nothing for 300 ms. */
@@ -54,14 +59,23 @@ export class NodeLiveness implements Liveness {
   readonly #peers = new Map<NodeId, Peer>()
   /** Undefined unless this node uses leases for reads. */
   readonly #rates: ClockRates | undefined
+  /** At every how many heartbeats this node asks its peers for their time; undefined for never. */
+  readonly #beatsPerQuestion: number | undefined
   #ticks = 0
   #timer: Timer | undefined
   #tickAt: Millis = Infinity
   /** Whether the last tick was late. */
   #wasLate = false
 
-  constructor(ports: TimePorts & Pick<NodePorts, 'observe'>, contacts: () => Contacts, usesLeases = false) {
-    this.#rates = usesLeases ? new ClockRates(ports) : undefined
+  constructor(
+    ports: TimePorts & Pick<NodePorts, 'observe'>,
+    contacts: () => Contacts,
+    { leaseReads, measuresDelay }: Pick<NodeSettings, 'leaseReads' | 'measuresDelay'> = {},
+  ) {
+    if (leaseReads === true) {
+      this.#rates = new ClockRates(ports)
+      this.#beatsPerQuestion = BEATS_PER_READING
+    } else if (measuresDelay === true) this.#beatsPerQuestion = BEATS_PER_ROUND_TRIP
     this.#clock = ports.clock
     this.#scheduler = ports.scheduler
     this.#contacts = contacts
@@ -71,9 +85,15 @@ export class NodeLiveness implements Liveness {
     return this.#peers.get(node)?.lastHeard ?? Number.NEGATIVE_INFINITY
   }
 
+  lastSent(node: NodeId): Millis {
+    const peer = this.#peers.get(node)
+    return peer === undefined ? Number.NEGATIVE_INFINITY : peer.delay.sentAt(peer.lastHeard)
+  }
+
   connected(node: NodeId): void {
     this.#peers.set(node, {
       lastHeard: this.#clock.now(),
+      delay: new Delay(),
       hasSpoken: false,
       unheardAt: -Infinity,
       isLost: false,
@@ -118,6 +138,7 @@ export class NodeLiveness implements Liveness {
 
   /** Notes a peer's answer to the question for its time that this node sent at `asked`. */
   toldTime(node: NodeId, asked: Millis, time: Millis): void {
+    this.#peers.get(node)?.delay.answered(asked, this.#clock.now())
     this.#rates?.read(node, asked, time)
   }
 
@@ -158,12 +179,20 @@ export class NodeLiveness implements Liveness {
     const now = this.#clock.now()
     // After this node was busy, frames of its peers may still wait to be read. They are by the next tick.
     const isLate = now - this.#tickAt > NODE_HEARTBEAT_MS && !this.#wasLate
+    if (this.#beatsPerQuestion !== undefined && this.#ticks++ % this.#beatsPerQuestion === 0) this.#askForTimes(now)
     for (const [node, peer] of Array.from(this.#peers)) this.#review(node, peer, isLate ? 0 : now - peer.lastHeard)
-    if (this.#rates !== undefined && this.#ticks++ % BEATS_PER_READING === 0)
-      for (const node of this.#peers.keys()) this.#contacts().askTime(node, now)
     this.#wasLate = isLate
     this.#tickAt = now + this.#untilNextBeat()
     this.#timer = this.#scheduler.at(this.#tickAt, () => this.#tick())
+  }
+
+  /** A question takes the place of a heartbeat. */
+  #askForTimes(now: Millis): void {
+    for (const [node, peer] of Array.from(this.#peers)) {
+      if (!this.#contacts().askTime(node, now)) continue
+      peer.delay.asked(now)
+      peer.hasSpoken = true
+    }
   }
 
   /**

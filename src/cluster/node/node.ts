@@ -64,7 +64,7 @@ export class ClusterNode {
   constructor(ports: NodePorts, settings: NodeSettings) {
     this.settings = settings
     this.#ports = ports
-    this.#liveness = new NodeLiveness(ports, () => this.#transport, settings.leaseReads)
+    this.#liveness = new NodeLiveness(ports, () => this.#transport, settings)
     this.#transport = new Transport(ports.network, this.#liveness, {
       introduced: (from, introduction) => this.#introductions.received(from, introduction),
       message: (from, { group, message }) => this.#groups.receive(from, group, message),

@@ -31,6 +31,11 @@ export interface NodeSettings {
   readonly copies?: number | undefined
   /** Whether leaders answer reads without asking the other nodes, under a lease. Default: false. */
   readonly leaseReads?: boolean | undefined
+  /**
+   * Whether the age of a replica includes the delay of the network. Only tests and recorded seeds of the simulation leave
+   * this out. Default: false.
+   */
+  readonly measuresDelay?: boolean | undefined
   /** How long a member may stay away before the others take over its replicas. Default: any time. */
   readonly takeOverAfterMs?: Millis | undefined
   /** Whether a member that returns with an empty directory is replaced without an operator. Default: false. */

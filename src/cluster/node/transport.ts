@@ -128,8 +128,9 @@ export class Transport {
     this.#network.send(to, Uint8Array.of(FRAME.unheard))
   }
 
-  askTime(to: NodeId, now: Millis): void {
-    if (this.isTrusted(to)) this.#network.send(to, timeFrame(FRAME.clock, [now]))
+  /** Asks a peer for its time. Returns false if the connection has no room, or the peer runs an earlier version. */
+  askTime(to: NodeId, now: Millis): boolean {
+    return this.#peers.get(to)?.window !== undefined && this.#network.send(to, timeFrame(FRAME.clock, [now]))
   }
 
   contactLost(node: NodeId): void {

@@ -1,7 +1,7 @@
 /** Turns the events of a node into events of the log: what has happened, what it means, and what to do. */
 
-import type { ClockEvent } from '../../cluster/node/clock-rates.ts'
 import type { RecoveryRecord } from '../../cluster/group/meta.ts'
+import type { ClockEvent } from '../../cluster/node/clock-rates.ts'
 import type { HealthEvent, Reach } from '../../cluster/node/health.ts'
 import type { NodeEvent } from '../../cluster/node/ports.ts'
 import type { RaftEvent } from '../../protocol/raft/message.ts'

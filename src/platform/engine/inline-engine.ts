@@ -267,6 +267,7 @@ function nodeSettings(settings: EngineSettings, { identity }: Storage, address: 
     takeOverAfterMs: settings.takeOverAfterMs,
     replacesEmptied: settings.rejoin === 'automatic',
     holdsLevel: settings.activation === 'manual',
+    measuresDelay: true,
     leaseReads: settings.reads === 'lease',
     durability,
     hashSecret: randomSecret(),

@@ -9,7 +9,7 @@
  * | read `maxStalenessMs` | nothing | answered while young enough, then refused | this replica's value and its age |
  *
  * The age of a replica is the time since it last had every write that its group had acknowledged. A replica that is
- * catching up is old, although it is in contact with its leader.
+ * catching up is old, although it is in contact with its leader, and so is one whose messages are long under way.
  */
 
 import type { NodeId } from '../../base/identity.ts'
@@ -54,10 +54,14 @@ export class Freshness {
 /** The last contact of a follower with its leader, or of a leader with a majority. */
 function lastContact({ self, role, leader, configuration, liveness }: ReplicaState, now: Millis): Millis {
   if (leader === undefined) return Number.NEGATIVE_INFINITY
-  if (role !== 'leader') return Math.min(now, liveness.lastHeard(leader))
+  if (role !== 'leader') return Math.min(now, lastSent(liveness, leader))
   const heardMajority = (voters: readonly NodeId[]): Millis => {
-    const heard = voters.map((voter) => (voter === self ? now : liveness.lastHeard(voter))).sort((a, b) => b - a)
+    const heard = voters.map((voter) => (voter === self ? now : lastSent(liveness, voter))).sort((a, b) => b - a)
     return heard[Math.floor(heard.length / 2)] ?? now
   }
   return Math.min(now, heardMajority(configuration.incoming), heardMajority(configuration.outgoing))
+}
+
+function lastSent(liveness: Liveness, node: NodeId): Millis {
+  return liveness.lastSent?.(node) ?? liveness.lastHeard(node)
 }

@@ -216,8 +216,11 @@ export function reliefMsOf({ seed }: Scenario): Millis | undefined {
  * The options of the nodes: every tenth seed has leases for reads, five copies of each shard, and members that take over
  * the copies of one that stays away.
  */
-export function optionsOf({ seed }: Scenario): Pick<NodeSettings, 'copies' | 'leaseReads' | 'takeOverAfterMs'> {
-  return seed % 10 === 9 ? { copies: seed % 20 === 9 ? 3 : 5, leaseReads: true, takeOverAfterMs: 12_000 } : {}
+export function optionsOf({
+  seed,
+}: Scenario): Pick<NodeSettings, 'copies' | 'leaseReads' | 'takeOverAfterMs' | 'measuresDelay'> {
+  const rare = seed % 10 === 9 ? { copies: seed % 20 === 9 ? 3 : 5, leaseReads: true, takeOverAfterMs: 12_000 } : {}
+  return { ...rare, measuresDelay: seed > LAST_RECORDED_SEED }
 }
 
 /**
