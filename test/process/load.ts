@@ -1,25 +1,39 @@
 /** Puts a cluster under load from several clients, and records the history of their operations. */
 
 import { randomUUID } from 'node:crypto'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { isTroupeError } from '../../src/base/error.ts'
+import { quantile } from '../../src/cli/measure.ts'
 import type { TroupeMap } from '../../src/data/map.ts'
 import { defineMap } from '../../src/data/map.ts'
 import type { Troupe } from '../../src/runtime/troupe.ts'
 import type { History, RegisterReply } from '../../src/simulation/check/history.ts'
 import type { Verdict } from '../../src/simulation/check/linearizability.ts'
 import { checkLinearizable } from '../../src/simulation/check/linearizability.ts'
+import { until } from './os-process.ts'
+import { pace } from './pace.ts'
 import { type Perform, RegisterLoad } from './register-load.ts'
 
-const PAUSE_MS = 3
+export interface LoadOptions {
+  /** The number of workers of each kind. Default: 8. */
+  readonly workers?: number
+  /**
+   * The rate of writes to the ledger. The registers get half as many calls in addition. Default: nearly as fast as the
+   * cluster answers.
+   */
+  readonly writesPerSecond?: number
+}
 
 export interface LoadResult {
   readonly verdict: Verdict
   readonly operations: number
+  /** How many calls of both kinds of workers ended with an unknown outcome. */
   readonly unknown: number
   /** The error codes of calls that certainly had no effect, except for conflicts. */
   readonly failed: readonly string[]
   readonly acknowledgedWrites: number
+  /** The acknowledged writes of the ledger in each second, on average. */
+  readonly writesPerSecond: number
+  readonly p99WriteMs: number
   /** The longest time from a call that writes to its end. */
   readonly longestWriteMs: number
   /** Acknowledged writes of the ledger that could not be read back. */
@@ -38,52 +52,73 @@ export class Load {
   readonly #acknowledged: string[] = []
   readonly #failed: string[] = []
   readonly #workers: readonly Promise<void>[]
-  #longestWriteMs = 0
+  readonly #startedAt = performance.now()
+  /** How long each write of the ledger took, in the order of their ends. */
+  readonly #writeTimes: number[] = []
+  /** When each worker of the ledger began its last write. */
+  readonly #begunAt: number[] = []
+  #unknown = 0
   #isStopping = false
 
-  constructor(troupe: Troupe, workers = 8) {
-    this.#registers = new RegisterLoad(performOn(troupe.map(this.#registerMap)), { workers })
-    this.#workers = Array.from({ length: workers }, (_, at) => this.#write(troupe.map(this.#ledgerMap), at))
+  constructor(troupe: Troupe, { workers = 8, writesPerSecond: rate }: LoadOptions = {}) {
+    const [registers, ledger] = [troupe.map(this.#registerMap), troupe.map(this.#ledgerMap)]
+    this.#registers = new RegisterLoad(performOn(registers), { workers, callsPerSecond: rate && rate / 2 })
+    this.#workers = Array.from({ length: workers }, (_, at) => this.#write(ledger, at, pace(rate && rate / workers)))
   }
 
   get acknowledgedWrites(): number {
     return this.#acknowledged.length
   }
 
+  /** Runs `action`, and returns the time of the longest write that overlapped with it. */
+  async longestWriteDuring(action: () => Promise<unknown>): Promise<number> {
+    const first = this.#writeTimes.length
+    await action()
+    const endedAt = performance.now()
+    await until(() => this.#begunAt.every((time) => time > endedAt))
+    return this.#writeTimes.slice(first).reduce((longest, time) => Math.max(longest, time), 0)
+  }
+
   /** Lets the workers finish, reads everything back through `troupe`, and checks the results. */
   async finish(troupe: Troupe): Promise<LoadResult> {
     this.#isStopping = true
     await Promise.all(this.#workers)
+    const seconds = (performance.now() - this.#startedAt) / 1000
     await this.#registers.finish(performOn(troupe.map(this.#registerMap)))
     const present = new Set<string>()
     for await (const { key } of troupe.map(this.#ledgerMap).scan()) present.add(key)
     const { history, failed } = this.#registers
     const { operations } = history
+    const times = Float64Array.from(this.#writeTimes).sort()
     return {
       verdict: checkLinearizable(operations, { stepLimit: 20_000_000 }),
       operations: operations.length,
-      unknown: operations.filter((operation) => operation.outcome === 'unknown').length,
+      unknown: this.#unknown + operations.filter((operation) => operation.outcome === 'unknown').length,
       failed: [...this.#failed, ...failed],
       acknowledgedWrites: this.#acknowledged.length,
-      longestWriteMs: Math.round(this.#longestWriteMs),
+      writesPerSecond: Math.round(this.#acknowledged.length / seconds),
+      p99WriteMs: quantile(times, 0.99),
+      longestWriteMs: Math.round(times.at(-1) ?? 0),
       lost: this.#acknowledged.filter((key) => !present.has(key)),
       history,
     }
   }
 
-  async #write(map: TroupeMap<number>, worker: number): Promise<void> {
+  async #write(map: TroupeMap<number>, worker: number, nextTurn: () => Promise<void>): Promise<void> {
     for (let at = 0; !this.#isStopping; at++) {
       const key = `${worker}-${at}`
       const began = performance.now()
+      this.#begunAt[worker] = began
       try {
         await map.set(key, at)
         this.#acknowledged.push(key)
       } catch (error) {
         if (!isTroupeError(error)) throw error
         if (error.outcome === 'failed') this.#failed.push(error.code)
+        else this.#unknown++
       }
-      this.#longestWriteMs = Math.max(this.#longestWriteMs, performance.now() - began)
-      await sleep(PAUSE_MS)
+      this.#writeTimes.push(performance.now() - began)
+      await nextTurn()
     }
   }
 }

@@ -1,6 +1,5 @@
 /** Clients that use a few shared registers, and the history of their calls. */
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import { isTroupeError } from '../../src/base/error.ts'
 import {
   complete,
@@ -11,15 +10,22 @@ import {
   type RegisterCall,
   type RegisterReply,
 } from '../../src/simulation/check/history.ts'
+import { pace } from './pace.ts'
 
 /** The number of keys in use at a time, and how long each is used: long histories of a key are expensive to check. */
 const KEYS = 6
 const KEY_LIFE_MS = 1_000
-const PAUSE_MS = 3
 /** A random number between 0 and 1 stands for a deletion if it is at least this high. */
 const FIRST_DELETE = 0.95
 
 export type Perform = (key: string, call: RegisterCall) => Promise<RegisterReply>
+
+interface RegisterLoadOptions {
+  readonly workers?: number
+  readonly deletes?: boolean
+  /** The rate of all workers together. Default: nearly as fast as the cluster answers. */
+  readonly callsPerSecond?: number | undefined
+}
 
 /** Workers that read, write, delete and compare-and-set random registers until the load ends. */
 export class RegisterLoad {
@@ -33,13 +39,10 @@ export class RegisterLoad {
   #clients = 0
   #isStopping = false
 
-  constructor(
-    perform: Perform,
-    { workers = 8, deletes = true }: { readonly workers?: number; readonly deletes?: boolean } = {},
-  ) {
+  constructor(perform: Perform, { workers = 8, deletes = true, callsPerSecond }: RegisterLoadOptions = {}) {
     this.#perform = perform
     this.#mostDraw = deletes ? 1 : FIRST_DELETE
-    this.#workers = Array.from({ length: workers }, () => this.#work())
+    this.#workers = Array.from({ length: workers }, () => this.#work(pace(callsPerSecond && callsPerSecond / workers)))
   }
 
   /** Lets the workers finish, and reads each register once more. */
@@ -50,7 +53,7 @@ export class RegisterLoad {
     for (const key of keys) await this.#call(perform, { client: this.#clients++, key, call: { type: 'get' } })
   }
 
-  async #work(): Promise<void> {
+  async #work(nextTurn: () => Promise<void>): Promise<void> {
     let client = this.#clients++
     let revision = 0
     for (let at = 0; !this.#isStopping; at++) {
@@ -62,7 +65,7 @@ export class RegisterLoad {
       // later calls after it.
       if (operation.outcome === 'unknown') client = this.#clients++
       revision = revisionOf(operation.reply)
-      await sleep(PAUSE_MS)
+      await nextTurn()
     }
   }
 

@@ -1,5 +1,4 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Load } from '../load.ts'
 import { scenario, writeEverywhere } from './stage.ts'
 
 scenario(
@@ -8,7 +7,7 @@ scenario(
   async (stage) => {
     const cluster = await stage.cluster()
     const client = await cluster.client()
-    const load = new Load(client)
+    const load = stage.load(client)
     await sleep(1000)
     await Promise.all(cluster.names.map((name) => cluster.process(name).end('SIGKILL')))
     const [first = '', second = '', third = ''] = cluster.names.toSorted(() => Math.random() - 0.5)

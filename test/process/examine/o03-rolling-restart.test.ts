@@ -1,6 +1,5 @@
 import { expect } from 'vitest'
-import { Load } from '../load.ts'
-import { scenario } from './stage.ts'
+import { FULL_LOAD, scenario } from './stage.ts'
 
 scenario(
   'O3',
@@ -8,13 +7,12 @@ scenario(
   async (stage) => {
     const cluster = await stage.cluster({ size: 5 })
     const client = await cluster.client()
-    const load = new Load(client)
+    const load = stage.load(client, FULL_LOAD)
     for (const name of cluster.names) {
       expect(await cluster.process(name).end('SIGTERM')).toMatchObject({ code: 0 })
       await cluster.startNode(name)
       await cluster.healthy()
     }
-    expect(await stage.finish(load, client)).toEqual({ failed: [], unknown: 0 })
-    stage.measure('longestWriteMs', stage.figures.longestWriteMs ?? 0, 500)
+    expect(await stage.finish(load, client, { ...FULL_LOAD, longestWriteMs: 500 })).toEqual({ failed: [], unknown: 0 })
   },
 )

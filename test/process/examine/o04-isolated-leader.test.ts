@@ -1,5 +1,4 @@
 import { expect } from 'vitest'
-import { Load } from '../load.ts'
 import { PinnedCalls } from './pinned.ts'
 import { byLeadership, probes, scenario, writeEverywhere } from './stage.ts'
 
@@ -12,7 +11,7 @@ scenario(
     const [cluster, calls] = await PinnedCalls.start(stage, { hasBoard: true })
     const client = await cluster.client()
     await writeEverywhere(client, 'before')
-    const load = new Load(client)
+    const load = stage.load(client)
     const [leader = ''] = await byLeadership(cluster)
 
     cluster.board.isolate(leader)

@@ -1,5 +1,4 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Load } from '../load.ts'
 import type { Cut } from '../switchboard.ts'
 import { countLeaders, LOGS_ELECTIONS, mostChanges } from './elections.ts'
 import { scenario, writeEverywhere } from './stage.ts'
@@ -27,7 +26,7 @@ scenario(
   async (stage) => {
     const cluster = await stage.cluster({ size: 5, hasBoard: true, environmentOf: () => LOGS_ELECTIONS })
     const client = await cluster.client()
-    const load = new Load(client, 4)
+    const load = stage.load(client, { workers: 4 })
     for (const [name, cuts] of Object.entries(PARTITIONS)) {
       cluster.board.cut(cuts)
       stage.measure(`${name}ToWritesMs`, await writeEverywhere(client, name))

@@ -1,5 +1,4 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Load } from '../load.ts'
 import type { Cut } from '../switchboard.ts'
 import { countLeaders, LOGS_ELECTIONS, mostChanges } from './elections.ts'
 import { byLeadership, scenario, writeEverywhere } from './stage.ts'
@@ -9,7 +8,7 @@ const FAULT_MS = 60_000
 scenario('O6', 'a leader that can send but not receive is replaced, and causes no endless elections', async (stage) => {
   const cluster = await stage.cluster({ size: 5, hasBoard: true, environmentOf: () => LOGS_ELECTIONS })
   const client = await cluster.client()
-  const load = new Load(client, 4)
+  const load = stage.load(client, { workers: 4 })
   const [leader = ''] = await byLeadership(cluster)
   const before = countLeaders(cluster)
   cluster.board.cut(cluster.names.filter((name) => name !== leader).map((name): Cut => [name, leader]))

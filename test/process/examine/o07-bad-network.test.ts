@@ -3,7 +3,6 @@ import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
 import type { ProcessCluster } from '../cluster.ts'
-import { Load } from '../load.ts'
 import { scenario, writeEverywhere } from './stage.ts'
 
 const FAULT_MS = 30_000
@@ -30,7 +29,7 @@ scenario(
     stage.needs(canFilter, 'a network of its own, and `tc` with the module `clsact`')
     const cluster = await stage.cluster()
     const client = await cluster.client()
-    const load = new Load(client, 4)
+    const load = stage.load(client, { workers: 4 })
     const port = cluster.addresses[2]?.split(':')[1]
     await writeEverywhere(client, 'before')
     const memory = memoryOf(cluster)

@@ -1,6 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
-import { Load } from '../load.ts'
 import { PinnedCalls } from './pinned.ts'
 import { byLeadership, probes, scenario, writeEverywhere } from './stage.ts'
 
@@ -13,7 +12,7 @@ scenario(
     const [cluster, calls] = await PinnedCalls.start(stage)
     const client = await cluster.client()
     await writeEverywhere(client, 'before')
-    const load = new Load(client)
+    const load = stage.load(client)
     const [leader = ''] = await byLeadership(cluster)
 
     cluster.process(leader).kill('SIGSTOP')

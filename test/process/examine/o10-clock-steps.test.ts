@@ -3,7 +3,6 @@ import { expect } from 'vitest'
 import { defineMap } from '../../../src/data/map.ts'
 import type { Troupe } from '../../../src/runtime/troupe.ts'
 import { Application } from '../application.ts'
-import { Load } from '../load.ts'
 import { troupe, until } from '../os-process.ts'
 import { Faults } from './faults.ts'
 import { byLeadership, scenario } from './stage.ts'
@@ -31,7 +30,7 @@ scenario('O10', 'leases last as long as they should while the clock of a leader 
   const cluster = await stage.cluster({ environmentOf: (name) => faults.environmentOf(name) })
   const client = await cluster.client()
   const other = await cluster.client()
-  const load = new Load(client, 4)
+  const load = stage.load(client, { workers: 4 })
   const [leader = ''] = await byLeadership(cluster)
   const locks = await Promise.all(KEYS.map((key) => client.lock(key, { ttl: TTL_MS })))
 

@@ -1,6 +1,5 @@
 import { basename } from 'node:path'
 import { expect } from 'vitest'
-import { Load } from '../load.ts'
 import { until } from '../os-process.ts'
 import { flipBit, logFiles } from './damage.ts'
 import { byLeadership, probes, scenario, writeEverywhere } from './stage.ts'
@@ -14,7 +13,7 @@ scenario(
     const cluster = await stage.cluster()
     const client = await cluster.client()
     await client.map(probes).set('old', OLD)
-    const load = new Load(client)
+    const load = stage.load(client)
     await writeEverywhere(client, 'later')
     const follower = (await byLeadership(cluster)).at(-1) ?? ''
     await cluster.process(follower).end('SIGTERM')

@@ -1,5 +1,4 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Load } from '../load.ts'
 import { until } from '../os-process.ts'
 import { Faults } from './faults.ts'
 import { scenario } from './stage.ts'
@@ -14,7 +13,7 @@ scenario(
     faults.set('n1', { isMortal: true })
     const cluster = await stage.cluster({ size: 1, environmentOf: (name) => faults.environmentOf(name) })
     const client = await cluster.client()
-    const load = new Load(client)
+    const load = stage.load(client)
     for (let cut = 0; cut < CUTS; cut++) {
       const { acknowledgedWrites } = load
       await until(() => load.acknowledgedWrites > acknowledgedWrites + 20)

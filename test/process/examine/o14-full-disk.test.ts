@@ -5,7 +5,6 @@ import { join } from 'node:path'
 import { expect } from 'vitest'
 import type { Troupe } from '../../../src/runtime/troupe.ts'
 import type { ProcessCluster } from '../cluster.ts'
-import { Load } from '../load.ts'
 import type { OsProcess } from '../os-process.ts'
 import { byLeadership, probes, scenario, writeEverywhere } from './stage.ts'
 
@@ -61,7 +60,7 @@ scenario(
     for (const name of [leader, second])
       stage.afterwards(() => spawnSync('umount', ['--lazy', cluster.directoryOf(name)]))
     const client = await cluster.client()
-    const load = new Load(client)
+    const load = stage.load(client)
 
     await moveToOwnDisk(cluster, leader)
     await cluster.healthy()

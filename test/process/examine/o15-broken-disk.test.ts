@@ -1,5 +1,4 @@
 import { expect } from 'vitest'
-import { Load } from '../load.ts'
 import { until } from '../os-process.ts'
 import { Faults } from './faults.ts'
 import { byLeadership, scenario, writeEverywhere } from './stage.ts'
@@ -11,7 +10,7 @@ scenario(
     const faults = new Faults(stage)
     const cluster = await stage.cluster({ environmentOf: (name) => faults.environmentOf(name) })
     const client = await cluster.client()
-    const load = new Load(client)
+    const load = stage.load(client)
     const [leader = ''] = await byLeadership(cluster)
 
     faults.set(leader, { isBroken: true })

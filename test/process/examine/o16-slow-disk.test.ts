@@ -2,7 +2,6 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
 import { quantile } from '../../../src/cli/measure.ts'
 import type { Troupe } from '../../../src/runtime/troupe.ts'
-import { Load } from '../load.ts'
 import { troupe } from '../os-process.ts'
 import { Faults } from './faults.ts'
 import { byLeadership, probes, scenario } from './stage.ts'
@@ -28,7 +27,7 @@ scenario(
     const faults = new Faults(stage)
     const cluster = await stage.cluster({ environmentOf: (name) => faults.environmentOf(name) })
     const client = await cluster.client()
-    const load = new Load(client, 2)
+    const load = stage.load(client, { workers: 2 })
     const [leader = ''] = await byLeadership(cluster)
     const usual = await slowest(client)
     stage.measure('usualP99Ms', usual)

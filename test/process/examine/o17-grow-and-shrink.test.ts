@@ -1,6 +1,5 @@
 import { expect } from 'vitest'
 import type { ProcessCluster } from '../cluster.ts'
-import { Load } from '../load.ts'
 import { until } from '../os-process.ts'
 import { byLeadership, scenario } from './stage.ts'
 
@@ -23,7 +22,7 @@ scenario(
   async (stage) => {
     const cluster = await stage.cluster({ hasBoard: true })
     const client = await cluster.client()
-    const load = new Load(client)
+    const load = stage.load(client)
     const [leader = '', follower = '', other = ''] = await byLeadership(cluster)
 
     cluster.board.isolate(follower)

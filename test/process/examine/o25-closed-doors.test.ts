@@ -5,7 +5,6 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
 import { type OpenOptions, open } from '../../../src/index.ts'
-import { Load } from '../load.ts'
 import { freePorts, main, OsProcess, troupe } from '../os-process.ts'
 import { listeningAddresses } from './sockets.ts'
 import { probes, type Stage, scenario } from './stage.ts'
@@ -93,7 +92,7 @@ scenario(
       client: { ...files('ours', 'client'), secret: SECRET },
     })
     const client = await cluster.client()
-    const load = new Load(client, 2)
+    const load = stage.load(client, { workers: 2 })
     const [address = ''] = cluster.addresses
     const port = Number(address.split(':')[1])
 

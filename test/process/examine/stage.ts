@@ -1,19 +1,33 @@
 /**
- * Helpers for the scenarios of `npm run examine`. Each scenario starts real processes, lets one kind of fault happen to
- * them, and measures the result.
+ * Helpers for the scenarios of `npm run examine`, and for other tests with limits of time. Each starts real processes,
+ * lets something happen to them, and measures the result.
  */
 
-import { appendFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { expect, type TestContext, test } from 'vitest'
 import { defineMap } from '../../../src/data/map.ts'
 import type { Troupe } from '../../../src/runtime/troupe.ts'
 import { type ClusterOptions, ProcessCluster } from '../cluster.ts'
-import type { Load, LoadResult } from '../load.ts'
+import { Load, type LoadOptions, type LoadResult } from '../load.ts'
 import { endAll } from '../os-process.ts'
 
-/** `npm run examine` sets it: the file that gets one line of JSON for each scenario. */
+/** `npm run examine` sets it: the file that gets the result of the scenario as JSON. */
 const REPORT = process.env.EXAMINE_REPORT
-const TIMES = Number(process.env.EXAMINE_TIMES ?? 1)
+/** Whether a campaign runs, such as `npm run examine` or `npm run kills`. */
+export const IS_CAMPAIGN: boolean = process.env.CAMPAIGN !== undefined
+
+/** The load under which a cluster promises short pauses while its members change or restart. */
+export const FULL_LOAD = { workers: 16, writesPerSecond: 500 } as const
+/** The rate of other scenarios. It leaves the processors to the nodes, and to scenarios that run at the same time. */
+const WRITES_PER_SECOND = 100
+/** The share of its rate that a load may miss. */
+const MOST_MISSED = 0.05
+
+interface Limits {
+  readonly longestWriteMs?: number
+  /** The rate that the load must have reached. */
+  readonly writesPerSecond?: number
+}
 
 /** As many keys as are needed for one in each shard, almost certainly. */
 const PROBES: readonly string[] = Array.from({ length: 128 }, (_, at) => `probe-${at}`)
@@ -36,6 +50,11 @@ export class Stage {
     return cluster
   }
 
+  /** Starts a load at a fixed rate. */
+  load(client: Troupe, options?: LoadOptions): Load {
+    return new Load(client, { writesPerSecond: WRITES_PER_SECOND, ...options })
+  }
+
   /** Calls the function when the scenario has ended. */
   afterwards(cleanUp: () => unknown): void {
     this.#cleanUps.push(cleanUp)
@@ -47,22 +66,26 @@ export class Stage {
   }
 
   /**
-   * Notes a measured value. Its limit counts only in `npm run examine`: the tests share the machine, and must not depend
-   * on its speed.
+   * Notes a measured value. Its limit counts only in a campaign: the tests share the machine, and must not depend on its
+   * speed. Of several values with one name, the highest is kept.
    */
   measure(name: string, value: number, most: number = Number.POSITIVE_INFINITY): void {
     const rounded = Math.round(value)
-    this.figures[name] = rounded
+    this.figures[name] = Math.max(rounded, this.figures[name] ?? rounded)
     if (rounded > most) this.exceeded.push(`${name} is ${rounded}, and its limit ${most}`)
   }
 
   /** Ends the load. No acknowledged write may be lost, and the history must be linearizable. Returns failed calls. */
-  async finish(load: Load, client: Troupe): Promise<{ readonly failed: readonly string[]; readonly unknown: number }> {
+  async finish(load: Load, client: Troupe, limits: Limits = {}): Promise<Pick<LoadResult, 'failed' | 'unknown'>> {
     const result = await load.finish(client)
     expectNothingLost(result)
-    const { acknowledgedWrites, longestWriteMs, failed, unknown } = result
+    const { acknowledgedWrites, writesPerSecond, p99WriteMs, longestWriteMs, failed, unknown } = result
     this.measure('acknowledgedWrites', acknowledgedWrites)
-    this.measure('longestWriteMs', longestWriteMs)
+    this.measure('writesPerSecond', writesPerSecond)
+    if (writesPerSecond < (limits.writesPerSecond ?? 0) * (1 - MOST_MISSED))
+      this.exceeded.push(`writesPerSecond is ${writesPerSecond}, and should be ${limits.writesPerSecond}`)
+    this.measure('p99WriteMs', p99WriteMs)
+    this.measure('longestWriteMs', longestWriteMs, limits.longestWriteMs)
     return { failed, unknown }
   }
 
@@ -72,7 +95,8 @@ export class Stage {
   }
 }
 
-function expectNothingLost({ lost, verdict }: LoadResult): void {
+function expectNothingLost({ lost, verdict, acknowledgedWrites }: LoadResult): void {
+  expect(acknowledgedWrites).toBeGreaterThan(0)
   expect({ lost, verdict }).toMatchObject({ lost: [], verdict: { verdict: 'linearizable' } })
 }
 
@@ -90,24 +114,29 @@ export async function byLeadership(cluster: ProcessCluster): Promise<readonly st
   return cluster.names.toSorted((one, other) => leads(other) - leads(one))
 }
 
+/** Returns the function of a test that runs on a stage. In a campaign it prints the figures, and their limits count. */
+export function staged(run: (stage: Stage) => Promise<void>): (context: TestContext) => Promise<void> {
+  return async (context) => {
+    const stage = new Stage(context)
+    try {
+      await run(stage)
+      if (IS_CAMPAIGN) expect(stage.exceeded).toEqual([])
+    } finally {
+      if (IS_CAMPAIGN) console.log(JSON.stringify(stage.figures))
+      await stage.cleanUp()
+    }
+  }
+}
+
 /** Defines a scenario, with its id in the catalogue of faults, and a sentence about what must be true. */
 export function scenario(id: string, sentence: string, run: (stage: Stage) => Promise<void>): void {
-  for (let round = 1; round <= TIMES; round++)
-    test(`${id}: ${sentence}${TIMES > 1 ? ` (${round} of ${TIMES})` : ''}`, async (context) => {
-      const stage = new Stage(context)
-      const began = performance.now()
+  test(`${id}: ${sentence}`, (context) =>
+    staged((stage) => {
       context.onTestFinished(({ task: { result } }) => {
         if (REPORT === undefined) return
         const { state = 'fail', errors, note } = { note: undefined, ...result }
-        const seconds = Math.round((performance.now() - began) / 1000)
-        const reason = note ?? errors?.[0]?.message
-        appendFileSync(REPORT, `${JSON.stringify({ id, state, reason, seconds, figures: stage.figures })}\n`)
+        writeFileSync(REPORT, JSON.stringify({ state, reason: note ?? errors?.[0]?.message, figures: stage.figures }))
       })
-      try {
-        await run(stage)
-        expect(REPORT === undefined ? [] : stage.exceeded).toEqual([])
-      } finally {
-        await stage.cleanUp()
-      }
-    })
+      return run(stage)
+    })(context))
 }
