@@ -26,7 +26,8 @@
  *   npm run kills -- --registers --minutes 10 --history FILE
  *       suspends, isolates and kills nodes whose entities are registers, and writes all calls to a file of JSON Lines
  *   npm run kills -- --members --minutes 10
- *       replaces, adds and removes nodes while clients write
+ *       upgrades, replaces, adds, removes and restarts nodes under 500 writes a second. The nodes begin with version
+ *       0.1.0, or with the commit in --from
  *   npm run kills -- --engine rabbitmq --messages 100000
  *       kills the server of another engine five times and suspends it once, while its driver sends and handles messages,
  *       or writes to a map if the engine has no queues
@@ -35,6 +36,7 @@
 import { spawnSync } from 'node:child_process'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { built, RELEASED } from './earlier-version.mjs'
 import { readOptions } from './usage.mjs'
 
 const values = readOptions(import.meta.url, {
@@ -54,6 +56,7 @@ const values = readOptions(import.meta.url, {
   console: { type: 'string' },
   registers: { type: 'boolean', default: false },
   members: { type: 'boolean', default: false },
+  from: { type: 'string', default: RELEASED },
   history: { type: 'string' },
   engine: { type: 'string' },
 })
@@ -92,7 +95,7 @@ function campaign() {
   if (values.steps !== undefined) return ['simulation/atomic', '', { KILLED_STEPS: values.steps }]
   if (values.console !== undefined) return ['browser/speed', '', { CONSOLE_QUEUES: values.console }]
   if (values.registers) return ['process/entity-faults', '', { REGISTER_MINUTES: values.minutes, ...historyFile() }]
-  if (values.members) return ['process/members', '', { MEMBER_MINUTES: values.minutes }]
+  if (values.members) return ['process/members', '', { MEMBER_MINUTES: values.minutes, UPGRADE_FROM: built(values.from) }]
   if (values.overload) return ['process/overload', 'senders', { OVERLOAD_SECONDS: values.seconds }]
   if (!values.queue) return ['process/failover', 'kills of a leader', { KILLS: values.kills }]
   return ['process/queue-kills', '', { QUEUE_MINUTES: values.minutes, QUEUE_MESSAGES: values.messages ?? '2000000' }]

@@ -9,14 +9,13 @@
  */
 
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { isDeepStrictEqual } from 'node:util'
+import { built, RELEASED } from './earlier-version.mjs'
 import { readOptions } from './usage.mjs'
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
-const { from } = readOptions(import.meta.url, { from: { type: 'string', default: '6d8b3b8' } })
+const { from } = readOptions(import.meta.url, { from: { type: 'string', default: RELEASED } })
 
 const { status } = spawnSync(process.execPath, [join(root, 'scripts/test.mjs'), 'test/process/upgrade.test.ts'], {
   cwd: root,
@@ -24,51 +23,3 @@ const { status } = spawnSync(process.execPath, [join(root, 'scripts/test.mjs'), 
   stdio: ['ignore', 'inherit', 'inherit'],
 })
 process.exitCode = status ?? 1
-
-/**
- * Returns the directory with the built version of a commit.
- * @param {string} commit
- */
-function built(commit) {
-  const found = spawnSync('git', ['rev-parse', '--verify', '--quiet', `${commit}^{commit}`], { cwd: root })
-  if (found.status !== 0) {
-    console.error(
-      `--from must be a commit of this repository, got '${commit}'. A shallow clone needs git fetch --unshallow`,
-    )
-    process.exit(2)
-  }
-  const id = found.stdout.toString().trim()
-  const versions = join(root, 'node_modules/.cache/versions')
-  const directory = join(versions, id)
-  if (existsSync(directory)) return directory
-  console.error(`Building ${commit} …`)
-  const unfinished = `${directory}.unfinished`
-  rmSync(unfinished, { recursive: true, force: true })
-  mkdirSync(unfinished, { recursive: true })
-  const archive = join(unfinished, 'source.tar')
-  run('git', ['archive', '--output', archive, id, 'src', 'package.json', 'package-lock.json', 'tsconfig.json'], root)
-  run('tar', ['xf', archive], unfinished)
-  // The files find the packages of this checkout, in a parent directory.
-  if (!isDeepStrictEqual(dependenciesOf(unfinished), dependenciesOf(root)))
-    run('npm', ['ci', '--omit=dev', '--no-audit', '--no-fund', '--loglevel=error'], unfinished)
-  run(process.execPath, [join(root, 'node_modules/@typescript/native/bin/tsc'), '-p', 'tsconfig.json'], unfinished)
-  renameSync(unfinished, directory)
-  return directory
-}
-
-/** @param {string} directory */
-function dependenciesOf(directory) {
-  return JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8')).dependencies
-}
-
-/**
- * @param {string} command
- * @param {string[]} words
- * @param {string} cwd
- */
-function run(command, words, cwd) {
-  const { status: code, error } = spawnSync(command, words, { cwd, stdio: ['ignore', 2, 2] })
-  if (code === 0) return
-  console.error(error?.message ?? `${command} ${words[0]} ended with exit code ${code}`)
-  process.exit(1)
-}

@@ -100,6 +100,17 @@ export class ProcessCluster {
     return client
   }
 
+  /** Returns the status as one node sees it, or undefined if the node does not answer. */
+  async statusOf(name: string): Promise<ClusterStatus | undefined> {
+    try {
+      await using client = await open({ ...this.#options.client, connect: [this.addressOf(name)] })
+      const status = await client.status({ timeout: 1_000 })
+      return status.answeredBy === name ? status : undefined
+    } catch {
+      return undefined
+    }
+  }
+
   /** Waits until all nodes are up and every group has a live leader, and returns that status. */
   async healthy(patienceMs = 60_000): Promise<ClusterStatus> {
     const watcher = await this.client()

@@ -1,19 +1,18 @@
 import { rmSync } from 'node:fs'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { LEVEL } from '../../src/command/level.ts'
 import type { ClusterStatus } from '../../src/driver/contract.ts'
 import type { Troupe } from '../../src/runtime/troupe.ts'
-import { ProcessCluster } from './cluster.ts'
-import { Load } from './load.ts'
-import { until } from './os-process.ts'
+import type { ProcessCluster } from './cluster.ts'
+import { byLeadership, FULL_LOAD, IS_CAMPAIGN, staged } from './examine/stage.ts'
+import { main, troupe, until } from './os-process.ts'
 
 /** `npm run kills -- --members` sets it: how long nodes are replaced, added and removed. Undefined: once. */
-const MINUTES = process.env.MEMBER_MINUTES === undefined ? 0 : Number(process.env.MEMBER_MINUTES)
-
-let cluster: ProcessCluster
-beforeEach(async () => {
-  cluster = await ProcessCluster.start()
-})
-afterEach(() => cluster.close())
+const MINUTES = Number(process.env.MEMBER_MINUTES ?? 0)
+/** The same command sets it: the directory of the version with which the nodes begin. Undefined: this version. */
+const EARLIER = process.env.UPGRADE_FROM
+const NO_FAILED_CALLS = { failed: [], unknown: 0 }
 
 /** The nodes that have replicas of shards, if all members are up and each shard has a leader. */
 function placesOf({ members, groups }: ClusterStatus): readonly string[] {
@@ -29,40 +28,111 @@ async function spreadOver(client: Troupe, nodes: readonly string[]): Promise<voi
   }, 120_000)
 }
 
+/** Runs a command of an operator on a node, and returns its output. */
+async function operate(cluster: ProcessCluster, node: string, words: readonly string[]): Promise<string> {
+  const { code, stdout, stderr } = await troupe([...words, '--connect', cluster.addressOf(node)])
+  expect(code, stderr).toBe(0)
+  return stdout
+}
+
+/** Stops a node, and deletes its data. */
+async function discard(cluster: ProcessCluster, node: string, signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
+  await cluster.process(node).end(signal)
+  rmSync(cluster.directoryOf(node), { recursive: true })
+}
+
+async function restartEach(cluster: ProcessCluster, client: Troupe, nodes: readonly string[]): Promise<void> {
+  for (const node of nodes) {
+    expect(await cluster.process(node).end('SIGTERM')).toMatchObject({ code: 0 })
+    await cluster.startNode(node, undefined, nodes.map((member) => cluster.addressOf(member)))
+    await until(async () => {
+      // Ask the node itself: the others may not have noticed yet that it was gone.
+      const status = await cluster.statusOf(node)
+      return status !== undefined && placesOf(status).length === nodes.length
+    })
+    await spreadOver(client, nodes)
+  }
+}
+
 /** Replaces the last of three nodes, adds two, and removes the first two. Returns the three nodes that are left. */
-async function changeAll(client: Troupe, nodes: readonly string[]): Promise<readonly string[]> {
+async function changeAll(cluster: ProcessCluster, client: Troupe, nodes: readonly string[]): Promise<string[]> {
   const [first = '', second = '', lost = ''] = nodes
-  await cluster.process(lost).end('SIGKILL')
-  rmSync(cluster.directoryOf(lost), { recursive: true })
-  await client.replaceNode(lost)
-  await cluster.startNode(lost)
+  await discard(cluster, lost, 'SIGKILL')
+  expect(await operate(cluster, first, ['replace', lost])).toContain(`a node with the name ${lost} can join now`)
+  await cluster.startNode(lost, undefined, [cluster.addressOf(first)])
   await spreadOver(client, nodes)
   const added = [1, 2].map((more) => `n${cluster.names.length + more}`)
   for (const node of added) await cluster.addNode(node, lost)
   await spreadOver(client, [...nodes, ...added])
   for (const node of [first, second]) {
-    await client.removeNode(node)
-    await cluster.process(node).end('SIGTERM')
+    expect(await operate(cluster, lost, ['leave', node])).toContain(`${node} is no longer a member`)
+    await discard(cluster, node, 'SIGTERM')
   }
   await spreadOver(client, [lost, ...added])
   return [lost, ...added]
 }
 
-test('after one of three machines is lost, a new one takes its place, and the cluster grows to five nodes and shrinks again, without a lost write or a failed call', async () => {
-  const client = await cluster.client()
-  const load = new Load(client)
-  const end = performance.now() + MINUTES * 60_000
-  let nodes: readonly string[] = ['n1', 'n2', 'n3']
-  let rounds = 0
-  do {
-    nodes = await changeAll(client, nodes)
-    rounds++
-  } while (performance.now() < end)
-  const { lost, verdict, failed, acknowledgedWrites, longestWriteMs, operations } = await load.finish(client)
-  if (MINUTES > 0)
-    console.log(JSON.stringify({ rounds, longestWriteMs, failed, acknowledgedWrites, lost: lost.length, operations }))
-  expect(lost).toEqual([])
-  expect(failed).toEqual([])
-  expect(verdict).toMatchObject({ verdict: 'linearizable' })
-  expect(acknowledgedWrites).toBeGreaterThan(50)
-})
+test(
+  'after one of three machines is lost, a new one takes its place, and the cluster grows to five nodes and shrinks again, without a lost write or a failed call',
+  { timeout: (MINUTES + 15) * 60_000 },
+  staged(async (stage) => {
+    let program = EARLIER === undefined ? main : join(EARLIER, 'dist/cli/main.js')
+    const cluster = await stage.cluster({ programOf: () => program })
+    const client = await cluster.client()
+    const load = stage.load(client, FULL_LOAD)
+    const end = performance.now() + MINUTES * 60_000
+    let nodes = ['n1', 'n2', 'n3']
+    let rounds = 0
+    program = main
+    do {
+      // The first restarts upgrade the nodes. Members can change only after that.
+      stage.measure('restartPauseMs', await load.longestWriteDuring(() => restartEach(cluster, client, nodes)))
+      await until(async () => (await client.status()).level === LEVEL)
+      nodes = await changeAll(cluster, client, nodes)
+      stage.measure('rounds', ++rounds)
+    } while (performance.now() < end)
+    expect(await stage.finish(load, client, { ...FULL_LOAD, longestWriteMs: 1500 })).toEqual(NO_FAILED_CALLS)
+  }),
+)
+
+test(
+  '`troupe transfer` moves the leaders of a node, or of one shard, to the named node without a failed call',
+  staged(async (stage) => {
+    const cluster = await stage.cluster()
+    const client = await cluster.client()
+    const load = stage.load(client, FULL_LOAD)
+    const [busiest = '', next = ''] = await byLeadership(cluster)
+    const groupsOf = async (node: string): Promise<ClusterStatus['groups']> =>
+      JSON.parse(await operate(cluster, node, ['status', '--json'])).groups
+    const moved = (await groupsOf(busiest)).filter(({ leader, shard }) => leader === busiest && shard !== 'meta')
+    expect(moved).not.toEqual([])
+
+    const pause = await load.longestWriteDuring(async () => {
+      expect(await operate(cluster, next, ['transfer', busiest, '--to', next])).toContain(`${busiest} leads no shard`)
+    })
+    stage.measure('transferPauseMs', pause, 100)
+    expect(await groupsOf(next)).toEqual(
+      expect.arrayContaining(moved.map(({ shard }) => expect.objectContaining({ shard, leader: next }))),
+    )
+    const shard = moved[0]?.shard
+    await operate(cluster, next, ['transfer', '--shard', String(shard), '--to', busiest])
+    expect(await groupsOf(busiest)).toContainEqual(expect.objectContaining({ shard, leader: busiest }))
+    expect(await stage.finish(load, client)).toEqual(NO_FAILED_CALLS)
+  }),
+)
+
+test.runIf(IS_CAMPAIGN)(
+  'three new nodes take the place of all three old ones at once under load, and the old ones can then be deleted',
+  staged(async (stage) => {
+    const cluster = await stage.cluster()
+    const client = await cluster.client()
+    const load = stage.load(client, FULL_LOAD)
+    const [old, added] = [[...cluster.names], ['n4', 'n5', 'n6']]
+    for (const node of added) await cluster.addNode(node, 'n1')
+    await until(async () => (await client.status()).members.length === 6)
+    await Promise.all(old.map((node) => client.removeNode(node)))
+    for (const node of old) await discard(cluster, node, 'SIGKILL')
+    await spreadOver(client, added)
+    expect(await stage.finish(load, client, { ...FULL_LOAD, longestWriteMs: 1000 })).toEqual(NO_FAILED_CALLS)
+  }),
+)
