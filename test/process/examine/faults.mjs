@@ -55,9 +55,11 @@ fs.openSync = (path, flags, mode) => {
 /**
  * @param {number} descriptor
  * @param {Uint8Array} bytes
- * @param {[offset: number, length: number, position: number]} place
+ * @param {[offset: number, length: number, position?: number]} place
  */
 function write(descriptor, bytes, ...[offset, length, position]) {
+  // Only files are written at a position. A socket may have the descriptor of a file that was closed.
+  if (typeof position !== 'number') return writeSync(descriptor, bytes, offset, length)
   const { path, isDirect } = files.get(descriptor) ?? { path: '', isDirect: false }
   const { hasPower = true, isMortal = false } = look()
   if (isMortal && !isDirect) noteWrite(path, position, length)

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
+import { expect } from 'vitest'
 import { until } from '../os-process.ts'
 import { Faults } from './faults.ts'
 import { scenario } from './stage.ts'
@@ -7,7 +8,7 @@ const CUTS = 20
 
 scenario(
   'O13',
-  'a single node starts by itself after each of 20 power cuts, and has every confirmed write',
+  'a single node starts by itself after each of 20 power cuts, and has every confirmed write (five runs make 100 cuts)',
   async (stage) => {
     const faults = new Faults(stage)
     faults.set('n1', { isMortal: true })
@@ -19,7 +20,7 @@ scenario(
       await until(() => load.acknowledgedWrites > acknowledgedWrites + 20)
       await sleep(Math.random() * 1000)
       faults.set('n1', { hasPower: false })
-      await cluster.process('n1').ended
+      expect(await cluster.process('n1').ended).toMatchObject({ signal: 'SIGKILL' })
       faults.set('n1', { isMortal: true })
       await cluster.startNode('n1')
     }

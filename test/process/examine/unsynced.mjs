@@ -2,7 +2,7 @@
 
 import fs from 'node:fs'
 
-const { closeSync, openSync, readSync, writeSync } = fs
+const { closeSync, existsSync, openSync, readSync, writeSync } = fs
 
 /** @type {{ path: string, position: number, before: Uint8Array }[]} */
 let writes = []
@@ -35,7 +35,7 @@ export function beginSync(path) {
 /** Takes back a random part of the writes, the last one first. */
 export function losePower() {
   for (const { path, position, before } of writes.reverse()) {
-    if (Math.random() < 0.5) continue
+    if (Math.random() < 0.5 || !existsSync(path)) continue
     const file = openSync(path, 'r+')
     writeSync(file, before, 0, before.length, position)
     closeSync(file)
