@@ -309,7 +309,8 @@ export class TcpNetwork implements Network {
   #dialed(socket: Socket, agreement: Agreement, dialer: Dialer): void {
     const { peer } = agreement
     const own = this.#self?.node ?? ''
-    this.lastErrors.delete(dialer.address)
+    // Keep the error about a node with the same name, so that it is reported only once.
+    if (own !== peer.node || peer.address === this.#self?.address) this.lastErrors.delete(dialer.address)
     this.#refusedSince.delete(dialer.address)
     dialer.node = peer.node as NodeId
     if (this.#isDuplicate(dialer.node, peer.start)) {

@@ -11,15 +11,18 @@ afterEach(() => {
 interface Node {
   readonly network: TcpNetwork
   readonly log: string[]
+  readonly refusals: string[]
   /** Whether this node considers its peers alive. */
   hears: boolean
 }
 
 async function start(name: string, starts: number, peers: readonly Node[] = []): Promise<Node> {
   const limits = { duplicateMs: 50, lastRetryMs: 20 }
-  const network = await TcpNetwork.bind({ listen: '127.0.0.1:0', random: new SeededRandom(1), limits })
+  const refusals: string[] = []
+  const refused = (_: string, { message }: Error): void => void refusals.push(message)
+  const network = await TcpNetwork.bind({ listen: '127.0.0.1:0', random: new SeededRandom(1), limits, refused })
   networks.push(network)
-  const node: Node = { network, log: [], hears: true }
+  const node: Node = { network, log: [], refusals, hears: true }
   network.onPeer({
     connected: (peer) => node.log.push(`+${peer}`),
     disconnected: (peer) => node.log.push(`-${peer}`),
@@ -48,6 +51,12 @@ test.each([
     expect([peer.log, first.log]).toEqual([[`+${name}`], [`+${peerName}`]])
   },
 )
+
+test('a node that dials another one with the same name reports that once, however often it dials', async () => {
+  const second = await start('a', 2, [await start('a', 1)])
+  await until(() => expect(second.network.counters.refused).toBeGreaterThan(2))
+  expect(second.refusals).toEqual([expect.stringContaining("has the same name 'a'")])
+})
 
 test('if a process no longer answers, another one with the same name takes its place', async () => {
   const peer = await start('b', 1)
