@@ -32,7 +32,8 @@ export class ProcessCluster {
   readonly directory: string
   readonly #options: ClusterOptions
   readonly #board: Switchboard | undefined
-  readonly #processes = new Map<string, OsProcess>()
+  /** The processes of each node, including those that have ended. */
+  readonly #lives = new Map<string, readonly OsProcess[]>()
   readonly #clients: Troupe[] = []
 
   private constructor(names: string[], addresses: readonly string[], options: ClusterOptions, board?: Switchboard) {
@@ -68,9 +69,14 @@ export class ProcessCluster {
   }
 
   process(name: string): OsProcess {
-    const found = this.#processes.get(name)
+    const found = this.#lives.get(name)?.at(-1)
     if (found === undefined) throw new Error(`${name} was not started`)
     return found
+  }
+
+  /** The complete lines that a node has logged since its first start. */
+  logOf(name: string): readonly string[] {
+    return (this.#lives.get(name) ?? []).flatMap(({ stderr }) => stderr.split('\n').slice(0, -1))
   }
 
   /** Starts a new node, which knows one member and joins its cluster. */
@@ -90,7 +96,7 @@ export class ProcessCluster {
     const place = ['--node', name, '--cluster', 'test', ...listen, '--data-dir', this.directoryOf(name)]
     const words = [programOf?.(name) ?? main, 'start', ...place, '--join', members.join(',')]
     const started = new OsProcess(process.execPath, words, environmentOf?.(name))
-    this.#processes.set(name, started)
+    this.#lives.set(name, [...(this.#lives.get(name) ?? []), started])
     await started.says('listens on', patienceMs)
   }
 

@@ -13,6 +13,9 @@ import { until } from './os-process.ts'
 import { pace } from './pace.ts'
 import { type Perform, RegisterLoad } from './register-load.ts'
 
+/** More calls at a time make the check of a register's history too expensive. */
+const MOST_REGISTER_WORKERS = 8
+
 export interface LoadOptions {
   /** The number of workers of each kind. Default: 8. */
   readonly workers?: number
@@ -58,11 +61,11 @@ export class Load {
   /** When each worker of the ledger began its last write. */
   readonly #begunAt: number[] = []
   #unknown = 0
-  #isStopping = false
+  #stoppedAt: number | undefined
 
   constructor(troupe: Troupe, { workers = 8, writesPerSecond: rate }: LoadOptions = {}) {
     const [registers, ledger] = [troupe.map(this.#registerMap), troupe.map(this.#ledgerMap)]
-    this.#registers = new RegisterLoad(performOn(registers), { workers, callsPerSecond: rate && rate / 2 })
+    this.#registers = new RegisterLoad(performOn(registers), { workers: Math.min(workers, MOST_REGISTER_WORKERS), callsPerSecond: rate && rate / 2 })
     this.#workers = Array.from({ length: workers }, (_, at) => this.#write(ledger, at, pace(rate && rate / workers)))
   }
 
@@ -79,11 +82,16 @@ export class Load {
     return this.#writeTimes.slice(first).reduce((longest, time) => Math.max(longest, time), 0)
   }
 
+  /** Resolves when the last calls of the workers have ended. */
+  async stop(): Promise<void> {
+    this.#stoppedAt ??= performance.now()
+    await Promise.all([...this.#workers, this.#registers.stop()])
+  }
+
   /** Lets the workers finish, reads everything back through `troupe`, and checks the results. */
   async finish(troupe: Troupe): Promise<LoadResult> {
-    this.#isStopping = true
-    await Promise.all(this.#workers)
-    const seconds = (performance.now() - this.#startedAt) / 1000
+    await this.stop()
+    const seconds = ((this.#stoppedAt ?? 0) - this.#startedAt) / 1000
     await this.#registers.finish(performOn(troupe.map(this.#registerMap)))
     const present = new Set<string>()
     for await (const { key } of troupe.map(this.#ledgerMap).scan()) present.add(key)
@@ -105,7 +113,7 @@ export class Load {
   }
 
   async #write(map: TroupeMap<number>, worker: number, nextTurn: () => Promise<void>): Promise<void> {
-    for (let at = 0; !this.#isStopping; at++) {
+    for (let at = 0; this.#stoppedAt === undefined; at++) {
       const key = `${worker}-${at}`
       const began = performance.now()
       this.#begunAt[worker] = began

@@ -1,7 +1,7 @@
 /** An OS process that a test has started: its output, how it ended, and a way to make sure that it is gone. */
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
@@ -69,6 +69,11 @@ export class OsProcess {
 
   get pid(): number {
     return this.#child.pid ?? 0
+  }
+
+  /** The resident memory in MiB. Only Linux tells it. */
+  get memoryMb(): number {
+    return Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${this.pid}/status`, 'utf8'))?.[1]) / 1024
   }
 
   get isRunning(): boolean {

@@ -45,10 +45,15 @@ export class RegisterLoad {
     this.#workers = Array.from({ length: workers }, () => this.#work(pace(callsPerSecond && callsPerSecond / workers)))
   }
 
-  /** Lets the workers finish, and reads each register once more. */
-  async finish(perform: Perform = this.#perform): Promise<void> {
+  /** Resolves when the last calls of the workers have ended. */
+  async stop(): Promise<void> {
     this.#isStopping = true
     await Promise.all(this.#workers)
+  }
+
+  /** Lets the workers finish, and reads each register once more. */
+  async finish(perform: Perform = this.#perform): Promise<void> {
+    await this.stop()
     const keys = new Set(this.history.operations.map((operation) => operation.key))
     for (const key of keys) await this.#call(perform, { client: this.#clients++, key, call: { type: 'get' } })
   }

@@ -27,6 +27,8 @@ export class Switchboard {
   readonly #servers: Server[] = []
   readonly #wires = new Set<Wire>()
   readonly #cut = new Set<string>()
+  readonly #isolated = new Set<string>()
+  readonly #received = new Map<string, number>()
 
   static async open(names: readonly string[]): Promise<Switchboard> {
     const board = new Switchboard()
@@ -46,15 +48,10 @@ export class Switchboard {
     await once(server, 'listening')
   }
 
-  /** Cuts all connections between this node and the others. Clients still reach it. */
+  /** Cuts all connections between this node and the others, including nodes that are added later. Clients still reach it. */
   isolate(node: string): void {
-    const others = this.names.filter((other) => other !== node)
-    this.cut(
-      others.flatMap((other): Cut[] => [
-        [node, other],
-        [other, node],
-      ]),
-    )
+    this.#isolated.add(node)
+    this.#apply()
   }
 
   cut(cuts: readonly Cut[]): void {
@@ -64,7 +61,19 @@ export class Switchboard {
 
   mend(): void {
     this.#cut.clear()
+    this.#isolated.clear()
     this.#apply()
+  }
+
+  /** Closes the connections between this node and the others. Data that was on its way is lost. */
+  hangUp(node: string): void {
+    for (const { from, to, ends } of this.#wires)
+      if (from !== undefined && (from === node || to === node)) for (const end of ends) end.destroy()
+  }
+
+  /** How many bytes a node has received through the proxies. */
+  receivedBy(node: string): number {
+    return this.#received.get(node) ?? 0
   }
 
   close(): void {
@@ -83,12 +92,15 @@ export class Switchboard {
     const wire: Wire = { from, to, ends: [near, far] }
     far.on('error', () => far.destroy())
     this.#wires.add(wire)
-    for (const [end, other] of [
-      [near, far],
-      [far, near],
+    for (const [end, other, receiver] of [
+      [near, far, to],
+      [far, near, from],
     ] as const) {
       end.setNoDelay(true)
-      end.on('data', (bytes) => void other.write(bytes))
+      end.on('data', (bytes) => {
+        if (receiver !== undefined) this.#received.set(receiver, this.receivedBy(receiver) + bytes.length)
+        other.write(bytes)
+      })
       end.on('close', () => {
         this.#wires.delete(wire)
         other.destroy()
@@ -103,11 +115,12 @@ export class Switchboard {
   }
 
   #applyTo({ from, to, ends: [near, far] }: Wire): void {
+    const isIsolated = from !== undefined && (this.#isolated.has(from) || this.#isolated.has(to))
     for (const [end, direction] of [
       [near, `${from} ${to}`],
       [far, `${to} ${from}`],
     ] as const) {
-      if (this.#cut.has(direction)) end.pause()
+      if (isIsolated || this.#cut.has(direction)) end.pause()
       else end.resume()
     }
   }

@@ -1,5 +1,4 @@
 import { spawnSync } from 'node:child_process'
-import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
 import type { ProcessCluster } from '../cluster.ts'
@@ -14,10 +13,7 @@ function tc(words: string): boolean {
 }
 
 function memoryOf(cluster: ProcessCluster): number {
-  const kilobytes = cluster.names.map((name) =>
-    Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${cluster.process(name).pid}/status`, 'utf8'))?.[1]),
-  )
-  return Math.max(...kilobytes) / 1024
+  return Math.max(...cluster.names.map((name) => cluster.process(name).memoryMb))
 }
 
 scenario(

@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
 import { defineMap } from '../../../src/data/map.ts'
+import { defineQueue } from '../../../src/message/queue.ts'
 import type { Troupe } from '../../../src/runtime/troupe.ts'
 import { Application } from '../application.ts'
 import { troupe, until } from '../os-process.ts'
@@ -25,7 +26,22 @@ async function timeToExpire(client: Troupe, owner: Application, map: string): Pr
   return performance.now() - endedAt
 }
 
-scenario('O10', 'leases last as long as they should while the clock of a leader jumps by an hour', async (stage) => {
+/** Sends messages with a `ttl`. Returns a function that tells how many of them have expired. */
+async function sendExpiring(client: Troupe, name: string): Promise<() => Promise<number>> {
+  const queue = client.queue(defineQueue<string>(name))
+  await Promise.all(KEYS.map((key) => queue.send(key, { key, ttl: TTL_MS })))
+  return async () => (await queue.stats()).dead
+}
+
+/** Returns how long messages that were sent after `sentAt` take to expire. None may expire early. */
+async function timeToDie(countExpired: () => Promise<number>, sentAt: number): Promise<number> {
+  await until(async () => (await countExpired()) > 0)
+  expect(performance.now() - sentAt).toBeGreaterThan(0.9 * TTL_MS)
+  await until(async () => (await countExpired()) === KEYS.length)
+  return performance.now() - sentAt
+}
+
+scenario('O10', 'leases, their keys, and messages with a `ttl` last as long as they should while the clock of a leader jumps by an hour', async (stage) => {
   const faults = new Faults(stage)
   const cluster = await stage.cluster({ environmentOf: (name) => faults.environmentOf(name) })
   const client = await cluster.client()
@@ -43,12 +59,16 @@ scenario('O10', 'leases last as long as they should while the clock of a leader 
       ttl: TTL_MS,
     })
     await owner.hasSaid('attached')
+    const sentAt = performance.now()
+    const countExpired = await sendExpiring(client, step)
     faults.set(leader, { clockMs })
+    const [keysMs, messagesMs] = await Promise.all([timeToExpire(client, owner, step), timeToDie(countExpired, sentAt)])
+    stage.measure(`${step}ExpiryMs`, keysMs, TTL_MS + 5000)
+    stage.measure(`${step}MessageExpiryMs`, messagesMs, TTL_MS + 5000)
     if (step === 'ahead') {
       const { stdout } = await troupe(['doctor', '--connect', cluster.addresses.join()])
       expect(stdout).toMatch(new RegExp(`CLOCK_SKEW[\\s\\S]*the clock of ${leader}`))
     }
-    stage.measure(`${step}ExpiryMs`, await timeToExpire(client, owner, step), TTL_MS + 5000)
     for (const key of KEYS) await expect(other.lock(key, { wait: false })).rejects.toMatchObject({ code: 'LOCKED' })
   }
   // The clock jumps to and fro, many times a second.

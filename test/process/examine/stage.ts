@@ -17,7 +17,7 @@ const REPORT = process.env.EXAMINE_REPORT
 export const IS_CAMPAIGN: boolean = process.env.CAMPAIGN !== undefined
 
 /** The load under which a cluster promises short pauses while its members change or restart. */
-export const FULL_LOAD = { workers: 16, writesPerSecond: 500 } as const
+export const FULL_LOAD = { workers: 32, writesPerSecond: 500 } as const
 /** The rate of other scenarios. It leaves the processors to the nodes, and to scenarios that run at the same time. */
 const WRITES_PER_SECOND = 100
 /** The share of its rate that a load may miss. */
