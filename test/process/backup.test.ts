@@ -2,7 +2,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, truncateSync, 
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { defineMap, defineQueue } from '../../src/index.ts'
+import { defineMap, defineQueue, open } from '../../src/index.ts'
 import { ProcessCluster } from './cluster.ts'
 import { freePorts, main, OsProcess, troupe } from './os-process.ts'
 
@@ -90,6 +90,26 @@ test('a backup can be written to standard output, and `restore --dry-run` checks
   writeFileSync(join(directory, 'other'), '{"key":"a"}\n')
   expect((await troupe(['restore', join(directory, 'other')])).stderr).toContain('the file is no backup')
   expect((await troupe(['restore', join(directory, 'missing')])).stderr).toContain('cannot be read (ENOENT)')
+})
+
+test('a restore of a truncated backup fails and changes nothing, so that the whole backup can be restored afterwards', async () => {
+  const client = await cluster.client()
+  await Promise.all(Array.from({ length: 100 }, (_, at) => client.map(defineMap('cut')).set(`key-${at}`, at)))
+  const [whole, cut] = [join(directory, 'whole.backup'), join(directory, 'cut.backup')]
+  const [other] = await Promise.all([startEmptyNode(), troupe(['backup', whole], connect)])
+  // All shards are complete: only the end of the file is missing.
+  writeFileSync(cut, readFileSync(whole).subarray(0, -10))
+  const refused = await troupe(['restore', cut], other)
+  expect(refused).toMatchObject({ code: 74, stderr: expect.stringContaining('DATA_DAMAGED: the backup is damaged') })
+  await using target = await open({ connect: [other.TROUPE_CONNECT ?? ''] })
+  const keys = async (): Promise<number> => {
+    let count = 0
+    for await (const _ of target.map(defineMap('cut')).scan()) count++
+    return count
+  }
+  expect(await keys()).toBe(0)
+  expect(await troupe(['restore', whole], other)).toMatchObject({ code: 0 })
+  expect(await keys()).toBe(100)
 })
 
 test("an interrupted backup leaves no file under the backup's name, and the same command continues it", async () => {
