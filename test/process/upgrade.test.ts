@@ -1,61 +1,143 @@
+import { randomUUID } from 'node:crypto'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
-import { afterAll, beforeAll, expect, test, vi } from 'vitest'
+import { expect, test, vi } from 'vitest'
+import { SeededRandom } from '../../src/base/random.ts'
 import { LEVEL } from '../../src/command/level.ts'
-import { ProcessCluster } from './cluster.ts'
-import { Load } from './load.ts'
+import { RealClock, RealScheduler } from '../../src/platform/system/clock.ts'
+import { randomSeed } from '../../src/platform/system/random.ts'
+import type { ProcessCluster } from './cluster.ts'
+import { FULL_LOAD, type Stage, staged } from './examine/stage.ts'
 import { main, until } from './os-process.ts'
 
 /** The directory with the earlier version. `npm run upgrade` builds it. */
 const EARLIER = process.env.UPGRADE_FROM ?? ''
-const earlierMain = join(EARLIER, 'dist/cli/main.js')
+const PROGRAMS = { this: main, earlier: join(EARLIER, 'dist/cli/main.js') }
+/** How many conformance cases run at a time. Most of them wait for seconds. */
+const CASES_AT_ONCE = 8
+const REPEATS = 2
 
-/** The nodes that run this version. */
-const upgraded = new Set<string>()
-let cluster: ProcessCluster
-beforeAll(async () => {
-  cluster = await ProcessCluster.start({ programOf: (name) => (upgraded.has(name) ? main : earlierMain) })
-})
-afterAll(() => cluster.close())
+type Connect = () => Promise<{ close(): Promise<void> }>
+type Restart = (name: string, version: keyof typeof PROGRAMS) => Promise<void>
 
-/** Restarts a node as its service manager would, with this version or the earlier one. */
-async function restart(name: string, version: 'this' | 'earlier'): Promise<void> {
-  expect(await cluster.process(name).end('SIGTERM')).toMatchObject({ code: 0 })
-  if (version === 'this') upgraded.add(name)
-  else upgraded.delete(name)
-  await cluster.startNode(name)
-  await cluster.healthy()
+/** The part of a conformance case that all versions have. */
+interface EarlierCase {
+  readonly name: string
+  run(context: object): Promise<unknown>
 }
 
-test('three nodes can be upgraded one by one under load, and downgraded until all have the new version, without a lost write or a failed call', async () => {
-  const { open }: typeof import('../../src/index.ts') = await import(pathToFileURL(join(EARLIER, 'dist/index.js')).href)
+function importEarlier<Module>(path: string): Promise<Module> {
+  return import(pathToFileURL(join(EARLIER, 'dist', path)).href)
+}
+
+/** Starts three nodes of the earlier version. Also returns a function that restarts one, as a service manager would. */
+async function startEarlier(stage: Stage): Promise<[ProcessCluster, Restart]> {
   // The earlier version refuses environment variables that it does not know.
   vi.stubEnv('TROUPE_LOG_LEVEL', undefined)
-  await using earlier = await open({ connect: cluster.addresses })
-  const client = await cluster.client()
-  const loads = [new Load(client), new Load(earlier)]
-  const [first = '', second = '', third = ''] = cluster.names
-  const { level: before } = await cluster.healthy()
-
-  for (const name of [first, second]) await restart(name, 'this')
-  for (const name of [first, second]) await restart(name, 'earlier')
-  for (const name of [first, second]) await restart(name, 'this')
-  const { level: mixed } = await cluster.healthy()
-  await restart(third, 'this')
-  await until(async () => (await cluster.healthy()).level === LEVEL)
-
-  const results = [await loads[0]?.finish(client), await loads[1]?.finish(client)]
-  for (const result of results) {
-    const { lost, failed, unknown, acknowledgedWrites, longestWriteMs, operations, verdict } = result ?? {}
-    console.log(JSON.stringify({ acknowledgedWrites, lost: lost?.length, failed, unknown, longestWriteMs, operations }))
-    expect({ lost, failed, verdict }).toMatchObject({ lost: [], failed: [], verdict: { verdict: 'linearizable' } })
-    expect(acknowledgedWrites).toBeGreaterThan(1000)
+  const programs = new Map<string, string>()
+  const cluster = await stage.cluster({ programOf: (name) => programs.get(name) ?? PROGRAMS.earlier })
+  const restart: Restart = async (name, version) => {
+    expect(await cluster.process(name).end('SIGTERM')).toMatchObject({ code: 0 })
+    programs.set(name, PROGRAMS[version])
+    await cluster.startNode(name)
+    await cluster.healthy()
   }
-  expect(mixed).toBe(before)
+  return [cluster, restart]
+}
 
-  if (before === LEVEL) return
-  await cluster.process(first).end('SIGTERM')
-  upgraded.delete(first)
-  const refused = await cluster.startNode(first).catch(String)
-  expect(refused).toContain('VERSION_SKEW')
-})
+test(
+  'three nodes can be upgraded one by one under load, and downgraded until all have the new version, without a lost write or a failed call',
+  staged(async (stage) => {
+    const [cluster, restart] = await startEarlier(stage)
+    const { open } = await importEarlier<typeof import('../../src/index.ts')>('index.js')
+    await using earlier = await open({ connect: cluster.addresses })
+    const client = await cluster.client()
+    const half = { workers: FULL_LOAD.workers / 2, writesPerSecond: FULL_LOAD.writesPerSecond / 2 }
+    const loads = [stage.load(client, half), stage.load(earlier, half)]
+    const [first = '', second = '', third = ''] = cluster.names
+    const { level: before } = await cluster.healthy()
+
+    for (const name of [first, second]) await restart(name, 'this')
+    for (const name of [first, second]) await restart(name, 'earlier')
+    for (const name of [first, second]) await restart(name, 'this')
+    expect(await cluster.healthy()).toMatchObject({ level: before })
+    await restart(third, 'this')
+    await until(async () => (await cluster.healthy()).level === LEVEL)
+
+    // Stop both loads first: the check of one would delay the calls of the other.
+    await Promise.all(loads.map((load) => load.stop()))
+    for (const load of loads)
+      expect(await stage.finish(load, client, { ...half, longestWriteMs: 1500 })).toEqual({ failed: [], unknown: 0 })
+    if (before !== LEVEL) await expect(restart(first, 'earlier')).rejects.toThrow('VERSION_SKEW')
+  }),
+)
+
+test(
+  'a cluster with nodes of both versions passes the conformance suite of the earlier version',
+  staged(async (stage) => {
+    const [cluster, restart] = await startEarlier(stage)
+    const exported = await importEarlier<Record<string, readonly EarlierCase[]>>('driver.js')
+    const cases = Object.entries(exported).flatMap(([name, suite]) => (/conformance$/i.test(name) ? suite : []))
+    const connect = await connector(cluster)
+    for (const upgraded of ['n1', 'n2']) {
+      await restart(upgraded, 'this')
+      // Each node leads shards, so both versions execute the cases as leaders and as followers.
+      await until(async () => new Set((await cluster.healthy()).groups.map(({ leader }) => leader)).size === 3)
+      // Cases on the real clock expect an answer within milliseconds. So those that fail run again, alone.
+      let broken = await brokenOf(cases, connect, CASES_AT_ONCE)
+      stage.measure('repeatedCases', broken.size)
+      for (let repeat = 0; repeat < REPEATS; repeat++) broken = await brokenOf([...broken.keys()], connect, 1)
+      expect(Array.from(broken, ([{ name }, error]) => `${name}: ${error}`)).toEqual([])
+    }
+    stage.measure('cases', cases.length)
+    expect(cases.length).toBeGreaterThan(50)
+  }),
+)
+
+/** Runs conformance cases, and returns those that fail with their errors. */
+async function brokenOf(
+  cases: readonly EarlierCase[],
+  connect: Connect,
+  atOnce: number,
+): Promise<Map<EarlierCase, string>> {
+  const driver = await connect()
+  const waiting = [...cases]
+  const broken = new Map<EarlierCase, string>()
+  const work = async (): Promise<void> => {
+    for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
+      const name = `case-${randomUUID().slice(0, 8)}`
+      try {
+        await next.run({ driver, name, map: name, connect, sleep })
+      } catch (error) {
+        broken.set(next, String(error))
+      }
+    }
+  }
+  await Promise.all(Array.from({ length: atOnce }, work))
+  await driver.close()
+  return broken
+}
+
+/** Returns a function that connects a driver of the earlier version. */
+async function connector(cluster: ProcessCluster): Promise<Connect> {
+  // Version 0.1.0 has the files of `platform/` without folders.
+  const platform = <Module>(folder: string, file: string): Promise<Module> =>
+    importEarlier<Module>(`platform/${folder}/${file}`).catch(() => importEarlier<Module>(`platform/${file}`))
+  const { nativeDriver } =
+    await importEarlier<typeof import('../../src/driver/native/native.ts')>('driver/native/native.js')
+  const { connectChannel } = await platform<typeof import('../../src/platform/network/tcp-channel.ts')>(
+    'network',
+    'tcp-channel.js',
+  )
+  const clock = new RealClock()
+  return async () =>
+    nativeDriver({
+      clock,
+      scheduler: new RealScheduler(clock),
+      random: new SeededRandom(randomSeed()),
+      connect: async (address) => (await connectChannel(address)).channel,
+      seeds: cluster.addresses,
+      direct: true,
+    })
+}
