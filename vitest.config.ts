@@ -3,7 +3,7 @@ import { defineConfig } from 'vitest/config'
 /** These run for long, and only by `npm run kills`, `upgrade`, `engines` and `bench`. The simulation has the same faults in every run of the tests. */
 const CAMPAIGNS = [
   'test/process/examine/!(o04|o15)-*.test.ts',
-  ...['mishaps', 'queue-kills', 'entity-faults', 'entity-timers', 'upgrade'].map(
+  ...['mishaps', 'queue-kills', 'entity-faults', 'entity-timers', 'upgrade', 'catch-up', 'long-scan'].map(
     (name) => `test/process/${name}.test.ts`,
   ),
   ...['engine-kills', 'engine-speed', 'comparison'].map((name) => `test/engine/${name}.test.ts`),

@@ -28,6 +28,10 @@
  *   npm run kills -- --members --minutes 10
  *       upgrades, replaces, adds, removes and restarts nodes under 500 writes a second. The nodes begin with version
  *       0.1.0, or with the commit in --from
+ *   npm run kills -- --catch-up 2000
+ *       empties a follower of so many megabytes, and cuts its connections while it gets them again
+ *   npm run kills -- --scan 1000000
+ *       scans a map with so many keys, and measures the memory of the client
  *   npm run kills -- --engine rabbitmq --messages 100000
  *       kills the server of another engine five times and suspends it once, while its driver sends and handles messages,
  *       or writes to a map if the engine has no queues
@@ -57,6 +61,8 @@ const values = readOptions(import.meta.url, {
   registers: { type: 'boolean', default: false },
   members: { type: 'boolean', default: false },
   from: { type: 'string', default: RELEASED },
+  'catch-up': { type: 'string' },
+  scan: { type: 'string' },
   history: { type: 'string' },
   engine: { type: 'string' },
 })
@@ -71,6 +77,8 @@ demand('timers', /^[1-9]\d{0,6}$/)
 demand('console', /^[1-9]\d{0,4}$/)
 demand('races', /^[1-9]\d{0,4}$/)
 demand('steps', /^[1-9]\d{0,4}$/)
+demand('catch-up', /^[1-9]\d{0,4}$/)
+demand('scan', /^[1-9]\d{0,7}$/)
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const [file, name, numbers] = campaign()
@@ -95,7 +103,10 @@ function campaign() {
   if (values.steps !== undefined) return ['simulation/atomic', '', { KILLED_STEPS: values.steps }]
   if (values.console !== undefined) return ['browser/speed', '', { CONSOLE_QUEUES: values.console }]
   if (values.registers) return ['process/entity-faults', '', { REGISTER_MINUTES: values.minutes, ...historyFile() }]
-  if (values.members) return ['process/members', '', { MEMBER_MINUTES: values.minutes, UPGRADE_FROM: built(values.from) }]
+  if (values.members)
+    return ['process/members', '', { MEMBER_MINUTES: values.minutes, UPGRADE_FROM: built(values.from) }]
+  if (values['catch-up'] !== undefined) return ['process/catch-up', '', { CATCH_UP_MEGABYTES: values['catch-up'] }]
+  if (values.scan !== undefined) return ['process/long-scan', '', { SCANNED_KEYS: values.scan }]
   if (values.overload) return ['process/overload', 'senders', { OVERLOAD_SECONDS: values.seconds }]
   if (!values.queue) return ['process/failover', 'kills of a leader', { KILLS: values.kills }]
   return ['process/queue-kills', '', { QUEUE_MINUTES: values.minutes, QUEUE_MESSAGES: values.messages ?? '2000000' }]
@@ -107,7 +118,7 @@ function historyFile() {
 }
 
 /**
- * @param {'kills' | 'mishaps' | 'minutes' | 'messages' | 'seconds' | 'crowd' | 'entities' | 'timers' | 'races' | 'steps' | 'console'} option
+ * @param {'kills' | 'mishaps' | 'minutes' | 'messages' | 'seconds' | 'crowd' | 'entities' | 'timers' | 'races' | 'steps' | 'console' | 'catch-up' | 'scan'} option
  * @param {RegExp} pattern
  */
 function demand(option, pattern) {
