@@ -51,7 +51,9 @@ for (const id of wanted)
 const scratch = mkdtempSync(join(tmpdir(), 'troupe-examine-'))
 const isolation = namespaces()
 const chosen = scenarios.filter(({ id }) => wanted.includes(id))
-const waiting = Array.from({ length: Number(times) }, (_, at) => chosen.map((each) => ({ ...each, round: at + 1 }))).flat()
+const waiting = Array.from({ length: Number(times) }, (_, at) =>
+  chosen.map((each) => ({ ...each, round: at + 1 })),
+).flat()
 /** @type {Run[]} */
 const runs = []
 await Promise.all(Array.from({ length: Number(jobs) }, work))

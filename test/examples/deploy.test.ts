@@ -45,7 +45,9 @@ test('the manifest for Kubernetes probes the HTTP port of the node, and lets onl
 test('in the file for Docker Compose all settings are valid, and each node has its own name, address and volume', () => {
   const text = textOf('compose.yaml')
   const shared = Array.from(text.matchAll(/^ {2}(TROUPE_\w+): (.+)$/gm), ([, name, value]) => [name, value])
-  const services = found(text, /\nservices:\n([\s\S]+)\nvolumes:/).split(/^ {2}(?=\w)/m).slice(1)
+  const services = found(text, /\nservices:\n([\s\S]+)\nvolumes:/)
+    .split(/^ {2}(?=\w)/m)
+    .slice(1)
   const names = services.map((service) => found(service, /^(\w+):/))
   expect(names).toHaveLength(3)
   for (const [at, service] of services.entries()) {
@@ -53,7 +55,11 @@ test('in the file for Docker Compose all settings are valid, and each node has i
     const own = Array.from(service.matchAll(/(TROUPE_\w+): "?([\w:]+)/g), ([, variable, value]) => [variable, value])
     const settings = parseOptions({}, { ...Object.fromEntries([...shared, ...own]), TROUPE_SECRET: 'x'.repeat(64) })
     const port = settings.listen?.port
-    expect(settings).toMatchObject({ node: name, advertise: { host: name, port }, join: names.map((host) => ({ host, port })) })
+    expect(settings).toMatchObject({
+      node: name,
+      advertise: { host: name, port },
+      join: names.map((host) => ({ host, port })),
+    })
     for (const part of ['<<: *node', '<<: *environment', `volumes: ["${name}:${settings.dataDir}"]`])
       expect(service).toContain(part)
     expect(found(text, /\nvolumes:\n([\s\S]+)/)).toContain(`  ${name}:`)

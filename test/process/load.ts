@@ -65,7 +65,10 @@ export class Load {
 
   constructor(troupe: Troupe, { workers = 8, writesPerSecond: rate }: LoadOptions = {}) {
     const [registers, ledger] = [troupe.map(this.#registerMap), troupe.map(this.#ledgerMap)]
-    this.#registers = new RegisterLoad(performOn(registers), { workers: Math.min(workers, MOST_REGISTER_WORKERS), callsPerSecond: rate && rate / 2 })
+    this.#registers = new RegisterLoad(performOn(registers), {
+      workers: Math.min(workers, MOST_REGISTER_WORKERS),
+      callsPerSecond: rate && rate / 2,
+    })
     this.#workers = Array.from({ length: workers }, (_, at) => this.#write(ledger, at, pace(rate && rate / workers)))
   }
 

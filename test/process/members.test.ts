@@ -44,7 +44,11 @@ async function discard(cluster: ProcessCluster, node: string, signal: 'SIGKILL' 
 async function restartEach(cluster: ProcessCluster, client: Troupe, nodes: readonly string[]): Promise<void> {
   for (const node of nodes) {
     expect(await cluster.process(node).end('SIGTERM')).toMatchObject({ code: 0 })
-    await cluster.startNode(node, undefined, nodes.map((member) => cluster.addressOf(member)))
+    await cluster.startNode(
+      node,
+      undefined,
+      nodes.map((member) => cluster.addressOf(member)),
+    )
     await until(async () => {
       // Ask the node itself: the others may not have noticed yet that it was gone.
       const status = await cluster.statusOf(node)

@@ -19,7 +19,9 @@ scenario('O6', 'a leader that can send but not receive steps down, and causes no
   // Twice the election timeout, and the election itself.
   stage.measure('cutToWritesMs', await writeEverywhere(client, 'one way'), 3000)
   await sleep(FAULT_MS)
-  const stepDowns = eventsOf(cluster, leader).filter(({ time, message }) => time >= cutAt && message.startsWith('stepped-down'))
+  const stepDowns = eventsOf(cluster, leader).filter(
+    ({ time, message }) => time >= cutAt && message.startsWith('stepped-down'),
+  )
   expect(stepDowns.map(({ group }) => group)).toEqual(expect.arrayContaining(led))
   stage.measure('cutToStepDownMs', Math.max(...stepDowns.map(({ time }) => time)) - cutAt, 2 * ELECTION_TIMEOUT_MS)
   stage.measure('newTerms', mostChanges(before, highestTerms(cluster)), 5)

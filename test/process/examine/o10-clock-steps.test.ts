@@ -41,42 +41,49 @@ async function timeToDie(countExpired: () => Promise<number>, sentAt: number): P
   return performance.now() - sentAt
 }
 
-scenario('O10', 'leases, their keys, and messages with a `ttl` last as long as they should while the clock of a leader jumps by an hour', async (stage) => {
-  const faults = new Faults(stage)
-  const cluster = await stage.cluster({ environmentOf: (name) => faults.environmentOf(name) })
-  const client = await cluster.client()
-  const other = await cluster.client()
-  const load = stage.load(client, { workers: 4 })
-  const [leader = ''] = await byLeadership(cluster)
-  const locks = await Promise.all(KEYS.map((key) => client.lock(key, { ttl: TTL_MS })))
+scenario(
+  'O10',
+  'leases, their keys, and messages with a `ttl` last as long as they should while the clock of a leader jumps by an hour',
+  async (stage) => {
+    const faults = new Faults(stage)
+    const cluster = await stage.cluster({ environmentOf: (name) => faults.environmentOf(name) })
+    const client = await cluster.client()
+    const other = await cluster.client()
+    const load = stage.load(client, { workers: 4 })
+    const [leader = ''] = await byLeadership(cluster)
+    const locks = await Promise.all(KEYS.map((key) => client.lock(key, { ttl: TTL_MS })))
 
-  for (const [step, clockMs] of Object.entries({ ahead: HOUR_MS, behind: -HOUR_MS, right: 0 })) {
-    const owner = new Application({
-      role: 'attach',
-      addresses: cluster.addresses,
-      map: { name: step },
-      count: 32,
-      ttl: TTL_MS,
-    })
-    await owner.hasSaid('attached')
-    const sentAt = performance.now()
-    const countExpired = await sendExpiring(client, step)
-    faults.set(leader, { clockMs })
-    const [keysMs, messagesMs] = await Promise.all([timeToExpire(client, owner, step), timeToDie(countExpired, sentAt)])
-    stage.measure(`${step}ExpiryMs`, keysMs, TTL_MS + 5000)
-    stage.measure(`${step}MessageExpiryMs`, messagesMs, TTL_MS + 5000)
-    if (step === 'ahead') {
-      const { stdout } = await troupe(['doctor', '--connect', cluster.addresses.join()])
-      expect(stdout).toMatch(new RegExp(`CLOCK_SKEW[\\s\\S]*the clock of ${leader}`))
+    for (const [step, clockMs] of Object.entries({ ahead: HOUR_MS, behind: -HOUR_MS, right: 0 })) {
+      const owner = new Application({
+        role: 'attach',
+        addresses: cluster.addresses,
+        map: { name: step },
+        count: 32,
+        ttl: TTL_MS,
+      })
+      await owner.hasSaid('attached')
+      const sentAt = performance.now()
+      const countExpired = await sendExpiring(client, step)
+      faults.set(leader, { clockMs })
+      const [keysMs, messagesMs] = await Promise.all([
+        timeToExpire(client, owner, step),
+        timeToDie(countExpired, sentAt),
+      ])
+      stage.measure(`${step}ExpiryMs`, keysMs, TTL_MS + 5000)
+      stage.measure(`${step}MessageExpiryMs`, messagesMs, TTL_MS + 5000)
+      if (step === 'ahead') {
+        const { stdout } = await troupe(['doctor', '--connect', cluster.addresses.join()])
+        expect(stdout).toMatch(new RegExp(`CLOCK_SKEW[\\s\\S]*the clock of ${leader}`))
+      }
+      for (const key of KEYS) await expect(other.lock(key, { wait: false })).rejects.toMatchObject({ code: 'LOCKED' })
     }
-    for (const key of KEYS) await expect(other.lock(key, { wait: false })).rejects.toMatchObject({ code: 'LOCKED' })
-  }
-  // The clock jumps to and fro, many times a second.
-  for (let at = 0; at < 200; at++) {
-    faults.set(leader, { clockMs: at % 2 === 0 ? HOUR_MS : -HOUR_MS })
-    await sleep(25)
-  }
-  faults.set(leader, {})
-  expect(locks.filter(({ signal }) => signal.aborted)).toEqual([])
-  await stage.finish(load, client)
-})
+    // The clock jumps to and fro, many times a second.
+    for (let at = 0; at < 200; at++) {
+      faults.set(leader, { clockMs: at % 2 === 0 ? HOUR_MS : -HOUR_MS })
+      await sleep(25)
+    }
+    faults.set(leader, {})
+    expect(locks.filter(({ signal }) => signal.aborted)).toEqual([])
+    await stage.finish(load, client)
+  },
+)
