@@ -77,7 +77,7 @@ async function runOnce({ id, file, round }) {
   const report = join(scratch, `${id}-${round}.json`)
   const log = join(scratch, `${id}-${round}.txt`)
   const output = openSync(log, 'w')
-  const [command = '', ...words] = [...isolation, process.execPath, join(root, 'scripts/test.mjs'), join(folder, file)]
+  const [command, ...words] = [...isolation, process.execPath, join(root, 'scripts/test.mjs'), join(folder, file)]
   const began = performance.now()
   const env = { ...process.env, CAMPAIGN: '1', EXAMINE_REPORT: report }
   const [code] = await once(spawn(command, words, { cwd: root, env, stdio: ['ignore', output, output] }), 'close')

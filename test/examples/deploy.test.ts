@@ -14,7 +14,7 @@ function found(text: string, pattern: RegExp): string {
 
 function expectCommandExists(text: string): void {
   const file = found(text, /command: \[node, node_modules\/troupe\/(\S+), start\]/)
-  expect(existsSync(new URL(`../../${file}`, import.meta.url)), file).toBe(true)
+  expect(existsSync(new URL(`../../${file}`, import.meta.url))).toBe(true)
 }
 
 test('in the manifest for Kubernetes all settings are valid, and pods that start at the same time find each other', () => {

@@ -5,7 +5,7 @@ import { defineMap } from '../../src/data/map.ts'
 import { staged } from './examine/stage.ts'
 import { until } from './os-process.ts'
 
-/** `npm run kills -- --catch-up` sets it. Below about 200, the follower gets the log and no snapshot. */
+/** `npm run kills -- --catch-up` sets it. The leader has a snapshot to send only after 128 MiB of log. */
 const MEGABYTES = Number(process.env.CATCH_UP_MEGABYTES ?? 300)
 const MEGABYTE = 1024 * 1024
 const VALUES_IN_MEGABYTE = 16

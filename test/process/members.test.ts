@@ -31,7 +31,7 @@ async function spreadOver(client: Troupe, nodes: readonly string[]): Promise<voi
 /** Runs a command of an operator on a node, and returns its output. */
 async function operate(cluster: ProcessCluster, node: string, words: readonly string[]): Promise<string> {
   const { code, stdout, stderr } = await troupe([...words, '--connect', cluster.addressOf(node)])
-  expect(code, stderr).toBe(0)
+  expect({ code, stderr }).toMatchObject({ code: 0 })
   return stdout
 }
 

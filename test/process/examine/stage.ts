@@ -114,29 +114,29 @@ export async function byLeadership(cluster: ProcessCluster): Promise<readonly st
   return cluster.names.toSorted((one, other) => leads(other) - leads(one))
 }
 
-/** Returns the function of a test that runs on a stage. In a campaign it prints the figures, and their limits count. */
-export function staged(run: (stage: Stage) => Promise<void>): (context: TestContext) => Promise<void> {
-  return async (context) => {
-    const stage = new Stage(context)
-    try {
-      await run(stage)
-      if (IS_CAMPAIGN) expect(stage.exceeded).toEqual([])
-    } finally {
-      if (IS_CAMPAIGN) console.log(JSON.stringify(stage.figures))
-      await stage.cleanUp()
-    }
+/** Runs a test on a stage. In a campaign, prints the figures, and returns those that miss their limits. */
+async function play(context: TestContext, run: (stage: Stage) => Promise<void>): Promise<readonly string[]> {
+  const stage = new Stage(context)
+  context.onTestFinished(({ task: { result } }) => {
+    if (REPORT === undefined) return
+    const { state = 'fail', errors, note } = { note: undefined, ...result }
+    writeFileSync(REPORT, JSON.stringify({ state, reason: note ?? errors?.[0]?.message, figures: stage.figures }))
+  })
+  try {
+    await run(stage)
+    return IS_CAMPAIGN ? stage.exceeded : []
+  } finally {
+    if (IS_CAMPAIGN) console.log(JSON.stringify(stage.figures))
+    await stage.cleanUp()
   }
+}
+
+/** Returns the function of a test that runs on a stage, and is no scenario. */
+export function staged(run: (stage: Stage) => Promise<void>): (context: TestContext) => Promise<void> {
+  return async (context) => expect(await play(context, run)).toEqual([])
 }
 
 /** Defines a scenario, with its id in the catalogue of faults, and a sentence about what must be true. */
 export function scenario(id: string, sentence: string, run: (stage: Stage) => Promise<void>): void {
-  test(`${id}: ${sentence}`, (context) =>
-    staged((stage) => {
-      context.onTestFinished(({ task: { result } }) => {
-        if (REPORT === undefined) return
-        const { state = 'fail', errors, note } = { note: undefined, ...result }
-        writeFileSync(REPORT, JSON.stringify({ state, reason: note ?? errors?.[0]?.message, figures: stage.figures }))
-      })
-      return run(stage)
-    })(context))
+  test(`${id}: ${sentence}`, async (context) => expect(await play(context, run)).toEqual([]))
 }
