@@ -134,7 +134,7 @@ test.runIf(IS_CAMPAIGN)(
     const [old, added] = [[...cluster.names], ['n4', 'n5', 'n6']]
     for (const node of added) await cluster.addNode(node, 'n1')
     await until(async () => (await client.status()).members.length === 6)
-    await Promise.all(old.map((node) => client.removeNode(node)))
+    await client.removeNode(old)
     for (const node of old) await discard(cluster, node, 'SIGKILL')
     await spreadOver(client, added)
     expect(await stage.finish(load, client, { ...FULL_LOAD, longestWriteMs: 1000 })).toEqual(NO_FAILED_CALLS)
