@@ -14,7 +14,10 @@ export const FRAME = {
   snapshotReply: 19,
   /** How many bytes (u32) of requests and replies the sender has handled since its last frame of this type. */
   handled: 20,
-  /** Whether the sender is ready to lead groups (bit 0 of a u8), and has caught up since its start (bit 1). */
+  /**
+   * Whether the sender is ready to lead groups (bit 0 of a u8), has caught up since its start (bit 1), and has eventually
+   * consistent maps that it has not handed over (bit 2).
+   */
   readiness: 21,
   /** Items about programs: `[to u32, item blob] …`; see `wire/program.ts`. */
   programs: 22,

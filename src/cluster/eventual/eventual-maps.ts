@@ -115,6 +115,16 @@ export class EventualMaps {
     return this.#replica.entries.digests().join()
   }
 
+  /** Whether this node has never had a change. */
+  get isEmpty(): boolean {
+    return this.#replica.seen.size === 0
+  }
+
+  /** Whether these nodes have every change that this one had at a time. */
+  isConfirmedBy(nodes: readonly NodeId[], at: Millis): boolean {
+    return this.#exchange.confirmedAt(nodes) >= at
+  }
+
   connected(node: NodeId): void {
     this.#exchange.connected(node, this.#ports.clock.now())
     this.#exchange.review(this.#ports.clock.now())

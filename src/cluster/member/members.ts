@@ -32,6 +32,8 @@ export interface MembersPorts extends Omit<GroupChangesPorts, 'isAbandoned'> {
   readonly isUpgrading: () => boolean
   readonly leaderOf: (group: GroupId) => NodeId | undefined
   readonly handOverMeta: () => void
+  /** Whether a peer has eventually consistent maps that it has not handed over. */
+  readonly keepsData: (node: NodeId) => boolean
 }
 
 /** The facts from which the last plan followed, when it had nothing left to change. */
@@ -253,6 +255,7 @@ export class Members {
       },
       holders: (group) => appliedReplicas(meta, group)?.nodes ?? groups.firstNodes(group),
       isAway: (node) => this.#absences.isAway(node),
+      keepsData: (node) => this.#ports.isAlive(node) && this.#ports.keepsData(node),
       acceptors: appliedAcceptors(meta)?.present.map(({ node }) => node) ?? [],
     }
   }

@@ -20,6 +20,8 @@ export interface ClusterState {
   readonly isAway: (node: NodeId) => boolean
   /** The nodes that store Paxos registers. Default: none. */
   readonly acceptors?: readonly NodeId[]
+  /** Whether a member is up, and has not handed over its eventually consistent maps. Default: none is. */
+  readonly keepsData?: (node: NodeId) => boolean
   /** A member that stays away for so long that the others take over its replicas. */
   readonly abandoned?: NodeId | undefined
 }
@@ -68,7 +70,12 @@ export function countReplicas(state: ClusterState, { node }: ListedMember): numb
   // Without a majority of its acceptors, the cluster cannot give the registers to others.
   const canMove = acceptors.filter((one) => !isAway(one)).length * 2 > acceptors.length
   const isAcceptor = canMove && acceptors.includes(name)
-  return held.length + (metaVoters.includes(name) ? 1 : 0) + (isAcceptor ? 1 : 0)
+  return (
+    held.length +
+    (metaVoters.includes(name) ? 1 : 0) +
+    (isAcceptor ? 1 : 0) +
+    (state.keepsData?.(name) === true ? 1 : 0)
+  )
 }
 
 /**

@@ -1,7 +1,8 @@
 /** Reports when this node loses another node, a leader or the majority, and when it is back: one event for each. */
 
-import type { GroupId, NodeId } from '../../base/identity.ts'
+import { type GroupId, META_GROUP, type NodeId } from '../../base/identity.ts'
 import type { Millis, TimePorts } from '../../base/time.ts'
+import type { Groups } from '../group/groups.ts'
 
 export type HealthEvent =
   | ({ readonly type: 'node-lost' | 'node-back'; readonly node: NodeId } & Reach)
@@ -114,4 +115,13 @@ export class Health {
       this.#ports.report({ type: 'leader-lost', shards })
     })
   }
+}
+
+/** Lists the groups of a node for `HealthPorts.groups`. */
+export function groupLeaders(groups: Groups): ReturnType<HealthPorts['groups']> {
+  return [...groups.all.values()].map(({ id, core }) => ({
+    id,
+    leader: core.leader,
+    shards: id === META_GROUP ? 0 : groups.shardsOf(id).length,
+  }))
 }

@@ -2,10 +2,12 @@
 
 import { hashText } from '../../base/hash.ts'
 import type { GroupId, NodeId } from '../../base/identity.ts'
+import type { Millis } from '../../base/time.ts'
 import { LOCAL_GROUP, LoggedStore } from '../../host/local-store.ts'
 import { FRAME, OPERATION, REPLY, type Request } from '../../wire/request.ts'
 import { EventualMaps } from '../eventual/eventual-maps.ts'
 import type { Groups } from '../group/groups.ts'
+import { staying } from '../member/plan.ts'
 import type { AcceptorReport, MemberRequest } from '../member/request.ts'
 import { AcceptorChanges } from '../paxos/acceptor-changes.ts'
 import { PaxosRegisters } from '../paxos/registers.ts'
@@ -41,10 +43,14 @@ export class Leaderless {
   readonly #eventual: EventualMaps
   readonly #registers: PaxosRegisters
   readonly #acceptors: AcceptorChanges
+  readonly #self: NodeId
+  /** When this node learned that it leaves the cluster. */
+  #leavesSince: Millis | undefined
 
   constructor(ports: LeaderlessPorts, settings: NodeSettings) {
     const { node, starts = [], directory, generation } = settings
     this.#ports = ports
+    this.#self = node
     const isVolatile = settings.durability === 'memory'
     const newStore = (group: GroupId): LoggedStore => {
       const isDamaged = ports.introductions.charter.damaged.some((replica) => replica.group === group)
@@ -94,6 +100,19 @@ export class Leaderless {
   /** Whether this node has all data that it should have. */
   get isWhole(): boolean {
     return this.#registers.isWhole
+  }
+
+  /**
+   * Whether the cluster needs this node for its eventually consistent maps. A node that leaves is needed until the
+   * members that stay have everything that it had when it began to leave. Those that are down do not count.
+   */
+  keepsData(isUp: (node: NodeId) => boolean): boolean {
+    if (this.#eventual.isEmpty) return false
+    const nodes = staying(this.#ports.groups.memberList)
+    this.#leavesSince = nodes.includes(this.#self) ? undefined : (this.#leavesSince ?? this.#ports.node.clock.now())
+    if (this.#leavesSince === undefined) return true
+    const heirs = nodes.filter(isUp)
+    return heirs.length === 0 || !this.#eventual.isConfirmedBy(heirs, this.#leavesSince)
   }
 
   /** Called when this node's data directory turns out to be an older copy. */

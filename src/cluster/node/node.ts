@@ -18,7 +18,7 @@ import { SnapshotExchange } from '../snapshot/exchange.ts'
 import { Snapshotter } from '../snapshot/snapshotter.ts'
 import { Announcer, readAnnouncement } from './announcement.ts'
 import type { Charter } from './charter.ts'
-import { Health } from './health.ts'
+import { groupLeaders, Health } from './health.ts'
 import type { Measured } from './inspection.ts'
 import { Introductions } from './introductions.ts'
 import { Leaderless } from './leaderless.ts'
@@ -265,12 +265,7 @@ export class ClusterNode {
       self: this.settings.node,
       members: () => this.#groups.members,
       isConnected: (node) => this.#transport.isTrusted(node),
-      groups: () =>
-        [...this.#groups.all.values()].map(({ id, core }) => ({
-          id,
-          leader: core.leader,
-          shards: id === META_GROUP ? 0 : this.#groups.shardsOf(id).length,
-        })),
+      groups: () => groupLeaders(this.#groups),
       report: (event) => {
         if (!this.#leaders.isDraining && !this.#isStopped) this.#ports.observe(event)
       },
@@ -305,6 +300,7 @@ export class ClusterNode {
       isUpgrading: () => this.#introductions.isMixed,
       leaderOf: (group) => this.#leaders.leaderOf(group),
       handOverMeta: () => this.#leaders.handOverMeta(),
+      keepsData: (node) => this.#readiness.keepsData(node),
       groups: this.#groups,
       isAlive: (node) => this.#liveness.hasAnswered(node),
       tell: (leader, request) => this.#router.tellMembers(leader, request),
@@ -323,7 +319,6 @@ export class ClusterNode {
   }
 
   #newRecovery(): NodeRecovery {
-    const { network } = this.#ports
     return new NodeRecovery({
       node: this.settings.node,
       groups: this.#groups,
@@ -334,7 +329,7 @@ export class ClusterNode {
       disconnect: () => {
         for (const node of this.#transport.peers) {
           this.#disconnected(node)
-          network.disconnect(node)
+          this.#ports.network.disconnect(node)
         }
       },
       observe: (event) => this.#ports.observe(event),
@@ -446,7 +441,12 @@ export class ClusterNode {
   #reviewLeaders(reviewed?: Iterable<Group>): boolean {
     const isDiskWell = !this.#host.hasStalled(this.settings.timing.electionTimeoutMs)
     this.#hasArrived ||= this.#groups.shardMap !== undefined && !this.#groups.hasNew
-    this.#readiness.review(isDiskWell && this.loaded === 1 && this.#hasArrived, () => this.#groups.wereCurrent)
+    const keepsData = this.#leaderless.keepsData((node) => this.#stateOf(node) !== 'down')
+    this.#readiness.review(
+      isDiskWell && this.loaded === 1 && this.#hasArrived,
+      () => this.#groups.wereCurrent,
+      keepsData,
+    )
     return this.#leaders.review(this.#ports.clock.now(), isDiskWell, reviewed)
   }
 

@@ -3,7 +3,7 @@
  * loaded its data and its disk responds.
  *
  * The same report says whether the node has caught up since its start. Until then nobody knows whether its data
- * directory is complete.
+ * directory is complete. It also says whether the node must stay a member for its eventually consistent maps.
  */
 
 import type { NodeId } from '../../base/identity.ts'
@@ -11,6 +11,7 @@ import type { NodeId } from '../../base/identity.ts'
 /** The bits of a report. */
 export const READY = 1
 const CAUGHT_UP = 2
+const KEEPS_DATA = 4
 
 export class Readiness {
   readonly #tell: (peer: NodeId, report: number) => void
@@ -53,14 +54,20 @@ export class Readiness {
     return ((peer === undefined ? this.#report : (this.#peers.get(peer) ?? 0)) & CAUGHT_UP) !== 0
   }
 
+  /** Whether a peer is connected, and has reported data that it has not handed over to the members that stay. */
+  keepsData(peer: NodeId): boolean {
+    return ((this.#peers.get(peer) ?? 0) & KEEPS_DATA) !== 0
+  }
+
   /**
    * Sends this node's readiness to all peers, even if it is unchanged, because a peer ignores it until it trusts this
    * node.
    *
    * @param isCurrent says whether each replica has had all writes of its group; not called after it has once said so
    */
-  review(isReady: boolean, isCurrent: () => boolean): void {
+  review(isReady: boolean, isCurrent: () => boolean, keepsData = false): void {
     this.#report = (isReady ? READY : 0) | (this.hasCaughtUp() || isCurrent() ? CAUGHT_UP : 0)
+    if (keepsData) this.#report |= KEEPS_DATA
     for (const peer of this.#peers.keys()) this.#tell(peer, this.#report)
   }
 }
