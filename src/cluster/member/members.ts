@@ -59,7 +59,7 @@ export class Members {
   #planned: Planned | undefined
 
   constructor(ports: MembersPorts) {
-    const isAlive = (node: NodeId): boolean => node === ports.self || ports.isAlive(node)
+    const isAlive = (node: NodeId): boolean => node === ports.self || (ports.isAlive(node) && !this.#isOutside(node))
     this.#ports = { ...ports, isAlive }
     this.#rangeChanges = new RangeChanges(this.#ports)
     this.#groupChanges = new GroupChanges({ ...this.#ports, isAbandoned: (node) => this.#isAbandoned(node) })
@@ -76,6 +76,13 @@ export class Members {
 
   touch(group: GroupId): void {
     this.#groupChanges.touch(group)
+  }
+
+  /** Whether the connected node of this name only asks to join. It has none of the data of a member with its name. */
+  #isOutside(node: NodeId): boolean {
+    const candidate = this.#candidates.get(node)
+    const { members } = this.#ports.groups.memberList
+    return candidate !== undefined && !members.some((member) => sameMember(member, candidate))
   }
 
   /** Forgets the candidate that has joined, so that it cannot join again after it was replaced. */

@@ -13,9 +13,14 @@ async function upgraded(holdsLevel: boolean): Promise<TestCluster> {
   const founders = NAMES.map((node) => ({ node, directory: `directory of ${node}`, address: `${node}:7400` }))
   const membership = { founders, founded: true }
   const stored = encodeCharter({ ...NO_CHARTER, level: LEVEL - 1, membership, members: listOf(founders) })
+  // Nodes that start later are empty.
+  let starts = 0
   const cluster = new TestCluster(NAMES, 2, {
-    charter: () => ({ read: () => stored, replace: (_, done) => done(undefined) }),
-    settings: { holdsLevel },
+    charter: () => {
+      const found = ++starts <= NAMES.length ? stored : undefined
+      return { read: () => found, replace: (_, done) => done(undefined) }
+    },
+    settings: { holdsLevel, replacesEmptied: true },
   })
   await cluster.run(10_000)
   return cluster
@@ -64,4 +69,13 @@ test('a new cluster with manual activation does not wait for an operator', async
   const cluster = new TestCluster(NAMES, 2, { settings: { holdsLevel: true } })
   await cluster.run(10_000)
   expect(levelOf(cluster)).toBe(LEVEL)
+})
+
+test('an operator can activate a version without a member that has returned with an empty directory', async () => {
+  const cluster = await upgraded(true)
+  cluster.crash('n3')
+  cluster.join('n3', 'n1', 'a new directory')
+  await cluster.run(10_000)
+  expect(await outcomeOf(cluster, (troupe) => troupe.activateVersion())).toContain('`troupe activate --without n3`')
+  expect(await outcomeOf(cluster, (troupe) => troupe.activateVersion({ without: 'n3' }))).toBe('done')
 })
