@@ -225,7 +225,7 @@ export class Members {
     if (isPlanned && !isLeaving && this.#candidates.size === 0 && abandoned === undefined) return false
     const state = { ...known, abandoned }
     const candidates = [...this.#candidates.values()]
-    const members = nextList(state, candidates) ?? listWithoutEmptied(list, candidates, isAlive)
+    const members = nextList(state, candidates) ?? listWithoutEmptied(state, candidates, isAlive)
     const map = nextShardMap(state)
     if (members !== undefined) proposeMembers(meta, members)
     if (map !== undefined) proposeShardMap(meta, map)

@@ -46,18 +46,27 @@ export function nextList(state: ClusterState, candidates: readonly Member[]): Me
 
 /**
  * Returns the list in which a member that has returned with an empty directory is to be replaced. Undefined unless all
- * others are up and stay: only then is it certain that they have all its data.
+ * others are up and stay, and can go on without it. Otherwise an operator must look for its old directory.
  */
 export function listWithoutEmptied(
-  list: MemberList,
+  state: ClusterState,
   candidates: readonly Member[],
   isAlive: (node: NodeId) => boolean,
 ): MemberList | undefined {
+  const { list } = state
   const [emptied, another] = candidates.filter((candidate) => isEmptied(list, candidate))
   if (emptied === undefined || another !== undefined) return
   const others = list.members.filter(({ node }) => node !== emptied.node)
   const areWell = others.every(({ node, departure }) => departure === undefined && isAlive(node as NodeId))
-  return areWell ? withDeparture(list, emptied.node, 'replaced') : undefined
+  return areWell && !isNeeded(state, emptied.node as NodeId) ? withDeparture(list, emptied.node, 'replaced') : undefined
+}
+
+/** Whether a member has the only copy of the registers, or a shard has no majority without it. */
+function isNeeded({ list, shardMap, holders, acceptors = [] }: ClusterState, node: NodeId): boolean {
+  if (acceptors.length === 1 && acceptors.includes(node)) return true
+  // Of two members, the one that leads the meta group alone has the only vote in the other groups, too.
+  const least = Math.min(3, list.members.length)
+  return shardMap.groups.some(({ group }) => holders(group).includes(node) && holders(group).length < least)
 }
 
 /** Counts the groups that still have a replica on a node, or may have one. */
