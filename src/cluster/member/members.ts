@@ -185,7 +185,9 @@ export class Members {
     // The node that was to leave has left, and a new one has its name.
     if ((request.directory ?? member?.directory) !== member?.directory) return { isDone: true, replicas: 0 }
     const others = request.type === 'remove' ? (request.others ?? []) : []
-    for (const other of others) if (!list.removed.includes(other)) this.#checkMember(other)
+    // Check the names only at first: the caller takes a later `NOT_FOUND` to mean that `node` has left.
+    const unchecked = request.directory === undefined ? others : []
+    for (const other of unchecked) if (!list.removed.includes(other)) this.#checkMember(other)
     const next =
       request.type === 'remove' ? withRemovals(list, [node, ...others]) : withDeparture(list, node, 'replaced')
     const state = this.#stateOf(meta, shardMap)

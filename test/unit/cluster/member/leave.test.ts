@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import type { NodeId } from '../../../../src/base/identity.ts'
+import type { MemberChange } from '../../../../src/command/member.ts'
 import { defineMap } from '../../../../src/index.ts'
 import { begin, membersOf, settled, troupeOf, until } from './operator.ts'
 
@@ -24,4 +25,20 @@ test('nodes that leave together stay members until the new ones have their event
   for (const node of old) cluster.crash(node)
   await cluster.run(10_000)
   expect(cluster.nodes.slice(3).map((node) => node.leaderless.eventual.digest === digest)).toEqual([true, true, true])
+})
+
+test('the removal of several nodes goes on waiting for the first one after a replaced one has left', async () => {
+  const cluster = await begin(['n1', 'n2', 'n3', 'n4', 'n5'], 16)
+  cluster.join('n6', 'n1')
+  await until(cluster, () => membersOf(cluster).includes('n6 up'))
+  cluster.crash('n6')
+  const troupe = troupeOf(cluster, 'n1')
+  const ask = (change: MemberChange) => settled(cluster, cluster.applicationAt('n1').nodes.change(change, {}))
+  await ask({ type: 'replace', node: 'n6' })
+  await until(cluster, () => membersOf(cluster).includes('n6 leaving'))
+  const request = { type: 'remove', node: 'n2', others: ['n6'], fewerCopies: false } as const
+  const { directory } = await ask(request)
+  await settled(cluster, troupe.replaceNode('n6'))
+  // The caller would take `NOT_FOUND` to mean that n2 has left.
+  await expect(ask({ ...request, directory })).resolves.toBeDefined()
 })
