@@ -57,9 +57,11 @@ export async function removeNode(
   if (given.length === 0 || given.length > MEMBERS_LIMIT)
     throw badArgument('node', `the name of a node, or a list of 1 to ${MEMBERS_LIMIT} names`, nodes)
   const names = [...new Set(given.map((node) => checkNode('node', node)))]
+  checkCall('troupe.removeNode', call, CALL_OPTIONS)
+  const deadline = deadlineOf(parts, call)
   for (const [at, node] of names.entries()) {
     const others = at + 1 < names.length ? { others: names.slice(at + 1) } : {}
-    await change(parts, 'troupe.removeNode', { type: 'remove', node, fewerCopies, ...others }, call)
+    await change(parts, { type: 'remove', node, fewerCopies, ...others }, call, deadline)
   }
 }
 
@@ -73,7 +75,8 @@ export async function activateVersion(parts: MemberParts, options: ActivateOptio
 }
 
 export async function replaceNode(parts: MemberParts, node: string, options: CallOptions): Promise<void> {
-  await change(parts, 'troupe.replaceNode', { type: 'replace', node }, options)
+  checkCall('troupe.replaceNode', options, CALL_OPTIONS)
+  await change(parts, { type: 'replace', node: checkNode('node', node) }, options, deadlineOf(parts, options))
 }
 
 export async function transferLeadership(
@@ -134,15 +137,17 @@ export function checkNode(name: string, node: unknown): string {
   throw badArgument(name, "the name of a node, such as 'n3'", node)
 }
 
+function deadlineOf({ clock }: MemberParts, { timeout = Number.POSITIVE_INFINITY }: CallOptions): Millis {
+  return clock.now() + timeout
+}
+
 async function change(
   parts: MemberParts,
-  method: string,
   wanted: Extract<MemberChange, { readonly type: 'remove' | 'replace' }>,
   options: CallOptions,
+  deadline: Millis,
 ): Promise<void> {
-  checkCall(method, options, CALL_OPTIONS)
-  checkNode('node', wanted.node)
-  await retryOutages(parts, options, async (call) => {
+  await retryOutages(parts, { ...options, timeout: deadline - parts.clock.now() }, async (call) => {
     let hasBegun = false
     let next = wanted
     for (;;) {
@@ -156,6 +161,10 @@ async function change(
         throw error
       }
       hasBegun = true
+      if (parts.clock.now() >= deadline) {
+        const message = `${wanted.node} has not left within the \`timeout\`, but the change goes on: check with \`troupe status\` which nodes are up`
+        throw new TroupeError('TIMEOUT', message, { outcome: 'unknown' })
+      }
       await pause(parts, ASK_MS, options.signal)
     }
   })

@@ -42,3 +42,13 @@ test('the removal of several nodes goes on waiting for the first one after a rep
   // The caller would take `NOT_FOUND` to mean that n2 has left.
   await expect(ask({ ...request, directory })).resolves.toBeDefined()
 })
+
+test('a removal that cannot finish ends with its timeout', async () => {
+  const cluster = await begin(['n1', 'n2', 'n3', 'n4', 'n5'], 8)
+  for (const node of ['n4', 'n5']) cluster.crash(node)
+  await cluster.run(5000)
+  const begun = cluster.queue.now()
+  const removal = troupeOf(cluster).removeNode(['n4', 'n5'], { timeout: 3000 })
+  await expect(settled(cluster, removal)).rejects.toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' })
+  expect(cluster.queue.now() - begun).toBeLessThan(3500)
+})
