@@ -149,7 +149,8 @@ export interface RecoveryRecord {
 /** Returns the record of the last recovery that this replica has executed; undefined if there was none. */
 export function appliedRecovery(meta: Group): RecoveryRecord | undefined {
   const { value } = get(meta, RECOVERY_KEY)
-  return value && JSON.parse(new TextDecoder().decode(value))
+  // The first records had only the time and the members.
+  return value && { user: 'unknown', host: 'unknown', lastIndexes: {}, ...JSON.parse(new TextDecoder().decode(value)) }
 }
 
 /** Returns the commands that make a cluster of the one node that is left, and record what happened. */
