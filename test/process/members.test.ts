@@ -14,6 +14,9 @@ const MINUTES = Number(process.env.MEMBER_MINUTES ?? 0)
 const EARLIER = process.env.UPGRADE_FROM
 const NO_FAILED_CALLS = { failed: [], unknown: 0 }
 
+/** Runs a part of a round, and notes the longest write in all parts of this name. */
+type Phase = (name: string, action: () => Promise<void>) => Promise<void>
+
 /** The nodes that have replicas of shards, if all members are up and each shard has a leader. */
 function placesOf({ members, groups }: ClusterStatus): readonly string[] {
   const isWhole = members.every(({ state }) => state === 'up') && groups.every(({ leader }) => leader !== undefined)
@@ -59,20 +62,31 @@ async function restartEach(cluster: ProcessCluster, client: Troupe, nodes: reado
 }
 
 /** Replaces the last of three nodes, adds two, and removes the first two. Returns the three nodes that are left. */
-async function changeAll(cluster: ProcessCluster, client: Troupe, nodes: readonly string[]): Promise<string[]> {
+async function changeAll(
+  cluster: ProcessCluster,
+  client: Troupe,
+  nodes: readonly string[],
+  phase: Phase,
+): Promise<string[]> {
   const [first = '', second = '', lost = ''] = nodes
-  await discard(cluster, lost, 'SIGKILL')
-  expect(await operate(cluster, first, ['replace', lost])).toContain(`a node with the name ${lost} can join now`)
-  await cluster.startNode(lost, undefined, [cluster.addressOf(first)])
-  await spreadOver(client, nodes)
+  await phase('replace', async () => {
+    await discard(cluster, lost, 'SIGKILL')
+    expect(await operate(cluster, first, ['replace', lost])).toContain(`a node with the name ${lost} can join now`)
+    await cluster.startNode(lost, undefined, [cluster.addressOf(first)])
+    await spreadOver(client, nodes)
+  })
   const added = [1, 2].map((more) => `n${cluster.names.length + more}`)
-  for (const node of added) await cluster.addNode(node, lost)
-  await spreadOver(client, [...nodes, ...added])
-  for (const node of [first, second]) {
-    expect(await operate(cluster, lost, ['leave', node])).toContain(`${node} is no longer a member`)
-    await discard(cluster, node, 'SIGTERM')
-  }
-  await spreadOver(client, [lost, ...added])
+  await phase('grow', async () => {
+    for (const node of added) await cluster.addNode(node, lost)
+    await spreadOver(client, [...nodes, ...added])
+  })
+  await phase('shrink', async () => {
+    for (const node of [first, second]) {
+      expect(await operate(cluster, lost, ['leave', node])).toContain(`${node} is no longer a member`)
+      await discard(cluster, node, 'SIGTERM')
+    }
+    await spreadOver(client, [lost, ...added])
+  })
   return [lost, ...added]
 }
 
@@ -87,12 +101,17 @@ test(
     const end = performance.now() + MINUTES * 60_000
     let nodes = ['n1', 'n2', 'n3']
     let rounds = 0
+    const phase: Phase = async (name, action) => {
+      const [figure, pause] = [`${name}PauseMs`, await load.longestWriteDuring(action)]
+      stage.measure(figure, Math.max(pause, stage.figures[figure] ?? 0))
+      if (IS_CAMPAIGN) console.log(`round ${rounds + 1}, ${name}: the longest write took ${Math.round(pause)} ms`)
+    }
     program = main
     do {
       // The first restarts upgrade the nodes. Members can change only after that.
-      stage.measure('restartPauseMs', await load.longestWriteDuring(() => restartEach(cluster, client, nodes)))
+      await phase('restart', () => restartEach(cluster, client, nodes))
       await until(async () => (await client.status()).level === LEVEL)
-      nodes = await changeAll(cluster, client, nodes)
+      nodes = await changeAll(cluster, client, nodes, phase)
       stage.measure('rounds', ++rounds)
     } while (performance.now() < end)
     expect(await stage.finish(load, client, { ...FULL_LOAD, longestWriteMs: 1500 })).toEqual(NO_FAILED_CALLS)
