@@ -49,6 +49,8 @@ export interface ExecutionPorts extends Pick<TimePorts, 'clock'> {
  * the event loop.
  */
 const APPLY_BYTES = 256 * 1024
+/** The same limit in entries, because small entries take much longer than their size suggests. */
+const APPLY_ENTRIES = 512
 
 export class Execution {
   readonly #ports: ExecutionPorts
@@ -150,7 +152,8 @@ export class Execution {
   readonly #executeSome = (): void => {
     const { id, log, containment, clock, meters } = this.#ports
     if (this.#applied.index < this.#committed) {
-      const range = { from: this.#applied.index + 1, until: this.#committed + 1, bytes: APPLY_BYTES }
+      const last = Math.min(this.#committed, this.#applied.index + APPLY_ENTRIES)
+      const range = { from: this.#applied.index + 1, until: last + 1, bytes: APPLY_BYTES }
       const entries = log.entries(id, range)
       this.#begunAt = clock.now()
       for (const entry of entries) {

@@ -500,6 +500,7 @@ export class Groups {
       log: isReplaced ? [] : recovered.log,
       isOutdated: this.#handlers.isOutdated(),
       nodes: () => this.members,
+      executed: () => this.#all.get(id)?.applied.index ?? 0,
       isNew: !this.#mayVote(id),
       confirmed: this.#handlers.confirmedBefore(id),
       usesLeases: leaseReads,

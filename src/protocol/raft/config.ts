@@ -3,7 +3,7 @@
 import type { NodeId } from '../../base/identity.ts'
 import type { Random } from '../../base/random.ts'
 import type { Millis } from '../../base/time.ts'
-import type { Liveness, LogPosition, Term } from '../core.ts'
+import type { Liveness, LogIndex, LogPosition, Term } from '../core.ts'
 import type { ConfigurationEntry } from './configuration.ts'
 import type { Configuration } from './message.ts'
 
@@ -66,6 +66,8 @@ export interface RaftStart {
    * only the members that the disk names.
    */
   readonly nodes?: () => readonly NodeId[]
+  /** Returns the last entry that the replica has executed. Default: it executes each entry as soon as that is committed. */
+  readonly executed?: () => LogIndex
   /**
    * Whether the group existed before this replica. An earlier replica on this node may have confirmed entries that this
    * one lacks, so it has no vote until it has caught up. Default: false.

@@ -148,8 +148,9 @@ function merge(replica: Replica, message: Append): void {
 
 /** Acknowledges entries. Sends no second acknowledgement while the disk still writes what an earlier one covers. */
 function acknowledge(replica: Replica, to: NodeId, match: LogIndex): void {
-  const { term, commit, acknowledged, persistedIndex } = replica
+  const { term, acknowledged, persistedIndex } = replica
   if (match > persistedIndex && acknowledged.term === term && acknowledged.match >= match) return
+  const commit = replica.reportedCommit
   if (acknowledged.term !== term || match > acknowledged.match) replica.acknowledged = { term, match }
   const reply = { type: 'append-reply', term, accepted: true, match, refused: 0, matchTerm: 0, commit } as const
   replica.outbox.sendAfterPersist(to, reply)
@@ -176,7 +177,7 @@ function onHeartbeat(replica: Replica, from: NodeId, message: Heartbeat): void {
   // them in their place.
   if (replica.matchedTerm === replica.term) replica.commitTo(message.commit)
   reviewRecovery(replica)
-  const { term, commit, now } = replica
+  const { term, reportedCommit: commit, now } = replica
   const reply = { type: 'heartbeat-reply', term, round: message.round, commit } as const
   if (message.asksPromise === true && replica.usesLeases) {
     replica.promisedUntil = now + PROMISE_MS

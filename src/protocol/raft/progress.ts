@@ -26,7 +26,7 @@ export class Progress {
   match: LogIndex = 0
   /** The first entry that was not sent to the peer yet. */
   next: LogIndex
-  /** The commit index that the peer reported last. */
+  /** The commit index that the peer reported last; see `Replica.reportedCommit`. */
   commit: LogIndex = 0
   /** The newest round of heartbeats for linearizable reads that the peer has confirmed. */
   round = 0

@@ -24,6 +24,9 @@ const FIRST_READ_NUMBERS = 2 ** 52
 /** How often the wait between two campaigns doubles at most: by default, it grows from 0.3 s to 2.4 s. */
 const MOST_DOUBLINGS = 3
 
+/** How many committed entries a replica may still have to execute, and count as caught up. */
+const MOST_UNEXECUTED = 512
+
 /**
  * Invariant: snapshot index <= commit <= last index.
  * Invariant: persistedIndex <= last index.
@@ -38,6 +41,7 @@ export class Replica {
   readonly random: Random
   readonly liveness: Liveness
   readonly #nodes: () => readonly NodeId[]
+  readonly #executed: () => LogIndex
   readonly log: RaftLog
   readonly outbox: Outbox = new Outbox()
   readonly reads: FollowerReads
@@ -93,6 +97,7 @@ export class Replica {
     this.reads = new FollowerReads(Math.floor(start.random.next() * FIRST_READ_NUMBERS))
     this.liveness = start.liveness
     this.#nodes = start.nodes ?? (() => [])
+    this.#executed = start.executed ?? (() => this.commit)
     this.log = new RaftLog(start.snapshot, start.log)
     const { snapshot, configuration, changes } = start
     this.configurations = new Configurations({ index: snapshot.index, configuration }, changes)
@@ -136,6 +141,15 @@ export class Replica {
 
   get otherMembers(): readonly NodeId[] {
     return [...new Set([...this.otherVoters, ...this.configuration.learners])].filter((node) => node !== this.self)
+  }
+
+  /**
+   * The commit index that this replica tells its leader. While it has much to execute, it tells how far it has got with
+   * that. Otherwise a new replica could get a vote, and lead, long before it can answer.
+   */
+  get reportedCommit(): LogIndex {
+    const executed = this.#executed()
+    return this.commit - executed > MOST_UNEXECUTED ? Math.max(executed, this.log.snapshot.index) : this.commit
   }
 
   /** All other nodes for which this replica may have voted: its members, and nodes that may have joined them since. */

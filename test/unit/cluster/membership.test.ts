@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import type { GroupId, NodeId } from '../../../src/base/identity.ts'
 import type { MemberRequest } from '../../../src/cluster/member/request.ts'
 import { encodeCharter, NO_CHARTER } from '../../../src/cluster/node/charter.ts'
@@ -144,6 +144,27 @@ describe('members', () => {
     }
     expect(most).toBe(1)
     expect([...votersOf(cluster).values()].filter((voters) => voters.includes('n4' as NodeId))).toHaveLength(18)
+  })
+
+  test('a new replica gets its vote only once it has executed nearly all of a long log', async () => {
+    const cluster = clusterOf(['n1'], 1)
+    await cluster.run(1000)
+    const { maps } = cluster.application(true)
+    for (let at = 0; at < 1500; at++) {
+      void maps.set('m', `k${at}`, bytes(''), {})
+      await cluster.run(2)
+    }
+    const joined = ['n2', 'n3'].map((node) => cluster.join(node, 'n1'))
+    const replicas = () => joined.flatMap(({ groups }) => groups.get(1 as GroupId) ?? [])
+    while (replicas().length < 2) await cluster.run(1)
+    // From now on, the new replicas seem to be too slow to execute anything.
+    const slow = replicas().map((group) => vi.spyOn(group, 'applied', 'get').mockReturnValue({ index: 1, term: 1 }))
+    await cluster.run(3000)
+    expect(replicas().map(({ core }) => core.commit > 1500)).toEqual([true, true])
+    expect(votersOf(cluster).get(1)).toEqual(['n1'])
+    for (const spy of slow) spy.mockRestore()
+    await cluster.run(3000)
+    expect(votersOf(cluster).get(1)).toEqual(['n1', 'n2', 'n3'])
   })
 
   test('one request moves all data from three nodes to three others, or is refused as a whole', async () => {
