@@ -9,6 +9,8 @@ import type { Progress } from './progress.ts'
 import { committedIndex } from './quorum.ts'
 import type { Replica } from './replica.ts'
 
+const LEARNER_ENTRIES = 512
+
 /**
  * The number of heartbeat intervals without progress after which the leader asks a peer whether the appends in flight
  * have arrived. The peer acknowledges them only after its fsync, but says at once what it lacks, so a slow disk is not
@@ -120,7 +122,8 @@ function replicate(replica: Replica, peer: Progress): void {
   if (peer.next <= replica.log.snapshotIndex) {
     askForSnapshot(replica, peer)
   } else if (peer.state === 'probe') {
-    const until = replica.log.rangeEnd(peer.next, replica.limits.appendBytes)
+    const end = peer.next + mostEntriesFor(replica, peer)
+    const until = Math.min(end, replica.log.rangeEnd(peer.next, replica.limits.appendBytes))
     sendRange(replica, peer, until)
     peer.probed = until - 1
     peer.probing = true
@@ -134,11 +137,20 @@ function fillWindow(replica: Replica, peer: Progress): void {
   const { log, limits } = replica
   if (peer.next > log.lastIndex) return
   if (peer.next - 1 <= peer.match) peer.advancedAt = replica.now
-  while (peer.next <= log.lastIndex && peer.inflightBytes(log) < limits.inflightBytes) {
-    const until = log.rangeEnd(peer.next, limits.appendBytes)
+  const last = Math.min(log.lastIndex, peer.match + mostEntriesFor(replica, peer))
+  while (peer.next <= last && peer.inflightBytes(log) < limits.inflightBytes) {
+    const until = Math.min(last + 1, log.rangeEnd(peer.next, limits.appendBytes))
     sendRange(replica, peer, until)
     peer.next = until
   }
+}
+
+/**
+ * Returns how many entries may be under way to a peer. A learner gets few at a time, because the messages of all other
+ * groups for its node wait behind them, and a window full of small entries takes the node half a second.
+ */
+function mostEntriesFor({ configuration, log }: Replica, { node }: Progress): number {
+  return configuration.learners.includes(node) ? LEARNER_ENTRIES : log.lastIndex
 }
 
 function sendRange(replica: Replica, peer: Progress, until: LogIndex): void {
