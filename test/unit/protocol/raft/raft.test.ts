@@ -344,6 +344,22 @@ describe('Raft', () => {
     expect([raft.role, raft.term]).toEqual(['leader', 2])
   })
 
+  test('a learner that lacks a long log of small entries gets at most 512 of them at a time', () => {
+    const log = Array.from({ length: 5000 }, () => ({ term: 1, size: 10 }))
+    const raft = start({ configuration: { incoming: [a], outgoing: [], learners: [b] }, term: 1, log })
+    raft.submit({ type: 'campaign' }, 1)
+    raft.takeReady()
+    raft.persisted({ index: 5000, term: 1, currentTerm: 2 })
+    raft.takeReady()
+    const sentAfter = (reply: { accepted: boolean; match: number; refused: number }): readonly number[][] => {
+      raft.receive(b, { type: 'append-reply', term: 2, matchTerm: 0, commit: 0, ...reply }, 2)
+      const outputs = raft.takeReady()?.outputs ?? []
+      return outputs.flatMap((output) => (output.type === 'send-entries' ? [[output.from, output.until]] : []))
+    }
+    expect(sentAfter({ accepted: false, match: 0, refused: 5000 })).toEqual([[1, 513]])
+    expect(sentAfter({ accepted: true, match: 512, refused: 0 })).toEqual([[513, 1025]])
+  })
+
   test('a candidate whose own vote is not on disk yet does not start another election', () => {
     const raft = start({ configuration: { incoming: [a], outgoing: [], learners: [] } })
     raft.submit({ type: 'campaign' }, 1)
