@@ -24,8 +24,11 @@ export type EventualCall =
   | { readonly type: 'scan'; readonly selection: Selection; readonly limit: number }
   /** Lists the maps that have keys. */
   | { readonly type: 'list' }
-  /** Adds a key with all its items from a backup, unless the key exists. */
-  | { readonly type: 'load'; readonly map: string; readonly entry: FoundEntry }
+  /**
+   * Adds a key with all its items from a backup, unless the key exists. If another node may have added it, this one
+   * compares its data with all members first.
+   */
+  | { readonly type: 'load'; readonly map: string; readonly entry: FoundEntry; readonly mayExist: boolean }
 
 export type EventualRequest = Condition & EventualCall
 
@@ -53,6 +56,7 @@ export function writeEventualRequest(writer: ByteWriter, request: EventualCall, 
     writer.text(request.map)
     writer.text(request.entry.key)
     writeItems(writer, request.entry.items)
+    writer.u8(request.mayExist ? 1 : 0)
   }
 }
 
@@ -63,8 +67,10 @@ export function readEventualRequest(reader: ByteReader): EventualRequest {
   if (type === 'write') return { type, ...common, until: reader.u53(), write: readWrite(reader) }
   if (type === 'read') return { type, ...common, map: reader.text(), key: reader.text(), isNewest: reader.u8() === 1 }
   if (type === 'list') return { type, ...common }
-  if (type === 'load')
-    return { type, ...common, map: reader.text(), entry: { key: reader.text(), items: readItems(reader) } }
+  if (type === 'load') {
+    const [map, entry] = [reader.text(), { key: reader.text(), items: readItems(reader) }]
+    return { type, ...common, map, entry, mayExist: reader.u8() === 1 }
+  }
   if (type !== 'scan') throw malformed(`a request for an eventually consistent map has the unknown type ${code}`)
   const range = { map: reader.text(), from: reader.text(), until: reader.text() }
   const flags = reader.u8()

@@ -136,3 +136,8 @@ test('if a replica wins each pre-vote but no election, because a disk hangs, a r
   })
   expect(resultOf('lock', 2109, failure)).toBe('all promises kept')
 })
+
+test('a key of an eventually consistent map is restored once, although the answer of the node that added it is lost', async () => {
+  const { failure } = await simulateWorkload({ workload: 'backup', seed: 677 })
+  expect(resultOf('backup', 677, failure)).toBe('all promises kept')
+})

@@ -39,6 +39,8 @@ const PAGE_BYTES = 256 * 1024
 const SETTLE_MS: Millis = 2000
 
 const BEHIND = 'this node has not received the changes that `after` names'
+const NOT_COMPARED =
+  'all members must answer before eventually consistent maps are restored: start the missing ones, and restore again'
 const LOST = refusal(
   'CONFLICT',
   'no member of the cluster has the changes that `after` names, so they are lost: read without `after`, and go on with the new token',
@@ -145,8 +147,7 @@ export class EventualMaps {
     const request = readEventualRequest(new ByteReader(bytes))
     const now = this.#ports.clock.now()
     if (request.type === 'write' && this.#isLate(request.until)) this.#acknowledge({ source, id }, this.#late())
-    else if (hasSeen(this.#replica, request.after) && !this.#mustSettle(request, now))
-      this.#answer({ source, id }, request)
+    else if (this.#hasAllFor(request) && !this.#mustSettle(request, now)) this.#answer({ source, id }, request)
     else if (this.#waiting.length >= WAITING_LIMIT) {
       const message = `${WAITING_LIMIT} calls wait for changes of other nodes already: wait until some have finished`
       source.reply(id, REPLY.refused, refusal('OVERLOADED', message))
@@ -266,17 +267,24 @@ export class EventualMaps {
       const isComplete = since < completeAt
       const { seen } = this.#replica
       if (this.#mustSettle(request, now)) this.#waiting.push(one)
-      else if (hasSeen(this.#replica, request.after)) this.#answer(one, request)
+      else if (this.#hasAllFor(request)) this.#answer(one, request)
       else if (isComplete && request.after.every((dot) => seen.has(dot))) this.#answer(one, request)
       else if (isComplete) source.reply(id, REPLY.refused, LOST)
-      else if (now >= deadline) source.reply(id, REPLY.refused, this.#behind())
+      else if (now >= deadline) source.reply(id, REPLY.refused, this.#behind(request))
       else this.#waiting.push(one)
     }
   }
 
-  #behind(): Uint8Array {
+  /** Whether this node can answer without further changes of other nodes. */
+  #hasAllFor(request: EventualRequest): boolean {
+    if (request.type !== 'load' || !request.mayExist) return hasSeen(this.#replica, request.after)
+    return this.#replica.entries.get(request.map, request.entry.key) !== undefined
+  }
+
+  #behind({ type }: EventualRequest): Uint8Array {
     const ports = this.#ports
     const away = ports.members().filter((node) => node !== ports.self && !ports.isAlive(node))
+    if (type === 'load') return refusal('TIMEOUT', NOT_COMPARED)
     const remedy =
       away.length === 0
         ? 'try again, or connect to the node that made them'

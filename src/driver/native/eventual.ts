@@ -53,8 +53,9 @@ const READ: Verb<Pick<EventualFound, 'items'> & Pick<Receipt, 'ageMs'>> = {
 
 const SCAN: Verb<Page> = { ...COMMON, isWrite: false, decode: (bytes) => readPage(new ByteReader(bytes)) }
 
-/** Loading a key again changes nothing. So the request is sent again without a session, as if it wrote nothing. */
+/** A load with `mayExist` changes nothing the second time. So it is sent again without a session, like a read. */
 const LOAD: Verb<WrittenAnswer> = { ...COMMON, isWrite: false, decode: (bytes) => readWritten(new ByteReader(bytes)) }
+const LOAD_ONCE: Verb<WrittenAnswer> = { ...LOAD, isWrite: true, isSentOnce: true }
 
 const LIST: Verb<readonly MapSize[]> = {
   ...COMMON,
@@ -169,9 +170,20 @@ export class NativeEventualMaps implements EventualMaps {
     }
   }
 
-  /** Adds a key from a backup, unless the key exists. */
-  async load(map: string, entry: EventualEntry, options: CallOptions): Promise<void> {
-    await this.#submit(LOAD, { map, key: entry.key }, { type: 'load', map, entry }, options)
+  /**
+   * Adds a key from a backup, unless the key exists. Returns whether it did exist. Two nodes must not both add a key,
+   * because that would double its values and counts.
+   *
+   * @param mayExist whether an earlier call may have added the key; then the call needs all members, and takes longer
+   */
+  async load(map: string, entry: EventualEntry, mayExist: boolean, options: CallOptions): Promise<boolean> {
+    try {
+      const request = { type: 'load', map, entry, mayExist } as const
+      return (await this.#submit(mayExist ? LOAD : LOAD_ONCE, { map, key: entry.key }, request, options)).hasFound
+    } catch (error) {
+      if (mayExist || !isTroupeError(error, 'OUTCOME_UNKNOWN')) throw error
+      return this.load(map, entry, true, options)
+    }
   }
 
   list(options: CallOptions): Promise<readonly MapSize[]> {

@@ -44,13 +44,20 @@ export async function* leaderlessBlocks(maps: LeaderlessMaps, options: CallOptio
   if (writer.length > 0) yield take()
 }
 
-/** Writes the entries of a block. Keys that exist stay as they are, so a block can be loaded again. */
+/**
+ * Writes the entries of a block. Keys that exist stay as they are, so a block can be loaded again. Returns `mayExist` for
+ * the next block.
+ *
+ * @param mayExist whether an interrupted restoration may have got this far; false after the first key that was new
+ */
 export async function loadEntries(
   { eventualMaps, registers }: LeaderlessMaps,
   { entries }: BackupEntries,
+  mayExist: boolean,
   options: CallOptions,
-): Promise<void> {
+): Promise<boolean> {
   const reader = new ByteReader(entries)
+  let isKnown = mayExist
   while (reader.remaining > 0) {
     const kind = reader.u8()
     const [map, key] = [reader.text(), reader.text()]
@@ -58,9 +65,11 @@ export async function loadEntries(
       await registers.set(map, key, reader.blob(), { ...options, ifRevision: 0n }).catch((error: unknown) => {
         if (!isTroupeError(error, 'CONFLICT')) throw error
       })
-    } else if (kind === KIND.eventual) await eventualMaps.load(map, { key, items: readItems(reader) }, options)
-    else throw malformed(`an entry has the unknown kind ${kind}`)
+    } else if (kind === KIND.eventual) {
+      isKnown = await eventualMaps.load(map, { key, items: readItems(reader) }, isKnown, options)
+    } else throw malformed(`an entry has the unknown kind ${kind}`)
   }
+  return isKnown
 }
 
 function allEntries(maps: NativeEventualMaps, map: string, options: CallOptions): AsyncIterable<EventualEntry> {

@@ -58,9 +58,10 @@ export class Restoration {
     await this.#checkCluster(header, options)
     const begun = await this.#begin(backup, options)
     if (begun === undefined) return { ...checked, isRepeated: true }
+    let mayExist = true
     for await (const { block, end } of blocksOf(open)) {
       if (block.type === 'entries' && end >= checked.entriesFrom && end > checked.from) {
-        await loadEntries(this.#maps, block, options)
+        mayExist = await loadEntries(this.#maps, block, mayExist, options)
         options.onProgress?.(end)
       }
       const isNeeded = block.type === 'part' && end > checked.from && block.part >= (begun[block.shard] ?? 0)
