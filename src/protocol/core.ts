@@ -74,7 +74,7 @@ export interface Addressed<Message> {
 export interface Liveness {
   /** When something last came from this node; -Infinity when it is not connected, or has restarted since. */
   lastHeard(node: NodeId): Millis
-  /** When the node sent what came last from it, as far as this node can tell. Default: when it arrived. */
+  /** Estimates when the node sent the last frame that has arrived. Default: `lastHeard`. */
   lastSent?(node: NodeId): Millis
   /**
    * Whether the node was heard a moment ago. The host tells the core when that ends, so that an idle core needs no

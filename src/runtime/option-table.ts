@@ -290,7 +290,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     default: "'manual'",
     variable: 'TROUPE_REJOIN',
     meaning:
-      "What happens when a member returns with an empty data directory. With 'manual' it is refused until you run `troupe replace`. With 'automatic' the cluster replaces it, as long as all other members are up. Set it on all nodes.",
+      "With 'manual', the cluster refuses a member that returns with an empty data directory, until you run `troupe replace`. With 'automatic', the cluster replaces that member by itself, as long as all other members are up. Set it on all nodes.",
     cost: "With 'automatic', a node whose disk was only not mounted counts as emptied, and its old directory is never accepted again.",
     read: oneOf('manual', 'automatic'),
   },
@@ -300,7 +300,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     default: "'automatic'",
     variable: 'TROUPE_ACTIVATION',
     meaning:
-      "When an upgraded cluster begins to use the new version's formats, which ends the way back. With 'automatic' it does once all members run that version. With 'manual' it waits for `troupe activate`. Set it on all nodes.",
+      "With 'automatic', an upgraded cluster uses the new version's formats once all members run that version. With 'manual', it waits for `troupe activate`. You cannot roll back after that. Set it on all nodes.",
     cost: "With 'manual', the new version's features and changes of members wait for the command, too.",
     read: oneOf('automatic', 'manual'),
   },

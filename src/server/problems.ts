@@ -50,7 +50,7 @@ function nodeProblems({ members }: ClusterStatus): readonly Found[] {
 /** Only Troupe's own engine has a level. The status of another engine lists servers, which need not vote. */
 function sizeProblems({ members, level }: ClusterStatus): readonly Found[] {
   if (level === undefined || members.length !== 2) return []
-  const message = 'The cluster has two members, and stops when one of them fails. Add a third node.'
+  const message = 'The cluster has two members, and may stop when one of them fails. Add a third node.'
   return [{ code: 'TWO_MEMBERS', severity: 'warning', message }]
 }
 

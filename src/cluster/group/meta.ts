@@ -132,7 +132,7 @@ export interface RecoveredFacts {
   readonly acceptors: Acceptors | undefined
 }
 
-/** Who has recovered the cluster after the loss of a majority, when, and from which entries. */
+/** The audit record that `troupe recover` writes after the loss of a majority. */
 export interface RecoveryRecord {
   /** The time, in milliseconds since 1970. */
   readonly at: number

@@ -31,7 +31,7 @@ export interface HealthPorts extends TimePorts {
 /** The time that a planned change of leader may take before the leader counts as lost. */
 const HANDOVER_MS: Millis = 250
 
-/** How long a cluster may have two members on its way to three before that is reported. */
+/** A node waits this long before it warns of two members, because a third may be joining. */
 const GROWTH_MS: Millis = 10_000
 
 export class Health {

@@ -21,9 +21,9 @@ const SILENCE_MS: Millis = 3 * NODE_HEARTBEAT_MS
 const ANSWER_MS: Millis = 2000
 /** After how long without a sign of a peer this node no longer waits for the peer's answers. */
 const PATIENCE_MS: Millis = 1000
-/** At every how many heartbeats a node that uses leases asks its peers for their time. */
+/** A node that uses leases asks its peers for their time once in this many heartbeats. */
 const BEATS_PER_READING = 2
-/** At every how many heartbeats another node asks, to know the delay of their frames. */
+/** A node without leases asks less often, because it measures only the round trip. */
 const BEATS_PER_ROUND_TRIP = 5
 
 interface Peer {
@@ -59,7 +59,7 @@ export class NodeLiveness implements Liveness {
   readonly #peers = new Map<NodeId, Peer>()
   /** Undefined unless this node uses leases for reads. */
   readonly #rates: ClockRates | undefined
-  /** At every how many heartbeats this node asks its peers for their time; undefined for never. */
+  /** This node asks its peers for their time once in this many heartbeats. Undefined means never. */
   readonly #beatsPerQuestion: number | undefined
   #ticks = 0
   #timer: Timer | undefined

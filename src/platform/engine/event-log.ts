@@ -217,7 +217,7 @@ function healthOf(event: HealthEvent): string {
     case 'leader-back':
       return 'every shard has a leader again'
     case 'two-members':
-      return 'the cluster has two members, and stops when one of them fails. Add a third node'
+      return 'the cluster has two members, and may stop when one of them fails. Add a third node'
   }
 }
 
