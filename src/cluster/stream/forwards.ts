@@ -102,11 +102,7 @@ export class Forwards {
 
   /** Gives up the requests that wait for a node which may never answer, although its connection is open. */
   abandon(node: NodeId): void {
-    for (const [number, forward] of this.#pending) {
-      if (forward.node !== node) continue
-      if (isStream(forward.operation)) this.#tell(number, OPERATION.end)
-      this.#giveUp(number, forward)
-    }
+    for (const [number, forward] of this.#pending) if (forward.node === node) this.#cancel(number, forward)
   }
 
   /**
@@ -117,8 +113,14 @@ export class Forwards {
     for (const [number, forward] of this.#pending) {
       if (!isForLeader(forward)) continue
       const leader = leaderOf(forward.shard)
-      if (leader !== undefined && leader !== forward.leader && leader !== forward.node) this.#giveUp(number, forward)
+      if (leader !== undefined && leader !== forward.leader && leader !== forward.node) this.#cancel(number, forward)
     }
+  }
+
+  /** Gives up a request, and ends its stream at the other node, which would otherwise lease messages to nobody. */
+  #cancel(number: number, forward: Forward): void {
+    if (isStream(forward.operation)) this.#tell(number, OPERATION.end)
+    this.#giveUp(number, forward)
   }
 
   /** Tells the source that the outcome is unknown, so that it sends the request again. */

@@ -59,3 +59,12 @@ test('a forwarded write is given up when its shard gets another leader, and a lo
   forwards.follow(() => 'n3' as NodeId)
   expect(replies).toEqual([1])
 })
+
+test('a forwarded consumer that is given up ends at the other node, which may lead its shard later', () => {
+  const { forwards, sent, replies, ask } = world()
+  ask(1, OPERATION.consume)
+  forwards.follow(() => 'n3' as NodeId)
+  forwards.flush()
+  expect(replies).toEqual([1])
+  expect(sent).toEqual([`${OPERATION.consume}`, `${OPERATION.end},1,0,0,0`])
+})
