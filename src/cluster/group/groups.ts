@@ -112,8 +112,8 @@ export class Groups {
   #isFounder = false
   #members: MemberList = listOf([])
   /** The groups whose replicas this node has deleted, so that its log says nothing about their first members. */
-  #left: ReadonlySet<GroupId> = new Set()
-  #caughtUp: ReadonlySet<GroupId> = new Set()
+  #left = new Set<GroupId>()
+  #caughtUp = new Set<GroupId>()
   /** The empty logs of the groups whose replicas were deleted since this node started. */
   readonly #emptied = new Map<GroupId, RecoveredGroup>()
   #shardMap: ShardMap | undefined
@@ -280,17 +280,18 @@ export class Groups {
     if (members.version > this.#members.version) this.#follow(members)
   }
 
-  /** Deletes the replica of a group that other nodes have taken over, unless this node is to have it again. */
-  drop(id: GroupId): void {
-    const group = this.#all.get(id)
-    if (group === undefined || this.#placed.get(id)?.replicas.includes(this.#settings.node)) return
-    const { left, caughtUp } = this.leaving(id)
-    this.#left = new Set(left)
-    this.#caughtUp = new Set(caughtUp)
-    this.#empty(group)
+  /**
+   * Stops a replica that other nodes have taken over. Returns the facts that must be in the file `charter` before
+   * `renew` deletes it. From now on the replica must confirm nothing, because after a restart it would not vote.
+   */
+  retire(group: Group): Pick<Foundation, 'left' | 'caughtUp'> {
+    group.stop()
+    this.#left.add(group.id)
+    this.#caughtUp.delete(group.id)
+    return { left: [...this.#left], caughtUp: [...this.#caughtUp] }
   }
 
-  /** Replaces a damaged replica by a new one, which gets everything from the leader of the group. */
+  /** Deletes a replica. If this node is to have one, a new replica gets everything from the leader of the group. */
   renew(group: Group): void {
     const placed = this.#placed.get(group.id)
     if (placed === undefined || this.#all.get(group.id) !== group) return
@@ -331,13 +332,8 @@ export class Groups {
 
   /** Notes that a replica which was new to its group has caught up. Returns the facts for the charter. */
   arrived(id: GroupId): Pick<Foundation, 'caughtUp'> {
-    this.#caughtUp = new Set([...this.#caughtUp, id])
+    this.#caughtUp.add(id)
     return { caughtUp: [...this.#caughtUp] }
-  }
-
-  /** Returns the facts that must be in the file `charter` before `drop` deletes a replica. */
-  leaving(id: GroupId): Pick<Foundation, 'left' | 'caughtUp'> {
-    return { left: [...new Set([...this.#left, id])], caughtUp: [...this.#caughtUp].filter((other) => other !== id) }
   }
 
   /** Follows what the meta group has committed. Its leader proposes the first shard map. */
@@ -401,7 +397,7 @@ export class Groups {
 
   /**
    * Starts this node's replica of a group, if the node has one. This includes a replica that the shard map does not
-   * name any more: the group may still need its vote. `drop` deletes this replica once others have taken over.
+   * name any more: the group may still need its vote. It retires once others have taken over.
    */
   #add(placed: Placed): void {
     const { group: id, replicas } = placed

@@ -25,7 +25,7 @@ export interface GroupChangesPorts {
   /** Sends a request to the leader of the meta group. */
   tell(leader: NodeId, request: MemberRequest): void
   /** Deletes this node's replica of a group that other nodes have taken over. */
-  drop(group: GroupId): void
+  drop(group: Group): void
 }
 
 /** The most nodes that vote in the meta group. All others follow its log without a vote. */
@@ -70,7 +70,7 @@ export class GroupChanges {
       const group = groups.get(id)
       if (group?.isLeader === true) isChanging = this.#lead(group, shardMap, receivers) || isChanging
       else if (group === undefined || this.#isPlacedHere(id)) this.#pending.delete(id)
-      else if (this.#isTakenOver(id, shardMap)) this.#ports.drop(id)
+      else if (this.#isTakenOver(id, shardMap)) this.#ports.drop(group)
     }
     return isChanging
   }

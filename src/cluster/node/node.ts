@@ -306,7 +306,7 @@ export class ClusterNode {
       tell: (leader, request) => this.#router.tellMembers(leader, request),
       drop: (group) => {
         // Note on disk first that the replica is gone: a new one in its place must not vote before it has caught up.
-        this.#introductions.remember(this.#groups.leaving(group), () => this.#groups.drop(group))
+        this.#introductions.remember(this.#groups.retire(group), () => this.#groups.renew(group))
       },
     })
   }

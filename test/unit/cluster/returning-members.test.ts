@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { ByteReader, ByteWriter } from '../../../src/base/bytes.ts'
 import type { NodeId } from '../../../src/base/identity.ts'
 import type { MemberRequest } from '../../../src/cluster/member/request.ts'
-import { type CharterStore, decodeCharter } from '../../../src/cluster/node/charter.ts'
+import { type Charter, type CharterStore, decodeCharter } from '../../../src/cluster/node/charter.ts'
 import { MemorySnapshots } from '../../../src/host/snapshot/memory-snapshots.ts'
 import { readIntroduction, writeIntroduction } from '../../../src/wire/introduction.ts'
 import { FRAME } from '../../../src/wire/request.ts'
@@ -17,13 +17,14 @@ function ask(cluster: TestCluster, request: MemberRequest): void {
   leader?.changeMembers(request)
 }
 
-/** Delays the charters of the nodes from `hold` on, until `release`. */
-function slowDisks(isSlow: (node: string, charter: ReturnType<typeof decodeCharter>) => boolean) {
+/** Delays some charters until `release`. `written` gets the last charter of each node. */
+function slowDisks(isSlow: (node: string, charter: Charter) => boolean, written = new Map<string, Charter>()) {
   const held: (() => void)[] = []
   let isOver = false
   const charter = (node: string): CharterStore => ({
     read: () => undefined,
     replace: (bytes, done) => {
+      written.set(node, decodeCharter(bytes))
       if (!isOver && isSlow(node, decodeCharter(bytes))) held.push(() => done(undefined))
       else done(undefined)
     },
@@ -89,8 +90,9 @@ test('a node that was replaced while it ran does not join again', async () => {
   expect(membersOf(cluster, 0)).toEqual(['n1', 'n2', 'n3'])
 })
 
-test('if the cluster gives a replica back to a node that still has to delete it, the node keeps the replica', async () => {
-  const { charter, held, release } = slowDisks((node, { left }) => node !== 'n4' && left.length > 0)
+test('a node that gets a replica back before it has deleted it would still vote after a restart', async () => {
+  const written = new Map<string, Charter>()
+  const { charter, held, release } = slowDisks((node, { left }) => node !== 'n4' && left.length > 0, written)
   const cluster = new TestCluster(['n1', 'n2', 'n3'], 4, { snapshots, charter })
   await cluster.run(3000)
   cluster.join('n4', 'n1')
@@ -100,7 +102,11 @@ test('if the cluster gives a replica back to a node that still has to delete it,
   await cluster.run(15_000)
   release()
   await cluster.run(5000)
-  for (const { groups } of cluster.nodes.slice(0, 3)) expect(groups.size).toBe(5)
+  for (const { groups, settings } of cluster.nodes.slice(0, 3)) {
+    expect(groups.size).toBe(5)
+    const { left = [], caughtUp = [] } = written.get(settings.node) ?? {}
+    expect(left.filter((group) => !caughtUp.includes(group))).toEqual([])
+  }
 })
 
 test('an application can remove the node to which it is connected', async () => {
