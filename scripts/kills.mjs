@@ -25,6 +25,8 @@
  *       opens each page of the console on each node while there are so many queues
  *   npm run kills -- --registers --minutes 10 --history FILE
  *       suspends, isolates and kills nodes whose entities are registers, and writes all calls to a file of JSON Lines
+ *   npm run kills -- --paxos 10000 --history FILE
+ *       makes so many calls on Paxos registers before a node is suspended, while it is, and after it is killed
  *   npm run kills -- --members --minutes 10
  *       upgrades, replaces, adds, removes and restarts nodes under 500 writes a second. The nodes begin with version
  *       0.1.0, or with the commit in --from
@@ -59,6 +61,7 @@ const values = readOptions(import.meta.url, {
   steps: { type: 'string' },
   console: { type: 'string' },
   registers: { type: 'boolean', default: false },
+  paxos: { type: 'string' },
   members: { type: 'boolean', default: false },
   from: { type: 'string', default: RELEASED },
   'catch-up': { type: 'string' },
@@ -78,6 +81,7 @@ demand('console', /^[1-9]\d{0,4}$/)
 demand('races', /^[1-9]\d{0,4}$/)
 demand('steps', /^[1-9]\d{0,4}$/)
 demand('catch-up', /^[1-9]\d{0,4}$/)
+demand('paxos', /^[1-9]\d{0,5}$/)
 demand('scan', /^[1-9]\d{0,7}$/)
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
@@ -103,6 +107,7 @@ function campaign() {
   if (values.steps !== undefined) return ['simulation/atomic', '', { KILLED_STEPS: values.steps }]
   if (values.console !== undefined) return ['browser/speed', '', { CONSOLE_QUEUES: values.console }]
   if (values.registers) return ['process/entity-faults', '', { REGISTER_MINUTES: values.minutes, ...historyFile() }]
+  if (values.paxos !== undefined) return ['process/failover', 'Paxos', { PAXOS_CALLS: values.paxos, ...historyFile() }]
   if (values.members)
     return ['process/members', '', { MEMBER_MINUTES: values.minutes, UPGRADE_FROM: built(values.from) }]
   if (values['catch-up'] !== undefined) return ['process/catch-up', '', { CATCH_UP_MEGABYTES: values['catch-up'] }]
@@ -118,7 +123,7 @@ function historyFile() {
 }
 
 /**
- * @param {'kills' | 'mishaps' | 'minutes' | 'messages' | 'seconds' | 'crowd' | 'entities' | 'timers' | 'races' | 'steps' | 'console' | 'catch-up' | 'scan'} option
+ * @param {'kills' | 'mishaps' | 'minutes' | 'messages' | 'seconds' | 'crowd' | 'entities' | 'timers' | 'races' | 'steps' | 'console' | 'catch-up' | 'scan' | 'paxos'} option
  * @param {RegExp} pattern
  */
 function demand(option, pattern) {

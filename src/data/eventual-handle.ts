@@ -92,7 +92,7 @@ abstract class Handle<Value, Input> {
     checkCall('map.get', options, READ)
     checkReceipt(options)
     const isNewest = this.definition.merge === 'last-writer-wins'
-    const { items, receipt } = await this.#maps.read(this.name, key, { ...callWith(options), isNewest })
+    const { items, seen, receipt } = await this.#maps.read(this.name, key, { ...callWith(options), isNewest })
     if (items.length === 0 && options.receipt !== true) return undefined
     const { name } = this
     return {
@@ -100,7 +100,7 @@ abstract class Handle<Value, Input> {
       receipt,
       // Make the two texts only when they are read, because most callers need neither.
       get token() {
-        return tokenOf(options.after, changesOf(items))
+        return tokenOf(options.after, [...seen, ...changesOf(items)])
       },
       get context() {
         return contextOf(name, key, items)

@@ -79,7 +79,9 @@ export interface HandleParts extends WaitingParts {
    * use maps until then.
    */
   readonly closed: AbortSignal
-  readonly updates: Pick<UpdateQueues, 'enter'>
+  readonly updates: Pick<UpdateQueues, 'enter' | 'guesses'>
+  /** Whether an update begins with the value that this program wrote last, instead of reading the key. */
+  readonly isGuessing?: boolean
 }
 
 export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
@@ -174,20 +176,32 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     if (given.fence !== undefined) refuseFence(this.name)
     const { fence, ...options } = given
     const end = endOfCall(this.#parts, options)
+    const guesses = this.#parts.isGuessing === true ? this.#parts.updates.guesses : undefined
+    const line = `${this.name}\0${key}`
     let conflict: unknown
     let slot = await this.#slot(key, end)
     try {
       for (;;) {
-        const found = slot.take()
+        const [handed, guess] = [slot.take(), guesses?.take(line)]
+        const found = handed ?? guess
         const left = this.#remaining(options, end, conflict)
-        const current = await (found === undefined ? this.get(key, left) : this.#versioned(key, found, end))
-        const { value, bytes } = await this.#changedValue(key, change(current?.value), { ...end, slot })
-        const condition = { ...plainFence(fence), ifRevision: current?.revision ?? 0n }
+        const attempt = async (): Promise<Changed<Value> & { readonly ifRevision: bigint }> => {
+          const current = await (found === undefined ? this.get(key, left) : this.#versioned(key, found, end))
+          const changed = await this.#changedValue(key, change(current?.value), { ...end, slot })
+          return { ...changed, ifRevision: current?.revision ?? 0n }
+        }
+        // An error that comes from a guess does not count, because the key may have another value.
+        const next = await (found === handed ? attempt() : attempt().catch(() => undefined))
+        if (next === undefined) continue
+        const { value, bytes, ifRevision } = next
+        const condition = { ...plainFence(fence), ifRevision }
         const begun = slot.begin()
         try {
           const call = { ...this.#remaining(options, end, conflict), ...condition }
           const written = await this.#maps.set(this.name, key, bytes, call)
-          slot.leave({ stored: { value: bytes, ...written }, begun })
+          const stored = { value: bytes, ...written }
+          if (conflict === undefined) guesses?.remember(line, stored)
+          slot.leave({ stored, begun })
           return { value, ...written }
         } catch (error) {
           // A conflict means that another client's update has succeeded, so repeating at once makes progress overall.

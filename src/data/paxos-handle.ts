@@ -86,7 +86,7 @@ function partsFor(parts: HandleParts): HandleParts {
   const driver: CompleteDriver = Object.create(parts.driver, { maps: { value: maps } })
   // Updates of this map do not wait for those of an ordinary map with the same name, which has other data.
   const enter: UpdateQueues['enter'] = (line, wait) => parts.updates.enter(`\0${line}`, wait)
-  return { ...parts, driver, updates: { enter } }
+  return { ...parts, driver, updates: { enter, guesses: parts.updates.guesses }, isGuessing: true }
 }
 
 function mapsOf(registers: Registers): Pick<Maps, 'get' | 'set' | 'delete' | 'scan'> {

@@ -26,7 +26,30 @@ export interface UpdateSlot {
   leave(handed?: WrittenValue): void
 }
 
+/** How many keys' last values are remembered. */
+const GUESSES_LIMIT = 256
+
+/** The values that updates wrote last. Another program may have changed them since. */
+export class Guesses {
+  readonly #values = new Map<string, StoredValue>()
+
+  /** Returns the value of a key, and forgets it. */
+  take(key: string): StoredValue | undefined {
+    const value = this.#values.get(key)
+    this.#values.delete(key)
+    return value
+  }
+
+  remember(key: string, value: StoredValue): void {
+    this.#values.set(key, value)
+    const [oldest] = this.#values.keys()
+    if (oldest !== undefined && this.#values.size > GUESSES_LIMIT) this.#values.delete(oldest)
+  }
+}
+
 export class UpdateQueues {
+  /** For Paxos registers, whose reads cost as much as their writes. */
+  readonly guesses: Guesses = new Guesses()
   readonly #last = new Map<string, Promise<WrittenValue | undefined>>()
   #count = 0
 

@@ -99,8 +99,21 @@ describe.skipIf(browserPath === undefined)('the console', () => {
   test('the console shows all values of a key that are in conflict, and keeps the one that the user chooses', async () => {
     const notes = client.map(defineMap<string>('notes', { consistency: 'eventual', merge: 'keep-both' }))
     for (const value of [SCRIPT, 'milk', 'tea']) await notes.set('todo', value)
+    for (const [key, value] of [
+      ['agreed', 'one'],
+      ['wish', 'one'],
+      ['wish', 'two'],
+    ] as const)
+      await notes.set(key, value)
     await go(page, 'map?map=notes&kind=eventual')
     await page.getByRole('button', { name: 'Conflicts' }).click()
+    await expect.poll(() => page.getByRole('table').getByRole('link').allTextContents()).toEqual(['todo', 'wish'])
+    const metrics = async (): Promise<string> => {
+      const headers = { authorization: `Bearer ${site.token}` }
+      return (await fetch(`${site.urlOf('n2')}metrics`, { headers })).text()
+    }
+    await expect.poll(metrics).toMatch(/^troupe_map_conflicts(\{.*\})? 2$/m)
+    await notes.delete('wish')
     await page.getByRole('link', { name: 'todo' }).click()
     await seen(page, "document.title = 'stolen'")
     await page.getByRole('article').filter({ hasText: 'milk' }).getByRole('button', { name: 'Keep this value' }).click()
@@ -200,6 +213,9 @@ describe.skipIf(browserPath === undefined)('the console', () => {
     await seen(page, 'n3 is down. Every shard has a leader.')
     const region = page.getByRole('status').getByText('n3 is down. Every shard has a leader.')
     await region.waitFor({ state: 'attached', timeout: PATIENCE_MS })
+    await seen(page, 'Accepted by n1, n2')
+    const accepted = page.getByRole('table', { name: 'What these nodes accept' }).locator('tbody tr > *')
+    await expect.poll(() => accepted.allTextContents()).toEqual(['yes', 'yes', 'yes', 'yes'])
   })
 
   test('when the server refuses its token, the console stops all requests and asks for another token', async () => {

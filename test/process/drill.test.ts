@@ -53,11 +53,14 @@ test('`troupe drill` cuts a node off for a while, and reports which calls each s
   expect(convergedMs).toBeGreaterThan(0)
 })
 
-test('if the `troupe drill` command is killed while it cuts off a node, the nodes end the cut by themselves', async () => {
+test('if the `troupe drill` command is killed while it cuts off a node, `troupe status` shows both sides, and the nodes end the cut by themselves', async () => {
   const drill = new OsProcess(process.execPath, [main, 'drill', 'split', 'n3', '--seconds', '20', '--connect', connect])
   await drill.says('cannot reach')
   await until(async () => (await nodesUp()) < 3)
   await drill.end('SIGKILL')
+  const status = async (): Promise<string> => (await troupe(['status', '--connect', connect])).stdout
+  await expect.poll(status).toMatch(/^n1 n2 +yes +yes +yes +yes$/m)
+  await expect.poll(status).toMatch(/^n3 +no +yes, .* old +yes +no$/m)
   await until(async () => (await nodesUp()) === 3)
   expect(drill.isRunning).toBe(false)
 })

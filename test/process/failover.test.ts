@@ -2,17 +2,23 @@ import { writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { required } from '../../src/base/assert.ts'
 import { isTroupeError } from '../../src/base/error.ts'
 import { quantile } from '../../src/cli/measure.ts'
 import { defineMap } from '../../src/data/map.ts'
 import type { ClusterStatus } from '../../src/driver/contract.ts'
 import type { Troupe } from '../../src/runtime/troupe.ts'
 import { HashSharding } from '../../src/sharding/hash.ts'
+import { checkLinearizable } from '../../src/simulation/check/linearizability.ts'
 import { ProcessCluster } from './cluster.ts'
-import { Load, type LoadResult } from './load.ts'
+import { Load, type LoadResult, performOn } from './load.ts'
+import { until } from './os-process.ts'
+import { RegisterLoad } from './register-load.ts'
 
 /** How many leaders the test kills; `npm run kills -- --kills N` sets it. */
 const KILLS = Number(process.env.KILLS ?? 2)
+/** How many calls on Paxos registers each phase of their test has; `npm run kills -- --paxos N` sets it. */
+const PAXOS_CALLS = Number(process.env.PAXOS_CALLS ?? 100)
 const probes = defineMap<number>('probes')
 
 let cluster: ProcessCluster
@@ -116,6 +122,41 @@ describe('three nodes under load', () => {
     // them.
     expect(p50).toBeLessThan(500)
     expect(p99).toBeLessThan(1_500)
+  })
+
+  test('while one node is suspended and then killed, Paxos registers answer through the others, and are linearizable', async () => {
+    const registers = defineMap<string>('registers', { consensus: 'paxos' })
+    const clients = await Promise.all(['n1', 'n2'].map((name) => cluster.client([cluster.addressOf(name)])))
+    const performs = clients.map((client) => performOn(client.map(registers)))
+    await clients[0]?.map(registers).get('first', { timeout: 60_000 })
+    let calls = 0
+    const load = new RegisterLoad((key, call) => required(performs[calls++ % 2], 'a client')(key, call), {
+      callsPerSecond: 500,
+    })
+    /** Returns the p99 of the next calls, in milliseconds. */
+    const measure = async (): Promise<number> => {
+      const { operations } = load.history
+      const first = operations.length
+      await until(() => operations.length >= first + PAXOS_CALLS, 600_000)
+      const times = operations
+        .slice(first)
+        .flatMap(({ invokedAt, returnedAt }) => (Number.isFinite(returnedAt) ? (returnedAt - invokedAt) / 1e6 : []))
+      return quantile(Float64Array.from(times).sort(), 0.99)
+    }
+    await measure()
+    const usual = await measure()
+    cluster.process('n3').kill('SIGSTOP')
+    const suspended = await measure()
+    await cluster.process('n3').end('SIGKILL')
+    const killed = await measure()
+    await load.finish()
+    expect(checkLinearizable(load.history.operations)).toMatchObject({ verdict: 'linearizable' })
+    if (process.env.PAXOS_CALLS === undefined) return
+    if (process.env.REGISTER_HISTORY !== undefined)
+      writeFileSync(process.env.REGISTER_HISTORY, load.history.toJsonLines())
+    console.log(JSON.stringify({ p99Ms: { usual, suspended, killed }, calls, failed: load.failed.length }))
+    expect(load.failed).toEqual([])
+    expect(Math.max(suspended, killed)).toBeLessThan(2 * usual)
   })
 
   test('every acknowledged write can be read back after kill -9 of the leader in the middle of ten thousand writes', async () => {

@@ -5,6 +5,7 @@ import { isTroupeError } from '../../src/base/error.ts'
 import { quantile } from '../../src/cli/measure.ts'
 import type { TroupeMap } from '../../src/data/map.ts'
 import { defineMap } from '../../src/data/map.ts'
+import type { PaxosMap } from '../../src/data/paxos-map.ts'
 import type { Troupe } from '../../src/runtime/troupe.ts'
 import type { History, RegisterReply } from '../../src/simulation/check/history.ts'
 import type { Verdict } from '../../src/simulation/check/linearizability.ts'
@@ -134,7 +135,7 @@ export class Load {
   }
 }
 
-function performOn(map: TroupeMap<string>): Perform {
+export function performOn(map: TroupeMap<string> | PaxosMap<string>): Perform {
   return async (key, call): Promise<RegisterReply> => {
     if (call.type === 'get') {
       const found = await map.get(key)

@@ -91,6 +91,46 @@ describe('an eventually consistent map on three nodes', () => {
     expect((await scene.settled(waiting))?.value).toBe('away')
   })
 
+  test('the token of a read includes removals, so that another node does not return what was removed', async () => {
+    scene = await Scene.begin()
+    const rooms = defineMap('rooms', { consistency: 'eventual', merge: crdt.set<string>() })
+    const [one, three] = [at('n1'), at('n3')]
+    await scene.settled(one.map(rooms).change('lobby', (names) => names.add('ann', 'bob')))
+    await scene.settled(one.map(online).set('bob', 'here'))
+    await scene.pass(100)
+    scene.split(['n3'])
+    await scene.settled(one.map(rooms).change('lobby', (names) => names.delete('bob')))
+    await scene.settled(one.map(online).delete('bob'))
+    const room = await scene.settled(one.map(rooms).get('lobby'))
+    const bob = await scene.settled(one.map(online).get('bob', { receipt: true }))
+    const reads = Promise.all([
+      three.map(rooms).get('lobby', { after: room?.token, timeout: 60_000 }),
+      three.map(online).get('bob', { after: bob.token, timeout: 60_000 }),
+    ])
+    await scene.pass(3000)
+    scene.split(['n3'], false)
+    expect((await scene.settled(reads)).map((found) => found?.value)).toEqual([new Set(['ann']), undefined])
+  })
+
+  test('a merge function gives the same bytes on five nodes, and if it differs between nodes, the conflict stays visible', async () => {
+    scene = await Scene.begin({ nodes: 5 })
+    const nodes = ['n1', 'n2', 'n3', 'n4', 'n5']
+    const joined = (node: string, glue: string) =>
+      at(node).map(defineMap<string>('joined', { consistency: 'eventual', merge: (values) => values.join(glue) }))
+    for (const node of nodes) scene.split([node])
+    for (const node of nodes) await scene.settled(joined(node, ' ').set('key', node))
+    // The nodes meet one after the other, so each gets the values in another order.
+    for (const node of ['n4', 'n1', 'n5', 'n2']) {
+      scene.split([node], false)
+      await scene.pass(1500)
+    }
+    await scene.pass(5000)
+    for (const node of nodes) expect((await scene.settled(joined(node, ' ').get('key')))?.value).toBe(nodes.join(' '))
+    const odd = joined('n5', '+')
+    expect((await scene.settled(odd.get('key')))?.value).toBe(nodes.join('+'))
+    expect((await scene.settled(all(odd.conflicts()))).map(({ values }) => values.length)).toEqual([5])
+  })
+
   test('while five nodes are divided in two parts, both accept writes to eventually consistent maps, and five seconds after the network is back all nodes have the same values', async () => {
     scene = await Scene.begin({ nodes: 5 })
     const [some, others] = [

@@ -5,6 +5,11 @@ import { simulate } from '../../src/simulation.ts'
 import { Scene } from './scene.ts'
 
 const flags = defineMap<number>('flags', { consensus: 'paxos' })
+/** How many registers a test makes and deletes. A campaign sets a million. */
+const ERASED = Number(process.env.ERASED_REGISTERS ?? 600)
+const AT_ONCE = 500
+/** The size from which on a node shortens its log. */
+const LOG_BYTES = ERASED > 10_000 ? 2 ** 22 : 2 ** 15
 
 /** Calls a register again and again for a second, and returns the longest duration of a call. */
 async function slowest(scene: Scene, map: PaxosMap<number>, key: string): Promise<number> {
@@ -35,21 +40,105 @@ describe('Paxos registers in a cluster', () => {
     },
   )
 
-  test('with a round trip of 50 ms between nodes, a repeated write of a Paxos register takes less than 60 ms', async () => {
+  test('with a round trip of 50 ms between nodes, a repeated write or update of a Paxos register takes less than 60 ms', async () => {
     const scene = await Scene.begin({ delayMs: 25 })
     for (const node of nodes) {
       const { troupe, computer } = scene.application([node])
       // The application runs beside its node.
       computer.lagMs = -24.9
       const map = troupe.map(flags)
-      const times: number[] = []
-      for (let count = 0; count < 30; count++) {
-        const begun = scene.now
-        await scene.settled(map.set(`of-${node}`, count))
-        times.push(scene.now - begun)
+      const key = `of-${node}`
+      for (const call of [() => map.set(key, 0), () => map.update(key, (count = 0) => count + 1)]) {
+        const times: number[] = []
+        for (let count = 0; count < 20; count++) {
+          const begun = scene.now
+          await scene.settled(call())
+          times.push(scene.now - begun)
+        }
+        expect(times.toSorted((a, b) => a - b)[10]).toBeLessThan(60)
       }
-      expect(times.toSorted((a, b) => a - b)[15]).toBeLessThan(60)
+      expect((await scene.settled(map.get(key)))?.value).toBe(20)
     }
+    scene.close()
+  })
+
+  test('an update of a Paxos register returns no result and no error that comes from an outdated value', async () => {
+    const scene = await Scene.begin()
+    const [own, other] = [scene.application().troupe.map(flags), scene.application().troupe.map(flags)]
+    const takeOne = (left = 1): number => {
+      if (left === 0) throw new Error('sold out')
+      return left - 1
+    }
+    await scene.settled(own.update('seats', takeOne))
+    await scene.settled(other.set('seats', 5))
+    expect((await scene.settled(own.update('seats', takeOne))).value).toBe(4)
+    await scene.settled(other.set('seats', 0))
+    await expect(scene.settled(own.update('seats', takeOne))).rejects.toThrow('sold out')
+    scene.close()
+  })
+
+  test('while a cluster grows from three nodes to five and shrinks to three, no update of a Paxos register is lost', async () => {
+    const scene = await Scene.begin()
+    const { troupe } = scene.application(['n1' as NodeId])
+    const map = troupe.map(flags)
+    await scene.settled(Promise.all(Array.from({ length: 100 }, (_, at) => map.set(`idle-${at}`, at))))
+    let updates = 0
+    const updateUntilOn = async (wanted: readonly NodeId[]): Promise<void> => {
+      const isOn = (): boolean => {
+        const { present = [], next = [] } = scene.leaderless('n1').registers.acceptors ?? {}
+        return (
+          next.length === 0 && present.length === wanted.length && present.every((one) => wanted.includes(one.node))
+        )
+      }
+      for (const end = scene.now + 60_000; !isOn() && scene.now < end; await scene.pass(20))
+        expect((await scene.settled(map.update('busy', (count = 0) => count + 1))).value).toBe(++updates)
+      expect(isOn()).toBe(true)
+    }
+    const added = [scene.cluster.roster.add(), scene.cluster.roster.add()]
+    await updateUntilOn([...nodes, ...added])
+    const left = troupe.removeNode('n2', { timeout: 60_000 }).then(() => troupe.removeNode('n3', { timeout: 60_000 }))
+    await updateUntilOn(['n1' as NodeId, ...added])
+    await scene.settled(left)
+    // Only the two new nodes are left to answer.
+    for (const node of nodes) scene.cluster.crash(node)
+    const last = scene.application(added).troupe.map(flags)
+    expect((await scene.settled(last.get('busy')))?.value).toBe(updates)
+    for (let at = 0; at < 100; at++) expect((await scene.settled(last.get(`idle-${at}`)))?.value).toBe(at)
+    scene.close()
+  })
+
+  test(`after ${ERASED} Paxos registers were made and deleted, half of them while a node was down, the nodes store none of them`, async () => {
+    const scene = await Scene.begin({ logBytes: LOG_BYTES })
+    const map = scene.application(['n1' as NodeId]).troupe.map(flags)
+    const churn = async (from: number, until: number): Promise<void> => {
+      for (let first = from; first < until; first += AT_ONCE) {
+        const keys = Array.from({ length: Math.min(AT_ONCE, until - first) }, (_, at) => `key-${first + at}`)
+        await scene.settled(Promise.all(keys.map((key) => map.set(key, 1).then(() => map.delete(key)))))
+      }
+    }
+    await churn(0, ERASED / 2)
+    await scene.settled(map.set('old', 1))
+    await scene.pass(100)
+    scene.cluster.crash('n3' as NodeId)
+    await scene.settled(map.delete('old'))
+    await churn(ERASED / 2, ERASED)
+    const storing = (): NodeId[] => nodes.filter((node) => scene.leaderless(node).registers.hasRegisters)
+    expect(scene.leaderless('n1').registers.hasRegisters).toBe(true)
+    scene.cluster.restart('n3' as NodeId)
+    await scene.pass(1000)
+    await scene.until(scene.now + 3_600_000, () => storing().length === 0)
+    await scene.pass(10_000)
+    expect(storing()).toEqual([])
+    for (const node of nodes) expect(scene.cluster.roster.site(node).storage.bytes).toBeLessThan(8 * LOG_BYTES)
+    scene.cluster.crash('n1' as NodeId)
+    expect(
+      await scene.settled(
+        scene
+          .application(['n3' as NodeId])
+          .troupe.map(flags)
+          .get('old'),
+      ),
+    ).toBeUndefined()
     scene.close()
   })
 

@@ -1,8 +1,10 @@
 /** Runs a simulated cluster with applications for a test, which controls time and faults. */
 
+import { required } from '../../src/base/assert.ts'
 import type { NodeId } from '../../src/base/identity.ts'
 import { SeededRandom } from '../../src/base/random.ts'
 import type { Millis } from '../../src/base/time.ts'
+import type { Leaderless } from '../../src/cluster/node/leaderless.ts'
 import type { MapDefinition } from '../../src/data/map.ts'
 import { DEFAULT_LIMITS } from '../../src/protocol/raft/config.ts'
 import { createTroupe } from '../../src/runtime/open-troupe.ts'
@@ -95,6 +97,11 @@ export class Scene {
         else cluster.heal(from, to)
       }
     }
+  }
+
+  /** The eventually consistent maps and the Paxos registers of a running node. */
+  leaderless(node: string): Leaderless {
+    return required(this.cluster.roster.site(node as NodeId).running, 'a running node').node.leaderless
   }
 
   async pass(duration: Millis): Promise<void> {

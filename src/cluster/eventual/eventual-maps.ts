@@ -7,6 +7,7 @@ import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import { isTroupeError } from '../../base/error.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { Millis, TimePorts, Timer, WallMillis } from '../../base/time.ts'
+import { writeDots } from '../../protocol/causality/dot.ts'
 import { type Stamp, stampAt } from '../../protocol/causality/hybrid-clock.ts'
 import { Exchange } from '../../protocol/eventual/exchange.ts'
 import { hasSeen, mapSizes, readItems, readPage } from '../../protocol/eventual/reading.ts'
@@ -59,6 +60,8 @@ export interface EventualPorts extends TimePorts {
   isFull(): boolean
   /** Called regularly with the number of keys whose values are in conflict. */
   conflicted(keys: number): void
+  /** Called when a comparison has brought changes of keys that this node had missed. */
+  repaired(keys: number): void
   /** Asks for a call of `flush` at the end of this turn of the event loop. */
   schedule(): void
   /** Runs a task, and stops the node if the task throws. */
@@ -108,6 +111,7 @@ export class EventualMaps {
       self: ports.self,
       type: FRAME.eventual,
       send: (to, frame) => ports.send(to as NodeId, frame),
+      repaired: (keys) => ports.repaired(keys),
     })
     if (this.#replica.seen.size > 0) this.#arm()
   }
@@ -202,6 +206,7 @@ export class EventualMaps {
       const answer = new ByteWriter()
       if (request.type === 'read') {
         answer.f64(Math.max(0, this.#ports.clock.now() - this.#currentAt))
+        writeDots(answer, this.#replica.seen.covered)
         writeItems(answer, readItems(this.#replica, request.map, request.key, request.isNewest))
       } else if (request.type === 'list') writeMapSizes(answer, mapSizes(this.#replica))
       else {

@@ -25,6 +25,8 @@ export interface NodeMeters {
   executed(duration: Millis): void
   /** Called regularly with the number of keys whose values are in conflict, once the node has such maps. */
   conflicted(keys: number): void
+  /** Called when a comparison with another node has brought changes of eventually consistent maps. */
+  repaired(keys: number): void
 }
 
 export interface ExecutionPorts extends Pick<TimePorts, 'clock'> {

@@ -67,6 +67,7 @@ export class Leaderless {
       store,
       isFull: () => ports.node.memory?.isFull === true,
       conflicted: (keys) => ports.node.meters?.conflicted(keys),
+      repaired: (keys) => ports.node.meters?.repaired(keys),
     })
     this.#registers = new PaxosRegisters({
       ...ports.node,

@@ -12,6 +12,7 @@ import type { LogIndex } from '../../protocol/core.ts'
 import type { RaftEvent } from '../../protocol/raft/message.ts'
 import type { NodeMeters } from '../group/execution.ts'
 import type { RecoveryRecord } from '../group/meta.ts'
+import type { CopiedEvent } from '../paxos/registers.ts'
 import type { CharterStore } from './charter.ts'
 import type { ClockEvent } from './clock-rates.ts'
 import type { HealthEvent } from './health.ts'
@@ -42,6 +43,7 @@ export interface NodePorts extends TimePorts {
 export type NodeEvent =
   | HealthEvent
   | ClockEvent
+  | CopiedEvent
   | { readonly type: 'raft'; readonly group: GroupId; readonly event: RaftEvent }
   | { readonly type: 'connected' | 'disconnected'; readonly node: NodeId }
   | { readonly type: 'founded'; readonly members: readonly string[] }

@@ -41,6 +41,14 @@ export interface RegistersPorts extends TimePorts {
   readonly schedule: () => void
   /** Runs a task, and stops the node if the task throws. */
   readonly guard: (task: () => void) => void
+  observe(event: CopiedEvent): void
+}
+
+/** This acceptor has made sure that the next acceptors have all its registers. */
+export interface CopiedEvent {
+  readonly type: 'registers-copied'
+  readonly registers: number
+  readonly duration: Millis
 }
 
 /** A register that never exists. Reading it shows whether the other acceptors are a quorum. */
@@ -73,6 +81,8 @@ export class PaxosRegisters {
   #held: Held[] = []
   /** The last epoch that this node has written to its disk, or is about to write. */
   #epoch = 0
+  /** When this node began to follow the present acceptors; undefined once it has reported their scan. */
+  #followedAt: Millis | undefined
   #calls = 0
   /** Whether an application of this node has used a register since the node started. */
   isUsed = false
@@ -146,6 +156,7 @@ export class PaxosRegisters {
     store.sync(() =>
       guard(() => {
         if (this.#isStopped) return
+        this.#followedAt = clock.now()
         this.#core.configure(acceptors, clock.now())
         // Tell all members, so that they follow at once, and not only when the log of the meta group tells them.
         for (const node of this.#ports.members())
@@ -163,7 +174,7 @@ export class PaxosRegisters {
    */
   #leave(acceptors: Acceptors): void {
     const { life } = this.#core
-    if (life === 0 || hasLife(allAcceptors(acceptors), life) || !this.#hasRegisters) return
+    if (life === 0 || hasLife(allAcceptors(acceptors), life) || !this.hasRegisters) return
     this.#endLife()
     this.#clear(life)
   }
@@ -235,6 +246,10 @@ export class PaxosRegisters {
     }
     for (const [node, writer] of this.#outgoing) if (writer.length > 0) this.#ports.send(node, writer.copy())
     this.#arm()
+    if (this.#followedAt === undefined || this.#core.scanned === undefined) return
+    const duration = clock.now() - this.#followedAt
+    this.#followedAt = undefined
+    this.#ports.observe({ type: 'registers-copied', registers: this.#core.scannedCount, duration })
   }
 
   stop(): void {
@@ -242,7 +257,7 @@ export class PaxosRegisters {
     this.#timer?.cancel()
   }
 
-  get #hasRegisters(): boolean {
+  get hasRegisters(): boolean {
     for (const _ of this.#core.registers.keys()) return true
     return false
   }
@@ -273,7 +288,7 @@ export class PaxosRegisters {
    * be the last copies.
    */
   #retire(): void {
-    if (this.#core.acceptors === undefined || !this.#hasRegisters) {
+    if (this.#core.acceptors === undefined || !this.hasRegisters) {
       this.#clear()
       return
     }

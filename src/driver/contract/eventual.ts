@@ -50,6 +50,8 @@ export interface EventualWrite {
 export interface EventualFound {
   /** The parts of the key's value; empty if it has none. */
   readonly items: readonly EventualItem[]
+  /** The node had these changes and all earlier ones of the same nodes. Unlike `items`, they include removals. */
+  readonly seen: readonly Dot[]
   readonly receipt: Receipt
 }
 

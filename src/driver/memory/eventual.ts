@@ -37,6 +37,7 @@ export class MemoryEventualMaps implements EventualMaps {
   read(map: string, key: string, options: EventualReadOptions): Promise<EventualFound> {
     return this.#calls.answer(options, () => ({
       items: readItems(this.#replica, map, key, options.isNewest),
+      seen: this.#replica.seen.covered,
       receipt: RECEIPT,
     }))
   }

@@ -4,6 +4,7 @@ import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import { isTroupeError } from '../../base/error.ts'
 import { type Clock, DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
 import type { MapSize } from '../../command/status.ts'
+import { readDots } from '../../protocol/causality/dot.ts'
 import { type Stamp, stampAt } from '../../protocol/causality/hybrid-clock.ts'
 import type { Page, Selection } from '../../protocol/eventual/reading.ts'
 import type { Write } from '../../protocol/eventual/step.ts'
@@ -41,12 +42,12 @@ const COMMON = {
   },
 } as const
 
-const READ: Verb<Pick<EventualFound, 'items'> & Pick<Receipt, 'ageMs'>> = {
+const READ: Verb<Pick<EventualFound, 'items' | 'seen'> & Pick<Receipt, 'ageMs'>> = {
   ...COMMON,
   isWrite: false,
   decode(bytes) {
     const reader = new ByteReader(bytes)
-    return { ageMs: reader.f64(), items: readItems(reader) }
+    return { ageMs: reader.f64(), seen: readDots(reader), items: readItems(reader) }
   },
   measured: { kind: 'map', operation: 'get' },
 }
@@ -110,8 +111,8 @@ export class NativeEventualMaps implements EventualMaps {
 
   async read(map: string, key: string, options: EventualReadOptions): Promise<EventualFound> {
     const request = { type: 'read', map, key, isNewest: options.isNewest } as const
-    const { items, ageMs } = await this.#submit(READ, { map, key }, request, options)
-    return { items, receipt: { ...this.#written, ageMs } }
+    const { items, seen, ageMs } = await this.#submit(READ, { map, key }, request, options)
+    return { items, seen, receipt: { ...this.#written, ageMs } }
   }
 
   async write(

@@ -11,6 +11,7 @@ export class EngineMeters implements NodeMeters {
   readonly #replicate: Meter
   readonly #execute: Meter
   readonly #conflicts: Meter
+  readonly #repairs: Meter
   readonly #events: Family
 
   constructor(meters: Meters) {
@@ -19,6 +20,7 @@ export class EngineMeters implements NodeMeters {
     this.#replicate = meters.fixed('troupe_log_stage_duration_seconds', ['replicate'])
     this.#execute = meters.fixed('troupe_log_stage_duration_seconds', ['execute'])
     this.#conflicts = meters.fixed('troupe_map_conflicts', [])
+    this.#repairs = meters.fixed('troupe_map_repairs_total', [])
     this.#events = meters.family('troupe_node_events_total')
   }
 
@@ -35,6 +37,10 @@ export class EngineMeters implements NodeMeters {
 
   conflicted(keys: number): void {
     this.#conflicts.set(keys)
+  }
+
+  repaired(keys: number): void {
+    this.#repairs.add(keys)
   }
 
   observe(event: NodeEvent): void {

@@ -4,6 +4,7 @@ import type { RecoveryRecord } from '../../cluster/group/meta.ts'
 import type { ClockEvent } from '../../cluster/node/clock-rates.ts'
 import type { HealthEvent, Reach } from '../../cluster/node/health.ts'
 import type { NodeEvent } from '../../cluster/node/ports.ts'
+import type { CopiedEvent } from '../../cluster/paxos/registers.ts'
 import type { RaftEvent } from '../../protocol/raft/message.ts'
 import type { LogLevel, LogReport } from '../../telemetry/log/event.ts'
 import type { Log } from '../../telemetry/log/log.ts'
@@ -96,6 +97,8 @@ function reportOf(event: NodeEvent, self: string): LogReport {
         event.node === self ? `${what}. ${remedy}` : what,
       )
     }
+    case 'registers-copied':
+      return reportOfCopy(event)
     case 'rescued':
       return report('info', 'cluster', 'CLUSTER_RECOVERED', describeRecovery(event.record))
     case 'stranger':
@@ -135,6 +138,11 @@ function reportOf(event: NodeEvent, self: string): LogReport {
 
 function report(level: LogLevel, module: string, code: string, message: string): LogReport {
   return { level, module, code, message }
+}
+
+function reportOfCopy({ registers, duration }: CopiedEvent): LogReport {
+  const message = `this node has copied ${registers} Paxos registers to the nodes that store them next`
+  return report('info', 'cluster', 'REGISTERS_COPIED', `${message}, in ${Math.round(duration)} ms`)
 }
 
 function reportOfClock(event: ClockEvent): LogReport {

@@ -20,15 +20,23 @@ export const MOST_AHEAD_MS: Millis = 10_000
 export class HybridClock {
   #last: Stamp = 0
 
-  /** @param shown a stamp that the writer has seen, from any node; 0 for none */
-  next(now: WallMillis, shown: Stamp = 0): Stamp {
+  /**
+   * @param shown a stamp that the writer has seen, from any node; 0 for none
+   * @param present the stamp of the value that the write follows; 0 for none
+   */
+  next(now: WallMillis, shown: Stamp = 0, present: Stamp = 0): Stamp {
     const wall = stampAt(now)
     const latest = wall + MOST_AHEAD_MS * TICKS_PER_MS
     // The last stamp of this node is too far ahead if its wall clock was wrong and has been corrected.
-    const known = Math.max(this.#last <= latest ? this.#last : 0, shown <= latest ? shown : 0)
+    const known = Math.max(upTo(latest, this.#last), upTo(latest, shown), upTo(latest, present))
     this.#last = Math.max(wall, known + 1)
     return this.#last
   }
+}
+
+/** Returns the stamp; 0 if it is later than `latest`. */
+function upTo(latest: Stamp, stamp: Stamp): Stamp {
+  return stamp <= latest ? stamp : 0
 }
 
 /** The first stamp of a time of the wall clock. */

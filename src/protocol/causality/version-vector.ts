@@ -31,6 +31,13 @@ export class VersionVector {
     return this.#lives.get(life)?.at(-1) ?? 0
   }
 
+  /** For each life (one run of a replica), the last change that `covers` is true for. */
+  get covered(): readonly Dot[] {
+    const dots: Dot[] = []
+    for (const [life, [from, to = 0]] of this.#lives) if (from === 1) dots.push({ life, number: to })
+    return dots
+  }
+
   add({ life, number }: Dot): void {
     this.addRange(life, number, number)
   }

@@ -108,7 +108,8 @@ export class Draft {
 
   /**
    * Replaces the present winner, unless the writer has named other items: then it has not read the winner. Older losers
-   * stay for people to read, as long as they stay losers and there is room.
+   * stay for people to read, as long as they stay losers and there is room. A value that the writer has not read, from
+   * a clock far ahead, stays as well, and wins.
    */
   #setNewest(value: Uint8Array | undefined): void {
     const present = this.#places.below('')
@@ -119,11 +120,14 @@ export class Draft {
     for (const item of present) if (!competes(item)) this.#erase(item)
     const item = this.#add(value === undefined ? KIND.deletion : KIND.newest, '', value)
     const losers = this.#places.at('').filter((held) => held !== item && competes(held))
+    const replaced = newestOf([...this.#dropped])
+    const mustYield = (loser: EventualItem): boolean =>
+      isNewer(loser, item) && replaced !== undefined && isNewer(replaced, loser)
     losers.sort((one, other) => (isNewer(one, other) ? -1 : 1))
     let bytes = bytesOfItem(item)
     for (const [at, loser] of losers.entries()) {
       bytes += bytesOfItem(loser)
-      if (at >= LOSERS_LIMIT || bytes > ENTRY_LIMIT_BYTES || isNewer(loser, item)) this.#remove(loser)
+      if (at >= LOSERS_LIMIT || bytes > ENTRY_LIMIT_BYTES || mustYield(loser)) this.#remove(loser)
     }
   }
 

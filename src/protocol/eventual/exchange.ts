@@ -49,6 +49,8 @@ export interface ExchangePorts {
   readonly type: number
   /** Sends a frame, which arrives in order or not at all. False if there is no room for it. */
   send(to: string, frame: Uint8Array): boolean
+  /** Called when a comparison has brought changes of so many keys. */
+  repaired(keys: number): void
 }
 
 export class Exchange {
@@ -146,6 +148,7 @@ export class Exchange {
         break
       case 'changes':
         for (const change of message.changes) this.#replica.apply(change, now)
+        this.#ports.repaired(message.changes.length)
         break
       case 'compare':
         this.#answer(from, peer, message, now)

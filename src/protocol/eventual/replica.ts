@@ -10,7 +10,7 @@ import { VersionVector } from '../causality/version-vector.ts'
 import { Aging } from './aging.ts'
 import type { Change } from './change.ts'
 import { Draft, type Present } from './draft.ts'
-import { Entries, type Entry } from './entries.ts'
+import { Entries, type Entry, newestOf } from './entries.ts'
 import { type EventualItem, joinCounts, joinItems } from './item.ts'
 import type { Write } from './step.ts'
 import { checkType } from './type-check.ts'
@@ -110,10 +110,10 @@ export class Replica {
   /** Executes a write of a program. Throws, and changes nothing, if a limit forbids it. */
   write(write: Write, { now, wallTime }: Time): Written {
     const { map, key, context, steps, shown } = write
-    const stamp = this.#clock.next(wallTime, shown)
+    const before = this.entries.get(map, key) ?? NO_ENTRY
+    const stamp = this.#clock.next(wallTime, shown, newestOf(before.items)?.stamp)
     let number = this.#number
     const next = (): number => ++number
-    const before = this.entries.get(map, key) ?? NO_ENTRY
     checkType(write, before.items)
     const draft = new Draft(before, steps, { life: this.life, stamp, next })
     draft.settle(context)

@@ -100,6 +100,11 @@ export class Paxos implements ProposerPorts {
     return this.#scan?.isDone === true ? this.#scan.epoch : undefined
   }
 
+  /** How many registers this acceptor has read for the next acceptors. */
+  get scannedCount(): number {
+    return this.#scan?.count ?? 0
+  }
+
   nextId(): number {
     return this.#id++
   }

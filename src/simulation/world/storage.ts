@@ -94,6 +94,11 @@ export class Storage {
     return { generation, starts, log: new WatchedLog(log), snapshots, pieces, cold, charter }
   }
 
+  /** The bytes of all files together. */
+  get bytes(): number {
+    return this.#disk?.bytes ?? 0
+  }
+
   /** Damages one bit in the middle of each chosen file, and returns their number. */
   damage(isChosen: (file: string) => boolean): number {
     const disk = this.#disk

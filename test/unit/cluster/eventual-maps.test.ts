@@ -38,6 +38,7 @@ class Node {
       isAlive: () => true,
       isFull: () => this.isFull,
       conflicted: () => undefined,
+      repaired: () => undefined,
       schedule: () => this.#maps.flush(),
       guard: (task) => task(),
     })

@@ -26,6 +26,7 @@ function start(store: Store): PaxosRegisters {
     isFull: () => false,
     schedule: () => {},
     guard: (task) => task(),
+    observe: () => {},
   })
 }
 

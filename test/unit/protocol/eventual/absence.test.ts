@@ -223,6 +223,25 @@ test('a counter accepts additions however often the nodes that count have restar
   expect(countAt(replicas, 0, 'count')).toBe(ITEMS_LIMIT + 1)
 })
 
+test('a replica that has missed ten minutes of writes, and one that has lost its store, get everything by comparisons', () => {
+  const replicas = new Replicas(3, 20)
+  const nothing = replicas.copy(2)
+  const digests = (): number => new Set(replicas.sites.map(({ replica }) => replica.entries.digests().join())).size
+  replicas.isolate('n3')
+  for (let second = 0; second < 600; second++) {
+    replicas.write(second % 2, `key-${second}`, [{ type: 'newest', value: Uint8Array.of(1) }])
+    replicas.settle(1000)
+  }
+  expect([digests(), replicas.repairs]).toEqual([2, 0])
+  replicas.heal()
+  replicas.settle(5000)
+  expect(digests()).toBe(1)
+  expect(replicas.repairs).toBeGreaterThanOrEqual(600)
+  replicas.restart(2, nothing)
+  replicas.settle(5000)
+  expect([digests(), replicas.site(2).replica.entries.count]).toEqual([1, 600])
+})
+
 test('a replica sends a large amount of missing data in small steps, so that it can do other work between them', () => {
   const replicas = new Replicas(2, 15)
   replicas.isolate('n1')

@@ -42,7 +42,8 @@ function run<Action>(
     const seen = replicas.site(at).replica.seen.copy()
     for (const item of replicas.itemsOf(at, key)) addCounted(seen, item, known)
     const steps = stepsOf(action)
-    known.push({ action, steps, seen, ...replicas.write(at, key, steps) })
+    const context = steps.some(({ type }) => type === 'beside') ? replicas.itemsOf(at, key).slice() : []
+    known.push({ action, steps, seen, ...replicas.write(at, key, steps, context) })
     for (let frames = random.below(8); frames > 0; frames--) replicas.deliver()
     if (random.next() < 0.05) replicas.now += random.below(2000)
     if (random.next() < 0.02) replicas.review()
@@ -171,6 +172,21 @@ describe('seven replicas agree with a sequential model', () => {
     expect(
       differing(replicas, keys, reader(replicas, type), (operations) => newestOf(survivors(operations))?.action),
     ).toEqual([])
+  })
+
+  test('replicas that keep both values agree on all values that no writer has read', () => {
+    const replicas = new Replicas(SITES, 7)
+    let last = 0
+    const keys = run(
+      replicas,
+      () => ++last,
+      (value) => [{ type: 'beside', value: codec.encode(value) }],
+    )
+    const read = (key: string, at: number): unknown =>
+      new Set(replicas.itemsOf(at, key).map(({ value }) => codec.decode(value)))
+    const model = (operations: readonly Operation<number>[]): unknown =>
+      new Set(survivors(operations).map(({ action }) => action))
+    expect(differing(replicas, keys, read, model)).toEqual([])
   })
 
   test('replicas agree on the newest value or deletion of a key', () => {

@@ -8,7 +8,7 @@ import { type Journal, Replica, type Written } from '../../../../src/protocol/ev
 import type { EventualStep } from '../../../../src/protocol/eventual/step.ts'
 
 /** A journal that stores nothing. */
-const NO_JOURNAL: Journal = { put: (_map, _key, item) => item, remove: () => {}, seen: () => {} }
+export const NO_JOURNAL: Journal = { put: (_map, _key, item) => item, remove: () => {}, seen: () => {} }
 const MAP = 'map'
 
 export interface Site {
@@ -32,6 +32,8 @@ export class Replicas {
   now = 0
   /** The bytes of all messages that were sent. */
   bytes = 0
+  /** The changes that all replicas got by comparisons. */
+  repairs = 0
   /** How many frames a connection can hold. */
   room = 1000
   /** The part of all frames that connections refuse, although they have room. */
@@ -144,7 +146,10 @@ export class Replicas {
     this.#lives++
     const replica = new Replica(this.#lives, NO_JOURNAL)
     const send = (to: string, frame: Uint8Array): boolean => this.#send(self, to, frame)
-    return { replica, exchange: new Exchange(replica, { self, type: 0, send }) }
+    const repaired = (keys: number): void => {
+      this.repairs += keys
+    }
+    return { replica, exchange: new Exchange(replica, { self, type: 0, send, repaired }) }
   }
 
   #send(from: string, to: string, frame: Uint8Array): boolean {
