@@ -3,6 +3,7 @@
 /** From the lowest layer to the highest. Folders of one layer do not see each other, except as `VISIBLE` says. */
 const layers = [
   ['base'],
+  ['records'],
   ['command', 'protocol', 'sharding', 'telemetry'],
   ['machine'],
   ['wire'],
@@ -20,7 +21,7 @@ const folders = layers.flat()
 
 /** The folders that these folders may import, where that is not "every lower layer". */
 const VISIBLE = {
-  machine: ['base', 'command', 'sharding'],
+  machine: ['base', 'records', 'command', 'sharding'],
   data: ['base', 'telemetry', 'driver/contract'],
   message: ['base', 'telemetry', 'command/rules', 'data', 'driver/contract'],
   actor: ['base', 'telemetry', 'data', 'message', 'driver/contract'],

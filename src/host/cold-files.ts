@@ -2,8 +2,8 @@
 
 import { required } from '../base/assert.ts'
 import { TroupeError } from '../base/error.ts'
-import type { BlockId, BlockShape, ColdStore } from '../machine/table/cold-store.ts'
-import { SpareSlabs } from '../machine/table/spare-slabs.ts'
+import type { BlockId, BlockShape, ColdStore } from '../records/cold-store.ts'
+import { SpareSlabs } from '../records/spare-slabs.ts'
 import { catchDiskError } from './catch-disk-error.ts'
 import type { Disk, DiskFile } from './port.ts'
 

@@ -1,6 +1,6 @@
 /** Planted bugs of data that has left the memory. */
 
-const ARENA = 'test/unit/machine/table/value-arena.test.ts'
+const ARENA = 'test/unit/records/value-arena.test.ts'
 const MEMTABLE = 'test/unit/machine/key-value/memtable.test.ts'
 const SNAPSHOT = 'test/unit/machine/shard/snapshot.test.ts'
 const FILES = 'test/unit/host/cold-files.test.ts'
@@ -9,14 +9,14 @@ const FILES = 'test/unit/host/cold-files.test.ts'
 export const COLD_CANARIES = [
   {
     name: 'overwrite a value on the disk as if it were in memory',
-    file: 'machine/table/value-arena.js',
+    file: 'records/value-arena.js',
     find: 'if (this.#slabAt(address).bytes === undefined)\n            return false;',
     replace: '',
     suite: ARENA,
   },
   {
     name: 'forget that the last value read from the disk was replaced',
-    file: 'machine/table/value-arena.js',
+    file: 'records/value-arena.js',
     find: 'this.#loaded = { address: NO_ADDRESS, bytes: this.#loaded.bytes };',
     replace: '',
     suite: ARENA,

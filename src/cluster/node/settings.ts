@@ -1,9 +1,9 @@
 import type { NodeId } from '../../base/identity.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Level } from '../../command/level.ts'
-import type { HashSecret } from '../../machine/key-value/key-hash.ts'
 import type { MachineLimits } from '../../machine/table/limits.ts'
 import type { RaftLimits, RaftTiming } from '../../protocol/raft/config.ts'
+import type { HashSecret } from '../../records/key-hash.ts'
 import type { CompactionLimits } from '../snapshot/snapshotter.ts'
 
 export interface NodeSettings {

@@ -1,8 +1,8 @@
 import { assert } from '../../base/assert.ts'
 import { type Span, spanOf } from '../../base/span.ts'
-import type { Address, ValueArena } from '../table/value-arena.ts'
-import type { KeyIndex } from './key-index.ts'
-import { ABSENT, NONE, type RecordNumber, type RecordStore } from './record-store.ts'
+import type { KeyIndex } from '../../records/key-index.ts'
+import { ABSENT, NONE, type RecordNumber, type RecordStore } from '../../records/record-store.ts'
+import type { Address, ValueArena } from '../../records/value-arena.ts'
 
 /** A record at the time when a generation was frozen, with the address of its key and value. */
 export interface Version {

@@ -9,13 +9,13 @@ import { isEqualSpan, type Span, spanOf } from '../../base/span.ts'
 import type { LeaderMicros } from '../../command/batch.ts'
 import { COMMAND, expectEnd, type Outcome, readCondition, STATUS } from '../../command/command.ts'
 import { splicedLength, writeSpliced } from '../../command/splice.ts'
-import type { ColdStore } from '../table/cold-store.ts'
+import type { ColdStore } from '../../records/cold-store.ts'
+import { emptyKey, type Key, keyOf, readKey } from '../../records/key.ts'
+import type { KeyHash } from '../../records/key-hash.ts'
+import { NONE, type RecordNumber } from '../../records/record-store.ts'
 import type { Announcement, Task } from '../table/table.ts'
 import type { ChangeLog, NewChange } from './changes.ts'
-import { emptyKey, type Key, keyOf, readKey } from './key.ts'
-import type { KeyHash } from './key-hash.ts'
 import { Memtable, type Range } from './memtable.ts'
-import { NONE, type RecordNumber } from './record-store.ts'
 
 const NO_BYTES: Uint8Array = new Uint8Array(0)
 const ENCODER = new TextEncoder()

@@ -2,14 +2,14 @@
 
 import { assert } from '../../base/assert.ts'
 import { copySpan, isEqualSpan, type Span } from '../../base/span.ts'
-import type { ColdStore } from '../table/cold-store.ts'
-import { ValueArena } from '../table/value-arena.ts'
+import type { ColdStore } from '../../records/cold-store.ts'
+import type { Key } from '../../records/key.ts'
+import type { KeyHash } from '../../records/key-hash.ts'
+import { KeyIndex } from '../../records/key-index.ts'
+import { KeyTable } from '../../records/key-table.ts'
+import { ABSENT, NONE, type RecordNumber, RecordStore } from '../../records/record-store.ts'
+import { ValueArena } from '../../records/value-arena.ts'
 import { FrozenMemtable } from './frozen-memtable.ts'
-import type { Key } from './key.ts'
-import type { KeyHash } from './key-hash.ts'
-import { KeyIndex } from './key-index.ts'
-import { KeyTable } from './key-table.ts'
-import { ABSENT, NONE, type RecordNumber, RecordStore } from './record-store.ts'
 
 /**
  * Lower than all revisions. It is not -1, because V8 discards the optimized code of a class when a field that had a small

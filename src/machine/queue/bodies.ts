@@ -1,5 +1,5 @@
-import type { ColdStore } from '../table/cold-store.ts'
-import { type Address, ValueArena } from '../table/value-arena.ts'
+import type { ColdStore } from '../../records/cold-store.ts'
+import { type Address, ValueArena } from '../../records/value-arena.ts'
 
 /** The store of message bodies. Callers must not assume that bodies are in memory. */
 export interface BodyStore {

@@ -7,7 +7,7 @@ import { CORRECTED_LEVEL, FIRST_LEVEL, type Level, RULED_LEVEL } from '../../com
 import type { QueueCounts } from '../../command/measures.ts'
 import { QUEUE_COMMAND, QUEUE_QUERY, RESULT_MAP, resultKey } from '../../command/queue.ts'
 import { encodeArrive } from '../../command/queue-encode.ts'
-import type { ColdStore } from '../table/cold-store.ts'
+import type { ColdStore } from '../../records/cold-store.ts'
 import type { HeldMessage, QueueView } from '../table/leader-view.ts'
 import { limitAt, MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
 import type { Piece, PieceStore } from '../table/pieces.ts'

@@ -1,7 +1,7 @@
 /** Random numbers from the operating system, for a node's seed, its secret and its handshakes. */
 
 import { createHmac, randomBytes } from 'node:crypto'
-import type { HashSecret } from '../../machine/key-value/key-hash.ts'
+import type { HashSecret } from '../../records/key-hash.ts'
 import type { HandshakeCrypto } from '../../wire/handshake.ts'
 import { NONCE_BYTES } from '../../wire/handshake.ts'
 

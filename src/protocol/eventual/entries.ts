@@ -2,8 +2,8 @@
 
 import { hashText } from '../../base/hash.ts'
 import { compareDots, type Dot } from '../causality/dot.ts'
+import { KeyList } from '../paxos/key-list.ts'
 import { bytesOfItem, type EventualItem, hashOfItem, KIND } from './item.ts'
-import { KeyList } from './key-list.ts'
 
 /** The state of a key. Invariant: an entry without items is in no table. */
 export interface Entry {

@@ -2,8 +2,8 @@
 
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import { isInRange } from '../../base/key-order.ts'
-import { KeyList } from '../eventual/key-list.ts'
 import { type Ballot, compareBallots, NO_BALLOT } from './ballot.ts'
+import { KeyList } from './key-list.ts'
 import { hasValue, isSameBallot, readBallot, writeBallot } from './state.ts'
 
 /** The keys from `from` up to `until`, which is excluded. */

@@ -12,10 +12,10 @@ export const FAULTS = [
   },
   {
     name: 'the address of a large value is not found again in a column without signs',
-    file: 'machine/table/value-arena.js',
+    file: 'records/value-arena.js',
     find: '(address | 0) < 0',
     replace: 'address < 0',
-    suite: 'test/unit/machine/table/value-arena.test.ts',
+    suite: 'test/unit/records/value-arena.test.ts',
   },
   {
     name: 'an entry that cannot be executed ends the node',

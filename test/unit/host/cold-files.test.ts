@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { SeededRandom } from '../../../src/base/random.ts'
 import { ColdFiles } from '../../../src/host/cold-files.ts'
-import type { BlockId } from '../../../src/machine/table/cold-store.ts'
+import type { BlockId } from '../../../src/records/cold-store.ts'
 import { VirtualDisk } from '../../../src/simulation/world/disk.ts'
 
 const SHAPE = { slots: 20, slotBytes: 240 }

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import { COMMAND, encodeSet } from '../../../../src/command/command.ts'
 import { SHARD_LIMITS, Shard } from '../../../../src/machine/shard/shard.ts'
+import { MemoryCold } from '../../records/cold.ts'
 import { apply, command } from '../operations.ts'
-import { MemoryCold } from '../table/cold.ts'
 
 test('when a shard with many maps is asked to move a number of bytes to the disk, it moves no more', () => {
   const shard = new Shard(SHARD_LIMITS, undefined, undefined, new MemoryCold())

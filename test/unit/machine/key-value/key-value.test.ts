@@ -11,9 +11,9 @@ import {
   type ScanQuery,
 } from '../../../../src/command/command.ts'
 import { ChangeLog } from '../../../../src/machine/key-value/changes.ts'
-import { KeyHash } from '../../../../src/machine/key-value/key-hash.ts'
 import { KeyValue } from '../../../../src/machine/key-value/key-value.ts'
 import { Shard } from '../../../../src/machine/shard/shard.ts'
+import { KeyHash } from '../../../../src/records/key-hash.ts'
 import { anyone, apply, batchOf, bytes, command, deleting, get, scan, setting } from '../operations.ts'
 import { recordsOf } from './records.ts'
 

@@ -3,8 +3,8 @@ import { describe, expect, test } from 'vitest'
 import type { ByteWriter } from '../../../../src/base/bytes.ts'
 import { COMMAND, encodeSet } from '../../../../src/command/command.ts'
 import { SHARD_LIMITS, Shard } from '../../../../src/machine/shard/shard.ts'
+import { MemoryCold } from '../../records/cold.ts'
 import { apply, command, contents, deleting, from, resolve, setting } from '../operations.ts'
-import { MemoryCold } from '../table/cold.ts'
 
 describe('a frozen state', () => {
   const operations = fc.array(

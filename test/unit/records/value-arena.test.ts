@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { type Address, ValueArena } from '../../../../src/machine/table/value-arena.ts'
+import { type Address, ValueArena } from '../../../src/records/value-arena.ts'
 import { MemoryCold } from './cold.ts'
 
 interface Stored {

@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { spanOf } from '../../../../src/base/span.ts'
-import { KeyIndex } from '../../../../src/machine/key-value/key-index.ts'
-import { NONE } from '../../../../src/machine/key-value/record-store.ts'
+import { spanOf } from '../../../src/base/span.ts'
+import { KeyIndex } from '../../../src/records/key-index.ts'
+import { NONE } from '../../../src/records/record-store.ts'
 
 /** An index of texts. The record of a text is its position in `texts`. */
 class Texts {

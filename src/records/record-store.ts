@@ -1,7 +1,7 @@
 /** A record is the current state of one key in a memtable. Its number finds its fields in columns. */
 
-import { longLivedBuffer } from '../../base/long-lived-buffer.ts'
-import type { Address } from '../table/value-arena.ts'
+import { longLivedBuffer } from '../base/long-lived-buffer.ts'
+import type { Address } from './value-arena.ts'
 
 export type RecordNumber = number
 

@@ -1,7 +1,7 @@
 /** Keeps many small values in a few large buffers, because allocating a buffer for each costs more than filling it. */
 
-import { assert, required } from '../../base/assert.ts'
-import { longLivedBuffer } from '../../base/long-lived-buffer.ts'
+import { assert, required } from '../base/assert.ts'
+import { longLivedBuffer } from '../base/long-lived-buffer.ts'
 import type { BlockId, BlockShape, ColdStore } from './cold-store.ts'
 import { SLAB_BYTES } from './spare-slabs.ts'
 

@@ -1,10 +1,10 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { hashText } from '../../../../src/base/hash.ts'
-import { isEqualSpan, spanOf } from '../../../../src/base/span.ts'
-import { keyOf } from '../../../../src/machine/key-value/key.ts'
-import { KeyHash } from '../../../../src/machine/key-value/key-hash.ts'
-import { KeyTable } from '../../../../src/machine/key-value/key-table.ts'
+import { hashText } from '../../../src/base/hash.ts'
+import { isEqualSpan, spanOf } from '../../../src/base/span.ts'
+import { keyOf } from '../../../src/records/key.ts'
+import { KeyHash } from '../../../src/records/key-hash.ts'
+import { KeyTable } from '../../../src/records/key-table.ts'
 
 const secret = fc.record({ low: fc.nat(), high: fc.nat() })
 const hashOf = (bytes: Uint8Array, hash: KeyHash) => hash.of(spanOf(bytes))

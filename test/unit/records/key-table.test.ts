@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import type { Key } from '../../../../src/machine/key-value/key.ts'
-import { KeyTable } from '../../../../src/machine/key-value/key-table.ts'
-import { NONE } from '../../../../src/machine/key-value/record-store.ts'
+import type { Key } from '../../../src/records/key.ts'
+import { KeyTable } from '../../../src/records/key-table.ts'
+import { NONE } from '../../../src/records/record-store.ts'
 
 const encoder = new TextEncoder()
 const keyOf = (text: string, hash: number): Key => {

@@ -1,7 +1,7 @@
 /** A key index keeps the records of a memtable in the order of their keys' bytes. */
 
-import { required } from '../../base/assert.ts'
-import { commonLength, compareSpans, type Span, spanOf } from '../../base/span.ts'
+import { required } from '../base/assert.ts'
+import { commonLength, compareSpans, type Span, spanOf } from '../base/span.ts'
 import { NONE, type RecordNumber } from './record-store.ts'
 
 /** The number of records at which a leaf of the index is split. */

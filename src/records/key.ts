@@ -1,8 +1,8 @@
 /** A key names a record of a map. The machine uses its UTF-8 bytes where they lie, without decoding them. */
 
-import type { ByteReader } from '../../base/bytes.ts'
-import { KEY_LIMIT_BYTES } from '../../base/limit.ts'
-import { type Span, spanOf } from '../../base/span.ts'
+import type { ByteReader } from '../base/bytes.ts'
+import { KEY_LIMIT_BYTES } from '../base/limit.ts'
+import { type Span, spanOf } from '../base/span.ts'
 import type { KeyHash } from './key-hash.ts'
 
 export interface Key extends Span {

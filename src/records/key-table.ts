@@ -1,5 +1,5 @@
-import { required } from '../../base/assert.ts'
-import { longLivedBuffer } from '../../base/long-lived-buffer.ts'
+import { required } from '../base/assert.ts'
+import { longLivedBuffer } from '../base/long-lived-buffer.ts'
 import type { Key } from './key.ts'
 import { NONE, type RecordNumber } from './record-store.ts'
 

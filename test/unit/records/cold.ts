@@ -1,7 +1,7 @@
 /** A cold store in memory, for tests. */
 
-import type { BlockId, BlockShape, ColdStore } from '../../../../src/machine/table/cold-store.ts'
-import { SpareSlabs } from '../../../../src/machine/table/spare-slabs.ts'
+import type { BlockId, BlockShape, ColdStore } from '../../../src/records/cold-store.ts'
+import { SpareSlabs } from '../../../src/records/spare-slabs.ts'
 
 export class MemoryCold implements ColdStore {
   readonly spare = new SpareSlabs()

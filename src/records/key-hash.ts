@@ -1,6 +1,6 @@
 /** A key hash finds a key's place in a table. Its secret prevents users from choosing keys that collide. */
 
-import type { Span } from '../../base/span.ts'
+import type { Span } from '../base/span.ts'
 
 /** 64 random bits. */
 export interface HashSecret {
