@@ -5,7 +5,18 @@ import { sep } from 'node:path'
 import { pathToFileURL } from 'node:url'
 
 /** The code that runs in production, without `platform/`, which the simulation replaces. */
-const FOLDERS = ['cluster', 'data', 'driver/native', 'host', 'machine', 'message', 'protocol', 'sharding', 'wire']
+const FOLDERS = [
+  'cluster',
+  'data',
+  'driver/native',
+  'host',
+  'machine',
+  'message',
+  'protocol',
+  'records',
+  'sharding',
+  'wire',
+]
 
 /** @typedef {Record<string, boolean>} Functions whether each was called, by its file, position and name */
 

@@ -86,8 +86,13 @@ export class ByteWriter {
 
   /** Writes the bytes of a span like `blob`. */
   span(span: Span): void {
+    this.u32(span.end - span.start)
+    this.rawSpan(span)
+  }
+
+  /** Writes the bytes of a span like `raw`. */
+  rawSpan(span: Span): void {
     const length = span.end - span.start
-    this.u32(length)
     if (this.length + length > this.bytes.length) this.#grow(length)
     copySpan(span, this.bytes, this.length)
     this.length += length

@@ -19,6 +19,21 @@ export function tokenOf(after: string | undefined, changes: readonly Dot[]): str
   return textOf([...newest].slice(-TOKEN_CHANGES).map(([life, number]) => ({ life, number })))
 }
 
+/** Makes the tokens of writes. Most writes go to the same node, whose part of the text takes longest. */
+export class WriteTokens {
+  #life = 0
+  #prefix = ''
+
+  of(after: string | undefined, change: Dot): string {
+    if (after !== undefined) return tokenOf(after, [change])
+    if (change.life !== this.#life) {
+      this.#life = change.life
+      this.#prefix = `${change.life.toString(36)}-`
+    }
+    return this.#prefix + change.number.toString(36)
+  }
+}
+
 /** @throws TroupeError `INVALID_ARGUMENT` for a text that is no token */
 export function readToken(token: string | undefined): readonly Dot[] {
   if (token === undefined) return []

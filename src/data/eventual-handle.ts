@@ -3,9 +3,9 @@ import { equalBytes } from '../base/bytes.ts'
 import type { ValueCodec } from '../base/codec.ts'
 import { TroupeError } from '../base/error.ts'
 import { isLeftOut, KIND, timeOfStamp } from '../driver/contract/eventual-parts.ts'
-import type { EventualItem, EventualMaps, EventualOptions, EventualStep } from '../driver/contract.ts'
+import type { EventualItem, EventualMaps, EventualOptions, EventualStep, EventualWritten } from '../driver/contract.ts'
 import { CALL_OPTIONS, callOf, checkCall, NO_OPTIONS } from './call.ts'
-import { changesOf, contextOf, readContext, readToken, tokenOf } from './change-text.ts'
+import { changesOf, contextOf, readContext, readToken, tokenOf, WriteTokens } from './change-text.ts'
 import { type CrdtTarget, newestFirst } from './crdt.ts'
 import type {
   ConflictingValue,
@@ -38,7 +38,7 @@ const READ: ReadonlySet<string> = new Set([...CALL, 'receipt'])
 const WRITE: ReadonlySet<string> = new Set([...CALL, 'context'])
 const SCAN: ReadonlySet<string> = new Set([...CALL, 'prefix', 'from', 'until', 'limit'])
 
-type Parts = Pick<HandleParts, 'driver' | 'codec'>
+type Parts = Pick<HandleParts, 'driver' | 'codec' | 'pool'>
 type AnyDefinition<Value, Input> =
   | EventualMapDefinition<Value, Input>
   | KeepBothMapDefinition<Value, Input>
@@ -56,11 +56,14 @@ abstract class Handle<Value, Input> {
   protected readonly codec: ValueCodec
   protected readonly definition: AnyDefinition<Value, Input>
   readonly #maps: EventualMaps
+  readonly #tokens = new WriteTokens()
+  readonly #pool: Parts['pool']
 
-  constructor(definition: AnyDefinition<Value, Input>, { driver, codec }: Parts) {
+  constructor(definition: AnyDefinition<Value, Input>, { driver, codec, pool }: Parts) {
     this.name = definition.name
     this.definition = definition
     this.codec = codec
+    this.#pool = pool
     this.#maps = driver.eventualMaps
   }
 
@@ -72,8 +75,8 @@ abstract class Handle<Value, Input> {
     const remove: EventualStep = isNewest ? { type: 'newest', value: undefined } : { type: 'remove', path: '' }
     // With a context, delete only the values that the caller has read.
     const steps = options.context === undefined || isNewest || typeof merge === 'object' ? [remove] : []
-    const { token, receipt, hasFound } = await this.write(key, steps, options)
-    return { token, receipt, existed: hasFound }
+    const { change, receipt, hasFound } = await this.#send(key, steps, options)
+    return { token: this.#tokens.of(options.after, change), receipt, existed: hasFound }
   }
 
   conflicts(options: EventualMapScanOptions = NO_OPTIONS): AsyncIterable<MapConflict<Value>> {
@@ -108,21 +111,16 @@ abstract class Handle<Value, Input> {
     }
   }
 
-  protected async write(
-    key: string,
-    steps: readonly EventualStep[],
-    options: EventualWriteOptions,
-  ): Promise<EventualResult & { readonly hasFound: boolean }> {
-    const context = readContext(this.name, key, options.context)
-    const written = await this.#maps.write(this.name, key, { steps, context }, callWith(options))
-    const { change, hasFound, receipt } = written
-    return {
-      hasFound,
+  protected write(key: string, steps: readonly EventualStep[], options: EventualWriteOptions): Promise<EventualResult> {
+    return this.#send(key, steps, options).then(({ change, receipt }) => ({
+      token: this.#tokens.of(options.after, change),
       receipt,
-      get token() {
-        return tokenOf(options.after, [change])
-      },
-    }
+    }))
+  }
+
+  #send(key: string, steps: readonly EventualStep[], options: EventualWriteOptions): Promise<EventualWritten> {
+    const context = readContext(this.name, key, options.context)
+    return this.#maps.write(this.name, key, { steps, context }, callWith(options))
   }
 
   /** Yields an item for each key. If its value cannot be read, reading `value` or `values` throws. */
@@ -166,11 +164,15 @@ abstract class Handle<Value, Input> {
 
   /** Checks a value by the schema, and encodes it. */
   protected bytesOf(key: string, value: Input): Uint8Array | Promise<Uint8Array> {
-    const gate = { schema: this.definition.schema, codec: this.codec }
-    return whenValid(gate, value, `the value for '${key}'`, (valid) => {
-      checkValue(key, valid)
-      return this.codec.encode(valid)
-    })
+    const { schema } = this.definition
+    if (schema === undefined) return this.#encode(key, value)
+    const gate = { schema, codec: this.codec }
+    return whenValid(gate, value, `the value for '${key}'`, (valid) => this.#encode(key, valid))
+  }
+
+  #encode(key: string, value: unknown): Uint8Array {
+    checkValue(key, value)
+    return this.codec.encode(value, undefined, this.#pool)
   }
 
   #otherType(key: string): TroupeError {
@@ -215,12 +217,21 @@ export class EventualHandle<Value, Input> extends Handle<Value, Input> implement
     return found && withValue(found, found.items.length === 0 ? undefined : await this.#value(found.items, key))
   }
 
-  async set(key: string, value: Input, options: EventualWriteOptions = NO_OPTIONS): Promise<EventualResult> {
-    checkKey(key)
-    checkCall('map.set', options, WRITE)
-    const encoded = this.bytesOf(key, value)
-    // An `await` takes time although there is nothing to wait for.
-    const bytes = encoded instanceof Promise ? await encoded : encoded
+  /** This is the hot path, and no `async` function, which would cost another promise. */
+  set(key: string, value: Input, options: EventualWriteOptions = NO_OPTIONS): Promise<EventualResult> {
+    try {
+      checkKey(key)
+      checkCall('map.set', options, WRITE)
+      const bytes = this.bytesOf(key, value)
+      return bytes instanceof Promise
+        ? bytes.then((late) => this.#set(key, late, options))
+        : this.#set(key, bytes, options)
+    } catch (error) {
+      return Promise.reject(error)
+    }
+  }
+
+  #set(key: string, bytes: Uint8Array, options: EventualWriteOptions): Promise<EventualResult> {
     if (this.#merge === 'last-writer-wins') return this.write(key, [{ type: 'newest', value: bytes }], options)
     // A write with a context keeps the values that the writer has not read.
     const isBlind = options.context === undefined

@@ -63,19 +63,20 @@ export function writeEventualRequest(writer: ByteWriter, request: EventualCall, 
 export function readEventualRequest(reader: ByteReader): EventualRequest {
   const code = reader.u8()
   const type = TYPES[code]
-  const common = { after: readDots(reader), waitMs: reader.f64() }
-  if (type === 'write') return { type, ...common, until: reader.u53(), write: readWrite(reader) }
-  if (type === 'read') return { type, ...common, map: reader.text(), key: reader.text(), isNewest: reader.u8() === 1 }
-  if (type === 'list') return { type, ...common }
+  const [after, waitMs] = [readDots(reader), reader.f64()]
+  if (type === 'write') return { type, after, waitMs, until: reader.u53(), write: readWrite(reader) }
+  if (type === 'read')
+    return { type, after, waitMs, map: reader.text(), key: reader.text(), isNewest: reader.u8() === 1 }
+  if (type === 'list') return { type, after, waitMs }
   if (type === 'load') {
     const [map, entry] = [reader.text(), { key: reader.text(), items: readItems(reader) }]
-    return { type, ...common, map, entry, mayExist: reader.u8() === 1 }
+    return { type, after, waitMs, map, entry, mayExist: reader.u8() === 1 }
   }
   if (type !== 'scan') throw malformed(`a request for an eventually consistent map has the unknown type ${code}`)
   const range = { map: reader.text(), from: reader.text(), until: reader.text() }
   const flags = reader.u8()
   const selection = { ...range, isNewest: (flags & 1) !== 0, isContested: (flags & 2) !== 0 }
-  return { type, ...common, selection, limit: reader.u32() }
+  return { type, after, waitMs, selection, limit: reader.u32() }
 }
 
 /** The answer to a write. If the number of `change` is 0, the write came too late and was not executed. */

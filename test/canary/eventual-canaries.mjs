@@ -11,9 +11,23 @@ export const EVENTUAL_CANARIES = [
   {
     name: 'accept a value again that was seen and deleted',
     file: 'protocol/eventual/replica.js',
-    find: 'if (!this.seen.has(item))',
-    replace: 'if (true)',
+    find: '!this.seen.has(plain.added)',
+    replace: 'true',
     suite: ABSENCE,
+  },
+  {
+    name: 'overwrite the only value of a key with one whose writer had not seen it',
+    file: 'protocol/eventual/entries.js',
+    find: 'present.number !== removed.number || present.life !== removed.life',
+    replace: 'false',
+    suite: CONVERGENCE,
+  },
+  {
+    name: 'leave the seen changes out of a snapshot of eventually consistent maps',
+    file: 'cluster/eventual/log-journal.js',
+    find: 'yield* head;',
+    replace: '',
+    suite: 'test/unit/cluster/eventual-journal.test.ts',
   },
   {
     name: 'send a value back to a replica that has deleted it',
@@ -67,14 +81,14 @@ export const EVENTUAL_CANARIES = [
   {
     name: 'take over the time of a node whose clock is hours ahead',
     file: 'protocol/causality/hybrid-clock.js',
-    find: 'shown <= latest ? shown : 0',
+    find: 'upTo(latest, shown)',
     replace: 'shown',
     suite: CLOCK,
   },
   {
     name: 'stay hours ahead after the clock was corrected',
     file: 'protocol/causality/hybrid-clock.js',
-    find: 'this.#last <= latest ? this.#last : 0',
+    find: 'upTo(latest, this.#last)',
     replace: 'this.#last',
     suite: CLOCK,
   },
@@ -116,7 +130,7 @@ export const EVENTUAL_CANARIES = [
   {
     name: 'confirm a write of an eventually consistent map before it is on disk',
     file: 'cluster/eventual/eventual-maps.js',
-    find: 'this.#ports.store.sync(() => {',
+    find: 'this.#ports.log.sync(() => {',
     replace: '((answer) => answer())(() => {',
     seeds: 30,
     options,

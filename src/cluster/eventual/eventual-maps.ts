@@ -13,6 +13,7 @@ import { Exchange } from '../../protocol/eventual/exchange.ts'
 import { hasSeen, mapSizes, readItems, readPage } from '../../protocol/eventual/reading.ts'
 import { Replica } from '../../protocol/eventual/replica.ts'
 import type { EventualStep } from '../../protocol/eventual/step.ts'
+import type { HashSecret } from '../../records/key-hash.ts'
 import {
   type EventualRequest,
   readEventualRequest,
@@ -25,7 +26,7 @@ import {
 import { FRAME, REPLY, type Request } from '../../wire/request.ts'
 import { NODE_OUT_OF_MEMORY, refusal, refusalOf } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
-import { type JournalStore, StoreJournal } from './store-journal.ts'
+import { type JournalLog, LogJournal } from './log-journal.ts'
 
 /** The pause between two reviews of comparisons, and of what can be forgotten. */
 const REVIEW_MS: Millis = 500
@@ -51,7 +52,8 @@ export interface EventualPorts extends TimePorts {
   readonly self: NodeId
   /** A random number that identifies this start of the node. */
   readonly life: number
-  readonly store: JournalStore
+  readonly log: JournalLog
+  readonly hashSecret: HashSecret
   /** Sends a frame to another node. False if there is no room for it. */
   send(to: NodeId, frame: Uint8Array): boolean
   members(): readonly NodeId[]
@@ -81,7 +83,7 @@ interface Waiting extends Pending {
 
 export class EventualMaps {
   readonly #ports: EventualPorts
-  readonly #journal: StoreJournal
+  readonly #journal: LogJournal
   readonly #replica: Replica
   readonly #exchange: Exchange
   /** Writes whose answers wait for the disk. */
@@ -102,8 +104,8 @@ export class EventualMaps {
 
   constructor(ports: EventualPorts) {
     this.#ports = ports
-    this.#journal = new StoreJournal(ports.store)
-    this.#replica = new Replica(ports.life, this.#journal)
+    this.#journal = new LogJournal(ports.log)
+    this.#replica = new Replica(ports.life, this.#journal, ports.hashSecret)
     this.#startedAt = ports.clock.now()
     this.#journal.load(this.#replica, this.#startedAt)
     this.#home = this.#journal.home
@@ -118,7 +120,7 @@ export class EventualMaps {
 
   /** A text that is equal on nodes with equal data. */
   get digest(): string {
-    return this.#replica.entries.digests().join()
+    return this.#replica.entries.digests.ofParts().join()
   }
 
   /** Whether this node has never had a change. */
@@ -172,11 +174,10 @@ export class EventualMaps {
   flush(): void {
     if (this.#waiting.length > 0) this.#answerWaiting()
     if (this.#exchange.hasNews) this.#exchange.flush(this.#ports.clock.now())
-    this.#journal.flush(this.#replica)
     const unsynced = this.#unsynced
     if (unsynced.length === 0) return
     this.#unsynced = []
-    this.#ports.store.sync(() => {
+    this.#ports.log.sync(() => {
       for (const pending of unsynced) this.#acknowledge(pending, pending.written)
       this.#ports.schedule()
     })
@@ -189,8 +190,7 @@ export class EventualMaps {
   #acknowledge({ source, id }: Pending, written: WrittenAnswer): void {
     const writer = this.#answered
     writeWritten(writer, written)
-    source.reply(id, REPLY.answered, writer.bytes.subarray(0, writer.length))
-    writer.length = 0
+    source.reply(id, REPLY.answered, writer.lend())
   }
 
   #answer({ source, id }: Pending, request: EventualRequest): void {

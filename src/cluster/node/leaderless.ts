@@ -3,7 +3,8 @@
 import { hashText } from '../../base/hash.ts'
 import type { GroupId, NodeId } from '../../base/identity.ts'
 import type { Millis } from '../../base/time.ts'
-import { LOCAL_GROUP, LoggedStore } from '../../host/local-store.ts'
+import { LOCAL_GROUP, LocalLog } from '../../host/local-log.ts'
+import { LoggedStore } from '../../host/local-store.ts'
 import { FRAME, OPERATION, REPLY, type Request } from '../../wire/request.ts'
 import { EventualMaps } from '../eventual/eventual-maps.ts'
 import type { Groups } from '../group/groups.ts'
@@ -39,7 +40,7 @@ export interface LeaderlessPorts {
 
 export class Leaderless {
   readonly #ports: LeaderlessPorts
-  readonly #stores: readonly LoggedStore[]
+  readonly #logs: readonly LocalLog[]
   readonly #eventual: EventualMaps
   readonly #registers: PaxosRegisters
   readonly #acceptors: AcceptorChanges
@@ -52,19 +53,19 @@ export class Leaderless {
     this.#ports = ports
     this.#self = node
     const isVolatile = settings.durability === 'memory'
-    const newStore = (group: GroupId): LoggedStore => {
+    const newLog = (group: GroupId): LocalLog => {
       const isDamaged = ports.introductions.charter.damaged.some((replica) => replica.group === group)
-      return new LoggedStore({ ...ports.node, ...ports }, { group, isVolatile, isDamaged })
+      return new LocalLog({ ...ports.node, ...ports }, { group, isVolatile, isDamaged })
     }
-    const store = newStore(LOCAL_GROUP.eventual)
-    const registers = newStore(LOCAL_GROUP.paxos)
-    this.#stores = [store, registers]
+    const [log, registers] = [newLog(LOCAL_GROUP.eventual), newLog(LOCAL_GROUP.paxos)]
+    this.#logs = [log, registers]
     this.#eventual = new EventualMaps({
       ...ports.node,
       ...ports,
       self: node,
       life: starts.at(-1) ?? hashText(directory) * 2 ** 20 + generation,
-      store,
+      log,
+      hashSecret: settings.hashSecret,
       isFull: () => ports.node.memory?.isFull === true,
       conflicted: (keys) => ports.node.meters?.conflicted(keys),
       repaired: (keys) => ports.node.meters?.repaired(keys),
@@ -73,7 +74,7 @@ export class Leaderless {
       ...ports.node,
       ...ports,
       self: node,
-      store: registers,
+      store: new LoggedStore(registers),
       durability: settings.durability,
       send: (to, frame) => ports.sendPaxos(to, frame),
       isFull: () => ports.node.memory?.isFull === true,
@@ -158,7 +159,7 @@ export class Leaderless {
   flush(): void {
     this.#eventual.flush()
     this.#registers.flush()
-    for (const store of this.#stores) store.flush()
+    for (const log of this.#logs) log.flush()
   }
 
   /** Shortens the logs of the stores, and reviews the acceptors. Returns whether another review is needed soon. */
@@ -169,7 +170,7 @@ export class Leaderless {
 
   /** Shortens the logs of the stores that are long, or that keep old segments. */
   reviewStores(): void {
-    for (const store of this.#stores) store.review()
+    for (const log of this.#logs) log.review()
   }
 
   /** Called when the meta group may have agreed on other acceptors. */
@@ -180,6 +181,6 @@ export class Leaderless {
   stop(): void {
     this.#eventual.stop()
     this.#registers.stop()
-    for (const store of this.#stores) store.stop()
+    for (const log of this.#logs) log.stop()
   }
 }

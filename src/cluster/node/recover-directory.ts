@@ -9,7 +9,8 @@ import { META_GROUP } from '../../base/identity.ts'
 import { BatchWriter } from '../../command/batch.ts'
 import { CharterFile } from '../../host/directory/charter-file.ts'
 import { nameFile } from '../../host/directory/data-directory.ts'
-import { LOCAL_GROUP, LoggedStore } from '../../host/local-store.ts'
+import { LOCAL_GROUP, LocalLog } from '../../host/local-log.ts'
+import { LoggedStore } from '../../host/local-store.ts'
 import type { LogDevice, RecoveredGroup, SnapshotHeader } from '../../host/log-device.ts'
 import type { Disk } from '../../host/port.ts'
 import type { SnapshotFiles } from '../../host/snapshot/snapshot-files.ts'
@@ -79,7 +80,7 @@ export async function recoverDirectory(directory: IdleDirectory, order: Recovery
   await store({ ...charter, membership, members: { ...charter.members, members } })
   await renameDirectory(disk, name)
   const registers = registersIn(log, snapshots)
-  const acceptors = keepRegisters(registers, identity.node, directory.salt)
+  const acceptors = keepRegisters(new LoggedStore(registers), identity.node, directory.salt)
   registers.flush()
   const groups = [META_GROUP, ...(changed.shardMap?.groups ?? []).map((placed) => placed.group)]
   const lastIndexes = Object.fromEntries(groups.map((group) => [group, lastIndexOf(log, snapshots, group)]))
@@ -94,13 +95,13 @@ export async function recoverDirectory(directory: IdleDirectory, order: Recovery
   return record
 }
 
-function registersIn(log: LogDevice, snapshots: SnapshotFiles): LoggedStore {
+function registersIn(log: LogDevice, snapshots: SnapshotFiles): LocalLog {
   const isIdle = (): never => {
     throw new TroupeError('INTERNAL', 'a stopped node has no timers: please report this bug')
   }
   const scheduler = { at: isIdle, defer: isIdle }
   const ports = { log, snapshots, scheduler, whenCommitted: isIdle, guard: isIdle }
-  return new LoggedStore(ports, { group: LOCAL_GROUP.paxos, isVolatile: false })
+  return new LocalLog(ports, { group: LOCAL_GROUP.paxos, isVolatile: false })
 }
 
 /**

@@ -5,7 +5,7 @@
  */
 
 import type { GroupId, NodeId } from '../../base/identity.ts'
-import { isLocal } from '../../host/local-store.ts'
+import { isLocal } from '../../host/local-log.ts'
 import type { Group } from '../group/group.ts'
 import type { Groups } from '../group/groups.ts'
 import { appliedRecovery } from '../group/meta.ts'

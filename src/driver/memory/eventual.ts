@@ -2,8 +2,9 @@
 
 import type { Clock } from '../../base/time.ts'
 import type { MapSize } from '../../command/status.ts'
+import { copied } from '../../protocol/eventual/entries.ts'
 import { mapSizes, readItems, readPage, type Selection } from '../../protocol/eventual/reading.ts'
-import { Replica } from '../../protocol/eventual/replica.ts'
+import { NO_JOURNAL, Replica } from '../../protocol/eventual/replica.ts'
 import type {
   CallOptions,
   EventualEntry,
@@ -24,7 +25,7 @@ const ONE = { entries: 1, bytes: Number.POSITIVE_INFINITY }
 const RECEIPT: Receipt = { ...MEMORY_RECEIPT, guarantee: 'eventual' }
 
 export class MemoryEventualMaps implements EventualMaps {
-  readonly #replica = new Replica(1, { put: (_map, _key, item) => item, remove: () => {}, seen: () => {} })
+  readonly #replica = new Replica(1, NO_JOURNAL)
   readonly #calls: MemoryCalls
   readonly #clock: Clock
 
@@ -36,7 +37,7 @@ export class MemoryEventualMaps implements EventualMaps {
 
   read(map: string, key: string, options: EventualReadOptions): Promise<EventualFound> {
     return this.#calls.answer(options, () => ({
-      items: readItems(this.#replica, map, key, options.isNewest),
+      items: readItems(this.#replica, map, key, options.isNewest).map(copied),
       seen: this.#replica.seen.covered,
       receipt: RECEIPT,
     }))
@@ -62,7 +63,7 @@ export class MemoryEventualMaps implements EventualMaps {
     for (let left = options.limit; left > 0; left--) {
       this.#calls.check(options)
       const { entries, next } = readPage(this.#replica, selection, ONE)
-      yield* entries
+      for (const { key, items } of entries) yield { key, items: items.map(copied) }
       if (next === undefined) return
       selection = { ...selection, from: next }
     }

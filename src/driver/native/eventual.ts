@@ -115,40 +115,38 @@ export class NativeEventualMaps implements EventualMaps {
     return { items, seen, receipt: { ...this.#written, ageMs } }
   }
 
-  async write(
+  write(
     map: string,
     key: string,
     { steps, context }: EventualWrite,
     options: EventualOptions,
   ): Promise<EventualWritten> {
-    let sentAt = this.#clock.now()
-    const deadline = sentAt + (options.timeout ?? DEFAULT_TIMEOUT_MS)
-    let call = options
-    for (let freshMs = Math.max(FRESH_MS, 2 * this.#lastMs); ; freshMs *= 2) {
-      const until = this.#latest === 0 ? 0 : this.#latest + stampAt(sentAt - this.#latestAt + freshMs)
-      const write = { map, key, context, steps, shown: this.#shown }
-      const { change, stamp, hasFound } = await this.#send(write, until, call)
-      const now = this.#clock.now()
-      this.#latest = stamp
-      this.#latestAt = now
-      this.#lastMs = now - sentAt
-      if (change.number > 0) {
-        this.#shown = Math.max(this.#shown, stamp)
-        return { change, hasFound, receipt: this.#written }
-      }
-      sentAt = now
-      call = { ...options, timeout: Math.max(1, deadline - now) }
-    }
+    return this.#send({ map, key, context, steps, shown: this.#shown }, options, Math.max(FRESH_MS, 2 * this.#lastMs))
   }
 
-  async #send(write: Write, until: Stamp, options: EventualOptions): Promise<WrittenAnswer> {
-    try {
-      return await this.#submit(WRITE, write, { type: 'write', write, until }, options)
-    } catch (error) {
-      // Give the next write a later time than this one, which may still take effect.
-      if (isTroupeError(error, 'OUTCOME_UNKNOWN')) this.#shown = Math.max(this.#shown, until)
-      throw error
-    }
+  /** Sends a write, and again with twice the time if it was under way for longer than `freshMs`. */
+  #send(write: Write, options: EventualOptions, freshMs: Millis): Promise<EventualWritten> {
+    const sentAt = this.#clock.now()
+    const until = this.#latest === 0 ? 0 : this.#latest + stampAt(sentAt - this.#latestAt + freshMs)
+    return this.#submit(WRITE, write, { type: 'write', write, until }, options).then(
+      ({ change, stamp, hasFound }) => {
+        const now = this.#clock.now()
+        this.#latest = stamp
+        this.#latestAt = now
+        this.#lastMs = now - sentAt
+        if (change.number === 0) {
+          const timeout = Math.max(1, (options.timeout ?? DEFAULT_TIMEOUT_MS) - this.#lastMs)
+          return this.#send({ ...write, shown: this.#shown }, { ...options, timeout }, 2 * freshMs)
+        }
+        this.#shown = Math.max(this.#shown, stamp)
+        return { change, hasFound, receipt: this.#written }
+      },
+      (error: unknown) => {
+        // Give the next write a later time than this one, which may still take effect.
+        if (isTroupeError(error, 'OUTCOME_UNKNOWN')) this.#shown = Math.max(this.#shown, until)
+        throw error
+      },
+    )
   }
 
   /** The receipt of writes. One object for all, because most callers do not read it. */

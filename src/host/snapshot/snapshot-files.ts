@@ -5,7 +5,7 @@ import { isTroupeError, type TroupeError } from '../../base/error.ts'
 import type { GroupId } from '../../base/identity.ts'
 import type { LogIndex } from '../../protocol/core.ts'
 import { catchDiskError } from '../catch-disk-error.ts'
-import { isLocal } from '../local-store.ts'
+import { isLocal } from '../local-log.ts'
 import type {
   GroupStart,
   LogDevice,

@@ -20,6 +20,17 @@ export function compareDots(one: Dot, other: Dot): number {
   return one.life - other.life || one.number - other.number
 }
 
+/** Up to this number of dots or of searches, comparing dots is faster than building an index. */
+const FEW = 16
+
+/** Returns a function that finds the place of a dot among these; -1 if it is not there. */
+export function finderOf(dots: readonly Dot[], searches: number): (dot: Dot) => number {
+  if (Math.min(dots.length, searches) <= FEW)
+    return ({ life, number }) => dots.findIndex((dot) => dot.number === number && dot.life === life)
+  const places = new Map(dots.map(({ life, number }, at) => [`${life}.${number}`, at]))
+  return ({ life, number }) => places.get(`${life}.${number}`) ?? -1
+}
+
 export function writeDot(writer: ByteWriter, { life, number }: Dot): void {
   writer.u53(life)
   writer.u53(number)

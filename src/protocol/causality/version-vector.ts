@@ -44,7 +44,7 @@ export class VersionVector {
 
   /** Adds the changes `from` to `to`, both included, of a life (one run of a replica). */
   addRange(life: number, from: number, to: number): void {
-    if (to < from) return
+    if (to < from || from < 1) return
     const ranges = this.#lives.get(life)
     if (ranges === undefined) {
       this.#lives.set(life, [from, to])
@@ -57,8 +57,13 @@ export class VersionVector {
   }
 
   merge(other: VersionVector): void {
-    for (const [life, ranges] of other.#lives) {
-      for (let at = 0; at < ranges.length; at += 2) this.addRange(life, ranges[at] ?? 0, ranges[at + 1] ?? 0)
+    other.visitRanges((life, from, to) => this.addRange(life, from, to))
+  }
+
+  /** Visits each range of seen changes. */
+  visitRanges(visit: (life: number, from: number, to: number) => void): void {
+    for (const [life, ranges] of this.#lives) {
+      for (let at = 0; at < ranges.length; at += 2) visit(life, ranges[at] ?? 0, ranges[at + 1] ?? 0)
     }
   }
 
@@ -66,11 +71,6 @@ export class VersionVector {
     const copied = new VersionVector()
     copied.merge(this)
     return copied
-  }
-
-  /** The lives (runs of replicas) of which a change was seen. */
-  get lives(): Iterable<number> {
-    return this.#lives.keys()
   }
 
   get size(): number {
@@ -83,19 +83,19 @@ export class VersionVector {
     writer.u32(this.#lives.size)
     for (const life of this.#lives.keys()) {
       writer.u53(life)
-      this.writeLife(writer, life)
+      this.#writeLife(writer, life)
     }
   }
 
   /** Writes which changes of a life (one run of a replica) were seen. */
-  writeLife(writer: ByteWriter, life: number): void {
+  #writeLife(writer: ByteWriter, life: number): void {
     const ranges = this.#lives.get(life) ?? []
     writer.u32(ranges.length / 2)
     for (const bound of ranges) writer.u53(bound)
   }
 
   /** Adds what `writeLife` has written. */
-  readLife(reader: ByteReader, life: number): void {
+  #readLife(reader: ByteReader, life: number): void {
     for (let left = reader.u32(); left > 0; left--) {
       const from = reader.u53()
       const to = reader.u53()
@@ -106,7 +106,7 @@ export class VersionVector {
 
   static read(reader: ByteReader): VersionVector {
     const vector = new VersionVector()
-    for (let left = reader.u32(); left > 0; left--) vector.readLife(reader, reader.u53())
+    for (let left = reader.u32(); left > 0; left--) vector.#readLife(reader, reader.u53())
     return vector
   }
 }

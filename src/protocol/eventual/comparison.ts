@@ -1,9 +1,10 @@
 /** Compares entries of this replica with those that another replica has listed. */
 
-import type { Dot } from '../causality/dot.ts'
+import { type Dot, finderOf } from '../causality/dot.ts'
 import type { VersionVector } from '../causality/version-vector.ts'
 import type { Change } from './change.ts'
-import { type Entry, rangeOf } from './entries.ts'
+import { rangeOf } from './digests.ts'
+import type { Entry } from './entries.ts'
 import { bytesOfItem, type EventualItem } from './item.ts'
 import { type ListedEntry, type ListedItem, listed, type Wanted } from './message.ts'
 import type { Replica } from './replica.ts'
@@ -65,11 +66,13 @@ export function compare(
 
 /** Returns the items that the other replica has asked for, as far as this one has them. */
 export function changeFor({ entries, seen }: Replica, { map, key, items, outdated }: Wanted): Change {
+  const held = entries.get(map, key)?.items ?? []
+  const find = finderOf(held, items.length + outdated.length)
   return {
     map,
     key,
-    added: items.flatMap((dot) => entries.item(dot) ?? []),
-    removed: outdated.filter((dot) => entries.item(dot) === undefined && seen.has(dot)),
+    added: items.flatMap((dot) => held[find(dot)] ?? []),
+    removed: outdated.filter((dot) => find(dot) < 0 && seen.has(dot)),
   }
 }
 

@@ -6,7 +6,8 @@ import type { Stamp } from '../causality/hybrid-clock.ts'
 import { type Entry, isNewer, newestOf } from './entries.ts'
 import { bytesOfItem, competes, type EventualItem, type EventualKind, isDead, KIND, NO_BYTES } from './item.ts'
 import { PlaceIndex } from './place-index.ts'
-import type { EventualStep } from './step.ts'
+import type { EventualStep, Write } from './step.ts'
+import { checkType } from './type-check.ts'
 
 /** The most values of a key that can stand beside each other because their writers had not read the key. */
 const SIBLINGS_LIMIT = 32
@@ -28,7 +29,40 @@ export interface Origin {
 
 export type Present = Pick<Entry, 'items' | 'bytes'>
 
-export class Draft {
+/** What a write changes in its key. */
+export interface Difference {
+  readonly added: readonly EventualItem[]
+  readonly removed: readonly Dot[]
+  /** Whether the write has replaced or removed something. */
+  readonly hasFound: boolean
+}
+
+/** Executes a write on a copy of its key's items. Throws if a limit or the type of the value forbids it. */
+export function differenceOf(write: Write, before: Present, origin: Origin): Difference {
+  const { key, context, steps } = write
+  const value = replacementOf(write, before)
+  if (value !== undefined) {
+    const { life, stamp } = origin
+    const item = { life, number: origin.next(), kind: KIND.newest, path: '', stamp, value, count: undefined }
+    return { added: [item], removed: before.items, hasFound: before.items.length > 0 }
+  }
+  checkType(write, before.items)
+  const draft = new Draft(before, steps, origin)
+  draft.settle(context)
+  for (const step of steps) draft.execute(step)
+  draft.check(key)
+  return { added: [...draft.added], removed: draft.removed, hasFound: draft.hasFound }
+}
+
+/** Returns the new value of the most common write, which only replaces the key's one value; otherwise undefined. */
+function replacementOf({ context, steps }: Write, { items }: Present): Uint8Array | undefined {
+  const step = steps[0]
+  if (step?.type !== 'newest' || steps.length > 1 || context.length > 0 || items.length > 1) return undefined
+  const isSameKind = (items[0]?.kind ?? KIND.newest) === KIND.newest
+  return isSameKind && (step.value?.length ?? 0) < ENTRY_LIMIT_BYTES / 2 ? step.value : undefined
+}
+
+class Draft {
   /** The new items, and new versions of old ones. */
   readonly added: Set<EventualItem> = new Set()
   readonly removed: Dot[] = []

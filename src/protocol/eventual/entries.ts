@@ -1,188 +1,208 @@
-/** All entries of a replica: found by key, by the dot of an item, in order, and by the range of hashes to which they belong. */
+/**
+ * All entries of a replica. A *plain* key has a single item, and is only the bytes of the change that wrote it. So it
+ * costs the garbage collector nothing. All other keys are objects, because their changes touch few of many items.
+ */
 
-import { hashText } from '../../base/hash.ts'
-import { compareDots, type Dot } from '../causality/dot.ts'
-import { KeyList } from '../paxos/key-list.ts'
-import { bytesOfItem, type EventualItem, hashOfItem, KIND } from './item.ts'
+import { ByteReader, ByteWriter } from '../../base/bytes.ts'
+import { type Span, spanOf } from '../../base/span.ts'
+import type { KeyHash } from '../../records/key-hash.ts'
+import { NONE, type RecordNumber } from '../../records/record-store.ts'
+import { compareDots, type Dot, finderOf } from '../causality/dot.ts'
+import { type Change, writeChange } from './change.ts'
+import { Digests, rangeOfName } from './digests.ts'
+import { bytesOfItem, type EventualItem, joinItems, KIND, readItem, writeItem } from './item.ts'
+import { KeyRecords } from './key-records.ts'
+import { BEFORE_DOT_BYTES, isPlainKind, type PlainChange, type ReusedDot, readInto } from './plain-change.ts'
 
-/** The state of a key. Invariant: an entry without items is in no table. */
+/** The state of a key. Its values may be views, which are valid until the next change of the replica. */
 export interface Entry {
   readonly map: string
   readonly key: string
-  /** The range of key hashes to which the entry belongs. */
-  readonly range: number
-  readonly items: EventualItem[]
+  items: EventualItem[]
   bytes: number
 }
 
-/** An item with the key to which it belongs. */
-export interface Placed {
-  readonly entry: Entry
-  item: EventualItem
-}
-
-interface MapTable {
-  readonly entries: Map<string, Entry>
-  readonly keys: KeyList
-}
-
-/**
- * The number of parts into which all keys are divided. Each part has a digest of its own, and consists of as many
- * ranges.
- */
-export const PARTS = 128
-/** The number of ranges into which keys are divided by their hash, so that replicas find differences. */
-const RANGES: number = PARTS * PARTS
-
-/** The range to which a key belongs. */
-export function rangeOf(map: string, key: string): number {
-  return hashText(key, hashText(map)) % RANGES
-}
-
 export class Entries {
-  readonly #maps = new Map<string, MapTable>()
-  /** By life and number. */
-  readonly #placed = new Map<number, Map<number, Placed>>()
-  readonly #ranges = new Map<number, Set<Entry>>()
-  /** Two sums of item hashes for each range. A sum does not depend on the order of its parts. */
-  readonly #sums = new Uint32Array(2 * RANGES)
-  readonly #partSums = new Uint32Array(2 * PARTS)
-  /** The number of all items. */
-  count = 0
-  /** An estimate of the memory that the content of all items takes. */
-  bytes = 0
+  readonly digests: Digests = new Digests()
+  readonly #records: KeyRecords
+  /** The keys that are not plain. Their records have only their names. */
+  readonly #objects = new Map<RecordNumber, Entry>()
+  #objectBytes = 0
+  // These objects are reused for each key.
+  readonly #writer = new ByteWriter()
+  readonly #written: Span = spanOf(this.#writer.bytes)
+  readonly #present: ReusedDot = { life: 0, number: 0, count: undefined }
 
-  get(map: string, key: string): Entry | undefined {
-    return this.#maps.get(map)?.entries.get(key)
+  constructor(hash: KeyHash) {
+    this.#records = new KeyRecords(hash)
   }
 
-  item({ life, number }: Dot): EventualItem | undefined {
-    return this.#placed.get(life)?.get(number)?.item
-  }
-
-  /** Yields each item that is here now, unless it is removed meanwhile. Items may change during the iteration. */
-  *items(): Iterable<Placed> {
-    const lives = Array.from(this.#placed.values(), (items) => ({ items, count: items.size }))
-    for (const { items, count } of lives) {
-      // Items that are added later come last.
-      let left = count
-      for (const placed of items.values()) {
-        if (left-- === 0) break
-        yield placed
-      }
-    }
+  /** An estimate of the length of all keys and items. */
+  get bytes(): number {
+    return this.#records.bytes + this.#objectBytes
   }
 
   get maps(): readonly string[] {
-    return [...this.#maps.keys()]
+    return this.#records.maps
   }
 
   /** How many entries a map has, those of deleted keys included. */
   sizeOf(map: string): number {
-    return this.#maps.get(map)?.entries.size ?? 0
+    return this.#records.sizeOf(map)
+  }
+
+  get(map: string, key: string): Entry | undefined {
+    const record = this.#records.find(this.#nameOf(map, key))
+    return record === NONE ? undefined : this.#entryOf(record)
   }
 
   /** Yields the entries of a map in the order of their keys. The map must not change meanwhile. */
   *from(map: string, from: string): Iterable<Entry> {
-    const table = this.#maps.get(map)
-    if (table === undefined) return
-    for (const key of table.keys.from(from)) {
-      const entry = table.entries.get(key)
-      if (entry !== undefined) yield entry
+    const key = new ByteWriter()
+    key.text(from)
+    for (const record of this.#records.from(map, spanOf(key.lend().subarray(4)))) yield this.#entryOf(record)
+  }
+
+  inRange(range: number): readonly Entry[] {
+    return this.#records.inRange(range).map((record) => this.#entryOf(record))
+  }
+
+  /**
+   * Writes each entry as a change that adds its items, and yields whenever the writer has at least `bytes`. Entries may
+   * change meanwhile.
+   */
+  *writeAll(writer: ByteWriter, bytes: number): Iterable<void> {
+    for (const record of this.#records.all()) {
+      if (this.#records.isBare(record)) {
+        const { map, key, items } = this.#entryOf(record)
+        writeChange(writer, { map, key, added: items, removed: [] })
+      } else {
+        writer.rawSpan(this.#records.spanOf(record))
+        writer.u32(0)
+      }
+      if (writer.length >= bytes) yield
     }
   }
 
-  inRange(range: number): Iterable<Entry> {
-    return this.#ranges.get(range) ?? []
-  }
-
-  /** Adds an item, or replaces its earlier version. */
-  put(map: string, key: string, item: EventualItem): Entry {
-    const life = this.#placed.get(item.life) ?? new Map<number, Placed>()
-    this.#placed.set(item.life, life)
-    const placed = life.get(item.number)
-    if (placed !== undefined) {
-      const { entry } = placed
-      this.#count(entry.range, placed.item, -1)
-      entry.items[entry.items.indexOf(placed.item)] = item
-      placed.item = item
-      this.#count(entry.range, item, 1)
-      return entry
+  /**
+   * Applies a change with an item that is new to this replica. Returns false, and changes nothing, unless the key is
+   * absent or has only the item that the change removes.
+   */
+  replace({ map, name, record: content, added, removed }: PlainChange): boolean {
+    const record = this.#records.find(name)
+    const range = rangeOfName(name)
+    if (record === NONE) this.#records.add(map, range, content)
+    else {
+      if (this.#records.isBare(record)) return false
+      const { bytes, start } = this.#records.spanOf(record)
+      const present = this.#present
+      readInto(present, new ByteReader(bytes, start + name.end - name.start + BEFORE_DOT_BYTES))
+      if (present.number !== removed.number || present.life !== removed.life) return false
+      this.digests.count(range, present, -1)
+      this.#records.replace(record, content)
     }
-    const entry = this.get(map, key) ?? this.#add(map, key)
-    entry.items.push(item)
-    entry.bytes += bytesOfItem(item)
-    this.bytes += bytesOfItem(item)
-    this.count++
-    life.set(item.number, { entry, item })
-    this.#count(entry.range, item, 1)
-    return entry
+    this.digests.count(range, added, 1)
+    return true
   }
 
-  /** Removes an item. Returns its entry, which is gone if this was its last item; undefined if there is no such item. */
-  remove({ life, number }: Dot): Entry | undefined {
-    const ofLife = this.#placed.get(life)
-    const placed = ofLife?.get(number)
-    if (placed === undefined || ofLife === undefined) return
-    ofLife.delete(number)
-    if (ofLife.size === 0) this.#placed.delete(life)
-    const { entry, item } = placed
-    entry.items.splice(entry.items.indexOf(item), 1)
-    entry.bytes -= bytesOfItem(item)
-    this.bytes -= bytesOfItem(item)
-    this.count--
-    this.#count(entry.range, item, -1)
-    if (entry.items.length === 0) this.#drop(entry)
-    return entry
-  }
-
-  /** The two sums of each part, for the first comparison of two replicas. */
-  digests(): Uint32Array {
-    return this.#partSums.slice()
-  }
-
-  /** The two sums of each range in a part. */
-  digestsOf(part: number): Uint32Array {
-    return this.#sums.slice(part * 2 * PARTS, (part + 1) * 2 * PARTS)
-  }
-
-  #add(map: string, key: string): Entry {
-    const table = this.#maps.get(map) ?? { entries: new Map<string, Entry>(), keys: new KeyList() }
-    this.#maps.set(map, table)
-    const range = rangeOf(map, key)
-    const entry: Entry = { map, key, range, items: [], bytes: 0 }
-    table.entries.set(key, entry)
-    table.keys.add(key)
-    const inRange = this.#ranges.get(range) ?? new Set<Entry>()
-    this.#ranges.set(range, inRange.add(entry))
-    return entry
-  }
-
-  #drop({ map, key, range }: Entry): void {
-    const table = this.#maps.get(map)
-    const entry = table?.entries.get(key)
-    if (table === undefined || entry === undefined) return
-    table.entries.delete(key)
-    table.keys.remove(key)
-    if (table.entries.size === 0) this.#maps.delete(map)
-    const inRange = this.#ranges.get(range)
-    inRange?.delete(entry)
-    if (inRange?.size === 0) this.#ranges.delete(range)
-  }
-
-  #count(range: number, item: EventualItem, sign: 1 | -1): void {
-    const part = Math.floor(range / PARTS)
-    for (const half of [0, 1]) {
-      const by = sign * hashOfItem(item, half)
-      add(this.#sums, range * 2 + half, by)
-      add(this.#partSums, part * 2 + half, by)
+  /**
+   * Applies any change. Returns the entry, which has no items if the key is gone; undefined if nothing has changed.
+   *
+   * @param learn called for each added item: whether it is new to this replica
+   */
+  merge({ map, key, added, removed }: Change, learn: (item: Dot) => boolean): Entry | undefined {
+    const name = this.#nameOf(map, key)
+    const [record, range] = [this.#records.find(name), rangeOfName(name)]
+    const entry = record === NONE ? { map, key, items: [], bytes: 0 } : this.#entryOf(record)
+    const bytes = this.#objects.has(record) ? entry.bytes : 0
+    if (record !== NONE && bytes === 0) entry.items = entry.items.map(copied)
+    let isChanged = false
+    const count = (item: EventualItem, sign: 1 | -1): void => {
+      this.digests.count(range, item, sign)
+      entry.bytes += sign * bytesOfItem(item)
+      isChanged = true
     }
+    const find = finderOf(entry.items, added.length)
+    for (const item of added) {
+      if (learn(item)) {
+        entry.items.push(copied(item))
+        count(item, 1)
+        continue
+      }
+      const at = item.count === undefined ? -1 : find(item)
+      const present = entry.items[at]
+      const joined = present && joinItems(present, item)
+      if (present === undefined || joined === undefined || joined === present) continue
+      entry.items[at] = joined
+      count(present, -1)
+      count(joined, 1)
+    }
+    if (removed.length > 0) {
+      const findRemoved = finderOf(removed, entry.items.length)
+      entry.items = entry.items.filter((item) => {
+        const stays = findRemoved(item) < 0
+        if (!stays) count(item, -1)
+        return stays
+      })
+    }
+    if (!isChanged) return undefined
+    this.#objectBytes -= bytes
+    this.#place(record, range, entry)
+    return entry
+  }
+
+  /** Stores a changed entry, whose name was the last one that was sought. */
+  #place(present: RecordNumber, range: number, entry: Entry): void {
+    const { map, items } = entry
+    const [first] = items
+    const isPlain = first !== undefined && items.length === 1 && isPlainKind(first.kind)
+    const wasObject = this.#objects.delete(present)
+    if (first === undefined) {
+      if (present !== NONE) this.#records.remove(map, present)
+      return
+    }
+    if (isPlain) {
+      this.#writer.u32(1)
+      writeItem(this.#writer, first)
+    }
+    const content = this.#writtenSpan()
+    const record = present === NONE ? this.#records.add(map, range, content) : present
+    if (present !== NONE && (isPlain || !wasObject)) this.#records.replace(record, content)
+    if (isPlain) return
+    this.#objects.set(record, entry)
+    this.#objectBytes += entry.bytes
+  }
+
+  #entryOf(record: RecordNumber): Entry {
+    const entry = this.#records.isBare(record) ? this.#objects.get(record) : undefined
+    if (entry !== undefined) return entry
+    const { bytes, start, end } = this.#records.spanOf(record)
+    const reader = new ByteReader(bytes, start, end)
+    const [map, key] = [reader.text(), reader.text()]
+    reader.u32()
+    const item = readItem(reader)
+    return { map, key, items: [item], bytes: bytesOfItem(item) }
+  }
+
+  #nameOf(map: string, key: string): Span {
+    const writer = this.#writer
+    writer.length = 0
+    writer.text(map)
+    writer.text(key)
+    return this.#writtenSpan()
+  }
+
+  #writtenSpan(): Span {
+    this.#written.bytes = this.#writer.bytes
+    this.#written.end = this.#writer.length
+    return this.#written
   }
 }
 
-/** Adds to a sum, which starts again from 0 above 2^32. */
-function add(sums: Uint32Array, at: number, by: number): void {
-  sums[at] = (sums[at] ?? 0) + by
+/** Returns the item with a value that is no view of other bytes. */
+export function copied(item: EventualItem): EventualItem {
+  const { life, number, kind, path, stamp, value, count } = item
+  return value.length === 0 ? item : { life, number, kind, path, stamp, value: value.slice(), count }
 }
 
 /** The item that counts among values of which the newest wins, and deletions of them. */

@@ -8,7 +8,7 @@ import type { Millis } from '../../base/time.ts'
 import { VersionVector } from '../causality/version-vector.ts'
 import { type Change, writeChange } from './change.ts'
 import { changeFor, compare } from './comparison.ts'
-import { PARTS } from './entries.ts'
+import { PARTS } from './digests.ts'
 import { beginNews, type ListedEntry, listed, type ReplicaMessage, readMessage, writeMessage } from './message.ts'
 import type { Replica } from './replica.ts'
 
@@ -99,9 +99,9 @@ export class Exchange {
   }
 
   /** Adds a change of this replica to the next message for the others. */
-  tell(change: Change, now: Millis): void {
+  tell(change: Uint8Array, now: Millis): void {
     if (this.#peers.size === 0) return
-    writeChange(this.#news, change)
+    this.#news.raw(change)
     if (this.#news.length > MESSAGE_BYTES) this.flush(now)
   }
 
@@ -133,7 +133,7 @@ export class Exchange {
       const round = this.#round
       peer.own = { round, since: now, seen: new VersionVector(), ranges: [], heardAt: now }
       const { entries, seen } = this.#replica
-      this.#send(name, { type: 'compare', round, seen, digests: entries.digests() }, now)
+      this.#send(name, { type: 'compare', round, seen, digests: entries.digests.ofParts() }, now)
     }
   }
 
@@ -143,12 +143,11 @@ export class Exchange {
     const message = readMessage(new ByteReader(frame, 1))
     switch (message.type) {
       case 'news':
-        for (const change of message.changes) this.#replica.apply(change, now)
+        this.#replica.apply(message.changes, now)
         this.#replica.caughtUp(message.life, message.from, message.to)
         break
       case 'changes':
-        for (const change of message.changes) this.#replica.apply(change, now)
-        this.#ports.repaired(message.changes.length)
+        this.#ports.repaired(this.#replica.apply(message.changes, now))
         break
       case 'compare':
         this.#answer(from, peer, message, now)
@@ -176,8 +175,8 @@ export class Exchange {
     const { round, digests } = message
     peer.theirs = { round, seen: message.seen, since: now }
     peer.dueAt = now + COMPARE_EVERY_MS + SECOND_DELAY_MS
-    const own = entries.digests()
-    const parts = differing(own, digests).map((part) => ({ part, digests: entries.digestsOf(part) }))
+    const own = entries.digests.ofParts()
+    const parts = differing(own, digests).map((part) => ({ part, digests: entries.digests.ofRanges(part) }))
     this.#send(from, { type: 'differing', round, seen, parts }, now)
   }
 
@@ -200,7 +199,7 @@ export class Exchange {
     if (message.type === 'differing') {
       own.seen = message.seen
       own.ranges = message.parts.flatMap(({ part, digests }) =>
-        differing(this.#replica.entries.digestsOf(part), digests).map((range) => part * PARTS + range),
+        differing(this.#replica.entries.digests.ofRanges(part), digests).map((range) => part * PARTS + range),
       )
     } else {
       const changes = message.entries.map((wanted) => changeFor(this.#replica, wanted))
@@ -248,17 +247,13 @@ export class Exchange {
 
   /** Sends changes, in several messages if they are long. Returns false if there was no room for all of them. */
   #sendChanges(to: string, changes: readonly Change[], now: Millis): boolean {
-    let part: Change[] = []
-    let bytes = 0
+    const part = new ByteWriter()
+    const send = (): boolean => this.#send(to, { type: 'changes', changes: part.lend() }, now)
     for (const change of changes.flatMap(inPieces)) {
-      part.push(change)
-      for (const { value, path } of change.added) bytes += value.length + path.length
-      if (bytes < MESSAGE_BYTES) continue
-      if (!this.#send(to, { type: 'changes', changes: part }, now)) return false
-      part = []
-      bytes = 0
+      writeChange(part, change)
+      if (part.length >= MESSAGE_BYTES && !send()) return false
     }
-    return part.length === 0 || this.#send(to, { type: 'changes', changes: part }, now)
+    return part.length === 0 || send()
   }
 
   /**

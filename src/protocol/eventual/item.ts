@@ -89,8 +89,10 @@ export function competes({ kind }: EventualItem): boolean {
   return kind === KIND.newest || kind === KIND.deletion
 }
 
+export type HashedItem = Pick<EventualItem, 'life' | 'number' | 'count'>
+
 /** A hash of the item's state, by which replicas compare what they have. */
-export function hashOfItem({ life, number, count }: EventualItem, seed: number): number {
+export function hashOfItem({ life, number, count }: HashedItem, seed: number): number {
   const hash = hashNumber(number, hashNumber(Math.floor(life / 2 ** 32), hashNumber(life, seed)))
   return count === undefined ? hash : hashNumber(count.deletedLatest, hashNumber(count.latest, hash))
 }

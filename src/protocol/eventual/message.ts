@@ -1,8 +1,7 @@
 import { type ByteReader, type ByteWriter, malformed } from '../../base/bytes.ts'
 import { type Dot, readDot, readDots, writeDot, writeDots } from '../causality/dot.ts'
 import { VersionVector } from '../causality/version-vector.ts'
-import { type Change, readChange, writeChange } from './change.ts'
-import { PARTS } from './entries.ts'
+import { PARTS } from './digests.ts'
 import { type EventualItem, hashOfItem } from './item.ts'
 
 /** An item as a listing names it: `mark` is a hash of its version. */
@@ -38,7 +37,7 @@ export type ReplicaMessage =
       readonly life: number
       readonly from: number
       readonly to: number
-      readonly changes: readonly Change[]
+      readonly changes: Uint8Array
     }
   | {
       readonly type: 'compare'
@@ -58,7 +57,8 @@ export type ReplicaMessage =
       readonly ranges: readonly number[]
       readonly entries: readonly ListedEntry[]
     }
-  | { readonly type: 'changes'; readonly changes: readonly Change[] }
+  /** Changes one after the other, as `writeChange` writes them. */
+  | { readonly type: 'changes'; readonly changes: Uint8Array }
   | {
       readonly type: 'wanted'
       readonly round: number
@@ -82,7 +82,7 @@ export function writeMessage(writer: ByteWriter, message: ReplicaMessage): void 
   switch (message.type) {
     case 'news':
       writeNewsHead(writer, message)
-      for (const change of message.changes) writeChange(writer, change)
+      writer.raw(message.changes)
       break
     case 'compare':
       for (const digest of message.digests) writer.u32(digest)
@@ -98,7 +98,7 @@ export function writeMessage(writer: ByteWriter, message: ReplicaMessage): void 
       writeAll(writer, message.entries, (entry) => writeListed(writer, entry))
       break
     case 'changes':
-      for (const change of message.changes) writeChange(writer, change)
+      writer.raw(message.changes)
       break
     case 'wanted':
       writeAll(writer, message.entries, ({ map, key, items, outdated }) => {
@@ -126,7 +126,7 @@ export function readMessage(reader: ByteReader): ReplicaMessage {
   const type = TYPES[code]
   switch (type) {
     case 'news':
-      return { type, life: reader.u53(), from: reader.u53(), to: reader.u53(), changes: readChanges(reader) }
+      return { type, life: reader.u53(), from: reader.u53(), to: reader.u53(), changes: reader.raw(reader.remaining) }
     case 'compare':
       return { type, round: reader.u53(), seen: VersionVector.read(reader), digests: readDigests(reader) }
     case 'differing':
@@ -144,7 +144,7 @@ export function readMessage(reader: ByteReader): ReplicaMessage {
         entries: readAll(reader, () => readListed(reader)),
       }
     case 'changes':
-      return { type, changes: readChanges(reader) }
+      return { type, changes: reader.raw(reader.remaining) }
     case 'wanted':
       return {
         type,
@@ -183,12 +183,6 @@ function readListed(reader: ByteReader): ListedEntry {
 
 function readWanted(reader: ByteReader): Wanted {
   return { map: reader.text(), key: reader.text(), items: readDots(reader), outdated: readDots(reader) }
-}
-
-function readChanges(reader: ByteReader): readonly Change[] {
-  const changes: Change[] = []
-  while (reader.remaining > 0) changes.push(readChange(reader))
-  return changes
 }
 
 function readDigests(reader: ByteReader): Uint32Array {

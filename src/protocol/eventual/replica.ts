@@ -3,34 +3,31 @@
  * any order. Two replicas that have seen the same changes have the same state.
  */
 
+import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
+import { type HashSecret, KeyHash } from '../../records/key-hash.ts'
 import type { Dot } from '../causality/dot.ts'
 import { HybridClock, type Stamp } from '../causality/hybrid-clock.ts'
 import { VersionVector } from '../causality/version-vector.ts'
 import { Aging } from './aging.ts'
-import type { Change } from './change.ts'
-import { Draft, type Present } from './draft.ts'
-import { Entries, type Entry, newestOf } from './entries.ts'
-import { type EventualItem, joinCounts, joinItems } from './item.ts'
+import { type Change, readChange, writeChange } from './change.ts'
+import { differenceOf, type Present } from './draft.ts'
+import { Entries, newestOf } from './entries.ts'
+import { type EventualItem, joinCounts } from './item.ts'
+import { PlainChange } from './plain-change.ts'
 import type { Write } from './step.ts'
-import { checkType } from './type-check.ts'
 
 /**
  * Stores the state of a replica. The replica passes on each change immediately, and the journal must keep their order.
  */
 export interface Journal {
-  /**
-   * Stores an item, or a new version of it. Returns the item for the replica to keep, whose value can be a view of the
-   * stored bytes, so that it is in memory only once.
-   */
-  put(map: string, key: string, item: EventualItem): EventualItem
-  remove(dot: Dot): void
-  /**
-   * Notes that changes of this life (one run of a replica) were seen. Store this after the changes, so that it never
-   * covers an item that is not stored yet.
-   */
-  seen(life: number): void
+  /** Stores encoded changes, for `Replica.replay`. The bytes are valid only during the call. */
+  changed(changes: Uint8Array): void
+  /** Notes that the replica has all changes of a life (one run of a replica) from one number to another. */
+  seen(life: number, from: number, to: number): void
 }
+
+export const NO_JOURNAL: Journal = { changed: () => undefined, seen: () => undefined }
 
 export interface Time {
   readonly now: Millis
@@ -44,8 +41,8 @@ export interface Written {
   readonly stamp: Stamp
   /** Whether the write has replaced or removed something. */
   readonly hasFound: boolean
-  /** The change, as other replicas need it. */
-  readonly change: Change
+  /** The change, as other replicas need it. The bytes are valid until the replica's next call. */
+  readonly change: Uint8Array
 }
 
 /**
@@ -58,15 +55,21 @@ const NO_ENTRY: Present = { items: [], bytes: 0 }
 
 export class Replica {
   #life: number
-  readonly entries: Entries = new Entries()
+  readonly entries: Entries
   readonly seen: VersionVector = new VersionVector()
   readonly aging: Aging = new Aging()
   readonly #journal: Journal
   readonly #clock = new HybridClock()
+  readonly #writer = new ByteWriter()
+  readonly #plain = new PlainChange()
   #number = 0
 
-  /** @param life a random number that no replica has used before */
-  constructor(life: number, journal: Journal) {
+  /**
+   * @param life a random number that no replica has used before
+   * @param secret keeps users from choosing keys that collide in the table. Default: none.
+   */
+  constructor(life: number, journal: Journal, secret: HashSecret = { low: 0, high: 0 }) {
+    this.entries = new Entries(new KeyHash(secret))
     this.#life = life
     this.#journal = journal
   }
@@ -78,21 +81,6 @@ export class Replica {
 
   get number(): number {
     return this.#number
-  }
-
-  /**
-   * Adds an item that the journal has stored. At a start, restore `seen` first, then each item with this function, then
-   * call `restored`.
-   */
-  restore(map: string, key: string, item: EventualItem): void {
-    this.entries.put(map, key, item)
-    this.seen.add(item)
-  }
-
-  restored(now: Millis): void {
-    for (const map of this.entries.maps) {
-      for (const entry of this.entries.from(map, '')) this.aging.changed(entry, now)
-    }
   }
 
   /**
@@ -109,24 +97,16 @@ export class Replica {
 
   /** Executes a write of a program. Throws, and changes nothing, if a limit forbids it. */
   write(write: Write, { now, wallTime }: Time): Written {
-    const { map, key, context, steps, shown } = write
+    const { map, key } = write
     const before = this.entries.get(map, key) ?? NO_ENTRY
-    const stamp = this.#clock.next(wallTime, shown, newestOf(before.items)?.stamp)
+    const stamp = this.#clock.next(wallTime, write.shown, newestOf(before.items)?.stamp)
     let number = this.#number
-    const next = (): number => ++number
-    checkType(write, before.items)
-    const draft = new Draft(before, steps, { life: this.life, stamp, next })
-    draft.settle(context)
-    for (const step of steps) draft.execute(step)
-    draft.check(key)
+    const origin = { life: this.life, stamp, next: (): number => ++number }
+    const { added, removed, hasFound } = differenceOf(write, before, origin)
     // A write that only removes items has a number too, so that others can wait for it.
     if (number === this.#number) number++
-    const change = { map, key, added: [...draft.added], removed: draft.removed }
-    this.#store(change, now)
-    this.caughtUp(this.life, this.#number + 1, number)
-    this.#number = number
-    for (const dot of draft.removed) this.#see(dot)
-    return { dot: { life: this.life, number }, stamp, hasFound: draft.hasFound, change }
+    const change = this.#commit({ map, key, added, removed }, number, now)
+    return { dot: { life: this.life, number }, stamp, hasFound, change }
   }
 
   /**
@@ -142,67 +122,82 @@ export class Replica {
         ? { ...item, ...dot }
         : { ...item, ...dot, count: { ...item.count, latest: number } }
     })
-    const change = { map, key, added, removed: [] }
-    this.#store(change, now)
-    this.caughtUp(this.life, this.#number + 1, number)
-    this.#number = number
+    const change = this.#commit({ map, key, added, removed: [] }, number, now)
     return { dot: { life: this.life, number }, stamp: 0, hasFound: !isNew, change }
   }
 
-  apply({ map, key, added, removed }: Change, now: Millis): void {
-    const news: EventualItem[] = []
-    for (const item of added) {
-      const present = this.entries.item(item)
-      if (present === undefined) {
-        if (!this.seen.has(item)) news.push(item)
-      } else {
-        const joined = joinItems(present, item)
-        if (joined !== present) news.push(joined)
-      }
+  /** Applies encoded changes, and stores them. Returns how many there are. Throws at a malformed one. */
+  apply(changes: Uint8Array, now: Millis): number {
+    const reader = new ByteReader(changes)
+    let [count, end] = [0, 0]
+    try {
+      for (; reader.remaining > 0; end = reader.at, count++) this.#applyNext(reader, this.#learn, now)
+    } finally {
+      if (end > 0) this.#journal.changed(end === changes.length ? changes : changes.subarray(0, end))
     }
-    this.#store({ map, key, added: news, removed }, now)
-    for (const dot of [...news, ...removed]) this.#see(dot)
+    return count
+  }
+
+  /** Applies changes that the journal has stored. */
+  replay(reader: ByteReader, now: Millis): void {
+    while (reader.remaining > 0) this.#applyNext(reader, this.#learn, now)
+  }
+
+  /** Adds the entries that `Entries.writeAll` has written. Restore `seen` first. */
+  restore(reader: ByteReader, now: Millis): void {
+    const learn = (dot: Dot): boolean => this.#learn(dot) || true
+    while (reader.remaining > 0) this.#applyNext(reader, learn, now)
   }
 
   /** Notes that this replica has all changes of a life (one run of a replica) from one number to another. */
   caughtUp(life: number, from: number, to: number): void {
     this.seen.addRange(life, from, to)
-    this.#journal.seen(life)
+    this.#journal.seen(life, from, to)
   }
 
   /** Notes that this replica has all changes that another replica had seen. */
   absorb(seen: VersionVector): void {
-    this.seen.merge(seen)
-    for (const life of seen.lives) this.#journal.seen(life)
+    seen.visitRanges((life, from, to) => this.caughtUp(life, from, to))
   }
 
   /** Forgets old deletions and lost values; see {@link Aging}. */
   review(now: Millis, confirmedAt: Millis): void {
     for (const { map, key, dots } of this.aging.review(now, confirmedAt)) {
-      this.#store({ map, key, added: [], removed: dots }, now)
+      this.#commit({ map, key, added: [], removed: dots }, this.#number, now)
     }
   }
 
-  #see(dot: Dot): void {
-    if (this.seen.has(dot)) return
-    this.seen.add(dot)
-    this.#journal.seen(dot.life)
+  /** Applies a change of this replica, whose last number is `number`. Returns its bytes. */
+  #commit(change: Change, number: number, now: Millis): Uint8Array {
+    writeChange(this.#writer, change)
+    const bytes = this.#writer.lend()
+    this.apply(bytes, now)
+    // Applying the items has noted their numbers, and a replay does so again.
+    if (!this.seen.covers({ life: this.life, number })) this.caughtUp(this.life, this.#number + 1, number)
+    this.#number = number
+    return bytes
   }
 
-  /**
-   * Applies a change to the entries. Adds items before it removes others, so that a key never disappears for a moment.
-   */
-  #store({ map, key, added, removed }: Change, now: Millis): void {
-    let entry: Entry | undefined
-    for (const item of added) {
-      entry = this.entries.put(map, key, this.#journal.put(map, key, item))
+  #applyNext(reader: ByteReader, learn: (dot: Dot) => boolean, now: Millis): void {
+    const plain = this.#plain
+    const start = reader.at
+    const isPlain = plain.read(reader) && (learn !== this.#learn || !this.seen.has(plain.added))
+    if (isPlain && this.entries.replace(plain)) {
+      this.#learn(plain.added)
+      this.#learn(plain.removed)
+      return
     }
-    for (const dot of removed) {
-      const changed = this.entries.remove(dot)
-      if (changed === undefined) continue
-      entry = changed
-      this.#journal.remove(dot)
-    }
+    reader.at = start
+    const change = readChange(reader)
+    const entry = this.entries.merge(change, learn)
+    for (const dot of change.removed) this.#learn(dot)
     if (entry !== undefined) this.aging.changed(entry, now)
+  }
+
+  /** Notes that a change was seen. Returns whether it is new. */
+  readonly #learn = (dot: Dot): boolean => {
+    if (this.seen.has(dot)) return false
+    this.seen.add(dot)
+    return true
   }
 }

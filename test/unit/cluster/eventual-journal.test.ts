@@ -1,34 +1,74 @@
 import { expect, test } from 'vitest'
-import { type JournalStore, StoreJournal } from '../../../src/cluster/eventual/store-journal.ts'
-import { Replica } from '../../../src/protocol/eventual/replica.ts'
+import { ByteWriter } from '../../../src/base/bytes.ts'
+import { SeededRandom } from '../../../src/base/random.ts'
+import { LogJournal } from '../../../src/cluster/eventual/log-journal.ts'
+import { NO_JOURNAL, Replica } from '../../../src/protocol/eventual/replica.ts'
+import type { EventualStep } from '../../../src/protocol/eventual/step.ts'
+import { MemoryLocalLog } from './memory-local-log.ts'
 
-/** A store in memory. */
-function newStore(content: Map<string, Uint8Array>): JournalStore {
-  return {
-    set: (key, value) => void (value === undefined ? content.delete(key) : content.set(key, value.slice())),
-    entries: () => content.entries(),
-    handOver: () => undefined,
-    sync: (done) => done(),
-  }
-}
-
-function write(store: JournalStore): void {
-  const journal = new StoreJournal(store)
-  const replica = new Replica(1, journal)
-  const value = new TextEncoder().encode('value')
-  const steps = [{ type: 'newest', value }] as const
-  for (const key of ['a', 'b']) {
-    replica.write({ map: 'map', key, context: [], steps, shown: 0 }, { now: 0, wallTime: 1 })
-  }
-  journal.flush(replica)
-}
-
-test('after a restart, a node still has its eventually consistent maps, and knows which changes of other nodes it has seen', () => {
-  const content = new Map<string, Uint8Array>()
-  write(newStore(content))
-  const journal = new StoreJournal(newStore(content))
-  const replica = new Replica(2, journal)
+function start(log: MemoryLocalLog, life: number): Replica {
+  const journal = new LogJournal(log)
+  const replica = new Replica(life, journal)
   journal.load(replica, 0)
-  expect(replica.entries.sizeOf('map')).toBe(2)
-  expect([1, 2, 3].map((number) => replica.seen.has({ life: 1, number }))).toEqual([true, true, false])
+  return replica
+}
+
+function write(replica: Replica, key: string, step: EventualStep): Uint8Array {
+  const { change } = replica.write({ map: 'map', key, context: [], steps: [step], shown: 0 }, { now: 0, wallTime: 1 })
+  return change.slice()
+}
+
+function stateOf({ entries, seen, aging }: Replica): unknown {
+  const ranges: number[][] = []
+  seen.visitRanges((...range) => void ranges.push(range))
+  const items = Array.from(entries.from('map', ''), ({ key, items }) => [
+    key,
+    items.map(({ life, number, value, count }) => JSON.stringify([life, number, value.length, value[0], count])).sort(),
+  ])
+  return {
+    items,
+    seen: ranges.sort(),
+    digests: entries.digests.ofParts().join(),
+    bytes: entries.bytes,
+    aging: aging.size,
+  }
+}
+
+test('after a restart, a replica has the same state, even if its keys changed while its snapshot was written', () => {
+  for (let seed = 1; seed <= 20; seed++) {
+    const random = new SeededRandom(seed)
+    const log = new MemoryLocalLog()
+    const [replica, other] = [start(log, 1), new Replica(2, NO_JOURNAL)]
+    const change = (times: number): void => {
+      for (let left = times; left > 0; left--) {
+        const key = random.below(30)
+        const value = new Uint8Array(1 + random.below(40_000)).fill(left)
+        const set: EventualStep = key < 5 ? { type: 'count', path: '', by: 1 } : { type: 'newest', value }
+        const step: EventualStep = random.next() < 0.2 ? { type: 'newest', value: undefined } : set
+        // Some changes do not reach the other replica.
+        const [from, to] = random.next() < 0.5 ? [replica, other] : [other, replica]
+        const bytes = write(from, `${key}`, step)
+        if (random.next() < 0.8) to.apply(bytes, 0)
+        if (random.next() < 0.1) replica.review(1, 1)
+      }
+    }
+    change(60)
+    log.records = []
+    const snapshot: Uint8Array[] = []
+    for (const record of log.data?.records() ?? []) {
+      snapshot.push(record.slice())
+      change(5)
+    }
+    log.records.unshift(...snapshot)
+    expect(stateOf(start(log, 3))).toEqual(stateOf(replica))
+  }
+})
+
+test('a replica stores the changes before a malformed one, and starts again', () => {
+  const log = new MemoryLocalLog()
+  const frame = new ByteWriter()
+  frame.raw(write(new Replica(2, NO_JOURNAL), 'key', { type: 'newest', value: Uint8Array.of(1) }))
+  frame.u32(1000)
+  expect(() => start(log, 1).apply(frame.take(), 0)).toThrow('malformed')
+  expect(start(log, 3).entries.sizeOf('map')).toBe(1)
 })

@@ -2,35 +2,32 @@ import { expect, test } from 'vitest'
 import { ByteWriter } from '../../../src/base/bytes.ts'
 import type { NodeId } from '../../../src/base/identity.ts'
 import { EventualMaps } from '../../../src/cluster/eventual/eventual-maps.ts'
-import type { JournalStore } from '../../../src/cluster/eventual/store-journal.ts'
+import { LogJournal } from '../../../src/cluster/eventual/log-journal.ts'
 import { stampAt } from '../../../src/protocol/causality/hybrid-clock.ts'
+import { Replica } from '../../../src/protocol/eventual/replica.ts'
 import type { EventualStep } from '../../../src/protocol/eventual/step.ts'
 import { EventQueue } from '../../../src/simulation/world/event-queue.ts'
 import { writeEventualRequest } from '../../../src/wire/eventual.ts'
 import { REPLY } from '../../../src/wire/request.ts'
+import { MemoryLocalLog } from './memory-local-log.ts'
 
 const SELF = 'n1' as NodeId
 
 /** The maps of a single node, with settings that a test can change. */
 class Node {
   readonly time = new EventQueue()
-  readonly content = new Map<string, Uint8Array>()
+  readonly #log = new MemoryLocalLog()
   members: readonly NodeId[] = [SELF]
   isFull = false
   readonly #maps: EventualMaps
 
   constructor() {
-    const { content, time } = this
-    const store: JournalStore = {
-      set: (key, value) => void (value === undefined ? content.delete(key) : content.set(key, value.slice())),
-      entries: () => content.entries(),
-      sync: (done) => done(),
-      handOver: () => undefined,
-    }
+    const { time } = this
     this.#maps = new EventualMaps({
       self: SELF,
       life: 1,
-      store,
+      log: this.#log,
+      hashSecret: { low: 1, high: 2 },
       clock: time,
       scheduler: time,
       send: () => true,
@@ -63,8 +60,12 @@ class Node {
     while (this.time.step(end));
   }
 
+  /** How many items the node would have after a restart. */
   get items(): number {
-    return [...this.content.keys()].filter((key) => key.startsWith('i')).length
+    const journal = new LogJournal(this.#log)
+    const replica = new Replica(2, journal)
+    journal.load(replica, 0)
+    return replica.entries.get('map', 'key')?.items.length ?? 0
   }
 }
 

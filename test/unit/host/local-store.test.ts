@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest'
 import { SeededRandom } from '../../../src/base/random.ts'
-import { StoreJournal } from '../../../src/cluster/eventual/store-journal.ts'
-import { LOCAL_GROUP, type LocalStoreOptions, LoggedStore } from '../../../src/host/local-store.ts'
+import { LogJournal } from '../../../src/cluster/eventual/log-journal.ts'
+import { LOCAL_GROUP, LocalLog, type LocalLogOptions } from '../../../src/host/local-log.ts'
+import { LoggedStore } from '../../../src/host/local-store.ts'
 import type { LogOptions } from '../../../src/host/log/write-ahead-log.ts'
 import type { LogDevice } from '../../../src/host/log-device.ts'
 import { SnapshotFiles } from '../../../src/host/snapshot/snapshot-files.ts'
@@ -12,9 +13,9 @@ import { append, bytes, commit, entry, open, virtualDisk } from './log/scene.ts'
 
 const group = LOCAL_GROUP.paxos
 
-async function openStore(
+async function openLocal(
   disk: VirtualDisk,
-  { durability = 'disk', ...options }: Partial<LocalStoreOptions & Pick<LogOptions, 'durability'>> = {},
+  { durability = 'disk', ...options }: Partial<LocalLogOptions & Pick<LogOptions, 'durability'>> = {},
 ) {
   const snapshots = new SnapshotFiles(disk)
   const log = await open(disk, { limitBytes: 32 * 1024, durability, check: (groups) => snapshots.check(groups) })
@@ -26,18 +27,23 @@ async function openStore(
   }
   const guard = (task: () => void): void => task()
   const ports = { log, snapshots, scheduler: time, whenCommitted, guard }
-  const store = new LoggedStore(ports, { group, isVolatile: false, ...options })
+  const local = new LocalLog(ports, { group, isVolatile: false, ...options })
   const settle = (): void => {
     while (time.step(Number.POSITIVE_INFINITY));
   }
-  return { log, store, settle }
+  return { log, local, settle }
+}
+
+async function openStore(...given: Parameters<typeof openLocal>) {
+  const opened = await openLocal(...given)
+  return { ...opened, store: new LoggedStore(opened.local) }
 }
 
 function contentOf(store: LoggedStore): Record<string, string> {
   return Object.fromEntries([...store.entries()].map(([key, value]) => [key, new TextDecoder().decode(value)]))
 }
 
-function sync(store: LoggedStore): void {
+function sync(store: Pick<LocalLog, 'sync'>): void {
   let isDone = false
   store.sync(() => {
     isDone = true
@@ -61,7 +67,7 @@ describe('a local store', () => {
     disk.crash()
     const { store: next } = await openStore(disk.reopen())
     expect(contentOf(next)).toEqual({ b: '', ü: 'value of ü' })
-    expect([next.get('a'), next.size, next.bytes]).toEqual([undefined, 2, 13])
+    expect([next.get('a'), next.bytes]).toEqual([undefined, 13])
   })
 
   test('if a caller changes bytes after it has stored them in the local store of a node, the stored value stays the same', async () => {
@@ -74,12 +80,12 @@ describe('a local store', () => {
 
   test('the local store replaces its log by a snapshot, and loses no change that is made meanwhile', async () => {
     const disk = virtualDisk()
-    const { store, settle } = await openStore(disk, { changesBetween: 100 })
+    const { store, local, settle } = await openStore(disk, { bytesBetween: 100 })
     // Each value fills a turn of the snapshot's writing.
     for (let key = 0; key < 5; key++) store.set(`large ${key}`, new Uint8Array(600_000).fill(65))
     for (let change = 0; change < 100; change++) store.set('counter', bytes(String(change)))
     sync(store)
-    store.review()
+    local.review()
     store.set('large 4', undefined)
     store.set('large 0', bytes('small'))
     store.set('new', bytes('value'))
@@ -99,37 +105,37 @@ describe('a local store', () => {
   test('a snapshot of the eventually consistent maps has all keys, also those that change while it is written', async () => {
     const disk = virtualDisk()
     const openMaps = async (disk: VirtualDisk, life: number) => {
-      const { store, settle } = await openStore(disk, { group: LOCAL_GROUP.eventual, changesBetween: 1 })
-      const journal = new StoreJournal(store)
+      const { local, settle } = await openLocal(disk, { group: LOCAL_GROUP.eventual, bytesBetween: 1 })
+      const journal = new LogJournal(local)
       const replica = new Replica(life, journal)
       journal.load(replica, 0)
       const set = (key: string, length: number): void => {
         const steps = [{ type: 'newest', value: new Uint8Array(length).fill(65) }] as const
         replica.write({ map: 'map', key, context: [], steps, shown: 0 }, { now: 0, wallTime: 1 })
-        journal.flush(replica)
       }
-      return { store, settle, replica, set }
+      return { local, settle, replica, set }
     }
-    const { store, settle, replica, set } = await openMaps(disk, 1)
+    const { local, settle, replica, set } = await openMaps(disk, 1)
     // Each value fills a turn of the snapshot's writing.
     for (let key = 0; key < 5; key++) set(`large ${key}`, 600_000)
-    sync(store)
-    store.review()
+    set('large 0', 600_000)
+    sync(local)
+    local.review()
     set('large 4', 1)
     set('new', 2)
     settle()
-    sync(store)
+    sync(local)
     expect(disk.list().some((name) => name.startsWith(`snapshot-${LOCAL_GROUP.eventual}-`))).toBe(true)
     disk.kill()
     const { replica: next } = await openMaps(disk.reopen(), 2)
     const lengths = Array.from(next.entries.from('map', ''), ({ key, items }) => [key, items[0]?.value.length])
     expect(lengths).toEqual([...[0, 1, 2, 3].map((key) => [`large ${key}`, 600_000]), ['large 4', 1], ['new', 2]])
-    expect(next.entries.digests()).toEqual(replica.entries.digests())
+    expect(next.entries.digests.ofParts()).toEqual(replica.entries.digests.ofParts())
   })
 
   test('the local store of a node deletes its old log files, although it rarely changes', async () => {
     const disk = virtualDisk()
-    const { store, log, settle } = await openStore(disk)
+    const { store, local, log, settle } = await openStore(disk)
     store.set('key', bytes('value'))
     sync(store)
     fill(log)
@@ -137,7 +143,7 @@ describe('a local store', () => {
     log.compact(1 as never, { index: 60, term: 1 })
     commit(log)
     expect(segmentsOf(disk)).toBe(before)
-    store.review()
+    local.review()
     settle()
     commit(log)
     expect(segmentsOf(disk)).toBeLessThan(before / 2)
@@ -145,15 +151,15 @@ describe('a local store', () => {
 
   test('if the disk has damaged the local store of a node, the store begins empty, and the old data does not return at the next start', async () => {
     const disk = virtualDisk()
-    const first = await openStore(disk, { changesBetween: 1 })
+    const first = await openStore(disk, { bytesBetween: 1 })
     for (const key of ['a', 'b', 'c']) first.store.set(key, bytes('old'))
     sync(first.store)
-    first.store.review()
+    first.local.review()
     first.settle()
     disk.kill()
     const damaged = disk.reopen()
     const { store } = await openStore(damaged, { isDamaged: true })
-    expect(store.size).toBe(0)
+    expect(contentOf(store)).toEqual({})
     store.set('a', bytes('new'))
     sync(store)
     damaged.kill()
@@ -163,13 +169,13 @@ describe('a local store', () => {
   test('after a power failure, the local store has all changes up to some moment and none after it, even if its commits do not wait for the disk', async () => {
     for (let seed = 1; seed <= 5; seed++) {
       const disk = virtualDisk({ random: new SeededRandom(seed) })
-      const { store, settle } = await openStore(disk, { durability: 'os', changesBetween: 1 })
+      const { store, local, settle } = await openStore(disk, { durability: 'os', bytesBetween: 1 })
       for (let change = 0; change < 3; change++) store.set('first', bytes('old'))
       // The snapshot is written in several turns, so it contains changes that are made meanwhile.
       for (let key = 0; key < 3; key++) store.set(`large ${key}`, new Uint8Array(600_000).fill(65))
       store.set('last', bytes('old'))
       sync(store)
-      store.review()
+      local.review()
       store.set('first', bytes('new'))
       store.set('last', bytes('new'))
       settle()

@@ -9,7 +9,7 @@ import {
   encodeCharter,
   replaceDamagedCharter,
 } from '../../../../src/cluster/node/charter.ts'
-import { LOCAL_GROUP } from '../../../../src/host/local-store.ts'
+import { LOCAL_GROUP } from '../../../../src/host/local-log.ts'
 import { listOf } from '../../../../src/wire/member.ts'
 
 const founders = [{ node: 'n1', directory: 'd1', address: 'n1:7400' }] as const

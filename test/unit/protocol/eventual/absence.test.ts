@@ -4,7 +4,7 @@ import { ITEMS_LIMIT } from '../../../../src/protocol/eventual/draft.ts'
 import { KIND, NO_BYTES } from '../../../../src/protocol/eventual/item.ts'
 import { readItems } from '../../../../src/protocol/eventual/reading.ts'
 import type { EventualStep } from '../../../../src/protocol/eventual/step.ts'
-import { Replicas } from './replicas.ts'
+import { decoded, encoded, Replicas } from './replicas.ts'
 
 /** How many times the test lets a replica return after an absence. Long campaigns set 1,000. */
 const RETURNS = Number(process.env.RETURNS ?? 20)
@@ -154,8 +154,8 @@ test('if a replica has dropped some messages for lack of room, it gets the missi
 test('a replica ignores a value that arrives after the deletion of that value', () => {
   const { replica } = new Replicas(1, 12).site(0)
   const { change } = new Replicas(2, 13).write(1, 'key', newest('value'))
-  const { map, key, added } = change
-  replica.apply({ map, key, added: [], removed: added }, 0)
+  const { map, key, added } = decoded(change)
+  replica.apply(encoded({ map, key, added: [], removed: added }), 0)
   replica.apply(change, 0)
   expect(replica.entries.sizeOf('map')).toBe(0)
 })
@@ -218,7 +218,7 @@ test('a counter accepts additions however often the nodes that count have restar
   const count = { sum: 1, latest: 1, deletedSum: 0, deletedLatest: 0 }
   const common = { kind: KIND.count, path: '', number: 1, stamp: 0, value: NO_BYTES, count }
   const added = Array.from({ length: ITEMS_LIMIT }, (_, at) => ({ ...common, life: at + 10 }))
-  replica.apply({ map: 'map', key: 'count', added, removed: [] }, 0)
+  replica.apply(encoded({ map: 'map', key: 'count', added, removed: [] }), 0)
   replicas.write(0, 'count', [{ type: 'count', path: '', by: 1 }])
   expect(countAt(replicas, 0, 'count')).toBe(ITEMS_LIMIT + 1)
 })
@@ -226,7 +226,8 @@ test('a counter accepts additions however often the nodes that count have restar
 test('a replica that has missed ten minutes of writes, and one that has lost its store, get everything by comparisons', () => {
   const replicas = new Replicas(3, 20)
   const nothing = replicas.copy(2)
-  const digests = (): number => new Set(replicas.sites.map(({ replica }) => replica.entries.digests().join())).size
+  const digests = (): number =>
+    new Set(replicas.sites.map(({ replica }) => replica.entries.digests.ofParts().join())).size
   replicas.isolate('n3')
   for (let second = 0; second < 600; second++) {
     replicas.write(second % 2, `key-${second}`, [{ type: 'newest', value: Uint8Array.of(1) }])
@@ -239,7 +240,7 @@ test('a replica that has missed ten minutes of writes, and one that has lost its
   expect(replicas.repairs).toBeGreaterThanOrEqual(600)
   replicas.restart(2, nothing)
   replicas.settle(5000)
-  expect([digests(), replicas.site(2).replica.entries.count]).toEqual([1, 600])
+  expect([digests(), replicas.site(2).replica.entries.sizeOf('map')]).toEqual([1, 600])
 })
 
 test('a replica sends a large amount of missing data in small steps, so that it can do other work between them', () => {

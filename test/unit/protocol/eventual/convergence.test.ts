@@ -73,7 +73,7 @@ function differing<Action>(
   read: (key: string, at: number) => unknown,
   model: (operations: readonly Operation<Action>[]) => unknown,
 ): readonly unknown[] {
-  const digests = replicas.sites.map(({ replica }) => replica.entries.digests().join())
+  const digests = replicas.sites.map(({ replica }) => replica.entries.digests.ofParts().join())
   const different = digests.filter((digest) => digest !== digests[0])
   const incomplete = replicas.sites.filter(({ replica }) => replica.seen.size !== SITES)
   const wrong = Array.from(keys, ([key, operations]) => {

@@ -2,9 +2,9 @@ import { expect, test } from 'vitest'
 import { SeededRandom } from '../../../../src/base/random.ts'
 import { compareDots } from '../../../../src/protocol/causality/dot.ts'
 import type { Change } from '../../../../src/protocol/eventual/change.ts'
-import { Replica } from '../../../../src/protocol/eventual/replica.ts'
+import { NO_JOURNAL, Replica } from '../../../../src/protocol/eventual/replica.ts'
 import type { EventualStep } from '../../../../src/protocol/eventual/step.ts'
-import { NO_JOURNAL } from './replicas.ts'
+import { decoded, encoded } from './replicas.ts'
 
 type Draw = (random: SeededRandom) => EventualStep
 
@@ -34,9 +34,9 @@ function changesOf(draw: Draw, random: SeededRandom): readonly Change[] {
   const changes: Change[] = []
   for (let round = 0; round < 6; round++) {
     for (const replica of replicas) {
-      for (const change of changes) if (random.next() < 0.2) replica.apply(change, 0)
+      for (const change of changes) if (random.next() < 0.2) replica.apply(encoded(change), 0)
       const write = { map: 'map', key: 'key', context: [], steps: [draw(random)], shown: 0 }
-      changes.push(replica.write(write, { now: 0, wallTime: 1e12 + random.below(100) }).change)
+      changes.push(decoded(replica.write(write, { now: 0, wallTime: 1e12 + random.below(100) }).change))
     }
   }
   return changes
@@ -44,7 +44,7 @@ function changesOf(draw: Draw, random: SeededRandom): readonly Change[] {
 
 function stateAfter(changes: readonly Change[]): unknown {
   const replica = new Replica(4, NO_JOURNAL)
-  for (const change of changes) replica.apply(change, 0)
+  for (const change of changes) replica.apply(encoded(change), 0)
   return replica.entries.get('map', 'key')?.items.toSorted(compareDots)
 }
 
@@ -56,7 +56,7 @@ function shuffled(changes: readonly Change[], random: SeededRandom): readonly Ch
 /** Joins changes into one. */
 function joined(changes: readonly Change[]): Change {
   const replica = new Replica(4, NO_JOURNAL)
-  for (const change of changes) replica.apply(change, 0)
+  for (const change of changes) replica.apply(encoded(change), 0)
   const added = replica.entries.get('map', 'key')?.items ?? []
   return { map: 'map', key: 'key', added, removed: changes.flatMap(({ removed }) => removed) }
 }

@@ -1,15 +1,26 @@
 /** Replicas that exchange messages in a random order, over connections that break. */
 
+import { ByteReader, ByteWriter } from '../../../../src/base/bytes.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
 import type { Dot } from '../../../../src/protocol/causality/dot.ts'
+import { type Change, readChange, writeChange } from '../../../../src/protocol/eventual/change.ts'
+import { copied } from '../../../../src/protocol/eventual/entries.ts'
 import { Exchange } from '../../../../src/protocol/eventual/exchange.ts'
 import type { EventualItem } from '../../../../src/protocol/eventual/item.ts'
-import { type Journal, Replica, type Written } from '../../../../src/protocol/eventual/replica.ts'
+import { NO_JOURNAL, Replica, type Written } from '../../../../src/protocol/eventual/replica.ts'
 import type { EventualStep } from '../../../../src/protocol/eventual/step.ts'
 
-/** A journal that stores nothing. */
-export const NO_JOURNAL: Journal = { put: (_map, _key, item) => item, remove: () => {}, seen: () => {} }
 const MAP = 'map'
+
+export function encoded(change: Change): Uint8Array {
+  const writer = new ByteWriter()
+  writeChange(writer, change)
+  return writer.take()
+}
+
+export function decoded(change: Uint8Array): Change {
+  return readChange(new ByteReader(change.slice()))
+}
 
 export interface Site {
   readonly name: string
@@ -67,7 +78,7 @@ export class Replicas {
   }
 
   itemsOf(at: number, key: string): readonly EventualItem[] {
-    return this.site(at).replica.entries.get(MAP, key)?.items ?? []
+    return this.site(at).replica.entries.get(MAP, key)?.items.map(copied) ?? []
   }
 
   /** Breaks the connections between these sites and all others. Frames under way are lost. */
@@ -90,23 +101,23 @@ export class Replicas {
     const site = this.site(at)
     this.isolate(site.name)
     Object.assign(site, this.#newReplica(site.name))
-    site.replica.absorb(from.seen)
-    for (const entry of from.entries.from(MAP, '')) {
-      for (const item of entry.items) site.replica.restore(MAP, entry.key, item)
-    }
-    site.replica.restored(this.now)
+    this.#restore(site.replica, from)
     this.heal()
   }
 
   /** Copies the state of a replica, as a backup of its data directory would. */
   copy(at: number): Replica {
     const { replica } = this.site(at)
-    const copied = new Replica(replica.life, NO_JOURNAL)
-    copied.absorb(replica.seen)
-    for (const { key, items } of replica.entries.from(MAP, '')) {
-      for (const item of items) copied.restore(MAP, key, item)
-    }
-    return copied
+    const copy = new Replica(replica.life, NO_JOURNAL)
+    this.#restore(copy, replica)
+    return copy
+  }
+
+  #restore(replica: Replica, from: Replica): void {
+    const writer = new ByteWriter()
+    Array.from(from.entries.writeAll(writer, 0))
+    replica.absorb(from.seen)
+    replica.restore(new ByteReader(writer.lend()), this.now)
   }
 
   /** Delivers one frame of a random connection. Returns false if nothing is under way. */

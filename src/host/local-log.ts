@@ -1,0 +1,219 @@
+/**
+ * A local log keeps a node's own data, which no other node has in this form. Its records lie in the node's log under a
+ * group of their own, and share the log's commits.
+ */
+
+import { ByteReader, ByteWriter } from '../base/bytes.ts'
+import type { GroupId } from '../base/identity.ts'
+import type { Scheduler } from '../base/time.ts'
+import { type LogIndex, type LogPosition, ORIGIN } from '../protocol/core.ts'
+import type { LogDevice, SnapshotStore } from './log-device.ts'
+
+/** The numbers under which a node stores the data of protocols without Raft groups. No shard map contains them. */
+export const LOCAL_GROUP: { readonly paxos: GroupId; readonly eventual: GroupId } = {
+  paxos: 0xffff_ff01 as GroupId,
+  eventual: 0xffff_ff02 as GroupId,
+}
+
+/** Whether a group is a local store. */
+export function isLocal(group: GroupId): boolean {
+  return group === LOCAL_GROUP.paxos || group === LOCAL_GROUP.eventual
+}
+
+/** The data that a local log keeps, as it is in memory. */
+export interface LoggedData {
+  /** About how many bytes a snapshot would have. */
+  readonly bytes: number
+  /** Applies a record at a start. The bytes are valid only during the call. */
+  replay(record: Uint8Array): void
+  /**
+   * Yields the records of a snapshot, each valid until the next. The data may change meanwhile: replaying these records
+   * and then all that were appended since the first must give the present data.
+   */
+  records(): Iterable<Uint8Array>
+}
+
+export interface LocalLogPorts {
+  readonly log: LogDevice
+  readonly snapshots: SnapshotStore
+  readonly scheduler: Scheduler
+  /** Calls `task` with the next commit of the log; see `Host.whenCommitted`. */
+  readonly whenCommitted: (task: () => void) => void
+  /** Runs a task, and stops the node if the task throws. */
+  readonly guard: (task: () => void) => void
+}
+
+export interface LocalLogOptions {
+  readonly group: GroupId
+  /** Whether the node keeps everything in memory, so that the store needs no log. */
+  readonly isVolatile: boolean
+  /** Whether the disk has damaged the store, which then begins empty: its protocol gets the data from other nodes. */
+  readonly isDamaged?: boolean
+  /** A snapshot is written once the log has more bytes than this, and more than the data. Default: 16 MiB. */
+  readonly bytesBetween?: number
+}
+
+/** How many bytes of a snapshot are written in one turn of the event loop. */
+const TURN_BYTES = 512 * 1024
+/** The length from which on a log entry takes no further changes. */
+const ENTRY_BYTES = 256 * 1024
+const TERM = 1
+const NO_DATA: LoggedData = { bytes: 0, replay: () => undefined, records: () => [] }
+
+/**
+ * All records of a turn of the event loop are one entry of the node's log. Once the log has more than the data, a snapshot
+ * replaces it, so that at most twice as much is written as the changes need.
+ */
+export class LocalLog {
+  readonly #ports: LocalLogPorts
+  readonly #options: LocalLogOptions
+  #data: LoggedData = NO_DATA
+  /** The records that are not in the log yet. */
+  readonly #changes = new ByteWriter()
+  #last: LogIndex = 0
+  /** The last log entry that the newest snapshot includes. */
+  #snapshotEnd: LogIndex = 0
+  /** How many bytes the log has since the newest snapshot. */
+  #loggedBytes = 0
+  #isWriting = false
+  #isStopped = false
+
+  constructor(ports: LocalLogPorts, options: LocalLogOptions) {
+    this.#ports = ports
+    this.#options = options
+  }
+
+  /** Replays the snapshot and the log into the data. Call this once, before anything else. Throws `DATA_DAMAGED`. */
+  open(data: LoggedData): void {
+    this.#data = data
+    if (this.#options.isDamaged === true) this.#reset()
+    else if (!this.#options.isVolatile) this.#load()
+  }
+
+  append(write: (record: ByteWriter) => void): void {
+    if (this.#options.isVolatile) return
+    const writer = this.#changes
+    const start = writer.length
+    writer.u32(0)
+    write(writer)
+    writer.patchU32(start, writer.length - start - 4)
+    if (writer.length >= ENTRY_BYTES) this.flush()
+  }
+
+  /** Adds all changes to the next commit of the node's log. Call this at the end of each turn of the event loop. */
+  flush(): void {
+    if (this.#changes.length === 0) return
+    const payload = this.#changes.copy()
+    this.#last++
+    this.#loggedBytes += payload.length
+    this.#ports.log.stage(this.#options.group, {
+      type: 'entries',
+      entries: [{ index: this.#last, term: TERM, kind: 'command', payload }],
+    })
+  }
+
+  /** Calls `done` once every earlier record is on disk: at once if it is already. Never, if the disk fails. */
+  sync(done: () => void): void {
+    this.flush()
+    if (this.#options.isVolatile) done()
+    else this.#ports.whenCommitted(done)
+  }
+
+  /** Writes a snapshot if the log has become long, or if it keeps old segments only for this store. */
+  review(): void {
+    this.flush()
+    if (this.#isWriting || this.#isStopped || this.#last === this.#snapshotEnd) return
+    const { bytesBetween = 16 * 1024 * 1024, group } = this.#options
+    const isLong = this.#loggedBytes > Math.max(bytesBetween, this.#data.bytes)
+    if (isLong || this.#ports.log.groupsToCompact().includes(group)) this.#save()
+  }
+
+  stop(): void {
+    this.#isStopped = true
+  }
+
+  #reset(): void {
+    const { log, snapshots } = this.#ports
+    const { group } = this.#options
+    log.stage(group, { type: 'snapshot', position: ORIGIN, chain: 0 })
+    snapshots.remove(group)
+  }
+
+  #load(): void {
+    const { log, snapshots } = this.#ports
+    const { group } = this.#options
+    const snapshot = snapshots.newest(group)
+    if (snapshot !== undefined) {
+      for (let at = 0; at < snapshot.bytes; ) {
+        const length = new ByteReader(snapshot.read(at, 4)).u32()
+        this.#data.replay(snapshot.read(at + 4, length))
+        at += 4 + length
+      }
+      this.#snapshotEnd = snapshot.header.position.index
+      snapshot.close()
+    }
+    const recovered = log.recovered.get(group)
+    this.#last = (recovered?.start.index ?? 0) + (recovered?.log.length ?? 0)
+    if (this.#last < this.#snapshotEnd) {
+      // The log has lost its end, so it continues after the snapshot.
+      const position = { index: this.#snapshotEnd, term: TERM }
+      log.stage(group, { type: 'snapshot', position, chain: snapshot?.header.chain ?? 0 })
+      this.#last = this.#snapshotEnd
+    } else log.compact(group, { index: this.#snapshotEnd, term: TERM })
+    for (let from = this.#snapshotEnd + 1; from <= this.#last; ) {
+      const entries = log.entries(group, { from, until: this.#last + 1, bytes: TURN_BYTES })
+      for (const { payload } of entries) {
+        this.#loggedBytes += payload.length
+        for (const reader = new ByteReader(payload); reader.remaining > 0; ) this.#data.replay(reader.blob())
+      }
+      from += entries.length
+    }
+  }
+
+  /**
+   * Writes a snapshot in small steps, while the data changes. The log from the snapshot's position on has every change
+   * since, so repeating these changes after a restart gives the same data.
+   */
+  #save(): void {
+    const { log, snapshots, scheduler, guard } = this.#ports
+    const { group } = this.#options
+    const position: LogPosition = { index: this.#last, term: TERM }
+    const chain = log.chainAt(group, position.index) ?? 0
+    const writer = snapshots.begin(group, { position, chain, configuration: new Uint8Array(0) })
+    const records = this.#data.records()[Symbol.iterator]()
+    const loggedBytes = this.#loggedBytes
+    this.#isWriting = true
+    const finished = (error: Error | undefined): void => {
+      if (this.#isStopped) return
+      if (error !== undefined) throw error
+      this.#isWriting = false
+      this.#snapshotEnd = position.index
+      this.#loggedBytes -= loggedBytes
+      log.compact(group, position)
+    }
+    const step = (): void => {
+      if (this.#isStopped) return
+      const chunk = new ByteWriter(TURN_BYTES + ENTRY_BYTES)
+      let next = records.next()
+      for (; next.done !== true; next = records.next()) {
+        chunk.blob(next.value)
+        if (chunk.length >= TURN_BYTES) break
+      }
+      writer.write(chunk.take())
+      if (next.done !== true) scheduler.defer(() => guard(step))
+      // The snapshot may have changes that the log does not have on disk yet, and must not be ahead of it.
+      else this.#whenDurable(() => writer.finish((error) => guard(() => finished(error))))
+    }
+    step()
+  }
+
+  /** Calls `task` once the log is on disk, also with the durability `'os'`, whose commits do not wait for the disk. */
+  #whenDurable(task: () => void): void {
+    const { log, guard, whenCommitted } = this.#ports
+    this.flush()
+    log.whenDurable(() => guard(task))
+    // The log calls back after its next commit, which takes place only if there is something to write.
+    log.stage(this.#options.group, { type: 'hard-state', term: TERM, vote: undefined })
+    whenCommitted(() => undefined)
+  }
+}

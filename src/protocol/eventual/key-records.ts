@@ -1,0 +1,159 @@
+/**
+ * The keys of all maps of a replica: found by name, in order, and by their range of hashes. Each key has a record of
+ * bytes, which begins with its name: the map and the key, as `writeChange` writes them.
+ */
+
+import { wordAt } from '../../base/bytes.ts'
+import { copySpan, isEqualSpan, type Span, spanOf } from '../../base/span.ts'
+import { emptyKey, type Key } from '../../records/key.ts'
+import type { KeyHash } from '../../records/key-hash.ts'
+import { KeyIndex } from '../../records/key-index.ts'
+import { KeyTable } from '../../records/key-table.ts'
+import { NONE, type RecordNumber, RecordStore } from '../../records/record-store.ts'
+import { ValueArena } from '../../records/value-arena.ts'
+import { rangeOfName } from './digests.ts'
+
+const LENGTH_BYTES = 4
+
+export class KeyRecords {
+  readonly #hash: KeyHash
+  readonly #records = new RecordStore()
+  readonly #arena = new ValueArena()
+  readonly #table = new KeyTable((record, name) => isEqualSpan(this.#nameOf(record), name))
+  readonly #orders = new Map<string, KeyIndex>()
+  readonly #ranges = new Map<number, RecordNumber[]>()
+  // These objects are reused for each key.
+  readonly #sought: Key = emptyKey()
+  readonly #span: Span = spanOf(new Uint8Array(0))
+  /** All numbers of records are below this one. */
+  #limit = 0
+  /** The length of all records together. */
+  bytes = 0
+
+  constructor(hash: KeyHash) {
+    this.#hash = hash
+  }
+
+  get maps(): readonly string[] {
+    return [...this.#orders.keys()]
+  }
+
+  sizeOf(map: string): number {
+    return this.#orders.get(map)?.size ?? 0
+  }
+
+  find(name: Span): RecordNumber {
+    const sought = this.#sought
+    sought.bytes = name.bytes
+    sought.start = name.start
+    sought.end = name.end
+    sought.hash = this.#hash.of(name)
+    return this.#table.find(sought)
+  }
+
+  /** Adds a record for the name that the last `find` has not found. */
+  add(map: string, range: number, content: Span): RecordNumber {
+    const { start, end, hash } = this.#sought
+    const record = this.#records.add()
+    this.#limit = Math.max(this.#limit, record + 1)
+    this.#records.setKeyLength(record, end - start)
+    this.#write(record, this.#arena.allocate(content.end - content.start), content)
+    this.#table.add(hash, record)
+    this.#orderOf(map).insert(record)
+    const inRange = this.#ranges.get(range)
+    if (inRange === undefined) this.#ranges.set(range, [record])
+    else inRange.push(record)
+    return record
+  }
+
+  /** Gives a record other bytes, which begin with the same name, and lie outside of this table. */
+  replace(record: RecordNumber, content: Span): void {
+    const [address, present] = [this.#records.address(record), this.#lengthOf(record)]
+    const length = content.end - content.start
+    const fits = this.#arena.fits(address, present, length)
+    if (!fits) this.#arena.free(address, present)
+    this.bytes -= present
+    this.#write(record, fits ? address : this.#arena.allocate(length), content)
+  }
+
+  remove(map: string, record: RecordNumber): void {
+    const name = this.#nameOf(record)
+    const range = rangeOfName(name)
+    const inRange = this.#ranges.get(range) ?? []
+    inRange.splice(inRange.indexOf(record), 1)
+    if (inRange.length === 0) this.#ranges.delete(range)
+    this.#table.remove(this.#hash.of(name), record)
+    const order = this.#orderOf(map)
+    order.remove(record, { ...this.#keyOf(record) })
+    if (order.size === 0) this.#orders.delete(map)
+    this.bytes -= this.#lengthOf(record)
+    this.#arena.free(this.#records.address(record), this.#lengthOf(record))
+    this.#records.setKeyLength(record, 0)
+    this.#records.remove(record)
+  }
+
+  /** Whether the record has only the name of its key. */
+  isBare(record: RecordNumber): boolean {
+    return this.#records.valueLength(record) === 0
+  }
+
+  /** The bytes of a record. The span is valid until the next call of this table. */
+  spanOf(record: RecordNumber): Span {
+    const span = this.#nameOf(record)
+    span.end += this.#records.valueLength(record)
+    return span
+  }
+
+  /** Yields the records of a map in the order of their keys. The map must not change meanwhile. */
+  *from(map: string, key: Span): Iterable<RecordNumber> {
+    const order = this.#orders.get(map)
+    if (order === undefined) return
+    const position = order.seek(key)
+    for (let record = order.next(position); record !== NONE; record = order.next(position)) yield record
+  }
+
+  inRange(range: number): readonly RecordNumber[] {
+    return this.#ranges.get(range) ?? []
+  }
+
+  /** Yields each record that exists now, unless it is removed meanwhile, and some that are added meanwhile. */
+  *all(): Iterable<RecordNumber> {
+    for (let record = 0, limit = this.#limit; record < limit; record++) {
+      if (this.#records.keyLength(record) > 0) yield record
+    }
+  }
+
+  #write(record: RecordNumber, address: number, content: Span): void {
+    const length = content.end - content.start
+    copySpan(content, this.#arena.bytesAt(address), this.#arena.startOf(address))
+    this.#records.setValue(record, address, length - this.#records.keyLength(record))
+    this.bytes += length
+  }
+
+  #orderOf(map: string): KeyIndex {
+    const known = this.#orders.get(map)
+    if (known !== undefined) return known
+    const order = new KeyIndex((record) => this.#keyOf(record))
+    this.#orders.set(map, order)
+    return order
+  }
+
+  #lengthOf(record: RecordNumber): number {
+    return this.#records.keyLength(record) + this.#records.valueLength(record)
+  }
+
+  #nameOf(record: RecordNumber): Span {
+    const span = this.#span
+    const address = this.#records.address(record)
+    span.bytes = this.#arena.bytesAt(address)
+    span.start = this.#arena.startOf(address)
+    span.end = span.start + this.#records.keyLength(record)
+    return span
+  }
+
+  #keyOf(record: RecordNumber): Span {
+    const span = this.#nameOf(record)
+    span.start += 2 * LENGTH_BYTES + wordAt(span.bytes, span.start)
+    return span
+  }
+}
