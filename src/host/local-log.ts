@@ -61,7 +61,7 @@ const TERM = 1
 const NO_DATA: LoggedData = { bytes: 0, replay: () => undefined, records: () => [] }
 
 /**
- * All records of a turn of the event loop are one entry of the node's log. Once the log has more than the data, a snapshot
+ * All records up to a `flush` are one entry of the node's log. Once the log has more than the data, a snapshot
  * replaces it, so that at most twice as much is written as the changes need.
  */
 export class LocalLog {
@@ -100,10 +100,10 @@ export class LocalLog {
     if (writer.length >= ENTRY_BYTES) this.flush()
   }
 
-  /** Adds all changes to the next commit of the node's log. Call this at the end of each turn of the event loop. */
+  /** Adds all changes to the next commit of the node's log. `sync` and `review` do so, too. */
   flush(): void {
     if (this.#changes.length === 0) return
-    const payload = this.#changes.copy()
+    const payload = this.#changes.lend()
     this.#last++
     this.#loggedBytes += payload.length
     this.#ports.log.stage(this.#options.group, {
@@ -181,6 +181,7 @@ export class LocalLog {
     const chain = log.chainAt(group, position.index) ?? 0
     const writer = snapshots.begin(group, { position, chain, configuration: new Uint8Array(0) })
     const records = this.#data.records()[Symbol.iterator]()
+    const chunk = new ByteWriter()
     const loggedBytes = this.#loggedBytes
     this.#isWriting = true
     const finished = (error: Error | undefined): void => {
@@ -193,13 +194,12 @@ export class LocalLog {
     }
     const step = (): void => {
       if (this.#isStopped) return
-      const chunk = new ByteWriter(TURN_BYTES + ENTRY_BYTES)
       let next = records.next()
       for (; next.done !== true; next = records.next()) {
         chunk.blob(next.value)
         if (chunk.length >= TURN_BYTES) break
       }
-      writer.write(chunk.take())
+      writer.write(chunk.lend())
       if (next.done !== true) scheduler.defer(() => guard(step))
       // The snapshot may have changes that the log does not have on disk yet, and must not be ahead of it.
       else this.#whenDurable(() => writer.finish((error) => guard(() => finished(error))))

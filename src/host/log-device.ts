@@ -51,7 +51,7 @@ export interface Loss {
 export interface LogDevice {
   /** The groups in the log, as they were when it was opened. */
   readonly recovered: ReadonlyMap<GroupId, RecoveredGroup>
-  /** Adds a write to the next batch. The write can be read back at once, and is durable after the next `commit`. */
+  /** Copies a write to the next batch. The write can be read back at once, and is durable after the next `commit`. */
   stage(group: GroupId, write: RaftWrite): void
   /** Whether there are writes for the next commit. */
   readonly isDirty: boolean
@@ -119,6 +119,7 @@ export interface StoredSnapshot {
 }
 
 export interface SnapshotWriter {
+  /** Copies the bytes. */
   write(chunk: Uint8Array): void
   /** Makes the snapshot durable and visible, deletes the older one, then calls `done`. */
   finish(done: (error: Error | undefined) => void): void

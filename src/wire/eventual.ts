@@ -60,11 +60,13 @@ export function writeEventualRequest(writer: ByteWriter, request: EventualCall, 
   }
 }
 
-export function readEventualRequest(reader: ByteReader): EventualRequest {
+/** @param likelyMap a name that is read faster */
+export function readEventualRequest(reader: ByteReader, likelyMap = ''): EventualRequest {
   const code = reader.u8()
   const type = TYPES[code]
-  const [after, waitMs] = [readDots(reader), reader.f64()]
-  if (type === 'write') return { type, after, waitMs, until: reader.u53(), write: readWrite(reader) }
+  const after = readDots(reader)
+  const waitMs = reader.f64()
+  if (type === 'write') return { type, after, waitMs, until: reader.u53(), write: readWrite(reader, likelyMap) }
   if (type === 'read')
     return { type, after, waitMs, map: reader.text(), key: reader.text(), isNewest: reader.u8() === 1 }
   if (type === 'list') return { type, after, waitMs }

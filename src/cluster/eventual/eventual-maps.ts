@@ -6,12 +6,13 @@
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import { isTroupeError } from '../../base/error.ts'
 import type { NodeId } from '../../base/identity.ts'
-import type { Millis, TimePorts, Timer, WallMillis } from '../../base/time.ts'
+import type { Millis, TimePorts, Timer } from '../../base/time.ts'
 import { writeDots } from '../../protocol/causality/dot.ts'
 import { type Stamp, stampAt } from '../../protocol/causality/hybrid-clock.ts'
 import { Exchange } from '../../protocol/eventual/exchange.ts'
+import { isNews } from '../../protocol/eventual/message.ts'
 import { hasSeen, mapSizes, readItems, readPage } from '../../protocol/eventual/reading.ts'
-import { Replica } from '../../protocol/eventual/replica.ts'
+import { Replica, type Time } from '../../protocol/eventual/replica.ts'
 import type { EventualStep } from '../../protocol/eventual/step.ts'
 import type { HashSecret } from '../../records/key-hash.ts'
 import {
@@ -30,6 +31,8 @@ import { type JournalLog, LogJournal } from './log-journal.ts'
 
 /** The pause between two reviews of comparisons, and of what can be forgotten. */
 const REVIEW_MS: Millis = 500
+/** How long changes of other nodes wait until they are written to the disk. */
+const STORE_MS: Millis = 20
 /** The most requests that wait for changes of other nodes. */
 const WAITING_LIMIT = 10_000
 /** About how many bytes a page of a scan has. */
@@ -91,6 +94,9 @@ export class EventualMaps {
   readonly #answered = new ByteWriter()
   #waiting: Waiting[] = []
   #timer: Timer | undefined
+  #storing: Timer | undefined
+  /** The map of the last request, which the next one probably has, too. */
+  #map = ''
   /** The time up to which this node has everything that the other members had; checked at each review. */
   #currentAt: Millis = Number.NEGATIVE_INFINITY
   /**
@@ -146,14 +152,34 @@ export class EventualMaps {
     this.#exchange.received(from, frame, this.#ports.clock.now())
     this.#settle()
     this.#arm()
+    if (isNews(frame)) this.#storeSoon()
+    else this.#store()
+    if (this.#waiting.length > 0) this.#ports.schedule()
+  }
+
+  /** Writes the changes of other nodes to the disk in batches. They have them on theirs, and nobody waits for this. */
+  #storeSoon(): void {
+    const { clock, scheduler } = this.#ports
+    this.#storing ??= scheduler.at(clock.now() + STORE_MS, () =>
+      this.#ports.guard(() => {
+        this.#storing = undefined
+        this.#store()
+      }),
+    )
+  }
+
+  #store(): void {
+    this.#ports.log.flush()
     this.#ports.schedule()
   }
 
   request(source: ReplyTarget, { id, bytes }: Request): void {
-    const request = readEventualRequest(new ByteReader(bytes))
-    const now = this.#ports.clock.now()
-    if (request.type === 'write' && this.#isLate(request.until)) this.#acknowledge({ source, id }, this.#late())
-    else if (this.#hasAllFor(request) && !this.#mustSettle(request, now)) this.#answer({ source, id }, request)
+    const request = readEventualRequest(new ByteReader(bytes), this.#map)
+    if (request.type === 'write') this.#map = request.write.map
+    const time = this.#time()
+    const { now } = time
+    if (request.type === 'write' && isLate(request.until, time)) this.#acknowledge({ source, id }, lateAnswer(time))
+    else if (this.#hasAllFor(request) && !this.#mustSettle(request, now)) this.#answer({ source, id }, request, time)
     else if (this.#waiting.length >= WAITING_LIMIT) {
       const message = `${WAITING_LIMIT} calls wait for changes of other nodes already: wait until some have finished`
       source.reply(id, REPLY.refused, refusal('OVERLOADED', message))
@@ -185,6 +211,7 @@ export class EventualMaps {
 
   stop(): void {
     this.#timer?.cancel()
+    this.#storing?.cancel()
   }
 
   #acknowledge({ source, id }: Pending, written: WrittenAnswer): void {
@@ -193,19 +220,19 @@ export class EventualMaps {
     source.reply(id, REPLY.answered, writer.lend())
   }
 
-  #answer({ source, id }: Pending, request: EventualRequest): void {
+  #answer({ source, id }: Pending, request: EventualRequest, time: Time): void {
     try {
       if (request.type === 'write' && this.#ports.isFull() && request.write.steps.some(needsMemory)) {
         source.reply(id, REPLY.refused, NODE_OUT_OF_MEMORY)
         return
       }
       if (request.type === 'write' || request.type === 'load') {
-        this.#unsynced.push({ source, id, written: this.#write(request) })
+        this.#unsynced.push({ source, id, written: this.#write(request, time) })
         return
       }
       const answer = new ByteWriter()
       if (request.type === 'read') {
-        answer.f64(Math.max(0, this.#ports.clock.now() - this.#currentAt))
+        answer.f64(Math.max(0, time.now - this.#currentAt))
         writeDots(answer, this.#replica.seen.covered)
         writeItems(answer, readItems(this.#replica, request.map, request.key, request.isNewest))
       } else if (request.type === 'list') writeMapSizes(answer, mapSizes(this.#replica))
@@ -220,9 +247,8 @@ export class EventualMaps {
     }
   }
 
-  #write(request: Extract<EventualRequest, { type: 'write' | 'load' }>): WrittenAnswer {
-    const now = this.#ports.clock.now()
-    const time = { now, wallTime: this.#wallTime(now) }
+  #write(request: Extract<EventualRequest, { type: 'write' | 'load' }>, time: Time): WrittenAnswer {
+    const { now } = time
     if (this.#home === undefined) {
       this.#home = this.#replica.life
       this.#journal.home = this.#home
@@ -237,32 +263,20 @@ export class EventualMaps {
   }
 
   /**
-   * Whether a write was under way for too long, for example because this node was suspended. Its caller may have written
-   * something newer through another node since.
-   */
-  #isLate(until: Stamp): boolean {
-    return until > 0 && stampAt(this.#wallTime(this.#ports.clock.now())) > until
-  }
-
-  /** The answer to a late write. It has the present time of this node, so that the caller can send the write again. */
-  #late(): WrittenAnswer {
-    const stamp = stampAt(this.#wallTime(this.#ports.clock.now()))
-    return { change: { life: 0, number: 0 }, stamp, hasFound: false }
-  }
-
-  /**
-   * The time of the wall clock with fractions of a millisecond, which the system's wall clock lacks. So writes through
+   * Gives the wall clock's time fractions of a millisecond, which the system's wall clock lacks. So writes through
    * different nodes are in order, also within a millisecond.
    */
-  #wallTime(now: Millis): WallMillis {
+  #time(): Time {
+    const now = this.#ports.clock.now()
     const offset = this.#ports.clock.wallTime() - now
     const hasMoved = Math.abs(offset - this.#wallOffset) >= 1
     this.#wallOffset = hasMoved ? offset : Math.max(this.#wallOffset, offset)
-    return now + this.#wallOffset
+    return { now, wallTime: now + this.#wallOffset }
   }
 
   #answerWaiting(): void {
-    const now = this.#ports.clock.now()
+    const time = this.#time()
+    const { now } = time
     const waiting = this.#waiting
     this.#waiting = []
     const completeAt = this.#confirmedAt
@@ -272,8 +286,8 @@ export class EventualMaps {
       const isComplete = since < completeAt
       const { seen } = this.#replica
       if (this.#mustSettle(request, now)) this.#waiting.push(one)
-      else if (this.#hasAllFor(request)) this.#answer(one, request)
-      else if (isComplete && request.after.every((dot) => seen.has(dot))) this.#answer(one, request)
+      else if (this.#hasAllFor(request)) this.#answer(one, request, time)
+      else if (isComplete && request.after.every((dot) => seen.has(dot))) this.#answer(one, request, time)
       else if (isComplete) source.reply(id, REPLY.refused, LOST)
       else if (now >= deadline) source.reply(id, REPLY.refused, this.#behind(request))
       else this.#waiting.push(one)
@@ -340,10 +354,23 @@ export class EventualMaps {
     this.#currentAt = Math.max(this.#currentAt, Math.min(now, this.#confirmedAt))
     this.#replica.review(now, Math.min(now, this.#confirmedAt))
     this.#ports.conflicted(this.#replica.aging.conflicts.size)
-    this.#ports.schedule()
+    this.#store()
   }
 }
 
 function needsMemory(step: EventualStep): boolean {
   return step.type === 'newest' ? step.value !== undefined : step.type !== 'remove'
+}
+
+/**
+ * Whether a write was under way for too long, for example because this node was suspended. Its caller may have written
+ * something newer through another node since.
+ */
+function isLate(until: Stamp, { wallTime }: Time): boolean {
+  return until > 0 && stampAt(wallTime) > until
+}
+
+/** The answer to a late write. It has the present time of this node, so that the caller can send the write again. */
+function lateAnswer({ wallTime }: Time): WrittenAnswer {
+  return { change: { life: 0, number: 0 }, stamp: stampAt(wallTime), hasFound: false }
 }

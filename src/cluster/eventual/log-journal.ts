@@ -20,7 +20,7 @@ const RECORD = {
 const RECORD_BYTES = 128 * 1024
 
 /** The log in which the journal writes. */
-export type JournalLog = Pick<LocalLog, 'open' | 'append' | 'sync'>
+export type JournalLog = Pick<LocalLog, 'open' | 'append' | 'flush' | 'sync'>
 
 export class LogJournal implements Journal {
   readonly #log: JournalLog

@@ -38,9 +38,13 @@ export interface LeaderlessPorts {
   guard(task: () => void): void
 }
 
+/** How much log of eventually consistent maps a start may have to replay: as much as of all shards together. */
+const EVENTUAL_LOG_BYTES = 128 * 2 ** 20
+
 export class Leaderless {
   readonly #ports: LeaderlessPorts
   readonly #logs: readonly LocalLog[]
+  readonly #registerLog: LocalLog
   readonly #eventual: EventualMaps
   readonly #registers: PaxosRegisters
   readonly #acceptors: AcceptorChanges
@@ -53,12 +57,14 @@ export class Leaderless {
     this.#ports = ports
     this.#self = node
     const isVolatile = settings.durability === 'memory'
-    const newLog = (group: GroupId): LocalLog => {
+    const newLog = (group: GroupId, options = {}): LocalLog => {
       const isDamaged = ports.introductions.charter.damaged.some((replica) => replica.group === group)
-      return new LocalLog({ ...ports.node, ...ports }, { group, isVolatile, isDamaged })
+      return new LocalLog({ ...ports.node, ...ports }, { group, isVolatile, isDamaged, ...options })
     }
-    const [log, registers] = [newLog(LOCAL_GROUP.eventual), newLog(LOCAL_GROUP.paxos)]
+    const log = newLog(LOCAL_GROUP.eventual, { bytesBetween: EVENTUAL_LOG_BYTES })
+    const registers = newLog(LOCAL_GROUP.paxos)
     this.#logs = [log, registers]
+    this.#registerLog = registers
     this.#eventual = new EventualMaps({
       ...ports.node,
       ...ports,
@@ -159,7 +165,7 @@ export class Leaderless {
   flush(): void {
     this.#eventual.flush()
     this.#registers.flush()
-    for (const log of this.#logs) log.flush()
+    this.#registerLog.flush()
   }
 
   /** Shortens the logs of the stores, and reviews the acceptors. Returns whether another review is needed soon. */

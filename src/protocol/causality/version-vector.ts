@@ -17,13 +17,14 @@ export class VersionVector {
 
   has({ life, number }: Dot): boolean {
     const ranges = this.#lives.get(life)
-    return ranges !== undefined && (ranges[placeOf(ranges, number) * 2] ?? number + 1) <= number
+    if (ranges === undefined || number > (ranges[ranges.length - 1] ?? 0)) return false
+    return (ranges[placeOf(ranges, number) * 2] ?? number + 1) <= number
   }
 
   /** Whether this change and all earlier ones of the same life (one run of a replica) were seen. */
   covers({ life, number }: Dot): boolean {
-    const [from = 0, to = 0] = this.#lives.get(life) ?? []
-    return from === 1 && to >= number
+    const ranges = this.#lives.get(life)
+    return ranges !== undefined && ranges[0] === 1 && (ranges[1] ?? 0) >= number
   }
 
   /** The highest number of a change of this life (one run of a replica) that was seen; 0 if there is none. */

@@ -30,11 +30,13 @@ export function rangeOf(map: string, key: string): number {
 export class Digests {
   /** Two sums of item hashes for each range. A sum does not depend on the order of its parts. */
   readonly #sums = new Uint32Array(2 * RANGES)
-  readonly #partSums = new Uint32Array(2 * PARTS)
 
   /** The two sums of each part, for the first comparison of two replicas. */
   ofParts(): Uint32Array {
-    return this.#partSums.slice()
+    const parts = new Uint32Array(2 * PARTS)
+    const sums = this.#sums
+    for (let at = 0; at < sums.length; at++) add(parts, 2 * Math.floor(at / (2 * PARTS)) + (at % 2), sums[at] ?? 0)
+    return parts
   }
 
   /** The two sums of each range in a part. */
@@ -44,12 +46,8 @@ export class Digests {
 
   /** Adds an item to the sums, or subtracts it. */
   count(range: number, item: HashedItem, sign: 1 | -1): void {
-    const part = Math.floor(range / PARTS)
-    for (let half = 0; half < 2; half++) {
-      const by = sign * hashOfItem(item, half)
-      add(this.#sums, range * 2 + half, by)
-      add(this.#partSums, part * 2 + half, by)
-    }
+    add(this.#sums, range * 2, Math.imul(sign, hashOfItem(item, 0)))
+    add(this.#sums, range * 2 + 1, Math.imul(sign, hashOfItem(item, 1)))
   }
 }
 

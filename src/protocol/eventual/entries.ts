@@ -52,8 +52,12 @@ export class Entries {
   }
 
   get(map: string, key: string): Entry | undefined {
-    const record = this.#records.find(this.#nameOf(map, key))
-    return record === NONE ? undefined : this.#entryOf(record)
+    const name = this.#nameOf(map, key)
+    const record = this.#records.find(name)
+    if (record === NONE) return undefined
+    return this.#records.isBare(record)
+      ? this.#objects.get(record)
+      : plainEntry(map, key, this.#readerOf(record, name.end))
   }
 
   /** Yields the entries of a map in the order of their keys. The map must not change meanwhile. */
@@ -94,9 +98,8 @@ export class Entries {
     if (record === NONE) this.#records.add(map, range, content)
     else {
       if (this.#records.isBare(record)) return false
-      const { bytes, start } = this.#records.spanOf(record)
       const present = this.#present
-      readInto(present, new ByteReader(bytes, start + name.end - name.start + BEFORE_DOT_BYTES))
+      readInto(present, this.#readerOf(record, name.end - name.start + BEFORE_DOT_BYTES))
       if (present.number !== removed.number || present.life !== removed.life) return false
       this.digests.count(range, present, -1)
       this.#records.replace(record, content)
@@ -176,12 +179,13 @@ export class Entries {
   #entryOf(record: RecordNumber): Entry {
     const entry = this.#records.isBare(record) ? this.#objects.get(record) : undefined
     if (entry !== undefined) return entry
+    const reader = this.#readerOf(record, 0)
+    return plainEntry(reader.text(), reader.text(), reader)
+  }
+
+  #readerOf(record: RecordNumber, skipped: number): ByteReader {
     const { bytes, start, end } = this.#records.spanOf(record)
-    const reader = new ByteReader(bytes, start, end)
-    const [map, key] = [reader.text(), reader.text()]
-    reader.u32()
-    const item = readItem(reader)
-    return { map, key, items: [item], bytes: bytesOfItem(item) }
+    return new ByteReader(bytes, start + skipped, end)
   }
 
   #nameOf(map: string, key: string): Span {
@@ -197,6 +201,13 @@ export class Entries {
     this.#written.end = this.#writer.length
     return this.#written
   }
+}
+
+/** Reads what follows the name in the record of a plain key. */
+function plainEntry(map: string, key: string, reader: ByteReader): Entry {
+  reader.u32()
+  const item = readItem(reader)
+  return { map, key, items: [item], bytes: bytesOfItem(item) }
 }
 
 /** Returns the item with a value that is no view of other bytes. */

@@ -68,7 +68,8 @@ export class KeyRecords {
 
   /** Gives a record other bytes, which begin with the same name, and lie outside of this table. */
   replace(record: RecordNumber, content: Span): void {
-    const [address, present] = [this.#records.address(record), this.#lengthOf(record)]
+    const address = this.#records.address(record)
+    const present = this.#lengthOf(record)
     const length = content.end - content.start
     const fits = this.#arena.fits(address, present, length)
     if (!fits) this.#arena.free(address, present)

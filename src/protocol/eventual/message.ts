@@ -115,6 +115,11 @@ export function writeMessage(writer: ByteWriter, message: ReplicaMessage): void 
   }
 }
 
+/** Whether a frame, whose first byte is not part of the message, has the type `news`. */
+export function isNews(frame: Uint8Array): boolean {
+  return TYPES[frame[1] ?? -1] === 'news'
+}
+
 /** Begins a message of the type `news`, whose changes follow up to its end. */
 export function beginNews(writer: ByteWriter, head: { life: number; from: number; to: number }): void {
   writer.u8(TYPES.indexOf('news'))

@@ -129,7 +129,8 @@ export class Replica {
   /** Applies encoded changes, and stores them. Returns how many there are. Throws at a malformed one. */
   apply(changes: Uint8Array, now: Millis): number {
     const reader = new ByteReader(changes)
-    let [count, end] = [0, 0]
+    let count = 0
+    let end = 0
     try {
       for (; reader.remaining > 0; end = reader.at, count++) this.#applyNext(reader, this.#learn, now)
     } finally {

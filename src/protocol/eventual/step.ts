@@ -48,8 +48,8 @@ export function writeWrite(writer: ByteWriter, { map, key, context, steps, shown
 }
 
 /** Reads a write. Its values are views of the reader's bytes. */
-export function readWrite(reader: ByteReader): Write {
-  const map = reader.text()
+export function readWrite(reader: ByteReader, likelyMap: string): Write {
+  const map = reader.likelyText(likelyMap, reader.remaining)
   const key = reader.text()
   const context = readDots(reader)
   const shown = reader.u53()

@@ -27,7 +27,7 @@ function stateOf({ entries, seen, aging }: Replica): unknown {
   ])
   return {
     items,
-    seen: ranges.sort(),
+    seen: ranges.map(String).sort(),
     digests: entries.digests.ofParts().join(),
     bytes: entries.bytes,
     aging: aging.size,

@@ -18,6 +18,8 @@ export class MemoryLocalLog implements JournalLog {
     this.records.push(writer.take())
   }
 
+  flush(): void {}
+
   sync(done: () => void): void {
     done()
   }
