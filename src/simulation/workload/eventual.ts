@@ -31,6 +31,8 @@ interface Log {
   readonly working: Set<string>
   /** The newest token of each writer, which names all changes that the writer knows. */
   readonly tokens: Map<string, string>
+  /** Whether nodes may lose writes together with their disks. */
+  readonly mayLose: boolean
   isAudited: boolean
 }
 
@@ -38,12 +40,12 @@ interface Log {
 const LOSSES = ['old-copy', 'replacement', 'damaged-disk', 'twin'] as const
 
 export function eventualWorkload({ scenario, random }: WorkloadPorts): Workload {
-  const log: Log = { events: [], working: new Set(), tokens: new Map(), isAudited: false }
-  const pauseMs = 20 + random.below(300)
   const mayLose = LOSSES.some((fault) => scenario.faults.includes(fault))
+  const log: Log = { events: [], working: new Set(), tokens: new Map(), mayLose, isAudited: false }
+  const pauseMs = 20 + random.below(300)
   return {
     programs: [
-      auditorOf(log, mayLose),
+      auditorOf(log),
       ...Array.from({ length: WRITERS }, (_, at) => {
         const make = (context: ProgramContext, number: number, troupe: Troupe): Promise<void> =>
           new Writer(troupe, context, log).change(number)
@@ -102,7 +104,7 @@ class Writer {
     const event: EventualEvent = { type: 'replace', key: name, value: number, outcome: 'unknown', found: undefined }
     this.#log.events.push(event)
     event.outcome = (await this.#learn(map.set(name, number, this.#options()))).outcome
-    const read = await attempt(map.get(name, this.#options()))
+    const read = await this.#attempt(map.get(name, this.#options()))
     if (read.outcome === 'ok') event.found = read.value?.value ?? -1
   }
 
@@ -115,7 +117,7 @@ class Writer {
     const event: EventualEvent = { type: 'delete', key, outcome: 'unknown', returned: false }
     this.#log.events.push(event)
     event.outcome = (await this.#learn(map.delete(key, this.#options()))).outcome
-    const read = await attempt(map.get(key, this.#options()))
+    const read = await this.#attempt(map.get(key, this.#options()))
     event.returned = event.outcome === 'ok' && read.outcome === 'ok' && read.value !== undefined
   }
 
@@ -124,15 +126,23 @@ class Writer {
     return { timeout: CALL_MS, ...(after === undefined ? {} : { after }) }
   }
 
+  /** Makes a call. If a disk has lost what the token names, goes on without the token, as the error advises. */
+  async #attempt<Result>(call: Promise<Result>): Promise<Attempt<Result>> {
+    const done = await attempt(call, ...(this.#log.mayLose ? ['CONFLICT'] : []))
+    if (done.outcome !== 'ok' && done.code === 'CONFLICT') this.#log.tokens.delete(this.#context.name)
+    return done
+  }
+
   async #learn<Result extends { readonly token: string }>(call: Promise<Result>): Promise<Attempt<Result>> {
-    const done = await attempt(call)
+    const done = await this.#attempt(call)
     if (done.outcome === 'ok') this.#log.tokens.set(this.#context.name, done.value.token)
     return done
   }
 }
 
 /** Creates the program that reads everything at the end, when its node has what all writers were told. */
-function auditorOf(log: Log, mayLose: boolean): ReturnType<typeof auditor> {
+function auditorOf(log: Log): ReturnType<typeof auditor> {
+  const { mayLose } = log
   return auditor(log, async (troupe, { sleep }) => {
     // A node may have lost what a token names, so nobody can wait for it.
     if (mayLose) await sleep(AUDIT_MS / 3)
