@@ -4,14 +4,18 @@ import { badArgument } from '../base/argument.ts'
 import { hashText } from '../base/hash.ts'
 import type { Dot, EventualItem } from '../driver/contract.ts'
 
-/** How many nodes' changes a token names. Of more nodes it names the last ones that the session has used. */
+/** Of how many lives (runs of nodes) a token names changes. It prefers those that the session has used last. */
 const TOKEN_CHANGES = 64
 const CHANGE = /^([0-9a-z]{1,11})-([0-9a-z]{1,11})$/
 
-/** Makes a token that names these changes, and those in the token `after`. */
-export function tokenOf(after: string | undefined, changes: readonly Dot[]): string {
+/**
+ * Makes a token that names these changes, and those in the token `after`.
+ *
+ * @param seen further changes, as far as there is room
+ */
+export function tokenOf(after: string | undefined, changes: readonly Dot[], seen: readonly Dot[] = []): string {
   const newest = new Map<number, number>()
-  for (const { life, number } of [...readToken(after), ...changes]) {
+  for (const { life, number } of [...seen, ...readToken(after), ...changes]) {
     const known = newest.get(life) ?? 0
     newest.delete(life)
     newest.set(life, Math.max(known, number))

@@ -103,7 +103,7 @@ abstract class Handle<Value, Input> {
       receipt,
       // Make the two texts only when they are read, because most callers need neither.
       get token() {
-        return tokenOf(options.after, [...seen, ...changesOf(items)])
+        return tokenOf(options.after, changesOf(items), seen)
       },
       get context() {
         return contextOf(name, key, items)

@@ -204,6 +204,7 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
           slot.leave({ stored, begun })
           return { value, ...written }
         } catch (error) {
+          if (found !== handed && isTroupeError(error, 'TOO_LARGE')) continue
           // A conflict means that another client's update has succeeded, so repeating at once makes progress overall.
           if (!isTroupeError(error, 'CONFLICT')) throw error
           conflict = error

@@ -53,8 +53,8 @@ export interface PaxosMap<Value, Input = Value> {
   /**
    * Changes a value atomically: reads it, calls `change` with it (undefined if the key is absent), and writes what
    * `change` returns. If another client writes in between, `change` runs again with the newer value. To save a
-   * round trip, `change` may first run with the value that this program's last update wrote. If that is outdated, its
-   * result or error does not count.
+   * round trip, `change` may first run with the value that this program's last update wrote. If that is outdated, or
+   * if `change` throws, it runs again with the present value.
    *
    * @example
    * await visits.update('home', (count = 0) => count + 1)

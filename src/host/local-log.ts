@@ -15,7 +15,7 @@ export const LOCAL_GROUP: { readonly paxos: GroupId; readonly eventual: GroupId 
   eventual: 0xffff_ff02 as GroupId,
 }
 
-/** Whether a group is a local store. */
+/** Whether a group is that of a local log. */
 export function isLocal(group: GroupId): boolean {
   return group === LOCAL_GROUP.paxos || group === LOCAL_GROUP.eventual
 }
@@ -45,9 +45,9 @@ export interface LocalLogPorts {
 
 export interface LocalLogOptions {
   readonly group: GroupId
-  /** Whether the node keeps everything in memory, so that the store needs no log. */
+  /** Whether the node keeps everything in memory, so that nothing is logged. */
   readonly isVolatile: boolean
-  /** Whether the disk has damaged the store, which then begins empty: its protocol gets the data from other nodes. */
+  /** Whether the disk has damaged the log, which then begins empty: its protocol gets the data from other nodes. */
   readonly isDamaged?: boolean
   /** A snapshot is written once the log has more bytes than this, and more than the data. Default: 16 MiB. */
   readonly bytesBetween?: number
@@ -119,7 +119,7 @@ export class LocalLog {
     else this.#ports.whenCommitted(done)
   }
 
-  /** Writes a snapshot if the log has become long, or if it keeps old segments only for this store. */
+  /** Writes a snapshot if the log has become long, or if it keeps old segments only for this group. */
   review(): void {
     this.flush()
     if (this.#isWriting || this.#isStopped || this.#last === this.#snapshotEnd) return

@@ -85,17 +85,20 @@ export function readEventualRequest(reader: ByteReader, likelyMap = ''): Eventua
 export interface WrittenAnswer {
   readonly change: Dot
   readonly stamp: Stamp
+  /** The time of the node's wall clock. The write's stamp is later if it follows one of a faster clock. */
+  readonly time: Stamp
   readonly hasFound: boolean
 }
 
-export function writeWritten(writer: ByteWriter, { change, stamp, hasFound }: WrittenAnswer): void {
+export function writeWritten(writer: ByteWriter, { change, stamp, time, hasFound }: WrittenAnswer): void {
   writeDot(writer, change)
   writer.u53(stamp)
+  writer.u53(time)
   writer.u8(hasFound ? 1 : 0)
 }
 
 export function readWritten(reader: ByteReader): WrittenAnswer {
-  return { change: readDot(reader), stamp: reader.u53(), hasFound: reader.u8() === 1 }
+  return { change: readDot(reader), stamp: reader.u53(), time: reader.u53(), hasFound: reader.u8() === 1 }
 }
 
 export function writeItems(writer: ByteWriter, items: readonly EventualItem[]): void {

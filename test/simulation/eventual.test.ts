@@ -112,6 +112,21 @@ describe('an eventually consistent map on three nodes', () => {
     expect((await scene.settled(reads)).map((found) => found?.value)).toEqual([new Set(['ann']), undefined])
   })
 
+  test('a suspended node does not execute an old write, even if its caller has replaced a value from a fast clock', async () => {
+    scene = await Scene.begin()
+    scene.cluster.stepClock('n2' as NodeId, 9000)
+    await scene.settled(at('n2').map(online).set('bob', 'early'))
+    await scene.pass(100)
+    const one = at('n1').map(online)
+    await scene.settled(one.set('bob', 'replaced'))
+    scene.cluster.pause('n1' as NodeId)
+    await expect(scene.settled(one.set('ann', 'old', { timeout: 1000 }))).rejects.toThrow()
+    await scene.settled(at('n3').map(online).set('ann', 'new'))
+    scene.cluster.resume('n1' as NodeId)
+    await scene.pass(5000)
+    expect((await scene.settled(at('n3').map(online).get('ann')))?.value).toBe('new')
+  })
+
   test('a merge function gives the same bytes on five nodes, and if it differs between nodes, the conflict stays visible', async () => {
     scene = await Scene.begin({ nodes: 5 })
     const nodes = ['n1', 'n2', 'n3', 'n4', 'n5']

@@ -74,6 +74,11 @@ describe('Paxos registers in a cluster', () => {
     expect((await scene.settled(own.update('seats', takeOne))).value).toBe(4)
     await scene.settled(other.set('seats', 0))
     await expect(scene.settled(own.update('seats', takeOne))).rejects.toThrow('sold out')
+    const texts = scene.application().troupe.map(defineMap<string>('texts', { consensus: 'paxos' }))
+    const append = (): Promise<unknown> => scene.settled(texts.update('log', (text = '') => text + 'x'.repeat(40_000)))
+    await append()
+    await scene.settled(texts.delete('log'))
+    await append()
     scene.close()
   })
 

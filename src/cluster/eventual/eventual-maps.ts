@@ -157,7 +157,7 @@ export class EventualMaps {
     if (this.#waiting.length > 0) this.#ports.schedule()
   }
 
-  /** Writes the changes of other nodes to the disk in batches. They have them on theirs, and nobody waits for this. */
+  /** Writes the changes of other nodes to the disk in batches, because nobody waits for that: each node syncs its own. */
   #storeSoon(): void {
     const { clock, scheduler } = this.#ports
     this.#storing ??= scheduler.at(clock.now() + STORE_MS, () =>
@@ -259,7 +259,7 @@ export class EventualMaps {
         : this.#replica.load(request.map, request.entry.key, request.entry.items, now)
     this.#exchange.tell(change, now)
     this.#arm()
-    return { change: dot, stamp, hasFound }
+    return { change: dot, stamp, time: stampAt(time.wallTime), hasFound }
   }
 
   /**
@@ -372,5 +372,5 @@ function isLate(until: Stamp, { wallTime }: Time): boolean {
 
 /** The answer to a late write. It has the present time of this node, so that the caller can send the write again. */
 function lateAnswer({ wallTime }: Time): WrittenAnswer {
-  return { change: { life: 0, number: 0 }, stamp: stampAt(wallTime), hasFound: false }
+  return { change: { life: 0, number: 0 }, stamp: 0, time: stampAt(wallTime), hasFound: false }
 }

@@ -48,7 +48,7 @@ export class LogJournal implements Journal {
   }
 
   seen(life: number, from: number, to: number): void {
-    if (from <= to) this.#log.append((record) => writeSeen(record, life, from, to))
+    this.#log.append((record) => writeSeen(record, life, from, to))
   }
 
   /** Restores a replica from the log, which then reads the replica for its snapshots. */

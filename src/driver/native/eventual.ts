@@ -89,10 +89,7 @@ export class NativeEventualMaps implements EventualMaps {
   readonly #clock: Clock
   /** The newest requests, one after the other, because a buffer for each would take longer. */
   readonly #requests = new ByteWriter(REQUESTS_BYTES)
-  /**
-   * The last stamp that a node has given, and when it came; 0 before the first. They tell which stamps nodes will give
-   * later.
-   */
+  /** The last time that a node has told, and when it came; 0 before the first. They tell the nodes' later times. */
   #latest: Stamp = 0
   #latestAt: Millis = 0
   /** How long the last write took, so that a busy node need not refuse the next ones. */
@@ -129,9 +126,9 @@ export class NativeEventualMaps implements EventualMaps {
     const sentAt = this.#clock.now()
     const until = this.#latest === 0 ? 0 : this.#latest + stampAt(sentAt - this.#latestAt + freshMs)
     return this.#submit(WRITE, write, { type: 'write', write, until }, options).then(
-      ({ change, stamp, hasFound }) => {
+      ({ change, stamp, time, hasFound }) => {
         const now = this.#clock.now()
-        this.#latest = stamp
+        this.#latest = time
         this.#latestAt = now
         this.#lastMs = now - sentAt
         if (change.number === 0) {

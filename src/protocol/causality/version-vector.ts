@@ -12,8 +12,12 @@ import type { Dot } from './dot.ts'
  */
 type Ranges = number[]
 
+const COVERED_LIVES = 32
+
 export class VersionVector {
+  /** The life that has changed last comes last. */
   readonly #lives = new Map<number, Ranges>()
+  #newest: number | undefined
 
   has({ life, number }: Dot): boolean {
     const ranges = this.#lives.get(life)
@@ -32,11 +36,17 @@ export class VersionVector {
     return this.#lives.get(life)?.at(-1) ?? 0
   }
 
-  /** For each life (one run of a replica), the last change that `covers` is true for. */
+  /** Whether all changes from one number to another were seen. */
+  hasRange(life: number, from: number, to: number): boolean {
+    const ranges = this.#lives.get(life) ?? []
+    return (ranges[placeOf(ranges, to) * 2] ?? from + 1) <= from
+  }
+
+  /** For the lives (runs of replicas) that have changed last, the last change that `covers` is true for. */
   get covered(): readonly Dot[] {
     const dots: Dot[] = []
     for (const [life, [from, to = 0]] of this.#lives) if (from === 1) dots.push({ life, number: to })
-    return dots
+    return dots.slice(-COVERED_LIVES)
   }
 
   add({ life, number }: Dot): void {
@@ -47,10 +57,12 @@ export class VersionVector {
   addRange(life: number, from: number, to: number): void {
     if (to < from || from < 1) return
     const ranges = this.#lives.get(life)
-    if (ranges === undefined) {
-      this.#lives.set(life, [from, to])
-      return
+    if (life !== this.#newest) {
+      this.#newest = life
+      this.#lives.delete(life)
+      this.#lives.set(life, ranges ?? [from, to])
     }
+    if (ranges === undefined) return
     const last = ranges.length - 1
     const end = ranges[last] ?? 0
     if (from === end + 1) ranges[last] = to

@@ -91,7 +91,8 @@ export class Replica {
     const last = this.seen.lastOf(life)
     this.#life = life
     this.#number = last + LEFT_OUT
-    this.caughtUp(life, last + 1, this.#number)
+    // Changes that are still missing are lost, and must leave no gap.
+    this.caughtUp(life, 1, this.#number)
     return last
   }
 
@@ -152,6 +153,7 @@ export class Replica {
 
   /** Notes that this replica has all changes of a life (one run of a replica) from one number to another. */
   caughtUp(life: number, from: number, to: number): void {
+    if (to < from || this.seen.hasRange(life, from, to)) return
     this.seen.addRange(life, from, to)
     this.#journal.seen(life, from, to)
   }
@@ -173,8 +175,7 @@ export class Replica {
     writeChange(this.#writer, change)
     const bytes = this.#writer.lend()
     this.apply(bytes, now)
-    // Applying the items has noted their numbers, and a replay does so again.
-    if (!this.seen.covers({ life: this.life, number })) this.caughtUp(this.life, this.#number + 1, number)
+    this.caughtUp(this.life, this.#number + 1, number)
     this.#number = number
     return bytes
   }

@@ -26,6 +26,8 @@ export class Progress {
   match: LogIndex = 0
   /** The first entry that was not sent to the peer yet. */
   next: LogIndex
+  /** The leader's last index when it last looked for entries to send to the peer. */
+  offered: LogIndex
   /** The commit index that the peer reported last; see `Replica.reportedCommit`. */
   commit: LogIndex = 0
   /** The newest round of heartbeats for linearizable reads that the peer has confirmed. */
@@ -65,6 +67,7 @@ export class Progress {
   constructor(node: NodeId, next: LogIndex, now: Millis) {
     this.node = node
     this.next = next
+    this.offered = next - 1
     this.probed = next - 1
     this.heardAt = now
     this.advancedAt = now

@@ -9,7 +9,7 @@ import type { Progress } from './progress.ts'
 import { committedIndex } from './quorum.ts'
 import type { Replica } from './replica.ts'
 
-const LEARNER_ENTRIES = 512
+const LEARNER_ENTRIES = 128
 
 /**
  * The number of heartbeat intervals without progress after which the leader asks a peer whether the appends in flight
@@ -122,7 +122,8 @@ function replicate(replica: Replica, peer: Progress): void {
   if (peer.next <= replica.log.snapshotIndex) {
     askForSnapshot(replica, peer)
   } else if (peer.state === 'probe') {
-    const end = peer.next + mostEntriesFor(replica, peer)
+    peer.offered = replica.log.lastIndex
+    const end = lastFor(replica, peer, peer.next - 1) + 1
     const until = Math.min(end, replica.log.rangeEnd(peer.next, replica.limits.appendBytes))
     sendRange(replica, peer, until)
     peer.probed = until - 1
@@ -137,7 +138,8 @@ function fillWindow(replica: Replica, peer: Progress): void {
   const { log, limits } = replica
   if (peer.next > log.lastIndex) return
   if (peer.next - 1 <= peer.match) peer.advancedAt = replica.now
-  const last = Math.min(log.lastIndex, peer.match + mostEntriesFor(replica, peer))
+  const last = lastFor(replica, peer, peer.match)
+  peer.offered = log.lastIndex
   while (peer.next <= last && peer.inflightBytes(log) < limits.inflightBytes) {
     const until = Math.min(last + 1, log.rangeEnd(peer.next, limits.appendBytes))
     sendRange(replica, peer, until)
@@ -146,11 +148,14 @@ function fillWindow(replica: Replica, peer: Progress): void {
 }
 
 /**
- * Returns how many entries may be under way to a peer. A learner gets few at a time, because the messages of all other
- * groups for its node wait behind them, and a window full of small entries takes the node half a second.
+ * Returns the last entry that may be sent to a peer now. A learner gets few at a time, because the messages of all other
+ * groups for its node wait behind them. But it gets two for each new entry, so that it catches up however far away it is.
+ *
+ * @param confirmed the entry after which the others count as under way
  */
-function mostEntriesFor({ configuration, log }: Replica, { node }: Progress): number {
-  return configuration.learners.includes(node) ? LEARNER_ENTRIES : log.lastIndex
+function lastFor({ configuration, log }: Replica, { node, next, offered }: Progress, confirmed: LogIndex): LogIndex {
+  if (!configuration.learners.includes(node)) return log.lastIndex
+  return Math.min(log.lastIndex, Math.max(confirmed + LEARNER_ENTRIES, next - 1 + 2 * (log.lastIndex - offered)))
 }
 
 function sendRange(replica: Replica, peer: Progress, until: LogIndex): void {

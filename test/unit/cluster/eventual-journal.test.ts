@@ -72,3 +72,19 @@ test('a replica stores the changes before a malformed one, and starts again', ()
   expect(() => start(log, 1).apply(frame.take(), 0)).toThrow('malformed')
   expect(start(log, 3).entries.sizeOf('map')).toBe(1)
 })
+
+test('a comparison that brings nothing new writes nothing', () => {
+  const log = new MemoryLocalLog()
+  const replica = start(log, 1)
+  write(replica, 'key', { type: 'count', path: '', by: 1 })
+  const { length } = log.records
+  replica.absorb(replica.seen.copy())
+  expect(log.records).toHaveLength(length)
+})
+
+test('a replica that continues a life with a lost change leaves no gap that tokens would wait for', () => {
+  const replica = start(new MemoryLocalLog(), 2)
+  for (const number of [1, 3]) replica.caughtUp(1, number, number)
+  replica.resume(1)
+  expect(replica.seen.covers({ life: 1, number: replica.number })).toBe(true)
+})

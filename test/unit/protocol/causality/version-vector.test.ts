@@ -44,3 +44,11 @@ test('a hybrid clock ignores time stamps of other nodes that are far ahead, and 
   expect(timeOfStamp(new HybridClock().next(1000, wrong))).toBe(1000)
   expect(timeOfStamp(new HybridClock().next(1000, (1000 + MOST_AHEAD_MS - 1) * 1024))).toBe(999 + MOST_AHEAD_MS)
 })
+
+test('of many lives, a version vector names those as covered that have changed last', () => {
+  const vector = new VersionVector()
+  for (let life = 1; life <= 100; life++) vector.add({ life, number: 1 })
+  vector.add({ life: 1, number: 2 })
+  expect(vector.covered).toHaveLength(32)
+  expect(vector.covered.at(-1)).toEqual({ life: 1, number: 2 })
+})

@@ -344,7 +344,7 @@ describe('Raft', () => {
     expect([raft.role, raft.term]).toEqual(['leader', 2])
   })
 
-  test('a learner that lacks a long log of small entries gets at most 512 of them at a time', () => {
+  test('a learner that lacks a long log of small entries gets 128 of them at a time, and two more for each new entry', () => {
     const log = Array.from({ length: 5000 }, () => ({ term: 1, size: 10 }))
     const raft = start({ configuration: { incoming: [a], outgoing: [], learners: [b] }, term: 1, log })
     raft.submit({ type: 'campaign' }, 1)
@@ -356,8 +356,10 @@ describe('Raft', () => {
       const outputs = raft.takeReady()?.outputs ?? []
       return outputs.flatMap((output) => (output.type === 'send-entries' ? [[output.from, output.until]] : []))
     }
-    expect(sentAfter({ accepted: false, match: 0, refused: 5000 })).toEqual([[1, 513]])
-    expect(sentAfter({ accepted: true, match: 512, refused: 0 })).toEqual([[513, 1025]])
+    expect(sentAfter({ accepted: false, match: 0, refused: 5000 })).toEqual([[1, 129]])
+    expect(sentAfter({ accepted: true, match: 128, refused: 0 })).toEqual([[129, 257]])
+    raft.submit({ type: 'propose', id: 1, payload: Uint8Array.of(1) }, 3)
+    expect(raft.takeReady()?.outputs).toContainEqual(expect.objectContaining({ from: 257, until: 259 }))
   })
 
   test('a candidate whose own vote is not on disk yet does not start another election', () => {
