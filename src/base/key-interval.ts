@@ -51,6 +51,10 @@ export function includesInterval(outer: KeyInterval, { from, until }: KeyInterva
   return until !== undefined && comparePoints(until, outer.until) <= 0
 }
 
+export function overlaps(one: KeyInterval, other: KeyInterval): boolean {
+  return isBefore(one.from, other.until) && isBefore(other.from, one.until)
+}
+
 /** The interval of the keys [from, until) of one map; an empty `until` means the end of the map. */
 export function intervalOf(map: string, from: string, until: string): KeyInterval {
   return { from: pointOf(map, from), until: until === '' ? endOf(orderOf(map)) : pointOf(map, until) }

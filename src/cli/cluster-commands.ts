@@ -3,13 +3,13 @@
 import { comparePoints, indexOfPoint, type KeyPoint, pointOf } from '../base/key-interval.ts'
 import { isDirectory, isRanged } from '../base/ranged-name.ts'
 import { tenantOf } from '../base/tenant.ts'
-import { defineMap } from '../data/map.ts'
 import type { ClusterStatus, GroupStatus } from '../driver/contract.ts'
 import { HashSharding } from '../sharding/hash.ts'
 import { CLIENT_FLAGS, callOptions, clientOptions, withClient } from './client-command.ts'
 import type { Command, Terminal } from './command.ts'
 import type { CommandLine } from './command-line.ts'
 import { EXIT } from './failure.ts'
+import { RANGE_COMMANDS } from './range-commands.ts'
 import { sidesOf, sidesTable } from './sides.ts'
 import { columns, json } from './text.ts'
 
@@ -174,32 +174,16 @@ const where: Command = {
   },
 }
 
-const split: Command = {
-  name: 'split',
-  summary: 'let a new shard take the keys of a map from one key on',
-  parameters: ['KEY'],
-  flags: {
-    map: { value: 'MAP', help: "a map with `sharding: 'range'` (required), such as events" },
-    ...CLIENT_FLAGS,
-  },
-  examples: [['troupe split 2026-07 --map events', 'the keys from 2026-07 on get a shard of their own']],
-  notes: [
-    `Programs go on reading and writing meanwhile. If the command is interrupted, the split goes on; 'troupe status' shows
-the new shard.`,
-  ],
-  run: (line, terminal) => {
-    const given = line.text('map')
-    if (given === undefined) throw line.wrong("'split' needs --map MAP: a shard can have keys of several maps")
-    const map = isRanged(given) ? ({ kind: 'map', name: given } as const) : defineMap(given, { sharding: 'range' })
-    return withClient(line, terminal, async (client) => {
-      await client.splitMap(map, line.parameter(0), callOptions(line))
-      await terminal.print(`a new shard has the keys of ${given} from ${line.parameter(0)} on`)
-      return EXIT.done
-    })
-  },
-}
-
-export const CLUSTER_COMMANDS: readonly Command[] = [status, members, leave, replace, activate, transfer, where, split]
+export const CLUSTER_COMMANDS: readonly Command[] = [
+  status,
+  members,
+  leave,
+  replace,
+  activate,
+  transfer,
+  where,
+  ...RANGE_COMMANDS,
+]
 
 function withStatus(
   line: CommandLine,
@@ -305,7 +289,7 @@ async function printPlace(found: ClusterStatus, line: CommandLine, terminal: Ter
 }
 
 function hashedPlace({ groups }: ClusterStatus, map: string, key: string): GroupStatus | undefined {
-  const hashed = groups.filter((group) => group.shard !== 'meta' && group.from === undefined)
+  const hashed = groups.filter((group) => group.shard !== 'meta' && group.from === undefined && group.isSpare !== true)
   const shard = hashed.length === 0 ? 0 : new HashSharding(hashed.length).shardOf(map, key)
   return hashed.find((group) => group.shard === shard)
 }

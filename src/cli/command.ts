@@ -45,6 +45,7 @@ export type Client = Pick<
   | 'activateVersion'
   | 'transferLeadership'
   | 'splitMap'
+  | 'mergeMap'
   | 'placeTenant'
   | 'placements'
   | 'events'

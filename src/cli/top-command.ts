@@ -1,8 +1,9 @@
-/** `troupe top`: shows nodes, shards and queues with their rates, and keeps them up to date. */
+/** `troupe top`: shows nodes, shards, keys and queues with their rates, and keeps them up to date. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterStatus, GroupStatus, MemberStatus, NamedQueueStats } from '../driver/contract.ts'
 import type { NodeReport } from '../runtime/nodes.ts'
+import { busiestKeys } from '../server/diagnosis.ts'
 import { findProblems } from '../server/problems.ts'
 import { CLIENT_FLAGS, CREDENTIAL_FLAGS, withClient } from './client-command.ts'
 import type { Client, Command, Terminal } from './command.ts'
@@ -10,12 +11,15 @@ import { EXIT } from './failure.ts'
 import { cut, elapsed, fittedColumns, size } from './text.ts'
 
 const PATIENCE_MS = 2_000
+/** How long the nodes count the calls of each key. */
+const SAMPLE_MS = 100
 const SHOWN_SHARDS = 8
+const SHOWN_KEYS = 3
 const SHOWN_QUEUES = 20
 
 export const TOP_COMMAND: Command = {
   name: 'top',
-  summary: 'watch nodes, shards and queues',
+  summary: 'watch nodes, shards, keys and queues',
   parameters: [],
   flags: {
     every: { value: 'DURATION', help: 'how often to look; default 1s' },
@@ -30,7 +34,7 @@ export const TOP_COMMAND: Command = {
     ['troupe top | cat', 'one page of plain text'],
   ],
   notes: [
-    `The busiest shards and the fullest queues come first. ENTRIES/S counts log entries: one has all writes of a moment.
+    `The busiest shards and keys and the fullest queues come first. ENTRIES/S counts log entries: one has all writes of a moment.
 GROWTH/S is by how much a queue becomes longer.`,
   ],
   run: (line, terminal) =>
@@ -53,7 +57,7 @@ async function look(client: Client): Promise<Look> {
   const call = { timeout: PATIENCE_MS }
   const [status, nodes, queues] = await Promise.all([
     client.status(call).catch(() => undefined),
-    client.nodes(call).catch(() => []),
+    client.nodes({ ...call, sampleMs: SAMPLE_MS }).catch(() => []),
     client.queueStats(call).catch(() => undefined),
   ])
   return { at: performance.now(), status, nodes, queues }
@@ -101,6 +105,7 @@ function page(before: Look, now: Look, width: number): readonly string[] {
     '',
     ...shardLines(status.groups, rates, width),
     '',
+    ...keyLines(nodes, width),
     ...queueLines(before.queues ?? [], queues, { seconds, width }),
   ]
 }
@@ -162,6 +167,17 @@ function shardLines(
     group.replicas.join(' '),
   ])
   return fittedColumns([['SHARD', 'LEADER', 'ENTRIES/S', 'REPLICAS'], ...rows], width)
+}
+
+function keyLines(nodes: readonly NodeReport[], width: number): readonly string[] {
+  const rows = busiestKeys(nodes)
+    .slice(0, SHOWN_KEYS)
+    .map(({ name, key, calls, allCalls }) => [
+      cut(JSON.stringify(key), 40),
+      cut(name, 24),
+      `${Math.round((100 * calls) / allCalls)} %`,
+    ])
+  return rows.length === 0 ? [] : [...fittedColumns([['KEY', 'OF', 'CALLS'], ...rows], width), '']
 }
 
 function queueLines(

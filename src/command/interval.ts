@@ -1,9 +1,10 @@
 /**
- * The commands by which a shard with an interval of keys is opened, and hands a part of its interval over to another
+ * The commands by which a shard with an interval of keys is opened, and hands an interval over to another
  * shard. Only leaders of shards make them.
  */
 
 import type { ByteReader, ByteWriter } from '../base/bytes.ts'
+import { hashBytes } from '../base/hash.ts'
 import { type KeyInterval, readInterval, writeInterval } from '../base/key-interval.ts'
 import { anonymousCommand } from './command.ts'
 
@@ -11,16 +12,19 @@ import { anonymousCommand } from './command.ts'
  * The kinds of commands. All of them need level 3.
  *
  * - `own` `[interval]` opens a shard that has never had any.
- * - `receive` `[attempt u53]` begins to copy an interval to a shard that is not open, and deletes the copy of earlier
- *   attempts. `duplicate`: the shard is open, because an attempt has succeeded. `fenced`: there was a later attempt.
- * - `load` `[attempt u53, step u32]`, then records: see {@link writeRecord}. Steps count from 0.
- * - `sessions` `[attempt u53, step u32]`, then sessions as in a snapshot.
- * - `take` `[attempt u53, step u32, sealed u53, newest u53, interval]` opens the shard: its copy is complete. The numbers
- *   are the revisions of the old shard when it sealed the interval, and at present.
- * - `seal` `[shard u32, interval]` ends the ownership of an interval, which the other shard is to take. `conflict`: the
- *   shard does not own all of it, or owns nothing else.
- * - `reopen` `[shard u32]` undoes `seal`.
- * - `release` `[shard u32]` deletes some of the sealed keys, which the other shard has taken. Number: 1 if there are
+ * - `receive` `[handover u53, attempt u53, interval]` begins to copy an interval to a shard, and deletes the copy of
+ *   earlier attempts. `duplicate`: an attempt has succeeded. `fenced`: there was a later attempt. `conflict`: the shard
+ *   has not deleted the keys that it handed over itself.
+ * - `load` `[step]`, then records: see {@link writeRecord}. A step is `[handover u53, attempt u53, number u32, hash u32]`.
+ *   Steps count from 0, and the hash is that of the bytes after it.
+ * - `sessions` `[step]`, then sessions: see `encodeSessions`.
+ * - `take` `[step, sealed u53, newest u53, keys u53, digest u32, interval]` lets the shard own the interval: its copy is
+ *   complete. `sealed` and `newest` are the revisions of the old shard when it sealed the interval, and at present.
+ *   `conflict`: the copy has other keys than the old shard.
+ * - `seal` `[handover u53, shard u32, interval]` ends the ownership of an interval, which the other shard is to take.
+ *   `conflict`: the shard does not own all of it.
+ * - `reopen` `[handover u53]` undoes `seal`.
+ * - `release` `[handover u53]` deletes some of the sealed keys, which the other shard has taken. Number: 1 if there are
  *   more.
  */
 export const INTERVAL_COMMAND = {
@@ -34,12 +38,22 @@ export const INTERVAL_COMMAND = {
   release: 167,
 } as const
 
-/**
- * Numbers a command within one attempt to copy an interval. The shard that receives the copy executes the steps in
- * order.
- */
-export interface CopyStep {
+/** The move of an interval to another shard. */
+export interface Handover extends KeyInterval {
+  /** The epoch of the shard map that has planned it. A shard takes intervals in the order of these numbers. */
+  readonly number: number
+  /** The shard that takes the interval. */
+  readonly shard: number
+}
+
+/** One attempt to copy an interval. */
+export interface CopyAttempt {
+  readonly handover: number
   readonly attempt: number
+}
+
+/** Numbers a command within an attempt. The shard that receives the copy executes the steps in order. */
+export interface CopyStep extends CopyAttempt {
   readonly step: number
 }
 
@@ -47,47 +61,65 @@ export function ownCommand(interval: KeyInterval): Uint8Array {
   return anonymousCommand(INTERVAL_COMMAND.own, (writer) => writeInterval(writer, interval))
 }
 
-export function receiveCommand(attempt: number): Uint8Array {
-  return anonymousCommand(INTERVAL_COMMAND.receive, (writer) => writer.u53(attempt))
+export function receiveCommand({ handover, attempt }: CopyAttempt, interval: KeyInterval): Uint8Array {
+  return anonymousCommand(INTERVAL_COMMAND.receive, (writer) => {
+    writer.u53(handover)
+    writer.u53(attempt)
+    writeInterval(writer, interval)
+  })
 }
 
-export function copyCommand(kind: number, { attempt, step }: CopyStep, content: Uint8Array): Uint8Array {
+export function copyCommand(kind: number, { handover, attempt, step }: CopyStep, content: Uint8Array): Uint8Array {
   return anonymousCommand(kind, (writer) => {
+    writer.u53(handover)
     writer.u53(attempt)
     writer.u32(step)
+    writer.u32(hashBytes(content))
     writer.raw(content)
   })
 }
 
-export interface Taking {
+/** How many keys an interval has, and a digest of their revisions and lengths. */
+export interface Tally {
+  readonly keys: number
+  readonly digest: number
+}
+
+export interface Taking extends Tally {
   readonly sealed: number
   readonly newest: number
   readonly interval: KeyInterval
 }
 
-export function writeTaking(writer: ByteWriter, { sealed, newest, interval }: Taking): void {
+export function writeTaking(writer: ByteWriter, { sealed, newest, keys, digest, interval }: Taking): void {
   writer.u53(sealed)
   writer.u53(newest)
+  writer.u53(keys)
+  writer.u32(digest)
   writeInterval(writer, interval)
 }
 
 export function readTaking(reader: ByteReader): Taking {
-  return { sealed: reader.u53(), newest: reader.u53(), interval: readInterval(reader) }
+  const [sealed, newest, keys, digest] = [reader.u53(), reader.u53(), reader.u53(), reader.u32()]
+  return { sealed, newest, keys, digest, interval: readInterval(reader) }
 }
 
-export function sealCommand(shard: number, interval: KeyInterval): Uint8Array {
-  return anonymousCommand(INTERVAL_COMMAND.seal, (writer) => {
-    writer.u32(shard)
-    writeInterval(writer, interval)
-  })
+export function sealCommand(handover: Handover): Uint8Array {
+  return anonymousCommand(INTERVAL_COMMAND.seal, (writer) => writeHandover(writer, handover))
 }
 
-export function readSeal(reader: ByteReader): { readonly shard: number; readonly interval: KeyInterval } {
-  return { shard: reader.u32(), interval: readInterval(reader) }
+export function writeHandover(writer: ByteWriter, handover: Handover): void {
+  writer.u53(handover.number)
+  writer.u32(handover.shard)
+  writeInterval(writer, handover)
 }
 
-export function sealedCommand(kind: number, shard: number): Uint8Array {
-  return anonymousCommand(kind, (writer) => writer.u32(shard))
+export function readHandover(reader: ByteReader): Handover {
+  return { number: reader.u53(), shard: reader.u32(), ...readInterval(reader) }
+}
+
+export function sealedCommand(kind: number, handover: number): Uint8Array {
+  return anonymousCommand(kind, (writer) => writer.u53(handover))
 }
 
 /**

@@ -16,6 +16,8 @@ export type RangeChange =
   | { readonly type: 'ranges' }
   /** Lets a new shard take all keys from this one on, up to the next shard. */
   | { readonly type: 'split'; readonly map: string; readonly key: string }
+  /** Gives the keys of the shard that begins at this key to the shard before it. */
+  | { readonly type: 'merge'; readonly map: string; readonly key: string }
 
 /** Places a tenant on a node, which leads a shard with the keys of this tenant; without `node`, on any node. */
 export interface PlaceChange {

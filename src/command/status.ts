@@ -86,6 +86,8 @@ export interface GroupStatus {
   readonly home?: string
   /** The shard from which a new shard still copies its keys. */
   readonly copies?: number
+  /** Whether the shard has handed all its keys over in a merge. The next split uses it again. */
+  readonly isSpare?: boolean
   /** The node that leads the group; undefined while none is known. */
   readonly leader: string | undefined
   /** The Raft term, which grows with each election. */

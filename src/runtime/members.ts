@@ -107,18 +107,25 @@ export async function transferLeadership(
 /** The definition of a map with `sharding: 'range'`, whatever its values are. */
 export type OrderedMap = Pick<MapDefinition<unknown>, 'kind' | 'name'>
 
-/** Splits a range shard, and resolves once the new shard serves. */
-export async function splitMap(
+/** Splits a range shard at a key, or merges two there. Resolves once the keys have moved. */
+export async function changeRanges(
   parts: MemberParts,
-  { name }: OrderedMap,
-  { key, ...options }: CallOptions & { readonly key: string },
+  { type, map, key }: { readonly type: 'split' | 'merge'; readonly map: OrderedMap; readonly key: string },
+  options: CallOptions,
 ): Promise<void> {
-  checkCall('troupe.splitMap', options, CALL_OPTIONS)
+  checkCall(`troupe.${type}Map`, options, CALL_OPTIONS)
+  const { name } = map
   if (!isRanged(name)) throw badArgument('map', "a map that is defined with `sharding: 'range'`", name)
   checkKey(key)
+  const deadline = deadlineOf(parts, options)
   await retryOutages(parts, options, async (call) => {
-    while (!(await parts.driver.nodes.change({ type: 'split', map: name, key }, call)).isDone)
+    while (!(await parts.driver.nodes.change({ type, map: name, key }, call)).isDone) {
+      if (parts.clock.now() >= deadline) {
+        const message = `the ${type} has not ended within the \`timeout\`, but it may go on: check with \`troupe status\``
+        throw new TroupeError('TIMEOUT', message, { outcome: 'unknown' })
+      }
       await pause(parts, ASK_MS, options.signal)
+    }
   })
 }
 

@@ -74,17 +74,7 @@ import { driverLayers } from './driver-layers.ts'
 import { Ending } from './ending.ts'
 import { type Health, HealthChecks, type RetireOptions } from './health.ts'
 import { listMaps, type NamedMap } from './list-maps.ts'
-import {
-  type ActivateOptions,
-  activateVersion,
-  type Leadership,
-  type OrderedMap,
-  type RemoveNodeOptions,
-  removeNode,
-  replaceNode,
-  splitMap,
-  transferLeadership,
-} from './members.ts'
+import * as members from './members.ts'
 import { Metrics } from './metrics.ts'
 import { type Events, type EventsOptions, type NodeReport, NodeSurvey, type NodesOptions } from './nodes.ts'
 import type { TroupeParts } from './parts.ts'
@@ -400,24 +390,28 @@ class OpenTroupe implements Troupe {
     return this.#driver.status(options)
   }
 
-  removeNode(node: string | readonly string[], options: RemoveNodeOptions = NO_OPTIONS): Promise<void> {
-    return removeNode(this.#handleParts, node, options)
+  removeNode(node: string | readonly string[], options: members.RemoveNodeOptions = NO_OPTIONS): Promise<void> {
+    return members.removeNode(this.#handleParts, node, options)
   }
 
   replaceNode(node: string, options: CallOptions = NO_OPTIONS): Promise<void> {
-    return replaceNode(this.#handleParts, node, options)
+    return members.replaceNode(this.#handleParts, node, options)
   }
 
-  activateVersion(options: ActivateOptions = NO_OPTIONS): Promise<void> {
-    return activateVersion(this.#handleParts, options)
+  activateVersion(options: members.ActivateOptions = NO_OPTIONS): Promise<void> {
+    return members.activateVersion(this.#handleParts, options)
   }
 
-  transferLeadership(leadership: Leadership, options: CallOptions = NO_OPTIONS): Promise<void> {
-    return transferLeadership(this.#handleParts, leadership, options)
+  transferLeadership(leadership: members.Leadership, options: CallOptions = NO_OPTIONS): Promise<void> {
+    return members.transferLeadership(this.#handleParts, leadership, options)
   }
 
-  splitMap(map: OrderedMap, key: string, options: CallOptions = NO_OPTIONS): Promise<void> {
-    return splitMap(this.#handleParts, map, { ...options, key })
+  splitMap(map: members.OrderedMap, key: string, options: CallOptions = NO_OPTIONS): Promise<void> {
+    return members.changeRanges(this.#handleParts, { type: 'split', map, key }, options)
+  }
+
+  mergeMap(map: members.OrderedMap, key: string, options: CallOptions = NO_OPTIONS): Promise<void> {
+    return members.changeRanges(this.#handleParts, { type: 'merge', map, key }, options)
   }
 
   placeTenant(tenant: string, options: PlaceOptions = NO_OPTIONS): Promise<void> {

@@ -65,6 +65,7 @@ export interface OptionValues {
   readonly takeOverAfterMs: Millis
   readonly rejoin: Trigger
   readonly activation: Trigger
+  readonly balancing: Trigger
   readonly reads: ReadProof
   readonly engine: EngineMode
   readonly electionTimeoutMs: Millis
@@ -302,6 +303,16 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     meaning:
       "With 'automatic', an upgraded cluster uses the new version's formats once all members run that version. With 'manual', it waits for `troupe activate`. You cannot roll back after that. Set it on all nodes.",
     cost: "With 'manual', the new version's features and changes of members wait for the command, too.",
+    read: oneOf('automatic', 'manual'),
+  },
+  balancing: {
+    kind: 'text',
+    type: "'automatic' | 'manual'",
+    default: "'automatic'",
+    variable: 'TROUPE_BALANCING',
+    meaning:
+      "With 'automatic', the cluster splits range shards that are busy or large, and merges them when they are idle. With 'manual', only `troupe split` and `troupe merge` do. Set it on all nodes.",
+    cost: 'A split or merge copies the keys that move, whose calls pause for a moment at its end.',
     read: oneOf('automatic', 'manual'),
   },
   reads: {

@@ -96,6 +96,8 @@ export interface OpenOptions extends LogOptions {
    * `'automatic'`.
    */
   readonly activation?: Trigger
+  /** Whether the cluster splits and merges range shards by itself, or only on request. Default `'automatic'`. */
+  readonly balancing?: Trigger
   /**
    * How a leader makes sure that its answer to a read is current: it asks a majority, or it has a lease, which needs
    * clocks that run within 5 % of true speed. Default `'quorum'`.
@@ -203,6 +205,7 @@ export interface Settings {
   readonly takeOverAfterMs: Millis | undefined
   readonly rejoin: Trigger
   readonly activation: Trigger
+  readonly balancing: Trigger
   readonly reads: ReadProof
   readonly engine: EngineMode
   readonly electionTimeoutMs: Millis
@@ -374,6 +377,7 @@ function settle(given: Given): Settings {
     takeOverAfterMs: given.takeOverAfterMs,
     rejoin: given.rejoin ?? 'manual',
     activation: given.activation ?? 'automatic',
+    balancing: given.balancing ?? 'automatic',
     reads: given.reads ?? 'quorum',
     engine: given.engine ?? 'thread',
     electionTimeoutMs: given.electionTimeoutMs ?? 1000,

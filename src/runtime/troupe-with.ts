@@ -53,6 +53,7 @@ export interface FacetNeeds {
     readonly activateVersion: 'nodes'
     readonly transferLeadership: 'nodes'
     readonly splitMap: 'nodes'
+    readonly mergeMap: 'nodes'
     readonly placeTenant: 'nodes'
     readonly placements: 'nodes'
     readonly events: 'nodes'

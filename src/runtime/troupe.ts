@@ -449,12 +449,21 @@ export interface Troupe {
   transferLeadership(leadership: Leadership, options?: CallOptions): Promise<void>
   /**
    * Divides a shard of a map that is sharded by ranges: a new shard takes all keys from this one on, up to the next
-   * shard. Programs go on reading and writing meanwhile. Resolves once the new shard serves.
+   * shard. Programs go on reading and writing meanwhile. Resolves once the new shard serves. The cluster never
+   * merges the two by itself.
    *
    * @example
    * await troupe.splitMap(events, '2026-07')
    */
   splitMap(map: OrderedMap, key: string, options?: CallOptions): Promise<void>
+  /**
+   * Undoes a split: the shard that begins at this key gives its keys to the shard before it. Programs go on reading and
+   * writing meanwhile. Resolves once no shard begins at the key.
+   *
+   * @example
+   * await troupe.mergeMap(events, '2026-07')
+   */
+  mergeMap(map: OrderedMap, key: string, options?: CallOptions): Promise<void>
   /**
    * Moves a tenant of the maps with `sharding: 'directory'` to a node, while programs read and write its keys. The tenant
    * gets a shard of its own, which the node leads; other nodes have copies. Resolves once the node leads. Without `on`,

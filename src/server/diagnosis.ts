@@ -166,17 +166,22 @@ function credentials({ nodes }: Observation): readonly Found[] {
   })
 }
 
-function hotKeys({ nodes }: Observation): readonly Found[] {
+/** Adds up the samples of all nodes. The busiest key comes first. */
+export function busiestKeys(nodes: readonly NodeReport[]): readonly BusyKey[] {
   const places = new Map<string, BusyKey>()
   const answers = nodes.map(({ facts }) => facts?.busyKeys ?? [])
-  const all = answers.reduce((sum, [first]) => sum + (first?.allCalls ?? 0), 0)
+  const allCalls = answers.reduce((sum, [first]) => sum + (first?.allCalls ?? 0), 0)
   for (const busy of answers.flat()) {
     const place = JSON.stringify([busy.kind, busy.name, busy.key])
-    places.set(place, { ...busy, calls: busy.calls + (places.get(place)?.calls ?? 0) })
+    places.set(place, { ...busy, allCalls, calls: busy.calls + (places.get(place)?.calls ?? 0) })
   }
-  return [...places.values()]
-    .filter(({ calls }) => all >= LEAST_CALLS && calls > all * HOT_PART)
-    .map(({ kind, name, key, calls }) => {
+  return [...places.values()].sort((one, other) => other.calls - one.calls)
+}
+
+function hotKeys({ nodes }: Observation): readonly Found[] {
+  return busiestKeys(nodes)
+    .filter(({ calls, allCalls }) => allCalls >= LEAST_CALLS && calls > allCalls * HOT_PART)
+    .map(({ kind, name, key, calls, allCalls: all }) => {
       const remedy = 'One node handles all calls of a key, one after the other. Spread them over several keys.'
       return warning(
         'HOT_KEY',

@@ -26,10 +26,14 @@ export interface RangeShard {
   readonly first: readonly FirstNode[]
   /** The node on which an operator has placed the shard's only tenant; undefined for other shards. */
   readonly home?: NodeId | undefined
+  /** Whether the cluster has made the border at `from` by itself, and so may remove it. */
+  readonly isAutomatic?: boolean | undefined
 }
 
-/** A new shard that is to take an interval of another one. */
-export interface Split extends RangeShard {
+/** An interval that moves to another shard: to a new or spare one in a split, to its neighbour in a merge. */
+export interface Move extends RangeShard {
+  /** The epoch of the shard map that has planned the move. */
+  readonly number: number
   /** The end of the interval; undefined for the end of all keys. */
   readonly until: KeyPoint | undefined
   readonly source: ShardId
@@ -41,10 +45,13 @@ export interface Split extends RangeShard {
  */
 export interface Ranges {
   readonly shards: readonly RangeShard[]
-  readonly splits: readonly Split[]
+  /** No shard takes part in two of them. */
+  readonly moves: readonly Move[]
+  /** The shards that have handed all their keys over. They wait for the next split, and their `from` means nothing. */
+  readonly spares: readonly RangeShard[]
 }
 
-export const NO_RANGES: Ranges = { shards: [], splits: [] }
+export const NO_RANGES: Ranges = { shards: [], moves: [], spares: [] }
 
 /** The part of an interval that lies in one shard. */
 export interface RangePart extends KeyInterval {
@@ -69,14 +76,19 @@ export function partsOf(
   return parts
 }
 
-/** All intervals with their shards, and the shards that do not serve yet. */
-export function allRanges({ shards, splits }: Ranges = NO_RANGES): readonly RangeShard[] {
-  return [...shards, ...splits]
+/** All intervals with their shards, and the shards that do not serve. */
+export function allRanges({ shards, moves, spares }: Ranges = NO_RANGES): readonly RangeShard[] {
+  return [...shards, ...moves, ...spares]
 }
 
 /** Returns the home of each group that has one. */
 export function homesOf(ranges: Ranges | undefined): ReadonlyMap<GroupId, NodeId> {
   return new Map(allRanges(ranges).flatMap(({ group, home }) => (home === undefined ? [] : [[group, home] as const])))
+}
+
+/** Returns the shard of an interval, without what is known about the interval's border. */
+export function bare({ from, shard, group, first, home }: RangeShard): RangeShard {
+  return { from, shard, group, first, ...(home === undefined ? {} : { home }) }
 }
 
 /** Gives an interval to another shard. The parts before and after it stay where they are. */
@@ -88,7 +100,8 @@ export function withOwner(
   const next = [...before, owner]
   if (until !== undefined) {
     const last = shards[indexOfPoint(shards, until)]
-    if (last !== undefined) next.push({ ...last, from: until })
+    const isKept = last !== undefined && comparePoints(last.from, until) === 0
+    if (last !== undefined) next.push(isKept ? last : { ...bare(last), from: until })
     next.push(...shards.filter(({ from }) => comparePoints(from, until) > 0))
   }
   return next.filter(({ shard }, at) => shard !== next[at - 1]?.shard)

@@ -24,8 +24,8 @@ export interface ShardMap {
   readonly ranges?: Ranges | undefined
 }
 
-/** The formats of a shard map. Version 2 adds range shards, and is written only if there are any. */
-const [VERSION, RANGED_VERSION] = [1, 2]
+/** The formats of a shard map. Version 3 adds range shards, and is written only if there are any. */
+const [VERSION, RANGED_VERSION] = [1, 3]
 const MOST_SHARDS = 65_536
 const MOST_REPLICAS = 16
 const NODE_ID_BYTES = 64
@@ -78,22 +78,26 @@ export function encodeShardMap(map: ShardMap): Uint8Array {
   return writer.copy()
 }
 
-function writeRanges(writer: ByteWriter, { shards, splits }: Ranges): void {
+function writeRanges(writer: ByteWriter, { shards, moves, spares }: Ranges): void {
   writer.u32(shards.length)
   for (const range of shards) writeRange(writer, range)
-  writer.u32(splits.length)
-  for (const split of splits) {
-    writeRange(writer, split)
-    writeInterval(writer, split)
-    writer.u32(split.source)
+  writer.u32(moves.length)
+  for (const move of moves) {
+    writeRange(writer, move)
+    writeInterval(writer, move)
+    writer.u32(move.source)
+    writer.u53(move.number)
   }
+  writer.u32(spares.length)
+  for (const spare of spares) writeRange(writer, spare)
 }
 
-function writeRange(writer: ByteWriter, { from, shard, group, first, home }: RangeShard): void {
+function writeRange(writer: ByteWriter, { from, shard, group, first, home, isAutomatic }: RangeShard): void {
   writePoint(writer, from)
   writer.u32(shard)
   writer.u32(group)
   writer.text(home ?? '')
+  writer.u8(isAutomatic === true ? 1 : 0)
   writer.u8(first.length)
   for (const { node, directory } of first) {
     writer.text(node)
@@ -129,12 +133,14 @@ export function decodeShardMap(bytes: Uint8Array): ShardMap {
 
 function readRanges(reader: ByteReader): Ranges {
   const shards = Array.from({ length: boundedCount(reader, 'ranges') }, () => readRange(reader))
-  const splits = Array.from({ length: boundedCount(reader, 'splits') }, () => ({
+  const moves = Array.from({ length: boundedCount(reader, 'moves') }, () => ({
     ...readRange(reader),
     ...readInterval(reader),
     source: reader.u32() as ShardId,
+    number: reader.u53(),
   }))
-  return { shards, splits }
+  const spares = Array.from({ length: boundedCount(reader, 'spare shards') }, () => readRange(reader))
+  return { shards, moves, spares }
 }
 
 function readRange(reader: ByteReader): RangeShard {
@@ -142,11 +148,12 @@ function readRange(reader: ByteReader): RangeShard {
   const shard = reader.u32() as ShardId
   const group = reader.u32() as GroupId
   const home = reader.text(NODE_ID_BYTES) as NodeId
+  const automatic = reader.u8() === 1 ? { isAutomatic: true } : {}
   const first = Array.from({ length: reader.u8() }, () => ({
     node: reader.text(NODE_ID_BYTES) as NodeId,
     directory: reader.text(NODE_ID_BYTES),
   }))
-  return { from, shard, group, first, ...(home === '' ? {} : { home }) }
+  return { from, shard, group, first, ...automatic, ...(home === '' ? {} : { home }) }
 }
 
 function decodePlaced(reader: ByteReader): Placed {

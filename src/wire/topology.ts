@@ -45,6 +45,8 @@ export interface Topology {
   readonly identity: number
   /** The shards with intervals of keys, in order. Default: none. */
   readonly ranges?: readonly RangeOwner[]
+  /** The shards that had intervals, and still know the outcomes of their writes. Default: none. */
+  readonly spares?: readonly RangeOwner[]
 }
 
 /** The group that owns a range shard, with the first point of the shard's interval. */
@@ -82,7 +84,11 @@ export function writeTopology(writer: ByteWriter, topology: Topology): void {
   writer.u8(topology.collectsSpans ? 1 : 0)
   writer.u32(topology.identity)
   for (const { copies } of topology.shards) writer.u32(copies)
-  const { ranges = [] } = topology
+  writeRanges(writer, topology.ranges)
+  writeRanges(writer, topology.spares)
+}
+
+function writeRanges(writer: ByteWriter, ranges: readonly RangeOwner[] = []): void {
   writer.u32(ranges.length)
   for (const { shard, from, ...owner } of ranges) {
     writer.u32(shard)
@@ -131,7 +137,8 @@ export function readTopology(reader: ByteReader): Topology {
     copies: reader.u32(),
   })
   const ranges = reader.remaining > 0 ? list(reader, readRange) : []
-  return { cluster, epoch, self, durability, nodes, shards: counted, level, collectsSpans, identity, ranges }
+  const spares = reader.remaining > 0 ? list(reader, readRange) : []
+  return { cluster, epoch, self, durability, nodes, shards: counted, level, collectsSpans, identity, ranges, spares }
 }
 
 function readOwner(reader: ByteReader): ShardOwner {

@@ -104,6 +104,7 @@ describe('Paxos registers in a cluster', () => {
     const left = troupe.removeNode('n2', { timeout: 60_000 }).then(() => troupe.removeNode('n3', { timeout: 60_000 }))
     await updateUntilOn(['n1' as NodeId, ...added])
     await scene.settled(left)
+    expect(scene.events).toContainEqual({ type: 'registers-copied', registers: 101, duration: expect.any(Number) })
     // Only the two new nodes are left to answer.
     for (const node of nodes) scene.cluster.crash(node)
     const last = scene.application(added).troupe.map(flags)

@@ -4,7 +4,9 @@ import { required } from '../../src/base/assert.ts'
 import type { NodeId } from '../../src/base/identity.ts'
 import { SeededRandom } from '../../src/base/random.ts'
 import type { Millis } from '../../src/base/time.ts'
+import type { BalanceLimits } from '../../src/cluster/member/balancer.ts'
 import type { Leaderless } from '../../src/cluster/node/leaderless.ts'
+import type { NodeEvent } from '../../src/cluster/node/ports.ts'
 import type { MapDefinition } from '../../src/data/map.ts'
 import { DEFAULT_LIMITS } from '../../src/protocol/raft/config.ts'
 import { createTroupe } from '../../src/runtime/open-troupe.ts'
@@ -25,6 +27,8 @@ export interface SceneOptions {
   readonly clockRates?: readonly number[]
   /** How long each message between nodes is under way. Default: less than a millisecond. */
   readonly delayMs?: Millis
+  /** When range shards are split and merged. Default: only on request. */
+  readonly balance?: BalanceLimits
 }
 
 export interface Application {
@@ -36,6 +40,8 @@ export class Scene {
   readonly cluster: SimulatedCluster
   /** Random numbers for the test. */
   readonly random: SeededRandom
+  /** The events of all nodes, except those of Raft. */
+  readonly events: NodeEvent[] = []
   #applications = 0
 
   private constructor(options: SceneOptions) {
@@ -47,6 +53,8 @@ export class Scene {
     this.cluster = new SimulatedCluster({ ...drawn, ...limits, ...rates, network, syncMs: [0.1, 1] })
     this.random = new SeededRandom(seed + 1)
     if (level !== undefined) for (const node of this.cluster.nodes) this.cluster.install(node, level)
+    this.cluster.balance = options.balance
+    this.cluster.onEvent = (event) => void (event.type !== 'raft' && this.events.push(event))
     this.cluster.start()
   }
 

@@ -4,15 +4,17 @@
  */
 
 import { ByteWriter } from '../../base/bytes.ts'
-import { FIRST_POINT, includesPoint, type KeyInterval, pointOf } from '../../base/key-interval.ts'
+import { FIRST_POINT, includesPoint, pointOf } from '../../base/key-interval.ts'
 import type { Millis, TimePorts, Timer } from '../../base/time.ts'
 import { STATUS } from '../../command/command.ts'
 import {
   copyCommand,
+  type Handover,
   INTERVAL_COMMAND,
   receiveCommand,
   sealCommand,
   sealedCommand,
+  type Tally,
   writeTaking,
 } from '../../command/interval.ts'
 import type { Machine, VisitedChange } from '../../machine/machine.ts'
@@ -30,10 +32,13 @@ const FEW_KEYS = 64
 const PATIENCE_MS: Millis = 1000
 const AGAIN_MS: Millis = 50
 /** Attempts of one term have numbers below this distance, so that each later leader has higher ones. */
-const ATTEMPTS = 2 ** 16
+const ATTEMPTS = 2 ** 24
 
 /** Receives the status of a reply, and the lowest byte of its number. */
 type Reply = (status: number, number: number) => void
+
+/** What both shards have counted; `'differs'` if the copy was wrong, and is made again. */
+export type MoveOutcome = Tally | 'differs'
 
 interface Attempt {
   readonly number: number
@@ -63,8 +68,9 @@ export interface DivisionPorts extends TimePorts {
 
 export class Division {
   readonly #ports: DivisionPorts
-  #target: number | undefined
-  #interval: KeyInterval = { from: FIRST_POINT, until: undefined }
+  #isRunning = false
+  #handover: Handover = { number: 0, shard: 0, from: FIRST_POINT, until: undefined }
+  #report: (outcome: MoveOutcome) => void = () => undefined
   #attempt: Attempt | undefined
   #attempts = 0
   /** The number of the request whose answer is awaited. */
@@ -76,11 +82,12 @@ export class Division {
   }
 
   /** Begins to hand an interval over to another shard, or to finish what an earlier leader has begun. */
-  begin(target: number, { from, until }: KeyInterval): void {
-    if (this.#target !== undefined || !this.#ports.isActive()) return
-    this.#target = target
-    this.#interval = { from, until }
-    this.#attempts = 0
+  begin({ number, shard, from, until }: Handover, report: (outcome: MoveOutcome) => void): void {
+    if (this.#isRunning || !this.#ports.isActive()) return
+    this.#isRunning = true
+    if (number !== this.#handover.number) this.#attempts = 0
+    this.#handover = { number, shard, from, until }
+    this.#report = report
     this.#receive()
   }
 
@@ -90,7 +97,7 @@ export class Division {
     const { machine } = this.#ports
     if (attempt === undefined || machine.revision <= attempt.seen) return
     const note = ({ map, key }: VisitedChange): void => {
-      if (includesPoint(this.#interval, pointOf(map, key))) attempt.changed.set(`${map}\0${key}`, { map, key })
+      if (includesPoint(this.#handover, pointOf(map, key))) attempt.changed.set(`${map}\0${key}`, { map, key })
     }
     if (!machine.changes.visit(attempt.seen, EVERY_MAP, note)) this.#receive()
     else attempt.seen = machine.revision
@@ -98,7 +105,7 @@ export class Division {
 
   stepDown(): void {
     this.#timer?.cancel()
-    this.#target = undefined
+    this.#isRunning = false
     this.#attempt = undefined
     this.#request++
   }
@@ -109,20 +116,20 @@ export class Division {
     this.#attempts++
     const number = this.#ports.term() * ATTEMPTS + this.#attempts
     this.#attempt = undefined
-    this.#send(receiveCommand(number), (status) => {
+    this.#send(receiveCommand({ handover: this.#handover.number, attempt: number }, this.#handover), (status) => {
       const { sealed } = machine.view.intervals
       if (status === STATUS.duplicate) this.#release()
       else if (status !== STATUS.ok) this.#later(() => this.#receive())
       // Serve the part again until the new copy is nearly complete.
       else if (sealed !== undefined)
-        this.#propose(sealedCommand(INTERVAL_COMMAND.reopen, sealed.shard), () => this.#copy(number))
+        this.#propose(sealedCommand(INTERVAL_COMMAND.reopen, sealed.number), () => this.#copy(number))
       else this.#copy(number)
     })
   }
 
   #copy(number: number): void {
     const { machine } = this.#ports
-    if (!machine.view.intervals.owns(this.#interval)) {
+    if (!machine.view.intervals.owns(this.#handover)) {
       this.stepDown()
       return
     }
@@ -131,7 +138,7 @@ export class Division {
   }
 
   #copyFrom(start?: MapKey): void {
-    const { records, next } = this.#ports.machine.view.intervals.read(this.#interval, start)
+    const { records, next } = this.#ports.machine.view.intervals.read(this.#handover, start)
     this.#load(INTERVAL_COMMAND.load, records, () => (next === undefined ? this.#catchUp() : this.#copyFrom(next)))
   }
 
@@ -144,7 +151,7 @@ export class Division {
     if (this.#attempt !== attempt) return
     const { sealed } = this.#ports.machine.view.intervals
     if (sealed === undefined && attempt.changed.size <= FEW_KEYS + attempt.step) {
-      this.#propose(sealCommand(this.#target ?? 0, this.#interval), (status) => {
+      this.#propose(sealCommand(this.#handover), (status) => {
         if (status === STATUS.conflict) this.stepDown()
         else this.#catchUp()
       })
@@ -168,16 +175,23 @@ export class Division {
   #open(): void {
     const writer = new ByteWriter()
     const { revision: newest, view } = this.#ports.machine
-    writeTaking(writer, { sealed: view.intervals.sealed?.revision ?? newest, newest, interval: this.#interval })
-    this.#load(INTERVAL_COMMAND.take, writer.take(0), () => this.#release())
+    const tally = view.intervals.tally(this.#handover)
+    writeTaking(writer, {
+      ...tally,
+      sealed: view.intervals.sealed?.revision ?? newest,
+      newest,
+      interval: this.#handover,
+    })
+    this.#load(INTERVAL_COMMAND.take, writer.take(0), () => {
+      this.#report(tally)
+      this.#release()
+    })
   }
 
   /** Deletes the keys that the target has taken. */
   #release(): void {
     this.#attempt = undefined
-    const target = this.#target
-    if (target === undefined) return
-    this.#propose(sealedCommand(INTERVAL_COMMAND.release, target), (status, more) => {
+    this.#propose(sealedCommand(INTERVAL_COMMAND.release, this.#handover.number), (status, more) => {
       if (status === STATUS.ok && more > 0) this.#release()
       else this.stepDown()
     })
@@ -189,7 +203,8 @@ export class Division {
     if (attempt === undefined) return
     const { number, step } = attempt
     attempt.step++
-    this.#send(copyCommand(kind, { attempt: number, step }, content), (status) => {
+    this.#send(copyCommand(kind, { handover: this.#handover.number, attempt: number, step }, content), (status) => {
+      if (status === STATUS.conflict) this.#report('differs')
       if (status === STATUS.ok || status === STATUS.duplicate) done()
       else this.#receive()
     })
@@ -198,7 +213,7 @@ export class Division {
   /** Sends a command to the leader of the target until it is answered. */
   #send(command: Uint8Array, done: Reply): void {
     const { shards } = this.#ports
-    this.#ask((reply, id) => shards.send(this.#target ?? 0, command, { reply }, id), done)
+    this.#ask((reply, id) => shards.send(this.#handover.shard, command, { reply }, id), done)
   }
 
   /** Proposes a command for this shard until it is executed. */
@@ -228,7 +243,7 @@ export class Division {
     const { clock, scheduler } = this.#ports
     this.#timer?.cancel()
     this.#timer = scheduler.at(clock.now() + pause, () => {
-      if (this.#target === undefined || !this.#ports.isActive()) return
+      if (!this.#isRunning || !this.#ports.isActive()) return
       task()
       this.#ports.touch()
     })

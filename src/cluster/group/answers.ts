@@ -15,6 +15,8 @@ import type { Read } from './reads.ts'
 
 interface AnswerPorts extends PieceRepairPorts {
   readonly machine: Machine
+  /** Called with each query that a leader answers. */
+  asked(query: Uint8Array): void
   /** Extends leases: see `Duties.keepAlive`. */
   keepAlive(source: Source, id: number, leases: readonly number[]): void
   /** Answers a backup: see `Copies`. */
@@ -68,6 +70,7 @@ export class Answers {
       this.#ports.copy(source, id, bytes)
       return
     }
+    this.#ports.asked(bytes)
     const answer = machine.query(bytes)
     const lost = answer[0] === STATUS.absent ? machine.lostPiece(bytes) : undefined
     if (lost === undefined) source.reply(id, REPLY.answered, answer)

@@ -24,6 +24,7 @@ import { Copies } from './copies.ts'
 import type { Question } from './piece-repair.ts'
 import { Proposals } from './proposals.ts'
 import type { Standstill } from './standstill.ts'
+import type { Traffic } from './traffic.ts'
 
 export interface ShardPorts extends TimePorts {
   readonly shards: ShardSender
@@ -64,6 +65,8 @@ export class ShardReplica {
   readonly copies: Copies
   /** Undefined until a command asks for another acknowledgement than that of a majority. */
   acks: Acks | undefined = undefined
+  /** Undefined unless this replica leads a range shard that the cluster may split. */
+  traffic: Traffic | undefined = undefined
   readonly #ports: ShardPorts
   readonly #dueTimer: DueTimer
   #isDue = false
@@ -101,6 +104,7 @@ export class ShardReplica {
     })
     this.answers = new Answers({
       copy: (source, id, bytes) => this.copies.answer(source, id, bytes),
+      asked: (query) => this.traffic?.query(query),
       keepAlive: (source, id, leases) => this.duties.keepAlive(source, id, leases),
       ...parts,
     })
@@ -123,6 +127,7 @@ export class ShardReplica {
   /** Adds a client's command, unless the shard is being restored. */
   command(source: Source, request: Request): void {
     const { id, operation, bytes } = request
+    this.traffic?.command(bytes)
     if (this.machine.isClosed && bytes[0] !== COMMAND.restore) source.reply(id, REPLY.refused, CLOSED_SHARD)
     else if (operation === OPERATION.command) this.add(source, id, bytes)
     else this.#addWithAck(source, request)
@@ -223,6 +228,7 @@ export class ShardReplica {
   }
 
   stepDown(): void {
+    this.traffic = undefined
     this.copies.abandon()
     this.#isResting = false
     this.#dueTimer.set(Number.POSITIVE_INFINITY)

@@ -20,14 +20,16 @@ import { GroupChanges, type GroupChangesPorts } from './group-changes.ts'
 import { withLeaders } from './leaders.ts'
 import { sameMember, withCopies, withDeparture, withRemovals } from './list.ts'
 import { type ClusterState, countReplicas, listWithoutEmptied, nextList, nextShardMap, staying } from './plan.ts'
-import { RangeChanges } from './range-changes.ts'
+import { RangeChanges, type RangeChangesPorts } from './range-changes.ts'
 import type { MemberRequest } from './request.ts'
 
-export interface MembersPorts extends Omit<GroupChangesPorts, 'isAbandoned'> {
+export interface MembersPorts
+  extends Omit<GroupChangesPorts, 'isAbandoned'>,
+    Pick<RangeChangesPorts, 'balance' | 'observe'> {
   /** How many replicas of each group this node asks for. */
   readonly copies: number
   /** How long a member may stay away before the others take over its replicas; undefined for any time. */
-  readonly takeOverAfterMs: Millis | undefined
+  readonly takeOverAfterMs?: Millis | undefined
   readonly now: () => Millis
   readonly isUpgrading: () => boolean
   readonly leaderOf: (group: GroupId) => NodeId | undefined
@@ -125,8 +127,8 @@ export class Members {
       proposeReplicas(meta, request.group, request)
       return { isDone: true, replicas: 0 }
     }
-    if (request.type === 'taken') {
-      this.#rangeChanges.taken(request.shard, { meta, shardMap })
+    if (request.type === 'taken' || request.type === 'divide' || request.type === 'idle') {
+      this.#rangeChanges.reported(request, { meta, shardMap })
       return { isDone: true, replicas: 0 }
     }
     if (request.type === 'activate') {
@@ -144,7 +146,7 @@ export class Members {
       return { isDone: next === undefined, replicas: 0 }
     }
     if (request.type === 'place') this.#checkMember(request.node)
-    if (request.type === 'ranges' || request.type === 'split' || request.type === 'place')
+    if (request.type === 'ranges' || request.type === 'split' || request.type === 'merge' || request.type === 'place')
       return this.#rangeChanges.handle(request, { meta, shardMap })
     return request.type === 'lead'
       ? this.#changeLeaders(request, { meta, shardMap })

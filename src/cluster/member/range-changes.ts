@@ -1,30 +1,51 @@
-/** Creates and splits the shards of the maps that are sharded by ranges. */
+/** Creates, splits and merges the shards of the maps that are sharded by ranges. */
 
 import { badArgument } from '../../base/argument.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { GroupId, NodeId } from '../../base/identity.ts'
-import { pointOf } from '../../base/key-interval.ts'
+import { comparePoints, FIRST_POINT, indexOfPoint, type KeyPoint, pointOf } from '../../base/key-interval.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../base/limit.ts'
 import { isRanged } from '../../base/ranged-name.ts'
+import { tenantOf } from '../../base/tenant.ts'
+import type { Millis } from '../../base/time.ts'
 import { ownCommand } from '../../command/interval.ts'
-import type { MemberProgress, PlaceChange, RangeChange } from '../../command/member.ts'
-import { type Room, withFirstRange, withSplit, withTaken } from '../../sharding/range-plan.ts'
-import { allRanges, NO_RANGES } from '../../sharding/ranges.ts'
+import type { MemberProgress, RangeChange } from '../../command/member.ts'
+import { borderAt, type Room, withFirstRange, withMerge, withSplit, withTaken } from '../../sharding/range-plan.ts'
+import { allRanges, NO_RANGES, type RangeShard, type Ranges } from '../../sharding/ranges.ts'
 import { encodeShardMap, type ShardMap } from '../../sharding/shard-map.ts'
+import type { MoveOutcome } from '../duty/division.ts'
 import type { Group } from '../group/group.ts'
 import type { Groups } from '../group/groups.ts'
 import { proposeShardMap } from '../group/meta.ts'
 import type { ShardReplica } from '../group/shard-replica.ts'
-import type { MemberRequest } from './request.ts'
+import { type BalanceLimits, Balancer, type UnsplitEvent } from './balancer.ts'
+import type { MemberRequest, RangeReport } from './request.ts'
 import { placeTenant } from './tenant-changes.ts'
+
+/** A move of keys from one shard to another has ended, or begins again because its copy was wrong. */
+export interface MovedEvent {
+  readonly type: 'keys-moved'
+  readonly from: number
+  readonly to: number
+  readonly outcome: MoveOutcome
+}
 
 export interface RangeChangesPorts {
   readonly self: NodeId
   readonly groups: Groups
+  /** When range shards are split and merged; undefined if only an operator does that. */
+  readonly balance?: BalanceLimits | undefined
+  readonly now: () => Millis
   readonly isAlive: (node: NodeId) => boolean
   readonly leaderOf: (group: GroupId) => NodeId | undefined
   /** Sends a request to the leader of the meta group. */
   tell(leader: NodeId, request: MemberRequest): void
+  readonly observe: (event: MovedEvent | UnsplitEvent) => void
+}
+
+interface Leading {
+  readonly meta: Group
+  readonly shardMap: ShardMap
 }
 
 const MOST_RANGES = 4096
@@ -34,28 +55,28 @@ const NOBODY = { reply: (): void => undefined }
 
 export class RangeChanges {
   readonly #ports: RangeChangesPorts
+  readonly #balancer: Balancer | undefined
 
   constructor(ports: RangeChangesPorts) {
     this.#ports = ports
+    const { balance: limits, groups, now, observe } = ports
+    const hasOthers = (): boolean => groups.members.length > 1
+    this.#balancer = limits && new Balancer({ limits, now, observe, hasOthers, report: (report) => this.#tell(report) })
   }
 
   /** Takes the next steps in the range shards that this node leads. Returns whether more will follow soon. */
-  review(shardMap: ShardMap): boolean {
-    const { ranges = NO_RANGES } = shardMap
-    let isChanging = ranges.splits.length > 0
-    for (const { group, shard } of allRanges(shardMap.ranges)) {
+  review({ ranges = NO_RANGES }: ShardMap): boolean {
+    let isChanging = ranges.moves.length > 0
+    for (const [shard, group] of new Map(allRanges(ranges).map(({ shard, group }) => [shard, group]))) {
       const led = this.#ports.groups.get(group)
       const replica = led?.isLeader === true ? led.shard(shard) : undefined
-      if (replica !== undefined) isChanging = this.#lead(replica, shardMap) || isChanging
+      if (replica !== undefined) isChanging = this.#lead(replica, ranges) || isChanging
     }
     return isChanging
   }
 
   /** Handles the request of an operator, or of a program that needs the first range shard. */
-  handle(
-    request: RangeChange,
-    { meta, shardMap }: { readonly meta: Group; readonly shardMap: ShardMap },
-  ): MemberProgress {
+  handle(request: RangeChange, { meta, shardMap }: Leading): MemberProgress {
     if (request.type === 'place') {
       // The slash after the tenant is a part of its keys.
       checkBound('tenant', request.tenant, KEY_LIMIT_BYTES - 1)
@@ -63,29 +84,39 @@ export class RangeChanges {
       propose(meta, shardMap, next)
       return progress
     }
-    const next = this.#next(request, shardMap)
-    propose(meta, shardMap, next)
-    const isDone = next === undefined && (shardMap.ranges?.splits.length ?? 0) === 0
-    return { isDone, replicas: 0 }
-  }
-
-  /** Notes that a new shard has taken its interval. */
-  taken(shard: number, { meta, shardMap }: { readonly meta: Group; readonly shardMap: ShardMap }): void {
-    const next = withTaken(shardMap, shard)
-    if (next !== undefined) proposeShardMap(meta, next)
-  }
-
-  #next(request: Exclude<RangeChange, PlaceChange>, shardMap: ShardMap): ShardMap | undefined {
-    const room = this.#room()
-    if (request.type === 'ranges') return withFirstRange(shardMap, room)
-    const { map, key } = request
-    if (!isRanged(map) || shardMap.ranges === undefined) {
-      const remedy = "define it with `sharding: 'range'`, and write to it first"
-      throw new TroupeError('NOT_FOUND', `only a map that is sharded by ranges can be split: ${remedy}`)
+    if (request.type === 'ranges') {
+      propose(meta, shardMap, withFirstRange(shardMap, this.#room()))
+      return { isDone: shardMap.ranges !== undefined, replicas: 0 }
     }
-    checkBound('map', map, KEY_LIMIT_BYTES)
-    checkBound('key', key, KEY_LIMIT_BYTES)
-    return withSplit(shardMap, pointOf(map, key), room)
+    const point = checkPoint(request, shardMap)
+    const border = borderAt(shardMap, point)
+    if (request.type === 'merge') {
+      refuseHomes(border === undefined ? [] : [border.left, border.right])
+      propose(meta, shardMap, withMerge(shardMap, point))
+      return { isDone: border === undefined, replicas: 0 }
+    }
+    propose(meta, shardMap, withSplit(shardMap, point, this.#room()))
+    const isMerging = shardMap.ranges?.moves.some(
+      ({ source, from }) => source === border?.right.shard && comparePoints(from, border.right.from) === 0,
+    )
+    return { isDone: border !== undefined && border.right.isAutomatic !== true && isMerging !== true, replicas: 0 }
+  }
+
+  /** Handles the report of a shard's leader. */
+  reported(report: RangeReport, { meta, shardMap }: Leading): void {
+    const next = this.#after(report, shardMap)
+    if (next !== undefined && lackOfRoom(shardMap, next) === undefined) proposeShardMap(meta, next)
+  }
+
+  #after(report: RangeReport, shardMap: ShardMap): ShardMap | undefined {
+    if (report.type === 'taken') return withTaken(shardMap, report.move)
+    const { shards, moves } = shardMap.ranges ?? NO_RANGES
+    if (moves.length > 0) return undefined
+    if (report.type === 'idle') return this.#balancer?.noteIdle(report, shardMap)
+    const point = { map: report.map, key: report.key }
+    const owner = shards[indexOfPoint(shards, point)]
+    const mayDivide = this.#balancer !== undefined && owner?.shard === report.shard && isStorable(point)
+    return mayDivide ? withSplit(shardMap, point, this.#room(), true) : undefined
   }
 
   /** The nodes that can have a new shard: those that answer, unless there are too few. */
@@ -99,31 +130,55 @@ export class RangeChanges {
   }
 
   /** Returns whether the shard is about to change. */
-  #lead(replica: ShardReplica, { ranges = NO_RANGES }: ShardMap): boolean {
+  #lead(replica: ShardReplica, ranges: Ranges): boolean {
     const { shard, machine, duties } = replica
-    const { owned, sealed, attempt } = machine.view.intervals
-    const at = ranges.shards.findIndex((range) => range.shard === shard)
-    const range = ranges.shards[at]
-    if (range === undefined) {
-      if (owned.length > 0) this.#tell({ type: 'taken', shard })
+    const { intervals } = machine.view
+    const { sealed, taken, version } = intervals
+    if (version === 0 && ranges.shards[0]?.shard === shard && replica.isActive) {
+      replica.add(NOBODY, 0, ownCommand({ from: FIRST_POINT, until: undefined }))
       return true
     }
-    if (owned.length === 0 && attempt === 0 && replica.isActive) {
-      replica.add(NOBODY, 0, ownCommand({ from: range.from, until: ranges.shards[at + 1]?.from }))
-      return true
-    }
-    const split = ranges.splits.find(({ source }) => source === shard)
-    if (sealed !== undefined) duties.division.begin(sealed.shard, sealed)
-    else if (split !== undefined && machine.view.intervals.owns(split)) duties.division.begin(split.shard, split)
-    return sealed !== undefined || split !== undefined
+    if (ranges.moves.some((move) => move.shard === shard && move.number === taken))
+      this.#tell({ type: 'taken', move: taken })
+    const move = sealed ?? ranges.moves.find((one) => one.source === shard && intervals.owns(one))
+    const report = (outcome: MoveOutcome): void =>
+      this.#ports.observe({ type: 'keys-moved', from: shard, to: move?.shard ?? 0, outcome })
+    if (move !== undefined) duties.division.begin(move, report)
+    else if (intervals.owned.length > 0 && replica.isActive) this.#balancer?.review(replica, ranges)
+    return move !== undefined
   }
 
-  #tell(request: Extract<MemberRequest, { type: 'taken' }>): void {
+  #tell(report: RangeReport): void {
     const { groups, self } = this.#ports
     const { meta, shardMap } = groups
-    if (meta?.isLeader === true && shardMap !== undefined) this.taken(request.shard, { meta, shardMap })
-    else if (meta?.leader !== undefined && meta.leader !== self) this.#ports.tell(meta.leader, request)
+    if (meta?.isLeader === true && shardMap !== undefined) this.reported(report, { meta, shardMap })
+    else if (meta?.leader !== undefined && meta.leader !== self) this.#ports.tell(meta.leader, report)
   }
+}
+
+/** Returns the point at which an operator wants a border or none. */
+function checkPoint({ map, key }: KeyPoint, shardMap: ShardMap): KeyPoint {
+  if (!isRanged(map) || shardMap.ranges === undefined) {
+    const remedy = "define it with `sharding: 'range'`, and write to it first"
+    throw new TroupeError('NOT_FOUND', `only a map that is sharded by ranges can be split and merged: ${remedy}`)
+  }
+  checkBound('map', map, KEY_LIMIT_BYTES)
+  checkBound('key', key, KEY_LIMIT_BYTES)
+  return pointOf(map, key)
+}
+
+function refuseHomes(ranges: readonly RangeShard[]): void {
+  const { from, home } = ranges.find((range) => range.home !== undefined) ?? {}
+  if (from === undefined) return
+  const tenant = tenantOf(from.key)
+  throw new TroupeError(
+    'CONFLICT',
+    `the tenant ${tenant} was placed on ${home}, and keeps a shard of its own: run \`troupe place ${tenant} --anywhere\` first`,
+  )
+}
+
+function isStorable({ map, key }: KeyPoint): boolean {
+  return [map, key].every((text) => text.isWellFormed() && new TextEncoder().encode(text).length <= KEY_LIMIT_BYTES)
 }
 
 /** Refuses a text that the shard map cannot store. No node could read such a map, not even after a restart. */
@@ -133,22 +188,20 @@ function checkBound(name: string, text: string, limit: number): void {
   if (length > limit) throw new TroupeError('TOO_LARGE', `\`${name}\` must have at most ${limit} bytes, got ${length}`)
 }
 
-/** Proposes the next shard map, unless it adds a shard that the cluster has no room for. */
+/** Proposes the next shard map. Throws `FULL` if the cluster has no room for it. */
 function propose(meta: Group, present: ShardMap, next: ShardMap | undefined): void {
   if (next === undefined) return
-  if (next.groups.length > present.groups.length) checkRoom(present, next)
+  const lack = lackOfRoom(present, next)
+  if (lack !== undefined) throw new TroupeError('FULL', `${lack}: merge other shards, or continue without another one`)
   proposeShardMap(meta, next)
 }
 
-function checkRoom(present: ShardMap, next: ShardMap): void {
-  if (allRanges(present.ranges).length >= MOST_RANGES)
-    throw new TroupeError(
-      'FULL',
-      `the ordered keys of a cluster may have at most ${MOST_RANGES} intervals, and have that many: continue without another shard`,
-    )
-  if (encodeShardMap(next).length > MOST_BYTES)
-    throw new TroupeError(
-      'FULL',
-      `the shard map, which has all placed tenants and split keys, may have at most ${MOST_BYTES} bytes: continue without another shard`,
-    )
+/** Says which limit a shard map with a further interval would exceed; undefined if it has none, or there is room. */
+function lackOfRoom({ ranges = NO_RANGES }: ShardMap, next: ShardMap): string | undefined {
+  const added = next.ranges?.moves.find(({ number }) => number === next.epoch)
+  if (added === undefined || ranges.shards.some(({ shard }) => shard === added.shard)) return undefined
+  if (ranges.shards.length + ranges.moves.length >= MOST_RANGES)
+    return `the ordered keys of a cluster may have at most ${MOST_RANGES} intervals, and have that many`
+  if (encodeShardMap(next).length <= MOST_BYTES) return undefined
+  return `the shard map, which has all placed tenants and split keys, may have at most ${MOST_BYTES} bytes`
 }

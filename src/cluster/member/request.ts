@@ -21,14 +21,22 @@ export interface AcceptorReport {
   readonly isUsed: boolean
 }
 
+/** What the leader of a range shard reports. Only nodes send it. */
+export type RangeReport =
+  /** The shard has taken the interval of the move with this number. */
+  | { readonly type: 'taken'; readonly move: number }
+  /** The shard is busy or large, and should be split at this key. */
+  | { readonly type: 'divide'; readonly shard: number; readonly map: string; readonly key: string }
+  /** The shard has had few calls for minutes. */
+  | { readonly type: 'idle'; readonly shard: number; readonly size: number }
+
 export type MemberRequest =
   | MemberChange
   /** Asks for more replicas of each group. Only nodes send it. */
   | { readonly type: 'copies'; readonly copies: number }
   /** Reports that a group has the replicas that the shard map of an epoch wants. Only nodes send it. */
   | { readonly type: 'settled'; readonly group: GroupId; readonly epoch: number; readonly nodes: readonly NodeId[] }
-  /** Reports that a shard has taken the interval that a split gives to it. Only nodes send it. */
-  | { readonly type: 'taken'; readonly shard: number }
+  | RangeReport
   /** Reports the state of a node's Paxos registers. Only nodes send it. */
   | ({ readonly type: 'acceptor' } & AcceptorReport)
 
@@ -38,6 +46,8 @@ const MOST_COPIES = 5
 export function readMemberRequest(bytes: Uint8Array, isFromNode: boolean): MemberRequest {
   const { type, node, group, epoch, nodes, fewerCopies, directory, copies, shard, to, ...rest } = parse(bytes)
   const { life, scanned, floor, isUsed, map, key, tenant, isWaiting, others, without } = rest
+  const report = isFromNode ? readRangeReport({ type, shard, ...rest }) : undefined
+  if (report !== undefined) return report
   if ((type === 'remove' || type === 'replace') && typeof node === 'string') {
     const leaving = { node, ...(typeof directory === 'string' ? { directory } : {}) }
     if (type === 'replace') return { type, ...leaving }
@@ -50,9 +60,9 @@ export function readMemberRequest(bytes: Uint8Array, isFromNode: boolean): Membe
   if (type === 'copies' && isFromNode && isNumber(copies)) return { type, copies: Math.min(copies, MOST_COPIES) }
   if (type === 'settled' && isFromNode && isNumber(group) && isNumber(epoch) && Array.isArray(nodes))
     return { type, group: group as GroupId, epoch, nodes: nodes.map((name) => String(name) as NodeId) }
-  if (type === 'taken' && isFromNode && isNumber(shard)) return { type, shard }
   if (type === 'ranges') return { type }
-  if (type === 'split' && typeof map === 'string' && typeof key === 'string') return { type, map, key }
+  if ((type === 'split' || type === 'merge') && typeof map === 'string' && typeof key === 'string')
+    return { type, map, key }
   if (type === 'place' && typeof tenant === 'string' && isTenant(tenant))
     return { type, tenant, ...(typeof node === 'string' ? { node } : {}), isWaiting: isWaiting === true }
   const isReport = type === 'acceptor' && isFromNode && typeof node === 'string'
@@ -61,6 +71,20 @@ export function readMemberRequest(bytes: Uint8Array, isFromNode: boolean): Membe
   throw malformed(
     `a request to change the members of the cluster must have a known type and all its fields, got the type ${shown(type)}`,
   )
+}
+
+function readRangeReport({
+  type,
+  shard,
+  move,
+  map,
+  key,
+  size,
+}: Readonly<Record<string, unknown>>): RangeReport | undefined {
+  if (type === 'taken' && isNumber(move)) return { type, move }
+  if (type === 'idle' && isNumber(shard) && isNumber(size)) return { type, shard, size }
+  const isDivision = type === 'divide' && isNumber(shard) && typeof map === 'string' && typeof key === 'string'
+  return isDivision ? { type, shard, map, key } : undefined
 }
 
 /** Whether a request asks to remove a node. Only the node itself can answer its own application once that is done. */

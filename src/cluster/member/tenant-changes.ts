@@ -49,5 +49,5 @@ export function placeTenant(
 /** The new shard that is to take the keys of a tenant. */
 function splitOf({ ranges = NO_RANGES }: ShardMap, tenant: string): RangeShard | undefined {
   const { from } = intervalOfTenant(tenant)
-  return ranges.splits.find((split) => split.home !== undefined && comparePoints(split.from, from) === 0)
+  return ranges.moves.find((move) => move.home !== undefined && comparePoints(move.from, from) === 0)
 }

@@ -293,9 +293,10 @@ export class ClusterNode {
 
   #newMembers(): Members {
     return new Members({
+      ...this.settings,
       self: this.settings.node,
       copies: this.settings.copies ?? DEFAULT_COPIES,
-      takeOverAfterMs: this.settings.takeOverAfterMs,
+      observe: (event) => this.#ports.observe(event),
       now: () => this.#ports.clock.now(),
       isUpgrading: () => this.#introductions.isMixed,
       leaderOf: (group) => this.#leaders.leaderOf(group),
@@ -304,10 +305,8 @@ export class ClusterNode {
       groups: this.#groups,
       isAlive: (node) => this.#liveness.hasAnswered(node),
       tell: (leader, request) => this.#router.tellMembers(leader, request),
-      drop: (group) => {
-        // Note on disk first that the replica is gone: a new one in its place must not vote before it has caught up.
-        this.#introductions.remember(this.#groups.retire(group), () => this.#groups.renew(group))
-      },
+      // Note on disk first that the replica is gone: a new one in its place must not vote before it has caught up.
+      drop: (group) => this.#introductions.remember(this.#groups.retire(group), () => this.#groups.renew(group)),
     })
   }
 

@@ -12,6 +12,8 @@ import type { RaftEvent } from '../../protocol/raft/message.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import type { NodeMeters } from '../group/execution.ts'
 import type { RecoveryRecord } from '../group/meta.ts'
+import type { UnsplitEvent } from '../member/balancer.ts'
+import type { MovedEvent } from '../member/range-changes.ts'
 import type { CopiedEvent } from '../paxos/registers.ts'
 import type { CharterStore } from './charter.ts'
 import type { ClockEvent } from './clock-rates.ts'
@@ -44,6 +46,8 @@ export type NodeEvent =
   | HealthEvent
   | ClockEvent
   | CopiedEvent
+  | MovedEvent
+  | UnsplitEvent
   | { readonly type: 'raft'; readonly group: GroupId; readonly event: RaftEvent }
   | { readonly type: 'connected' | 'disconnected'; readonly node: NodeId }
   | { readonly type: 'founded'; readonly members: readonly string[] }

@@ -142,7 +142,8 @@ function ownedBy(map: ShardMap, owner: FirstNode): ShardMap {
       : {
           ranges: {
             shards: ranges.shards.map((range) => ({ ...range, first })),
-            splits: ranges.splits.map((split) => ({ ...split, first })),
+            moves: ranges.moves.map((move) => ({ ...move, first })),
+            spares: ranges.spares.map((spare) => ({ ...spare, first })),
           },
         }),
     epoch: map.epoch + LATER,

@@ -4,6 +4,7 @@ import type { Level } from '../../command/level.ts'
 import type { MachineLimits } from '../../machine/table/limits.ts'
 import type { RaftLimits, RaftTiming } from '../../protocol/raft/config.ts'
 import type { HashSecret } from '../../records/key-hash.ts'
+import type { BalanceLimits } from '../member/balancer.ts'
 import type { CompactionLimits } from '../snapshot/snapshotter.ts'
 
 export interface NodeSettings {
@@ -42,6 +43,8 @@ export interface NodeSettings {
   readonly replacesEmptied?: boolean | undefined
   /** Whether the level rises after an upgrade only when an operator asks for it. Default: false. */
   readonly holdsLevel?: boolean | undefined
+  /** When the cluster splits and merges range shards by itself. Default: never. */
+  readonly balance?: BalanceLimits | undefined
   /**
    * How many groups own the shards of a new cluster. Default: each shard has a group of its own. Only simulations
    * change this.

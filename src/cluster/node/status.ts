@@ -4,9 +4,9 @@ import { ByteWriter } from '../../base/bytes.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../base/identity.ts'
 import type { ClusterStatus, GroupStatus, MemberStatus } from '../../command/status.ts'
 import type { Configuration } from '../../protocol/raft/message.ts'
-import { NO_RANGES } from '../../sharding/ranges.ts'
+import { NO_RANGES, type RangeShard } from '../../sharding/ranges.ts'
 import { NO_SHARD } from '../../wire/request.ts'
-import { type ShardOwner, writeTopology } from '../../wire/topology.ts'
+import { type RangeOwner, type ShardOwner, writeTopology } from '../../wire/topology.ts'
 import type { Groups } from '../group/groups.ts'
 import { isSettled } from '../member/replica-change.ts'
 import type { NodeView } from './node-view.ts'
@@ -47,6 +47,8 @@ function stateOf(view: NodeView, node: NodeId): MemberStatus['state'] {
 /** Encodes the topology, the answer with the status `REPLY.topology`. */
 export function topologyOf(view: NodeView, collectsSpans: boolean): Uint8Array {
   const { settings, groups } = view
+  const { shards, spares } = groups.shardMap?.ranges ?? NO_RANGES
+  const rangeOwner = ({ shard, from, group }: RangeShard): RangeOwner => ({ ...ownerOf(view, group), shard, from })
   const writer = new ByteWriter(1024)
   writeTopology(writer, {
     cluster: settings.cluster,
@@ -58,11 +60,8 @@ export function topologyOf(view: NodeView, collectsSpans: boolean): Uint8Array {
     level: groups.level,
     collectsSpans,
     identity: view.identity,
-    ranges: (groups.shardMap?.ranges?.shards ?? []).map(({ shard, from, group }) => ({
-      ...ownerOf(view, group),
-      shard,
-      from,
-    })),
+    ranges: shards.map(rangeOwner),
+    spares: spares.map(rangeOwner),
   })
   return writer.take()
 }
@@ -86,8 +85,8 @@ function majorityOf(nodes: readonly unknown[]): number {
 /** Returns the status of the group for each of its shards. */
 function groupStatus({ groups, leaders }: NodeView, id: GroupId): ClusterStatus['groups'] {
   const group = groups.get(id)
-  const { shards: ranges, splits } = groups.shardMap?.ranges ?? NO_RANGES
-  const split = splits.find((one) => one.group === id)
+  const { shards: ranges, moves, spares } = groups.shardMap?.ranges ?? NO_RANGES
+  const split = ranges.some((one) => one.group === id) ? undefined : moves.find((one) => one.group === id)
   const [range = split, ...others] = ranges.filter((one) => one.group === id)
   const replicas = groups.placed(id)?.replicas ?? []
   const move = group === undefined ? undefined : moveOf(group.core.configuration, replicas)
@@ -98,6 +97,7 @@ function groupStatus({ groups, leaders }: NodeView, id: GroupId): ClusterStatus[
     ...(range?.home === undefined ? {} : { home: range.home }),
     ...(others.length === 0 ? {} : { further: others.map(({ from }) => from) }),
     ...(split === undefined ? {} : { copies: split.source }),
+    ...(spares.some((spare) => spare.group === id) ? { isSpare: true } : {}),
     leader: leaders.leaderOf(id),
     term: group?.core.term ?? 0,
     replicas,

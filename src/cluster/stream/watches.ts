@@ -71,11 +71,13 @@ export class Watches {
       return
     }
     const { intervals } = this.#machine.view
-    if (intervals.version > 0 && !intervals.owns(intervalOf(request.map, request.from, request.until))) {
+    const selected = intervalOf(request.map, request.from, request.until)
+    if (intervals.version > 0 && !intervals.owns(selected)) {
       source.reply(id, REPLY.watchEvent, MOVED)
       return
     }
-    const through = request.revision === 0 ? this.#through : request.revision
+    const resumed = request.revision === 0 ? this.#through : intervals.resumeAt(selected, request.revision)
+    const through = resumed ?? request.revision
     const watch: Watch = {
       source,
       id,
@@ -100,7 +102,8 @@ export class Watches {
     })
     this.#add(watch)
     this.#send(watch, 'standing')
-    this.#catchUp(watch)
+    if (resumed === undefined) this.#endCompacted(watch)
+    else this.#catchUp(watch)
   }
 
   has(map: string, key: string): boolean {

@@ -331,13 +331,9 @@ export class KeyValue {
     this.#changes.reached(this.#revision)
   }
 
-  /**
-   * Ends the copy of another shard's keys, which have not changed since the revision `sealed`. A watch of that shard
-   * can continue here from any revision from `sealed` to `newest`, because all later changes get higher revisions.
-   */
-  endCopy(sealed: number, newest: number): void {
-    this.#changes.reset(sealed)
-    this.raise(newest)
+  /** Forgets the recent changes, so that no watch can resume from before now. */
+  forgetChanges(): void {
+    this.#changes.reset(this.#revision)
   }
 
   load(map: string, key: Span, revision: number, value: Uint8Array): void {

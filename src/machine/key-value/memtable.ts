@@ -47,6 +47,8 @@ export class Memtable {
   /** The revision of the newest frozen generation. */
   #frozenRevision: number = NOT_FROZEN
   #size = 0
+  /** The size of all present keys and their values. */
+  bytes = 0
   #isDiscarded = false
   // The span of each key that is read. One object is reused.
   readonly #key: Span = { bytes: new Uint8Array(0), start: 0, end: 0 }
@@ -128,6 +130,8 @@ export class Memtable {
     const record = found === NONE ? this.#create(key) : found
     const isOld = revision <= this.#frozenRevision
     if (isOld && (found === NONE || !this.#isNeededByFrozen(found))) this.#frozen.at(-1)?.omit(record)
+    const isNew = found === NONE || this.#records.valueLength(found) === ABSENT
+    this.bytes += value.end - value.start + (isNew ? key.end - key.start : -this.#records.valueLength(found))
     if (found === NONE) this.#write(record, key, value)
     else this.#overwrite(record, key, value)
     this.#records.setRevision(record, revision)
@@ -142,6 +146,7 @@ export class Memtable {
     assert(this.#records.valueLength(record) !== ABSENT, 'a record to delete is present')
     this.#report(record)
     this.#size--
+    this.bytes -= this.lengthOf(record)
     if (this.#frozen.length === 0) {
       this.#remove(record)
       return

@@ -7,6 +7,14 @@ import { SESSION_IDLE_MICROS, SESSION_WINDOW, Session, TOUCH_MICROS } from './se
 /** How far the clock of a client may be ahead. Beyond that, the client is refused, and told the time. */
 const AHEAD_MICROS: LeaderMicros = 3_600_000_000
 
+/** Some of the sessions of another shard. */
+export interface SessionsPart {
+  readonly live: readonly Session[]
+  readonly forgotten: number
+  readonly isFirst: boolean
+  readonly isLast: boolean
+}
+
 /**
  * The sessions whose sequences begin at a time. A command of an unknown session cannot have run before if its sequence
  * is above all that forgotten sessions have used. So any session can be forgotten at any time, and a new one is always
@@ -76,15 +84,21 @@ export class DatedSessions {
     this.#live.set(session.id, session)
   }
 
-  /** Adds the sessions of another shard, whose keys this one takes over. The clock of its leader may be ahead. */
-  adopt({ live, forgotten }: Pick<DatedSessions, 'live' | 'forgotten'>, now: LeaderMicros): void {
-    this.forgotten = Math.max(this.forgotten, forgotten)
+  /**
+   * Adds the sessions of another shard, whose keys this one takes over. The clock of its leader may be ahead. A session
+   * that either shard may have forgotten is forgotten, because the other's copy of it may lack replies.
+   */
+  adopt({ live, forgotten, isFirst, isLast }: SessionsPart, now: LeaderMicros): void {
+    const lost = isFirst ? [...this.#live.values()].filter(({ acknowledged }) => acknowledged <= forgotten) : []
+    for (const session of lost) this.#forget(session)
     for (const session of live) {
       session.touched = Math.min(session.touched, now)
       const known = this.#live.get(session.id)
-      if (known === undefined) this.#live.set(session.id, session)
-      else known.merge(session)
+      if (known !== undefined) known.merge(session)
+      else if (session.acknowledged > this.forgotten) this.#live.set(session.id, session)
+      else this.#forget(session)
     }
+    if (isLast) this.forgotten = Math.max(this.forgotten, forgotten)
     const all = [...this.#live.values()].sort((one, other) => one.touched - other.touched)
     this.#live.clear()
     for (const session of all) this.#live.set(session.id, session)
@@ -99,8 +113,12 @@ export class DatedSessions {
   #makeRoom(now: LeaderMicros): void {
     for (const session of this.#live.values()) {
       if (this.#live.size < this.#limit && now - session.touched < SESSION_IDLE_MICROS) return
-      this.forgotten = Math.max(this.forgotten, session.end)
-      this.end(session.id)
+      this.#forget(session)
     }
+  }
+
+  #forget(session: Session): void {
+    this.forgotten = Math.max(this.forgotten, session.end)
+    this.end(session.id)
   }
 }

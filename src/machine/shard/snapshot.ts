@@ -15,7 +15,7 @@ import type { Restoration } from '../machine.ts'
 import type { Piece } from '../table/pieces.ts'
 import type { FrozenTable } from '../table/table.ts'
 import { expectVersion } from '../table/version.ts'
-import type { DatedSessions } from './dated-sessions.ts'
+import type { DatedSessions, SessionsPart } from './dated-sessions.ts'
 import { NOT_RESTORED, type RestoreState, readRestoreState, writeRestoreState } from './restore-state.ts'
 import { SESSION_WINDOW, Session } from './session.ts'
 import type { Sessions } from './sessions.ts'
@@ -266,21 +266,29 @@ function encodeSession(writer: ByteWriter, session: Session): void {
 export function encodeSessions({ live, forgotten }: DatedSessions): readonly Uint8Array[] {
   const parts: Uint8Array[] = []
   const writer = new ByteWriter()
-  writer.u53(forgotten)
+  const begin = (): void => {
+    writer.u8(parts.length === 0 ? FIRST_PART : 0)
+    writer.u53(forgotten)
+  }
+  begin()
   for (const session of live) {
     encodeSession(writer, session)
     if (writer.length < FULL_BYTES) continue
     parts.push(writer.copy())
-    writer.u53(forgotten)
+    begin()
   }
+  writer.bytes[0] = (writer.bytes[0] ?? 0) | LAST_PART
   return [...parts, writer.take(0)]
 }
 
-export function decodeSessions(reader: ByteReader, end: number): Pick<DatedSessions, 'live' | 'forgotten'> {
+const [FIRST_PART, LAST_PART] = [1, 2]
+
+export function decodeSessions(reader: ByteReader, end: number): SessionsPart {
+  const place = reader.u8()
   const forgotten = reader.u53()
   const live: Session[] = []
   while (reader.at < end) live.push(decodeSession(reader))
-  return { live, forgotten }
+  return { live, forgotten, isFirst: (place & FIRST_PART) !== 0, isLast: (place & LAST_PART) !== 0 }
 }
 
 function decodeSession(reader: ByteReader): Session {

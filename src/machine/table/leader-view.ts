@@ -2,6 +2,7 @@
 
 import type { KeyInterval } from '../../base/key-interval.ts'
 import type { LeaderMicros } from '../../command/batch.ts'
+import type { Handover, Tally } from '../../command/interval.ts'
 import type { QueueCounts, QueueTraffic } from '../../command/measures.ts'
 
 /** A message to deliver. Its bytes are views into the table: copy them to keep them. */
@@ -193,14 +194,25 @@ export interface MapKey {
 export interface IntervalView {
   /** Disjoint intervals in order; empty until the shard is open, and in shards of hashed keys. */
   readonly owned: readonly KeyInterval[]
-  /** The last attempt to copy an interval to this shard; 0 before the first. */
-  readonly attempt: number
+  /** The number of the last handover by which this shard has taken an interval; 0 before the first. */
+  readonly taken: number
+  /** The size of all keys and values. */
+  readonly bytes: number
   /** The interval that the shard has sealed, and the shard that is to take it. */
   readonly sealed: SealedInterval | undefined
   /** A number that changes with the intervals. */
   readonly version: number
   /** Whether the shard owns all keys of an interval. */
   owns(interval: KeyInterval): boolean
+  /** Visits all keys of an interval. `bytes` is the size of the keys and their values. */
+  tally(interval: KeyInterval): Tally & { readonly bytes: number }
+  /** Returns the key before which about half of the shard's bytes lie; undefined without keys. */
+  middle(): MapKey | undefined
+  /**
+   * Returns the revision of this shard after which a watch goes on, which another shard may have served up to `revision`.
+   * Undefined if it may have missed changes there.
+   */
+  resumeAt(selected: KeyInterval, revision: number): number | undefined
   /**
    * Encodes records of an interval for the command `load`, up to about 256 KiB. `next` is the next record, from which
    * the next call starts; undefined at the end.
@@ -213,8 +225,7 @@ export interface IntervalView {
   readKeys(keys: readonly MapKey[]): { readonly records: Uint8Array; readonly count: number }
 }
 
-export interface SealedInterval extends KeyInterval {
-  readonly shard: number
+export interface SealedInterval extends Handover {
   /** The shard's revision when it sealed the interval, whose keys have not changed since. */
   readonly revision: number
 }

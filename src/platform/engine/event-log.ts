@@ -8,6 +8,7 @@ import type { CopiedEvent } from '../../cluster/paxos/registers.ts'
 import type { RaftEvent } from '../../protocol/raft/message.ts'
 import type { LogLevel, LogReport } from '../../telemetry/log/event.ts'
 import type { Log } from '../../telemetry/log/log.ts'
+import { reportOfRange } from './range-reports.ts'
 
 const OUTDATED_DIRECTORY =
   'the data directory is an older copy: it lacks entries that this node has confirmed since. The node does not ' +
@@ -84,21 +85,13 @@ function reportOf(event: NodeEvent, self: string): LogReport {
       const remedy = 'This node tries again by itself'
       return report('warn', 'cluster', 'JOINING', `${message} ${remedy}`)
     }
-    case 'removed': {
-      const remedy = `To let it join again, run \`troupe replace ${event.node}\` on a member, and start it with an empty data directory`
-      const what =
-        event.node === self
-          ? 'this node was removed from the cluster, and has no data any more'
-          : `node ${event.node} was removed from the cluster`
-      return report(
-        event.node === self ? 'warn' : 'info',
-        'cluster',
-        'REMOVED',
-        event.node === self ? `${what}. ${remedy}` : what,
-      )
-    }
+    case 'removed':
+      return reportOfRemoval(event.node, self)
     case 'registers-copied':
       return reportOfCopy(event)
+    case 'keys-moved':
+    case 'unsplit':
+      return reportOfRange(event)
     case 'rescued':
       return report('info', 'cluster', 'CLUSTER_RECOVERED', describeRecovery(event.record))
     case 'stranger':
@@ -138,6 +131,17 @@ function reportOf(event: NodeEvent, self: string): LogReport {
 
 function report(level: LogLevel, module: string, code: string, message: string): LogReport {
   return { level, module, code, message }
+}
+
+function reportOfRemoval(node: string, self: string): LogReport {
+  if (node !== self) return report('info', 'cluster', 'REMOVED', `node ${node} was removed from the cluster`)
+  const remedy = `To let it join again, run \`troupe replace ${node}\` on a member, and start it with an empty data directory`
+  return report(
+    'warn',
+    'cluster',
+    'REMOVED',
+    `this node was removed from the cluster, and has no data any more. ${remedy}`,
+  )
 }
 
 function reportOfCopy({ registers, duration }: CopiedEvent): LogReport {

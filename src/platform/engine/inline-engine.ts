@@ -9,6 +9,7 @@ import { BroadcastChannel, type MessagePort } from 'node:worker_threads'
 import type { TroupeError } from '../../base/error.ts'
 import { SeededRandom } from '../../base/random.ts'
 import type { Millis, Scheduler } from '../../base/time.ts'
+import { BALANCE_LIMITS } from '../../cluster/member/balancer.ts'
 import { ClusterNode } from '../../cluster/node/node.ts'
 import type { NodeSettings } from '../../cluster/node/settings.ts'
 import { DEFAULT_COMPACTION, MEMORY_COMPACTION } from '../../cluster/snapshot/snapshotter.ts'
@@ -266,6 +267,7 @@ function nodeSettings(settings: EngineSettings, { identity }: Storage, address: 
     copies: settings.copies,
     takeOverAfterMs: settings.takeOverAfterMs,
     replacesEmptied: settings.rejoin === 'automatic',
+    balance: settings.balancing === 'automatic' ? BALANCE_LIMITS : undefined,
     holdsLevel: settings.activation === 'manual',
     measuresDelay: true,
     leaseReads: settings.reads === 'lease',

@@ -1,4 +1,4 @@
-/** Checks what programs saw in a map whose shards are split meanwhile. Each value lists the tokens that were added to it. */
+/** Checks what programs saw in a map whose shards change meanwhile. Each value lists the tokens that were added to it. */
 
 import { compareKeys } from '../../base/key-order.ts'
 import type { Millis } from '../../base/time.ts'
@@ -28,7 +28,13 @@ export interface Survey extends Call {
   readonly keys: readonly string[]
 }
 
-export type RangeEvent = Addition | Sight | Survey
+/** The changes that one watch yielded, each with the number of its key's tokens. */
+export interface Watching {
+  readonly type: 'watch'
+  readonly changes: { readonly key: string; readonly tokens: number }[]
+}
+
+export type RangeEvent = Addition | Sight | Survey | Watching
 
 /** Returns a sentence for each broken promise. The last read of each key must be after all changes. */
 export function checkRange(events: readonly RangeEvent[]): readonly string[] {
@@ -39,6 +45,7 @@ export function checkRange(events: readonly RangeEvent[]): readonly string[] {
     ...additions.flatMap((addition) => checkAddition(addition, last.get(addition.key) ?? [])),
     ...reads.flatMap((read) => checkRead(read, last.get(read.key) ?? [], additions)),
     ...events.filter((event) => event.type === 'scan').flatMap((scan) => checkScan(scan, additions)),
+    ...events.filter((event) => event.type === 'watch').flatMap(checkWatch),
   ]
 }
 
@@ -64,6 +71,16 @@ function checkRead(
     (one) => one.key === key && one.outcome === 'ok' && one.ended < begun && !known.has(one.token),
   )
   return missing === undefined ? [] : [`a read of ${key} missed ${missing.token}, which had been added before`]
+}
+
+/** Checks that each change of a key has one token more than the one before. */
+function checkWatch({ changes }: Watching): readonly string[] {
+  const last = new Map<string, number>()
+  return changes.flatMap(({ key, tokens }) => {
+    const before = last.get(key) ?? tokens - 1
+    last.set(key, tokens)
+    return tokens === before + 1 ? [] : [`a watch yielded ${key} with ${tokens} tokens after ${before}`]
+  })
 }
 
 function checkScan({ keys, begun }: Survey, additions: readonly Addition[]): readonly string[] {

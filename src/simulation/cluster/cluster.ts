@@ -4,6 +4,7 @@ import { isTroupeError } from '../../base/error.ts'
 import type { NodeId } from '../../base/identity.ts'
 import { SeededRandom } from '../../base/random.ts'
 import type { Millis } from '../../base/time.ts'
+import type { BalanceLimits } from '../../cluster/member/balancer.ts'
 import { ClusterNode } from '../../cluster/node/node.ts'
 import type { NodeEvent } from '../../cluster/node/ports.ts'
 import type { Level } from '../../command/level.ts'
@@ -28,7 +29,7 @@ import { countEvent } from './event-coverage.ts'
 import { askMembers, changeVoters, isKnownTo, replaceMember } from './operator.ts'
 import { resourcesOf } from './resources.ts'
 import { Roster } from './roster.ts'
-import { addressOf, directoryOf, recoverSite, type Site, settingsOf } from './site.ts'
+import { addressOf, directoryOf, EAGER_BALANCE, recoverSite, type Site, settingsOf } from './site.ts'
 import { noteCaughtUp, noteEvent } from './site-events.ts'
 
 /** How long a node may take to hand over its leaderships before it stops. */
@@ -47,6 +48,10 @@ export class SimulatedCluster implements Victim {
   /** The first failure of the run, such as a broken promise. */
   failure: unknown
   /** Called when a node has started and when it has stopped. */
+  /** Called with each event of each node. */
+  onEvent: (event: NodeEvent) => void = () => undefined
+  /** When the nodes that start from now on split and merge range shards. */
+  balance: BalanceLimits | undefined
   onNode: { started(node: NodeId): void; stopped(node: NodeId): void } = { started() {}, stopped() {} }
   /**
    * The function that is called before every step: an event anywhere (`node` is undefined), an operation of a node on
@@ -62,6 +67,7 @@ export class SimulatedCluster implements Victim {
 
   constructor(scenario: Scenario, print?: (line: string) => void) {
     this.scenario = scenario
+    this.balance = scenario.seed % 2 === 0 ? undefined : EAGER_BALANCE
     this.#random = new SeededRandom(scenario.seed)
     this.queue = new EventQueue()
     this.trace = new Trace(this.queue, print)
@@ -399,9 +405,11 @@ export class SimulatedCluster implements Victim {
         const bug = noteEvent(site, event, this.#invariants)
         this.failure ??= bug
         countEvent(this.coverage, site, event)
+        this.onEvent(event)
       },
     }
-    const node = new ClusterNode(ports, settingsOf(site, storage, { scenario: this.scenario, nodes: this.nodes }))
+    const settings = settingsOf(site, storage, { scenario: this.scenario, nodes: this.nodes })
+    const node = new ClusterNode(ports, { ...settings, balance: this.balance })
     site.running = { node, log: storage.log, pieces: storage.pieces }
     site.isBroken = false
     this.#invariants.started({ id, node, log: storage.log })

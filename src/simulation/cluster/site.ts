@@ -3,6 +3,7 @@
 import { hashText } from '../../base/hash.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { SeededRandom } from '../../base/random.ts'
+import type { BalanceLimits } from '../../cluster/member/balancer.ts'
 import type { ClusterNode } from '../../cluster/node/node.ts'
 import { recoverDirectory } from '../../cluster/node/recover-directory.ts'
 import type { NodeSettings } from '../../cluster/node/settings.ts'
@@ -12,6 +13,15 @@ import { DEFAULT_LIMITS, DEFAULT_TIMING } from '../../protocol/raft/config.ts'
 import type { Computer } from '../world/computer.ts'
 import { groupsOf, optionsOf, type Scenario } from '../world/scenario.ts'
 import { CLUSTER, type OpenStorage, type Storage } from '../world/storage.ts'
+
+/** Lets the few calls and keys of a simulation split and merge range shards. */
+export const EAGER_BALANCE: BalanceLimits = {
+  periodMs: 1000,
+  busyRate: 15,
+  idleRate: 12,
+  idleMs: 1000,
+  largeBytes: 300_000,
+}
 
 export interface Site {
   readonly id: NodeId

@@ -1,13 +1,13 @@
 /**
  * The `range` workload: programs add tokens to the values of a range-sharded map, read and scan it, while an operator
- * splits its shards at random keys. Other maps whose shards have intervals of keys use it too.
+ * splits and merges its shards at random keys. Other maps whose shards have intervals of keys use it too.
  */
 
 import { isTroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import { defineMap, type MapDefinition } from '../../data/map.ts'
 import type { Troupe } from '../../runtime/troupe.ts'
-import { checkRange, type RangeEvent } from '../check/range.ts'
+import { checkRange, type RangeEvent, type Watching } from '../check/range.ts'
 import type { Program, ProgramContext } from '../cluster/program.ts'
 import type { Coverage } from '../world/coverage.ts'
 import { type Attempt, attempt } from './attempt.ts'
@@ -18,9 +18,9 @@ import type { Workload, WorkloadPorts } from './workload.ts'
 const ADDERS = 4
 const KEYS = 40
 /** Each split adds a group with replicas, which the simulation has to run. */
-const MOST_SPLITS = 5
+const MOST_SPLITS = 3
 export const CALL_MS: Millis = 3000
-const SPLIT_EVERY_MS: Millis = 1500
+const SPLIT_EVERY_MS: Millis = 1000
 
 const lists = defineMap<readonly string[]>('lists', { sharding: 'range' })
 
@@ -38,7 +38,7 @@ export interface Scheme {
 const splits: Scheme = {
   maps: [lists],
   keyAt,
-  disturb: split,
+  disturb: reshape,
   settle: async (troupe) => (await attempt(troupe.splitMap(lists, keyAt(KEYS), { timeout: CALL_MS }))).outcome === 'ok',
 }
 
@@ -49,7 +49,8 @@ interface Log {
   readonly coverage: Coverage
   /** Padding that makes the copy of a range take several steps. */
   readonly padding: string
-  splits: number
+  /** The keys at which the operator has split the map. */
+  readonly borders: string[]
   isAudited: boolean
 }
 
@@ -59,12 +60,13 @@ export function rangeWorkload(ports: WorkloadPorts): Workload {
 
 export function orderedWorkload({ random, coverage }: WorkloadPorts, scheme: Scheme): Workload {
   const padding = 'x'.repeat(random.below(2) * 10_000)
-  const log: Log = { scheme, events: [], working: new Set(), coverage, padding, splits: 0, isAudited: false }
+  const log: Log = { scheme, events: [], working: new Set(), coverage, padding, borders: [], isAudited: false }
   const { working } = log
   const pauseMs = 5 + random.below(150)
   return {
     programs: [
       auditorOf(log),
+      watcherOf(log),
       ...Array.from({ length: ADDERS }, (_, at) =>
         producer(`adder-${at}`, {
           working,
@@ -166,13 +168,41 @@ async function scan(troupe: Troupe, { now }: ProgramContext, { events, scheme }:
   return true
 }
 
-async function split(troupe: Troupe, { random }: ProgramContext, log: Log): Promise<void> {
-  if (log.splits >= MOST_SPLITS) return
-  log.splits++
+/** Splits a shard, or undoes an earlier split. */
+async function reshape(troupe: Troupe, { random }: ProgramContext, { borders, coverage }: Log): Promise<void> {
+  const call = { timeout: CALL_MS }
+  const [border] = random.below(MOST_SPLITS) < borders.length ? borders.splice(random.below(borders.length), 1) : []
+  if (border !== undefined) {
+    const { outcome } = await attempt(troupe.mergeMap(lists, border, call), 'NOT_FOUND')
+    if (outcome === 'ok') coverage.reached('range-merged')
+    return
+  }
   // The key lies between two others, or is one of them.
   const key = `${keyAt(random.below(KEYS))}${random.next() < 0.5 ? '' : 'a'}`
-  const { outcome } = await attempt(troupe.splitMap(lists, key, { timeout: CALL_MS }), 'NOT_FOUND')
-  if (outcome === 'ok') log.coverage.reached('range-split')
+  borders.push(key)
+  const { outcome } = await attempt(troupe.splitMap(lists, key, call), 'NOT_FOUND')
+  if (outcome === 'ok') coverage.reached('range-split')
+}
+
+/** Creates the program that watches the first map. It begins again whenever it has fallen too far behind. */
+function watcherOf({ scheme, events }: Log): Program {
+  const [map = lists] = scheme.maps
+  return {
+    name: 'watcher',
+    async run(troupe, { closing: signal, sleep }) {
+      while (!signal.aborted) {
+        const changes: Watching['changes'] = []
+        events.push({ type: 'watch', changes })
+        try {
+          for await (const change of troupe.map(map).watch({ signal }))
+            changes.push({ key: change.key, tokens: change.type === 'set' ? change.value.length : 0 })
+        } catch (error) {
+          if (!signal.aborted && !isTroupeError(error)) throw error
+          await sleep(100)
+        }
+      }
+    },
+  }
 }
 
 /** Checks after the faults that all splits end, and that all keys can be written, read and scanned. */

@@ -17,15 +17,15 @@ const TENANTS = ['a', 'a-b', 'a0', 'b'] as const
 /** Each placed tenant adds a group with replicas, which the simulation has to run. */
 const PLACED = TENANTS.slice(0, 3)
 
+const carts = defineMap<readonly string[]>('carts', { sharding: 'directory' })
+
 const scheme: Scheme = {
-  maps: [
-    defineMap<readonly string[]>('carts', { sharding: 'directory' }),
-    defineMap<readonly string[]>('orders', { sharding: 'directory' }),
-  ],
+  maps: [carts, defineMap<readonly string[]>('orders', { sharding: 'directory' })],
   keyAt: (number) => `${TENANTS[number % TENANTS.length]}/${String(number).padStart(2, '0')}`,
   async disturb(troupe, context, { coverage }) {
     const tenant = PLACED[context.random.below(PLACED.length)] ?? 'a'
-    await place(troupe, context, { tenant, coverage })
+    if (context.random.next() < 0.7) await place(troupe, context, { tenant, coverage })
+    else await dissolve(troupe, tenant, coverage)
   },
   async settle(troupe, context, { coverage }) {
     for (const tenant of PLACED) if (!(await place(troupe, context, { tenant, coverage }))) return false
@@ -36,6 +36,13 @@ const scheme: Scheme = {
 
 export function tenantWorkload(ports: WorkloadPorts): Workload {
   return orderedWorkload(ports, scheme)
+}
+
+/** Gives the keys of a tenant back to the shard before it, unless that has a placed tenant. */
+async function dissolve(troupe: Troupe, tenant: string, coverage: Coverage): Promise<void> {
+  const call = { timeout: CALL_MS }
+  const merged = troupe.placeTenant(tenant, call).then(() => troupe.mergeMap(carts, `${tenant}/`, call))
+  if ((await attempt(merged, 'CONFLICT', 'NOT_FOUND')).outcome === 'ok') coverage.reached('range-merged')
 }
 
 /** Places a tenant on any node that is up. Returns whether the node leads the tenant. */

@@ -54,6 +54,7 @@ export const STATES = {
   'commit-fenced': 'a commit was refused because another member owned the partition by then',
   'handler-failed': 'a handler failed after it had emitted messages',
   'range-split': 'a range shard was split, and the new one serves',
+  'range-merged': 'two range shards were merged',
   'tenant-placed': 'a tenant was placed on a node, which leads it',
   'lock-lost': 'a holder lost its lock before it released it',
   'write-fenced': 'a write was refused because its holder had lost the lock',

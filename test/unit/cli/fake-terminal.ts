@@ -85,6 +85,7 @@ export class FakeTerminal implements Terminal {
       activateVersion: (options) => troupe.activateVersion(options),
       replaceNode: (node, options) => troupe.replaceNode(node, options),
       transferLeadership: (leadership, options) => troupe.transferLeadership(leadership, options),
+      mergeMap: (map, key, options) => troupe.mergeMap(map, key, options),
       splitMap: (map, key, options) => troupe.splitMap(map, key, options),
       placeTenant: (tenant, options) => troupe.placeTenant(tenant, options),
       placements: (options) => troupe.placements(options),

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import type { GroupId, NodeId, ShardId } from '../../../src/base/identity.ts'
 import { FIRST_POINT, intervalOf } from '../../../src/base/key-interval.ts'
 import { isRanged, rangedName } from '../../../src/base/ranged-name.ts'
-import { withFirstRange, withSplit, withTaken } from '../../../src/sharding/range-plan.ts'
+import { withFirstRange, withMerge, withSplit, withTaken } from '../../../src/sharding/range-plan.ts'
 import { partsOf, type RangeShard, withOwner } from '../../../src/sharding/ranges.ts'
 import {
   createShardMap,
@@ -22,7 +22,7 @@ const hashed = createShardMap(
 
 function splitAt(map: ShardMap, key: string): ShardMap {
   const next = withSplit(map, { map: MAP, key }, room)
-  const taken = next && withTaken(next, next.ranges?.splits[0]?.shard ?? 0)
+  const taken = next && withTaken(next, next.epoch)
   if (taken === undefined) throw new Error('nothing was split')
   return taken
 }
@@ -41,7 +41,7 @@ describe('ranges', () => {
     const splitting = withSplit(ranged, { map: MAP, key: 'm' }, room) as ShardMap
     for (const map of [hashed, ranged, splitting]) expect(decodeShardMap(encodeShardMap(map))).toEqual(map)
     expect(encodeShardMap(hashed)[0]).toBe(1)
-    expect(encodeShardMap(ranged)[0]).toBe(2)
+    expect(encodeShardMap(ranged)[0]).toBe(3)
   })
 
   test('only one split of a shard can be under way, and a shard cannot be split at its first key', () => {
@@ -85,10 +85,36 @@ describe('ranges', () => {
     expect(ownersOf(withOwner(divided, returned))).toEqual([['', 4]])
   })
 
+  test('after a merge, the emptied shard is spare, and the next split uses it with a leader on another node', () => {
+    const split = splitAt(withFirstRange(hashed, room) as ShardMap, 'm')
+    const merging = withMerge(split, { map: MAP, key: 'm' }) as ShardMap
+    expect(withMerge(merging, { map: MAP, key: 'm' })).toBeUndefined()
+    expect(withSplit(merging, { map: MAP, key: 'c' }, room)).toBeUndefined()
+    expect(withTaken(merging, split.epoch - 1)).toBeUndefined()
+    const merged = withTaken(merging, merging.epoch) as ShardMap
+    expect(merged.ranges).toMatchObject({ shards: [{ shard: 4 }], moves: [], spares: [{ shard: 5 }] })
+    for (const map of [merging, merged]) expect(decodeShardMap(encodeShardMap(map))).toEqual(map)
+    const again = splitAt(merged, 'x')
+    expect(again.ranges).toMatchObject({ shards: [{ shard: 4 }, { shard: 5 }], spares: [] })
+    expect(new Set(again.groups.slice(4).map(({ leader }) => leader)).size).toBe(2)
+  })
+
+  test("an operator's split at a border that the cluster has made keeps that border", () => {
+    const splitting = withSplit(
+      withFirstRange(hashed, room) as ShardMap,
+      { map: MAP, key: 'm' },
+      room,
+      true,
+    ) as ShardMap
+    const split = withTaken(splitting, splitting.epoch) as ShardMap
+    expect(decodeShardMap(encodeShardMap(split)).ranges?.shards[1]?.isAutomatic).toBe(true)
+    expect(withSplit(split, { map: MAP, key: 'm' }, room)?.ranges?.shards[1]).not.toHaveProperty('isAutomatic')
+  })
+
   test('a split never cuts a tenant apart', () => {
     const ranged = withFirstRange(hashed, room) as ShardMap
     const splitting = withSplit(ranged, { map: '+directory', key: 'acme/cart-7' }, room)
-    expect(splitting?.ranges?.splits[0]?.from).toEqual({ map: '+directory', key: 'acme/' })
+    expect(splitting?.ranges?.moves[0]?.from).toEqual({ map: '+directory', key: 'acme/' })
   })
 
   test('no application can give one of its maps the full name of a range-sharded map', () => {

@@ -48,13 +48,13 @@ export class Lanes {
   }
 
   /** Adds routes to new shards. Returns the owner of each shard. */
-  adopt({ shards, ranges = [], durability }: Topology): ReadonlyMap<number, ShardOwner> {
+  adopt({ shards, ranges = [], spares = [], durability }: Topology): ReadonlyMap<number, ShardOwner> {
     this.#sharding = new HashSharding(shards.length)
     this.shards = [...shards.keys()]
     this.ranges = ranges
     const owners = new Map<number, ShardOwner>([
       ...shards.entries(),
-      ...ranges.map((range) => [range.shard, range] as const),
+      ...[...ranges, ...spares].map((range) => [range.shard, range] as const),
     ])
     const count = Math.max(...owners.keys()) + 1
     for (let shard = this.#lanes.length; shard < count; shard++)

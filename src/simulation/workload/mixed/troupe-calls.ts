@@ -102,6 +102,7 @@ type OtherCalls =
   | 'group'
   | 'events'
   | 'splitMap'
+  | 'mergeMap'
   | 'placeTenant'
   | 'placements'
   | 'setLogLevel'

@@ -86,7 +86,7 @@ describe('the plan of the node that leads the meta group', () => {
     const room = { nodes, copies: 3 }
     const place = { tenant: 'acme', home: 'b' as NodeId }
     const placed = withPlace(withFirstRange(shardMap, room) ?? shardMap, place, room) ?? shardMap
-    const group = placed.ranges?.splits[0]?.group
+    const group = placed.ranges?.moves[0]?.group
     const leaderIn = (members: MemberList): NodeId | undefined => {
       const { groups } = nextShardMap({ ...stateOf(members), shardMap: placed }) ?? placed
       return groups.find((one) => one.group === group)?.leader

@@ -16,11 +16,14 @@ test('a further shard is refused before the shard map becomes too large for the 
   let shardMap = required(withFirstRange(createShardMap({ shards: 1 }, [node]), room), 'a first range')
   for (let shard = 2; shard < 102; shard++) {
     const next = withPlace(shardMap, { tenant: `${shard}`.padEnd(4000, 'x'), home: node }, room)
-    shardMap = required(next && withTaken(next, shard), 'a shard of the tenant')
+    shardMap = required(next && withTaken(next, next.epoch), 'a shard of the tenant')
   }
   const changes = new RangeChanges({
     self: node,
     groups: { memberList: listOf([member]) } as Groups,
+    balance: undefined,
+    now: () => 0,
+    observe: () => undefined,
     isAlive: () => true,
     leaderOf: () => node,
     tell: () => undefined,

@@ -15,6 +15,7 @@ import {
   ownCommand,
   receiveCommand,
   sealCommand,
+  sealedCommand,
   writeTaking,
 } from '../../../../src/command/interval.ts'
 import { SHARD_LIMITS, Shard } from '../../../../src/machine/shard/shard.ts'
@@ -31,24 +32,125 @@ function apply(shard: Shard, time: number, ...commands: Uint8Array[]): CommandRe
   return replies
 }
 
-/** Hands all keys from `k` on over to a new shard, whose leader's clock shows `time`. */
-function divide(source: Shard, sealed: number, time: number): Shard {
-  const target = new Shard(LIMITS)
-  apply(target, time, receiveCommand(1))
-  const interval = { from: POINT, until: undefined }
-  apply(source, sealed, sealCommand(7, interval))
-  const { revision } = source
+const TAIL = { from: POINT, until: undefined }
+
+interface Move {
+  readonly number?: number
+  /** The times of the two shards' leaders. */
+  readonly times?: readonly [number, number]
+  /** Changes a command on its way. */
+  readonly tamper?: (command: Uint8Array, step: number) => void
+}
+
+/** Hands all keys from `k` on over to another shard. Returns the status of each step. */
+function move(source: Shard, target: Shard, { number = 1, times = [SECOND, SECOND], tamper }: Move = {}): string[] {
+  const [sealed, time] = times
+  const attempt = { handover: number, attempt: 1 }
+  apply(target, time, receiveCommand(attempt, TAIL))
+  apply(source, sealed, sealCommand({ number, shard: 7, ...TAIL }))
+  const { revision, view } = source
   const taking = new ByteWriter()
-  writeTaking(taking, { sealed: revision, newest: revision, interval })
+  writeTaking(taking, { ...view.intervals.tally(TAIL), sealed: revision, newest: revision, interval: TAIL })
   const parts = [
-    [INTERVAL_COMMAND.load, source.view.intervals.read(interval).records] as const,
+    [INTERVAL_COMMAND.load, view.intervals.read(TAIL).records] as const,
     ...source.sessions().map((part) => [INTERVAL_COMMAND.sessions, part] as const),
     [INTERVAL_COMMAND.take, taking.take(0)] as const,
   ]
-  for (const [step, [kind, content]] of parts.entries())
-    expect(apply(target, time, copyCommand(kind, { attempt: 1, step }, content))[0]?.status).toBe('ok')
+  const statuses = parts.map(([kind, content], step) => {
+    const bytes = copyCommand(kind, { ...attempt, step }, content)
+    tamper?.(bytes, step)
+    return apply(target, time, bytes)[0]?.status ?? ''
+  })
+  if (statuses.at(-1) === 'ok') apply(source, sealed, sealedCommand(INTERVAL_COMMAND.release, number))
+  return statuses
+}
+
+function divide(source: Shard, sealed: number, time: number, target = new Shard(LIMITS)): Shard {
+  expect(move(source, target, { times: [sealed, time] })).toEqual(['ok', 'ok', 'ok'])
   return target
 }
+
+/** Returns a shard that owns all keys, and has `k`. */
+function opened(limits = LIMITS): Shard {
+  const shard = new Shard(limits)
+  apply(shard, SECOND, ownCommand({ from: FIRST_POINT, until: undefined }), setting('k', 0))
+  return shard
+}
+
+const writeOf = (session: number): Uint8Array => setting('k', 1, from(session, sequenceAt(SECOND), sequenceAt(SECOND)))
+
+describe('a range shard that gets keys back in a merge', () => {
+  test('a merge keeps the answers of both shards, and the emptied shard refuses all keys', () => {
+    const left = opened()
+    const right = divide(left, SECOND, SECOND)
+    const [first] = apply(right, SECOND, writeOf(5))
+    expect(move(right, left, { number: 2 })).toEqual(['ok', 'ok', 'ok'])
+    expect(apply(right, SECOND, setting('k', 2))[0]?.status).toBe('moved')
+    expect(apply(left, SECOND, setting('k', 2))[0]?.revision).toBeGreaterThan(first?.revision ?? 0)
+    expect(apply(left, SECOND, writeOf(5))).toEqual([first])
+    expect(right.view.intervals.bytes).toBe(0)
+  })
+
+  test('a shard does not take the keys of an old move again, whose leader has an outdated shard map', () => {
+    const left = opened()
+    const right = divide(left, SECOND, SECOND)
+    move(right, left, { number: 2 })
+    expect(apply(right, SECOND, receiveCommand({ handover: 1, attempt: 9 }, TAIL))[0]?.status).toBe('duplicate')
+  })
+
+  test('a shard takes no keys back before it has deleted its old copy of them', () => {
+    const left = opened()
+    apply(left, SECOND, sealCommand({ number: 1, shard: 7, ...TAIL }))
+    expect(apply(left, SECOND, receiveCommand({ handover: 2, attempt: 1 }, TAIL))[0]?.status).toBe('conflict')
+  })
+
+  test.each(['gives the keys', 'takes the keys'])(
+    'a write is not repeated if the shard that %s has forgotten its session',
+    (role) => {
+      const limits = { ...LIMITS, sessions: 1 }
+      const left = opened(limits)
+      const inSession = (key: string, number: number): Uint8Array =>
+        setting(key, 1, from(5, sequenceAt(SECOND) + number, sequenceAt(SECOND)))
+      apply(left, SECOND, inSession('k', 0))
+      const right = divide(left, SECOND, SECOND, new Shard(limits))
+      const [forgetful, key] = role === 'gives the keys' ? [right, 'k'] : [left, 'a']
+      apply(forgetful, SECOND, inSession(key, 1), setting(key, 2, from(6, sequenceAt(SECOND), sequenceAt(SECOND))))
+      move(right, left, { number: 2 })
+      expect(apply(left, SECOND, inSession(key, 1))[0]?.status).toBe('expired')
+    },
+  )
+
+  test('a watch goes on after a merge only if it has seen all changes of the other shard', () => {
+    const left = opened()
+    const right = divide(left, SECOND, SECOND)
+    apply(right, SECOND, setting('k', 1))
+    const sealed = right.revision
+    apply(left, SECOND, ...Array.from({ length: 10 }, () => setting('a', 1)))
+    move(right, left, { number: 2 })
+    const { intervals } = left.view
+    expect(intervals.resumeAt(TAIL, sealed)).toBe(left.revision)
+    expect(intervals.resumeAt(TAIL, sealed - 1)).toBeUndefined()
+    expect(intervals.resumeAt({ from: FIRST_POINT, until: POINT }, 1)).toBe(1)
+  })
+})
+
+describe('a move whose copy is wrong', () => {
+  test('the new shard does not open if one byte of a key or value was damaged on its way', () => {
+    const target = new Shard(LIMITS)
+    const tamper = (bytes: Uint8Array, step: number): void => void (step === 0 && bytes.fill(9, -1))
+    expect(move(opened(), target, { tamper })).toEqual(['conflict', 'conflict', 'conflict'])
+    expect(target.view.intervals.owned).toEqual([])
+  })
+
+  test('a shard does not take keys if it has counted fewer than the old one, such as after a map was cleared', () => {
+    const left = opened()
+    const right = divide(left, SECOND, SECOND)
+    const clear = command(COMMAND.clear, (writer) => writer.text('m'))
+    const tamper = (_: Uint8Array, step: number): void => void (step === 1 && apply(left, SECOND, clear))
+    expect(move(right, left, { number: 2, tamper })).toEqual(['ok', 'ok', 'conflict'])
+    expect(left.view.intervals.owns(TAIL)).toBe(false)
+  })
+})
 
 describe('a range shard that takes keys over', () => {
   test('a range shard that takes over keys does not repeat a write that the old shard has executed, and gives the same answer', () => {

@@ -1,0 +1,59 @@
+/** `troupe split` and `troupe merge`: change the shards of a map that is sharded by ranges. */
+
+import { isRanged } from '../base/ranged-name.ts'
+import { defineMap } from '../data/map.ts'
+import type { OrderedMap } from '../runtime/members.ts'
+import { CLIENT_FLAGS, callOptions, withClient } from './client-command.ts'
+import type { Command } from './command.ts'
+import type { CommandLine } from './command-line.ts'
+import { EXIT } from './failure.ts'
+
+const FLAGS = {
+  map: { value: 'MAP', help: "a map with `sharding: 'range'` (required), such as events" },
+  ...CLIENT_FLAGS,
+}
+
+const split: Command = {
+  name: 'split',
+  summary: 'let a new shard take the keys of a map from one key on',
+  parameters: ['KEY'],
+  flags: FLAGS,
+  examples: [['troupe split 2026-07 --map events', 'the keys from 2026-07 on get a shard of their own']],
+  notes: [
+    `Programs go on reading and writing meanwhile. If the command is interrupted, the split goes on; 'troupe status' shows
+the new shard.`,
+  ],
+  run: (line, terminal) => {
+    const map = mapOf('split', line)
+    return withClient(line, terminal, async (client) => {
+      await client.splitMap(map, line.parameter(0), callOptions(line))
+      await terminal.print(`a new shard has the keys of ${line.text('map')} from ${line.parameter(0)} on`)
+      return EXIT.done
+    })
+  },
+}
+
+const merge: Command = {
+  name: 'merge',
+  summary: 'give the keys of the shard that begins at a key to the shard before it',
+  parameters: ['KEY'],
+  flags: FLAGS,
+  examples: [['troupe merge 2026-07 --map events', "undoes 'troupe split 2026-07 --map events'"]],
+  notes: ["Programs go on reading and writing meanwhile. 'troupe where' says at which key a shard begins."],
+  run: (line, terminal) => {
+    const map = mapOf('merge', line)
+    return withClient(line, terminal, async (client) => {
+      await client.mergeMap(map, line.parameter(0), callOptions(line))
+      await terminal.print(`no shard of ${line.text('map')} begins at ${line.parameter(0)}`)
+      return EXIT.done
+    })
+  },
+}
+
+export const RANGE_COMMANDS: readonly Command[] = [split, merge]
+
+function mapOf(command: string, line: CommandLine): OrderedMap {
+  const given = line.text('map')
+  if (given === undefined) throw line.wrong(`'${command}' needs --map MAP: a shard can have keys of several maps`)
+  return isRanged(given) ? { kind: 'map', name: given } : defineMap(given, { sharding: 'range' })
+}

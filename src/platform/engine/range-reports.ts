@@ -1,0 +1,37 @@
+/** Words the events of range shards for the log. They name no keys, which may be private. */
+
+import type { UnsplitEvent } from '../../cluster/member/balancer.ts'
+import type { MovedEvent } from '../../cluster/member/range-changes.ts'
+import type { Obstacle } from '../../sharding/balance.ts'
+import type { LogReport } from '../../telemetry/log/event.ts'
+
+const PLACE = 'Give the tenant a node of its own with `troupe place`'
+const OBSTACLES: Readonly<Record<Obstacle, { readonly code: string; readonly cause: string }>> = {
+  'hot-key': {
+    code: 'HOT_KEY',
+    cause: 'one key gets most of its calls. `troupe top` shows the key: spread its calls over several keys',
+  },
+  'growing-keys': {
+    code: 'GROWING_KEYS',
+    cause:
+      'its keys only grow, so all calls would go to the new shard. Begin the keys with something that varies, such as a customer, or shard the map by hash',
+  },
+  'hot-tenant': { code: 'HOT_TENANT', cause: `one tenant gets most of its calls, and stays whole. ${PLACE}` },
+  'large-tenant': { code: 'LARGE_TENANT', cause: `one tenant has most of its data, and stays whole. ${PLACE}` },
+}
+
+export function reportOfRange(event: MovedEvent | UnsplitEvent): LogReport {
+  const module = 'cluster'
+  if (event.type === 'unsplit') {
+    const { code, cause } = OBSTACLES[event.obstacle]
+    return { level: 'warn', module, code, message: `a split would not relieve shard ${event.shard}, because ${cause}` }
+  }
+  const { from, to, outcome } = event
+  if (outcome === 'differs') {
+    const message = `the keys that shard ${from} has copied to shard ${to} differ there. Shard ${from} keeps them, and copies them again`
+    return { level: 'warn', module, code: 'MOVE_REPEATED', message }
+  }
+  const digest = outcome.digest.toString(16).padStart(8, '0')
+  const message = `shard ${to} has taken ${outcome.keys} keys from shard ${from}. Both have counted as many, with the digest ${digest}`
+  return { level: 'info', module, code: 'KEYS_MOVED', message }
+}

@@ -1,0 +1,80 @@
+import { afterEach, expect, test } from 'vitest'
+import { BALANCE_LIMITS, type BalanceLimits } from '../../src/cluster/member/balancer.ts'
+import type { NodeEvent } from '../../src/cluster/node/ports.ts'
+import type { GroupStatus } from '../../src/command/status.ts'
+import { defineMap, type TroupeMap } from '../../src/index.ts'
+import { Scene } from './scene.ts'
+
+const events = defineMap<string>('events', { sharding: 'range' })
+let scene: Scene
+let map: TroupeMap<string>
+
+afterEach(() => scene.close())
+
+async function begin(limits: Partial<BalanceLimits> = {}): Promise<void> {
+  scene = await Scene.begin({ balance: { ...BALANCE_LIMITS, ...limits } })
+  map = scene.application().troupe.map(events)
+  await scene.settled(map.set('first', ''))
+}
+
+function ranges(): readonly GroupStatus[] {
+  const { groups = [] } = scene.cluster.status(scene.leader) ?? {}
+  return groups.filter(({ from, copies }) => from !== undefined && copies === undefined)
+}
+
+/** Makes 400 writes a second. */
+async function load(seconds: number, keyOf: (number: number) => string): Promise<void> {
+  for (let second = 0; second < seconds; second++) {
+    const end = scene.now + 1000
+    await scene.settled(Promise.all(Array.from({ length: 400 }, (_, at) => map.set(keyOf(400 * second + at), 'value'))))
+    await scene.pass(end - scene.now)
+  }
+}
+
+const obstacles = (): readonly NodeEvent[] => scene.events.filter(({ type }) => type === 'unsplit')
+
+test('a range with 90 % of the load is split within a minute, with leaders on two nodes, and merged after ten idle minutes', async () => {
+  await begin()
+  await load(30, (number) => (number % 10 === 0 ? `cold-${number % 200}` : `hot-${100 + scene.random.below(500)}`))
+  const [left, right] = ranges()
+  expect(ranges()).toHaveLength(2)
+  expect(right?.from?.key).toMatch(/^hot-[23]/)
+  expect(right?.leader).not.toBe(left?.leader)
+  const keys = await scene.count(events)
+  await scene.pass(240_000)
+  expect(ranges()).toHaveLength(2)
+  await scene.pass(120_000)
+  expect(ranges()).toHaveLength(1)
+  expect(await scene.count(events)).toBe(keys)
+  const outcomes = scene.events.flatMap((event) => (event.type === 'keys-moved' ? [event.outcome] : []))
+  expect(outcomes).toMatchObject([{ keys: expect.any(Number) }, { keys: expect.any(Number) }])
+})
+
+test.each([
+  { obstacle: 'hot-key', keyOf: (number: number) => (number % 4 === 0 ? `other-${number % 100}` : 'hot') },
+  { obstacle: 'growing-keys', keyOf: (number: number) => `time-${100_000 + number}` },
+])('a busy shard with $obstacle is reported once, and not split', async ({ obstacle, keyOf }) => {
+  await begin({ periodMs: 2000 })
+  await load(10, keyOf)
+  expect(ranges()).toHaveLength(1)
+  expect(obstacles()).toMatchObject([{ obstacle }])
+})
+
+test('a large shard is split in halves, which stay apart although they are idle', async () => {
+  await begin({ largeBytes: 1_000_000, idleMs: 1000 })
+  await scene.settled(Promise.all(Array.from({ length: 100 }, (_, at) => map.set(`k${100 + at}`, 'x'.repeat(12_000)))))
+  await scene.pass(60_000)
+  expect(ranges().map(({ from }) => from?.key)).toEqual(['', expect.stringMatching(/^k1(49|50)$/)])
+})
+
+test('the cluster does not undo the split of an operator, who can merge the shards again', async () => {
+  await begin({ idleMs: 1000 })
+  const { troupe } = scene.application()
+  await scene.settled(troupe.splitMap(events, 'f'))
+  await scene.pass(60_000)
+  expect(ranges()).toHaveLength(2)
+  await scene.settled(troupe.mergeMap(events, 'f'))
+  await scene.pass(100)
+  expect(ranges()).toHaveLength(1)
+  expect(await scene.settled(scene.application().troupe.maps())).toMatchObject([{ keys: 1 }])
+})
