@@ -30,6 +30,8 @@
  *   npm run kills -- --members --minutes 10
  *       upgrades, replaces, adds, removes and restarts nodes under 500 writes a second. The nodes begin with version
  *       0.1.0, or with the commit in --from
+ *   npm run kills -- --moves 200
+ *       splits and merges shards and places tenants so many times under 1,000 increments a second, and kills their leaders
  *   npm run kills -- --catch-up 2000
  *       empties a follower of so many megabytes, and cuts its connections while it gets them again
  *   npm run kills -- --scan 1000000
@@ -61,6 +63,7 @@ const values = readOptions(import.meta.url, {
   steps: { type: 'string' },
   console: { type: 'string' },
   registers: { type: 'boolean', default: false },
+  moves: { type: 'string' },
   paxos: { type: 'string' },
   members: { type: 'boolean', default: false },
   from: { type: 'string', default: RELEASED },
@@ -82,6 +85,7 @@ demand('races', /^[1-9]\d{0,4}$/)
 demand('steps', /^[1-9]\d{0,4}$/)
 demand('catch-up', /^[1-9]\d{0,4}$/)
 demand('paxos', /^[1-9]\d{0,5}$/)
+demand('moves', /^(?:[7-9]|[1-9]\d{1,3})$/, 7)
 demand('scan', /^[1-9]\d{0,7}$/)
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
@@ -108,6 +112,7 @@ function campaign() {
   if (values.console !== undefined) return ['browser/speed', '', { CONSOLE_QUEUES: values.console }]
   if (values.registers) return ['process/entity-faults', '', { REGISTER_MINUTES: values.minutes, ...historyFile() }]
   if (values.paxos !== undefined) return ['process/failover', 'Paxos', { PAXOS_CALLS: values.paxos, ...historyFile() }]
+  if (values.moves !== undefined) return ['process/moves', '', { MOVES: values.moves }]
   if (values.members)
     return ['process/members', '', { MEMBER_MINUTES: values.minutes, UPGRADE_FROM: built(values.from) }]
   if (values['catch-up'] !== undefined) return ['process/catch-up', '', { CATCH_UP_MEGABYTES: values['catch-up'] }]
@@ -123,12 +128,12 @@ function historyFile() {
 }
 
 /**
- * @param {'kills' | 'mishaps' | 'minutes' | 'messages' | 'seconds' | 'crowd' | 'entities' | 'timers' | 'races' | 'steps' | 'console' | 'catch-up' | 'scan' | 'paxos'} option
+ * @param {'kills' | 'mishaps' | 'minutes' | 'messages' | 'seconds' | 'crowd' | 'entities' | 'timers' | 'races' | 'steps' | 'console' | 'catch-up' | 'scan' | 'paxos' | 'moves'} option
  * @param {RegExp} pattern
  */
-function demand(option, pattern) {
+function demand(option, pattern, least = 1) {
   const value = values[option]
   if (value === undefined || pattern.test(value)) return
-  console.error(`--${option} must be an integer of at least 1, got '${value}'`)
+  console.error(`--${option} must be an integer of at least ${least}, got '${value}'`)
   process.exit(2)
 }

@@ -1,6 +1,10 @@
-/** Planted bugs in the splits of range shards. */
+/** Planted bugs in the splits and merges of range shards. */
 
 const RANGE = ['--workload', 'range', '--nodes', '3', '--faults', '']
+
+const INTERVALS = 'test/unit/machine/shard/intervals.test.ts'
+const RANGES = 'test/unit/sharding/ranges.test.ts'
+const BALANCE = 'test/unit/sharding/balance.test.ts'
 
 export const RANGE_CANARIES = [
   {
@@ -25,14 +29,14 @@ export const RANGE_CANARIES = [
     file: 'machine/shard/dated-sessions.js',
     find: 'for (const session of live) {',
     replace: 'for (const session of []) {',
-    suite: 'test/unit/machine/shard/intervals.test.ts',
+    suite: INTERVALS,
   },
   {
     name: 'keep a session that seems to be newer than its shard',
     file: 'machine/shard/dated-sessions.js',
     find: 'session.touched = Math.min(session.touched, now);',
     replace: '',
-    suite: 'test/unit/machine/shard/intervals.test.ts',
+    suite: INTERVALS,
   },
   {
     name: 'ask no shard for the outcome of a write whose key moves',
@@ -61,5 +65,82 @@ export const RANGE_CANARIES = [
     find: 'this.#frozen.at(-1)?.omit(record);',
     replace: 'void 0;',
     suite: 'test/unit/machine/key-value/memtable.test.ts',
+  },
+  {
+    name: 'take the keys of an old move again',
+    file: 'machine/shard/intervals.js',
+    find: 'if (handover <= this.taken)\n            outcome.status = STATUS.duplicate;\n        else if (!isLater)',
+    replace: 'if (!isLater)',
+    suite: INTERVALS,
+  },
+  {
+    name: 'take keys back before their old copy is deleted',
+    file: 'machine/shard/intervals.js',
+    find: 'const hasKeys = this.sealed !== undefined || ',
+    replace: 'const hasKeys = ',
+    suite: INTERVALS,
+  },
+  {
+    name: 'accept a copy of a range with a damaged byte',
+    file: 'machine/shard/intervals.js',
+    find: 'hashBytes(reader.bytes.subarray(reader.at, end)) !== hash',
+    replace: 'false',
+    suite: INTERVALS,
+  },
+  {
+    name: 'accept a copy of a range that lacks keys',
+    file: 'machine/shard/intervals.js',
+    find: 'own.keys !== keys || own.digest !== digest',
+    replace: 'false',
+    suite: INTERVALS,
+  },
+  {
+    name: 'resume a watch that has missed changes of a merged shard',
+    file: 'machine/shard/intervals.js',
+    find: 'revision >= arrival.sealed && ',
+    replace: '',
+    suite: INTERVALS,
+  },
+  {
+    name: 'keep a session that the other shard of a merge has forgotten',
+    file: 'machine/shard/dated-sessions.js',
+    find: 'const lost = isFirst ?',
+    replace: 'const lost = false ?',
+    suite: INTERVALS,
+  },
+  {
+    name: 'revive a forgotten session in a merge',
+    file: 'machine/shard/dated-sessions.js',
+    find: 'else if (session.acknowledged > this.forgotten)',
+    replace: 'else if (true)',
+    suite: INTERVALS,
+  },
+  {
+    name: 'complete a merge at the late report of an earlier move',
+    file: 'sharding/range-plan.js',
+    find: '(one) => one.number === number',
+    replace: '() => true',
+    suite: RANGES,
+  },
+  {
+    name: 'split a shard that takes part in a merge',
+    file: 'sharding/range-plan.js',
+    find: ' || move.shard === shard',
+    replace: '',
+    suite: RANGES,
+  },
+  {
+    name: 'split a shard whose keys only grow',
+    file: 'sharding/balance.js',
+    find: 'before[Math.floor(place * before.length)]',
+    replace: 'after[Math.floor(place * after.length)]',
+    suite: BALANCE,
+  },
+  {
+    name: 'merge the shards that an operator has split',
+    file: 'cluster/member/balancer.js',
+    find: 'right.isAutomatic !== true || ',
+    replace: '',
+    suite: 'test/simulation/balance.test.ts',
   },
 ]

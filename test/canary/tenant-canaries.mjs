@@ -13,7 +13,7 @@ export const TENANT_CANARIES = [
   },
   {
     name: 'copy only the first map of a tenant',
-    file: 'machine/shard/intervals.js',
+    file: 'machine/shard/interval-records.js',
     find: 'if (next !== undefined)',
     replace: 'if (next !== undefined || writer.length > 0)',
     seeds: 10,
@@ -22,14 +22,14 @@ export const TENANT_CANARIES = [
   {
     name: 'do not note the changes of a tenant that moves',
     file: 'cluster/duty/division.js',
-    find: 'if (includesPoint(this.#interval, pointOf(map, key)))',
-    replace: 'if (includesPoint(this.#interval, { map, key }))',
+    find: 'if (includesPoint(this.#handover, pointOf(map, key)))',
+    replace: 'if (includesPoint(this.#handover, { map, key }))',
     seeds: 10,
     options: TENANT,
   },
   {
     name: 'begin the next portion of a tenant at the same key of each map',
-    file: 'machine/shard/intervals.js',
+    file: 'machine/shard/interval-records.js',
     find: 'start?.map === map ?',
     replace: 'start !== undefined ?',
     suite: 'test/unit/machine/shard/intervals.test.ts',
@@ -37,8 +37,8 @@ export const TENANT_CANARIES = [
   {
     name: 'cut a tenant apart in a split',
     file: 'sharding/range-plan.js',
-    find: 'const from = outsideTenants(point);',
-    replace: 'const from = point;',
+    find: 'const from = outsideTenants(point);\n    const at = indexOfPoint(shards, from);\n    const source',
+    replace: 'const from = point; const at = indexOfPoint(shards, from); const source',
     suite: 'test/unit/sharding/ranges.test.ts',
   },
   {
@@ -79,8 +79,8 @@ export const TENANT_CANARIES = [
   {
     name: 'let all tenants follow one that moves',
     file: 'sharding/range-plan.js',
-    find: 'withNewShard(map, intervalOfTenant(tenant), room, home)',
-    replace: 'withNewShard(map, { ...intervalOfTenant(tenant), until: undefined }, room, home)',
+    find: 'withNewShard(map, intervalOfTenant(tenant), room, { home })',
+    replace: 'withNewShard(map, { ...intervalOfTenant(tenant), until: undefined }, room, { home })',
     suite: 'test/unit/cluster/directory.test.ts',
   },
 ]

@@ -42,7 +42,8 @@ describe('ValueCodec', () => {
   })
 
   test('encoding a value with the property `__keys__` does not affect the next encoded value', () => {
-    for (const value of [{ seldom: 1, __keys__: 2 }, { seldom: 1 }]) expect(roundTrip(value)).toEqual(value)
+    // Flat objects are encoded without msgpackr.
+    for (const value of [{ seldom: [1], __keys__: 2 }, { seldom: [1] }]) expect(roundTrip(value)).toEqual(value)
   })
 
   test('decoding restores cycles and shared objects', () => {

@@ -18,6 +18,7 @@ const TOPOLOGY: Topology = {
   level: 3,
   collectsSpans: true,
   identity: 4_000_000_000,
+  spares: [{ shard: 9, from: { map: '', key: '' }, group: 10, leader: 'n1', term: 1, replicas: ['n1'], copies: 1 }],
   ranges: [
     { shard: 9, from: { map: 'events@+range', key: 'k' }, group: 12, replicas, leader: 'n2', term: 3, copies: 2 },
   ],
