@@ -12,8 +12,9 @@ import { anonymousCommand } from './command.ts'
  * The kinds of commands. All of them need level 3.
  *
  * - `own` `[interval]` opens a shard that has never had any.
- * - `receive` `[handover u53, attempt u53, interval]` begins to copy an interval to a shard, and deletes the copy of
- *   earlier attempts. `duplicate`: an attempt has succeeded. `fenced`: there was a later attempt. `conflict`: the shard
+ * - `receive` `[handover u53, attempt u53, interval]` begins to copy an interval to a shard, and deletes some of the
+ *   copy of earlier attempts. Number: 1 if there is more to delete, which needs another attempt.
+ *   `duplicate`: an attempt has succeeded. `fenced`: there was a later attempt. `conflict`: the shard
  *   has not deleted the keys that it handed over itself.
  * - `load` `[step]`, then records: see {@link writeRecord}. A step is `[handover u53, attempt u53, number u32, hash u32]`.
  *   Steps count from 0, and the hash is that of the bytes after it.

@@ -49,10 +49,16 @@ export function adviceOnSize(
   middle: KeyPoint,
   partOf: (interval: KeyInterval) => number,
 ): Advice {
-  return firstFit(owned, [middle], partOf) ?? (tenantAt(middle) === undefined ? undefined : 'large-tenant')
+  const tenant = tenantAt(middle)
+  return (
+    firstFit(owned, [middle], partOf) ?? (tenant !== undefined && partOf(tenant) > 0.5 ? 'large-tenant' : undefined)
+  )
 }
 
-/** Finds the first of the wished points, or of the borders of their tenants, that gives both shards enough. */
+/**
+ * Finds the first of the wished points, or of the borders of their tenants, that gives both shards enough. Placed tenants
+ * can cut a shard into many intervals, of which only one moves at a time.
+ */
 function firstFit(
   owned: readonly KeyInterval[],
   wishes: readonly KeyPoint[],
@@ -60,12 +66,16 @@ function firstFit(
 ): KeyPoint | undefined {
   const points = wishes.flatMap((wish) => {
     const tenant = tenantAt(wish)
-    return tenant === undefined ? [wish] : [tenant.from, tenant.until ?? tenant.from]
+    const whole = owned.slice(1).filter((interval) => includesPoint(interval, wish))
+    return [
+      ...whole.map(({ from }) => from),
+      ...(tenant === undefined ? [wish] : [tenant.from, tenant.until ?? tenant.from]),
+    ]
   })
   return points.find((from) => {
-    const interval = owned.find((one) => includesPoint(one, from) && comparePoints(one.from, from) !== 0)
+    const interval = owned.find((one) => includesPoint(one, from))
     const part = interval === undefined ? 0 : partOf({ from, until: interval.until })
-    return part >= LEAST_PART && part <= 1 - LEAST_PART
+    return part >= LEAST_PART / owned.length && part <= 1 - LEAST_PART
   })
 }
 

@@ -35,6 +35,9 @@ export function withSplit(map: ShardMap, point: KeyPoint, room: Room, isAutomati
   if (source === undefined) return
   if (comparePoints(source.from, from) !== 0)
     return withNewShard(map, { from, until: shards[at + 1]?.from }, room, isAutomatic ? { isAutomatic } : {})
+  // A shard with several intervals can give a whole one away.
+  if (isAutomatic && at > 0 && shards.some((other) => other !== source && other.shard === source.shard))
+    return withNewShard(map, { from, until: shards[at + 1]?.from }, room, {})
   if (isAutomatic || source.isAutomatic !== true || isMoving(ranges, source)) return
   return { ...map, epoch: map.epoch + 1, ranges: { ...ranges, shards: shards.with(at, bare(source)) } }
 }

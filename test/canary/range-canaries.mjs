@@ -76,8 +76,8 @@ export const RANGE_CANARIES = [
   {
     name: 'take keys back before their old copy is deleted',
     file: 'machine/shard/intervals.js',
-    find: 'const hasKeys = this.sealed !== undefined || ',
-    replace: 'const hasKeys = ',
+    find: 'const isBusy = this.sealed !== undefined || ',
+    replace: 'const isBusy = ',
     suite: INTERVALS,
   },
   {

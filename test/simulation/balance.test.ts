@@ -67,6 +67,34 @@ test('a large shard is split in halves, which stay apart although they are idle'
   expect(ranges().map(({ from }) => from?.key)).toEqual(['', expect.stringMatching(/^k1(49|50)$/)])
 })
 
+test.each(['splitMap', 'mergeMap'] as const)('`clear` leaves no keys while `%s` moves them', async (call) => {
+  await begin()
+  const { troupe } = scene.application()
+  if (call === 'mergeMap') await scene.settled(troupe.splitMap(events, 'm'))
+  await scene.settled(Promise.all(Array.from({ length: 100 }, (_, at) => map.set(`x${at}`, 'x'.repeat(10_000)))))
+  scene.events.length = 0
+  const moved = troupe[call](events, 'm')
+  await scene.until(scene.now + 20_000, () => scene.events.some(({ type }) => type === 'keys-moved'))
+  await scene.settled(Promise.all([map.clear(), moved]))
+  expect(await scene.count(events)).toBe(0)
+})
+
+test('a cursor from after a split resumes a watch, although the keys that have moved have not changed since', async () => {
+  await begin()
+  const { troupe } = scene.application()
+  const changes = map.watch()[Symbol.asyncIterator]()
+  const first = changes.next()
+  await scene.pass(1000)
+  await scene.settled(Promise.all([map.set('z', ''), first]))
+  await scene.settled(troupe.map(defineMap('other', { sharding: 'range' })).set('key', ''))
+  await scene.settled(troupe.splitMap(events, 'm'))
+  await scene.pass(1000)
+  const [, { value }] = await scene.settled(Promise.all([map.set('a', ''), changes.next()]))
+  const resumed = map.watch({ from: value?.cursor })[Symbol.asyncIterator]().next()
+  await scene.settled(map.set('y', ''))
+  expect((await scene.settled(resumed)).value?.key).toBe('y')
+})
+
 test('the cluster does not undo the split of an operator, who can merge the shards again', async () => {
   await begin({ periodMs: 1000, idleMs: 1000 })
   const { troupe } = scene.application()

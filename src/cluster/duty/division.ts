@@ -116,15 +116,19 @@ export class Division {
     this.#attempts++
     const number = this.#ports.term() * ATTEMPTS + this.#attempts
     this.#attempt = undefined
-    this.#send(receiveCommand({ handover: this.#handover.number, attempt: number }, this.#handover), (status) => {
-      const { sealed } = machine.view.intervals
-      if (status === STATUS.duplicate) this.#release()
-      else if (status !== STATUS.ok) this.#later(() => this.#receive())
-      // Serve the part again until the new copy is nearly complete.
-      else if (sealed !== undefined)
-        this.#propose(sealedCommand(INTERVAL_COMMAND.reopen, sealed.number), () => this.#copy(number))
-      else this.#copy(number)
-    })
+    this.#send(
+      receiveCommand({ handover: this.#handover.number, attempt: number }, this.#handover),
+      (status, hasOldKeys) => {
+        const { sealed } = machine.view.intervals
+        if (status === STATUS.duplicate) this.#release()
+        else if (status !== STATUS.ok) this.#later(() => this.#receive())
+        else if (hasOldKeys > 0) this.#receive()
+        // Serve the part again until the new copy is nearly complete.
+        else if (sealed !== undefined)
+          this.#propose(sealedCommand(INTERVAL_COMMAND.reopen, sealed.number), () => this.#copy(number))
+        else this.#copy(number)
+      },
+    )
   }
 
   #copy(number: number): void {

@@ -81,7 +81,7 @@ export class Balancer {
   review(replica: ShardReplica, ranges: Ranges): void {
     const { limits } = this.#ports
     const now = this.#ports.now()
-    const { version, bytes } = replica.machine.view.intervals
+    const { version } = replica.machine.view.intervals
     replica.traffic ??= new Traffic()
     const watched = this.#watched.get(replica.traffic) ?? beginWatching(now, version)
     this.#watched.set(replica.traffic, watched)
@@ -92,10 +92,11 @@ export class Balancer {
     const borders = ranges.shards.filter(({ isAutomatic }) => isAutomatic === true).length
     const isBusy = isSteady && rate >= limits.busyRate * (1 + borders) && this.#ports.hasOthers()
     const before = watched.busy
+    if (version !== watched.version) watched.measuredAt = Number.NEGATIVE_INFINITY
     Object.assign(watched, { periodFrom: now, version, busy: isBusy ? calls : undefined })
     if (rate >= limits.idleRate) watched.idleSince = now
     if (!isSteady) return
-    const { owned } = replica.machine.view.intervals
+    const { owned, bytes } = replica.machine.view.intervals
     if (isBusy && before !== undefined) this.#follow(adviceOnLoad(owned, before.points, calls.points), replica, watched)
     if (bytes >= limits.largeBytes) this.#reviewSize(replica, watched)
     else if (borders > 0 && now - watched.idleSince >= limits.idleMs && bytes < limits.largeBytes / 2)
@@ -133,7 +134,8 @@ export class Balancer {
     if (middle === undefined) return
     const point = pointOf(middle.map, middle.key)
     const advice = adviceOnSize(intervals.owned, point, (part) => intervals.tally(part).bytes / intervals.bytes)
-    if (typeof advice !== 'object') watched.measuredAt = now
+    // A request for a split may get lost, or find another move under way.
+    watched.measuredAt = typeof advice === 'object' ? now - AGAIN_MS + 6 * this.#ports.limits.periodMs : now
     this.#follow(advice, replica, watched)
   }
 

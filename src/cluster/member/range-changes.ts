@@ -6,7 +6,7 @@ import type { GroupId, NodeId } from '../../base/identity.ts'
 import { comparePoints, FIRST_POINT, indexOfPoint, type KeyPoint, pointOf } from '../../base/key-interval.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../base/limit.ts'
 import { isRanged } from '../../base/ranged-name.ts'
-import { tenantOf } from '../../base/tenant.ts'
+import { outsideTenants, tenantOf } from '../../base/tenant.ts'
 import type { Millis } from '../../base/time.ts'
 import { ownCommand } from '../../command/interval.ts'
 import type { MemberProgress, RangeChange } from '../../command/member.ts'
@@ -90,16 +90,15 @@ export class RangeChanges {
     }
     const point = checkPoint(request, shardMap)
     const border = borderAt(shardMap, point)
+    const isMoving =
+      shardMap.ranges?.moves.some(({ from }) => comparePoints(from, outsideTenants(point)) === 0) === true
     if (request.type === 'merge') {
       refuseHomes(border === undefined ? [] : [border.left, border.right])
       propose(meta, shardMap, withMerge(shardMap, point))
-      return { isDone: border === undefined, replicas: 0 }
+      return { isDone: border === undefined && !isMoving, replicas: 0 }
     }
     propose(meta, shardMap, withSplit(shardMap, point, this.#room()))
-    const isMerging = shardMap.ranges?.moves.some(
-      ({ source, from }) => source === border?.right.shard && comparePoints(from, border.right.from) === 0,
-    )
-    return { isDone: border !== undefined && border.right.isAutomatic !== true && isMerging !== true, replicas: 0 }
+    return { isDone: border !== undefined && border.right.isAutomatic !== true && !isMoving, replicas: 0 }
   }
 
   /** Handles the report of a shard's leader. */
@@ -144,7 +143,8 @@ export class RangeChanges {
     const report = (outcome: MoveOutcome): void =>
       this.#ports.observe({ type: 'keys-moved', from: shard, to: move?.shard ?? 0, outcome })
     if (move !== undefined) duties.division.begin(move, report)
-    else if (intervals.owned.length > 0 && replica.isActive) this.#balancer?.review(replica, ranges)
+    else if (replica.isActive && ranges.shards.some((one) => one.shard === shard && one.home === undefined))
+      this.#balancer?.review(replica, ranges)
     return move !== undefined
   }
 

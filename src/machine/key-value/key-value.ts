@@ -331,11 +331,6 @@ export class KeyValue {
     this.#changes.reached(this.#revision)
   }
 
-  /** Forgets the recent changes, so that no watch can resume from before now. */
-  forgetChanges(): void {
-    this.#changes.reset(this.#revision)
-  }
-
   load(map: string, key: Span, revision: number, value: Uint8Array): void {
     assert(revision <= this.#revision, 'no record is newer than its shard')
     if (map !== this.#last.name) this.#last = this.#named(map)

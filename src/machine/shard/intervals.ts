@@ -37,7 +37,7 @@ const VERSION = 2
 /** The most keys that one command deletes, so that it does not hold up the others. */
 const MOST_RELEASED = 2000
 const MOST_ARRIVALS = 16
-/** The next step of an attempt whose copy was wrong. */
+/** The next step of an attempt that cannot go on. */
 const FAILED = 2 ** 32
 /** The commands about sessions, which a shard keeps even after it has handed all its keys over. */
 const OF_SESSIONS: ReadonlySet<number> = new Set([COMMAND.resolve, COMMAND.endSession])
@@ -67,6 +67,8 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
   #next: CopyStep = { handover: 0, attempt: 0, step: 0 }
   /** Snapshots do not need these, because no watch resumes from before a snapshot. */
   readonly #arrivals: Arrival[] = []
+  /** The revision of the last arrival that was dropped from the list. */
+  #forgottenAt = 0
 
   run(task: Task): void {
     const { kind, reader, end, outcome } = task
@@ -153,7 +155,7 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
 
   resumeAt(selected: KeyInterval, revision: number): number | undefined {
     const arrival = this.#arrivals.findLast(({ interval, at }) => revision < at && overlaps(interval, selected))
-    if (arrival === undefined) return revision
+    if (arrival === undefined) return revision < this.#forgottenAt ? undefined : revision
     return revision >= arrival.sealed && includesInterval(arrival.interval, selected) ? arrival.at : undefined
   }
 
@@ -191,13 +193,14 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
   #receive({ reader, outcome, time }: Task): void {
     const [handover, attempt, interval] = [reader.u53(), reader.u53(), readInterval(reader)]
     const isLater = (handover - this.#next.handover || attempt - this.#next.attempt) > 0
-    const hasKeys = this.sealed !== undefined || this.owned.some((own) => overlaps(own, interval))
+    const isBusy = this.sealed !== undefined || this.owned.some((own) => overlaps(own, interval))
     if (handover <= this.taken) outcome.status = STATUS.duplicate
     else if (!isLater) outcome.status = STATUS.fenced
-    else if (hasKeys) outcome.status = STATUS.conflict
+    else if (isBusy) outcome.status = STATUS.conflict
     else {
-      this.erase(interval, Number.POSITIVE_INFINITY, time)
-      this.#next = { handover, attempt, step: 0 }
+      const hasMore = this.erase(interval, MOST_RELEASED, time)
+      outcome.revision = hasMore ? 1 : 0
+      this.#next = { handover, attempt, step: hasMore ? FAILED : 0 }
     }
   }
 
@@ -210,10 +213,7 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
       return
     }
     this.keyValue.raise(newest)
-    if (this.#arrivals.length >= MOST_ARRIVALS) {
-      this.keyValue.forgetChanges()
-      this.#arrivals.length = 0
-    }
+    if (this.#arrivals.length >= MOST_ARRIVALS) this.#forgottenAt = this.#arrivals.shift()?.at ?? 0
     this.#arrivals.push({ interval, sealed, at: this.keyValue.revision })
     this.taken = this.#next.handover
     this.#change(withInterval(this.owned, interval))

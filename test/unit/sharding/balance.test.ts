@@ -38,3 +38,9 @@ test('a tenant that has nearly all data of a large shard stays whole', () => {
     keys.filter((key) => includesPoint(interval, key)).length / keys.length
   expect(adviceOnSize(ALL, { map: '+directory', key: 'acme/150' }, partOf)).toBe('large-tenant')
 })
+
+test('a large shard that placed tenants have cut into many intervals gives a whole one away', () => {
+  const point = (key: string) => ({ map: '+directory', key })
+  const owned = numbered('t', 1, 8).map((name) => ({ from: point(`${name}0`), until: point(`${name}9`) }))
+  expect(adviceOnSize(owned, point('t45/1'), ({ from }) => (from.key === 't40' ? 1 / 8 : 1 / 16))).toEqual(point('t40'))
+})

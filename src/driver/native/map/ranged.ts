@@ -78,13 +78,13 @@ export class RangedMaps {
           if (!(error instanceof Moved)) throw error
         }
       }
-      const first = await this.#page(map, { from: '', until: '' }, { reverse: false, limit: 1, ...options })
-      if (first === undefined || first.entries.length === 0) break
+      const first = await this.scan(map, { from: '', until: '' }, { ...options, reverse: false, limit: 1 }).next()
+      if (first.done === true) break
     }
     return count
   }
 
-  /** Reads the next entries of a range from the first shard that has some; undefined for an empty range. */
+  /** Reads the next entries of a range from the first of its shards, which may have none; undefined for an empty range. */
   async #page(map: string, range: KeyRange, options: ScanOptions): Promise<RangePage | undefined> {
     const { reverse } = options
     if (range.until !== '' && compareKeys(range.from, range.until) >= 0) return undefined

@@ -1,4 +1,4 @@
-/** Divides a watch of a range-sharded map among shards that split while it runs. */
+/** Divides a watch of a range-sharded map among shards that split and merge while it runs. */
 
 import { boundsOf } from '../../../base/key-interval.ts'
 import { compareKeys } from '../../../base/key-order.ts'
@@ -17,7 +17,7 @@ interface Mark {
 const PATTERN = /^w2(?:\.[^.:]*:[0-9a-z]{1,11})+$/
 
 /**
- * The cursor has a revision for each interval of keys, not for each shard. So it stays valid when shards split:
+ * The cursor has a revision for each interval of keys, not for each shard. So it stays valid when shards change:
  * `w2`, then the first key and the revision (in base 36) of each interval.
  */
 export class RangeSpread implements Spread {

@@ -19,6 +19,8 @@ export interface Chunk {
   readonly from: ShardWatch
   readonly changes: readonly MapChange[]
   readonly bytes: number
+  /** For a chunk without changes: the revision from which the shard goes on with keys that it has taken over. */
+  readonly through?: number
 }
 
 export interface ShardWatchHandler {

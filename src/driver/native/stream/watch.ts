@@ -49,6 +49,8 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
   #shards: readonly ShardWatch[] = []
   /** The shards whose part of the watch was not open yet. */
   readonly #missing = new Set<ShardWatch>()
+  /** The parts that have taken the place of another one, and were not open yet. */
+  readonly #moved = new WeakSet<ShardWatch>()
   #spread: Spread | undefined
   #roomBytes = 0
   #chunks: Chunk[] = []
@@ -79,6 +81,9 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
   }
 
   opened(from: ShardWatch): void {
+    const hasMoved = this.#moved.delete(from)
+    // The old shard does not know the changes of the keys any more, so later cursors must be those of the new one.
+    if (hasMoved) this.#chunks.push({ from, changes: [], bytes: 0, through: from.through })
     if (!this.#missing.delete(from)) return
     this.#spread?.advance(from.part, from.through)
     const { onStanding } = this.#options
@@ -116,6 +121,7 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
     const next = parts.map((part) => this.#watchOf(part))
     this.#shards = [...this.#shards.filter((shardWatch) => shardWatch !== from), ...next]
     if (this.#missing.delete(from)) for (const shardWatch of next) this.#missing.add(shardWatch)
+    for (const shardWatch of next) this.#moved.add(shardWatch)
     for (const shardWatch of next) shardWatch.begin()
     return true
   }
@@ -191,7 +197,11 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
   }
 
   #take(): Change | undefined {
-    const chunk = this.#chunks[0]
+    let chunk = this.#chunks[0]
+    for (; chunk?.through !== undefined; chunk = this.#chunks[0]) {
+      this.#spread?.advance(chunk.from.part, chunk.through)
+      this.#chunks.shift()
+    }
     const change = chunk?.changes[this.#taken]
     if (chunk === undefined || change === undefined) return undefined
     this.#taken++

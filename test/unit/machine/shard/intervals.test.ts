@@ -135,6 +135,14 @@ describe('a range shard that gets keys back in a merge', () => {
 })
 
 describe('a move whose copy is wrong', () => {
+  test('a shard deletes a large old copy in portions, so that it goes on answering', () => {
+    const [source, target] = [opened(), new Shard(LIMITS)]
+    apply(source, SECOND, ...Array.from({ length: 3000 }, (_, at) => setting(`k${at}`, 1)))
+    move(source, target, { tamper: (bytes, step) => void (step === 2 && bytes.fill(9, -1)) })
+    const receive = (attempt: number) => apply(target, SECOND, receiveCommand({ handover: 1, attempt }, TAIL))[0]
+    expect([receive(2)?.revision, receive(3)?.revision, target.view.intervals.bytes]).toEqual([1, 0, 0])
+  })
+
   test('the new shard does not open if one byte of a key or value was damaged on its way', () => {
     const target = new Shard(LIMITS)
     const tamper = (bytes: Uint8Array, step: number): void => void (step === 0 && bytes.fill(9, -1))
