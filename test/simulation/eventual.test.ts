@@ -120,7 +120,9 @@ describe('an eventually consistent map on three nodes', () => {
     const one = at('n1').map(online)
     await scene.settled(one.set('bob', 'replaced'))
     scene.cluster.pause('n1' as NodeId)
-    await expect(scene.settled(one.set('ann', 'old', { timeout: 1000 }))).rejects.toThrow()
+    await expect(scene.settled(one.set('ann', 'old', { timeout: 1000 }))).rejects.toMatchObject({
+      code: 'OUTCOME_UNKNOWN',
+    })
     await scene.settled(at('n3').map(online).set('ann', 'new'))
     scene.cluster.resume('n1' as NodeId)
     await scene.pass(5000)
