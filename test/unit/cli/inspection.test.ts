@@ -2,6 +2,7 @@ import { expect, test } from 'vitest'
 import type { Screen } from '../../../src/cli/command.ts'
 import { defineQueue } from '../../../src/message/queue.ts'
 import type { SpanRecord } from '../../../src/telemetry/span.ts'
+import { report } from '../server/node-reports.ts'
 import { FakeTerminal } from './fake-terminal.ts'
 
 const event = { time: Date.UTC(2026, 0, 31, 12), level: 'warn', module: 'cluster', code: 'NODE_LOST' } as const
@@ -62,6 +63,19 @@ test('without a terminal, `troupe top` prints one page, whose lines fit the widt
   expect(terminal.out[0]).toBe('cluster shop: 2 of 2 nodes up, 0 entries/s')
   for (const line of terminal.out) expect(line.length).toBeLessThanOrEqual(60)
   expect(terminal.out.join('\n')).not.toContain('\u001b')
+})
+
+test('`troupe top` adds up the calls of a key on all nodes, and shows the busiest key first', async () => {
+  const terminal = new FakeTerminal()
+  const busy = (key: string, calls: number) => ({ kind: 'map', name: 'users', key, calls, allCalls: 100 }) as const
+  const nodes = [
+    report('n1', { busyKeys: [busy('ann', 50), busy('bob', 40)] }),
+    report('n2', { busyKeys: [busy('bob', 80)] }),
+  ]
+  terminal.replaced = { status: async () => status, nodes: async () => nodes }
+  await terminal.run('top --every 100ms')
+  const keys = terminal.out.filter((line) => line.includes('users')).map((line) => line.replaceAll(/ +/g, ' '))
+  expect(keys).toEqual(['"bob" users 60 %', '"ann" users 25 %'])
 })
 
 test('on a terminal, `troupe top` draws pages until the user stops it', async () => {

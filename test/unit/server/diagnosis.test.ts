@@ -4,28 +4,8 @@ import type { NodeReport } from '../../../src/runtime/nodes.ts'
 import { createTroupe } from '../../../src/runtime/open-troupe.ts'
 import type { Troupe } from '../../../src/runtime/troupe.ts'
 import { diagnose, type Observation } from '../../../src/server/diagnosis.ts'
-import type { NodeFacts } from '../../../src/telemetry/node/facts.ts'
 import { TestCluster } from '../cluster/cluster.ts'
-
-const GOOD: NodeFacts = {
-  node: 'n1',
-  version: '1.0.0',
-  pid: 1,
-  startedAt: 0,
-  roundTrips: {},
-  engineLoad: 0.1,
-  engineDelayMs: 1,
-  memoryBytes: 1e8,
-  memoryLimitBytes: 1e9,
-  dataDir: '/data',
-  disk: { freeBytes: 5e9, totalBytes: 1e10, syncMs: 2 },
-  busyKeys: [],
-  redrives: {},
-}
-
-function report(node: string, facts: Partial<NodeFacts> = {}, clockAheadMs = 0): NodeReport {
-  return { node, facts: { ...GOOD, node, ...facts }, clockAheadMs, travelMs: 2 }
-}
+import { GOOD, report } from './node-reports.ts'
 
 function observed(nodes: readonly NodeReport[], more: Partial<Observation> = {}): Observation {
   const members = nodes.map(({ node }) => ({ node, address: `${node}:1`, state: 'up' as const, generation: 1 }))

@@ -1,0 +1,25 @@
+/** What nodes report about themselves, for tests of the commands that show it. */
+
+import type { NodeReport } from '../../../src/runtime/nodes.ts'
+import type { NodeFacts } from '../../../src/telemetry/node/facts.ts'
+
+export const GOOD: NodeFacts = {
+  node: 'n1',
+  version: '1.0.0',
+  pid: 1,
+  startedAt: 0,
+  roundTrips: {},
+  engineLoad: 0.1,
+  engineDelayMs: 1,
+  memoryBytes: 1e8,
+  memoryLimitBytes: 1e9,
+  dataDir: '/data',
+  disk: { freeBytes: 5e9, totalBytes: 1e10, syncMs: 2 },
+  busyKeys: [],
+  redrives: {},
+}
+
+/** The report of a healthy node, except for `facts`. */
+export function report(node: string, facts: Partial<NodeFacts> = {}, clockAheadMs = 0): NodeReport {
+  return { node, facts: { ...GOOD, node, ...facts }, clockAheadMs, travelMs: 2 }
+}
