@@ -19,6 +19,11 @@ export function bugOf(event: NodeEvent, mayFail: boolean): unknown {
       return event.error.details.index === undefined ? undefined : event.error
     case 'undecided':
       return `the replicas of group ${event.group} have different states at entry ${event.index}`
+    // The move is repeated, which would hide the bug in its copy.
+    case 'keys-moved':
+      return event.outcome === 'differs'
+        ? `shard ${event.to} got a wrong copy of keys of shard ${event.from}`
+        : undefined
     default:
       return undefined
   }
