@@ -33,5 +33,6 @@ export function reportOfRange(event: MovedEvent | UnsplitEvent): LogReport {
   }
   const digest = outcome.digest.toString(16).padStart(8, '0')
   const message = `shard ${to} has taken ${outcome.keys} keys from shard ${from}. Both have counted as many, with the digest ${digest}`
-  return { level: 'info', module, code: 'KEYS_MOVED', message }
+  // Without a logger, a higher level would make each routine move a warning of the application's process.
+  return { level: 'debug', module, code: 'KEYS_MOVED', message }
 }
