@@ -12,16 +12,17 @@ export class RedisServer extends EngineServer {
   readonly port: number
   readonly #words: readonly string[]
 
-  private constructor([port = 0]: readonly number[], words: readonly string[]) {
+  private constructor([port = 0, busPort = 0]: readonly number[], words: readonly string[]) {
     super()
     this.port = port
     this.address = `redis://127.0.0.1:${port}`
     const own = ['--bind', '127.0.0.1', '--port', `${port}`, '--dir', this.directory, '--appendonly', 'yes']
-    this.#words = [...own, '--save', '', '--loglevel', 'warning', ...words]
+    // By default, the members of a cluster talk at `port` + 10,000, which another connection may have.
+    this.#words = [...own, '--cluster-port', `${busPort}`, '--save', '', '--loglevel', 'warning', ...words]
   }
 
   static async start(...words: readonly string[]): Promise<RedisServer> {
-    const server = new RedisServer(await freePorts(1), words)
+    const server = new RedisServer(await freePorts(2), words)
     await server.restart()
     return server
   }
