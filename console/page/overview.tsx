@@ -76,7 +76,7 @@ function Accepted({ answer }: { readonly answer: ClusterAnswer }): VNode | null 
     <section>
       <h2>Accepted by {here.join(', ')}</h2>
       <Table
-        caption="What these nodes accept"
+        caption="Calls that these nodes accept"
         columns={parts.map(({ title, text }) => ({ title, cell: () => text }))}
         items={[accepts]}
         keyOf={() => 'accepts'}

@@ -214,7 +214,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
     const region = page.getByRole('status').getByText('n3 is down. Every shard has a leader.')
     await region.waitFor({ state: 'attached', timeout: PATIENCE_MS })
     await seen(page, 'Accepted by n1, n2')
-    const accepted = page.getByRole('table', { name: 'What these nodes accept' }).locator('tbody tr > *')
+    const accepted = page.getByRole('table', { name: 'Calls that these nodes accept' }).locator('tbody tr > *')
     await expect.poll(() => accepted.allTextContents()).toEqual(['yes', 'yes', 'yes', 'yes'])
   })
 

@@ -37,7 +37,7 @@ const ATTEMPTS = 2 ** 24
 /** Receives the status of a reply, and the lowest byte of its number. */
 type Reply = (status: number, number: number) => void
 
-/** What both shards have counted; `'differs'` if the copy was wrong, and is made again. */
+/** The count and digest of the moved keys; `'differs'` if the copy was wrong, and the shard repeats it. */
 export type MoveOutcome = Tally | 'differs'
 
 interface Attempt {

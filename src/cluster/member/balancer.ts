@@ -55,7 +55,7 @@ export interface BalancerPorts {
   observe(event: UnsplitEvent): void
 }
 
-/** What a leader remembers of its shard. */
+/** The balancer keeps this state for each shard that its node leads. */
 interface Watched {
   periodFrom: Millis
   /** The calls of the last period, if it was busy. */

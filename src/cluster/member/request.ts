@@ -21,7 +21,7 @@ export interface AcceptorReport {
   readonly isUsed: boolean
 }
 
-/** What the leader of a range shard reports. Only nodes send it. */
+/** The leader of a range shard sends this report to the leader of the meta group. */
 export type RangeReport =
   /** The shard has taken the interval of the move with this number. */
   | { readonly type: 'taken'; readonly move: number }

@@ -29,7 +29,7 @@ export interface Origin {
 
 export type Present = Pick<Entry, 'items' | 'bytes'>
 
-/** What a write changes in its key. */
+/** The changes that one write makes to its key. */
 export interface Difference {
   readonly added: readonly EventualItem[]
   readonly removed: readonly Dot[]

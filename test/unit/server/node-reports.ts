@@ -1,4 +1,4 @@
-/** What nodes report about themselves, for tests of the commands that show it. */
+/** Creates node reports for the tests of `troupe doctor` and `troupe top`. */
 
 import type { NodeReport } from '../../../src/runtime/nodes.ts'
 import type { NodeFacts } from '../../../src/telemetry/node/facts.ts'
