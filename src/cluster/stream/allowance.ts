@@ -30,8 +30,13 @@ export class Allowance {
   /** The streams with messages for which there was no room, longest wait first. */
   readonly #waiting = new Set<Member>()
   #turn: Member | undefined
-  /** The stream that has told the client that more messages wait. */
+  /**
+   * The stream that has last told the client that more messages wait, until it takes that back. New credit does not end
+   * this: the client may have sent the credit before it heard the stream, and would keep all its credit here for ever.
+   */
   #told: Member | undefined
+  /** Whether credit has arrived since then, so that the client must be told again if it is too little. */
+  #isAnswered = false
 
   get isEmpty(): boolean {
     return this.#members === 0
@@ -53,7 +58,7 @@ export class Allowance {
   /** Adds credit, or takes it back if the number is negative. */
   add(credit: number): void {
     this.#credit += credit
-    if (credit > 0) this.#told = undefined
+    if (credit > 0) this.#isAnswered = true
   }
 
   begin(bytes: number): void {
@@ -105,9 +110,11 @@ export class Allowance {
   }
 
   #tell(): void {
-    if (this.#told !== undefined || this.#unsettled < this.#credit) return
+    if ((this.#told !== undefined && !this.#isAnswered) || this.#unsettled < this.#credit) return
     const [first] = this.#waiting
+    if (first === undefined) return
     this.#told = first
-    first?.tellMoreWait()
+    this.#isAnswered = false
+    first.tellMoreWait()
   }
 }

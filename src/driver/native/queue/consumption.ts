@@ -141,8 +141,7 @@ export class Consumption implements FeedSource, ConsumptionHandler {
 
   /** Notes that the shard's node has more credit than messages, so that other nodes can have some of it. */
   hasSpareCredit({ allowance }: ShardConsumer): void {
-    this.#needing.delete(allowance)
-    if (this.#needing.size === 0 || allowance.idle <= 0) return
+    if (!this.#needing.delete(allowance) || this.#needing.size === 0 || allowance.idle <= 0) return
     this.#spare += allowance.giveIdle('half')
     this.#share()
   }

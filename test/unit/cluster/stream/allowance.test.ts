@@ -113,3 +113,25 @@ test('if the stream that should tell a consumer of waiting messages ends, anothe
   allowance.leave(first, 0)
   expect(second.hasToldLast).toBe(true)
 })
+
+test('the last word to a client is that no message waits, also if its credit crosses a request for more', () => {
+  const lastWords: boolean[] = []
+  fc.assert(
+    fc.property(fc.array(step, { maxLength: 100 }), (steps) => {
+      const allowance = new Allowance()
+      const shard = new Shard(allowance, 2)
+      for (const { what, count } of steps) {
+        if (what === 'arrive') shard.arrive(count)
+        else if (what === 'settle') shard.settle(count)
+        else {
+          allowance.add(count)
+          allowance.offerRoom()
+        }
+      }
+      while (shard.unsettled > 0) shard.settle(1)
+      if (shard.hasToldLast !== undefined) lastWords.push(shard.hasToldLast)
+      expect(shard.hasToldLast).not.toBe(true)
+    }),
+  )
+  expect(lastWords).toContain(false)
+})
