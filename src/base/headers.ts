@@ -51,6 +51,17 @@ export function decodeHeaders(bytes: Uint8Array): Headers {
   return headers
 }
 
+/** Whether encoded headers have one of this name. Faster than `decodeHeaders`, because it decodes no value. */
+export function hasHeader(bytes: Uint8Array, name: string): boolean {
+  if (bytes.length === 0) return false
+  const reader = new ByteReader(bytes)
+  for (let left = reader.u16(); left > 0; left--) {
+    if (reader.likelyText('traceparent', reader.remaining) === name) return true
+    reader.blob()
+  }
+  return false
+}
+
 /** The header by which a child message names its flow. Only the driver reads it. */
 export const PARENT_HEADER = 'troupe-parent'
 /**

@@ -2,7 +2,7 @@
 
 import { ByteReader } from '../base/bytes.ts'
 import { isTroupeError } from '../base/error.ts'
-import { decodeHeaders, PARENT_HEADER } from '../base/headers.ts'
+import { decodeHeaders, hasHeader, PARENT_HEADER } from '../base/headers.ts'
 import type { ChildName } from './queue-encode.ts'
 
 /**
@@ -48,7 +48,7 @@ export function headerIn(body: Uint8Array, name: string): string | undefined {
   const headers = new ByteReader(body).blob()
   if (headers.length === 0) return undefined
   try {
-    return decodeHeaders(headers)[name]
+    return hasHeader(headers, name) ? decodeHeaders(headers)[name] : undefined
   } catch (error) {
     // Ignore a malformed header: a client that does not use this package may send headers in any format.
     if (isTroupeError(error, 'DATA_DAMAGED')) return undefined

@@ -93,6 +93,12 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
   readonly #parts: HandleParts
   readonly #ending: AbortSignal
 
+  /** Decodes a value of a map without a schema. */
+  readonly #decoded = (found: StoredValue | Absent): Versioned<Value> | undefined =>
+    found.value === undefined
+      ? undefined
+      : { value: this.#codec.decode(found.value) as Value, revision: found.revision, receipt: found.receipt }
+
   constructor(definition: MapDefinition<Value, Input>, parts: HandleParts) {
     const { driver, codec, ending } = parts
     this.name = definition.name
@@ -117,6 +123,8 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
       const end = this.#endOfReading(options)
       const isPlain = this.#onPartition === 'refuse' || options.read !== undefined
       const read = isPlain ? options : { ...options, onPartition: this.#onPartition }
+      if (this.#maps.getAs !== undefined && this.#schema === undefined && options.receipt !== true)
+        return this.#maps.getAs(this.name, key, read, this.#decoded)
       return this.#maps
         .get(this.name, key, read)
         .then((found) =>

@@ -138,6 +138,10 @@ function checkedMaps(
       checkRead(options)
       return maps.get(map, key, options)
     },
+    getAs: async (map, key, options, convert) => {
+      checkRead(options)
+      return convert(await maps.get(map, key, options))
+    },
     set: async (map, key, value, options) => {
       checkWrite(options)
       return maps.set(map, key, value, options)

@@ -18,6 +18,8 @@ export function measuredDriver(driver: CompleteDriver, meters: CallMeters): Comp
   return wrapDriver(driver, {
     maps: (maps) => ({
       get: (map, key, options) => meters.measure(MAP.get, map, () => maps.get(map, key, options)),
+      getAs: (map, key, options, convert) =>
+        meters.measure(MAP.get, map, () => maps.get(map, key, options)).then(convert),
       set: (map, key, value, options) => meters.measure(MAP.set, map, () => maps.set(map, key, value, options)),
       delete: (map, key, options) => meters.measure(MAP.delete, map, () => maps.delete(map, key, options)),
       writeWithAck: (map, key, value, options) =>

@@ -96,6 +96,7 @@ function lists(names: Namespace): Parameters<typeof wrapDriver>[1] {
 function mapsIn(names: Namespace, maps: Maps): Required<Maps> {
   return {
     get: (map, key, options) => maps.get(names.full(map), key, options),
+    getAs: (map, key, options, convert) => required(maps.getAs?.(names.full(map), key, options, convert), 'a read'),
     set: (map, key, value, options) => maps.set(names.full(map), key, value, fencedIn(names, options)),
     delete: (map, key, options) => maps.delete(names.full(map), key, fencedIn(names, options)),
     writeWithAck: (map, key, value, options) =>

@@ -56,6 +56,11 @@ function tracedMaps(maps: Maps, tracer: Tracer): Partial<Maps> {
       const span = begin('get', map)
       return span === undefined ? maps.get(map, key, options) : span.follow(maps.get(map, key, withSpan(options, span)))
     },
+    getAs: (map, key, options, convert) => {
+      const span = begin('get', map)
+      if (span === undefined) return required(maps.getAs?.(map, key, options, convert), 'a read')
+      return span.follow(maps.get(map, key, withSpan(options, span))).then(convert)
+    },
     set: (map, key, value, options) => {
       const span = begin('set', map)
       if (span === undefined) return maps.set(map, key, value, options)

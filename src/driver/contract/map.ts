@@ -109,6 +109,16 @@ export interface ScannedEntry {
 export interface Maps {
   /** Reads a key. */
   get(map: string, key: string, options: KeyReadOptions): Promise<StoredValue | Absent>
+  /**
+   * Reads a key, and resolves with the result of `convert`, or rejects with its error. This saves a promise for each
+   * read, which is slow while an application traces its requests. If this method is omitted, Troupe calls `get`.
+   */
+  getAs?<Result>(
+    map: string,
+    key: string,
+    options: KeyReadOptions,
+    convert: (found: StoredValue | Absent) => Result,
+  ): Promise<Result>
   /** Writes a key. */
   set(map: string, key: string, value: Uint8Array, options: WriteOptions): Promise<Written>
   /** Deletes a key. `existed` in the result is false if the key was absent. */

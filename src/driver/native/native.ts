@@ -159,15 +159,26 @@ class NativeMaps implements Maps, Watches {
 
   /** Submits an operation with a key. The first one on a ranged map waits until the cluster has range shards. */
   #submit<Answer>(operation: Operation<Answer>, options: CallOptions): Promise<Answer> {
-    if (this.#router.lanes.ranges.length > 0 || !isRanged(operation.map)) return this.#router.submit(operation, options)
+    if (this.#isReadyFor(operation.map)) return this.#router.submit(operation, options)
     return this.#ranged.whenReady(options).then(() => this.#router.submit(operation, options))
   }
 
+  #isReadyFor(map: string): boolean {
+    return this.#router.lanes.ranges.length > 0 || !isRanged(map)
+  }
+
   get(map: string, key: string, options: KeyReadOptions): Promise<StoredValue | Absent> {
-    const maxAge = maxAgeOf(options.read)
-    const current = options.onPartition === 'read-stale' ? GET_OR_STALE : GET
-    const verb = maxAge < 0 ? current : LOCAL_GET
-    return this.#submit(new Operation(verb, { map, key, maxAge }), options)
+    return this.#submit(readOf(map, key, options), options)
+  }
+
+  getAs<Result>(
+    map: string,
+    key: string,
+    options: KeyReadOptions,
+    convert: (found: StoredValue | Absent) => Result,
+  ): Promise<Result> {
+    if (!this.#isReadyFor(map)) return this.get(map, key, options).then(convert)
+    return this.#router.submitAs(readOf(map, key, options), options, convert)
   }
 
   set(map: string, key: string, value: Uint8Array, options: WriteOptions): Promise<Written> {
@@ -250,6 +261,12 @@ const FENCED_ON_ALL = { set: onAll(FENCED.set), delete: onAll(FENCED.delete) }
 const WITH_ACK = {
   leader: { set: onLeader(SET), delete: onLeader(DELETE) },
   all: { set: onAll(SET), delete: onAll(DELETE) },
+}
+
+function readOf(map: string, key: string, options: KeyReadOptions): Operation<StoredValue | Absent> {
+  const maxAge = maxAgeOf(options.read)
+  const current = options.onPartition === 'read-stale' ? GET_OR_STALE : GET
+  return new Operation(maxAge < 0 ? current : LOCAL_GET, { map, key, maxAge })
 }
 
 function conditionOf({ ifRevision }: WriteOptions): { readonly ifRevision?: bigint } {

@@ -16,7 +16,7 @@ import type { Lane } from './lane.ts'
 import { Lanes } from './lanes.ts'
 import type { Link, LinkHandler } from './link.ts'
 import { Links } from './links.ts'
-import { detach, inOrder, Operation, READY, SendAgain, takeAll, wait } from './operation.ts'
+import { detach, inOrder, Operation, READY, SendAgain, settleAs, takeAll, wait } from './operation.ts'
 import { OperationMeters } from './operation-meters.ts'
 import type { RouterOptions, Subscriber } from './router-options.ts'
 import { Sessions } from './sessions.ts'
@@ -100,6 +100,18 @@ export class Router implements LinkHandler {
     return new Promise((resolve, reject) => {
       operation.resolve = resolve
       operation.reject = reject
+      this.#admit(operation, options)
+    })
+  }
+
+  /** Like `submit(…).then(convert)`, with one promise instead of two. */
+  submitAs<Answer, Result>(
+    operation: Operation<Answer>,
+    options: CallOptions,
+    convert: (answer: Answer) => Result,
+  ): Promise<Result> {
+    return new Promise((resolve, reject) => {
+      settleAs(operation, convert, resolve, reject)
       this.#admit(operation, options)
     })
   }
