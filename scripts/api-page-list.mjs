@@ -19,6 +19,8 @@ export const PAGES = [
       'runtime/option',
       'runtime/health',
       'runtime/members',
+      'runtime/moves',
+      'command/moves',
       'runtime/tenants',
       'runtime/list-maps',
       'platform/signals',

@@ -45,6 +45,16 @@ export type { ErrorCode, ErrorDetails, Outcome } from './base/error.ts'
 export { isTroupeError, TroupeError } from './base/error.ts'
 export type { Random } from './base/random.ts'
 export type { Millis, Timer, WallMillis } from './base/time.ts'
+export type {
+  FinishedMove,
+  KeyMove,
+  MoveChange,
+  MovedShard,
+  MoveLimits,
+  MovePlan,
+  PlannedMove,
+  ReplicaMove,
+} from './command/moves.ts'
 export type { LeaderWriteOptions, MapWriteOptions } from './data/ack.ts'
 export type { Barrier, Latch } from './data/barrier.ts'
 export type {
@@ -177,7 +187,7 @@ export type {
   UnreadRecord,
 } from './message/topic.ts'
 export { defineTopic } from './message/topic.ts'
-export type { Transaction } from './message/transaction.ts'
+export type { TenantTransaction, Transaction } from './message/transaction.ts'
 export type {
   PeekOptions,
   ReceivedMessage,
@@ -194,6 +204,7 @@ export { handleSignals } from './platform/signals.ts'
 export type { Health, RetireOptions } from './runtime/health.ts'
 export type { NamedMap } from './runtime/list-maps.ts'
 export type { ActivateOptions, Leadership, OrderedMap, RemoveNodeOptions } from './runtime/members.ts'
+export type { ChangeMovesOptions, MovesOptions } from './runtime/moves.ts'
 export type { Events, EventsOptions, NodeReport, NodesOptions } from './runtime/nodes.ts'
 export type { Durability, EngineMode, LogFormat, ReadProof, Trigger } from './runtime/option-table.ts'
 export type { DriverOptions, DriversOptions, LogOptions, OpenOptions } from './runtime/options.ts'

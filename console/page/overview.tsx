@@ -5,6 +5,7 @@ import type { ClusterAnswer, NodeAnswer, Page, Problem, QueueItem } from '../../
 import { useLive } from '../api/live.ts'
 import { amount, bytes, percent } from '../number.ts'
 import { Failed, Missing, Silent } from '../part/failure.tsx'
+import { Moves } from '../part/moves.tsx'
 import { SeriesChart } from '../part/series.tsx'
 import { Shards } from '../part/shards.tsx'
 import { type Column, Table } from '../part/table.tsx'
@@ -40,6 +41,7 @@ export function OverviewPage(): VNode {
         <h2>Nodes</h2>
         <Table caption="Nodes" columns={nodeColumns(answer)} items={answer.nodes} keyOf={({ node }) => node} />
       </section>
+      <Moves plan={answer.moves} now={answer.now} />
       <div class="pair">
         <SeriesChart title="Written to the logs per second" lines={WRITTEN} unit={{ format: bytes, least: 10_000 }} />
         <SeriesChart title="Processor cores in use" lines={CORES} unit={{ format: amount, least: 1 }} />

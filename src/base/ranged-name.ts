@@ -8,6 +8,9 @@
 export const RANGE_PLACEMENT = '+range'
 /** The placement of a map that is sharded by the directory of tenants. */
 export const DIRECTORY_PLACEMENT = '+directory'
+/** The placement of a map that is sharded by ranges of its keys' hashes. */
+export const HASH_RANGE_PLACEMENT = '+hash-range'
+const HASH_RANGE_MARK: string = `@${HASH_RANGE_PLACEMENT}`
 const RANGE_MARK: string = `@${RANGE_PLACEMENT}`
 const DIRECTORY_MARK: string = `@${DIRECTORY_PLACEMENT}`
 
@@ -21,9 +24,19 @@ export function directoryName(name: string): string {
   return `${name}${DIRECTORY_MARK}`
 }
 
+/** The full name of a map whose keys are sharded by ranges of their hashes. */
+export function hashRangedName(name: string): string {
+  return `${name}${HASH_RANGE_MARK}`
+}
+
+/** Whether a map stores its keys behind the numbers of their slots; see `hash-range.ts`. */
+export function isHashRanged(map: string): boolean {
+  return hasMark(map, HASH_RANGE_MARK)
+}
+
 /** Whether the shards of a map have intervals of keys. */
 export function isRanged(map: string): boolean {
-  return hasMark(map, RANGE_MARK) || isDirectory(map)
+  return hasMark(map, RANGE_MARK) || isDirectory(map) || isHashRanged(map)
 }
 
 /** Whether each key of a map begins with its tenant. */

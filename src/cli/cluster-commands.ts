@@ -1,7 +1,8 @@
 /** `troupe status`, `members`, `leave`, `replace`, `activate`, `transfer` and `where`: nodes, and the place of a key. */
 
+import { storedKey } from '../base/hash-range.ts'
 import { comparePoints, indexOfPoint, type KeyPoint, pointOf } from '../base/key-interval.ts'
-import { isDirectory, isRanged } from '../base/ranged-name.ts'
+import { isDirectory, isHashRanged, isRanged } from '../base/ranged-name.ts'
 import { tenantOf } from '../base/tenant.ts'
 import type { ClusterStatus, GroupStatus } from '../driver/contract.ts'
 import { HashSharding } from '../sharding/hash.ts'
@@ -9,6 +10,7 @@ import { CLIENT_FLAGS, callOptions, clientOptions, withClient } from './client-c
 import type { Command, Terminal } from './command.ts'
 import type { CommandLine } from './command-line.ts'
 import { EXIT } from './failure.ts'
+import { PLAN_COMMAND } from './plan-command.ts'
 import { RANGE_COMMANDS } from './range-commands.ts'
 import { sidesOf, sidesTable } from './sides.ts'
 import { columns, json } from './text.ts'
@@ -183,6 +185,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
   transfer,
   where,
   ...RANGE_COMMANDS,
+  PLAN_COMMAND,
 ]
 
 function withStatus(
@@ -254,7 +257,9 @@ function groupTable(groups: readonly GroupStatus[]): string {
 async function printPlace(found: ClusterStatus, line: CommandLine, terminal: Terminal): Promise<number> {
   const map = line.text('map') ?? ''
   const key = line.parameter(0)
-  const group = isRanged(map) ? rangeOf(found, pointOf(map, key)) : hashedPlace(found, map, key)
+  const group = isRanged(map)
+    ? rangeOf(found, pointOf(map, isHashRanged(map) ? storedKey(key) : key))
+    : hashedPlace(found, map, key)
   const shard = group?.shard ?? 0
   const leader = found.members.find((member) => member.node === group?.leader)
   const place = {
@@ -305,6 +310,7 @@ function rangeOf({ groups }: ClusterStatus, point: KeyPoint): GroupStatus | unde
 
 function reasonOf({ map, key }: KeyPoint, group: GroupStatus | undefined): string {
   if (!isRanged(map)) return 'the hash of the key chooses the shard'
+  if (isHashRanged(map)) return "the shard has a range of hashes that includes the key's"
   const tenant = isDirectory(map) ? tenantOf(key) : undefined
   if (tenant !== undefined && group?.home !== undefined) return `the tenant ${tenant} was placed on ${group.home}`
   if (tenant !== undefined) return `the tenant ${tenant} was not placed on a node, and shares the shard with others`

@@ -51,11 +51,12 @@ async function observe(client: Client, dial: Dial, timeout: number): Promise<Obs
   const status = await client.status(call)
   const known = <Value>(promise: Promise<Value>): Promise<Value | undefined> => promise.catch(() => undefined)
   const before = known(client.locks(call))
-  const [found, nodes, queues, recent, locks] = await Promise.all([
+  const [found, nodes, queues, recent, moves, locks] = await Promise.all([
     reachable(status, dial, timeout),
     client.nodes({ sampleMs: SAMPLE_MS, timeout: timeout + SAMPLE_MS }),
     known(client.queueStats(call)),
     known(client.events({ ...call, level: 'warn' })),
+    known(client.moves(call)),
     before.then(async (first) => {
       if (first === undefined) return undefined
       await sleep(SAMPLE_MS)
@@ -68,7 +69,7 @@ async function observe(client: Client, dial: Dial, timeout: number): Promise<Obs
   const damages = (recent?.events ?? []).filter(
     ({ code, time }) => code === 'DATA_DAMAGED' && time > Date.now() - DAMAGE_MS,
   )
-  return { status, nodes, reachable: found, queues, locks, events, damages }
+  return { status, nodes, reachable: found, queues, locks, events, damages, moves }
 }
 
 /** Finds the nodes that the first node does not reach, but this process does. */

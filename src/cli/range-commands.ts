@@ -1,4 +1,4 @@
-/** `troupe split` and `troupe merge`: change the shards of a map that is sharded by ranges. */
+/** `troupe split`, `merge` and `resize`: change the shards of a map that is sharded by ranges. */
 
 import { isRanged } from '../base/ranged-name.ts'
 import { defineMap } from '../data/map.ts'
@@ -50,7 +50,28 @@ const merge: Command = {
   },
 }
 
-export const RANGE_COMMANDS: readonly Command[] = [split, merge]
+const resize: Command = {
+  name: 'resize',
+  summary: "change the number of shards of a map with `sharding: 'hash-range'`",
+  parameters: ['MAP'],
+  flags: { shards: { value: 'COUNT', help: 'the new number of shards (required), from 1 to 256' }, ...CLIENT_FLAGS },
+  examples: [['troupe resize users --shards 32', 'each shard has an equal part of the keys']],
+  notes: ['Programs go on reading and writing meanwhile. If the command is interrupted, run it again.'],
+  run: (line, terminal) => {
+    const [given, shards] = [line.parameter(0), line.count('shards', 1)]
+    if (shards === undefined) throw line.wrong("'resize' needs --shards COUNT")
+    const map: OrderedMap = given.includes('@')
+      ? { kind: 'map', name: given }
+      : defineMap(given, { sharding: 'hash-range' })
+    return withClient(line, terminal, async (client) => {
+      await client.resizeMap(map, shards, callOptions(line))
+      await terminal.print(`${map.name} has ${shards} ${shards === 1 ? 'shard' : 'shards'}`)
+      return EXIT.done
+    })
+  },
+}
+
+export const RANGE_COMMANDS: readonly Command[] = [split, merge, resize]
 
 function mapOf(command: string, line: CommandLine): OrderedMap {
   const given = line.text('map')

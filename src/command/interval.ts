@@ -15,7 +15,7 @@ import { anonymousCommand } from './command.ts'
  * - `receive` `[handover u53, attempt u53, interval]` begins to copy an interval to a shard, and deletes some of the
  *   copy of earlier attempts. Number: 1 if there is more to delete, which needs another attempt.
  *   `duplicate`: an attempt has succeeded. `fenced`: there was a later attempt. `conflict`: the shard
- *   has not deleted the keys that it handed over itself.
+ *   has not deleted the keys that it handed over itself. After {@link LAST_ATTEMPT}, the shard never takes the interval.
  * - `load` `[step]`, then records: see {@link writeRecord}. A step is `[handover u53, attempt u53, number u32, hash u32]`.
  *   Steps count from 0, and the hash is that of the bytes after it.
  * - `sessions` `[step]`, then sessions: see `encodeSessions`.
@@ -38,6 +38,9 @@ export const INTERVAL_COMMAND = {
   reopen: 166,
   release: 167,
 } as const
+
+/** The number of the attempt that cancels a move. No step follows it, and no attempt is later. */
+export const LAST_ATTEMPT: number = Number.MAX_SAFE_INTEGER
 
 /** The move of an interval to another shard. */
 export interface Handover extends KeyInterval {
@@ -84,6 +87,10 @@ export function copyCommand(kind: number, { handover, attempt, step }: CopyStep,
 export interface Tally {
   readonly keys: number
   readonly digest: number
+}
+
+export function digestText({ digest }: Tally): string {
+  return digest.toString(16).padStart(8, '0')
 }
 
 export interface Taking extends Tally {

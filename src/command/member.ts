@@ -1,3 +1,5 @@
+import type { MoveChange, MovePlan } from './moves.ts'
+
 /** A change of the members. */
 export type MemberChange =
   /** Lets a node leave: other nodes take over its replicas first. The nodes in `others` begin to leave with it. */
@@ -8,12 +10,21 @@ export type MemberChange =
   | { readonly type: 'activate'; readonly without?: string | undefined }
   | LeaderChange
   | RangeChange
+  | PlanRequest
+  | ({ readonly type: 'moves' } & MoveChange)
+
+/** Asks for the moves of the cluster, as they would be if some nodes joined or left. Changes nothing. */
+export interface PlanRequest {
+  readonly type: 'plan'
+  readonly adding?: readonly string[]
+  readonly removing?: readonly string[]
+}
 
 /** Changes the shards of the maps whose shards have intervals of keys. */
 export type RangeChange =
   | PlaceChange
-  /** Creates the first range shard, if there is none. */
-  | { readonly type: 'ranges' }
+  /** Creates the first range shard, if there is none. With `map`, it also asks for the borders within that map. */
+  | { readonly type: 'ranges'; readonly map?: string }
   /** Lets a new shard take all keys from this one on, up to the next shard. */
   | { readonly type: 'split'; readonly map: string; readonly key: string }
   /** Gives the keys of the shard that begins at this key to the shard before it. */
@@ -53,4 +64,8 @@ export interface MemberProgress {
   readonly replicas: number
   /** The data directory of the node that leaves. */
   readonly directory?: string | undefined
+  /** The keys of the map in a request `ranges` at which shards begin. */
+  readonly borders?: readonly string[] | undefined
+  /** The answer to a request for the plan. */
+  readonly plan?: MovePlan | undefined
 }

@@ -2,8 +2,9 @@
 
 import { argumentName, badArgument, invalidArgument, shown } from '../base/argument.ts'
 import { TroupeError } from '../base/error.ts'
+import { SLOT_BYTES } from '../base/hash-range.ts'
 import { KEY_LIMIT_BYTES } from '../base/limit.ts'
-import { isDirectory } from '../base/ranged-name.ts'
+import { isDirectory, isHashRanged } from '../base/ranged-name.ts'
 import { tenantOf } from '../base/tenant.ts'
 
 const LAST_CODE_POINT = 0x10ffff
@@ -16,6 +17,7 @@ export function checkKey(key: string): void {
 /** Checks a key of a map. In a map that is sharded by the directory, it begins with its tenant. */
 export function checkKeyOf(map: string, key: string): void {
   checkKey(key)
+  if (isHashRanged(map)) checkBound('key', key, KEY_LIMIT_BYTES - SLOT_BYTES)
   if (isDirectory(map) && tenantOf(key) === undefined)
     throw badArgument('key', "a tenant, a slash and any text, such as 'acme/cart-1'", key, {
       remedy: `'${map}' finds the shard of a key by its tenant`,
@@ -29,12 +31,12 @@ export function checkValue(key: string, value: unknown): void {
 }
 
 /** Checks a string that may be empty but otherwise has the limits of a key, such as the bound of a range. */
-export function checkBound(what: string, bound: string): void {
+export function checkBound(what: string, bound: string, limit: number = KEY_LIMIT_BYTES): void {
   if (typeof bound !== 'string') throw badArgument(what, 'a string', bound)
   const bytes = utf8Length(bound)
   if (bytes === undefined) throw malformedText(what, bound)
-  if (bytes > KEY_LIMIT_BYTES)
-    throw new TroupeError('TOO_LARGE', `${argumentName(what)} must have at most ${KEY_LIMIT_BYTES} bytes, got ${bytes}`)
+  if (bytes > limit)
+    throw new TroupeError('TOO_LARGE', `${argumentName(what)} must have at most ${limit} bytes, got ${bytes}`)
 }
 
 export function malformedText(what: string, text: string): TroupeError {

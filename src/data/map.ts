@@ -1,5 +1,12 @@
 import { badArgument, checkChoice, invalidArgument, refuseUnknownOptions } from '../base/argument.ts'
-import { DIRECTORY_PLACEMENT, directoryName, RANGE_PLACEMENT, rangedName } from '../base/ranged-name.ts'
+import {
+  DIRECTORY_PLACEMENT,
+  directoryName,
+  HASH_RANGE_PLACEMENT,
+  hashRangedName,
+  RANGE_PLACEMENT,
+  rangedName,
+} from '../base/ranged-name.ts'
 import type {
   Accepted,
   CallOptions,
@@ -65,10 +72,11 @@ export interface MapOptions {
    * `'hash'`, the default, spreads the keys evenly over all shards. `'range'` keeps them in order: neighbouring keys are
    * in the same shard, and a scan asks only the shards that have keys of its range. `'directory'` keeps the keys of each
    * tenant in one shard, for which `troupe.placeTenant` chooses the node: each key begins with its tenant and a slash,
-   * such as `acme/cart-1`. The same name with another `sharding` is another map. Only a map that is sharded by hash can
-   * take part in transactions, leases and fences.
+   * such as `acme/cart-1`. `'hash-range'` spreads keys like `'hash'`, over shards whose number changes with the load, or
+   * by `troupe.resizeMap`. The same name with another `sharding` is another map. Only a map with `'hash'` can take part
+   * in `troupe.transaction`, leases and fences.
    */
-  readonly sharding?: 'hash' | 'range' | 'directory'
+  readonly sharding?: 'hash' | 'hash-range' | 'range' | 'directory'
 }
 
 /** Options of a map whose values have a schema. */
@@ -160,7 +168,7 @@ export function defineMap(name: string, options: AnyOptions = {}): object {
   }
   if (merge !== undefined)
     throw invalidArgument("`merge` needs `consistency: 'eventual'`: add it, or leave out `merge`")
-  checkChoice('sharding', sharding, ['hash', 'range', 'directory'])
+  checkChoice('sharding', sharding, ['hash', 'hash-range', 'range', 'directory'])
   return {
     kind: 'map',
     name: fullName(name, sharding, placement),
@@ -174,12 +182,13 @@ function fullName(name: string, sharding: Sharding, placement: string | undefine
   // Lists show maps that are not sharded by hash with these placements, so that tools can open them.
   if (placement === RANGE_PLACEMENT) return rangedName(name)
   if (placement === DIRECTORY_PLACEMENT) return directoryName(name)
+  if (placement === HASH_RANGE_PLACEMENT) return hashRangedName(name)
   if (sharding === 'hash') return placedName(name, placement)
   if (placement !== undefined)
     throw invalidArgument(
       "`placement` needs `sharding: 'hash'`, because other maps have shards of their own: leave out one of them",
     )
-  return sharding === 'range' ? rangedName(name) : directoryName(name)
+  return { range: rangedName, directory: directoryName, 'hash-range': hashRangedName }[sharding](name)
 }
 
 type Sharding = Required<MapOptions>['sharding']

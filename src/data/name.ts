@@ -2,7 +2,7 @@
 
 import { badArgument } from '../base/argument.ts'
 import type { TroupeError } from '../base/error.ts'
-import { isRanged } from '../base/ranged-name.ts'
+import { isDirectory, isRanged } from '../base/ranged-name.ts'
 
 const NAME_PATTERN = /^[A-Za-z0-9._:/-]{1,128}$/
 
@@ -48,7 +48,7 @@ export function checkStrongMap(
 
 /** The error for a map whose shards have intervals of keys, where that cannot be. */
 function rangedRefusal(name: string, map: string): TroupeError {
-  const remedy = 'define it without `sharding`, because its keys lie in other shards than messages and locks'
+  const remedy = `${isDirectory(map) ? 'use `troupe.tenantTransaction`, or ' : ''}define it without \`sharding\`, because its keys lie in other shards than messages and locks`
   return badArgument(name, 'a map that is sharded by hash', map, { remedy })
 }
 

@@ -7,8 +7,19 @@ export type {
   MemberChange,
   MemberProgress,
   PlaceChange,
+  PlanRequest,
   RangeChange,
 } from '../command/member.ts'
+export type {
+  FinishedMove,
+  KeyMove,
+  MoveChange,
+  MovedShard,
+  MoveLimits,
+  MovePlan,
+  PlannedMove,
+  ReplicaMove,
+} from '../command/moves.ts'
 export type { Overflow, QueueOrder, QueueRules, TopicRules } from '../command/rules.ts'
 export type {
   Acceptance,

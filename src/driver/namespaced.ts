@@ -74,7 +74,10 @@ export function namespacedDriver(driver: CompleteDriver, namespace: string): Com
   }
   const nodes = (facet: Facets['nodes']): Pick<Facets['nodes'], 'change'> => ({
     change: (wanted, options) =>
-      facet.change(wanted.type === 'split' ? { ...wanted, map: names.full(wanted.map) } : wanted, options),
+      facet.change(
+        'map' in wanted && wanted.map !== undefined ? { ...wanted, map: names.full(wanted.map) } : wanted,
+        options,
+      ),
   })
   return wrapDriver(driver, { ...wrapped, nodes })
 }

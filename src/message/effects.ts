@@ -19,8 +19,16 @@ import type { PublishOptions, TopicDefinition } from './topic.ts'
 const RESULT_OPTIONS: ReadonlySet<string> = new Set(['keep'])
 const RESULT_KEEP_MS: Millis = 24 * 3_600_000
 
+export type EntryCheck = (map: Pick<MapDefinition<unknown>, 'kind' | 'name' | 'consistency'>, key: string) => void
+
+const checkHashedEntry: EntryCheck = (map, key) => {
+  checkStrongMap('map', map)
+  checkKey(key)
+}
+
 /** The effects of one message. `Effect` in the driver contract says what can be combined. */
 export class EffectBuffer {
+  readonly checkEntry: EntryCheck
   readonly #codec: MessageParts['codec']
   readonly #pending: (Effect | Promise<Effect>)[] = []
   /** The changes of maps by map and key. Only the last change of a key counts. */
@@ -30,7 +38,9 @@ export class EffectBuffer {
   /** Whether some effects wait for an asynchronous schema. */
   isAsync = false
 
-  constructor({ codec }: Pick<MessageParts, 'codec'>) {
+  /** @param checkEntry throws for a key that the effects must not change */
+  constructor({ codec }: Pick<MessageParts, 'codec'>, checkEntry: EntryCheck = checkHashedEntry) {
+    this.checkEntry = checkEntry
     this.#codec = codec
   }
 
@@ -48,8 +58,7 @@ export class EffectBuffer {
   }
 
   set<Value, Input>(map: MapDefinition<Value, Input>, key: string, value: Input): void {
-    checkStrongMap('map', map)
-    checkKey(key)
+    this.checkEntry(map, key)
     const { name, schema } = map
     checkValue(key, value)
     const effect = whenValid<Effect>({ schema, codec: this.#codec }, value, `the value for '${key}'`, (valid) => ({
@@ -63,8 +72,7 @@ export class EffectBuffer {
   }
 
   delete<Value, Input>(map: MapDefinition<Value, Input>, key: string): void {
-    checkStrongMap('map', map)
-    checkKey(key)
+    this.checkEntry(map, key)
     const { name } = map
     this.#changes.set(`${name}\0${key}`, { type: 'delete', map: name, key })
   }

@@ -1,16 +1,26 @@
 /** Transactions of applications: reads and changes of keys in one shard, of which all happen or none. */
 
-import { checkFunction } from '../base/argument.ts'
+import { badArgument, checkFunction } from '../base/argument.ts'
 import { isTroupeError, TroupeError } from '../base/error.ts'
+import { directoryName, isDirectory } from '../base/ranged-name.ts'
+import { intervalOfTenant, isTenant, tenantOf } from '../base/tenant.ts'
 import type { Millis } from '../base/time.ts'
-import { checkCall, checkFence, FENCED_OPTIONS, type FencedCall, NO_OPTIONS, plainFence } from '../data/call.ts'
+import {
+  CALL_OPTIONS,
+  checkCall,
+  checkFence,
+  FENCED_OPTIONS,
+  type FencedCall,
+  NO_OPTIONS,
+  plainFence,
+} from '../data/call.ts'
 import { checkKey } from '../data/key.ts'
 import type { MapDefinition } from '../data/map.ts'
 import { type HandleParts, MapHandle } from '../data/map-handle.ts'
-import { checkName, checkStrongMap } from '../data/name.ts'
+import { checkDefinition, checkName } from '../data/name.ts'
 import { type CallEnd, endOfCall, within } from '../data/waiting.ts'
-import type { Expectation, Fence, Place, TransactionEffect } from '../driver/contract.ts'
-import { EffectBuffer } from './effects.ts'
+import type { CallOptions, Expectation, Fence, Place, TransactionEffect } from '../driver/contract.ts'
+import { EffectBuffer, type EntryCheck } from './effects.ts'
 import type { MessageParts } from './parts.ts'
 import type { QueueDefinition, SendOptions } from './queue.ts'
 import { tracedEffects } from './settlement-trace.ts'
@@ -39,6 +49,9 @@ export interface Transaction {
   publish<Value, Input>(this: void, topic: TopicDefinition<Value, Input>, value: Input, options?: PublishOptions): void
 }
 
+/** The access of a function to the transaction of a tenant. All keys must belong to that tenant. */
+export type TenantTransaction = Pick<Transaction, 'get' | 'set' | 'delete'>
+
 export type TransactionParts = HandleParts & Pick<MessageParts, 'tracer'>
 
 /** The place of a transaction, and the function that it runs. */
@@ -60,6 +73,43 @@ export async function transact<Result>(
   checkFunction('use', use)
   checkCall('troupe.transaction', options, FENCED_OPTIONS)
   checkFence(options.fence)
+  return repeat(parts, { place: { map: placement, key }, fence: options.fence }, use, options)
+}
+
+/** Runs a transaction over keys of one tenant, in the maps that are sharded by the directory. */
+export async function transactForTenant<Result>(
+  parts: TransactionParts,
+  {
+    tenant,
+    use,
+  }: { readonly tenant: string; readonly use: (transaction: TenantTransaction) => Result | Promise<Result> },
+  options: CallOptions,
+): Promise<Result> {
+  checkKey(tenant)
+  if (!isTenant(tenant)) throw badArgument('tenant', 'the beginning of a key up to the first slash', tenant)
+  checkFunction('use', use)
+  checkCall('troupe.tenantTransaction', options, CALL_OPTIONS)
+  const checkEntry: EntryCheck = (map, key) => {
+    checkDefinition('map', map, 'map')
+    if (!isDirectory(map.name)) throw badArgument('map', "a map with `sharding: 'directory'`", map.name)
+    checkKey(key)
+    if (tenantOf(key) === tenant) return
+    const remedy = 'other tenants may lie in other shards, so use a transaction for each'
+    throw badArgument('key', `a key that begins with '${tenant}/'`, key, { remedy })
+  }
+  const place = { map: directoryName('tenants'), key: intervalOfTenant(tenant).from.key }
+  const ofMaps = ({ get, set, delete: remove }: Transaction): Result | Promise<Result> =>
+    use({ get, set, delete: remove })
+  return repeat(parts, { place, fence: undefined, checkEntry }, ofMaps, options)
+}
+
+async function repeat<Result>(
+  parts: TransactionParts,
+  target: TransactionTarget,
+  use: TransactionWork<Result>['use'],
+  options: CallOptions,
+): Promise<Result> {
+  const { map: placement, key } = target.place
   const end = endOfCall(parts, options)
   const wait = <Before>(before: Promise<Before>): Promise<Before> =>
     within(before, `the transactions of '${key}' before this one`, end, parts)
@@ -69,7 +119,7 @@ export async function transact<Result>(
   try {
     let conflict: unknown
     while (parts.clock.now() < end.deadline) {
-      const run = new TransactionRun(parts, end, { place: { map: placement, key }, fence: options.fence })
+      const run = new TransactionRun(parts, end, target)
       try {
         return await run.run(use)
       } catch (error) {
@@ -88,6 +138,8 @@ export async function transact<Result>(
 interface TransactionTarget {
   readonly place: Place
   readonly fence: Fence | undefined
+  /** Throws for a key that the transaction must not use. Default: one of a map that is not sharded by hash. */
+  readonly checkEntry?: EntryCheck
 }
 
 /** One run of the function. Its methods are bound, because functions destructure their argument. */
@@ -106,7 +158,7 @@ class TransactionRun implements Transaction {
     this.#parts = parts
     this.#end = end
     this.#target = target
-    this.#effects = new EffectBuffer(parts)
+    this.#effects = new EffectBuffer(parts, target.checkEntry)
   }
 
   get get(): Transaction['get'] {
@@ -164,8 +216,7 @@ class TransactionRun implements Transaction {
 
   async #get<Value, Input>(map: MapDefinition<Value, Input>, key: string): Promise<Value | undefined> {
     const effects = this.#open()
-    checkStrongMap('map', map)
-    checkKey(key)
+    effects.checkEntry(map, key)
     const changed = await effects.changeOf(map.name, key)
     if (changed?.type === 'delete') return undefined
     if (changed?.type === 'set') return this.#parts.codec.decode(changed.value) as Value

@@ -4,7 +4,7 @@ import { badArgument, invalidArgument, refuseUnknownOptions } from '../base/argu
 import { isTroupeError, TroupeError } from '../base/error.ts'
 import { isNodeId } from '../base/identity.ts'
 import { MEMBERS_LIMIT } from '../base/limit.ts'
-import { isRanged } from '../base/ranged-name.ts'
+import { isHashRanged, isRanged } from '../base/ranged-name.ts'
 import type { Millis } from '../base/time.ts'
 import type { LeaderChange, MemberChange } from '../command/member.ts'
 import { CALL_OPTIONS, checkCall } from '../data/call.ts'
@@ -115,13 +115,24 @@ export async function changeRanges(
 ): Promise<void> {
   checkCall(`troupe.${type}Map`, options, CALL_OPTIONS)
   const { name } = map
-  if (!isRanged(name)) throw badArgument('map', "a map that is defined with `sharding: 'range'`", name)
+  const remedy = isHashRanged(name) ? { remedy: 'change its shards with `troupe.resizeMap`' } : undefined
+  if (!isRanged(name) || remedy !== undefined)
+    throw badArgument('map', "a map that is defined with `sharding: 'range'`", name, remedy)
   checkKey(key)
-  const deadline = deadlineOf(parts, options)
+  await moveKeys(parts, { type, map: name, key }, options, deadlineOf(parts, options))
+}
+
+/** Repeats the request for a split or a merge until its keys have moved. */
+export async function moveKeys(
+  parts: MemberParts,
+  wanted: Extract<MemberChange, { readonly type: 'split' | 'merge' }>,
+  options: CallOptions,
+  deadline: Millis,
+): Promise<void> {
   await retryOutages(parts, options, async (call) => {
-    while (!(await parts.driver.nodes.change({ type, map: name, key }, call)).isDone) {
+    while (!(await parts.driver.nodes.change(wanted, call)).isDone) {
       if (parts.clock.now() >= deadline) {
-        const message = `the ${type} has not ended within the \`timeout\`, but it may go on: check with \`troupe status\``
+        const message = `the ${wanted.type} has not ended within the \`timeout\`, but it may go on: check with \`troupe plan\``
         throw new TroupeError('TIMEOUT', message, { outcome: 'unknown' })
       }
       await pause(parts, ASK_MS, options.signal)
@@ -144,7 +155,7 @@ export function checkNode(name: string, node: unknown): string {
   throw badArgument(name, "the name of a node, such as 'n3'", node)
 }
 
-function deadlineOf({ clock }: MemberParts, { timeout = Number.POSITIVE_INFINITY }: CallOptions): Millis {
+export function deadlineOf({ clock }: MemberParts, { timeout = Number.POSITIVE_INFINITY }: CallOptions): Millis {
   return clock.now() + timeout
 }
 

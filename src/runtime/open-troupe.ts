@@ -64,21 +64,21 @@ import {
 import type { PatternSubscribeOptions, TopicBatch, TopicDefinition, TroupeTopic } from '../message/topic.ts'
 import { TopicHandle } from '../message/topic-handle.ts'
 import { subscribePattern } from '../message/topic-pattern.ts'
-import { type Transaction, transact } from '../message/transaction.ts'
+import { type TenantTransaction, type Transaction, transact, transactForTenant } from '../message/transaction.ts'
 import type { TroupeQueue } from '../message/troupe-queue.ts'
 import type { LogLevel } from '../telemetry/log/event.ts'
 import { HandlerMeters } from '../telemetry/metric/handler-meters.ts'
 import { traceWork } from '../telemetry/trace/traced-work.ts'
 import type { Tracer } from '../telemetry/trace/tracer.ts'
+import { ClusterCalls } from './cluster-calls.ts'
 import { driverLayers } from './driver-layers.ts'
 import { Ending } from './ending.ts'
 import { type Health, HealthChecks, type RetireOptions } from './health.ts'
 import { listMaps, type NamedMap } from './list-maps.ts'
-import * as members from './members.ts'
 import { Metrics } from './metrics.ts'
 import { type Events, type EventsOptions, type NodeReport, NodeSurvey, type NodesOptions } from './nodes.ts'
 import type { TroupeParts } from './parts.ts'
-import { type PlaceOptions, placementsIn, placeTenant, type TenantPlacement } from './tenants.ts'
+import { placementsIn, type TenantPlacement } from './tenants.ts'
 import type { DrainOptions, MetricsOptions, MetricsText, TraceOptions, Troupe } from './troupe.ts'
 
 export function createTroupe(parts: TroupeParts): Troupe {
@@ -89,7 +89,7 @@ const METRICS_OPTIONS: ReadonlySet<string> = new Set(['accept', 'timeout'])
 const TRACE_OPTIONS: ReadonlySet<string> = new Set(['headers'])
 const DRAIN_OPTIONS: ReadonlySet<string> = new Set(['timeout'])
 
-class OpenTroupe implements Troupe {
+class OpenTroupe extends ClusterCalls implements Troupe {
   readonly #driver: CompleteDriver
   readonly #tracer: Tracer | undefined
   readonly #handleParts: HandleParts & MessageParts
@@ -107,6 +107,7 @@ class OpenTroupe implements Troupe {
   #entities: Entities | undefined
 
   constructor(parts: TroupeParts) {
+    super(() => this.#handleParts)
     const { driver, untraced, tracer } = driverLayers(parts)
     this.#tracer = tracer
     this.#driver = driver
@@ -198,6 +199,14 @@ class OpenTroupe implements Troupe {
     options: CallOptions & { readonly fence?: Fence } = NO_OPTIONS,
   ): Promise<Result> {
     return transact(this.#handleParts, { placement, key, use }, options)
+  }
+
+  tenantTransaction<Result>(
+    tenant: string,
+    use: (transaction: TenantTransaction) => Result | Promise<Result>,
+    options: CallOptions = NO_OPTIONS,
+  ): Promise<Result> {
+    return transactForTenant(this.#handleParts, { tenant, use }, options)
   }
 
   subscribe(pattern: string, options: PatternSubscribeOptions = NO_OPTIONS): AsyncIterable<TopicBatch<unknown>> {
@@ -388,34 +397,6 @@ class OpenTroupe implements Troupe {
   async status(options: CallOptions = NO_OPTIONS): Promise<ClusterStatus> {
     checkCall('troupe.status', options, CALL_OPTIONS)
     return this.#driver.status(options)
-  }
-
-  removeNode(node: string | readonly string[], options: members.RemoveNodeOptions = NO_OPTIONS): Promise<void> {
-    return members.removeNode(this.#handleParts, node, options)
-  }
-
-  replaceNode(node: string, options: CallOptions = NO_OPTIONS): Promise<void> {
-    return members.replaceNode(this.#handleParts, node, options)
-  }
-
-  activateVersion(options: members.ActivateOptions = NO_OPTIONS): Promise<void> {
-    return members.activateVersion(this.#handleParts, options)
-  }
-
-  transferLeadership(leadership: members.Leadership, options: CallOptions = NO_OPTIONS): Promise<void> {
-    return members.transferLeadership(this.#handleParts, leadership, options)
-  }
-
-  splitMap(map: members.OrderedMap, key: string, options: CallOptions = NO_OPTIONS): Promise<void> {
-    return members.changeRanges(this.#handleParts, { type: 'split', map, key }, options)
-  }
-
-  mergeMap(map: members.OrderedMap, key: string, options: CallOptions = NO_OPTIONS): Promise<void> {
-    return members.changeRanges(this.#handleParts, { type: 'merge', map, key }, options)
-  }
-
-  placeTenant(tenant: string, options: PlaceOptions = NO_OPTIONS): Promise<void> {
-    return placeTenant(this.#handleParts, tenant, options)
   }
 
   async placements(options: CallOptions = NO_OPTIONS): Promise<readonly TenantPlacement[]> {

@@ -5,6 +5,7 @@ import type { SpawnOptions } from '../actor/process/spawn.ts'
 import type { ActorGroup } from '../actor/remote/group.ts'
 import type { ProgramInfo } from '../actor/remote/programs.ts'
 import type { Millis, WallMillis } from '../base/time.ts'
+import type { MovePlan } from '../command/moves.ts'
 import type { Barrier, Latch } from '../data/barrier.ts'
 import type { CampaignOptions, ObserveOptions, Office } from '../data/election.ts'
 import type {
@@ -33,12 +34,13 @@ import type { EntityDefinition, EntityHandle, EntityHandlers } from '../entity/d
 import type { QueueDefinition } from '../message/queue.ts'
 import type { ScheduleOptions, ScheduleState, ScheduleTime } from '../message/schedule.ts'
 import type { PatternSubscribeOptions, TopicBatch, TopicDefinition, TroupeTopic } from '../message/topic.ts'
-import type { Transaction } from '../message/transaction.ts'
+import type { TenantTransaction, Transaction } from '../message/transaction.ts'
 import type { TroupeQueue } from '../message/troupe-queue.ts'
 import type { LogLevel } from '../telemetry/log/event.ts'
 import type { Health, RetireOptions } from './health.ts'
 import type { NamedMap } from './list-maps.ts'
 import type { ActivateOptions, Leadership, OrderedMap, RemoveNodeOptions } from './members.ts'
+import type { ChangeMovesOptions, MovesOptions } from './moves.ts'
 import type { Events, EventsOptions, NodeReport, NodesOptions } from './nodes.ts'
 import type { PlaceOptions, TenantPlacement } from './tenants.ts'
 
@@ -132,6 +134,22 @@ export interface Troupe {
     key: string,
     use: (transaction: Transaction) => Result | Promise<Result>,
     options?: CallOptions & { readonly fence?: Fence },
+  ): Promise<Result>
+
+  /**
+   * Like `transaction`, for any keys of one tenant in the maps with `sharding: 'directory'`. If the tenant moves
+   * meanwhile, the transaction commits once, in the old shard or in the new one. It cannot send messages.
+   *
+   * @example
+   * await troupe.tenantTransaction('acme', async ({ get, set, delete: remove }) => {
+   *   set(invoices, 'acme/2026-07', (await get(carts, 'acme/cart-1')) ?? 0)
+   *   remove(carts, 'acme/cart-1')
+   * })
+   */
+  tenantTransaction<Result>(
+    tenant: string,
+    use: (transaction: TenantTransaction) => Result | Promise<Result>,
+    options?: CallOptions,
   ): Promise<Result>
 
   /**
@@ -464,6 +482,30 @@ export interface Troupe {
    * await troupe.mergeMap(events, '2026-07')
    */
   mergeMap(map: OrderedMap, key: string, options?: CallOptions): Promise<void>
+  /**
+   * Divides a map with `sharding: 'hash-range'` into so many equal shards, from 1 to 256. Programs go on reading and
+   * writing meanwhile. Resolves once all keys have moved. After an interruption, call it again.
+   *
+   * @example
+   * await troupe.resizeMap(users, 32)
+   */
+  resizeMap(map: OrderedMap, shards: number, options?: CallOptions): Promise<void>
+  /**
+   * Lists the moves of data that the cluster makes, with their size, and the last ones that have ended. With `adding` or
+   * `removing`, it lists the moves that such a change of the members would cause.
+   *
+   * @example
+   * const { moves, bytes } = await troupe.moves({ adding: ['n4'] })
+   */
+  moves(options?: MovesOptions): Promise<MovePlan>
+  /**
+   * Pauses, resumes or cancels the moves of data, or changes their limits. Resolves once the cluster has agreed on that,
+   * and has rolled cancelled moves back. The default `timeout` is a minute.
+   *
+   * @example
+   * await troupe.changeMoves({ bytesPerSecond: 20_000_000, concurrency: 2 })
+   */
+  changeMoves(options: ChangeMovesOptions): Promise<void>
   /**
    * Moves a tenant of the maps with `sharding: 'directory'` to a node, while programs read and write its keys. The tenant
    * gets a shard of its own, which the node leads; other nodes have copies. Resolves once the node leads. Without `on`,

@@ -5,6 +5,7 @@
  */
 
 import type { ProgramActors } from '../actor/inspect/census.ts'
+import type { MovePlan } from '../command/moves.ts'
 import type { Acceptance, ClusterStatus, ConsumerStatus, GroupStatus, MemberStatus } from '../command/status.ts'
 import type { ScheduleStatus } from '../driver/contract.ts'
 import type { LogEvent } from '../telemetry/log/event.ts'
@@ -127,6 +128,8 @@ export interface ClusterAnswer extends Gathered {
   readonly groups: readonly GroupStatus[]
   /** The calls that the answering node and the nodes within its reach accept. Absent if it does not report them. */
   readonly accepts?: Acceptance
+  /** The moves of data. Absent while the cluster does not tell them. */
+  readonly moves?: MovePlan
   /** Problems that somebody should look at, the worst first, such as `NO_QUORUM shard 3`. */
   readonly problems: readonly Problem[]
 }

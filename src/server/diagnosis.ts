@@ -1,5 +1,6 @@
 /** Finds slow and stuck parts of a cluster, and the causes. */
 
+import type { MovePlan } from '../command/moves.ts'
 import type { LockState } from '../data/lock.ts'
 import type { ClusterStatus, NamedQueueStats } from '../driver/contract.ts'
 import type { NodeReport } from '../runtime/nodes.ts'
@@ -21,6 +22,7 @@ export interface Observation {
   readonly events: readonly LogEvent[]
   /** The reports of damaged data that the logs got in the last day. Default: none. */
   readonly damages?: readonly LogEvent[]
+  readonly moves?: MovePlan | undefined
 }
 
 const SLOW_SYNC_MS = 100
@@ -47,6 +49,7 @@ export function diagnose(observation: Observation): readonly Found[] {
     ...versions(observation),
     ...credentials(observation),
     ...hotKeys(observation),
+    ...pausedMoves(observation),
     ...queues(observation),
     ...locks(observation),
     ...findProblems(observation),
@@ -103,6 +106,12 @@ function disks({ nodes }: Observation): readonly Found[] {
 function damages({ damages: events = [] }: Observation): readonly Found[] {
   const messages = new Set(events.map(({ node = 'a client', message }) => `${node} has reported: ${message}`))
   return Array.from(messages, (message) => warning('DATA_DAMAGED', message)).slice(-MOST_DAMAGES)
+}
+
+function pausedMoves({ moves }: Observation): readonly Found[] {
+  if (moves?.isPaused !== true) return []
+  const effect = 'So no node takes over the replicas of a lost one, and no shard is split'
+  return [warning('MOVES_PAUSED', `somebody has paused the moves of data. ${effect}: run \`troupe plan --resume\`.`)]
 }
 
 /** Compares each node's clock with the median clock, because most clocks are right. */

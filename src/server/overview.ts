@@ -1,6 +1,7 @@
 /** Describes the cluster and its problems, even while its shards do not answer. */
 
 import type { Clock, Millis, WallMillis } from '../base/time.ts'
+import type { MovePlan } from '../command/moves.ts'
 import type { CallOptions, NamedQueueStats } from '../driver/contract.ts'
 import type { NodeReport } from '../runtime/nodes.ts'
 import type { Troupe } from '../runtime/troupe.ts'
@@ -28,6 +29,7 @@ export class Overview {
   readonly #reports: Latest<readonly NodeReport[]>
   readonly #queues: Latest<readonly NamedQueueStats[]>
   readonly #events: Latest<readonly LogEvent[]>
+  readonly #moves: Latest<MovePlan>
 
   constructor(troupe: Troupe, clock: Clock) {
     this.#troupe = troupe
@@ -35,15 +37,17 @@ export class Overview {
     const options = { timeout: PATIENCE_MS }
     this.#reports = new Latest(clock, () => troupe.nodes(options))
     this.#queues = new Latest(clock, () => troupe.queueStats(options))
+    this.#moves = new Latest(clock, () => troupe.moves(options))
     this.#events = new Latest(clock, async () => (await troupe.events({ level: 'warn', ...options })).events)
   }
 
   async describe(options: CallOptions): Promise<ClusterAnswer> {
-    const [status, reports = [], queues, logged = []] = await Promise.all([
+    const [status, reports = [], queues, logged = [], moves] = await Promise.all([
       this.#troupe.status(options),
       this.#reports.recent(),
       this.#queues.recent(),
       this.#events.recent(),
+      this.#moves.recent(),
     ])
     const facts = new Map(reports.map((report) => [report.node, report.facts]))
     const { cluster, answeredBy = '', level, members, groups, accepts } = status
@@ -60,6 +64,7 @@ export class Overview {
       }),
       groups,
       ...(accepts === undefined ? {} : { accepts }),
+      ...(moves === undefined ? {} : { moves }),
       problems: this.#dated(
         diagnose({
           status,
@@ -68,6 +73,7 @@ export class Overview {
           queues,
           locks: undefined,
           events,
+          moves,
         }),
       ),
       silent: members.flatMap(({ node }) => (facts.get(node) === undefined ? [node] : [])),

@@ -5,7 +5,16 @@ import type { GroupId, NodeId, ShardId } from '../base/identity.ts'
 import { comparePoints, FIRST_POINT, indexOfPoint, type KeyInterval, type KeyPoint } from '../base/key-interval.ts'
 import { intervalOfTenant, outsideTenants } from '../base/tenant.ts'
 import { type Placed, place } from './placement.ts'
-import { allRanges, bare, type FirstNode, NO_RANGES, type RangeShard, type Ranges, withOwner } from './ranges.ts'
+import {
+  allRanges,
+  bare,
+  type FirstNode,
+  type Move,
+  NO_RANGES,
+  type RangeShard,
+  type Ranges,
+  withOwner,
+} from './ranges.ts'
 import type { ShardMap } from './shard-map.ts'
 
 /** The nodes that can have a new shard, and how many of them should. */
@@ -72,7 +81,7 @@ export function borderAt(
 /** Returns a shard map in which the move with this number is complete; undefined if that is known. */
 export function withTaken(map: ShardMap, number: number): ShardMap | undefined {
   const { ranges = NO_RANGES } = map
-  const move = ranges.moves.find((one) => one.number === number)
+  const move = moveOf(ranges, number)
   if (move === undefined) return
   const { source, number: _, ...owner } = move
   const shards = withOwner(ranges.shards, owner)
@@ -80,6 +89,25 @@ export function withTaken(map: ShardMap, number: number): ShardMap | undefined {
   const emptied = ranges.shards.filter(({ shard }) => isEmpty && shard === source)
   const spares = [...ranges.spares, ...emptied.map((range) => ({ ...bare(range), from: FIRST_POINT }))]
   return { ...map, epoch: map.epoch + 1, ranges: { shards, moves: ranges.moves.filter((one) => one !== move), spares } }
+}
+
+/** Returns a shard map without the move with this number, whose keys stay where they are; undefined if that is known. */
+export function withoutMove(map: ShardMap, number: number): ShardMap | undefined {
+  const { ranges = NO_RANGES } = map
+  const move = moveOf(ranges, number)
+  if (move === undefined) return
+  const { shard, group, first } = move
+  const isUsed = ranges.shards.some((range) => range.shard === shard)
+  const spares = isUsed ? ranges.spares : [...ranges.spares, { from: FIRST_POINT, shard, group, first }]
+  return {
+    ...map,
+    epoch: map.epoch + 1,
+    ranges: { ...ranges, moves: ranges.moves.filter((one) => one !== move), spares },
+  }
+}
+
+function moveOf({ moves }: Ranges, number: number): Move | undefined {
+  return moves.find((one) => one.number === number)
 }
 
 function isMoving({ moves }: Ranges, { shard }: RangeShard): boolean {

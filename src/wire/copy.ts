@@ -6,6 +6,7 @@ import { type ByteReader, type ByteWriter, malformed } from '../base/bytes.ts'
  * The steps of a copy, in their order. A backup takes each step in all shards before the next one.
  *
  * - `begin`: the leader keeps new entries out of the shard's log, and copies the state once it has executed all others.
+ *   The answer of a range shard has the intervals that it owns.
  * - `confirm`: the log goes on. The answer says whether it has stood still since `begin`.
  * - `read`: the answer has the next part of the copy.
  * - `end`: the copy is not needed any more.

@@ -22,7 +22,7 @@ export const MEMBERS_CANARIES = [
   {
     name: 'forget over a restart what the log says about the members',
     file: 'cluster/group/groups.js',
-    find: 'changes: isReplaced ? [] : this.#changesAfter(id, applied, recovered)',
+    find: 'changes: isReplaced ? [] : changesAfter(log, id, applied, recovered)',
     replace: 'changes: []',
     seeds: 60,
     options: MEMBERS,

@@ -45,6 +45,7 @@ async function runInVirtualTime(promise: Case, isDirect: boolean): Promise<unkno
         node,
         cluster: 'test',
         split: () => undefined,
+        sizes: () => [],
         dataDir: undefined,
         memoryLimitBytes: 1,
         log: new Log({ wallTime: () => 0 }),

@@ -6,7 +6,7 @@ import { memoryDriver } from '../../src/driver/memory/memory.ts'
 
 /** The methods of the facet for maps, as functions that need no `this`. */
 type Calls = { readonly [Name in keyof Known]: (...call: Parameters<Known[Name]>) => ReturnType<Known[Name]> }
-type Known = Omit<KeyValueFacet, 'list' | 'clear' | 'writeWithAck'>
+type Known = Omit<KeyValueFacet, 'getAs' | 'list' | 'clear' | 'writeWithAck'>
 
 /** Returns faulty calls, which replace those of the sound facet. */
 type Bug = (sound: Calls) => Partial<Calls>

@@ -319,3 +319,57 @@ describe('a restoration', () => {
     scene.close()
   })
 })
+
+describe('maps whose shards have intervals of keys', () => {
+  const events = defineMap<string>('events', { sharding: 'range' })
+  const maps = [
+    events,
+    ...(['hash-range', 'directory'] as const).map((sharding) => defineMap<string>('all', { sharding })),
+  ]
+
+  async function filled(): Promise<Scene> {
+    const scene = await Scene.begin({ shards: SHARDS })
+    const { troupe } = scene.application()
+    for (const map of maps) {
+      const writes = Array.from({ length: KEYS }, (_, at) => troupe.map(map).set(`t${at}/key`, `${at}`.padEnd(20_000)))
+      await scene.settled(Promise.all(writes))
+    }
+    return scene
+  }
+
+  test('a backup has each key once, with the value of its owner, although a move has copied an older one', async () => {
+    const scene = await filled()
+    const { troupe } = scene.application()
+    await scene.settled(troupe.placeTenant('t5', { on: 'n2' }))
+    await scene.settled(troupe.changeMoves({ bytesPerSecond: 65_536 }))
+    troupe.splitMap(events, 't1').catch(() => {})
+    await scene.pass(2000)
+    await scene.settled(Promise.all([troupe.map(events).delete('t1/key'), troupe.map(events).set('t10/key', 'new')]))
+    const copy = await restored(await backUp(scene))
+    expect((await scene.settled(troupe.moves())).moves).toHaveLength(1)
+    const counts = []
+    for (const map of maps) counts.push(await copy.count(map))
+    expect(counts).toEqual([KEYS - 1, KEYS, KEYS])
+    const restoredTroupe = copy.application().troupe
+    const values = await copy.settled(Promise.all(maps.map((map) => restoredTroupe.map(map).get('t10/key'))))
+    expect(values.map((found) => found?.value.trim())).toEqual(['new', '10', '10'])
+    for (const one of [scene, copy]) one.close()
+  })
+
+  test('a cluster with keys in such a map refuses a backup, and a cancelled restoration leaves none', async () => {
+    const scene = await filled()
+    const backup = await backUp(scene)
+    await expect(scene.settled(operator(scene).driver.backups.restore(reading(backup)))).rejects.toThrow(
+      'has data already',
+    )
+    const copy = await Scene.begin({ shards: SHARDS, seed: 77 })
+    const { backups } = operator(copy).driver
+    const stop = (bytes: number): void => {
+      if (bytes > 1_000_000) throw new Error('interrupted')
+    }
+    await expect(copy.settled(backups.restore(reading(backup), { onProgress: stop }))).rejects.toThrow('interrupted')
+    expect(await copy.settled(backups.cancel())).toBe(true)
+    expect(await copy.settled(copy.application().troupe.maps())).toEqual([])
+    for (const one of [scene, copy]) one.close()
+  })
+})

@@ -3,6 +3,7 @@
  * changes are copied after it has sealed the interval.
  */
 
+import { required } from '../../base/assert.ts'
 import { ByteWriter } from '../../base/bytes.ts'
 import { FIRST_POINT, includesPoint, pointOf } from '../../base/key-interval.ts'
 import type { Millis, TimePorts, Timer } from '../../base/time.ts'
@@ -11,6 +12,7 @@ import {
   copyCommand,
   type Handover,
   INTERVAL_COMMAND,
+  LAST_ATTEMPT,
   receiveCommand,
   sealCommand,
   sealedCommand,
@@ -19,6 +21,7 @@ import {
 } from '../../command/interval.ts'
 import type { Machine, VisitedChange } from '../../machine/machine.ts'
 import type { MapKey } from '../../machine/table/leader-view.ts'
+import type { CopyPace } from '../../protocol/raft/config.ts'
 import { REPLY } from '../../wire/request.ts'
 import type { ReplyTarget } from '../stream/source.ts'
 import type { ShardSender } from './outbox-relay.ts'
@@ -39,6 +42,16 @@ type Reply = (status: number, number: number) => void
 
 /** The count and digest of the moved keys; `'differs'` if the copy was wrong, and the shard repeats it. */
 export type MoveOutcome = Tally | 'differs'
+
+/** The operator's rules for a move, and the receivers of its reports. */
+export interface MoveOrders {
+  readonly pace: CopyPace
+  isPaused(): boolean
+  isCancelled(): boolean
+  report(outcome: MoveOutcome): void
+  /** Called when a cancelled move is rolled back. */
+  kept(): void
+}
 
 interface Attempt {
   readonly number: number
@@ -70,7 +83,7 @@ export class Division {
   readonly #ports: DivisionPorts
   #isRunning = false
   #handover: Handover = { number: 0, shard: 0, from: FIRST_POINT, until: undefined }
-  #report: (outcome: MoveOutcome) => void = () => undefined
+  #given: MoveOrders | undefined
   #attempt: Attempt | undefined
   #attempts = 0
   /** The number of the request whose answer is awaited. */
@@ -82,12 +95,12 @@ export class Division {
   }
 
   /** Begins to hand an interval over to another shard, or to finish what an earlier leader has begun. */
-  begin({ number, shard, from, until }: Handover, report: (outcome: MoveOutcome) => void): void {
+  begin({ number, shard, from, until }: Handover, orders: MoveOrders): void {
     if (this.#isRunning || !this.#ports.isActive()) return
     this.#isRunning = true
     if (number !== this.#handover.number) this.#attempts = 0
     this.#handover = { number, shard, from, until }
-    this.#report = report
+    this.#given = orders
     this.#receive()
   }
 
@@ -110,6 +123,10 @@ export class Division {
     this.#request++
   }
 
+  get #orders(): MoveOrders {
+    return required(this.#given, 'the orders for a move')
+  }
+
   /** Begins an attempt. From then on, the target shard refuses the commands of earlier attempts. */
   #receive(): void {
     const { machine } = this.#ports
@@ -121,14 +138,39 @@ export class Division {
       (status, hasOldKeys) => {
         const { sealed } = machine.view.intervals
         if (status === STATUS.duplicate) this.#release()
+        else if (status === STATUS.ok && hasOldKeys > 0) this.#receive()
+        else if (status !== STATUS.conflict && this.#orders.isCancelled()) this.#cancel()
         else if (status !== STATUS.ok) this.#later(() => this.#receive())
-        else if (hasOldKeys > 0) this.#receive()
         // Serve the part again until the new copy is nearly complete.
         else if (sealed !== undefined)
           this.#propose(sealedCommand(INTERVAL_COMMAND.reopen, sealed.number), () => this.#copy(number))
         else this.#copy(number)
       },
     )
+  }
+
+  /**
+   * Rolls the move back, unless the target has taken the interval. First the target refuses all attempts for good, so
+   * that no leader with outdated orders can complete the move. Then this shard serves the interval again.
+   */
+  #cancel(): void {
+    const { number } = this.#handover
+    this.#send(receiveCommand({ handover: number, attempt: LAST_ATTEMPT }, this.#handover), (status) => {
+      if (status === STATUS.duplicate) this.#release()
+      else if (status === STATUS.conflict) this.#later(() => this.#cancel())
+      else
+        this.#propose(sealedCommand(INTERVAL_COMMAND.reopen, number), () => {
+          this.#orders.kept()
+          this.stepDown()
+        })
+    })
+  }
+
+  /** Whether the move must not take its next step now. Then it is rolled back, or calls `again` later. */
+  #isHeld(isWaiting: boolean, again: () => void): boolean {
+    if (this.#orders.isCancelled()) this.#receive()
+    else if (isWaiting) this.#later(again)
+    return isWaiting || this.#orders.isCancelled()
   }
 
   #copy(number: number): void {
@@ -142,7 +184,10 @@ export class Division {
   }
 
   #copyFrom(start?: MapKey): void {
+    const { pace } = this.#orders
+    if (this.#isHeld(!pace.isOpen, () => this.#copyFrom(start))) return
     const { records, next } = this.#ports.machine.view.intervals.read(this.#handover, start)
+    pace.spend(records.length)
     this.#load(INTERVAL_COMMAND.load, records, () => (next === undefined ? this.#catchUp() : this.#copyFrom(next)))
   }
 
@@ -154,6 +199,8 @@ export class Division {
     // If the machine has already forgotten some changes, `advance` has begun another attempt.
     if (this.#attempt !== attempt) return
     const { sealed } = this.#ports.machine.view.intervals
+    // Once the part is sealed, its callers wait, so the move ends in any case.
+    if (sealed === undefined && this.#isHeld(this.#orders.isPaused(), () => this.#catchUp())) return
     if (sealed === undefined && attempt.changed.size <= FEW_KEYS + attempt.step) {
       this.#propose(sealCommand(this.#handover), (status) => {
         if (status === STATUS.conflict) this.stepDown()
@@ -187,7 +234,7 @@ export class Division {
       interval: this.#handover,
     })
     this.#load(INTERVAL_COMMAND.take, writer.take(0), () => {
-      this.#report(tally)
+      this.#orders.report(tally)
       this.#release()
     })
   }
@@ -208,7 +255,7 @@ export class Division {
     const { number, step } = attempt
     attempt.step++
     this.#send(copyCommand(kind, { handover: this.#handover.number, attempt: number, step }, content), (status) => {
-      if (status === STATUS.conflict) this.#report('differs')
+      if (status === STATUS.conflict) this.#orders.report('differs')
       if (status === STATUS.ok || status === STATUS.duplicate) done()
       else this.#receive()
     })

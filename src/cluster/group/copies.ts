@@ -2,6 +2,7 @@
 
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
+import { writeInterval } from '../../base/key-interval.ts'
 import type { Millis, TimePorts, Timer } from '../../base/time.ts'
 import type { FrozenState, Machine } from '../../machine/machine.ts'
 import { encodePiece } from '../../machine/shard/snapshot.ts'
@@ -90,7 +91,10 @@ export class Copies {
     this.#beginning = undefined
     const { target, id, backup } = beginning
     this.#add(backup)
-    target.reply(id, REPLY.answered, DONE)
+    const answer = new ByteWriter()
+    answer.u8(COPY_ANSWER.done)
+    for (const interval of this.#ports.machine.view.intervals.owned) writeInterval(answer, interval)
+    target.reply(id, REPLY.answered, answer.take())
   }
 
   /** Forgets all copies: this replica no longer leads, or needs the memory. */

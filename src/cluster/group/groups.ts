@@ -13,7 +13,7 @@ import type { MachineLimits } from '../../machine/table/limits.ts'
 import type { PieceStore } from '../../machine/table/pieces.ts'
 import { type LogIndex, type LogPosition, ORIGIN } from '../../protocol/core.ts'
 import type { RaftLimits, RaftTiming } from '../../protocol/raft/config.ts'
-import { type ConfigurationEntry, decodeConfiguration } from '../../protocol/raft/configuration.ts'
+import { decodeConfiguration } from '../../protocol/raft/configuration.ts'
 import type { RaftEvent, RaftMessage, RaftOutput, RaftRequest, RaftWrite } from '../../protocol/raft/message.ts'
 import { Raft } from '../../protocol/raft/raft.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
@@ -24,8 +24,17 @@ import { createShardMap, type ShardMap, shardsByGroup } from '../../sharding/sha
 import { listOf, type MemberList } from '../../wire/member.ts'
 import { NO_SHARD } from '../../wire/request.ts'
 import { Group, type GroupPorts } from './group.ts'
-import { appliedLevel, appliedMembers, appliedShardMap, proposeFirstShardMap, proposeLevel } from './meta.ts'
-import { EMPTY, reaches } from './recovered-log.ts'
+import {
+  appliedLevel,
+  appliedMembers,
+  appliedMoveRules,
+  appliedReplicas,
+  appliedShardMap,
+  proposeFirstShardMap,
+  proposeLevel,
+} from './meta.ts'
+import { Pace } from './pace.ts'
+import { changesAfter, EMPTY, reaches } from './recovered-log.ts'
 import { newRelief, type Relieve } from './relief.ts'
 
 type RaftHost = Host<RaftMessage, RaftRequest, RaftOutput, RaftWrite, RaftEvent>
@@ -99,6 +108,7 @@ interface GroupSettings {
 const NO_SNAPSHOT: SnapshotHeader = { position: ORIGIN, chain: 0, configuration: new Uint8Array(0) }
 
 export class Groups {
+  readonly pace: Pace
   readonly #host: RaftHost
   readonly #resources: Resources
   readonly #settings: GroupSettings
@@ -134,6 +144,7 @@ export class Groups {
     settings: GroupSettings & { readonly agreed: Level },
     handlers: Handlers,
   ) {
+    this.pace = new Pace(resources.clock)
     this.#host = host
     this.#resources = resources
     this.#settings = settings
@@ -340,6 +351,7 @@ export class Groups {
   reviewMeta(): void {
     const meta = this.#all.get(META_GROUP)
     if (meta === undefined) return
+    this.pace.rules = appliedMoveRules(meta)
     const level = appliedLevel(meta)
     const shardMap = appliedShardMap(meta)
     const members = appliedMembers(meta)
@@ -420,14 +432,6 @@ export class Groups {
     group.onTouch(this.#host.add(group))
   }
 
-  /** Returns the changes of a group's members that the log has after a position. */
-  #changesAfter(id: GroupId, { index: after }: LogPosition, recovered: RecoveredGroup): readonly ConfigurationEntry[] {
-    return recovered.configurations
-      .filter((index) => index > after)
-      .flatMap((from) => this.#resources.log.entries(id, { from, until: from + 1, bytes: 0 }))
-      .map(({ index, payload }) => ({ index, configuration: decodeConfiguration(payload) }))
-  }
-
   /** The nodes with which a group began, as the first shard map names them. */
   firstNodes(id: GroupId): readonly NodeId[] {
     const { shardMap } = this
@@ -440,6 +444,11 @@ export class Groups {
       this.#firstPlaces = new Map(groups.map(({ group, replicas }) => [group, replicas]))
     }
     return this.#firstPlaces.get(id) ?? this.#founders
+  }
+
+  /** Returns the nodes that had all data of a group when its leader last reported them. */
+  holders(id: GroupId): readonly NodeId[] {
+    return (this.meta && appliedReplicas(this.meta, id)?.nodes) ?? this.firstNodes(id)
   }
 
   #rangeOf(id: GroupId): RangeShard | undefined {
@@ -489,7 +498,7 @@ export class Groups {
         snapshot === undefined
           ? { incoming: this.firstNodes(id).toSorted(), outgoing: [], learners: [] }
           : decodeConfiguration(snapshot.header.configuration),
-      changes: isReplaced ? [] : this.#changesAfter(id, applied, recovered),
+      changes: isReplaced ? [] : changesAfter(log, id, applied, recovered),
       term,
       vote,
       snapshot: isReplaced ? applied : recovered.start,
@@ -498,6 +507,7 @@ export class Groups {
       nodes: () => this.members,
       executed: () => this.#all.get(id)?.applied.index ?? 0,
       isNew: !this.#mayVote(id),
+      pace: id === META_GROUP ? undefined : this.pace,
       confirmed: this.#handlers.confirmedBefore(id),
       usesLeases: leaseReads,
       // A replica that takes the place of an earlier one also keeps its promises.

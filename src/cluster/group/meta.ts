@@ -5,6 +5,7 @@ import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import type { GroupId, NodeId } from '../../base/identity.ts'
 import { anonymousCommand, COMMAND, decodeGetReply, encodeGet, encodeSet } from '../../command/command.ts'
 import { FIRST_LEVEL, type Level } from '../../command/level.ts'
+import type { FinishedMove } from '../../command/moves.ts'
 import type { Acceptors } from '../../protocol/paxos/acceptors.ts'
 import { decodeShardMap, encodeShardMap, type ShardMap } from '../../sharding/shard-map.ts'
 import { type MemberList, readMemberList, writeMemberList } from '../../wire/member.ts'
@@ -12,6 +13,7 @@ import { readAcceptors, writeAcceptors } from '../../wire/register.ts'
 import { NO_SHARD, OPERATION } from '../../wire/request.ts'
 import { Source } from '../stream/source.ts'
 import type { Group } from './group.ts'
+import { type MoveRules, NO_MOVE_RULES } from './pace.ts'
 import type { ShardReplica } from './shard-replica.ts'
 
 /** The map of the cluster's own data. No map of an application can have this name. */
@@ -22,6 +24,9 @@ const MEMBERS_KEY = 'members'
 /** The last recovery after the loss of a majority: a `RecoveryRecord` as JSON. */
 const RECOVERY_KEY = 'recovery'
 const ACCEPTORS_KEY = 'acceptors'
+/** The rules for moves, and the last moves of keys, both as JSON. */
+const [MOVE_RULES_KEY, FINISHED_KEY] = ['move-rules', 'finished-moves']
+const MOST_FINISHED = 20
 
 /** Returns the shard map as of the last entry of the meta group's log that this replica has executed. */
 export function appliedShardMap(meta: Group): ShardMap | undefined {
@@ -125,6 +130,36 @@ function replicasKey(group: GroupId): string {
   return `replicas-${group}`
 }
 
+export function appliedMoveRules(meta: Group): MoveRules {
+  return getJson<MoveRules>(meta, MOVE_RULES_KEY) ?? NO_MOVE_RULES
+}
+
+/** Proposes rules for moves. Has no effect if others come first. */
+export function proposeMoveRules(meta: Group, rules: MoveRules): void {
+  proposeJson(meta, MOVE_RULES_KEY, rules)
+}
+
+/** Returns the last moves of keys that have ended, the newest first. */
+export function appliedFinishedMoves(meta: Group): readonly FinishedMove[] {
+  return getJson<readonly FinishedMove[]>(meta, FINISHED_KEY) ?? []
+}
+
+/** Proposes to note a move that has ended. Has no effect if it is noted, or if another one comes first. */
+export function proposeFinishedMove(meta: Group, move: FinishedMove): void {
+  const known = appliedFinishedMoves(meta)
+  if (known.every(({ number }) => number !== move.number))
+    proposeJson(meta, FINISHED_KEY, [move, ...known].slice(0, MOST_FINISHED))
+}
+
+function getJson<Value>(meta: Group, key: string): Value | undefined {
+  const { value } = get(meta, key)
+  return value && JSON.parse(new TextDecoder().decode(value))
+}
+
+function proposeJson(meta: Group, key: string, value: unknown): void {
+  propose(meta, key, { value: new TextEncoder().encode(JSON.stringify(value)), ifRevision: get(meta, key).revision })
+}
+
 export interface RecoveredFacts {
   readonly shardMap: ShardMap | undefined
   readonly members: MemberList
@@ -148,9 +183,9 @@ export interface RecoveryRecord {
 
 /** Returns the record of the last recovery that this replica has executed; undefined if there was none. */
 export function appliedRecovery(meta: Group): RecoveryRecord | undefined {
-  const { value } = get(meta, RECOVERY_KEY)
+  const record = getJson<Pick<RecoveryRecord, 'at' | 'members'>>(meta, RECOVERY_KEY)
   // The first records had only the time and the members.
-  return value && { user: 'unknown', host: 'unknown', lastIndexes: {}, ...JSON.parse(new TextDecoder().decode(value)) }
+  return record && { user: 'unknown', host: 'unknown', lastIndexes: {}, ...record }
 }
 
 /** Returns the commands that make a cluster of the one node that is left, and record what happened. */

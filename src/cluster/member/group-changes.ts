@@ -12,6 +12,7 @@ import type { MemberList } from '../../wire/member.ts'
 import type { Group } from '../group/group.ts'
 import type { Groups } from '../group/groups.ts'
 import { appliedReplicas, proposeReplicas } from '../group/meta.ts'
+import { mayCopyOf } from './moves.ts'
 import { staying } from './plan.ts'
 import { isSettled, nextChange, type WantedMembers } from './replica-change.ts'
 import type { MemberRequest } from './request.ts'
@@ -26,6 +27,13 @@ export interface GroupChangesPorts {
   tell(leader: NodeId, request: MemberRequest): void
   /** Deletes this node's replica of a group that other nodes have taken over. */
   drop(group: Group): void
+}
+
+interface Room {
+  /** The nodes that are copying a group from this one. Nodes that begin to are added. */
+  readonly receivers: Set<NodeId>
+  /** Whether the operator's rules let the group begin a copy. */
+  readonly mayCopy: boolean
 }
 
 /** The most nodes that vote in the meta group. All others follow its log without a vote. */
@@ -64,23 +72,22 @@ export class GroupChanges {
       this.#list = groups.memberList
       for (const id of groups.all.keys()) this.#pending.add(id)
     }
+    if (this.#pending.size === 0) return false
     const receivers = new Set([...this.#pending].flatMap((id) => this.#receiversOf(groups.get(id))))
+    const mayCopy = mayCopyOf(groups.pace.rules, shardMap, (id) => groups.holders(id))
     let isChanging = false
     for (const id of this.#pending) {
       const group = groups.get(id)
-      if (group?.isLeader === true) isChanging = this.#lead(group, shardMap, receivers) || isChanging
+      if (group?.isLeader === true)
+        isChanging = this.#lead(group, shardMap, { receivers, mayCopy: id === META_GROUP || mayCopy(id) }) || isChanging
       else if (group === undefined || this.#isPlacedHere(id)) this.#pending.delete(id)
       else if (this.#isTakenOver(id, shardMap)) this.#ports.drop(group)
     }
     return isChanging
   }
 
-  /**
-   * Changes the members of a group that this node leads. Returns whether more changes will follow.
-   *
-   * @param receivers the nodes that are copying a group from this one; nodes that begin to are added
-   */
-  #lead(group: Group, shardMap: ShardMap, receivers: Set<NodeId>): boolean {
+  /** Changes the members of a group that this node leads. Returns whether more changes will follow. */
+  #lead(group: Group, shardMap: ShardMap, { receivers, mayCopy }: Room): boolean {
     const { core, id } = group
     const { isAlive } = this.#ports
     const { incoming, learners } = core.configuration
@@ -89,9 +96,10 @@ export class GroupChanges {
     // The meta group is small, and a lost node must not hold up a group that does not need its vote.
     const isThrottled = (node: NodeId): boolean => id !== META_GROUP && (!isComplete || isAlive(node))
     const added = wanted.voters.filter((node) => !incoming.includes(node) && !learners.includes(node))
-    const waiting = added.filter((node) => isThrottled(node) && receivers.has(node))
-    for (const node of added.filter(isThrottled)) receivers.add(node)
-    const hasCaughtUp = (node: NodeId): boolean => this.#lagOf(group, node) <= LAG_BYTES
+    const waiting = added.filter((node) => !mayCopy || (isThrottled(node) && receivers.has(node)))
+    if (mayCopy) for (const node of added.filter(isThrottled)) receivers.add(node)
+    const isPaused = id !== META_GROUP && this.#ports.groups.pace.rules.isPaused
+    const hasCaughtUp = (node: NodeId): boolean => !isPaused && this.#lagOf(group, node) <= LAG_BYTES
     const change = nextChange(core.configuration, wanted, { hasCaughtUp, isAlive, waiting })
     if (change !== undefined) group.submit({ type: 'change-members', ...change })
     const isCopying = waiting.length > 0 || this.#receiversOf(group).some(isAlive)

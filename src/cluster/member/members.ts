@@ -7,7 +7,7 @@ import { TroupeError } from '../../base/error.ts'
 import type { GroupId, NodeId } from '../../base/identity.ts'
 import type { Millis } from '../../base/time.ts'
 import { CORRECTED_LEVEL } from '../../command/level.ts'
-import type { LeaderChange, MemberProgress } from '../../command/member.ts'
+import type { LeaderChange, MemberProgress, PlanRequest } from '../../command/member.ts'
 import { ownerOf, type ShardMap } from '../../sharding/shard-map.ts'
 import type { Member, MemberList } from '../../wire/member.ts'
 import type { Group } from '../group/group.ts'
@@ -19,18 +19,18 @@ import { checkDeparture, checkHeirs } from './departure.ts'
 import { GroupChanges, type GroupChangesPorts } from './group-changes.ts'
 import { withLeaders } from './leaders.ts'
 import { sameMember, withCopies, withDeparture, withRemovals } from './list.ts'
+import { changeMoves, planOf, refusePaused } from './moves.ts'
 import { type ClusterState, countReplicas, listWithoutEmptied, nextList, nextShardMap, staying } from './plan.ts'
 import { RangeChanges, type RangeChangesPorts } from './range-changes.ts'
-import type { MemberRequest } from './request.ts'
+import { isRangeReport, type MemberRequest } from './request.ts'
 
 export interface MembersPorts
   extends Omit<GroupChangesPorts, 'isAbandoned'>,
-    Pick<RangeChangesPorts, 'balance' | 'observe'> {
+    Pick<RangeChangesPorts, 'balance' | 'observe' | 'clock'> {
   /** How many replicas of each group this node asks for. */
   readonly copies: number
   /** How long a member may stay away before the others take over its replicas; undefined for any time. */
   readonly takeOverAfterMs?: Millis | undefined
-  readonly now: () => Millis
   readonly isUpgrading: () => boolean
   readonly leaderOf: (group: GroupId) => NodeId | undefined
   readonly handOverMeta: () => void
@@ -127,7 +127,8 @@ export class Members {
       proposeReplicas(meta, request.group, request)
       return { isDone: true, replicas: 0 }
     }
-    if (request.type === 'taken' || request.type === 'divide' || request.type === 'idle') {
+    if (request.type === 'plan') return this.#tellPlan(request, { meta, shardMap })
+    if (isRangeReport(request)) {
       this.#rangeChanges.reported(request, { meta, shardMap })
       return { isDone: true, replicas: 0 }
     }
@@ -145,12 +146,26 @@ export class Members {
       if (next !== undefined) proposeMembers(meta, next)
       return { isDone: next === undefined, replicas: 0 }
     }
+    if (request.type === 'moves') return changeMoves(meta, this.#stateOf(meta, shardMap), request)
     if (request.type === 'place') this.#checkMember(request.node)
     if (request.type === 'ranges' || request.type === 'split' || request.type === 'merge' || request.type === 'place')
       return this.#rangeChanges.handle(request, { meta, shardMap })
     return request.type === 'lead'
       ? this.#changeLeaders(request, { meta, shardMap })
       : this.#letGo(request, { meta, shardMap })
+  }
+
+  #tellPlan(request: PlanRequest, { meta, shardMap }: Leading): MemberProgress {
+    const { adding = [], removing = [] } = request
+    const state = this.#stateOf(meta, shardMap)
+    const present = staying(state.list)
+    const known = adding.find((node) => present.includes(node as NodeId))
+    if (known !== undefined) throw new TroupeError('CONFLICT', `${known} is a member already: name a new node`)
+    for (const node of removing) this.#checkMember(node)
+    const room = { present: [...present, ...(adding as NodeId[])], copies: state.list.copies, fewerCopies: false }
+    const isAlive = (node: NodeId): boolean => adding.includes(node) || this.#ports.isAlive(node)
+    if (removing.length > 0) checkDeparture(removing, { ...room, isAlive })
+    return { isDone: true, replicas: 0, plan: planOf(meta, state, request) }
   }
 
   #changeLeaders(change: LeaderChange, { meta, shardMap }: Leading): MemberProgress {
@@ -196,6 +211,7 @@ export class Members {
     const leaving = [node, ...others].filter((name) => staying(list).includes(name as NodeId))
     if (member?.departure !== undefined) checkHeirs(state, node)
     if (leaving.length > 0) this.#checkDeparture(request, leaving, { ...state, list: next ?? list })
+    if (leaving.length > 0) refusePaused(groups.pace.rules)
     if (next !== undefined) proposeMembers(meta, next)
     if (member === undefined) return { isDone: next === undefined || request.type === 'remove', replicas: 0 }
     return { isDone: false, directory: member.directory, replicas: countReplicas(state, member) }
@@ -214,14 +230,14 @@ export class Members {
 
   /** Plans the members and the places of the replicas, if this node leads the meta group. */
   #plan(meta: Group, shardMap: ShardMap): boolean {
-    const { groups, isAlive, now } = this.#ports
+    const { groups, isAlive, clock } = this.#ports
     const { memberList: list } = groups
     if (!meta.isLeader) {
       this.#planned = undefined
       this.#absences.clear()
       return false
     }
-    if (this.#absences.review(groups.members, isAlive, now())) this.#planned = undefined
+    if (this.#absences.review(groups.members, isAlive, clock.now())) this.#planned = undefined
     const isLeaving = list.members.some(({ departure }) => departure !== undefined)
     const isPlanned = this.#planned?.list === list && this.#planned.shardMap === shardMap
     const known = this.#stateOf(meta, shardMap)
@@ -230,11 +246,12 @@ export class Members {
     const state = { ...known, abandoned }
     const candidates = [...this.#candidates.values()]
     const members = nextList(state, candidates) ?? listWithoutEmptied(state, candidates, isAlive)
-    const map = nextShardMap(state)
+    const { isPaused } = groups.pace.rules
+    const map = isPaused ? undefined : nextShardMap(state)
     if (members !== undefined) proposeMembers(meta, members)
     if (map !== undefined) proposeShardMap(meta, map)
     const isChanging = members !== undefined || map !== undefined
-    this.#planned = isChanging ? undefined : { list, shardMap }
+    this.#planned = isChanging || isPaused ? undefined : { list, shardMap }
     return isChanging || isLeaving
   }
 
@@ -244,9 +261,9 @@ export class Members {
   }
 
   #abandoned(state: ClusterState): NodeId | undefined {
-    const { takeOverAfterMs: limitMs, isUpgrading, now } = this.#ports
+    const { takeOverAfterMs: limitMs, isUpgrading, clock } = this.#ports
     if (limitMs === undefined) return
-    const silentMs = (node: NodeId): Millis => this.#absences.silentMs(node, now())
+    const silentMs = (node: NodeId): Millis => this.#absences.silentMs(node, clock.now())
     return abandonedMember(state, { limitMs, silentMs, isUpgrading: isUpgrading() })
   }
 
@@ -264,7 +281,7 @@ export class Members {
         const settled = appliedReplicas(meta, group)
         return settled?.epoch === shardMap.epoch ? settled.nodes : undefined
       },
-      holders: (group) => appliedReplicas(meta, group)?.nodes ?? groups.firstNodes(group),
+      holders: (group) => groups.holders(group),
       isAway: (node) => this.#absences.isAway(node),
       keepsData: (node) => this.#ports.isAlive(node) && this.#ports.keepsData(node),
       acceptors: appliedAcceptors(meta)?.present.map(({ node }) => node) ?? [],

@@ -7,18 +7,27 @@ import { comparePoints, FIRST_POINT, indexOfPoint, type KeyPoint, pointOf } from
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../base/limit.ts'
 import { isRanged } from '../../base/ranged-name.ts'
 import { outsideTenants, tenantOf } from '../../base/tenant.ts'
-import type { Millis } from '../../base/time.ts'
-import { ownCommand } from '../../command/interval.ts'
+import type { Clock, Millis } from '../../base/time.ts'
+import { digestText, type Handover, ownCommand } from '../../command/interval.ts'
 import type { MemberProgress, RangeChange } from '../../command/member.ts'
-import { borderAt, type Room, withFirstRange, withMerge, withSplit, withTaken } from '../../sharding/range-plan.ts'
+import {
+  borderAt,
+  type Room,
+  withFirstRange,
+  withMerge,
+  withoutMove,
+  withSplit,
+  withTaken,
+} from '../../sharding/range-plan.ts'
 import { allRanges, NO_RANGES, type RangeShard, type Ranges } from '../../sharding/ranges.ts'
 import { encodeShardMap, type ShardMap } from '../../sharding/shard-map.ts'
 import type { MoveOutcome } from '../duty/division.ts'
 import type { Group } from '../group/group.ts'
 import type { Groups } from '../group/groups.ts'
-import { proposeShardMap } from '../group/meta.ts'
+import { proposeFinishedMove, proposeShardMap } from '../group/meta.ts'
 import type { ShardReplica } from '../group/shard-replica.ts'
 import { type BalanceLimits, Balancer, type UnsplitEvent } from './balancer.ts'
+import { refusePaused } from './moves.ts'
 import type { MemberRequest, RangeReport } from './request.ts'
 import { placeTenant } from './tenant-changes.ts'
 
@@ -35,7 +44,7 @@ export interface RangeChangesPorts {
   readonly groups: Groups
   /** When range shards are split and merged; undefined if only an operator does that. */
   readonly balance?: BalanceLimits | undefined
-  readonly now: () => Millis
+  readonly clock: Clock
   readonly isAlive: (node: NodeId) => boolean
   readonly leaderOf: (group: GroupId) => NodeId | undefined
   /** Sends a request to the leader of the meta group. */
@@ -59,7 +68,8 @@ export class RangeChanges {
 
   constructor(ports: RangeChangesPorts) {
     this.#ports = ports
-    const { balance: limits, groups, now, observe } = ports
+    const { balance: limits, groups, clock, observe } = ports
+    const now = (): Millis => clock.now()
     const hasOthers = (): boolean => groups.members.length > 1
     this.#balancer = limits && new Balancer({ limits, now, observe, hasOthers, report: (report) => this.#tell(report) })
   }
@@ -81,12 +91,14 @@ export class RangeChanges {
       // The slash after the tenant is a part of its keys.
       checkBound('tenant', request.tenant, KEY_LIMIT_BYTES - 1)
       const { next, ...progress } = placeTenant(request, { shardMap, room: this.#room() }, this.#ports)
-      propose(meta, shardMap, next)
+      this.#propose(meta, shardMap, next)
       return progress
     }
     if (request.type === 'ranges') {
       propose(meta, shardMap, withFirstRange(shardMap, this.#room()))
-      return { isDone: shardMap.ranges !== undefined, replicas: 0 }
+      const { shards, moves } = shardMap.ranges ?? NO_RANGES
+      const borders = [...shards, ...moves].flatMap(({ from }) => (from.map === request.map ? from.key : []))
+      return { isDone: shardMap.ranges !== undefined, replicas: 0, borders }
     }
     const point = checkPoint(request, shardMap)
     const border = borderAt(shardMap, point)
@@ -94,10 +106,10 @@ export class RangeChanges {
       shardMap.ranges?.moves.some(({ from }) => comparePoints(from, outsideTenants(point)) === 0) === true
     if (request.type === 'merge') {
       refuseHomes(border === undefined ? [] : [border.left, border.right])
-      propose(meta, shardMap, withMerge(shardMap, point))
+      this.#propose(meta, shardMap, withMerge(shardMap, point))
       return { isDone: border === undefined && !isMoving, replicas: 0 }
     }
-    propose(meta, shardMap, withSplit(shardMap, point, this.#room()))
+    this.#propose(meta, shardMap, withSplit(shardMap, point, this.#room()))
     return { isDone: border !== undefined && border.right.isAutomatic !== true && !isMoving, replicas: 0 }
   }
 
@@ -105,12 +117,24 @@ export class RangeChanges {
   reported(report: RangeReport, { meta, shardMap }: Leading): void {
     const next = this.#after(report, shardMap)
     if (next !== undefined && lackOfRoom(shardMap, next) === undefined) proposeShardMap(meta, next)
+    const move = shardMap.ranges?.moves.find(({ number }) => report.type === 'taken' && number === report.move)
+    if (report.type !== 'taken' || move === undefined) return
+    const certificate = { keys: report.tally?.keys, digest: report.tally && digestText(report.tally) }
+    const at = this.#ports.clock.wallTime()
+    proposeFinishedMove(meta, { number: move.number, at, shard: move.source, to: move.shard, ...certificate })
+  }
+
+  /** Proposes a shard map that moves data. */
+  #propose(meta: Group, present: ShardMap, next: ShardMap | undefined): void {
+    if (next !== undefined) refusePaused(this.#ports.groups.pace.rules)
+    propose(meta, present, next)
   }
 
   #after(report: RangeReport, shardMap: ShardMap): ShardMap | undefined {
     if (report.type === 'taken') return withTaken(shardMap, report.move)
+    if (report.type === 'kept') return withoutMove(shardMap, report.move)
     const { shards, moves } = shardMap.ranges ?? NO_RANGES
-    if (moves.length > 0) return undefined
+    if (moves.length > 0 || this.#ports.groups.pace.rules.isPaused) return undefined
     if (report.type === 'idle') return this.#balancer?.noteIdle(report, shardMap)
     const point = { map: report.map, key: report.key }
     const owner = shards[indexOfPoint(shards, point)]
@@ -130,7 +154,7 @@ export class RangeChanges {
 
   /** Returns whether the shard is about to change. */
   #lead(replica: ShardReplica, ranges: Ranges): boolean {
-    const { shard, machine, duties } = replica
+    const { shard, machine } = replica
     const { intervals } = machine.view
     const { sealed, taken, version } = intervals
     if (version === 0 && ranges.shards[0]?.shard === shard && replica.isActive) {
@@ -138,14 +162,29 @@ export class RangeChanges {
       return true
     }
     if (ranges.moves.some((move) => move.shard === shard && move.number === taken))
-      this.#tell({ type: 'taken', move: taken })
+      this.#tell({ type: 'taken', move: taken, tally: intervals.takenTally })
     const move = sealed ?? ranges.moves.find((one) => one.source === shard && intervals.owns(one))
-    const report = (outcome: MoveOutcome): void =>
-      this.#ports.observe({ type: 'keys-moved', from: shard, to: move?.shard ?? 0, outcome })
-    if (move !== undefined) duties.division.begin(move, report)
+    if (move !== undefined) this.#divide(replica, move, ranges)
     else if (replica.isActive && ranges.shards.some((one) => one.shard === shard && one.home === undefined))
       this.#balancer?.review(replica, ranges)
     return move !== undefined
+  }
+
+  /** Begins or continues a move, unless earlier ones use up the limit of concurrent moves. */
+  #divide({ shard, duties }: ShardReplica, move: Handover, { moves }: Ranges): void {
+    const { pace } = this.#ports.groups
+    const { number } = move
+    const isCancelled = (): boolean => number <= pace.rules.cancelled
+    const place = moves.findIndex((one) => one.number === number)
+    const isSealed = move !== moves[place]
+    if (place >= (pace.rules.concurrency ?? moves.length) && !isSealed && !isCancelled()) return
+    duties.division.begin(move, {
+      pace,
+      isPaused: () => pace.rules.isPaused,
+      isCancelled,
+      kept: () => this.#tell({ type: 'kept', move: number }),
+      report: (outcome) => this.#ports.observe({ type: 'keys-moved', from: shard, to: move.shard, outcome }),
+    })
   }
 
   #tell(report: RangeReport): void {

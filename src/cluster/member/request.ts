@@ -5,7 +5,9 @@ import { malformed } from '../../base/bytes.ts'
 import type { GroupId, NodeId } from '../../base/identity.ts'
 import { MEMBERS_LIMIT } from '../../base/limit.ts'
 import { isTenant } from '../../base/tenant.ts'
+import type { Tally } from '../../command/interval.ts'
 import type { MemberChange } from '../../command/member.ts'
+import { LEAST_BYTES_PER_SECOND, MOVE_ACTIONS } from '../../command/moves.ts'
 
 /** The state of a node's Paxos registers, from which the leader of the meta group chooses the acceptors. */
 export interface AcceptorReport {
@@ -24,7 +26,9 @@ export interface AcceptorReport {
 /** The leader of a range shard sends this report to the leader of the meta group. */
 export type RangeReport =
   /** The shard has taken the interval of the move with this number. */
-  | { readonly type: 'taken'; readonly move: number }
+  | { readonly type: 'taken'; readonly move: number; readonly tally?: Tally | undefined }
+  /** The shard keeps the interval of the move with this number, which the other shard can never take any more. */
+  | { readonly type: 'kept'; readonly move: number }
   /** The shard is busy or large, and should be split at this key. */
   | { readonly type: 'divide'; readonly shard: number; readonly map: string; readonly key: string }
   /** The shard has had few calls for minutes. */
@@ -46,8 +50,8 @@ const MOST_COPIES = 5
 export function readMemberRequest(bytes: Uint8Array, isFromNode: boolean): MemberRequest {
   const { type, node, group, epoch, nodes, fewerCopies, directory, copies, shard, to, ...rest } = parse(bytes)
   const { life, scanned, floor, isUsed, map, key, tenant, isWaiting, others, without } = rest
-  const report = isFromNode ? readRangeReport({ type, shard, ...rest }) : undefined
-  if (report !== undefined) return report
+  const known = (isFromNode ? readRangeReport({ type, shard, ...rest }) : undefined) ?? readMoves({ type, ...rest })
+  if (known !== undefined) return known
   if ((type === 'remove' || type === 'replace') && typeof node === 'string') {
     const leaving = { node, ...(typeof directory === 'string' ? { directory } : {}) }
     if (type === 'replace') return { type, ...leaving }
@@ -60,7 +64,6 @@ export function readMemberRequest(bytes: Uint8Array, isFromNode: boolean): Membe
   if (type === 'copies' && isFromNode && isNumber(copies)) return { type, copies: Math.min(copies, MOST_COPIES) }
   if (type === 'settled' && isFromNode && isNumber(group) && isNumber(epoch) && Array.isArray(nodes))
     return { type, group: group as GroupId, epoch, nodes: nodes.map((name) => String(name) as NodeId) }
-  if (type === 'ranges') return { type }
   if ((type === 'split' || type === 'merge') && typeof map === 'string' && typeof key === 'string')
     return { type, map, key }
   if (type === 'place' && typeof tenant === 'string' && isTenant(tenant))
@@ -80,11 +83,40 @@ function readRangeReport({
   map,
   key,
   size,
+  tally,
 }: Readonly<Record<string, unknown>>): RangeReport | undefined {
-  if (type === 'taken' && isNumber(move)) return { type, move }
+  const { keys, digest }: Partial<Record<keyof Tally, unknown>> = Object(tally)
+  if (type === 'taken' && isNumber(move))
+    return { type, move, tally: isNumber(keys) && isNumber(digest) ? { keys, digest } : undefined }
+  if (type === 'kept' && isNumber(move)) return { type, move }
   if (type === 'idle' && isNumber(shard) && isNumber(size)) return { type, shard, size }
   const isDivision = type === 'divide' && isNumber(shard) && typeof map === 'string' && typeof key === 'string'
   return isDivision ? { type, shard, map, key } : undefined
+}
+
+function readMoves({ type, ...fields }: Readonly<Record<string, unknown>>): MemberChange | undefined {
+  const names = (list: unknown): readonly string[] =>
+    Array.isArray(list) ? list.slice(0, MEMBERS_LIMIT).map(String) : []
+  if (type === 'plan') return { type, adding: names(fields.adding), removing: names(fields.removing) }
+  if (type === 'ranges') return { type, ...(typeof fields.map === 'string' ? { map: fields.map } : {}) }
+  if (type !== 'moves') return undefined
+  const limit = (name: string, least: number): Record<string, number> => {
+    const given = fields[name]
+    if (given === null) return { [name]: Number.POSITIVE_INFINITY }
+    return isNumber(given) ? { [name]: Math.max(least, given) } : {}
+  }
+  const action = MOVE_ACTIONS.find((known) => known === fields.action)
+  return {
+    type,
+    ...(action && { action }),
+    ...limit('bytesPerSecond', LEAST_BYTES_PER_SECOND),
+    ...limit('concurrency', 1),
+  }
+}
+
+/** Whether a request is the report of a range shard's leader. */
+export function isRangeReport(request: MemberRequest): request is RangeReport {
+  return ['taken', 'kept', 'divide', 'idle'].includes(request.type)
 }
 
 /** Whether a request asks to remove a node. Only the node itself can answer its own application once that is done. */

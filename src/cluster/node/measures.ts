@@ -71,6 +71,16 @@ export function* measuresOf({ settings, groups, leaders }: NodeView): Generator<
   }
 }
 
+/** Returns the size of the keys, values, messages and records in each of these groups that this node leads. */
+export function sizesOf(groups: Iterable<Group>): readonly (readonly [group: number, bytes: number])[] {
+  return [...groups]
+    .filter(({ isLeader }) => isLeader)
+    .map(({ id, machine }) => {
+      const shards = [...machine.shards.values()]
+      return [id, shards.reduce((bytes, { view }) => bytes + view.intervals.bytes, machine.backlogBytes)]
+    })
+}
+
 function shardMeasures({ core }: Group, shard: number): NodeMeasures['shards'][number] {
   return {
     shard: shard < 0 ? 'meta' : shard,

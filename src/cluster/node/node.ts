@@ -15,6 +15,7 @@ import { Members } from '../member/members.ts'
 import type { MemberRequest } from '../member/request.ts'
 import { Comparisons } from '../snapshot/comparison.ts'
 import { SnapshotExchange } from '../snapshot/exchange.ts'
+import { snapshotPace } from '../snapshot/pace.ts'
 import { Snapshotter } from '../snapshot/snapshotter.ts'
 import { Announcer, readAnnouncement } from './announcement.ts'
 import type { Charter } from './charter.ts'
@@ -87,16 +88,17 @@ export class ClusterNode {
       fail: (error) => this.#fail(error),
     })
     this.#host = new Host({ ...ports, flush: () => this.#flush(), fatal: (error) => this.#fail(error) })
+    const damaged = (group: GroupId, error: TroupeError): void => this.#replaceSnapshot(group, error)
     this.#exchange = new SnapshotExchange({
       guard,
+      damaged,
       store: ports.snapshots,
       machine: (id, index) => this.#groups.machineAt(id, index),
       mayLead: (group, node, term) => this.#groups.get(group)?.core.mayLead(node, term) ?? false,
       sendFrame: (to, frame) => this.#transport.sendFrame(to, frame),
+      paceOf: (group, to) => snapshotPace(this.#groups.pace, this.#groups.get(group), to),
       submit: (group, request) => this.#groups.get(group)?.submit(request),
-      damaged: (group, error) => this.#replaceSnapshot(group, error),
     })
-    const damaged = (group: GroupId, error: TroupeError): void => this.#replaceSnapshot(group, error)
     const shortened = (): void => this.#leaderless.reviewStores()
     this.#snapshotter = new Snapshotter({ ...ports, guard, damaged, shortened }, settings.compaction)
     this.#groups = this.#newGroups()
@@ -297,7 +299,7 @@ export class ClusterNode {
       self: this.settings.node,
       copies: this.settings.copies ?? DEFAULT_COPIES,
       observe: (event) => this.#ports.observe(event),
-      now: () => this.#ports.clock.now(),
+      clock: this.#ports.clock,
       isUpgrading: () => this.#introductions.isMixed,
       leaderOf: (group) => this.#leaders.leaderOf(group),
       handOverMeta: () => this.#leaders.handOverMeta(),
@@ -423,9 +425,8 @@ export class ClusterNode {
       this.#groups.reviewLevel()
       this.#recovery.review(reviewed)
       if (this.#ports.memory?.isFull === true) for (const group of this.#groups.all.values()) group.abandonCopies()
-      this.#isUnsettled = [this.#reviewLeaders(reviewed), this.#members.review(), this.#leaderless.review()].includes(
-        true,
-      )
+      const changing = [this.#reviewLeaders(reviewed), this.#members.review(), this.#leaderless.review()]
+      this.#isUnsettled = changing.includes(true)
       this.#announcer.repeat(this.#ports.clock.now())
     })
     this.#reviewAt(this.#ports.clock.now() + (this.#isUnsettled ? UNSETTLED_REVIEW_MS : this.#snapshotter.reviewMs))
@@ -496,7 +497,7 @@ export class ClusterNode {
   }
 }
 
-/** Before replies are offered again to a channel that had no room. */
+/** The pause before replies are offered again to a channel that had no room. */
 const ROOM_MS: Millis = 5
 /** The pause between reviews of leaderships while the cluster forms or a leadership is about to move. */
 const UNSETTLED_REVIEW_MS: Millis = 100

@@ -8,6 +8,7 @@ import type { SnapshotStore, SnapshotWriter } from '../../host/log-device.ts'
 import type { GroupMachine, Restoration } from '../../machine/machine.ts'
 import { checkSnapshot } from '../../machine/shard/snapshot.ts'
 import type { LogIndex, Term } from '../../protocol/core.ts'
+import type { CopyPace } from '../../protocol/raft/config.ts'
 import { decodeConfiguration } from '../../protocol/raft/configuration.ts'
 import type { Configuration, RaftRequest } from '../../protocol/raft/message.ts'
 import { FRAME } from '../../wire/request.ts'
@@ -27,11 +28,20 @@ export interface SnapshotExchangePorts {
   /** Whether the node may be the group's leader in this term. */
   mayLead(group: GroupId, node: NodeId, term: Term): boolean
   sendFrame(to: NodeId, frame: Uint8Array): boolean
+  /** Returns the limit for a snapshot that is part of a move; undefined for one that repairs a voter. */
+  paceOf(group: GroupId, to: NodeId): SnapshotPace | undefined
   submit(group: GroupId, request: RaftRequest): void
   /** Called when this node's disk has damaged a snapshot. */
   damaged(group: GroupId, error: TroupeError): void
   /** Runs a part of the work in a later turn of the event loop. An error there stops the node. */
   readonly guard: (task: () => void) => void
+}
+
+/** A limit that a snapshot may exceed while its group gets many writes. Otherwise the log would outrun it. */
+export interface SnapshotPace {
+  readonly pace: CopyPace
+  /** Returns how many bytes the snapshot may have sent beyond the limit. */
+  owed(): number
 }
 
 interface Sending {
@@ -44,6 +54,11 @@ interface Sending {
   sent: number
   /** The time of the first review after the peer's last confirmation. */
   quietSince: Millis | undefined
+  readonly limit: SnapshotPace | undefined
+  /** How many bytes were sent beyond the limit. */
+  unpaced: number
+  /** Whether the next chunk waits for the limit. */
+  isHeld: boolean
 }
 
 interface Receiving {
@@ -103,6 +118,9 @@ export class SnapshotExchange {
       confirmed: 0,
       sent: 0,
       quietSince: undefined,
+      limit: this.#ports.paceOf(group, to),
+      unpaced: 0,
+      isHeld: false,
     }
     this.#sending.set(key(group, to), sending)
     // Send one chunk first: the peer may have a part of the snapshot already, and its confirmation says how much.
@@ -119,9 +137,14 @@ export class SnapshotExchange {
     for (const sending of this.#sending.values()) if (sending.to === node) this.#fail(sending)
   }
 
-  /** Gives up the transfers that peers do not answer, so that their groups begin them again. */
+  /** Continues the transfers that wait for their limit. Gives up those that peers do not answer: they begin again. */
   review(now: Millis): void {
     for (const sending of this.#sending.values()) {
+      if (sending.isHeld && sending.sent === sending.confirmed) {
+        sending.quietSince = undefined
+        this.#fill(sending, CHUNK_BYTES)
+        continue
+      }
       sending.quietSince ??= now
       if (now - sending.quietSince >= (sending.confirmed === 0 ? FIRST_ANSWER_MS : ANSWER_MS)) this.#fail(sending)
     }
@@ -136,9 +159,14 @@ export class SnapshotExchange {
 
   /** Sends chunks until `window` bytes are unconfirmed. */
   #fill(sending: Sending, window: number): void {
-    const { snapshot } = sending
+    const { snapshot, limit } = sending
     while (sending.sent < snapshot.bytes && sending.sent - sending.confirmed < window) {
+      const isPaced = limit?.pace.isOpen !== false
+      sending.isHeld = !isPaced && sending.unpaced >= (limit?.owed() ?? 0)
+      if (sending.isHeld) return
       const length = this.#sendChunk(sending, sending.sent)
+      if (isPaced) limit?.pace.spend(length)
+      else sending.unpaced += length
       if (length === 0 && sending.sent === sending.confirmed) this.#fail(sending)
       // If nothing could be sent, the confirmation of the chunks under way continues the transfer.
       if (length === 0) return

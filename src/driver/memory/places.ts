@@ -1,6 +1,8 @@
 /** Computes the shard of a key, message or lock as an engine would, because one transaction changes only one shard. */
 
 import type { ShardId } from '../../base/identity.ts'
+import { isDirectory } from '../../base/ranged-name.ts'
+import { tenantOf } from '../../base/tenant.ts'
 import { placeOfLock } from '../../command/lease.ts'
 import { HashSharding } from '../../sharding/hash.ts'
 import type { OutgoingMessage, QueueRules } from '../contract.ts'
@@ -21,7 +23,7 @@ export class MemoryPlaces {
   }
 
   ofKey(map: string, key: string): ShardId {
-    return this.#sharding.shardOf(map, key)
+    return this.#sharding.shardOf(map, isDirectory(map) ? (tenantOf(key) ?? key) : key)
   }
 
   /** @param beside the shard of the message or flow that it is sent with, if any */

@@ -1,7 +1,8 @@
 /** The driver for Troupe's own engine, through one local channel or one to each node. */
 
+import { storedKey } from '../../base/hash-range.ts'
 import type { Random } from '../../base/random.ts'
-import { isRanged } from '../../base/ranged-name.ts'
+import { isHashRanged, isRanged } from '../../base/ranged-name.ts'
 import type { TimePorts } from '../../base/time.ts'
 import { COMMAND } from '../../command/command.ts'
 import type { NoteFile } from '../../host/port.ts'
@@ -36,6 +37,7 @@ import { NativeLeases } from './lease/lease.ts'
 import { explained, onAll, onLeader } from './map/ack.ts'
 import { type ChangeEffect, changePart, revisionNumber } from './map/change.ts'
 import { clearMap } from './map/clear.ts'
+import { scanSlots, watchSlots } from './map/hash-ranges.ts'
 import { listMaps } from './map/list.ts'
 import { maxAgeOf } from './map/local.ts'
 import { RangedMaps } from './map/ranged.ts'
@@ -131,7 +133,7 @@ export function nativeDriver(options: NativeDriverOptions): NativeDriver {
     transactions: queues.transactions,
     spans: options.spans ?? new NativeSpans(router, options),
     nodes: new NativeNodes(router),
-    backups: new NativeBackups(router, { ...options, ...leaderless }),
+    backups: new NativeBackups(router, { ...options, ...leaderless, maps }),
     outcome: (operationId: string, call: CallOptions): Promise<OperationOutcome> =>
       askOutcome(router, operationId, call),
     status: (call: CallOptions): Promise<ClusterStatus> => askStatus(router, call),
@@ -187,13 +189,13 @@ class NativeMaps implements Maps, Watches {
         ({ revision, receipt }) => ({ revision, receipt }),
       )
     const ifRevision = revisionNumber(options.ifRevision)
-    return this.#submit(new Operation(SET, { map, key, value, ifRevision }), options)
+    return this.#submit(new Operation(SET, { map, key: keyIn(map, key), value, ifRevision }), options)
   }
 
   delete(map: string, key: string, options: WriteOptions): Promise<Written & { readonly existed: boolean }> {
     if (options.fence !== undefined) return this.#fenced({ type: 'delete', map, key, ...conditionOf(options) }, options)
     const ifRevision = revisionNumber(options.ifRevision)
-    return this.#submit(new Operation(DELETE, { map, key, ifRevision }), options)
+    return this.#submit(new Operation(DELETE, { map, key: keyIn(map, key), ifRevision }), options)
   }
 
   async writeWithAck(map: string, key: string, value: Uint8Array | undefined, options: AckOptions): Promise<Accepted> {
@@ -202,7 +204,7 @@ class NativeMaps implements Maps, Watches {
       if (options.fence === undefined) {
         const verb: Verb<Accepted> = WITH_ACK[options.ack][change.type]
         const ifRevision = revisionNumber(options.ifRevision)
-        return await this.#submit(new Operation(verb, { map, key, ...change, ifRevision }), options)
+        return await this.#submit(new Operation(verb, { map, key: keyIn(map, key), ...change, ifRevision }), options)
       }
       const { existed, ...written } = await this.#fenced(
         { ...change, map, key, ...conditionOf(options) },
@@ -217,6 +219,7 @@ class NativeMaps implements Maps, Watches {
   }
 
   scan(map: string, range: KeyRange, options: ScanOptions): AsyncIterable<ScannedEntry> {
+    if (isHashRanged(map)) return scanSlots(this.#ranged, { map, range }, options)
     return isRanged(map) ? this.#ranged.scan(map, range, options) : scan(this.#router, map, range, options)
   }
 
@@ -249,7 +252,9 @@ class NativeMaps implements Maps, Watches {
 
   watch(map: string, range: KeyRange, options: WatchOptions): AsyncIterable<Change> {
     const ready = (): Promise<void> => this.#ranged.whenReady({ timeout: Number.POSITIVE_INFINITY })
-    return watch(this.#router, { ...this.#ports, ready }, { map, ...range }, options)
+    const watchStored = (stored: KeyRange): AsyncIterable<Change> =>
+      watch(this.#router, { ...this.#ports, ready }, { map, ...stored }, options)
+    return isHashRanged(map) ? watchSlots(watchStored, range) : watchStored(range)
   }
 }
 
@@ -263,10 +268,15 @@ const WITH_ACK = {
   all: { set: onAll(SET), delete: onAll(DELETE) },
 }
 
+/** Returns a key as its map stores it. */
+function keyIn(map: string, key: string): string {
+  return isHashRanged(map) ? storedKey(key) : key
+}
+
 function readOf(map: string, key: string, options: KeyReadOptions): Operation<StoredValue | Absent> {
   const maxAge = maxAgeOf(options.read)
   const current = options.onPartition === 'read-stale' ? GET_OR_STALE : GET
-  return new Operation(maxAge < 0 ? current : LOCAL_GET, { map, key, maxAge })
+  return new Operation(maxAge < 0 ? current : LOCAL_GET, { map, key: keyIn(map, key), maxAge })
 }
 
 function conditionOf({ ifRevision }: WriteOptions): { readonly ifRevision?: bigint } {

@@ -30,11 +30,12 @@ const CHANGE: Verb<MemberProgress> = {
   },
   decode(bytes): MemberProgress {
     const answer = readJson(bytes, 'the progress of a change of members') as Partial<MemberProgress>
-    return { isDone: answer.isDone === true, replicas: Number(answer.replicas), directory: answer.directory }
+    return { ...answer, isDone: answer.isDone === true, replicas: Number(answer.replicas) }
   },
 }
 
 export function askForChange(router: Router, change: MemberChange, options: CallOptions): Promise<MemberProgress> {
+  // JSON writes a limit of Infinity as null.
   const value = new TextEncoder().encode(JSON.stringify(change))
   return router.submit(new Operation(CHANGE, { value }), options)
 }

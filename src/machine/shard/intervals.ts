@@ -23,6 +23,7 @@ import {
   INTERVAL_COMMAND,
   readHandover,
   readTaking,
+  type Tally,
   writeHandover,
 } from '../../command/interval.ts'
 import { forEachPart } from '../../command/transaction.ts'
@@ -44,6 +45,9 @@ const OF_SESSIONS: ReadonlySet<number> = new Set([COMMAND.resolve, COMMAND.endSe
 /** The commands that are for the whole shard, and not for a single key. */
 const KEYLESS: ReadonlySet<number> = new Set([COMMAND.refuse, COMMAND.clear])
 
+/** The commands, and parts of transactions, that begin with a condition, a map and a key. */
+const KEYED: ReadonlySet<number> = new Set([COMMAND.set, COMMAND.delete, COMMAND.splice, COMMAND.expect])
+
 /** An interval that the shard has taken at its revision `at`. It had not changed since the other's revision `sealed`. */
 interface Arrival {
   readonly interval: KeyInterval
@@ -62,6 +66,7 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
   owned: readonly KeyInterval[] = []
   sealed: SealedInterval | undefined
   taken = 0
+  takenTally: Tally | undefined
   version = 0
   /** The step that the shard expects of the latest attempt to copy an interval to it. */
   #next: CopyStep = { handover: 0, attempt: 0, step: 0 }
@@ -131,7 +136,7 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
     const start = reader.at
     let status: number = this.#isOpen ? STATUS.ok : STATUS.moved
     const check = (part: number): void => {
-      if (part !== COMMAND.set && part !== COMMAND.delete && part !== COMMAND.splice) status = STATUS.unsupported
+      if (!KEYED.has(part)) status = STATUS.unsupported
       else if (status === STATUS.ok && !this.#ownsNextKey(reader)) status = STATUS.moved
     }
     if (kind === COMMAND.transaction) forEachPart(reader, end, check)
@@ -216,6 +221,7 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
     if (this.#arrivals.length >= MOST_ARRIVALS) this.#forgottenAt = this.#arrivals.shift()?.at ?? 0
     this.#arrivals.push({ interval, sealed, at: this.keyValue.revision })
     this.taken = this.#next.handover
+    this.takenTally = { keys, digest }
     this.#change(withInterval(this.owned, interval))
   }
 

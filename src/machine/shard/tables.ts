@@ -65,10 +65,12 @@ export class Tables implements LeaderView {
   readonly all: readonly Table[]
   readonly #byType: readonly Table[]
   readonly #keyValue: KeyValue
+  readonly #cold: ColdStore | undefined
   readonly #unknown: Table = new EmptyTable(TYPES)
 
   constructor(keyValue: KeyValue, pieces: PieceStore, limits: MachineLimits, cold?: ColdStore) {
     this.#keyValue = keyValue
+    this.#cold = cold
     const services: ShardServices = {
       revise: (time) => keyValue.revise(time),
       announce: (change) => keyValue.announce(change),
@@ -121,11 +123,14 @@ export class Tables implements LeaderView {
   }
 
   /**
-   * Moves values and messages to the cold store, until about `bytes` have left the memory. Returns how many have; see
+   * Moves records of topics, values and messages to the cold store, until about `bytes` have left the memory. Returns how many have; see
    * `ValueArena.chill`.
    */
   chill(bytes: number): number {
-    const moved = this.#keyValue.chill(bytes)
+    let moved = 0
+    // Old records are read least, so they go first.
+    for (const log of this.topics.logs()) if (this.#cold && moved < bytes) moved += log.chill(bytes - moved, this.#cold)
+    if (moved < bytes) moved += this.#keyValue.chill(bytes - moved)
     return moved < bytes ? moved + this.queues.chill(bytes - moved) : moved
   }
 
@@ -133,6 +138,7 @@ export class Tables implements LeaderView {
   discard(): void {
     this.#keyValue.discard()
     this.queues.discard()
+    for (const log of this.topics.logs()) log.discard()
   }
 
   /** Begins to serve after the restoration of a backup; see the tables' own functions. */

@@ -196,6 +196,8 @@ export interface IntervalView {
   readonly owned: readonly KeyInterval[]
   /** The number of the last handover by which this shard has taken an interval; 0 before the first. */
   readonly taken: number
+  /** The keys of that handover, as both shards have counted them; undefined after the load of a snapshot. */
+  readonly takenTally: Tally | undefined
   /** The size of all keys and values. */
   readonly bytes: number
   /** The interval that the shard has sealed, and the shard that is to take it. */

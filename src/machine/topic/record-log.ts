@@ -1,20 +1,18 @@
-/** Keeps the records of a partition in memory, encoded, in a few large segments. */
+/** Keeps the records of a partition, encoded, in large segments, which can leave the memory. */
 
 import { assert, required } from '../../base/assert.ts'
 import { ByteReader, ByteWriter, malformed } from '../../base/bytes.ts'
 import { HEADERS_LIMIT_BYTES } from '../../base/headers.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../base/limit.ts'
-import { longLivedBuffer } from '../../base/long-lived-buffer.ts'
 import type { LeaderMicros } from '../../command/batch.ts'
 import type { RecordStore } from '../../command/topic.ts'
+import type { ColdStore } from '../../records/cold-store.ts'
+import { endOf, HEAD_BYTES, lowest, SEGMENT_BYTES, Segment } from './segment.ts'
 
-const SEGMENT_BYTES: number = 256 * 1024
 const FIRST_BYTES = 512
-/** The distance between marked positions. A search ends by scanning at most this many bytes. */
-const MARK_BYTES = 4096
 const CHUNK_BYTES = 50_000
-/** The size of a record's offset and time, which come before its content. */
-const HEAD_BYTES = 16
+/** How many cold segments stay in memory after a read, so that a few readers at different offsets load each once. */
+const MOST_LOADED = 4
 
 /** The fields of a record that compaction needs. */
 export interface VisitedRecord {
@@ -23,103 +21,6 @@ export interface VisitedRecord {
   readonly key: string
   /** Whether the payload of the record is empty. */
   readonly isEmpty: boolean
-}
-
-/**
- * A segment: records in consecutive bytes, which never change. A view of them stays valid even if the segment is
- * replaced.
- */
-class Segment {
-  bytes: Uint8Array
-  view: DataView
-  /** Where the first record of the segment that is kept begins. */
-  start = 0
-  length = 0
-  count = 0
-  /**
-   * The size of all records that were added, even if they were dropped since. It decides when the next segment begins.
-   */
-  written = 0
-  readonly marks: number[] = []
-  /** Where the last record of the segment begins. */
-  #last = 0
-
-  constructor(capacity: number) {
-    this.bytes = longLivedBuffer(capacity)
-    this.view = new DataView(this.bytes.buffer)
-  }
-
-  /** The size of the records that are kept. */
-  get size(): number {
-    return this.length - this.start
-  }
-
-  get lastOffset(): number {
-    return this.offsetAt(this.#last)
-  }
-
-  get lastTime(): LeaderMicros {
-    return this.timeAt(this.#last)
-  }
-
-  *positions(): Generator<number> {
-    for (let position = this.start; position < this.length; position = this.endOf(position)) yield position
-  }
-
-  record(position: number): Uint8Array {
-    return this.bytes.subarray(position, this.endOf(position))
-  }
-
-  offsetAt(position: number): number {
-    return this.view.getUint32(position + 4, true) * 2 ** 32 + this.view.getUint32(position, true)
-  }
-
-  timeAt(position: number): LeaderMicros {
-    return this.offsetAt(position + 8)
-  }
-
-  endOf(position: number): number {
-    return endOf(this.view, position)
-  }
-
-  /** Makes room for a record in the segment, and returns its position. */
-  extend(bytes: number): number {
-    const position = this.length
-    const needed = position + bytes
-    if (needed > this.bytes.length) {
-      const grown = longLivedBuffer(Math.max(needed, Math.min(this.bytes.length * 2, SEGMENT_BYTES)))
-      grown.set(this.bytes.subarray(0, position))
-      this.bytes = grown
-      this.view = new DataView(grown.buffer)
-    }
-    const last = this.marks.at(-1)
-    if (last === undefined || position - last >= MARK_BYTES) this.marks.push(position)
-    this.#last = position
-    this.length = needed
-    this.count++
-    return position
-  }
-
-  copy(record: Uint8Array): void {
-    const position = this.extend(record.length)
-    this.bytes.set(record, position)
-  }
-
-  /**
-   * Finds the position of the first record for which `valueAt` returns at least `target`; `length` if there is none.
-   */
-  seek(target: number, valueAt: (position: number) => number): number {
-    let low = 0
-    let high = this.marks.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (valueAt(this.marks[middle] ?? 0) < target) low = middle + 1
-      else high = middle
-    }
-    let position = Math.max(this.start, this.marks[low - 1] ?? 0)
-    while (position < this.length && valueAt(position) < target) position = this.endOf(position)
-    return position
-  }
 }
 
 /**
@@ -132,10 +33,17 @@ export class RecordLog implements RecordStore {
   #bytes = 0
   #count = 0
   #lastTime: LeaderMicros = 0
+  /** The store that has taken segments; undefined before the first. */
+  #store: ColdStore | undefined
+  /** The cold segments that were loaded for readers, the oldest first. */
+  readonly #loaded: Segment[] = []
+  /** How many frozen copies may still read the segments, and the segments that were removed meanwhile. */
+  #frozen = 0
+  readonly #removed: Segment[] = []
 
   get first(): number {
     const segment = this.#segments[0]
-    return segment === undefined ? this.#next : segment.offsetAt(segment.start)
+    return segment === undefined ? this.#next : segment.firstOffset
   }
 
   get next(): number {
@@ -157,7 +65,7 @@ export class RecordLog implements RecordStore {
 
   get firstTime(): LeaderMicros {
     const segment = this.#segments[0]
-    return segment === undefined ? Number.POSITIVE_INFINITY : segment.timeAt(segment.start)
+    return segment === undefined ? Number.POSITIVE_INFINITY : segment.firstTime
   }
 
   get lastTime(): LeaderMicros {
@@ -181,8 +89,7 @@ export class RecordLog implements RecordStore {
 
   /** Returns a view of records from one segment only; the next segment may have more. */
   read(offset: number, limitBytes: number): ReturnType<RecordStore['read']> {
-    const at = this.#segmentOf(offset)
-    const segment = this.#segments[at]
+    const segment = this.#open(this.#segmentOf(offset))
     if (segment === undefined) return { records: new Uint8Array(0), count: 0, next: Math.max(offset, this.#next) }
     const start = segment.seek(offset, (position) => segment.offsetAt(position))
     let end = start
@@ -200,7 +107,7 @@ export class RecordLog implements RecordStore {
 
   offsetAt(time: LeaderMicros): number {
     const at = lowest(this.#segments.length, (index) => this.#segment(index).lastTime >= time)
-    const segment = this.#segments[at]
+    const segment = this.#open(at)
     if (segment === undefined) return this.#next
     return segment.offsetAt(segment.seek(time, (position) => segment.timeAt(position)))
   }
@@ -210,6 +117,7 @@ export class RecordLog implements RecordStore {
     for (const segment of this.#segments.splice(0, whole)) {
       this.#bytes -= segment.size
       this.#count -= segment.count
+      this.#remove(segment)
     }
     const segment = this.#segments[0]
     while (segment !== undefined && segment.offsetAt(segment.start) < offset) {
@@ -224,7 +132,8 @@ export class RecordLog implements RecordStore {
   /** Calls `visit` with each record in [from, until), in order. */
   forEach(from: number, until: number, visit: (record: VisitedRecord) => void): void {
     for (let at = this.#segmentOf(from); at < this.#segments.length; at++) {
-      const segment = this.#segment(at)
+      if (this.#segment(at).firstOffset >= until) return
+      const segment = required(this.#open(at), 'a segment')
       for (const position of segment.positions()) {
         const offset = segment.offsetAt(position)
         if (offset >= until) return
@@ -239,7 +148,7 @@ export class RecordLog implements RecordStore {
    */
   rewrite(offset: number, isKept: (record: VisitedRecord) => boolean): number {
     const at = this.#segmentOf(offset)
-    const segment = this.#segments[at]
+    const segment = this.#open(at)
     if (segment === undefined) return this.#next
     const next = segment.lastOffset + 1
     const kept: number[] = []
@@ -257,13 +166,38 @@ export class RecordLog implements RecordStore {
   }
 
   freeze(): { chunks(): Iterable<Uint8Array>; release(): void } {
-    const frozen = this.#segments.map(({ view, start, length, written }) => ({ view, start, length, written }))
+    const frozen = this.#segments.map((segment) => {
+      const { start, length, written } = segment
+      return { segment, start, length, written }
+    })
+    let isReleased = false
+    this.#frozen++
     return {
       *chunks(): Generator<Uint8Array> {
         for (const segment of frozen) yield* chunksOf(segment)
       },
-      release(): void {},
+      release: (): void => {
+        if (!isReleased) this.#frozen--
+        isReleased = true
+        for (const segment of this.#removed.splice(0)) this.#remove(segment)
+      },
     }
+  }
+
+  /**
+   * Moves segments to the cold store, the oldest first, until about `bytes` have left the memory. Returns how many have.
+   * The last segment stays, because new records go there.
+   */
+  chill(bytes: number, store: ColdStore): number {
+    let moved = 0
+    for (let at = 0; at < this.#segments.length - 1 && moved < bytes; at++) moved += this.#segment(at).chill(store)
+    if (moved > 0) this.#store = store
+    return moved
+  }
+
+  /** Deletes everything from the cold store, once no frozen copy needs it. The log must not be used any more. */
+  discard(): void {
+    for (const segment of this.#segments) this.#remove(segment)
   }
 
   /** Begins to load a log, which had these values when it was frozen. */
@@ -312,6 +246,7 @@ export class RecordLog implements RecordStore {
 
   #replace(at: number, kept: readonly number[], bytes: number): void {
     const segment = this.#segment(at)
+    this.#remove(segment)
     if (kept.length === 0) {
       this.#segments.splice(at, 1)
       return
@@ -323,7 +258,26 @@ export class RecordLog implements RecordStore {
     for (const position of kept) rewritten.copy(segment.record(position))
     rewritten.written = rewritten.length
     if (joined === undefined) this.#segments[at] = rewritten
-    else this.#segments.splice(at - 1, 2, rewritten)
+    else {
+      this.#segments.splice(at - 1, 2, rewritten)
+      this.#remove(joined)
+    }
+  }
+
+  /** Returns a segment whose records are to be read. If it is cold, it takes the place of one that was loaded earlier. */
+  #open(index: number): Segment | undefined {
+    const segment = this.#segments[index]
+    if (segment?.isCold !== true || this.#store === undefined) return segment
+    if (!this.#loaded.includes(segment)) this.#loaded.push(segment)
+    if (this.#loaded.length > MOST_LOADED) this.#loaded.shift()?.chill(this.#store)
+    return segment
+  }
+
+  #remove(segment: Segment): void {
+    if (this.#store === undefined) return
+    if (this.#loaded.includes(segment)) this.#loaded.splice(this.#loaded.indexOf(segment), 1)
+    if (this.#frozen > 0) this.#removed.push(segment)
+    else segment.discard()
   }
 
   /** Finds the index of the first segment with a record from `offset` on. */
@@ -336,16 +290,18 @@ export class RecordLog implements RecordStore {
   }
 }
 
-/** The records of a segment at one moment. Later records come after `length`, or in another buffer. */
+/** The records of a segment at one moment. Later records come after `length`. */
 interface FrozenSegment {
-  readonly view: DataView
+  readonly segment: Segment
   readonly start: number
   readonly length: number
   readonly written: number
 }
 
 /** Yields the frozen records of a segment in chunks: `[is the segment's first u8, written u53, records]`. */
-function* chunksOf({ view, start, length, written }: FrozenSegment): Generator<Uint8Array> {
+function* chunksOf({ segment, start, length, written }: FrozenSegment): Generator<Uint8Array> {
+  const bytes = segment.peek()
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   for (let from = start; from < length; ) {
     let end = endOf(view, from)
     for (let next = end; next <= length && next - from <= CHUNK_BYTES; ) {
@@ -355,16 +311,10 @@ function* chunksOf({ view, start, length, written }: FrozenSegment): Generator<U
     const writer = new ByteWriter(end - from + 9)
     writer.u8(from === start ? 1 : 0)
     writer.u53(written)
-    writer.raw(new Uint8Array(view.buffer, view.byteOffset + from, end - from))
+    writer.raw(bytes.subarray(from, end))
     yield writer.take(0)
     from = end
   }
-}
-
-function endOf(view: DataView, position: number): number {
-  let end = position + HEAD_BYTES
-  for (let field = 0; field < 3; field++) end += 4 + view.getUint32(end, true)
-  return end
 }
 
 function visited(segment: Segment, position: number): VisitedRecord {
@@ -377,19 +327,4 @@ function visited(segment: Segment, position: number): VisitedRecord {
 function putNumber(view: DataView, at: number, value: number): void {
   view.setUint32(at, value >>> 0, true)
   view.setUint32(at + 4, Math.floor(value / 2 ** 32), true)
-}
-
-/**
- * Finds the lowest index below `count` that passes a test; `count` if there is none. If one passes, all later ones must
- * pass, too.
- */
-function lowest(count: number, passes: (index: number) => boolean): number {
-  let low = 0
-  let high = count
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (passes(middle)) high = middle
-    else low = middle + 1
-  }
-  return low
 }

@@ -98,9 +98,12 @@ export class TopicTable implements Table, TopicView {
   /** The size of all records. Visits each partition. */
   get bytes(): number {
     let bytes = 0
-    for (const { partitions } of this.#topics.values())
-      for (const { log } of partitions?.values() ?? []) bytes += log.bytes
+    for (const log of this.logs()) bytes += log.bytes
     return bytes
+  }
+
+  *logs(): Iterable<Partition['log']> {
+    for (const { partitions } of this.#topics.values()) for (const { log } of partitions?.values() ?? []) yield log
   }
 
   leaseEnded(lease: number, at: Moment): void {
@@ -339,7 +342,10 @@ export class TopicTable implements Table, TopicView {
   }
 
   #forget(name: string): void {
-    for (const { due } of this.#topics.get(name)?.partitions?.values() ?? []) if (due) this.#due.remove(due)
+    for (const { due, log } of this.#topics.get(name)?.partitions?.values() ?? []) {
+      if (due) this.#due.remove(due)
+      log.discard()
+    }
     this.#topics.delete(name)
     this.#names.delete(name)
   }

@@ -10,6 +10,7 @@ import type { TroupeError } from '../../base/error.ts'
 import { SeededRandom } from '../../base/random.ts'
 import type { Millis, Scheduler } from '../../base/time.ts'
 import { BALANCE_LIMITS } from '../../cluster/member/balancer.ts'
+import { sizesOf } from '../../cluster/node/measures.ts'
 import { ClusterNode } from '../../cluster/node/node.ts'
 import type { NodeSettings } from '../../cluster/node/settings.ts'
 import { DEFAULT_COMPACTION, MEMORY_COMPACTION } from '../../cluster/snapshot/snapshotter.ts'
@@ -157,6 +158,7 @@ export class InlineEngine implements Engine {
       loop: this.#loop,
       credentials: () => ({ certificates: credentials.certificates, formerSecret: network.formerSecret }),
       split: (others, duration) => splitNetwork.split(others, duration),
+      sizes: () => sizesOf(this.#node.groups.values()),
       measure: (sampleMs, done) => this.#node.measure(sampleMs, done),
     })
     const ports = {

@@ -27,6 +27,7 @@ export interface AnswerPorts {
   readonly credentials: () => { readonly [Name in 'certificates' | 'formerSecret']: NodeFacts[Name] | undefined }
   /** Cuts the connections to other nodes for a time. */
   readonly split: (others: readonly string[], duration: Millis) => void
+  readonly sizes: () => NodeAnswers['sizes']
   readonly measure: (sampleMs: number, done: (measured: Measured) => void) => void
 }
 
@@ -45,6 +46,9 @@ export function nodeAnswers(ports: AnswerPorts): AnswerQuestion {
       }
       case 'events':
         reply(ports.events.query(question.query) satisfies NodeAnswers['events'])
+        return
+      case 'sizes':
+        reply(ports.sizes())
         return
       case 'report':
         for (const event of question.events.slice(0, MOST_REPORTS)) ports.events.add({ ...event, node: CLIENT })

@@ -2,6 +2,7 @@
 
 import type { UnsplitEvent } from '../../cluster/member/balancer.ts'
 import type { MovedEvent } from '../../cluster/member/range-changes.ts'
+import { digestText } from '../../command/interval.ts'
 import type { Obstacle } from '../../sharding/balance.ts'
 import type { LogReport } from '../../telemetry/log/event.ts'
 
@@ -14,7 +15,7 @@ const OBSTACLES: Readonly<Record<Obstacle, { readonly code: string; readonly cau
   'growing-keys': {
     code: 'GROWING_KEYS',
     cause:
-      'its keys only grow, so all calls would go to the new shard. Begin the keys with something that varies, such as a customer, or shard the map by hash',
+      "its keys only grow, so all calls would go to the new shard. Begin the keys with something that varies, such as a customer, or define the map with `sharding: 'hash-range'`",
   },
   'hot-tenant': { code: 'HOT_TENANT', cause: `one tenant gets most of its calls, and stays whole. ${PLACE}` },
   'large-tenant': { code: 'LARGE_TENANT', cause: `one tenant has most of its data, and stays whole. ${PLACE}` },
@@ -31,8 +32,7 @@ export function reportOfRange(event: MovedEvent | UnsplitEvent): LogReport {
     const message = `the keys that shard ${from} has copied to shard ${to} differ there. Shard ${from} keeps them, and copies them again`
     return { level: 'warn', module, code: 'MOVE_REPEATED', message }
   }
-  const digest = outcome.digest.toString(16).padStart(8, '0')
-  const message = `shard ${to} has taken ${outcome.keys} keys from shard ${from}. Both have counted as many, with the digest ${digest}`
+  const message = `shard ${to} has taken ${outcome.keys} keys from shard ${from}. Both have counted as many, with the digest ${digestText(outcome)}`
   // Without a logger, a higher level would make each routine move a warning of the application's process.
   return { level: 'debug', module, code: 'KEYS_MOVED', message }
 }

@@ -68,6 +68,8 @@ export interface RaftStart {
   readonly nodes?: () => readonly NodeId[]
   /** Returns the last entry that the replica has executed. Default: it executes each entry as soon as that is committed. */
   readonly executed?: () => LogIndex
+  /** Limits how fast learners get the entries that they have missed. Default: no limit. */
+  readonly pace?: CopyPace | undefined
   /**
    * Whether the group existed before this replica. An earlier replica on this node may have confirmed entries that this
    * one lacks, so it has no vote until it has caught up. Default: false.
@@ -90,4 +92,12 @@ export interface RaftStart {
   readonly random: Random
   readonly liveness: Liveness
   readonly now: Millis
+}
+
+/** Limits how fast a node sends old data to new replicas. */
+export interface CopyPace {
+  /** Whether more may be sent now. */
+  readonly isOpen: boolean
+  /** Notes that this many bytes were sent. */
+  spend(bytes: number): void
 }

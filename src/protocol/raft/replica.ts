@@ -5,7 +5,7 @@ import type { NodeId } from '../../base/identity.ts'
 import type { Random } from '../../base/random.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Liveness, LogIndex, LogPosition, Term } from '../core.ts'
-import type { RaftLimits, RaftStart, RaftTiming } from './config.ts'
+import type { CopyPace, RaftLimits, RaftStart, RaftTiming } from './config.ts'
 import { Configurations, decodeConfiguration } from './configuration.ts'
 import { Freshness } from './freshness.ts'
 import type { Leadership } from './leadership.ts'
@@ -42,6 +42,7 @@ export class Replica {
   readonly liveness: Liveness
   readonly #nodes: () => readonly NodeId[]
   readonly #executed: () => LogIndex
+  readonly pace: CopyPace | undefined
   readonly log: RaftLog
   readonly outbox: Outbox = new Outbox()
   readonly reads: FollowerReads
@@ -98,6 +99,7 @@ export class Replica {
     this.liveness = start.liveness
     this.#nodes = start.nodes ?? (() => [])
     this.#executed = start.executed ?? (() => this.commit)
+    this.pace = start.pace
     this.log = new RaftLog(start.snapshot, start.log)
     const { snapshot, configuration, changes } = start
     this.configurations = new Configurations({ index: snapshot.index, configuration }, changes)

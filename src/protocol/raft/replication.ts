@@ -123,7 +123,7 @@ function replicate(replica: Replica, peer: Progress): void {
     askForSnapshot(replica, peer)
   } else if (peer.state === 'probe') {
     peer.offered = replica.log.lastIndex
-    const end = lastFor(replica, peer, peer.next - 1) + 1
+    const end = lastFor(replica, owedTo(replica, peer), peer.next - 1) + 1
     const until = Math.min(end, replica.log.rangeEnd(peer.next, replica.limits.appendBytes))
     sendRange(replica, peer, until)
     peer.probed = until - 1
@@ -138,24 +138,36 @@ function fillWindow(replica: Replica, peer: Progress): void {
   const { log, limits } = replica
   if (peer.next > log.lastIndex) return
   if (peer.next - 1 <= peer.match) peer.advancedAt = replica.now
-  const last = lastFor(replica, peer, peer.match)
+  const owed = owedTo(replica, peer)
   peer.offered = log.lastIndex
-  while (peer.next <= last && peer.inflightBytes(log) < limits.inflightBytes) {
+  while (peer.inflightBytes(log) < limits.inflightBytes) {
+    const last = lastFor(replica, owed, peer.match)
+    if (peer.next > last) return
     const until = Math.min(last + 1, log.rangeEnd(peer.next, limits.appendBytes))
+    if (until - 1 > owed) replica.pace?.spend(log.bytes(Math.max(owed, peer.next - 1), until - 1))
     sendRange(replica, peer, until)
     peer.next = until
   }
 }
 
 /**
+ * Returns the last entry that a peer gets in any case. A voter gets all. A learner gets two for each new entry, so that it
+ * catches up however far away it is.
+ */
+function owedTo({ configuration, log }: Replica, { node, next, offered }: Progress): LogIndex {
+  if (!configuration.learners.includes(node)) return log.lastIndex
+  return Math.min(log.lastIndex, next - 1 + 2 * (log.lastIndex - offered))
+}
+
+/**
  * Returns the last entry that may be sent to a peer now. A learner gets few at a time, because the messages of all other
- * groups for its node wait behind them. But it gets two for each new entry, so that it catches up however far away it is.
+ * groups for its node wait behind them.
  *
  * @param confirmed the entry after which the others count as under way
  */
-function lastFor({ configuration, log }: Replica, { node, next, offered }: Progress, confirmed: LogIndex): LogIndex {
-  if (!configuration.learners.includes(node)) return log.lastIndex
-  return Math.min(log.lastIndex, Math.max(confirmed + LEARNER_ENTRIES, next - 1 + 2 * (log.lastIndex - offered)))
+function lastFor({ log, pace }: Replica, owed: LogIndex, confirmed: LogIndex): LogIndex {
+  if (owed === log.lastIndex || pace?.isOpen === false) return owed
+  return Math.min(log.lastIndex, Math.max(confirmed + LEARNER_ENTRIES, owed))
 }
 
 function sendRange(replica: Replica, peer: Progress, until: LogIndex): void {

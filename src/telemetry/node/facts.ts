@@ -94,6 +94,8 @@ export type NodeQuestion =
   /** Asks for the facts of a node. `sampleMs` tells how long to count the calls of keys. */
   | { readonly type: 'facts'; readonly sampleMs: Millis }
   | { readonly type: 'events'; readonly query: LogQuery }
+  /** Asks for the size of the data in each group that the node leads. */
+  | { readonly type: 'sizes' }
   /** Asks a node to keep these events of a program that has no node. */
   | { readonly type: 'report'; readonly events: readonly LogEvent[] }
   /** Asks a node to set the log level of a module, on the node and in its program. */
@@ -110,6 +112,7 @@ export type NodeQuestion =
 export interface NodeAnswers {
   readonly facts: NodeFacts & Times
   readonly events: readonly StoredEvent[]
+  readonly sizes: readonly (readonly [group: number, bytes: number])[]
   readonly report: true
   readonly level: true
   readonly split: true

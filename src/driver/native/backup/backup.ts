@@ -11,8 +11,9 @@ import type { CallOptions } from '../../contract.ts'
 import { Bodies, leaderVerb } from '../route/body.ts'
 import { Operation } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
+import { EntryBlocks, type LeaderlessMaps, leaderlessBlocks } from './entries.ts'
 import { type BackupBlock, type BackupHeader, FORMAT } from './format.ts'
-import { type LeaderlessMaps, leaderlessBlocks } from './leaderless.ts'
+import { areComplete, rangeReader, readOwned } from './ranges.ts'
 
 export interface BackupPorts extends TimePorts {
   readonly random: Random
@@ -22,6 +23,9 @@ export interface BackupPorts extends TimePorts {
 const ATTEMPTS = 20
 /** The pause before the second attempt. It grows by as much each time. */
 const PAUSE_MS: Millis = 100
+
+/** How often the next part of each waiting shard is read, because a leader drops a copy that nobody reads. */
+const RENEW_MS: Millis = 120_000
 
 interface CopyAnswer {
   readonly state: number
@@ -63,9 +67,8 @@ export class Backup {
         position = { header, parts: Array.from({ length: header.shards }, () => 0) }
         yield { type: 'header', ...header }
       }
-      const parts = yield* this.#parts(position, options)
-      if (parts !== undefined) yield* leaderlessBlocks(this.#ports, options)
-      await this.#inAll({ step: 'end', backup: position.header.backup, part: 0 }, options)
+      const parts = yield* this.#content(position, options)
+      await this.#inAll(shardsOf(position.header), { step: 'end', backup: position.header.backup, part: 0 }, options)
       if (parts !== undefined) {
         yield { type: 'ending', parts }
         return
@@ -75,21 +78,37 @@ export class Backup {
     }
   }
 
-  /** Yields the missing parts of all shards. Returns their numbers; undefined if a copy is gone. */
-  async *#parts(
-    { header: { backup, shards }, parts }: BackupPosition,
+  /** Yields the missing parts of all shards, and all entries. Returns the numbers of parts; undefined if a copy is gone. */
+  async *#content(
+    { header, parts }: BackupPosition,
     options: CallOptions,
   ): AsyncGenerator<BackupBlock, readonly number[] | undefined> {
+    const { backup, ranges = [] } = header
     const counts = [...parts]
-    for (let shard = 0; shard < shards; shard++) {
-      for (let part = counts[shard] ?? 0; ; part++) {
+    const entries = new EntryBlocks()
+    const waiting = shardsOf(header)
+    let renewedAt = this.#ports.clock.now()
+    for (let shard = waiting.shift(); shard !== undefined; shard = waiting.shift()) {
+      const range = ranges.find((one) => one.shard === shard)
+      const reader = range && rangeReader(range, entries)
+      let part = counts[shard] ?? 0
+      for (; ; part++) {
+        if (this.#ports.clock.now() - renewedAt >= RENEW_MS) {
+          renewedAt = this.#ports.clock.now()
+          for (const other of waiting)
+            await this.#ask(other, { step: 'read', backup, part: counts[other] ?? 0 }, options)
+        }
         const found = await this.#ask(shard, { step: 'read', backup, part }, options)
         if (found.state === COPY_ANSWER.gone) return undefined
-        counts[shard] = part
         if (found.state === COPY_ANSWER.done) break
-        yield { type: 'part', shard, part, frames: found.part }
+        if (reader === undefined) yield { type: 'part', shard, part, frames: found.part }
+        reader?.push(found.part)
+        yield* entries.take()
       }
+      if (reader === undefined) counts[shard] = part
+      reader?.finish()
     }
+    yield* leaderlessBlocks(this.#ports, entries, options)
     return counts
   }
 
@@ -98,26 +117,25 @@ export class Backup {
     const { clock, scheduler, random } = this.#ports
     for (let attempt = 1; attempt <= ATTEMPTS; attempt++) {
       const backup = randomId(random)
-      await this.#inAll({ step: 'begin', backup, part: 0 }, options)
+      const { length: shards } = await this.#router.whenReady(options)
+      const ranged = this.#router.lanes.rangeShards
+      const all = [...this.#router.shards, ...ranged]
+      const begun = await this.#inAll(all, { step: 'begin', backup, part: 0 }, options)
       const savedAt = dateAt(clock.wallTime()).toISOString()
-      const confirmed = await this.#inAll({ step: 'confirm', backup, part: 0 }, options)
-      if (confirmed.every(({ state }) => state === COPY_ANSWER.done)) {
+      const confirmed = await this.#inAll(all, { step: 'confirm', backup, part: 0 }, options)
+      const ranges = begun.slice(shards).map(({ part }, at) => ({ shard: ranged[at] ?? 0, owned: readOwned(part) }))
+      const hasNewRanges = ranged.length === 0 && this.#router.lanes.ranges.length > 0
+      if (confirmed.every(({ state }) => state === COPY_ANSWER.done) && areComplete(ranges) && !hasNewRanges) {
         const { cluster, sessions } = this.#router
-        return { format: FORMAT, backup, cluster, savedAt, shards: confirmed.length, level: sessions.level }
+        return { format: FORMAT, backup, cluster, savedAt, shards, level: sessions.level, ranges }
       }
-      await this.#inAll({ step: 'end', backup, part: 0 }, options)
+      await this.#inAll(all, { step: 'end', backup, part: 0 }, options)
       await new Promise<void>((resolve) => void scheduler.at(clock.now() + attempt * PAUSE_MS, resolve))
     }
     throw unsettled()
   }
 
-  async #inAll(request: CopyRequest, options: CallOptions): Promise<readonly CopyAnswer[]> {
-    const shards = await this.#router.whenReady(options)
-    if (this.#router.lanes.ranges.length > 0)
-      throw new TroupeError(
-        'UNSUPPORTED',
-        "a cluster that has maps with `sharding: 'range'` cannot be backed up as a whole: save each map, queue and topic with `troupe export`",
-      )
+  #inAll(shards: readonly number[], request: CopyRequest, options: CallOptions): Promise<readonly CopyAnswer[]> {
     return Promise.all(shards.map((shard) => this.#ask(shard, request, options)))
   }
 
@@ -125,6 +143,10 @@ export class Backup {
     const value = this.#bodies.write((writer: ByteWriter) => writeCopyRequest(writer, request))
     return this.#router.submit(new Operation(COPY, { shard, value }), options)
   }
+}
+
+function shardsOf({ shards, ranges = [] }: BackupHeader): number[] {
+  return [...Array(shards).keys(), ...ranges.map(({ shard }) => shard)]
 }
 
 function unsettled(): TroupeError {

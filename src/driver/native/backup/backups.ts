@@ -4,15 +4,15 @@ import type { CallOptions } from '../../contract.ts'
 import type { Router } from '../route/router.ts'
 import { Backup, type BackupPorts, type BackupPosition } from './backup.ts'
 import type { OpenBackup } from './check.ts'
+import type { RestoredMaps } from './entries.ts'
 import type { BackupBlock } from './format.ts'
-import type { LeaderlessMaps } from './leaderless.ts'
 import { Restoration, type RestoredBackup, type RestoreOptions } from './restore.ts'
 
 export class NativeBackups {
   readonly #backup: Backup
   readonly #restoration: Restoration
 
-  constructor(router: Router, ports: BackupPorts & LeaderlessMaps) {
+  constructor(router: Router, ports: BackupPorts & RestoredMaps) {
     this.#backup = new Backup(router, ports)
     this.#restoration = new Restoration(router, ports)
   }

@@ -6,10 +6,11 @@
 import { ByteReader, ByteWriter } from '../../../base/bytes.ts'
 import { crc32 } from '../../../base/crc.ts'
 import { TroupeError } from '../../../base/error.ts'
+import type { KeyInterval } from '../../../base/key-interval.ts'
 
 export const TITLE: Uint8Array = new TextEncoder().encode('TROUPE BACKUP\n')
 /** The present format. Raise it when blocks change. */
-export const FORMAT = 2
+export const FORMAT = 3
 /** The size of the fields before the content of a block: `[length u32, kind u8, checksum u32]`. */
 const HEAD_BYTES = 9
 /** Enough for every block: a part ends once it has 512 KiB, and its last frame can add 2 MiB. */
@@ -26,6 +27,14 @@ export interface BackupHeader {
   readonly shards: number
   /** The level of the cluster's log entries. */
   readonly level: number
+  /** The shards with intervals of keys, whose content is in the blocks of entries. Absent before format 3. */
+  readonly ranges?: readonly CopiedRange[]
+}
+
+/** A range shard, and the intervals that it owned when it was copied. */
+export interface CopiedRange {
+  readonly shard: number
+  readonly owned: readonly KeyInterval[]
 }
 
 export interface BackupPart {
@@ -36,7 +45,7 @@ export interface BackupPart {
   readonly frames: Uint8Array
 }
 
-/** Entries of maps that no shard has; see `leaderless.ts`. */
+/** Entries of maps that no shard of hashed keys has; see `entries.ts`. */
 export interface BackupEntries {
   /** The number of the block, from 0. A further block 0 voids the ones before it. */
   readonly part: number

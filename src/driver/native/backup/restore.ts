@@ -4,13 +4,14 @@ import { ANONYMOUS, COMMAND, type CommandReply, decodeCommandReply, encodeHead }
 import { encodeRestore, type RestoreStep } from '../../../command/restore.ts'
 import { OPERATION } from '../../../wire/request.ts'
 import type { CallOptions } from '../../contract.ts'
+import { listRangedMaps } from '../map/list.ts'
 import { Bodies } from '../route/body.ts'
 import { Operation, SendAgain, type Verb } from '../route/operation.ts'
 import { refusal } from '../route/refusal.ts'
 import type { Router } from '../route/router.ts'
 import { blocksOf, type CheckedBackup, checkBackup, type OpenBackup } from './check.ts'
+import { loadEntries, type RestoredMaps } from './entries.ts'
 import type { BackupHeader } from './format.ts'
-import { type LeaderlessMaps, loadEntries } from './leaderless.ts'
 
 /** A step of the restoration. Each may be sent again, so it needs no session. */
 const RESTORE: Verb<CommandReply> = {
@@ -42,10 +43,10 @@ export interface RestoredBackup extends CheckedBackup {
 
 export class Restoration {
   readonly #router: Router
-  readonly #maps: LeaderlessMaps
+  readonly #maps: RestoredMaps
   readonly #bodies = new Bodies()
 
-  constructor(router: Router, maps: LeaderlessMaps) {
+  constructor(router: Router, maps: RestoredMaps) {
     this.#router = router
     this.#maps = maps
   }
@@ -76,17 +77,16 @@ export class Restoration {
   /** Deletes what an interrupted restoration has stored. Returns false if there is none. */
   async cancel(options: CallOptions): Promise<boolean> {
     const shards = await this.#router.whenReady(options)
+    const checked = await Promise.all(shards.map((shard) => this.#step(shard, { type: 'check', backup: 1 }, options)))
+    // Delete the range-sharded maps while the shards are closed, so that an interrupted call can be repeated.
+    if (checked.every(isClosed))
+      for (const { name } of await listRangedMaps(this.#router, options)) await this.#maps.maps.clear(name, options)
     const all = await Promise.all(shards.map((shard) => this.#step(shard, { type: 'cancel', backup: 0 }, options)))
     return all.some(({ status }) => status === 'ok')
   }
 
   async #checkCluster({ shards, level }: BackupHeader, options: CallOptions): Promise<void> {
     const present = (await this.#router.whenReady(options)).length
-    if (this.#router.lanes.ranges.length > 0)
-      throw new TroupeError(
-        'CONFLICT',
-        "a backup cannot be restored into a cluster that has maps with `sharding: 'range'`: restore it into a new cluster",
-      )
     if (present !== shards) {
       throw new TroupeError(
         'CONFLICT',
@@ -117,6 +117,8 @@ export class Restoration {
     if (checked.some(isFull)) throw hasData(checked.findIndex(isFull))
     const isComplete = checked.some(isLoaded) && checked.every(({ revision }) => revision === 0)
     if (isComplete) return undefined
+    const [ranged] = checked.some(isClosed) ? [] : await listRangedMaps(this.#router, options)
+    if (ranged !== undefined) throw hasData(this.#router.shardOf(ranged.name, ''))
     const begun = await inAll({ type: 'begin', backup, pausesQueues })
     // `Infinity` means that a shard has all parts of the backup already.
     if (!begun.some(isFull)) return begun.map((reply) => (isLoaded(reply) ? Infinity : reply.revision))
@@ -134,6 +136,11 @@ export class Restoration {
 /** Whether the shard serves the data of this backup. */
 function isLoaded({ status }: CommandReply): boolean {
   return status === 'duplicate'
+}
+
+/** Whether a check has found the shard closed for a restoration. */
+function isClosed({ status, revision }: CommandReply): boolean {
+  return status === 'ok' && revision === 1
 }
 
 function isFull({ status }: CommandReply): boolean {

@@ -12,9 +12,8 @@ import { type Bodies, commandVerb } from '../route/body.ts'
 import { Moved, Operation } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import { readPage } from './page.ts'
+import { PAGE_BYTES, PAGE_ENTRIES, type RangePage } from './scan.ts'
 
-const PAGE_ENTRIES = 1000
-const PAGE_BYTES = 256 * 1024
 const DEFAULT_TIMEOUT_MS = 10_000
 /** How often a map is cleared while others write to it. */
 const MOST_ROUNDS = 10
@@ -46,14 +45,14 @@ export class RangedMaps {
   async *scan(map: string, range: KeyRange, options: ScanOptions): AsyncGenerator<ScannedEntry, undefined> {
     await this.whenReady(options)
     let rest: KeyRange | undefined = range
-    let following = this.#page(map, rest, options)
+    let following = this.page(map, rest, options)
     for (let left = options.limit; left > 0 && rest !== undefined; ) {
       const page: RangePage | undefined = await following
       if (page === undefined) return
       rest = page.rest
       // Read the next page while the consumer takes this one.
       if (rest !== undefined && left > page.entries.length) {
-        following = this.#page(map, rest, { ...options, limit: left - page.entries.length })
+        following = this.page(map, rest, { ...options, limit: left - page.entries.length })
         following.catch(() => {})
       }
       for (const { key, value, revision } of page.entries.slice(0, left)) {
@@ -85,7 +84,12 @@ export class RangedMaps {
   }
 
   /** Reads the next entries of a range from the first of its shards, which may have none; undefined for an empty range. */
-  async #page(map: string, range: KeyRange, options: ScanOptions): Promise<RangePage | undefined> {
+  async page(
+    map: string,
+    range: KeyRange,
+    options: ScanOptions,
+    byteLimit: number = PAGE_BYTES,
+  ): Promise<RangePage | undefined> {
     const { reverse } = options
     if (range.until !== '' && compareKeys(range.from, range.until) >= 0) return undefined
     for (;;) {
@@ -93,7 +97,7 @@ export class RangedMaps {
       const part = parts.at(reverse ? -1 : 0)
       if (part === undefined) return undefined
       const bounds = boundsOf(map, part)
-      const query = { map, ...bounds, reverse, limit: Math.min(PAGE_ENTRIES, options.limit), byteLimit: PAGE_BYTES }
+      const query = { map, ...bounds, reverse, limit: Math.min(PAGE_ENTRIES, options.limit), byteLimit }
       try {
         const page = await readPage(this.#router, part.shard, query, options)
         return { entries: page.entries, rest: restOf(page, query, parts.length > 1 ? range : undefined) }
@@ -107,12 +111,6 @@ export class RangedMaps {
   #pause(): Promise<void> {
     return new Promise((resolve) => new Backoff(this.#ports).retry(resolve))
   }
-}
-
-interface RangePage {
-  readonly entries: Page['entries']
-  /** The keys that are left; undefined at the end. */
-  readonly rest: KeyRange | undefined
 }
 
 /**

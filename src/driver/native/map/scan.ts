@@ -1,15 +1,24 @@
-/** Merges the keys of all shards in order, page by page, as the consumer reads. */
+/** Merges the keys of several shards in order, page by page, as the consumer reads. */
 
 import { compareKeys } from '../../../base/key-order.ts'
-import type { Page, PageEntry, ScanQuery } from '../../../command/command.ts'
+import type { PageEntry } from '../../../command/command.ts'
 import type { KeyRange, ScannedEntry, ScanOptions } from '../../contract.ts'
 import type { Router } from '../route/router.ts'
 import { readPage } from './page.ts'
 
-const PAGE_ENTRIES = 1000
-const PAGE_BYTES = 256 * 1024
+export const PAGE_ENTRIES = 1000
+export const PAGE_BYTES: number = 256 * 1024
 
-/** Asks all shards for their first page at once, and for each next page when the previous one is begun. */
+export interface RangePage {
+  readonly entries: readonly PageEntry[]
+  /** The keys that are left; undefined at the end. */
+  readonly rest: KeyRange | undefined
+}
+
+/** Reads the first entries of a range, which may be none. */
+export type PageReader = (range: KeyRange) => Promise<RangePage>
+
+/** Yields the keys of a range from all shards of hashed keys. */
 export async function* scan(
   router: Router,
   map: string,
@@ -17,11 +26,30 @@ export async function* scan(
   options: ScanOptions,
 ): AsyncGenerator<ScannedEntry, undefined> {
   const shards = await router.whenReady(options)
+  const { reverse } = options
   const limit = Math.min(PAGE_ENTRIES, options.limit)
   if (limit <= 0) return
-  const query: ScanQuery = { map, ...range, reverse: options.reverse, limit, byteLimit: PAGE_BYTES }
-  const streams = shards.map((_, shard) => new ShardStream(router, shard, query, options))
-  const queue: ShardStream[] = []
+  const readerOf =
+    (shard: number): PageReader =>
+    async (asked) => {
+      const query = { map, ...asked, reverse, limit, byteLimit: PAGE_BYTES }
+      const { entries, next } = await readPage(router, shard, query, options)
+      if (next === undefined) return { entries, rest: undefined }
+      return { entries, rest: reverse ? { ...asked, until: next } : { ...asked, from: next } }
+    }
+  yield* mergePages(
+    shards.map((shard) => ({ range, read: readerOf(shard) })),
+    options,
+  )
+}
+
+/** Asks all sources for their first page at once, and for each next page when the previous one is begun. */
+export async function* mergePages(
+  sources: readonly { readonly range: KeyRange; readonly read: PageReader }[],
+  options: ScanOptions,
+): AsyncGenerator<ScannedEntry, undefined> {
+  const streams = sources.map(({ range, read }) => new PageStream(range, read))
+  const queue: PageStream[] = []
   for (const stream of streams) if (await stream.turn()) insert(queue, stream, options.reverse)
   for (let left = options.limit; left > 0; left--) {
     options.signal?.throwIfAborted()
@@ -33,24 +61,18 @@ export async function* scan(
   }
 }
 
-/** The entries that a scan reads from one shard, in order. */
-class ShardStream {
-  /** The next entry of the shard; undefined before the first `turn` and at the end. */
+/** The entries that a scan reads from one source, in order. */
+class PageStream {
+  /** The next entry of the source; undefined before the first `turn` and at the end. */
   head: PageEntry | undefined
-  readonly #router: Router
-  readonly #shard: number
-  readonly #query: ScanQuery
-  readonly #options: ScanOptions
+  readonly #read: PageReader
   #page: readonly PageEntry[] = []
   #at = 0
-  #following: Promise<Page> | undefined
+  #following: Promise<RangePage> | undefined
 
-  constructor(router: Router, shard: number, query: ScanQuery, options: ScanOptions) {
-    this.#router = router
-    this.#shard = shard
-    this.#query = query
-    this.#options = options
-    this.#fetch(query)
+  constructor(range: KeyRange, read: PageReader) {
+    this.#read = read
+    this.#fetch(range)
   }
 
   /** Moves `head` to the next entry of the page. Returns false at the end of the page. */
@@ -63,27 +85,25 @@ class ShardStream {
   /** Moves `head` to the first entry of the next page. Resolves with false at the end of the range. */
   async turn(): Promise<boolean> {
     while (this.#following !== undefined) {
-      const { entries, next } = await this.#following
+      const { entries, rest } = await this.#following
       this.#following = undefined
       this.#page = entries
       this.#at = 0
-      if (next !== undefined) {
-        this.#fetch(this.#query.reverse ? { ...this.#query, until: next } : { ...this.#query, from: next })
-      }
+      if (rest !== undefined) this.#fetch(rest)
       if (this.advance()) return true
     }
     return false
   }
 
-  #fetch(query: ScanQuery): void {
-    this.#following = readPage(this.#router, this.#shard, query, this.#options)
+  #fetch(range: KeyRange): void {
+    this.#following = this.#read(range)
     // Ignore the error here: the reader gets it with the next page. Nobody needs it if the reader has left the scan.
     this.#following.catch(() => {})
   }
 }
 
 /** Inserts a stream into the queue, which is ordered by the streams' next keys. */
-function insert(queue: ShardStream[], stream: ShardStream, reverse: boolean): void {
+function insert(queue: PageStream[], stream: PageStream, reverse: boolean): void {
   let low = 0
   let high = queue.length
   while (low < high) {

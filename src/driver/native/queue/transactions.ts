@@ -3,6 +3,8 @@
 import { checkInteger } from '../../../base/argument.ts'
 import type { ByteWriter } from '../../../base/bytes.ts'
 import { TroupeError } from '../../../base/error.ts'
+import { isDirectory } from '../../../base/ranged-name.ts'
+import { tenantOf } from '../../../base/tenant.ts'
 import { COMMAND, encodeSet } from '../../../command/command.ts'
 import { encodeFence, LEASE_COMMAND, placeOfLock } from '../../../command/lease.ts'
 import { CORRECTED_LEVEL } from '../../../command/level.ts'
@@ -21,6 +23,8 @@ import type {
 import { otherPlace } from '../../other-shard.ts'
 import { placedShards } from '../../placed-shards.ts'
 import { changePart, expectPart, revisionNumber, splicePart } from '../map/change.ts'
+import { RangedMaps } from '../map/ranged.ts'
+import type { BackoffPorts } from '../route/backoff.ts'
 import { type Bodies, commandVerb, type Done } from '../route/body.ts'
 import { fenceOf, tokenNumber } from '../route/fence.ts'
 import { Operation, type Verb } from '../route/operation.ts'
@@ -46,11 +50,13 @@ export class NativeTransactions implements Transactions {
   readonly #router: Router
   readonly #bodies: Bodies
   readonly #effects: EffectParts
+  readonly #ranged: RangedMaps
   /** The shards of the locks that are the fences of transactions. */
   readonly #homes = new WeakMap<Fence, number>()
   #count = 0
 
-  constructor(router: Router, bodies: Bodies, effects: EffectParts) {
+  constructor(router: Router, bodies: Bodies, effects: EffectParts, ports: BackoffPorts) {
+    this.#ranged = new RangedMaps(router, ports)
     this.#router = router
     this.#bodies = bodies
     this.#effects = effects
@@ -66,6 +72,7 @@ export class NativeTransactions implements Transactions {
   }
 
   commit(place: Place, effects: readonly TransactionEffect[], options: FencedOptions): Promise<Written> {
+    if (isDirectory(place.map)) return this.#commitForTenant(place, effects, options)
     const isReady = this.#router.shards.length > 0 && effects.length > 0 && effects.length < PARTS_LIMIT
     if (!isReady || !effects.every(isSet)) return this.#commitAll(place, effects, options)
     const shard = this.#router.shardOf(place.map, place.key)
@@ -74,6 +81,20 @@ export class NativeTransactions implements Transactions {
         return Promise.reject(otherPlace(map, key, place))
     const value = this.#encodeSets(effects, options.fence, shard)
     return this.#router.submit(new Operation(WRITE, { shard, value }), options)
+  }
+
+  /** Names the tenant's key instead of its shard, so that the operation follows a tenant that moves. */
+  async #commitForTenant(place: Place, effects: readonly TransactionEffect[], options: CallOptions): Promise<Written> {
+    checkInteger('the number of effects', effects.length, 1, PARTS_LIMIT - 1)
+    const parts = effects.map((effect) => {
+      if (effect.type === 'send' || effect.type === 'publish')
+        throw new TroupeError('UNSUPPORTED', 'the transaction of a tenant changes only maps: send the message after it')
+      const { map, key } = effect
+      if (!isDirectory(map) || tenantOf(key) !== tenantOf(place.key)) throw otherPlace(map, key, place)
+      return effect.type === 'expect' ? expectPart(effect) : changePart(effect)
+    })
+    await this.#ranged.whenReady(options)
+    return this.#router.submit(new Operation(WRITE, { ...place, value: this.#bodies.transaction(parts) }), options)
   }
 
   async #commitAll(place: Place, effects: readonly TransactionEffect[], options: FencedOptions): Promise<Written> {

@@ -28,6 +28,11 @@ export class Lanes {
     return this.#lanes
   }
 
+  /** The shards that own intervals of keys. */
+  get rangeShards(): readonly number[] {
+    return [...new Set(this.ranges.map(({ shard }) => shard))]
+  }
+
   get all(): readonly Lane[] {
     return [this.anywhere, ...this.#lanes]
   }

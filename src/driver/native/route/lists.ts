@@ -18,13 +18,13 @@ export interface ListQuery<Item> {
 /**
  * Reads the items of all shards. A name that several shards have comes several times.
  *
- * @param more shards to read besides those of hashed keys
+ * @param choose returns the shards to read, given those of hashed keys
  */
 export async function readList<Item>(
   router: Router,
   { encode, decode, nameOf }: ListQuery<Item>,
   options: CallOptions,
-  more: () => readonly number[] = () => [],
+  choose: (hashed: readonly number[]) => readonly number[] = (hashed) => hashed,
 ): Promise<readonly Item[]> {
   const bodies = new Bodies()
   const readShard = async (shard: number): Promise<readonly Item[]> => {
@@ -39,5 +39,5 @@ export async function readList<Item>(
     }
   }
   const shards = await router.whenReady(options)
-  return (await Promise.all([...shards, ...more()].map(readShard))).flat()
+  return (await Promise.all(choose(shards).map(readShard))).flat()
 }

@@ -22,7 +22,7 @@ test('a further shard is refused before the shard map becomes too large for the 
     self: node,
     groups: { memberList: listOf([member]) } as Groups,
     balance: undefined,
-    now: () => 0,
+    clock: { now: () => 0, wallTime: () => 0 },
     observe: () => undefined,
     isAlive: () => true,
     leaderOf: () => node,

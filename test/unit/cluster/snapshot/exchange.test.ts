@@ -111,7 +111,7 @@ class Transfer {
       this.damaged++
     }
     const ports = { store, machine: () => machine, mayLead, sendFrame, submit, damaged, guard }
-    this.#exchanges.set(node, new SnapshotExchange(ports))
+    this.#exchanges.set(node, new SnapshotExchange({ ...ports, paceOf: () => undefined }))
   }
 }
 

@@ -1,0 +1,192 @@
+import { afterEach, expect, test } from 'vitest'
+import type { NodeId } from '../../src/base/identity.ts'
+import { defineMap, type MapDefinition, type Troupe } from '../../src/index.ts'
+import { Scene, type SceneOptions } from './scene.ts'
+
+const KIB = 1024
+const texts = defineMap<string>('texts')
+const events = defineMap<string>('events', { sharding: 'range' })
+let scene: Scene
+let troupe: Troupe
+
+afterEach(() => scene.close())
+
+async function begin(options: SceneOptions = {}): Promise<void> {
+  scene = await Scene.begin(options)
+  troupe = scene.application().troupe
+}
+
+/** Writes keys of 10 KiB, each in a log entry of its own. */
+async function fill(map: MapDefinition<string>, keys: number): Promise<void> {
+  for (let at = 0; at < keys; at++) await scene.settled(troupe.map(map).set(`k${1000 + at}`, 'x'.repeat(10 * KIB)))
+}
+
+const plan = (): ReturnType<Troupe['moves']> => scene.settled(troupe.moves())
+const change = (options: Parameters<Troupe['changeMoves']>[0]): Promise<void> =>
+  scene.settled(troupe.changeMoves(options))
+
+async function places(): Promise<readonly string[]> {
+  const { groups } = await scene.settled(troupe.status())
+  return groups.flatMap(({ shard, replicas }) => (shard === 'meta' ? [] : replicas.toSorted().join(' ')))
+}
+
+/** Lets time pass until the plan has no moves. Returns how long that took. */
+async function untilMoved(): Promise<number> {
+  const begun = scene.now
+  do await scene.pass(200)
+  while ((await plan()).moves.length > 0 && scene.now < begun + 120_000)
+  expect((await plan()).moves).toEqual([])
+  return scene.now - begun
+}
+
+/** Adds a node while moves are paused. */
+async function addPaused(): Promise<NodeId> {
+  await change({ action: 'pause' })
+  const node = scene.cluster.roster.add()
+  await scene.pass(5000)
+  return node
+}
+
+test('the plan for a further node changes nothing, and names the moves that the node then causes', async () => {
+  await begin({ shards: 8 })
+  const before = await places()
+  const { moves } = await scene.settled(troupe.moves({ adding: ['n4'] }))
+  expect(moves.length).toBeGreaterThan(1)
+  expect(await addPaused()).toBe('n4')
+  expect(await places()).toEqual(before)
+  expect(await plan()).toMatchObject({ isPaused: true, moves })
+  await change({ action: 'resume' })
+  await untilMoved()
+  const moved = (await places()).flatMap((nodes, shard) => (nodes === before[shard] ? [] : shard))
+  expect(moved).toEqual(moves.map(({ shard }) => shard))
+})
+
+test('the plan refuses at once to remove one of three nodes, an unknown one, and to add a member', async () => {
+  await begin()
+  await expect(scene.settled(troupe.moves({ removing: ['n3'] }))).rejects.toMatchObject({ code: 'CONFLICT' })
+  await expect(scene.settled(troupe.moves({ removing: ['n9'] }))).rejects.toMatchObject({ code: 'NOT_FOUND' })
+  await expect(scene.settled(troupe.moves({ adding: ['n1'] }))).rejects.toMatchObject({ code: 'CONFLICT' })
+})
+
+test.each([{}, { action: 'stop' }, { bytesPerSecond: 1000 }, { concurrency: 0 }, { rate: 1 }])(
+  'the change %j of the moves is refused',
+  async (options) => {
+    await begin()
+    await expect(change(options as never)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+  },
+)
+
+test.each([
+  { from: 'the log', logBytes: 64 * 1024 * KIB },
+  { from: 'a snapshot', logBytes: 256 * KIB },
+])('a new replica gets its data from $from no faster than the limit', async ({ logBytes }) => {
+  await begin({ shards: 2, logBytes })
+  await fill(texts, 400)
+  await scene.pass(3000)
+  await addPaused()
+  const { length } = (await plan()).moves
+  await change({ action: 'resume', bytesPerSecond: 100 * KIB })
+  // Each shard has about 2 MiB, of which a first part may be sent at once.
+  const duration = await untilMoved()
+  expect(duration).toBeGreaterThan(8000)
+  expect(duration).toBeLessThan(length * 30_000)
+  expect(await scene.count(texts)).toBe(400)
+})
+
+test('with a concurrency of 1, only one shard is copied at a time', async () => {
+  await begin({ shards: 8 })
+  await fill(texts, 80)
+  await addPaused()
+  await change({ action: 'resume', concurrency: 1 })
+  const copying = (): number =>
+    scene.cluster.roster.present
+      .flatMap(({ running }) => [...(running?.node.groups.values() ?? [])])
+      .filter(({ id, isLeader, core }) => id > 0 && isLeader && core.configuration.learners.length > 0).length
+  let most = 0
+  await scene.until(scene.now + 20_000, () => {
+    most = Math.max(most, copying())
+    return false
+  })
+  expect(most).toBe(1)
+  expect((await plan()).moves).toEqual([])
+})
+
+test('cancelled moves of replicas leave the old shard map, and begin again when they are resumed', async () => {
+  await begin({ shards: 2, logBytes: 64 * 1024 * KIB })
+  await fill(texts, 400)
+  const before = await places()
+  await addPaused()
+  await change({ action: 'resume', bytesPerSecond: 64 * KIB })
+  await scene.pass(3000)
+  expect(await places()).not.toEqual(before)
+  await change({ action: 'cancel' })
+  await scene.pass(60_000)
+  expect(await places()).toEqual(before)
+  await change({ action: 'resume', bytesPerSecond: Number.POSITIVE_INFINITY })
+  await untilMoved()
+  expect(await places()).not.toEqual(before)
+  expect(await scene.count(texts)).toBe(400)
+})
+
+test('a split keeps to the limit, waits while moves are paused, and ends with a certificate', async () => {
+  await begin()
+  await fill(events, 200)
+  await change({ bytesPerSecond: 100 * KIB })
+  const split = troupe.splitMap(events, 'k1100')
+  await scene.pass(5000)
+  await change({ action: 'pause' })
+  await scene.pass(60_000)
+  expect((await plan()).moves).toMatchObject([{ kind: 'keys', first: { key: 'k1100' } }])
+  await change({ action: 'resume' })
+  await scene.settled(split)
+  const digest: unknown = expect.stringMatching(/^[\da-f]{8}$/)
+  expect(await plan()).toMatchObject({ moves: [], finished: [{ shard: 1, to: 2, keys: 100, digest }] })
+})
+
+test('the pause holds after a restart of all nodes, and changes that need moves are refused meanwhile', async () => {
+  await begin({ nodes: 4 })
+  await fill(events, 1)
+  await change({ action: 'pause' })
+  for (const node of scene.cluster.nodes) scene.cluster.crash(node)
+  for (const node of scene.cluster.nodes) scene.cluster.restart(node)
+  await scene.pass(10_000)
+  for (const call of [
+    troupe.splitMap(events, 'm'),
+    troupe.removeNode('n4'),
+    troupe.placeTenant('acme', { on: 'n1' }),
+  ].map((one) => one.catch((error: unknown) => error)))
+    expect(await scene.settled(call)).toMatchObject({
+      code: 'CONFLICT',
+      message: expect.stringContaining('troupe plan --resume'),
+    })
+})
+
+test('a split or merge that is cancelled at any moment, with or without a crash, loses no write', async () => {
+  await begin()
+  await fill(events, 60)
+  const counts = troupe.map(defineMap<number>('zz-counts', { sharding: 'range' }))
+  const outcomes = new Set<string>()
+  let [added, isSplit] = [0, false]
+  for (let round = 0; round < Number(process.env.CANCELS ?? 18); round++) {
+    const moved = (isSplit ? troupe.mergeMap(events, 'k1030') : troupe.splitMap(events, 'k1030')).catch(() => {})
+    const adding = (async (): Promise<void> => {
+      for (let left = 20; left > 0; left--, added++)
+        await counts.update('count', (count = 0) => count + 1, { timeout: 60_000 })
+    })()
+    await scene.pass(scene.random.below(400))
+    const cancelled = troupe.changeMoves({ action: 'cancel' })
+    await scene.pass(scene.random.below(20))
+    if (round % 3 === 0) await scene.restart(scene.cluster.nodes[scene.random.below(3)] ?? scene.leader, 500)
+    await scene.settled(Promise.all([cancelled, moved, adding]))
+    await change({ action: 'resume' })
+    await scene.pass(2000)
+    const { groups } = await scene.settled(troupe.status())
+    const hasBorder = groups.some(({ from }) => from?.key === 'k1030')
+    outcomes.add(`${isSplit ? 'merge' : 'split'} ${hasBorder === isSplit ? 'cancelled' : 'done'}`)
+    isSplit = hasBorder
+    expect((await scene.settled(counts.get('count')))?.value).toBe(added)
+    expect(await scene.count(events)).toBe(60)
+  }
+  expect([...outcomes].toSorted()).toEqual(['merge cancelled', 'merge done', 'split cancelled', 'split done'])
+  expect(await scene.settled(troupe.maps())).toMatchObject([{ keys: 60 }, { keys: 1 }])
+})
