@@ -19,6 +19,7 @@ import { printKeys } from './keys.mjs'
 import { line } from './line.mjs'
 import { benchOutage } from './outage.mjs'
 import { printProfiles } from './profile.mjs'
+import { printScan } from './scan.mjs'
 import { Site } from './site.mjs'
 import { benchTracing } from './tracing.mjs'
 import { printWaiting } from './waiting.mjs'
@@ -55,6 +56,7 @@ const USAGE = `npm run bench -- [options]
   --keys 1000000       write so many keys to three nodes, and print the speed of random writes and reads beside that with
                        10,000 keys, the memory of each node, and how long one takes to start after it was killed. The
                        nodes have a memory limit of 1,000 MB, or TROUPE_MEMORY_MB
+  --scan 1000000       write so many keys to a range-sharded map and to etcd, and compare the speed of a scan of all
   --outage             kill the node that leads a key, and print for how long writes of this key wait in a strong, an
                        eventually consistent and a Paxos map; default 5 rounds
   --idle 1000          start three nodes with so many groups, wait two minutes, and print which part of a core each node

@@ -40,7 +40,16 @@ const PLACES: { readonly [Name in FacetName]: FacetPlace<Name> } = {
   maps: {
     first: 'keyValue',
     use: 'maps',
-    methods: { get: true, getAs: false, set: true, delete: true, writeWithAck: false, clear: false, scan: true, list: false },
+    methods: {
+      get: true,
+      getAs: false,
+      set: true,
+      delete: true,
+      writeWithAck: false,
+      clear: false,
+      scan: true,
+      list: false,
+    },
   },
   watches: { first: 'keyValue', use: 'watches of maps', methods: { watch: true } },
   eventualMaps: {

@@ -56,6 +56,7 @@ import { fenceOf } from './route/fence.ts'
 import type { Connect } from './route/links.ts'
 import { Operation, type Verb } from './route/operation.ts'
 import { Router } from './route/router.ts'
+import { submitAs } from './route/submit-as.ts'
 import { askStatus } from './status.ts'
 import { watch } from './stream/watch.ts'
 import { NativeTopics } from './topic/topic.ts'
@@ -180,7 +181,7 @@ class NativeMaps implements Maps, Watches {
     convert: (found: StoredValue | Absent) => Result,
   ): Promise<Result> {
     if (!this.#isReadyFor(map)) return this.get(map, key, options).then(convert)
-    return this.#router.submitAs(readOf(map, key, options), options, convert)
+    return submitAs(this.#router, readOf(map, key, options), options, convert)
   }
 
   set(map: string, key: string, value: Uint8Array, options: WriteOptions): Promise<Written> {

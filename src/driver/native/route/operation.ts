@@ -204,23 +204,6 @@ export const READY: Verb<readonly number[]> = {
   decode: () => [],
 }
 
-/** Lets an operation resolve a promise with its converted answer, or reject it with the error of `convert`. */
-export function settleAs<Answer, Result>(
-  operation: Operation<Answer>,
-  convert: (answer: Answer) => Result,
-  resolve: (result: Result) => void,
-  reject: (error: unknown) => void,
-): void {
-  operation.reject = reject
-  operation.resolve = (answer) => {
-    try {
-      resolve(convert(answer))
-    } catch (error) {
-      reject(error)
-    }
-  }
-}
-
 /** Ignores the answer to the request that is under way. */
 export function detach(operation: Operation<unknown>): void {
   operation.link?.forget(operation.requestId)

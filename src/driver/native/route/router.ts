@@ -16,7 +16,7 @@ import type { Lane } from './lane.ts'
 import { Lanes } from './lanes.ts'
 import type { Link, LinkHandler } from './link.ts'
 import { Links } from './links.ts'
-import { detach, inOrder, Operation, READY, SendAgain, settleAs, takeAll, wait } from './operation.ts'
+import { detach, inOrder, Operation, READY, SendAgain, takeAll, wait } from './operation.ts'
 import { OperationMeters } from './operation-meters.ts'
 import type { RouterOptions, Subscriber } from './router-options.ts'
 import { Sessions } from './sessions.ts'
@@ -100,19 +100,7 @@ export class Router implements LinkHandler {
     return new Promise((resolve, reject) => {
       operation.resolve = resolve
       operation.reject = reject
-      this.#admit(operation, options)
-    })
-  }
-
-  /** Like `submit(…).then(convert)`, with one promise instead of two. */
-  submitAs<Answer, Result>(
-    operation: Operation<Answer>,
-    options: CallOptions,
-    convert: (answer: Answer) => Result,
-  ): Promise<Result> {
-    return new Promise((resolve, reject) => {
-      settleAs(operation, convert, resolve, reject)
-      this.#admit(operation, options)
+      this.admit(operation, options)
     })
   }
 
@@ -126,7 +114,7 @@ export class Router implements LinkHandler {
     const operation = new Operation(READY, {})
     operation.resolve = ready
     operation.reject = failed
-    this.#admit(operation, { timeout: Number.POSITIVE_INFINITY })
+    this.admit(operation, { timeout: Number.POSITIVE_INFINITY })
   }
 
   /** The node that leads the shard, as far as is known; `''` for none. */
@@ -298,7 +286,7 @@ export class Router implements LinkHandler {
     this.collector = this.#links.open.find((link) => link.isOpen && link.collectsSpans)
   }
 
-  #admit(operation: Operation<unknown>, options: CallOptions): void {
+  admit(operation: Operation<unknown>, options: CallOptions): void {
     try {
       options.signal?.throwIfAborted()
       if (this.#isShut || (this.#isClosed && operation.verb.isRelease !== true)) throw this.closedError
