@@ -115,6 +115,7 @@ const ARGUMENTS = {
   outage: { type: 'boolean', default: false },
   engines: { type: 'string' },
   keys: { type: 'string', default: '0' },
+  scan: { type: 'string', default: '0' },
   waiting: { type: 'string', default: '0' },
   idle: { type: 'string', default: '0' },
   help: { type: 'boolean', short: 'h', default: false },
@@ -128,6 +129,7 @@ try {
   else if (options.entities) await benchEntities(site, CLIENT, options)
   else if (options.tracing) await benchTracing(options)
   else if (options.keys > 0) await printKeys(site, options)
+  else if (options.scan > 0) await printScan(site, { ...options, keys: options.scan })
   else if (options.idle > 0) await printIdle(site, options)
   else if (options.outage) await benchOutage(options)
   else if (options.waiting > 0) await printWaiting(site, options.waiting, options.json)
@@ -181,11 +183,15 @@ function readOptions() {
     const systems = values.system?.split(',') ?? usual.systems
     const workloads = values.workload?.split(',') ?? usual.workloads
     const inflights = (values.inflight ?? usual.inflight).split(',').map(Number)
-    const [waiting, keys, groups] = [Number(values.waiting), Number(values.keys), Number(values.idle)]
+    const [waiting = 0, keys = 0, scan = 0, groups = 0] = [values.waiting, values.keys, values.scan, values.idle].map(
+      Number,
+    )
     const rounds = Number(values.rounds ?? usualRounds(values))
     refuse(workloads, [...WORKLOADS, EVENTUAL, ...EMBEDDED.workloads], 'workload')
     refuse(systems, [...SYSTEMS, ...EMBEDDED.systems, 'before'], 'system')
-    const wrong = [...inflights, seconds, rounds, waiting + 1, keys + 1, groups + 1].filter((number) => !(number > 0))
+    const wrong = [...inflights, seconds, rounds, waiting + 1, keys + 1, scan + 1, groups + 1].filter(
+      (number) => !(number > 0),
+    )
     refuse(wrong.map(String), [], 'number')
     const profile = values.profile === undefined ? undefined : resolve(values.profile)
     if (profile !== undefined) mkdirSync(profile, { recursive: true })
@@ -204,6 +210,7 @@ function readOptions() {
       rounds,
       waiting,
       keys,
+      scan,
       idle: groups,
       profile,
     }

@@ -1,6 +1,6 @@
 /** Compares a scan of a range-sharded map with etcd's fastest paging over the same keys, in turns. */
 
-import { client, PACKAGE, VALUE_BYTES } from './built.mjs'
+import { client, installClients, PACKAGE, VALUE_BYTES } from './built.mjs'
 import * as etcd from './etcd.mjs'
 import { repeat } from './inbox.mjs'
 import { eventually } from './site.mjs'
@@ -21,6 +21,7 @@ const PATIENCE_MS = 60_000
 export async function printScan(site, { keys, json }) {
   const missing = etcd.missing()
   if (missing !== undefined) throw new Error(missing)
+  installClients()
   const [own, other] = [await filledTroupe(site, keys), await filledEtcd(site, keys)]
   const scans = [
     { system: 'troupe', scan: own.scan },
@@ -60,7 +61,8 @@ async function filledTroupe(site, keys) {
   const map = troupe.map(definition)
   const value = new Uint8Array(VALUE_BYTES)
   await eventually(() => map.set(keyOf(0), value), PATIENCE_MS)
-  for (let shard = 1; shard < SHARDS; shard++) await troupe.splitMap(definition, keyOf(Math.floor((shard * keys) / SHARDS)))
+  for (let shard = 1; shard < SHARDS; shard++)
+    await troupe.splitMap(definition, keyOf(Math.floor((shard * keys) / SHARDS)))
   let next = 0
   await repeat(keys, () => map.set(keyOf(next++), value))
   const scan = async () => {
