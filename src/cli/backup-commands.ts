@@ -78,7 +78,8 @@ const restore: Command = {
   ],
   notes: [
     `The cluster can have any number of nodes, and must have as many shards as that of the backup. Until all data is there,
-it answers no program. After an interruption, the same command continues.`,
+it answers no program, except for maps with another sharding than 'hash'. After an interruption, the same command
+continues.`,
     `Fencing tokens, revisions and offsets continue above those of the old cluster. Limits of time, such as a ttl, continue
 where they were. Schedules do not fire for the time since the backup, except once where they have the option --missed.`,
   ],

@@ -5,6 +5,7 @@ import { comparePoints, indexOfPoint, type KeyPoint, pointOf } from '../base/key
 import { isDirectory, isHashRanged, isRanged } from '../base/ranged-name.ts'
 import { tenantOf } from '../base/tenant.ts'
 import type { ClusterStatus, GroupStatus } from '../driver/contract.ts'
+import { Namespace } from '../driver/namespace.ts'
 import { HashSharding } from '../sharding/hash.ts'
 import { CLIENT_FLAGS, callOptions, clientOptions, withClient } from './client-command.ts'
 import type { Command, Terminal } from './command.ts'
@@ -257,8 +258,9 @@ function groupTable(groups: readonly GroupStatus[]): string {
 async function printPlace(found: ClusterStatus, line: CommandLine, terminal: Terminal): Promise<number> {
   const map = line.text('map') ?? ''
   const key = line.parameter(0)
+  const full = new Namespace(clientOptions(line, terminal).namespace ?? '').full(map)
   const group = isRanged(map)
-    ? rangeOf(found, pointOf(map, isHashRanged(map) ? storedKey(key) : key))
+    ? rangeOf(found, pointOf(full, isHashRanged(map) ? storedKey(key) : key))
     : hashedPlace(found, map, key)
   const shard = group?.shard ?? 0
   const leader = found.members.find((member) => member.node === group?.leader)

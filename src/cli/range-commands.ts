@@ -64,6 +64,9 @@ const resize: Command = {
       ? { kind: 'map', name: given }
       : defineMap(given, { sharding: 'hash-range' })
     return withClient(line, terminal, async (client) => {
+      const names = (await client.maps(callOptions(line))).map(({ name }) => name)
+      if (names.includes(given) && !names.includes(map.name))
+        throw line.wrong(`${given} has a fixed number of shards: copy it to a map with \`sharding: 'hash-range'\``)
       await client.resizeMap(map, shards, callOptions(line))
       await terminal.print(`${map.name} has ${shards} ${shards === 1 ? 'shard' : 'shards'}`)
       return EXIT.done

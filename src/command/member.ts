@@ -26,9 +26,19 @@ export type RangeChange =
   /** Creates the first range shard, if there is none. With `map`, it also asks for the borders within that map. */
   | { readonly type: 'ranges'; readonly map?: string }
   /** Lets a new shard take all keys from this one on, up to the next shard. */
-  | { readonly type: 'split'; readonly map: string; readonly key: string }
+  | (Border & { readonly type: 'split' })
   /** Gives the keys of the shard that begins at this key to the shard before it. */
-  | { readonly type: 'merge'; readonly map: string; readonly key: string }
+  | (Border & { readonly type: 'merge' })
+
+/** The key at which a shard is to begin, or not to begin any more. */
+export interface Border {
+  /** The name of the map. */
+  readonly map: string
+  /** The first key of the shard. */
+  readonly key: string
+  /** The number `cancelled` of the first answer. If somebody has cancelled moves since, the change does not begin again. */
+  readonly cancelled?: number | undefined
+}
 
 /** Places a tenant on a node, which leads a shard with the keys of this tenant; without `node`, on any node. */
 export interface PlaceChange {
@@ -64,6 +74,8 @@ export interface MemberProgress {
   readonly replicas: number
   /** The data directory of the node that leaves. */
   readonly directory?: string | undefined
+  /** For a split or merge: the number of the last move that was cancelled. */
+  readonly cancelled?: number | undefined
   /** The keys of the map in a request `ranges` at which shards begin. */
   readonly borders?: readonly string[] | undefined
   /** The answer to a request for the plan. */

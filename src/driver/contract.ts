@@ -2,6 +2,7 @@
 
 export type * from '../command/measures.ts'
 export type {
+  Border,
   LeaderChange,
   LeavingNode,
   MemberChange,

@@ -129,8 +129,12 @@ export async function moveKeys(
   options: CallOptions,
   deadline: Millis,
 ): Promise<void> {
+  let cancelled: number | undefined
   await retryOutages(parts, options, async (call) => {
-    while (!(await parts.driver.nodes.change(wanted, call)).isDone) {
+    for (;;) {
+      const progress = await parts.driver.nodes.change({ ...wanted, cancelled }, call)
+      if (progress.isDone) return
+      cancelled ??= progress.cancelled
       if (parts.clock.now() >= deadline) {
         const message = `the ${wanted.type} has not ended within the \`timeout\`, but it may go on: check with \`troupe plan\``
         throw new TroupeError('TIMEOUT', message, { outcome: 'unknown' })
@@ -180,7 +184,7 @@ async function change(
       }
       hasBegun = true
       if (parts.clock.now() >= deadline) {
-        const message = `${wanted.node} has not left within the \`timeout\`, but the change goes on: check with \`troupe status\` which nodes are up`
+        const message = `${wanted.node} has not left within the \`timeout\`, but the change goes on: check with \`troupe status\` which nodes are up, and with \`troupe plan\` whether moves are paused`
         throw new TroupeError('TIMEOUT', message, { outcome: 'unknown' })
       }
       await pause(parts, ASK_MS, options.signal)

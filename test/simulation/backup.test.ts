@@ -327,6 +327,10 @@ describe('maps whose shards have intervals of keys', () => {
     ...(['hash-range', 'directory'] as const).map((sharding) => defineMap<string>('all', { sharding })),
   ]
 
+  function stop(bytes: number): void {
+    if (bytes > 1_000_000) throw new Error('interrupted')
+  }
+
   async function filled(): Promise<Scene> {
     const scene = await Scene.begin({ shards: SHARDS })
     const { troupe } = scene.application()
@@ -356,6 +360,20 @@ describe('maps whose shards have intervals of keys', () => {
     for (const one of [scene, copy]) one.close()
   })
 
+  test('the restoration of another backup replaces the keys of an interrupted one', async () => {
+    const scene = await filled()
+    const first = await backUp(scene)
+    const { troupe } = scene.application()
+    await scene.settled(Promise.all(maps.map((map) => troupe.map(map).clear())))
+    await scene.settled(troupe.map(events).set('t1/key', 'new'))
+    const copy = await Scene.begin({ shards: SHARDS, seed: 77 })
+    const { backups } = operator(copy).driver
+    await expect(copy.settled(backups.restore(reading(first), { onProgress: stop }))).rejects.toThrow('interrupted')
+    await copy.settled(backups.restore(reading(await backUp(scene))))
+    expect(await copy.settled(copy.application().troupe.maps())).toMatchObject([{ name: events.name, keys: 1 }])
+    for (const one of [scene, copy]) one.close()
+  })
+
   test('a cluster with keys in such a map refuses a backup, and a cancelled restoration leaves none', async () => {
     const scene = await filled()
     const backup = await backUp(scene)
@@ -364,9 +382,6 @@ describe('maps whose shards have intervals of keys', () => {
     )
     const copy = await Scene.begin({ shards: SHARDS, seed: 77 })
     const { backups } = operator(copy).driver
-    const stop = (bytes: number): void => {
-      if (bytes > 1_000_000) throw new Error('interrupted')
-    }
     await expect(copy.settled(backups.restore(reading(backup), { onProgress: stop }))).rejects.toThrow('interrupted')
     expect(await copy.settled(backups.cancel())).toBe(true)
     expect(await copy.settled(copy.application().troupe.maps())).toEqual([])

@@ -143,6 +143,18 @@ test('a split keeps to the limit, waits while moves are paused, and ends with a 
   expect(await plan()).toMatchObject({ moves: [], finished: [{ shard: 1, to: 2, keys: 100, digest }] })
 })
 
+test('a cancelled split does not begin again, even if the moves are resumed at once', async () => {
+  await begin()
+  await fill(events, 100)
+  await change({ bytesPerSecond: 64 * KIB })
+  const split = troupe.splitMap(events, 'k1010').catch((error: unknown) => error)
+  await scene.pass(1010)
+  await change({ action: 'cancel' })
+  await change({ action: 'resume' })
+  expect(await scene.settled(split)).toMatchObject({ code: 'CONFLICT', message: expect.stringContaining('cancelled') })
+  expect(await plan()).toMatchObject({ moves: [], finished: [] })
+})
+
 test('the pause holds after a restart of all nodes, and changes that need moves are refused meanwhile', async () => {
   await begin({ nodes: 4 })
   await fill(events, 1)

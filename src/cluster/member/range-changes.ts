@@ -104,13 +104,18 @@ export class RangeChanges {
     const border = borderAt(shardMap, point)
     const isMoving =
       shardMap.ranges?.moves.some(({ from }) => comparePoints(from, outsideTenants(point)) === 0) === true
-    if (request.type === 'merge') {
-      refuseHomes(border === undefined ? [] : [border.left, border.right])
-      this.#propose(meta, shardMap, withMerge(shardMap, point))
-      return { isDone: border === undefined && !isMoving, replicas: 0 }
-    }
-    this.#propose(meta, shardMap, withSplit(shardMap, point, this.#room()))
-    return { isDone: border !== undefined && border.right.isAutomatic !== true && !isMoving, replicas: 0 }
+    const isMerge = request.type === 'merge'
+    if (isMerge) refuseHomes(border === undefined ? [] : [border.left, border.right])
+    const isDone =
+      !isMoving && (isMerge ? border === undefined : border !== undefined && border.right.isAutomatic !== true)
+    const { cancelled } = this.#ports.groups.pace.rules
+    if (!isDone && !isMoving && cancelled > (request.cancelled ?? cancelled))
+      throw new TroupeError(
+        'CONFLICT',
+        `somebody has cancelled the ${request.type}: see \`troupe plan\`, and try again`,
+      )
+    this.#propose(meta, shardMap, isMerge ? withMerge(shardMap, point) : withSplit(shardMap, point, this.#room()))
+    return { isDone, replicas: 0, cancelled }
   }
 
   /** Handles the report of a shard's leader. */

@@ -49,7 +49,7 @@ const MOST_COPIES = 5
 /** Reads a request. Throws `DATA_DAMAGED` if it is invalid, or if only a node may send it. */
 export function readMemberRequest(bytes: Uint8Array, isFromNode: boolean): MemberRequest {
   const { type, node, group, epoch, nodes, fewerCopies, directory, copies, shard, to, ...rest } = parse(bytes)
-  const { life, scanned, floor, isUsed, map, key, tenant, isWaiting, others, without } = rest
+  const { life, scanned, floor, isUsed, map, key, tenant, isWaiting, others, without, cancelled } = rest
   const known = (isFromNode ? readRangeReport({ type, shard, ...rest }) : undefined) ?? readMoves({ type, ...rest })
   if (known !== undefined) return known
   if ((type === 'remove' || type === 'replace') && typeof node === 'string') {
@@ -65,7 +65,7 @@ export function readMemberRequest(bytes: Uint8Array, isFromNode: boolean): Membe
   if (type === 'settled' && isFromNode && isNumber(group) && isNumber(epoch) && Array.isArray(nodes))
     return { type, group: group as GroupId, epoch, nodes: nodes.map((name) => String(name) as NodeId) }
   if ((type === 'split' || type === 'merge') && typeof map === 'string' && typeof key === 'string')
-    return { type, map, key }
+    return { type, map, key, cancelled: isNumber(cancelled) ? cancelled : undefined }
   if (type === 'place' && typeof tenant === 'string' && isTenant(tenant))
     return { type, tenant, ...(typeof node === 'string' ? { node } : {}), isWaiting: isWaiting === true }
   const isReport = type === 'acceptor' && isFromNode && typeof node === 'string'

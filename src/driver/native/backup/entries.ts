@@ -68,8 +68,8 @@ export async function* leaderlessBlocks(
 }
 
 /**
- * Writes the entries of a block. Keys that exist stay as they are, so a block can be loaded again. Returns `mayExist` for
- * the next block.
+ * Writes the entries of a block. Keys without a leader that exist stay as they are, so a block can be loaded again.
+ * Returns `mayExist` for the next block.
  *
  * @param mayExist whether an interrupted restoration may have got this far; false after the first key that was new
  */
@@ -80,23 +80,22 @@ export async function loadEntries(
   options: CallOptions,
 ): Promise<boolean> {
   const reader = new ByteReader(entries)
-  const ifAbsent = { ...options, ifRevision: 0n }
   const ranged: (() => Promise<unknown>)[] = []
   let isKnown = mayExist
   while (reader.remaining > 0) {
     const kind = reader.u8()
     const [map, key] = [reader.text(), reader.text()]
     if (kind === KIND.register) {
-      await registers.set(map, key, reader.blob(), ifAbsent).catch(ignoreConflict)
+      await registers.set(map, key, reader.blob(), { ...options, ifRevision: 0n }).catch(ignoreConflict)
     } else if (kind === KIND.ranged) {
       const given = isHashRanged(map) ? key.slice(SLOT_BYTES) : key
-      ranged.push(maps.set.bind(maps, map, given, reader.blob(), ifAbsent))
+      ranged.push(maps.set.bind(maps, map, given, reader.blob(), options))
     } else if (kind === KIND.eventual) {
       isKnown = await eventualMaps.load(map, { key, items: readItems(reader) }, isKnown, options)
     } else throw malformed(`an entry has the unknown kind ${kind}`)
   }
   for (let at = 0; at < ranged.length; at += AT_ONCE)
-    await Promise.all(ranged.slice(at, at + AT_ONCE).map((write) => write().catch(ignoreConflict)))
+    await Promise.all(ranged.slice(at, at + AT_ONCE).map((write) => write()))
   return isKnown
 }
 

@@ -59,9 +59,11 @@ export class Restoration {
     await this.#checkCluster(header, options)
     const begun = await this.#begin(backup, options)
     if (begun === undefined) return { ...checked, isRepeated: true }
+    // A shard is opened after all entries are loaded, and programs may have changed them since.
+    const hasEntries = begun.includes(Infinity)
     let mayExist = true
     for await (const { block, end } of blocksOf(open)) {
-      if (block.type === 'entries' && end >= checked.entriesFrom && end > checked.from) {
+      if (block.type === 'entries' && !hasEntries && end >= checked.entriesFrom && end > checked.from) {
         mayExist = await loadEntries(this.#maps, block, mayExist, options)
         options.onProgress?.(end)
       }
@@ -79,8 +81,7 @@ export class Restoration {
     const shards = await this.#router.whenReady(options)
     const checked = await Promise.all(shards.map((shard) => this.#step(shard, { type: 'check', backup: 1 }, options)))
     // Delete the range-sharded maps while the shards are closed, so that an interrupted call can be repeated.
-    if (checked.every(isClosed))
-      for (const { name } of await listRangedMaps(this.#router, options)) await this.#maps.maps.clear(name, options)
+    if (checked.every(isClosed)) await this.#clearRanges(options)
     const all = await Promise.all(shards.map((shard) => this.#step(shard, { type: 'cancel', backup: 0 }, options)))
     return all.some(({ status }) => status === 'ok')
   }
@@ -120,11 +121,18 @@ export class Restoration {
     const [ranged] = checked.some(isClosed) ? [] : await listRangedMaps(this.#router, options)
     if (ranged !== undefined) throw hasData(this.#router.shardOf(ranged.name, ''))
     const begun = await inAll({ type: 'begin', backup, pausesQueues })
+    // Entries follow the parts of all shards. So while a shard has none, keys in range shards are from another backup.
+    const isNew = begun.every(({ status }) => status === 'ok') && begun.some(({ revision }) => revision === 0)
+    if (isNew && checked.some(isClosed)) await this.#clearRanges(options)
     // `Infinity` means that a shard has all parts of the backup already.
     if (!begun.some(isFull)) return begun.map((reply) => (isLoaded(reply) ? Infinity : reply.revision))
     // A program has written since the check, so undo the restoration.
     await inAll({ type: 'cancel', backup })
     throw hasData(begun.findIndex(isFull))
+  }
+
+  async #clearRanges(options: CallOptions): Promise<void> {
+    for (const { name } of await listRangedMaps(this.#router, options)) await this.#maps.maps.clear(name, options)
   }
 
   #step(shard: number, step: RestoreStep, options: CallOptions): Promise<CommandReply> {

@@ -4,6 +4,7 @@ import type { NodeId } from '../../../../src/base/identity.ts'
 import { VALUE_LIMIT_BYTES } from '../../../../src/base/limit.ts'
 import type { Group } from '../../../../src/cluster/group/group.ts'
 import type { Groups } from '../../../../src/cluster/group/groups.ts'
+import { NO_MOVE_RULES } from '../../../../src/cluster/group/pace.ts'
 import { RangeChanges } from '../../../../src/cluster/member/range-changes.ts'
 import { withFirstRange, withPlace, withTaken } from '../../../../src/sharding/range-plan.ts'
 import { createShardMap, encodeShardMap } from '../../../../src/sharding/shard-map.ts'
@@ -20,7 +21,7 @@ test('a further shard is refused before the shard map becomes too large for the 
   }
   const changes = new RangeChanges({
     self: node,
-    groups: { memberList: listOf([member]) } as Groups,
+    groups: { memberList: listOf([member]), pace: { rules: NO_MOVE_RULES } } as Groups,
     balance: undefined,
     clock: { now: () => 0, wallTime: () => 0 },
     observe: () => undefined,
