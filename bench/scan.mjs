@@ -34,6 +34,7 @@ export async function printScan(site, { keys, json }) {
       const begun = performance.now()
       const found = await scan()
       if (found !== keys) throw new Error(`the scan of ${system} has found ${found} of ${keys} keys`)
+      console.error(`${system}: ${Math.round(performance.now() - begun)} ms`)
       rates[at]?.push(Math.round((1000 * keys) / (performance.now() - begun)))
     }
   }

@@ -289,6 +289,8 @@ describe.skipIf(!hasNats)('failures of NATS (these tests are skipped without nat
     const done = work(weak)
     await weak.queue(jobs).send('before')
     await until(() => done.includes('before'))
+    // If the acknowledgement were lost in the silence, the message would rightly be delivered again.
+    while ((await weak.queue(jobs).stats()).leased > 0) await sleep(20)
     line.silence()
     await weak.queue(jobs).send('meanwhile', { timeout: 60_000 })
     await until(() => done.includes('meanwhile'))

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import type { NodeId } from '../../../../src/base/identity.ts'
+import { NO_MOVE_RULES } from '../../../../src/cluster/group/pace.ts'
 import { Members } from '../../../../src/cluster/member/members.ts'
 import { CORRECTED_LEVEL } from '../../../../src/command/level.ts'
 import { listOf } from '../../../../src/wire/member.ts'
@@ -24,9 +25,10 @@ test('a new replica that has restarted gets a vote only once it has all entries 
     memberList: { ...listOf([]), version: 1 },
     all: new Map([[1, group]]),
     get: () => group,
+    pace: { rules: NO_MOVE_RULES },
     placed: () => ({ replicas: [SELF, SECOND, NEW] }),
   }
-  const ports = { self: SELF, now: () => 0, groups, isAlive: () => true, tell: () => undefined, drop: () => undefined }
+  const ports = { self: SELF, clock: { now: () => 0 }, groups, isAlive: () => true, tell: () => undefined, drop: () => undefined }
   const members = new Members(ports as never)
   const reach = (commit: number): number => {
     peer.commit = commit
