@@ -9,7 +9,7 @@ import { serve } from './troupe.mjs'
 /** The most operations that etcd accepts in one transaction. */
 const ETCD_BATCH = 128
 /** The numbers of keys in a page with which etcd is tried. It counts all further keys for each page, so few are slow. */
-const ETCD_PAGES = [10_000, 50_000, 100_000]
+const ETCD_PAGES = [50_000, 100_000]
 const SHARDS = 4
 const ROUNDS = 3
 const PATIENCE_MS = 60_000

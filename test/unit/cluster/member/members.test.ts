@@ -28,7 +28,14 @@ test('a new replica that has restarted gets a vote only once it has all entries 
     pace: { rules: NO_MOVE_RULES },
     placed: () => ({ replicas: [SELF, SECOND, NEW] }),
   }
-  const ports = { self: SELF, clock: { now: () => 0 }, groups, isAlive: () => true, tell: () => undefined, drop: () => undefined }
+  const ports = {
+    self: SELF,
+    clock: { now: () => 0 },
+    groups,
+    isAlive: () => true,
+    tell: () => undefined,
+    drop: () => undefined,
+  }
   const members = new Members(ports as never)
   const reach = (commit: number): number => {
     peer.commit = commit
