@@ -8,7 +8,7 @@ import { type ByteReader, type ByteWriter, malformed } from '../base/bytes.ts'
  * - `begin`: the leader keeps new entries out of the shard's log, and copies the state once it has executed all others.
  *   The answer of a range shard has the intervals that it owns.
  * - `confirm`: the log goes on. The answer says whether it has stood still since `begin`.
- * - `read`: the answer has the next part of the copy.
+ * - `read`: the answer has the next part of the copy: frames of a snapshot, or the records that a range shard owns.
  * - `end`: the copy is not needed any more.
  */
 const STEPS = ['begin', 'confirm', 'read', 'end'] as const

@@ -12,6 +12,7 @@ import { COPY_ANSWER, type CopyRequest, readCopyRequest } from '../../wire/copy.
 import { REPLY } from '../../wire/request.ts'
 import { refusalOf } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
+import { ownedRecords } from './owned-records.ts'
 
 /** A part ends once it has this many bytes. Its last frame can add 2 MiB. */
 const PART_BYTES = 512 * 1024
@@ -162,7 +163,8 @@ export class Copies {
     if (this.#copies.size >= MOST_COPIES && oldest !== undefined) this.#delete(oldest)
     const pieces = [...machine.pieces()]
     const frozen = machine.freeze()
-    const parts = partsOf(frozen, pieces, this.#ports)
+    const { owned, version } = machine.view.intervals
+    const parts = version > 0 ? ownedRecords(frozen, owned, PART_BYTES) : partsOf(frozen, pieces, this.#ports)
     this.#copies.set(backup, { frozen, parts, next: 0, answer: GONE, timer: this.#expire(backup) })
   }
 

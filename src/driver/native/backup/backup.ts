@@ -13,7 +13,7 @@ import { Operation } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import { EntryBlocks, type LeaderlessMaps, leaderlessBlocks } from './entries.ts'
 import { type BackupBlock, type BackupHeader, FORMAT } from './format.ts'
-import { areComplete, rangeReader, readOwned } from './ranges.ts'
+import { addRecords, areComplete, readOwned } from './ranges.ts'
 
 export interface BackupPorts extends TimePorts {
   readonly random: Random
@@ -83,14 +83,13 @@ export class Backup {
     { header, parts }: BackupPosition,
     options: CallOptions,
   ): AsyncGenerator<BackupBlock, readonly number[] | undefined> {
-    const { backup, ranges = [] } = header
+    const { backup } = header
     const counts = [...parts]
     const entries = new EntryBlocks()
     const waiting = shardsOf(header)
     let renewedAt = this.#ports.clock.now()
     for (let shard = waiting.shift(); shard !== undefined; shard = waiting.shift()) {
-      const range = ranges.find((one) => one.shard === shard)
-      const reader = range && rangeReader(range, entries)
+      const isRange = shard >= header.shards
       let part = counts[shard] ?? 0
       for (; ; part++) {
         if (this.#ports.clock.now() - renewedAt >= RENEW_MS) {
@@ -101,12 +100,11 @@ export class Backup {
         const found = await this.#ask(shard, { step: 'read', backup, part }, options)
         if (found.state === COPY_ANSWER.gone) return undefined
         if (found.state === COPY_ANSWER.done) break
-        if (reader === undefined) yield { type: 'part', shard, part, frames: found.part }
-        reader?.push(found.part)
+        if (isRange) addRecords(found.part, entries)
+        else yield { type: 'part', shard, part, frames: found.part }
         yield* entries.take()
       }
-      if (reader === undefined) counts[shard] = part
-      reader?.finish()
+      if (!isRange) counts[shard] = part
     }
     yield* leaderlessBlocks(this.#ports, entries, options)
     return counts

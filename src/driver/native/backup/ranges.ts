@@ -4,20 +4,9 @@
  */
 
 import { ByteReader } from '../../../base/bytes.ts'
-import {
-  comparePoints,
-  FIRST_POINT,
-  includesPoint,
-  indexOfPoint,
-  type KeyInterval,
-  pointOf,
-  readInterval,
-} from '../../../base/key-interval.ts'
-import { SnapshotReader } from '../../../machine/shard/snapshot.ts'
+import { comparePoints, FIRST_POINT, type KeyInterval, readInterval } from '../../../base/key-interval.ts'
 import type { EntryBlocks } from './entries.ts'
 import type { CopiedRange } from './format.ts'
-
-const DECODER = new TextDecoder('utf-8', { ignoreBOM: true })
 
 /** Reads the intervals with which a leader answers the step `begin`. */
 export function readOwned(bytes: Uint8Array): readonly KeyInterval[] {
@@ -37,20 +26,11 @@ export function areComplete(ranges: readonly CopiedRange[]): boolean {
   return ranges.length === 0 || (all.length > 0 && isJoined && all.at(-1)?.until === undefined)
 }
 
-/** Returns a reader of a shard's copy, which adds the keys that the shard owned to the blocks. Others were moving. */
-export function rangeReader({ owned }: CopiedRange, blocks: EntryBlocks): SnapshotReader {
-  const nothing = (): void => {}
-  return new SnapshotReader({
-    header: nothing,
-    session: nothing,
-    expired: nothing,
-    piece: nothing,
-    section: (_, content) => void content.raw(content.remaining),
-    record(map, { bytes, start, end }, _, value) {
-      const key = DECODER.decode(bytes.subarray(start, end))
-      const point = pointOf(map, key)
-      const interval = owned[indexOfPoint(owned, point)]
-      if (interval !== undefined && includesPoint(interval, point)) blocks.add('ranged', { map, key }).blob(value)
-    },
-  })
+/** Adds the records in a part of a range shard's copy to the blocks; see `writeRecord`. */
+export function addRecords(part: Uint8Array, blocks: EntryBlocks): void {
+  for (const reader = new ByteReader(part); reader.remaining > 0; ) {
+    const name = { map: reader.text(), key: reader.text() }
+    reader.u53()
+    blocks.add('ranged', name).blob(reader.blob())
+  }
 }
