@@ -106,7 +106,7 @@ export function withoutMove(map: ShardMap, number: number): ShardMap | undefined
   }
 }
 
-function moveOf({ moves }: Ranges, number: number): Move | undefined {
+export function moveOf({ moves }: Ranges, number: number): Move | undefined {
   return moves.find((one) => one.number === number)
 }
 

@@ -4,7 +4,7 @@ import { ByteWriter } from '../../base/bytes.ts'
 import { includesPoint, indexOfPoint, type KeyInterval, pointOf } from '../../base/key-interval.ts'
 import { writeRecord } from '../../command/interval.ts'
 import type { FrozenState } from '../../machine/machine.ts'
-import { SnapshotReader } from '../../machine/shard/snapshot.ts'
+import { checkSnapshot } from '../../machine/shard/snapshot.ts'
 
 const DECODER = new TextDecoder('utf-8', { ignoreBOM: true })
 
@@ -15,19 +15,11 @@ export function* ownedRecords(
   partBytes: number,
 ): Generator<Uint8Array, void> {
   const part = new ByteWriter(partBytes)
-  const nothing = (): void => {}
-  const reader = new SnapshotReader({
-    header: nothing,
-    session: nothing,
-    expired: nothing,
-    piece: nothing,
-    section: (_, content) => void content.raw(content.remaining),
-    record(map, { bytes, start, end }, revision, value) {
-      const key = bytes.subarray(start, end)
-      const point = pointOf(map, DECODER.decode(key))
-      const interval = owned[indexOfPoint(owned, point)]
-      if (interval !== undefined && includesPoint(interval, point)) writeRecord(part, { map, key }, { revision, value })
-    },
+  const reader = checkSnapshot((map, { bytes, start, end }, revision, value) => {
+    const key = bytes.subarray(start, end)
+    const point = pointOf(map, DECODER.decode(key))
+    const interval = owned[indexOfPoint(owned, point)]
+    if (interval !== undefined && includesPoint(interval, point)) writeRecord(part, { map, key }, { revision, value })
   })
   for (const frame of frozen.chunks()) {
     reader.push(frame)

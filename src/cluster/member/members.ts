@@ -211,7 +211,6 @@ export class Members {
     const leaving = [node, ...others].filter((name) => staying(list).includes(name as NodeId))
     if (member?.departure !== undefined) checkHeirs(state, node)
     if (leaving.length > 0) this.#checkDeparture(request, leaving, { ...state, list: next ?? list })
-    if (leaving.length > 0) refusePaused(groups.pace.rules)
     if (next !== undefined) proposeMembers(meta, next)
     if (member === undefined) return { isDone: next === undefined || request.type === 'remove', replicas: 0 }
     return { isDone: false, directory: member.directory, replicas: countReplicas(state, member) }
@@ -226,6 +225,7 @@ export class Members {
     // Let a replaced node wait even if only a missing member could take over its data, because that member may be
     // replaced next.
     if (!isReplaced) for (const name of leaving) checkHeirs({ ...state, isAway: (node) => !isAlive(node) }, name)
+    refusePaused(groups.pace.rules)
   }
 
   /** Plans the members and the places of the replicas, if this node leads the meta group. */

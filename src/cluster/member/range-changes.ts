@@ -12,6 +12,7 @@ import { digestText, type Handover, ownCommand } from '../../command/interval.ts
 import type { MemberProgress, RangeChange } from '../../command/member.ts'
 import {
   borderAt,
+  moveOf,
   type Room,
   withFirstRange,
   withMerge,
@@ -122,8 +123,9 @@ export class RangeChanges {
   reported(report: RangeReport, { meta, shardMap }: Leading): void {
     const next = this.#after(report, shardMap)
     if (next !== undefined && lackOfRoom(shardMap, next) === undefined) proposeShardMap(meta, next)
-    const move = shardMap.ranges?.moves.find(({ number }) => report.type === 'taken' && number === report.move)
-    if (report.type !== 'taken' || move === undefined) return
+    if (report.type !== 'taken') return
+    const move = moveOf(shardMap.ranges ?? NO_RANGES, report.move)
+    if (move === undefined) return
     const certificate = { keys: report.tally?.keys, digest: report.tally && digestText(report.tally) }
     const at = this.#ports.clock.wallTime()
     proposeFinishedMove(meta, { number: move.number, at, shard: move.source, to: move.shard, ...certificate })

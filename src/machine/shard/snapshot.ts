@@ -326,11 +326,15 @@ export class SnapshotReader {
   }
 }
 
-/** Checks the snapshot of a group, without the sections of tables. Throws `DATA_DAMAGED` for an invalid one. */
-export function checkSnapshot(): Restoration {
+/**
+ * Checks the snapshot of a group, without the sections of tables. Throws `DATA_DAMAGED` for an invalid one.
+ *
+ * @param record called for each record of a map
+ */
+export function checkSnapshot(record: SnapshotSink['record'] = () => {}): Restoration {
   const nothing = (): void => {}
   const section = (_: number, content: ByteReader): void => void content.raw(content.remaining)
-  const sink = { header: nothing, session: nothing, expired: nothing, record: nothing, section, piece: nothing }
+  const sink = { header: nothing, session: nothing, expired: nothing, record, section, piece: nothing }
   return new SnapshotReader(sink, true)
 }
 
