@@ -6,8 +6,11 @@
  * These collections cut that chain: now and then they move their items to a new `Set` or `Map`.
  */
 
-/** The fewest additions between two moves. Larger collections move less often, so each addition costs the same. */
-const LEAST_ADDITIONS = 256
+/**
+ * The fewest additions between two moves. Larger collections move less often, so each addition costs the same. With
+ * hundreds, the collections of a consumer's many shards would reach the old generation between two moves.
+ */
+const LEAST_ADDITIONS = 16
 
 export class TurnoverSet<Item> {
   #items = new Set<Item>()

@@ -121,8 +121,10 @@ function tracedQueues(queues: Queues, tracer: Tracer): Partial<Queues> {
   return {
     send: (queue, message, options) => {
       if (!tracer.mayTrace) return queues.send(queue, message, options)
-      const span = producer(tracer, 'send', queue.name)
-      const headers = tracer.isOn ? tracer.headers(message.headers, span) : message.headers
+      const { scope } = tracer
+      const span = tracer.takesCallIn(scope) ? tracer.begin(producerStart('send', queue.name), scope) : undefined
+      const isCarried = (span ?? scope) !== undefined && tracer.isOn
+      const headers = isCarried ? tracer.headers(message.headers, span, scope) : message.headers
       const carrying = headers === message.headers ? message : withHeaders(message, headers)
       if (span === undefined) return queues.send(queue, carrying, options)
       const sent = queues.send(queue, carrying, withSpan(options, span))

@@ -374,7 +374,11 @@ export class QueueWorker<Value, Input> implements Worker {
       return
     }
     this.#measure(began, false)
-    if (!run.isCommitted) await this.#commit(run)
+    try {
+      if (!run.isCommitted) await run.commit()
+    } catch (error) {
+      await this.#refused(run, error)
+    }
   }
 
   /** Calls the handler, with the time limit of an attempt if there is one. */
@@ -418,19 +422,15 @@ export class QueueWorker<Value, Input> implements Worker {
     this.#measure(began, thrown !== undefined)
     const settle = (run: HandlerRun): Promise<void> => {
       const failure = batch.failureOf(run) ?? thrown
-      return failure === undefined ? this.#commit(run) : this.#fail(run, failure.error)
+      if (failure !== undefined) return this.#fail(run, failure.error)
+      return run.isCommitted ? Promise.resolve() : run.commit().catch((error: unknown) => this.#refused(run, error))
     }
     await Promise.all(Array.from(received.values(), settle))
   }
 
-  async #commit(run: HandlerRun): Promise<void> {
-    if (run.isCommitted) return
-    try {
-      await run.commit()
-    } catch (error) {
-      // If an effect is refused, the attempt has failed. If the lease is over, there is nothing left to settle.
-      if (!isTroupeError(error, 'FENCED', 'LEASE_LOST', 'CLOSED')) await this.#fail(run, error)
-    }
+  /** If an effect is refused, the attempt has failed. If the lease is over, there is nothing left to settle. */
+  async #refused(run: HandlerRun, error: unknown): Promise<void> {
+    if (!isTroupeError(error, 'FENCED', 'LEASE_LOST', 'CLOSED')) await this.#fail(run, error)
   }
 
   async #fail(run: HandlerRun, error: unknown): Promise<void> {

@@ -65,11 +65,9 @@ export interface TracedCall {
   stages?: StageTimes | undefined
 }
 
-/** `version-trace-span-flags`. Versions after 00 may add more. */
-const TRACEPARENT = /^[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}(?:-.*)?$/
+/** `version-trace-span-flags`. Versions after 00 may add more. The version ff and ids of zeros are invalid. */
+const TRACEPARENT = /^(?!ff)[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}(?:-.*)?$/
 const LENGTH = 55
-const NO_TRACE = '0'.repeat(32)
-const NO_SPAN = '0'.repeat(16)
 
 /**
  * Reads the header `traceparent` of a request. Undefined if the header is missing or malformed: then a new trace
@@ -77,10 +75,9 @@ const NO_SPAN = '0'.repeat(16)
  */
 export function readTraceparent(header: string | undefined, state?: string): TraceContext | undefined {
   if (header === undefined || !TRACEPARENT.test(header)) return undefined
-  if (header.startsWith('ff') || (header.length > LENGTH && header.startsWith('00'))) return undefined
+  if (header.length > LENGTH && header.startsWith('00')) return undefined
   const traceId = header.slice(3, 35)
   const spanId = header.slice(36, 52)
-  if (traceId === NO_TRACE || spanId === NO_SPAN) return undefined
   const isSampled = (Number.parseInt(header.charAt(LENGTH - 1), 16) & 1) === 1
   return state === undefined || state === '' ? { traceId, spanId, isSampled } : { traceId, spanId, isSampled, state }
 }

@@ -11,6 +11,8 @@ import type { PieceStores } from '../../host/piece-files.ts'
 import type { LogIndex } from '../../protocol/core.ts'
 import { encodeConfiguration } from '../../protocol/raft/configuration.ts'
 import type { Group } from '../group/group.ts'
+import { Drains } from './drains.ts'
+import { Portions } from './portions.ts'
 import { Scrubber } from './scrubber.ts'
 
 export interface SnapshotterPorts extends TimePorts {
@@ -24,9 +26,6 @@ export interface SnapshotterPorts extends TimePorts {
   /** Called when the log of a group became shorter: now the node's own stores may be what keeps old segments. */
   shortened(): void
 }
-
-/** How many bytes of a snapshot are written in one turn of the event loop. */
-const TURN_BYTES = 512 * 1024
 
 export interface CompactionLimits {
   /**
@@ -95,6 +94,7 @@ export class Snapshotter {
   /** Groups whose newest snapshot cannot be read. */
   readonly #damaged = new WeakSet<Group>()
   readonly #scrubber: Scrubber
+  readonly #drains: Drains<Group>
   #active: Group | undefined
   #isStopped = false
 
@@ -102,6 +102,7 @@ export class Snapshotter {
     this.#ports = ports
     this.#limits = limits
     this.#scrubber = new Scrubber(ports)
+    this.#drains = new Drains(ports.clock, this.reviewMs)
   }
 
   /**
@@ -110,7 +111,7 @@ export class Snapshotter {
    * @param reviewed those of the groups to which something has happened since the last review
    */
   review(groups: ReadonlyMap<GroupId, Group>, reviewed: Iterable<Group> = groups.values()): void {
-    for (const group of reviewed) this.#candidates.add(group)
+    for (const group of [...reviewed, ...this.#drains.ended()]) this.#candidates.add(group)
     if (this.#active !== undefined || this.#isStopped) return
     this.#scrubber.review(groups.keys())
     const pinning = this.#ports.log.groupsToCompact()
@@ -152,7 +153,7 @@ export class Snapshotter {
 
   /**
    * Whether the group needs a snapshot. While a backlog grows, a snapshot would only copy its messages from the log. So
-   * the group waits until the backlog is at most half of what it has on disk.
+   * the group waits until the backlog is at most half of what it has on disk, and is no longer being worked off.
    */
   #isDue(group: Group, share: number): boolean {
     const { core, applied, machine } = group
@@ -160,7 +161,8 @@ export class Snapshotter {
     const logged = core.bytes(taken.index, applied.index)
     const isLarge = logged >= Math.max(share, taken.bytes) && taken.bytes + logged >= 2 * machine.backlogBytes
     const entries = Math.max(this.#limits.entriesBetween, taken.bytes / BYTES_OF_ENTRY)
-    return isLarge || applied.index - taken.index >= entries
+    const isDraining = this.#drains.isDraining(group)
+    return (isLarge && !isDraining) || applied.index - taken.index >= entries
   }
 
   /**
@@ -211,6 +213,7 @@ export class Snapshotter {
     const configuration = encodeConfiguration(group.core.configurationAt(position.index).configuration)
     const writer = snapshots.begin(group.id, { position, chain, configuration })
     const chunks = frozen.chunks()[Symbol.iterator]()
+    const portions = new Portions(this.#ports.clock)
     let bytes = 0
     // The log of a group that this node has left is empty, so nothing of it can be deleted.
     const hasLeft = (): boolean => {
@@ -234,8 +237,7 @@ export class Snapshotter {
       if (this.#isStopped) return
       if (group.isStopped) writer.abandon()
       if (hasLeft()) return
-      const until = bytes + TURN_BYTES
-      while (bytes < until) {
+      for (portions.begin(bytes); portions.goesOn(bytes); ) {
         const chunk = writable(group, () => chunks.next())
         if (chunk === undefined) {
           writer.abandon()

@@ -17,7 +17,10 @@ interface Spare {
 const NAME = /^log-(\d{8,})$/
 /** The largest number of a segment: its number is the seed of checksums, which have 32 bits. */
 const LARGEST_NUMBER = 2 ** 32 - 1
-/** The size of the first segment after a start. It is small, because the start waits until it is allocated. */
+/**
+ * The size of a segment for whose allocation the node waits: the first after a start, and one that is needed before the
+ * prepared one is ready. Allocating a segment of the usual size would stop the node for up to half a second.
+ */
 export const FIRST_BYTES: number = 4 * 1024 * 1024
 
 export function segmentName(number: number): string {
@@ -89,8 +92,8 @@ export class Segments {
     )
   }
 
-  /** Durably creates the segment in which the log continues after a start of the node. */
-  first(neededBytes: number): Segment {
+  /** Durably creates a small segment, such as the one in which the log continues after a start of the node. */
+  small(neededBytes: number): Segment {
     return this.#create(Math.max(neededBytes, Math.min(this.#options.bytes, FIRST_BYTES)))
   }
 
@@ -100,9 +103,7 @@ export class Segments {
    */
   next(neededBytes: number): Segment {
     if (this.#spare?.state === 'failed') this.#spare = undefined
-    if (this.#spare?.state !== 'ready' || neededBytes > this.#options.bytes) {
-      return this.#create(Math.max(neededBytes, this.#options.bytes))
-    }
+    if (this.#spare?.state !== 'ready' || neededBytes > this.#options.bytes) return this.small(neededBytes)
     const { number } = this.#spare
     this.#spare = undefined
     if (number > this.current.number) return this.#open(number)
@@ -113,9 +114,13 @@ export class Segments {
     return this.#open(this.#newest)
   }
 
-  /** Starts to allocate the next segment in the background. */
-  prepare(): void {
-    if (this.#spare !== undefined) return
+  /**
+   * Starts to allocate the next segment in the background, once half of the current one is written. A small segment
+   * lasts for a shorter time, so an eighth of it is enough.
+   */
+  prepare(writtenBytes: number): void {
+    const { size } = this.current.file
+    if (this.#spare !== undefined || writtenBytes * (size < this.#options.bytes ? 8 : 2) <= size) return
     this.#newest++
     this.#allocate(this.#newest)
   }

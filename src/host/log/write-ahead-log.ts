@@ -195,7 +195,7 @@ class WriteAheadLog implements LogDevice {
     // Store the salt, the random number of this start, before any batch is written with it.
     await toPromise((done) => this.#head.sync(lacksEnd(recovered) ? NO_NOTE : recovered.noted, done))
     await toPromise((done) => {
-      this.#write(batch, this.#segments.first(batch.size))
+      this.#write(batch, this.#segments.small(batch.size))
       this.#segments.current.file.sync(done)
     })
     this.#staged.clear()
@@ -444,7 +444,7 @@ class WriteAheadLog implements LogDevice {
     this.#content.cache.trim()
     this.#failure = catchDiskError(() => {
       this.#segments.recycle(free)
-      if (this.#end * 2 > this.#segments.current.file.size) this.#segments.prepare()
+      this.#segments.prepare(this.#end)
     })
     if (this.#durability === 'disk') this.#noteHead()
   }

@@ -107,8 +107,12 @@ export class Tracer implements SpanSink {
     const isSdkOn = this.#isSdkOn
     if (!isSdkOn && (outlet === undefined || outlet.isWanted === false)) return false
     if (isSdkOn && sdk?.isUnsampled === true) return false
-    const scope = this.#scope(isSdkOn)
-    return scope === undefined ? !isSdkOn && this.#roots.take() : this.mayGrow(scope)
+    return this.takesCallIn(this.#scope(isSdkOn))
+  }
+
+  /** Like `takesCall`, for a caller who has checked `mayTrace` and needs the present `scope` anyway. */
+  takesCallIn(scope: TraceScope | undefined): boolean {
+    return scope === undefined ? !this.#isSdkOn && this.#roots.take() : this.mayGrow(scope)
   }
 
   /** Whether a failed or slow call without a span gets a trace. The application's own tracing decides for itself. */
@@ -133,8 +137,7 @@ export class Tracer implements SpanSink {
   }
 
   /** Adds the present trace to the headers of a message. `span` is the span of the sending, if there is one. */
-  headers(headers: Headers, span?: Span): Headers {
-    const { scope } = this
+  headers(headers: Headers, span?: Span, scope: TraceScope | undefined = this.scope): Headers {
     const context = span?.context ?? scope
     if (context === undefined) return headers
     if (context.isSampled && this.#sizes.isFull(context.traceId)) return withCause(headers, context)

@@ -272,15 +272,17 @@ export class DeliveredMessage implements Delivered, Beginning, Begun {
     const { router, shard, queue } = this.#holder
     this.#state = 'settling'
     this.#holder.settling(this)
-    return router.submit(new Operation(verb, { map: queue, shard, value, token: this.token }), options).then(
-      () => {
+    const operation = new Operation(verb, { map: queue, shard, value, token: this.token })
+    // `router.submit` with `then` would cost a second promise for each message.
+    return new Promise((resolve, reject) => {
+      operation.resolve = () => {
         this.#state = 'settled'
         this.#holder.settled(this)
-      },
-      (error: unknown) => {
-        throw this.#failed(error)
-      },
-    )
+        resolve()
+      }
+      operation.reject = (error) => reject(this.#failed(error))
+      router.admit(operation, options)
+    })
   }
 
   /** Handles a failed extension or progress. Once a settlement has begun, only its own answer counts. */

@@ -86,6 +86,23 @@ test('a group takes no snapshot while its log has mostly waiting messages, and t
   expect(keptBytes(cluster)).toBeLessThan(SHARE)
 })
 
+test('a group takes no snapshot while its backlog is being worked off, and takes one when the work pauses', async () => {
+  const snapshots = new CountedSnapshots()
+  const cluster = new TestCluster(['n1'], 1, { snapshots: () => snapshots, compaction })
+  const { queues, messages } = cluster.application(true)
+  const message = { key: '', payload: value, headers: {}, delay: 0, ttl: Number.POSITIVE_INFINITY, priority: 0 }
+  const sent = Array.from({ length: 1000 }, () => queues.send(QUEUE, { ...message, deduplication: undefined }, {}))
+  await cluster.run(5000)
+  for (const { id } of await Promise.all(sent.slice(0, 900))) {
+    void messages.remove(QUEUE.name, id, {})
+    await cluster.run(10)
+  }
+  expect(snapshots.bytes).toBe(0)
+  await cluster.run(5000)
+  expect(snapshots.bytes).toBeGreaterThan(100 * value.length)
+  expect(keptBytes(cluster)).toBeLessThan(SHARE)
+})
+
 test('a group takes no snapshot while its log has mostly records that a topic keeps', async () => {
   const snapshots = new CountedSnapshots()
   const cluster = new TestCluster(['n1'], 1, { snapshots: () => snapshots, compaction })

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { isTroupeError, TroupeError } from '../../../../src/base/error.ts'
+import { FIRST_BYTES } from '../../../../src/host/log/segments.ts'
 import { append, commit, contents, entry, group, node, open, virtualDisk } from './scene.ts'
 
 describe('a write-ahead log', () => {
@@ -105,6 +106,17 @@ describe('a write-ahead log', () => {
     expect(start).toBeGreaterThan(800)
     expect(contents(again, 1, start).at(-1)).toBe('1000@1')
     expect(again.recovered.get(group(2))).toMatchObject({ start: { index: 1, term: 1 }, log: [] })
+  })
+
+  test('a log whose next file is not prepared in time continues in a small file, so that writes hardly wait', async () => {
+    const disk = virtualDisk()
+    disk.prepare = () => {}
+    const log = await open(disk, { segmentBytes: 16 * FIRST_BYTES })
+    for (let index = 1; index <= 6; index++) append(log, 1, entry(index, 1, 'x'.repeat(FIRST_BYTES / 4)))
+    const segments = disk.list().filter((name) => name.startsWith('log-'))
+    expect(segments.map((name) => disk.open(name).size)).toEqual([FIRST_BYTES, FIRST_BYTES])
+    disk.crash()
+    expect(contents(await open(disk.reopen(), { segmentBytes: 16 * FIRST_BYTES }), 1)).toHaveLength(6)
   })
 
   test('if the disk has no room to prepare the next log file, the log tries that only once for each file', async () => {
