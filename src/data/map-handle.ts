@@ -22,6 +22,7 @@ import type {
   Change,
   Maps,
   OnPartition,
+  ScannedEntry,
   StoredValue,
   Written,
 } from '../driver/contract.ts'
@@ -232,7 +233,7 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     const range = rangeOf(prefix, from, until)
     return mapStream(
       () => this.#maps.scan(this.name, range, { ...read, reverse, limit }),
-      ({ key, value, revision }) => this.#item({ key, value, revision }, value, this.#endOfReading(read)),
+      (entry) => this.#entry(entry, read),
     )
   }
 
@@ -308,6 +309,15 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     return value instanceof Promise
       ? value.then((late) => ({ value: late, revision, receipt }))
       : { value, revision, receipt }
+  }
+
+  #entry({ key, value, revision }: ScannedEntry, options: CallOptions): MapEntry<Value> | Promise<MapEntry<Value>> {
+    if (this.#schema !== undefined) return this.#item({ key, value, revision }, value, endOfCall(this.#parts, options))
+    try {
+      return { key, value: this.#codec.decode(value) as Value, revision }
+    } catch (error) {
+      return unreadable({ key, revision }, error)
+    }
   }
 
   #changed(change: Change, end: CallEnd): MapChange<Value> | Promise<MapChange<Value>> {

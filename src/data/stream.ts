@@ -1,6 +1,7 @@
 /** Maps async iterables, and ends them together with their Troupe. */
 
 import { isTroupeError } from '../base/error.ts'
+import type { PolledIterator } from '../driver/contract/call.ts'
 
 /**
  * Yields what `make` returns for each item of the source. Each loop starts the source again.
@@ -41,37 +42,52 @@ export function endingQuietly<Result>(call: Promise<Result>, ending: AbortSignal
  * creates three more promises for each item.
  */
 class MappedIterator<From, To> implements AsyncIterator<To, undefined> {
-  readonly #source: AsyncIterator<From>
+  readonly #source: PolledIterator<From>
+  readonly #make: (item: From) => To | undefined | Promise<To | undefined>
   readonly #isEnd: (error: unknown) => boolean
-  readonly #step: (result: IteratorResult<From, unknown>) => Promise<IteratorResult<To, undefined>>
 
   constructor(
-    source: AsyncIterator<From>,
+    source: PolledIterator<From>,
     make: (item: From) => To | undefined | Promise<To | undefined>,
     isEnd: (error: unknown) => boolean,
   ) {
     this.#source = source
+    this.#make = make
     this.#isEnd = isEnd
-    this.#step = async (result) => {
-      if (result.done === true) return { done: true, value: undefined }
-      let value: To | undefined
-      try {
-        value = await make(result.value)
-      } catch (error) {
-        // After a rejected `next`, a loop does not call `return`, so this code closes the source.
-        await this.return()
-        if (isEnd(error)) return { done: true, value: undefined }
-        throw error
-      }
-      return value === undefined ? this.next() : { done: false, value }
-    }
   }
 
   next(): Promise<IteratorResult<To, undefined>> {
-    return this.#source.next().then(this.#step, (error: unknown) => {
-      if (this.#isEnd(error)) return { done: true, value: undefined }
-      throw error
-    })
+    const item = this.#source.poll?.()
+    if (item !== undefined) return Promise.resolve(this.#map(item))
+    return this.#source
+      .next()
+      .then(
+        (result) => (result.done === true ? { done: true, value: undefined } : this.#map(result.value)),
+        this.#ended,
+      )
+  }
+
+  #map(item: From): IteratorResult<To, undefined> | Promise<IteratorResult<To, undefined>> {
+    let made: To | undefined | Promise<To | undefined>
+    try {
+      made = this.#make(item)
+    } catch (error) {
+      return this.#failed(error)
+    }
+    if (made !== undefined && !(made instanceof Promise)) return { done: false, value: made }
+    return Promise.resolve(made).then(this.#made, this.#failed)
+  }
+
+  readonly #made = (value: To | undefined): IteratorResult<To, undefined> | Promise<IteratorResult<To, undefined>> =>
+    value === undefined ? this.next() : { done: false, value }
+
+  /** After a rejected `next`, a loop does not call `return`, so this code closes the source. */
+  readonly #failed = (error: unknown): Promise<IteratorResult<To, undefined>> =>
+    this.return().then(() => this.#ended(error))
+
+  readonly #ended = (error: unknown): IteratorResult<To, undefined> => {
+    if (this.#isEnd(error)) return { done: true, value: undefined }
+    throw error
   }
 
   async return(): Promise<IteratorResult<To, undefined>> {

@@ -1,5 +1,6 @@
 /** A shard's replicated state machine: replicas that apply the same entries in the same order have the same state. */
 
+import type { ByteWriter } from '../base/bytes.ts'
 import type { LeaderMicros } from '../command/batch.ts'
 import type { Selection } from '../command/change.ts'
 import type { Level } from '../command/level.ts'
@@ -18,8 +19,10 @@ export interface Machine {
   apply(entry: Uint8Array, reply: ReplySink): void
   /**
    * Answers a query about the current state, without changing it. A malformed query gets a reply and does not throw.
+   *
+   * @param answer memory for the answer, which is then valid until this writer is used again
    */
-  query(query: Uint8Array): Uint8Array
+  query(query: Uint8Array, answer?: ByteWriter): Uint8Array
   /**
    * Whether this command is a write of a key that nothing would refuse, if it were executed next, at this time and level.
    * False in case of doubt.

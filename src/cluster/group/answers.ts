@@ -49,7 +49,7 @@ export class Answers {
     const writer = new ByteWriter()
     writer.f64(age)
     try {
-      writer.raw(this.#ports.machine.query(query))
+      writer.raw(this.#ports.machine.query(query, source.scratch))
       source.reply(id, REPLY.answered, writer.take())
     } catch (error) {
       refuseFailed(source, id, error)
@@ -71,7 +71,7 @@ export class Answers {
       return
     }
     this.#ports.asked(bytes)
-    const answer = machine.query(bytes)
+    const answer = machine.query(bytes, source.scratch)
     const lost = answer[0] === STATUS.absent ? machine.lostPiece(bytes) : undefined
     if (lost === undefined) source.reply(id, REPLY.answered, answer)
     else this.#repair.mend(lost, bytes, () => source.reply(id, REPLY.answered, machine.query(bytes)))

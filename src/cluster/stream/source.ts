@@ -39,6 +39,8 @@ export class Source implements ReplyTarget {
   readonly isPeer: boolean
   /** The epoch of the shard map by which the source routes its requests; 0 if it has not said. */
   epoch = 0
+  /** Memory for the answer to a query. New memory for each page of a scan would cause full garbage collections. */
+  readonly scratch: ByteWriter = new ByteWriter(0)
   readonly #send: (frame: Uint8Array) => boolean
   readonly #dirty: Source[]
   readonly #writer = new ByteWriter(1024)

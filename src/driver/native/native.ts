@@ -40,6 +40,7 @@ import { clearMap } from './map/clear.ts'
 import { scanSlots, watchSlots } from './map/hash-ranges.ts'
 import { listMaps } from './map/list.ts'
 import { maxAgeOf } from './map/local.ts'
+import { PagedScan } from './map/paged.ts'
 import { RangedMaps } from './map/ranged.ts'
 import { DELETE, GET, GET_OR_STALE, LOCAL_GET, SET } from './map/record.ts'
 import { scan } from './map/scan.ts'
@@ -220,8 +221,9 @@ class NativeMaps implements Maps, Watches {
   }
 
   scan(map: string, range: KeyRange, options: ScanOptions): AsyncIterable<ScannedEntry> {
-    if (isHashRanged(map)) return scanSlots(this.#ranged, { map, range }, options)
-    return isRanged(map) ? this.#ranged.scan(map, range, options) : scan(this.#router, map, range, options)
+    if (isHashRanged(map)) return new PagedScan(scanSlots(this.#ranged, { map, range }, options), options.signal)
+    const pages = isRanged(map) ? this.#ranged.scan(map, range, options) : scan(this.#router, map, range, options)
+    return new PagedScan(pages, options.signal)
   }
 
   /** Writes a change of a map in one transaction with its fence. */

@@ -292,7 +292,7 @@ export class KeyValue {
     reply.blob(next === NONE ? NO_BYTES : table.keyOf(next))
     reply.u32(records.length)
     for (const record of records) {
-      reply.blob(table.keyOf(record))
+      table.writeKey(record, reply)
       reply.u53(table.revisionOf(record))
       reply.blob(table.valueOf(record))
     }

@@ -1,6 +1,7 @@
 /** A memtable is an ordered map from keys to values in memory. It can be frozen while writes go on. */
 
 import { assert } from '../../base/assert.ts'
+import type { ByteWriter } from '../../base/bytes.ts'
 import { copySpan, isEqualSpan, type Span } from '../../base/span.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import type { Key } from '../../records/key.ts'
@@ -101,6 +102,11 @@ export class Memtable {
   /** Returns the key of a record, as a view that is valid until the next write. */
   keyOf(record: RecordNumber): Uint8Array {
     return this.#values.view(this.#records.address(record), this.#records.keyLength(record))
+  }
+
+  /** Writes the key of a record like `ByteWriter.blob`, without a view of it. */
+  writeKey(record: RecordNumber, writer: ByteWriter): void {
+    writer.span(this.#keyOf(record))
   }
 
   /** Returns the value of a present record, as a view that is valid until the next write. */

@@ -48,7 +48,6 @@ export interface ShardLimits extends MachineLimits {
 const NO_SECRET: KeyHash = new KeyHash({ low: 0, high: 0 })
 export const SHARD_LIMITS: ShardLimits = { ...MACHINE_LIMITS, level: LEVEL }
 
-const ANSWERS_BYTES = 65_536
 const NOTHING: Uint8Array = new Uint8Array(0)
 
 export class Shard implements Machine {
@@ -81,10 +80,6 @@ export class Shard implements Machine {
     source: 0,
   }
   readonly #reply: ByteWriter = new ByteWriter(ANSWER_HEAD_BYTES)
-  /**
-   * The buffer of many answers, which are views of it, because allocating a buffer for each costs more than writing it.
-   */
-  readonly #answers: ByteWriter = new ByteWriter(ANSWERS_BYTES)
 
   /**
    * An empty shard.
@@ -158,10 +153,8 @@ export class Shard implements Machine {
     for (let position = batch.position + 1; position < batch.count; position++) reply(position, this.#encodeReply())
   }
 
-  query(query: Uint8Array): Uint8Array {
-    const answers = this.#answers
-    if (answers.length > ANSWERS_BYTES / 2) answers.take(ANSWERS_BYTES)
-    const start = answers.length
+  query(query: Uint8Array, answer: ByteWriter = new ByteWriter()): Uint8Array {
+    answer.length = 0
     try {
       const reader = new ByteReader(query)
       const kind = reader.u8()
@@ -169,15 +162,10 @@ export class Shard implements Machine {
         this.#fail(STATUS.moved)
         return new Uint8Array(this.#encodeReply())
       }
-      if (kind === QUERY.get && this.#keyValue.get(reader, answers))
-        return answers.bytes.subarray(start, answers.length)
-      if (kind === QUERY.scan && this.#keyValue.scan(reader, answers))
-        return answers.bytes.subarray(start, answers.length)
-      if (kind === QUERY.maps && this.#keyValue.list(reader, answers))
-        return answers.bytes.subarray(start, answers.length)
-      if (this.#tables.asked(kind).query(kind, reader, answers)) {
-        return answers.bytes.subarray(start, answers.length)
-      }
+      if (kind === QUERY.get && this.#keyValue.get(reader, answer)) return answer.lend()
+      if (kind === QUERY.scan && this.#keyValue.scan(reader, answer)) return answer.lend()
+      if (kind === QUERY.maps && this.#keyValue.list(reader, answer)) return answer.lend()
+      if (this.#tables.asked(kind).query(kind, reader, answer)) return answer.lend()
       this.#fail(Object.values(QUERY).some((known) => known === kind) ? STATUS.malformed : STATUS.unsupported)
     } catch (error) {
       this.#failWith(error)

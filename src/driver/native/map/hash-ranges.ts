@@ -4,7 +4,8 @@ import { TroupeError } from '../../../base/error.ts'
 import { rangeInSlot, SLOT_BYTES, SLOTS, storedKey } from '../../../base/hash-range.ts'
 import { compareKeys } from '../../../base/key-order.ts'
 import { KEY_LIMIT_BYTES } from '../../../base/limit.ts'
-import type { Change, KeyRange, ScannedEntry, ScanOptions } from '../../contract.ts'
+import type { Change, KeyRange, ScanOptions } from '../../contract.ts'
+import type { Pages } from './paged.ts'
 import type { RangedMaps } from './ranged.ts'
 import { mergePages, type PageReader } from './scan.ts'
 
@@ -17,13 +18,17 @@ export async function* scanSlots(
   ranged: RangedMaps,
   { map, range }: { readonly map: string; readonly range: KeyRange },
   options: ScanOptions,
-): AsyncGenerator<ScannedEntry, undefined> {
+): Pages {
   for (const bound of [range.from, range.until]) checkBound(map, bound)
   await ranged.whenReady(options)
   if (options.limit <= 0) return
   const read: PageReader = async (rest) => {
     const page = await ranged.page(map, rest, options, PAGE_BYTES)
-    const entries = (page?.entries ?? []).map((entry) => ({ ...entry, key: entry.key.slice(SLOT_BYTES) }))
+    const entries = (page?.entries ?? []).map(({ key, value, revision }) => ({
+      key: key.slice(SLOT_BYTES),
+      revision,
+      value,
+    }))
     return { entries, rest: page?.rest }
   }
   yield* mergePages(

@@ -42,5 +42,9 @@ export function readPage(router: Router, shard: number, query: ScanQuery, option
   encodeScan(writer, query)
   const maxAge = maxAgeOf(options.read)
   const verb = maxAge < 0 ? PAGE : LOCAL_PAGE
-  return router.submit(new Operation(verb, { map: query.map, shard, value: writer.take(0), maxAge }), options)
+  const operation = new Operation(verb, { map: query.map, shard, value: writer.take(0), maxAge })
+  const page = router.submit(operation, options)
+  // The node reads this page while the application takes the last one, which may not end the turn of the event loop.
+  if (query.limit > 1) operation.link?.flush()
+  return page
 }

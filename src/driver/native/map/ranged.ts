@@ -5,13 +5,14 @@ import { boundsOf } from '../../../base/key-interval.ts'
 import { compareKeys } from '../../../base/key-order.ts'
 import { COMMAND, type Page, type ScanQuery } from '../../../command/command.ts'
 import { partsOf } from '../../../sharding/ranges.ts'
-import type { CallOptions, KeyRange, ScannedEntry, ScanOptions } from '../../contract.ts'
+import type { CallOptions, KeyRange, ScanOptions } from '../../contract.ts'
 import { askForChange } from '../nodes.ts'
 import { Backoff, type BackoffPorts } from '../route/backoff.ts'
 import { type Bodies, commandVerb } from '../route/body.ts'
 import { Moved, Operation } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import { readPage } from './page.ts'
+import type { Pages } from './paged.ts'
 import { PAGE_BYTES, PAGE_ENTRIES, type RangePage } from './scan.ts'
 
 const DEFAULT_TIMEOUT_MS = 10_000
@@ -42,7 +43,7 @@ export class RangedMaps {
   }
 
   /** Yields the keys of a range, shard by shard. It asks only the shards that have keys of the range. */
-  async *scan(map: string, range: KeyRange, options: ScanOptions): AsyncGenerator<ScannedEntry, undefined> {
+  async *scan(map: string, range: KeyRange, options: ScanOptions): Pages {
     await this.whenReady(options)
     let rest: KeyRange | undefined = range
     let following = this.page(map, rest, options)
@@ -55,11 +56,8 @@ export class RangedMaps {
         following = this.page(map, rest, { ...options, limit: left - page.entries.length })
         following.catch(() => {})
       }
-      for (const { key, value, revision } of page.entries.slice(0, left)) {
-        options.signal?.throwIfAborted()
-        yield { key, value, revision: BigInt(revision) }
-        left--
-      }
+      if (page.entries.length > 0) yield page.entries.slice(0, left)
+      left -= page.entries.length
     }
   }
 

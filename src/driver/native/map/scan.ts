@@ -2,9 +2,10 @@
 
 import { compareKeys } from '../../../base/key-order.ts'
 import type { PageEntry } from '../../../command/command.ts'
-import type { KeyRange, ScannedEntry, ScanOptions } from '../../contract.ts'
+import type { KeyRange, ScanOptions } from '../../contract.ts'
 import type { Router } from '../route/router.ts'
 import { readPage } from './page.ts'
+import type { Pages } from './paged.ts'
 
 export const PAGE_ENTRIES = 1000
 export const PAGE_BYTES: number = 256 * 1024
@@ -19,12 +20,7 @@ export interface RangePage {
 export type PageReader = (range: KeyRange) => Promise<RangePage>
 
 /** Yields the keys of a range from all shards of hashed keys. */
-export async function* scan(
-  router: Router,
-  map: string,
-  range: KeyRange,
-  options: ScanOptions,
-): AsyncGenerator<ScannedEntry, undefined> {
+export async function* scan(router: Router, map: string, range: KeyRange, options: ScanOptions): Pages {
   const shards = await router.whenReady(options)
   const { reverse } = options
   const limit = Math.min(PAGE_ENTRIES, options.limit)
@@ -47,17 +43,21 @@ export async function* scan(
 export async function* mergePages(
   sources: readonly { readonly range: KeyRange; readonly read: PageReader }[],
   options: ScanOptions,
-): AsyncGenerator<ScannedEntry, undefined> {
+): Pages {
   const streams = sources.map(({ range, read }) => new PageStream(range, read))
   const queue: PageStream[] = []
   for (const stream of streams) if (await stream.turn()) insert(queue, stream, options.reverse)
+  let merged: PageEntry[] = []
   for (let left = options.limit; left > 0; left--) {
-    options.signal?.throwIfAborted()
     const first = queue.shift()
     if (first?.head === undefined) return
-    const { key, value, revision } = first.head
-    yield { key, value, revision: BigInt(revision) }
-    if (left > 1 && (first.advance() || (await first.turn()))) insert(queue, first, options.reverse)
+    merged.push(first.head)
+    const hasMore = left > 1 && first.advance()
+    if (!hasMore || merged.length === PAGE_ENTRIES) {
+      yield merged
+      merged = []
+    }
+    if (hasMore || (left > 1 && (await first.turn()))) insert(queue, first, options.reverse)
   }
 }
 

@@ -75,6 +75,8 @@ interface Settler<Answer> {
 export interface Carrier {
   /** Called when the answer to this request is not needed any more. */
   forget(requestId: number): void
+  /** Sends the request at once, and not at the end of the turn of the event loop. */
+  flush(): void
 }
 
 /** The parts of an operation that its verb reads. All have the same shape: unused parts keep their defaults. */
