@@ -1,16 +1,27 @@
 /**
- * Measures data that is larger than memory: compares writes and reads of many keys with those of few, and prints the
- * memory of each node, and how long one takes to start again after it was killed.
+ * Measures data that is larger than memory. One cluster has many keys and another one has few, and both take turns in
+ * random writes and reads. Also prints the memory of each node, and how long one takes to start after it was killed.
  */
 
 import { PACKAGE, VALUE_BYTES } from './built.mjs'
+import { idle } from './cpu.mjs'
+import { repeat } from './inbox.mjs'
 import { eventually } from './site.mjs'
-import { serve } from './troupe.mjs'
-import { mb, residentBytes } from './waiting.mjs'
+import { serveFrom } from './troupe.mjs'
+import { mb, residentBytes, showProgress } from './waiting.mjs'
 
 const FEW = 10_000
 const CALLERS = 256
+const FILLERS = 4096
+const ROUNDS = 5
+/** A node optimizes its code during about so many calls. */
+const WARMING_CALLS = 200_000
 const PATIENCE_MS = 600_000
+
+/** @type {typeof import('../src/index.ts')} */
+const { defineMap, open } = await import(new URL('index.js', PACKAGE).href)
+const KEYS = defineMap('keys')
+const value = new Uint8Array(VALUE_BYTES).fill(1)
 
 /**
  * @param {import('./site.mjs').Site} site
@@ -18,65 +29,80 @@ const PATIENCE_MS = 600_000
  */
 export async function printKeys(site, { keys, seconds, json }) {
   process.env.TROUPE_MEMORY_MB ??= '1000'
-  const addresses = await serve(site, undefined)
-  /** @type {typeof import('../src/index.ts')} */
-  const { defineMap, open } = await import(new URL('index.js', PACKAGE).href)
+  const many = await filled(site, 'many', keys)
+  const few = await filled(site, 'few', FEW)
+  const rows = []
+  for (const call of /** @type {const} */ (['write', 'read'])) {
+    for (const cluster of [few, many]) await repeat(Math.min(keys, WARMING_CALLS), cluster[call], CALLERS)
+    const [ofFew, ofMany] = await ratesInTurns(site, [few[call], many[call]], seconds)
+    rows.push({ call, 'few keys/s': ofFew, 'many keys/s': ofMany, ratio: Number((ofMany / ofFew).toFixed(2)) })
+  }
+  const nodes = many.pids.map(residentBytes).map(({ now, highest }) => ({ rssMb: mb(now), highestMb: mb(highest) }))
+  if (!json) for (const table of [rows, nodes]) console.table(table)
+  const restartSeconds = await restartOfLast(site, many)
+  await Promise.all([few.troupe.close(), many.troupe.close()])
+  if (json) console.log(JSON.stringify({ keys, rows, nodes, restartSeconds }))
+  else console.log(`A killed node had its state again after ${restartSeconds} s.`)
+}
+
+/**
+ * Starts three nodes, and writes so many keys.
+ * @param {import('./site.mjs').Site} site
+ * @param {string} name
+ * @param {number} keys
+ */
+async function filled(site, name, keys) {
+  const addresses = await serveFrom(PACKAGE, name, site, { profileDirectory: undefined })
+  const pids = site.pids.slice(-addresses.length)
   const troupe = await eventually(() => open({ connect: addresses }), PATIENCE_MS)
-  const map = troupe.map(defineMap('keys'))
-  const value = new Uint8Array(VALUE_BYTES).fill(1)
+  const map = troupe.map(KEYS)
   const set = (/** @type {number} */ at) => eventually(() => map.set(keyOf(at), value), PATIENCE_MS)
-  const get = (/** @type {number} */ at) => map.get(keyOf(at))
-  const random = (/** @type {number} */ below) => Math.floor(Math.random() * below)
-  let filled = 0
-  const fill = async (/** @type {number} */ until) => {
-    await callWhile(
-      () => filled < until,
-      () => set(filled++),
-    )
+  let written = 0
+  const stop = showProgress(pids, () => `${written} keys`)
+  await repeat(keys, () => set(written++), FILLERS).finally(stop)
+  const any = () => Math.floor(Math.random() * keys)
+  return { addresses, pids, troupe, write: () => set(any()), read: () => map.get(keyOf(any())) }
+}
+
+/**
+ * Returns the calls a second of both functions.
+ * @param {import('./site.mjs').Site} site
+ * @param {[() => Promise<unknown>, () => Promise<unknown>]} calls
+ * @param {number} seconds
+ * @returns {Promise<[number, number]>}
+ */
+async function ratesInTurns(site, [first, second], seconds) {
+  let [ofFirst, ofSecond] = [0, 0]
+  for (let round = 0; round < ROUNDS; round++) {
+    await idle(site.pids)
+    ofFirst += await rate(seconds, first)
+    await idle(site.pids)
+    ofSecond += await rate(seconds, second)
   }
-  const measure = async (/** @type {number} */ below) => ({
-    'writes/s': await rate(seconds, () => set(random(below))),
-    'reads/s': await rate(seconds, () => get(random(below))),
-  })
-  await fill(FEW)
-  await measure(FEW)
-  const few = { keys: FEW, ...(await measure(FEW)) }
-  await fill(keys)
-  const many = { keys, ...(await measure(keys)) }
-  const nodes = site.pids.map((pid) => ({
-    rssMb: mb(residentBytes(pid).now),
-    highestMb: mb(residentBytes(pid).highest),
-  }))
-  await site.restart(Number(site.pids.at(-1)))
+  return [Math.round(ofFirst / ROUNDS), Math.round(ofSecond / ROUNDS)]
+}
+
+/**
+ * Kills the last node of a cluster and starts it again. Returns the seconds until it has its state.
+ * @param {import('./site.mjs').Site} site
+ * @param {{ addresses: string[], pids: number[] }} cluster
+ */
+async function restartOfLast(site, { addresses, pids }) {
+  const { pid } = await site.restart(Number(pids.at(-1)))
   const from = performance.now()
-  const last = await eventually(() => open({ connect: addresses.slice(-1) }), PATIENCE_MS)
+  const stop = showProgress([Number(pid)], () => 'the node starts')
+  const troupe = await eventually(() => open({ connect: addresses.slice(-1) }), PATIENCE_MS)
   // A replica answers local reads once it has its state again. Neighbouring keys are in all shards.
-  const local = last.map(defineMap('keys'))
-  for (let at = 0; at < 100; at++) await eventually(() => local.get(keyOf(at), { read: 'local' }), PATIENCE_MS)
-  const restartSeconds = Math.round((performance.now() - from) / 100) / 10
-  await Promise.all([troupe.close(), last.close()])
-  if (json) console.log(JSON.stringify({ few, many, nodes, restartSeconds }))
-  else {
-    console.table([few, many])
-    console.table(nodes)
-    console.log(`A killed node had its state again after ${restartSeconds} s.`)
-  }
+  const map = troupe.map(KEYS)
+  for (let at = 0; at < 100; at++) await eventually(() => map.get(keyOf(at), { read: 'local' }), PATIENCE_MS)
+  stop()
+  await troupe.close()
+  return Math.round((performance.now() - from) / 100) / 10
 }
 
 /** @param {number} at */
 function keyOf(at) {
   return `key-${String(at).padStart(10, '0')}`
-}
-
-/**
- * @param {() => boolean} isWanted
- * @param {() => Promise<unknown>} call
- */
-async function callWhile(isWanted, call) {
-  const repeat = async () => {
-    while (isWanted()) await call()
-  }
-  await Promise.all(Array.from({ length: CALLERS }, repeat))
 }
 
 /**
@@ -86,9 +112,9 @@ async function callWhile(isWanted, call) {
 async function rate(seconds, call) {
   const from = performance.now()
   let calls = 0
-  await callWhile(
-    () => performance.now() < from + 1000 * seconds,
-    () => call().then(() => calls++),
-  )
-  return Math.round((1000 * calls) / (performance.now() - from))
+  const work = async () => {
+    for (; performance.now() < from + 1000 * seconds; calls++) await call()
+  }
+  await Promise.all(Array.from({ length: CALLERS }, work))
+  return (1000 * calls) / (performance.now() - from)
 }

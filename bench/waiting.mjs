@@ -4,7 +4,8 @@ import { readFileSync } from 'node:fs'
 import { repeat } from './inbox.mjs'
 import { connect, serve } from './troupe.mjs'
 
-const SENDERS = 1024
+const SENDERS = 4096
+const PROGRESS_MS = 10_000
 
 /**
  * @param {import('./site.mjs').Site} site
@@ -15,7 +16,9 @@ export async function printWaiting(site, count, isJson) {
   const client = await connect(await serve(site, undefined))
   const before = site.pids.map(residentBytes)
   const run = await client.begin({ workload: 'queue.send', inflight: SENDERS, seconds: 0 })
-  await repeat(count, () => run.operation(0, 0), SENDERS)
+  let sent = 0
+  const stop = showProgress(site.pids, () => `${sent} messages`)
+  await repeat(count, () => run.operation(0, sent++), SENDERS).finally(stop)
   if (!isJson)
     console.log('node      waiting messages    RSS before MB     RSS after MB    RSS highest MB    bytes a message')
   for (const [at, pid] of site.pids.entries()) {
@@ -28,6 +31,20 @@ export async function printWaiting(site, count, isJson) {
     console.log(isJson ? JSON.stringify({ ...row, bytesOfMessage: bytes }) : text)
   }
   await client.close?.()
+}
+
+/**
+ * Prints now and then how far a long measurement is, with the memory of its nodes. Returns a function that ends this.
+ * @param {number[]} pids
+ * @param {() => string} state
+ */
+export function showProgress(pids, state) {
+  const from = performance.now()
+  const timer = setInterval(() => {
+    const seconds = Math.round((performance.now() - from) / 1000)
+    console.error(`${seconds} s: ${state()}; ${pids.map((pid) => mb(residentBytes(pid).now)).join(', ')} MB`)
+  }, PROGRESS_MS)
+  return () => clearInterval(timer)
 }
 
 /**
