@@ -14,7 +14,9 @@ const require = createRequire(import.meta.url)
 export const VALUE_BYTES = 256
 export const PACKAGE = packageIn(new URL('../', import.meta.url))
 
-const CLIENTS = ['etcd3', '@nats-io/kv', '@nats-io/jetstream', '@nats-io/transport-node', 'amqplib']
+const CLIENTS = ['etcd3', '@nats-io/kv', '@nats-io/jetstream', '@nats-io/transport-node', 'amqplib', 'bullmq']
+/** The folder into which `npm run engines -- --peers` builds current servers. */
+const BUILT_SERVERS = fileURLToPath(new URL('../node_modules/.cache/engines/bin', import.meta.url))
 
 /**
  * The folder from which applications load the package of a built checkout. Versions before 0.2 have no bundle.
@@ -63,13 +65,13 @@ export function installClients() {
 }
 
 /**
- * Finds a program as a shell does, and also in /usr/sbin, where many servers are.
+ * Finds a program as a shell does, and also in /usr/sbin, where many servers are. Prefers a server that was built here.
  * @param {string} program
  * @param {string[]} [first] folders to search before the others
  */
 export function find(program, first = []) {
   const folders = `${process.env.PATH}${delimiter}/usr/sbin`.split(delimiter)
-  return [...first, ...folders].map((folder) => join(folder, program)).find(isExecutable)
+  return [...first, BUILT_SERVERS, ...folders].map((folder) => join(folder, program)).find(isExecutable)
 }
 
 /** @param {string} path */

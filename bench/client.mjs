@@ -1,9 +1,12 @@
 /** Measures one system in a process of its own. It receives cells to measure as messages, and answers with rows. */
 
+import { firstCalls } from './compare.mjs'
 import { repeat } from './inbox.mjs'
 
-/** How many times more than the estimate is filled in: the probe runs before V8 has optimized the code. */
+/** How many times more than the estimate is filled in. */
 const ABUNDANCE = 3
+/** A warm-up takes at most so many times as long as a measurement. */
+const WARMING = 4
 
 const [system, connection] = process.argv.slice(2)
 /** @type {import('./system.d.ts').System} */
@@ -19,6 +22,7 @@ const client = await measured.connect(JSON.parse(String(connection)))
 async function answer(cell) {
   const run = await client.begin(cell)
   try {
+    if (cell.isWarmUp) return await warmUp(run, cell)
     const filled = await supply(run, cell)
     process.send?.('measuring')
     process.send?.(await rowOf(run.fill === undefined ? run : finite(run, filled), cell))
@@ -32,10 +36,27 @@ async function answer(cell) {
  * @param {import('./system.d.ts').Cell} cell
  */
 async function rowOf({ operation, batch = 1 }, cell) {
-  const warmupSeconds = Math.min(1, cell.seconds)
+  const warmupSeconds = cell.isCold ? 0 : Math.min(1, cell.seconds)
   const workers = Math.ceil(cell.inflight / batch)
   const row = await measure({ system: measured.name, ...cell, warmupSeconds, inflight: workers, operation })
   return { ...row, inflight: cell.inflight, opsPerSecond: row.opsPerSecond * batch }
+}
+
+/**
+ * Makes calls until servers and client have optimized their code. That takes many more calls than a slow system can make.
+ * @param {import('./system.d.ts').Run} run
+ * @param {import('./system.d.ts').Cell} cell
+ */
+async function warmUp(run, { inflight, seconds }) {
+  const end = performance.now() + 1000 * WARMING * seconds
+  const batch = run.batch ?? 1
+  for (let made = 0; made < firstCalls(seconds) && performance.now() < end; made += 8 * inflight) {
+    await run.fill?.(8 * inflight)
+    const work = async (/** @type {number} */ worker) => {
+      for (let call = 0; call < 8; call++) await run.operation(worker, made / inflight + call)
+    }
+    await Promise.all(Array.from({ length: inflight / batch }, (_, worker) => work(worker)))
+  }
 }
 
 /**

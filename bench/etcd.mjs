@@ -34,7 +34,7 @@ export async function serve(site) {
     }
     site.start(
       `etcd-n${at}`,
-      'etcd',
+      find('etcd') ?? 'etcd',
       Object.entries(options).flatMap(([option, value]) => [`--${option}`, value]),
     )
   }

@@ -5,22 +5,21 @@
 
 import { spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { benchActors } from './actors.mjs'
-import { installClients } from './built.mjs'
+import { measureAll, printRatios } from './cells.mjs'
 import { compareVersions } from './compare.mjs'
-import { Conversation } from './conversation.mjs'
-import { cpuSeconds, idle } from './cpu.mjs'
 import { benchEntities } from './entities.mjs'
+import { printGoals } from './goals.mjs'
 import { printIdle } from './idle.mjs'
 import { printKeys } from './keys.mjs'
-import { line } from './line.mjs'
 import { benchOutage } from './outage.mjs'
 import { printProfiles } from './profile.mjs'
 import { printScan } from './scan.mjs'
 import { Site } from './site.mjs'
+import { CLIENT, OURS, startAll } from './systems.mjs'
 import { benchTracing } from './tracing.mjs'
 import { printWaiting } from './waiting.mjs'
 
@@ -31,14 +30,18 @@ const USAGE = `npm run bench -- [options]
   --workload NAME,…    map.set, map.set eventual, map.get linearizable, queue.send, queue.receive+ack, queue.roundtrip,
                        topic.publish, topic.consume, lock; default: all but map.set eventual
   --seconds 5          duration of each measurement
-  --peers              also measure etcd, NATS, RabbitMQ and the baseline of this machine (floor), and print ratios
+  --peers              also measure etcd, NATS, RabbitMQ and the baseline of this machine (floor), and print ratios.
+                       With --embedded: BullMQ on Redis, and a queue in PostgreSQL (SKIP LOCKED)
+  --goals              measure everything for which Troupe has a goal of speed, and print which goals it meets. Takes about
+                       15 minutes. \`npm run engines -- --peers\` builds the current versions of etcd and NATS before
   --against DIR        compare with another, built checkout of Troupe: both versions warm up, then take 50 short turns,
                        or --rounds. Prints the ratio with its 95 % confidence interval, and whether the versions differ
   --sampled 0.01       with --against: both clients trace their requests of ten calls with OpenTelemetry's SDK, and
                        record this part of them
   --exported 0.01      with --against: the nodes of this version collect traces, and export this part of them over OTLP
   --rounds 1           number of measurements, of which the median counts
-  --system NAME,…      measure only these: troupe, floor, etcd, nats, rabbitmq; embedded, inline, disk, append
+  --system NAME,…      measure only these: troupe, floor, etcd, nats, rabbitmq; embedded, inline, disk, append, bullmq,
+                       postgres
   --cpu                also print the CPU time of a call in microseconds, for all servers and for the client
   --profile DIR        write V8 CPU profiles of the three nodes and the client, and print where time went; with --against
                        those of both versions
@@ -63,7 +66,7 @@ const USAGE = `npm run bench -- [options]
                        uses for --seconds; default 60
   --waiting 1000000    fill a queue of three nodes with so many messages, and print the memory of each node
 
-Each system runs as three processes, stores values of 256 bytes, and is used in its fastest usual way. For a consumer,
+Each system warms up before a workload. It runs as three processes, stores values of 256 bytes, and is used in its fastest usual way. For a consumer,
 messages in flight are delivered and not yet acknowledged. Messages to consume are stored before the measurement.
 Troupe, etcd and RabbitMQ answer a write once a majority has synced it. NATS answers before it syncs. NATS and RabbitMQ
 do not confirm acknowledgements.`
@@ -85,14 +88,13 @@ const EMBEDDED = {
   workloads: ['queue.send', 'queue.sendAll'],
   inflight: '1,256,1024',
 }
+const BESIDE_JOB_QUEUES = {
+  systems: ['embedded', 'bullmq', 'postgres'],
+  workloads: ['queue.send', 'queue.receive+ack'],
+  inflight: '1,256',
+}
 const SYSTEMS = ['troupe', 'floor', 'etcd', 'nats', 'rabbitmq']
-/** If one of these does not start, the bench fails. Other systems are left out. */
-const OURS = ['troupe', 'embedded', 'inline']
-const CLIENT = fileURLToPath(new URL('./client.mjs', import.meta.url))
 const TURN_CLIENT = fileURLToPath(new URL('./turn-client.mjs', import.meta.url))
-
-/** @typedef {import('./system.d.ts').System} System */
-/** @typedef {import('../src/cli/measure.ts').MeasuredRow & { serverCpuMicros: number, clientCpuMicros: number }} Row */
 
 /** @satisfies {import('node:util').ParseArgsConfig['options']} */
 const ARGUMENTS = {
@@ -112,6 +114,7 @@ const ARGUMENTS = {
   actors: { type: 'boolean', default: false },
   entities: { type: 'boolean', default: false },
   tracing: { type: 'boolean', default: false },
+  goals: { type: 'boolean', default: false },
   outage: { type: 'boolean', default: false },
   engines: { type: 'string' },
   keys: { type: 'string', default: '0' },
@@ -125,7 +128,8 @@ const options = readOptions()
 const site = new Site()
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void site.close().then(() => process.exit(130)))
 try {
-  if (options.actors) await benchActors(options)
+  if (options.goals) await printGoals(site, options)
+  else if (options.actors) await benchActors(options)
   else if (options.entities) await benchEntities(site, CLIENT, options)
   else if (options.tracing) await benchTracing(options)
   else if (options.keys > 0) await printKeys(site, options)
@@ -133,11 +137,11 @@ try {
   else if (options.idle > 0) await printIdle(site, options)
   else if (options.outage) await benchOutage(options)
   else if (options.waiting > 0) await printWaiting(site, options.waiting, options.json)
-  else if (options.against !== undefined) await compareVersions(await startAll(TURN_CLIENT), options)
+  else if (options.against !== undefined) await compareVersions(await startAll(site, TURN_CLIENT, options), options)
   else {
-    const rows = await measureAll(await startAll(CLIENT))
+    const rows = await measureAll(await startAll(site, CLIENT, options), { ...options, pids: () => site.pids })
     const ours = options.systems.find((name) => OURS.includes(name))
-    if (ours !== undefined && options.systems.length > 1) printRatios(rows, ours)
+    if (ours !== undefined && options.systems.length > 1) printRatios(rows, ours, options)
   }
 } finally {
   await site.close()
@@ -172,8 +176,11 @@ function readOptions() {
     }
     const seconds = Number(values.seconds ?? (values.idle === '0' ? 5 : 60))
     if (values.engines !== undefined) benchEngines(values.engines, `${seconds}`, values.rounds)
-    const usual = values.embedded ? EMBEDDED : { systems: ['troupe'], workloads: WORKLOADS, inflight: '1,64,256' }
+    const usual = values.embedded
+      ? { ...EMBEDDED }
+      : { systems: ['troupe'], workloads: WORKLOADS, inflight: '1,64,256' }
     if (values.peers) usual.systems = SYSTEMS
+    if (values.peers && values.embedded) Object.assign(usual, BESIDE_JOB_QUEUES)
     if (values.against !== undefined) {
       usual.systems = ['troupe', 'before']
       process.env.BENCH_AGAINST = resolve(values.against)
@@ -188,7 +195,7 @@ function readOptions() {
     )
     const rounds = Number(values.rounds ?? usualRounds(values))
     refuse(workloads, [...WORKLOADS, EVENTUAL, ...EMBEDDED.workloads], 'workload')
-    refuse(systems, [...SYSTEMS, ...EMBEDDED.systems, 'before'], 'system')
+    refuse(systems, [...SYSTEMS, ...EMBEDDED.systems, ...BESIDE_JOB_QUEUES.systems, 'before'], 'system')
     const wrong = [...inflights, seconds, rounds, waiting + 1, keys + 1, scan + 1, groups + 1].filter(
       (number) => !(number > 0),
     )
@@ -201,6 +208,7 @@ function readOptions() {
       entities: values.entities,
       tracing: values.tracing,
       outage: values.outage,
+      goals: values.goals,
       against: values.against === undefined ? undefined : resolve(values.against),
       cpu: values.cpu,
       systems,
@@ -240,205 +248,4 @@ function checkPart(name, { [name]: part, against }) {
 function refuse(names, known, what) {
   const wrong = names.find((name) => !known.includes(name))
   if (wrong !== undefined) throw new Error(`there is no ${what} '${wrong}'`)
-}
-
-/** @typedef {{ system: System, client: Conversation, servers: number[] }} Measured */
-
-/**
- * @param {string} program the client of each system
- * @returns {Promise<Measured[]>}
- */
-async function startAll(program) {
-  const measured = []
-  const noClients = options.systems.some(needsClients) ? installClients() : undefined
-  for (const name of options.systems) {
-    /** @type {System} */
-    const system = await import(new URL(`./${name}.mjs`, import.meta.url).href)
-    const missing = system.missing() ?? (needsClients(name) ? noClients : undefined)
-    const started = missing ?? (await startSystem(name, system, program).catch((error) => leftOut(name, error)))
-    if (typeof started === 'string') console.error(`${name} is left out: ${started}`)
-    else measured.push(started)
-  }
-  return measured
-}
-
-/** @param {string} name */
-function needsClients(name) {
-  return ['etcd', 'nats', 'rabbitmq'].includes(name)
-}
-
-/**
- * Returns why a system is left out that did not start; throws for Troupe.
- * @param {string} name
- * @param {Error} error
- */
-function leftOut(name, error) {
-  if (OURS.includes(name)) throw new Error(lastWords(name), { cause: error })
-  return `${error.message}\n${lastWords(name)}`.trimEnd()
-}
-
-/** @param {string} name */
-function lastWords(name) {
-  try {
-    return site.lastWords(name === 'troupe' ? 'troupe-n1' : `${name}-n0`)
-  } catch {
-    return ''
-  }
-}
-
-/**
- * @param {string} name
- * @param {System} system
- * @param {string} program
- * @returns {Promise<Measured>}
- */
-async function startSystem(name, system, program) {
-  const isProfiled = options.profile !== undefined && ['troupe', 'before'].includes(name)
-  const profiles = isProfiled ? join(options.profile ?? '', name) : undefined
-  const others = new Set(site.pids)
-  const connection = await system.serve(site, profiles)
-  const servers = site.pids.filter((pid) => !others.has(pid))
-  const profile = profiles === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${join(profiles, 'client')}`]
-  const client = new Conversation(name, site.fork(program, [name, JSON.stringify(connection)], profile))
-  await client.heard()
-  return { system, client, servers }
-}
-
-/**
- * @param {Measured[]} measured
- * @returns {Promise<Row[]>}
- */
-async function measureAll(measured) {
-  /** @type {Row[]} */
-  const rows = []
-  const cpuHeads = options.cpu ? ['cpu µs/op', 'client µs'] : []
-  if (!options.json) console.log(line(['system', 'workload', 'in flight', 'ops/s', 'p50 ms', 'p99 ms', ...cpuHeads]))
-  for (const workload of options.workloads) {
-    for (const inflight of options.inflights) {
-      const able = measured.filter(({ system }) => system.workloads.some((known) => known === workload))
-      rows.push(...(await measureInTurns(able, { workload, inflight, seconds: options.seconds })))
-    }
-  }
-  return rows
-}
-
-/**
- * Measures each system in turn. Every second round has the opposite order.
- * @param {Measured[]} measured
- * @param {{ workload: string, inflight: number, seconds: number }} cell
- * @returns {Promise<Row[]>} the median of each system
- */
-async function measureInTurns(measured, cell) {
-  /** @type {Map<string, Row[]>} */
-  const rounds = new Map(measured.map(({ system }) => [system.name, []]))
-  for (let round = 0; round < options.rounds; round++) {
-    for (const each of round % 2 === 0 ? measured : measured.toReversed()) {
-      const { name } = each.system
-      // The previous system may still delete its messages, which would slow down this one.
-      await idle(site.pids)
-      const row = await measureCell(each, cell).catch(failed)
-      if (row === undefined) console.error(`${name} is left out of ${cell.workload} at ${cell.inflight}`)
-      else rounds.get(name)?.push(row)
-    }
-  }
-  const rows = [...rounds.values()].filter((some) => some.length > 0).map(medianOf)
-  if (options.rounds > 1) for (const row of rows) printRow(row)
-  return rows
-}
-
-/**
- * @param {Row[]} rows of one system and one cell
- * @returns {Row}
- */
-function medianOf(rows) {
-  const median = (/** @type {(row: Row) => number} */ figure) =>
-    rows.map(figure).sort((a, b) => a - b)[Math.floor(rows.length / 2)] ?? 0
-  const [first] = rows
-  if (first === undefined) throw new Error('a median needs a measurement')
-  const { system, workload, inflight } = first
-  return {
-    system,
-    workload,
-    inflight,
-    opsPerSecond: median((row) => row.opsPerSecond),
-    p50Ms: median((row) => row.p50Ms),
-    p99Ms: median((row) => row.p99Ms),
-    serverCpuMicros: median((row) => row.serverCpuMicros),
-    clientCpuMicros: median((row) => row.clientCpuMicros),
-  }
-}
-
-/**
- * Reports a failed measurement, so that the others go on.
- * @param {Error} error
- */
-function failed(error) {
-  console.error(error.message)
-  process.exitCode = 1
-  return undefined
-}
-
-/**
- * @param {Measured} measured
- * @param {{ workload: string, inflight: number, seconds: number }} cell
- * @returns {Promise<Row>}
- */
-async function measureCell({ client, servers }, cell) {
-  const cpu = () => [cpuSeconds(servers), cpuSeconds([client.pid])]
-  client.say(cell)
-  await client.heard()
-  const before = cpu()
-  /** @type {Row} */
-  const row = await client.heard()
-  // The CPU time includes the warm-up, so count its operations too.
-  const operations = row.opsPerSecond * (cell.seconds + Math.min(1, cell.seconds))
-  const [ofServers = 0, ofClient = 0] = cpu().map((after, at) =>
-    Number(((1e6 * (after - (before[at] ?? 0))) / operations).toFixed(1)),
-  )
-  const whole = { ...row, serverCpuMicros: ofServers, clientCpuMicros: ofClient }
-  if (options.rounds === 1) printRow(whole)
-  await client.heard()
-  return whole
-}
-
-/** @param {Row} measuredRow */
-function printRow({ serverCpuMicros, clientCpuMicros, ...row }) {
-  const { system, workload, inflight, opsPerSecond, p50Ms, p99Ms } = row
-  const cpuRow = options.cpu ? { serverCpuMicros, clientCpuMicros } : {}
-  const cells = [system, workload, inflight, opsPerSecond, p50Ms.toFixed(2), p99Ms.toFixed(2)]
-  console.log(options.json ? JSON.stringify({ ...row, ...cpuRow }) : line([...cells, ...Object.values(cpuRow)]))
-}
-
-/**
- * @param {Row[]} rows
- * @param {string} ours
- */
-function printRatios(rows, ours) {
-  if (!options.json)
-    console.log(
-      `\n${line([`${ours} to`, 'workload', 'in flight', 'ops/s', 'p50', 'p99', ...(options.cpu ? ['cpu'] : [])])}`,
-    )
-  for (const own of rows.filter((row) => row.system === ours)) {
-    for (const peer of rows.filter((row) => row.system !== ours && row.workload === own.workload)) {
-      if (peer.inflight !== own.inflight) continue
-      const { workload, inflight } = own
-      const opsPerSecond = ratio(own.opsPerSecond, peer.opsPerSecond)
-      const [p50, p99] = [ratio(own.p50Ms, peer.p50Ms), ratio(own.p99Ms, peer.p99Ms)]
-      const cpu = options.cpu ? [`${ratio(own.serverCpuMicros, peer.serverCpuMicros)}×`] : []
-      const cells = [peer.system, workload, inflight, `${opsPerSecond}×`, `${p50}×`, `${p99}×`, ...cpu]
-      console.log(
-        options.json
-          ? JSON.stringify({ ratio: `${ours}/${peer.system}`, workload, inflight, opsPerSecond, p50, p99 })
-          : line(cells),
-      )
-    }
-  }
-}
-
-/**
- * @param {number} a
- * @param {number} b
- */
-function ratio(a, b) {
-  return b === 0 ? null : Number((a / b).toFixed(2))
 }

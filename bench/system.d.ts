@@ -21,6 +21,10 @@ export interface Cell {
   readonly workload: WorkloadName
   readonly inflight: number
   readonly seconds: number
+  /** Whether the client only makes calls, and measures nothing. */
+  readonly isWarmUp?: boolean
+  /** Whether the measurement begins with the first call. */
+  readonly isCold?: boolean
 }
 
 export type Operation = (worker: number, sequence: number) => Promise<unknown>

@@ -5,6 +5,8 @@
  *       installs what is missing, as far as this system allows, and runs the tests on every engine
  *   npm run engines -- --install
  *       only installs
+ *   npm run engines -- --peers
+ *       only installs, and also builds the current etcd, which the bench then uses
  *   npm run engines -- --table
  *       runs every promise of the driver contract on every engine, and writes docs/reference/engines.md
  *
@@ -20,12 +22,12 @@ import { readOptions } from './usage.mjs'
 
 const values = readOptions(import.meta.url, {
   install: { type: 'boolean', default: false },
+  peers: { type: 'boolean', default: false },
   table: { type: 'boolean', default: false },
 })
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const cache = join(root, 'node_modules/.cache/engines')
-const NATS = 'github.com/nats-io/nats-server/v2'
 
 /** For each program of an engine, Debian's package. */
 const PACKAGES = {
@@ -49,19 +51,28 @@ if (!existsSync(jars) && has('mvn')) {
   const words = ['-q', '-B', '-f', join(root, 'test/engine/kafka.pom.xml')]
   attempt('mvn', [...words, 'dependency:copy-dependencies', `-DoutputDirectory=${jars}`])
 }
-const nats = join(cache, 'bin/nats-server')
-if (!existsSync(nats) && has('go')) {
-  const module = join(cache, 'nats')
-  mkdirSync(module, { recursive: true })
-  writeFileSync(join(module, 'go.mod'), 'module engines\n\ngo 1.24\n')
-  attempt('go', ['get', '-tool', `${NATS}@v2.15.3`], {}, module)
-  attempt('go', ['build', '-o', nats, NATS], {}, module)
-}
+buildWithGo('nats-server', 'github.com/nats-io/nats-server/v2', 'v2.15.3')
+if (values.peers) buildWithGo('etcd', 'go.etcd.io/etcd/server/v3', 'v3.7.4')
 
-if (!values.install) {
+if (!values.install && !values.peers) {
   const words = values.table ? ['test/engine/comparison.test.ts'] : ['test/engine']
   const env = values.table ? { CAMPAIGN: '1' } : {}
   process.exitCode = run(process.execPath, [join(root, 'scripts/test.mjs'), ...words], env, root)
+}
+
+/**
+ * @param {string} program
+ * @param {string} module
+ * @param {string} version
+ */
+function buildWithGo(program, module, version) {
+  const built = join(cache, 'bin', program)
+  if (existsSync(built) || !has('go')) return
+  const folder = join(cache, program)
+  mkdirSync(folder, { recursive: true })
+  writeFileSync(join(folder, 'go.mod'), 'module engines\n\ngo 1.24\n')
+  attempt('go', ['get', '-tool', `${module}@${version}`], {}, folder)
+  attempt('go', ['build', '-o', built, module], {}, folder)
 }
 
 /** @param {string} program */

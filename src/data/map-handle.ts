@@ -51,6 +51,7 @@ import type {
   UpdateOptions,
   Versioned,
 } from './map.ts'
+import { onceForEachShard } from './missing.ts'
 import { checkReceipt, type WithReceipt } from './receipt.ts'
 import type { StandardSchema } from './schema.ts'
 import { validate, whenValid } from './schema.ts'
@@ -60,7 +61,15 @@ import type { UpdateQueues, UpdateSlot } from './update-queue.ts'
 import { afterwards, type CallEnd, endOfCall, isPromise, type WaitingParts, within } from './waiting.ts'
 
 const GET_OPTIONS: ReadonlySet<string> = new Set([...READ_OPTIONS, 'receipt'])
-const SCAN_OPTIONS: ReadonlySet<string> = new Set([...READ_OPTIONS, 'prefix', 'from', 'until', 'reverse', 'limit'])
+const SCAN_OPTIONS: ReadonlySet<string> = new Set([
+  ...READ_OPTIONS,
+  'prefix',
+  'from',
+  'until',
+  'reverse',
+  'limit',
+  'onMissing',
+])
 const WATCH_OPTIONS: ReadonlySet<string> = new Set(['prefix', 'range', 'from', 'signal', 'onStanding'])
 const RANGE_BOUNDS: ReadonlySet<string> = new Set(['from', 'until'])
 const NEVER: CallEnd = Object.freeze({})
@@ -227,12 +236,13 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
 
   scan(options: MapScanOptions = NO_OPTIONS): AsyncIterable<MapEntry<Value>> {
     checkRead('map.scan', options, SCAN_OPTIONS)
-    const { prefix, from, until, reverse = false, limit = Number.POSITIVE_INFINITY, ...read } = options
+    const { prefix, from, until, reverse = false, limit = Number.POSITIVE_INFINITY, onMissing, ...read } = options
     checkFlag('reverse', reverse)
     checkIntegerOrInfinity('limit', limit, 0)
+    if (onMissing !== undefined) checkFunction('onMissing', onMissing)
     const range = rangeOf(prefix, from, until)
     return mapStream(
-      () => this.#maps.scan(this.name, range, { ...read, reverse, limit }),
+      () => this.#maps.scan(this.name, range, { ...read, reverse, limit, ...onceForEachShard(onMissing) }),
       (entry) => this.#entry(entry, read),
     )
   }

@@ -7,6 +7,7 @@ import {
   RANGE_PLACEMENT,
   rangedName,
 } from '../base/ranged-name.ts'
+import type { MissingShard } from '../driver/contract/map.ts'
 import type {
   Accepted,
   CallOptions,
@@ -272,6 +273,11 @@ export interface MapScanOptions extends ReadOptions {
   readonly reverse?: boolean
   /** The most entries that the scan yields. Default: all. */
   readonly limit?: number
+  /**
+   * Allows a partial result: called once for each shard that gives no answer within `timeout`, and the scan goes on with
+   * the others. Default: the scan fails with the error of the first such shard.
+   */
+  readonly onMissing?: (missing: MissingShard) => void
 }
 
 /** Options of `map.update`. */

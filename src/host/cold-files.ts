@@ -1,6 +1,7 @@
 /** Keeps what does not fit into memory in files that the next start deletes. */
 
 import { required } from '../base/assert.ts'
+import { BytePool } from '../base/byte-pool.ts'
 import { TroupeError } from '../base/error.ts'
 import type { BlockId, BlockShape, ColdStore } from '../records/cold-store.ts'
 import { SpareSlabs } from '../records/spare-slabs.ts'
@@ -8,7 +9,9 @@ import { catchDiskError } from './catch-disk-error.ts'
 import type { Disk, DiskFile } from './port.ts'
 
 const NAME = /^cold-\d+$/
-const CHECKSUM_BYTES = 4
+/** Neighbouring slots of up to this size together are a *part* of their block: they are read and checked at once. */
+const PART_BYTES = 1024
+const NO_PART: Part = { block: -1, part: -1, bytes: new Uint8Array(0) }
 /** The smallest room for a block. The room of each class is about an eighth larger than that of the one before. */
 const LEAST_BYTES = 4096
 const STEPS = 8
@@ -19,14 +22,16 @@ const CLASSES = 128
  * A file for each size of blocks, in which a new block takes the place of a deleted one. So the files stay about as large
  * as the most data that was cold at one time. They are never synced, and mean nothing after the end of the process.
  *
- * Before each slot of a block is its checksum, whose seed is the place of the slot, so that neither damaged nor misplaced
- * bytes are returned.
+ * The checksums stay in memory, so that neither damaged nor misplaced nor outdated bytes are returned.
  */
 export class ColdFiles implements ColdStore {
   readonly spare: SpareSlabs = new SpareSlabs()
   readonly #disk: Disk
   readonly #files: (ColdFile | undefined)[] = []
-  #buffer = new Uint8Array(0)
+  readonly #buffer = new Uint8Array(PART_BYTES)
+  readonly #pool = new BytePool()
+  /** The part in `#buffer`. Scans and snapshots often read its other slots next. */
+  #last: Part = NO_PART
 
   /** An empty store. Deletes the files of the previous process. */
   constructor(disk: Disk) {
@@ -34,15 +39,14 @@ export class ColdFiles implements ColdStore {
     for (const name of disk.list()) if (NAME.test(name)) disk.remove(name)
   }
 
-  put(bytes: Uint8Array, { slots, slotBytes }: BlockShape): BlockId | undefined {
-    const length = slots * (CHECKSUM_BYTES + slotBytes)
-    const size = classOf(length)
+  put(bytes: Uint8Array, { slotBytes }: BlockShape): BlockId | undefined {
+    const size = classOf(bytes.length)
     let block: BlockId | undefined
     const error = catchDiskError(() => {
       const file = this.#files[size] ?? this.#create(size)
       const place = file.vacant.at(-1) ?? file.places
-      const position = place * bytesOf(size)
-      file.file.write(position, this.#sealed(bytes, slotBytes, position))
+      file.file.write(place * file.blockBytes, bytes)
+      file.checksums[place] = this.#checksumsOf(bytes, slotBytes)
       if (file.vacant.pop() === undefined) file.places++
       block = place * CLASSES + size
     })
@@ -50,24 +54,21 @@ export class ColdFiles implements ColdStore {
   }
 
   get(block: BlockId, slot: number, shape: BlockShape): Uint8Array {
-    const size = block % CLASSES
-    const stride = CHECKSUM_BYTES + shape.slotBytes
-    const position = Math.floor(block / CLASSES) * bytesOf(size) + slot * stride
-    const { file, name } = required(this.#files[size], 'the file of a cold block')
-    const sealed = file.read(position, stride)
-    const bytes = sealed.subarray(CHECKSUM_BYTES)
-    if (sealed.length === stride && checksumAt(sealed, 0) === this.#checksum(bytes, position)) return bytes
-    throw new TroupeError(
-      'DISK_FAILED',
-      `the file ${name} is damaged at byte ${position}. It has only copies of other data, which the next start of the ` +
-        'node writes again: restart the node, and check the disk.',
-      { details: { file: name, offset: position } },
-    )
+    const { slotBytes } = shape
+    const part = this.#part(block, slot, shape)
+    if (slotBytes > PART_BYTES) return part
+    const start = (slot % slotsOfPart(slotBytes)) * slotBytes
+    const bytes = this.#pool.take(slotBytes)
+    bytes.set(part.subarray(start, start + slotBytes))
+    return bytes
   }
 
   delete(block: BlockId): void {
     const file = required(this.#files[block % CLASSES], 'the file of a cold block')
-    file.vacant.push(Math.floor(block / CLASSES))
+    const place = Math.floor(block / CLASSES)
+    this.#last = NO_PART
+    file.checksums[place] = undefined
+    file.vacant.push(place)
     if (file.vacant.length < file.places) return
     file.vacant.length = 0
     file.places = 0
@@ -81,28 +82,40 @@ export class ColdFiles implements ColdStore {
 
   #create(size: number): ColdFile {
     const name = `cold-${size}`
-    const file = { name, file: this.#disk.open(name, 0), places: 0, vacant: [] }
+    const file = {
+      name,
+      file: this.#disk.open(name, 0),
+      blockBytes: bytesOf(size),
+      places: 0,
+      vacant: [],
+      checksums: [],
+    }
     this.#files[size] = file
     return file
   }
 
-  /** Returns a block with the checksums of its slots, in a buffer that is reused. */
-  #sealed(bytes: Uint8Array, slotBytes: number, position: number): Uint8Array {
-    const stride = CHECKSUM_BYTES + slotBytes
-    const length = (bytes.length / slotBytes) * stride
-    if (this.#buffer.length < length) this.#buffer = new Uint8Array(length)
-    const sealed = this.#buffer.subarray(0, length)
-    const view = new DataView(sealed.buffer)
-    for (let at = 0, from = 0; at < length; at += stride, from += slotBytes) {
-      const slot = bytes.subarray(from, from + slotBytes)
-      sealed.set(slot, at + CHECKSUM_BYTES)
-      view.setUint32(at, this.#checksum(slot, position + at), true)
-    }
-    return sealed
+  /** Reads the part of a block that has this slot, and checks it. The result is valid until the next call. */
+  #part(block: BlockId, slot: number, { slots, slotBytes }: BlockShape): Uint8Array {
+    const perPart = slotsOfPart(slotBytes)
+    const part = Math.floor(slot / perPart)
+    if (this.#last.block === block && this.#last.part === part) return this.#last.bytes
+    this.#last = NO_PART
+    const place = Math.floor(block / CLASSES)
+    const { file, name, checksums, blockBytes } = required(this.#files[block % CLASSES], 'the file of a cold block')
+    const position = place * blockBytes + part * perPart * slotBytes
+    const length = Math.min(perPart, slots - part * perPart) * slotBytes
+    const bytes = file.read(position, length, length <= PART_BYTES ? this.#buffer : undefined)
+    if (bytes.length < length || this.#disk.crc32(bytes) !== checksums[place]?.[part]) throw damaged(name, position)
+    if (length <= PART_BYTES) this.#last = { block, part, bytes }
+    return bytes
   }
 
-  #checksum(bytes: Uint8Array, position: number): number {
-    return this.#disk.crc32(bytes, position % 2 ** 32)
+  #checksumsOf(bytes: Uint8Array, slotBytes: number): Uint32Array {
+    const partBytes = slotsOfPart(slotBytes) * slotBytes
+    const checksums = new Uint32Array(Math.ceil(bytes.length / partBytes))
+    for (let part = 0; part < checksums.length; part++)
+      checksums[part] = this.#disk.crc32(bytes.subarray(part * partBytes, (part + 1) * partBytes))
+    return checksums
   }
 }
 
@@ -112,6 +125,15 @@ interface ColdFile {
   /** How many places the file has, also those of deleted blocks. */
   places: number
   readonly vacant: number[]
+  readonly blockBytes: number
+  /** For each place, the checksums of the parts of its block. */
+  readonly checksums: (Uint32Array | undefined)[]
+}
+
+interface Part {
+  readonly block: BlockId
+  readonly part: number
+  readonly bytes: Uint8Array
 }
 
 function bytesOf(size: number): number {
@@ -124,6 +146,15 @@ function classOf(length: number): number {
   return size
 }
 
-function checksumAt(bytes: Uint8Array, at: number): number {
-  return new DataView(bytes.buffer, bytes.byteOffset).getUint32(at, true)
+function slotsOfPart(slotBytes: number): number {
+  return Math.max(1, Math.floor(PART_BYTES / slotBytes))
+}
+
+function damaged(file: string, offset: number): TroupeError {
+  return new TroupeError(
+    'DISK_FAILED',
+    `the file ${file} is damaged at byte ${offset}. It has only copies of other data, which the next start of the ` +
+      'node writes again: restart the node, and check the disk.',
+    { details: { file, offset } },
+  )
 }

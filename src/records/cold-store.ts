@@ -5,7 +5,7 @@ import type { SpareSlabs } from './spare-slabs.ts'
 /** The place of a block in its store. */
 export type BlockId = number
 
-/** Consecutive slots of one size. A slot has one value, and is read and checked alone. */
+/** Consecutive slots of one size. A slot has one value, and is read alone. */
 export interface BlockShape {
   readonly slots: number
   readonly slotBytes: number
@@ -20,7 +20,7 @@ export interface ColdStore {
   readonly spare: SpareSlabs
   /** Copies a block into the store. Undefined if the disk has no room for it, or refuses it. */
   put(bytes: Uint8Array, shape: BlockShape): BlockId | undefined
-  /** Returns one slot in a new buffer. Throws `DISK_FAILED` if it differs from the bytes that were stored. */
+  /** Returns one slot in memory of its own. Throws `DISK_FAILED` if it differs from the bytes that were stored. */
   get(block: BlockId, slot: number, shape: BlockShape): Uint8Array
   /** Deletes a block, whose place can then be used again. */
   delete(block: BlockId, shape: BlockShape): void

@@ -112,11 +112,28 @@ export class KeyIndex {
   #settle(): void {
     const arrivals = this.#arrivals
     if (arrivals.length === 0) return
-    for (const rank of this.#ranksOf(arrivals)) {
-      const record = arrivals[rank - Math.floor(rank / MOST_ARRIVALS) * MOST_ARRIVALS] ?? NONE
-      this.#place(record, { ...this.#keyOf(record) })
-    }
+    const rest = arrivals.slice(this.#append(arrivals))
     arrivals.length = 0
+    if (rest.length === 0) return
+    for (const rank of this.#ranksOf(rest)) {
+      const record = rest[rank - Math.floor(rank / MOST_ARRIVALS) * MOST_ARRIVALS] ?? NONE
+      const key = this.#spanOf(record)
+      const at = this.#leafOf(key)
+      this.#place(record, key, at, this.#slotOf(this.#leaf(at), key))
+    }
+  }
+
+  /** Inserts records without a search while their keys ascend, as those of a snapshot do. Returns their number. */
+  #append(records: readonly RecordNumber[]): number {
+    let count = 0
+    for (const record of records) {
+      const key = this.#spanOf(record)
+      const at = this.#leaves.length - 1
+      if (!this.#isBehind(this.#leaf(at), key)) break
+      this.#place(record, key, at, this.#leaf(at).count)
+      count++
+    }
+    return count
   }
 
   /**
@@ -143,10 +160,9 @@ export class KeyIndex {
     return true
   }
 
-  #place(record: RecordNumber, key: Span): void {
-    const at = this.#leafOf(key)
+  #place(record: RecordNumber, key: Span, at: number, place: number): void {
     let leaf = this.#leaf(at)
-    let slot = at === this.#leaves.length - 1 && this.#isBehind(leaf, key) ? leaf.count : this.#slotOf(leaf, key)
+    let slot = place
     if (leaf.count === LEAF_RECORDS) {
       this.#split(at, slot, key)
       const right = this.#leaf(at + 1)
@@ -185,7 +201,7 @@ export class KeyIndex {
     return low
   }
 
-  /** Whether the key is above all keys of the last leaf. This saves the search when keys come in ascending order. */
+  /** Whether the leaf has keys, and this key is above all of them. */
   #isBehind(leaf: Leaf, key: Span): boolean {
     return leaf.count > 0 && compareSpans(this.#keyOf(leaf.record(leaf.count - 1)), key) < 0
   }
@@ -231,6 +247,12 @@ export class KeyIndex {
     }
   }
 
+  /** Returns the key of a record in a span of its own. */
+  #spanOf(record: RecordNumber): Span {
+    const { bytes, start, end } = this.#keyOf(record)
+    return { bytes, start, end }
+  }
+
   #copyOf(record: RecordNumber): Span {
     const { bytes, start, end } = this.#keyOf(record)
     return spanOf(bytes.slice(start, end))
@@ -258,8 +280,10 @@ class Leaf {
   }
 
   insert(slot: number, record: RecordNumber, mark: number): void {
-    this.marks.copyWithin(slot + 1, slot, this.count)
-    this.records.copyWithin(slot + 1, slot, this.count)
+    if (slot < this.count) {
+      this.marks.copyWithin(slot + 1, slot, this.count)
+      this.records.copyWithin(slot + 1, slot, this.count)
+    }
     this.marks[slot] = mark
     this.records[slot] = record
     this.count++

@@ -16,7 +16,7 @@ export function emptyKey(): Key {
 
 export function keyOf(bytes: Uint8Array, hash: KeyHash): Key {
   const span = spanOf(bytes)
-  return { ...span, hash: hash.of(span) }
+  return { bytes, start: 0, end: span.end, hash: hash.of(span) }
 }
 
 /** Reads a text as a key, with the errors of `ByteReader.text`. */

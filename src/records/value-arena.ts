@@ -2,6 +2,7 @@
 
 import { assert, required } from '../base/assert.ts'
 import { longLivedBuffer } from '../base/long-lived-buffer.ts'
+import type { Span } from '../base/span.ts'
 import type { BlockId, BlockShape, ColdStore } from './cold-store.ts'
 import { SLAB_BYTES } from './spare-slabs.ts'
 
@@ -38,6 +39,10 @@ const STAGES: readonly Uint8Array[] = makeStages()
 interface Slab extends BlockShape {
   /** Undefined while the slab is in the cold store. */
   bytes: Uint8Array | undefined
+  /** The length of the longest head of a value that was ever in this slab; see `allocate`. */
+  headBytes: number
+  /** While the slab is in the cold store, the first `headBytes` of each slot, if there is memory for them. */
+  heads: Uint8Array | undefined
   /** Where the slab is in the cold store. */
   block: BlockId
   /** Whether a value of the slab was read or written since the last search for cold slabs. */
@@ -52,6 +57,8 @@ interface Slab extends BlockShape {
 
 /** Smaller slabs stay in memory. */
 const LEAST_COLD_BYTES = 2048
+/** Longer heads leave the memory with their values. */
+const LONGEST_HEAD_BYTES = 64
 const NO_ADDRESS = Number.NaN
 
 /**
@@ -97,9 +104,20 @@ export class ValueArena {
     return address
   }
 
-  /** Reserves room for a value, which the caller writes through `bytesAt`. The room contains old bytes. */
-  allocate(length: number): Address {
-    if (length > LARGEST_SLOT_BYTES) return ~this.#addLarge(length)
+  /**
+   * Reserves room for a value, which the caller writes through `bytesAt`. The room contains old bytes.
+   *
+   * @param headBytes the length of the value's *head*: its first bytes, which are read more often than the rest, and leave
+   * the memory last
+   */
+  allocate(length: number, headBytes = 0): Address {
+    const address = length > LARGEST_SLOT_BYTES ? ~this.#addLarge(length) : this.#addSmall(length)
+    const slab = this.#slabAt(address)
+    if (headBytes > slab.headBytes && headBytes <= LONGEST_HEAD_BYTES) slab.headBytes = headBytes
+    return address
+  }
+
+  #addSmall(length: number): Address {
     const number = this.#slabFor(length)
     const slab = this.#slab(number)
     const slot = slab.free.pop() ?? slab.used++
@@ -140,6 +158,20 @@ export class ValueArena {
     return slab.bytes === undefined ? 0 : (address & SLOT_MASK) * slab.slotBytes
   }
 
+  /** Points the span to the head of a value, like `view`. A head that is still in memory needs no read from the disk. */
+  head(address: Address, length: number, span: Span): Span {
+    const { heads, headBytes } = this.#slabAt(address)
+    if (heads !== undefined && length <= headBytes) {
+      span.bytes = heads
+      span.start = isLarge(address) ? 0 : (address & SLOT_MASK) * headBytes
+    } else {
+      span.bytes = this.bytesAt(address)
+      span.start = this.startOf(address)
+    }
+    span.end = span.start + length
+    return span
+  }
+
   /** Returns a value as a view, valid until the value is replaced or freed. */
   view(address: Address, length: number): Uint8Array {
     const start = this.startOf(address)
@@ -168,6 +200,7 @@ export class ValueArena {
   /**
    * Moves slabs to the cold store, until about `bytes` have left the memory. Begins with those that nobody has used since
    * the last search (the clock algorithm, Corbató 1968). Returns how many bytes have left; fewer if the store has no room.
+   * Drops heads if no slab can leave.
    */
   chill(bytes: number): number {
     const count = this.#slabs.length + this.#large.length
@@ -179,6 +212,8 @@ export class ValueArena {
       if (slab.isRecent) slab.isRecent = false
       else if (this.#store === undefined || !this.#move(slab, slab.bytes, this.#store)) break
     }
+    for (let at = 0, isStuck = this.#size === before; isStuck && at < count && before - this.#size < bytes; at++)
+      this.#dropHeads(this.#slabs[at] ?? this.#large[at - this.#slabs.length])
     return before - this.#size
   }
 
@@ -203,11 +238,18 @@ export class ValueArena {
     if (block === undefined) return false
     slab.block = block
     slab.bytes = undefined
-    this.#size -= bytes.length
+    slab.heads = headsOf(bytes, slab)
+    this.#size -= bytes.length - (slab.heads?.length ?? 0)
     store.spare.keep(bytes)
     if (isShared && !isFull(slab)) open.splice(open.indexOf(this.#hand), 1)
     if (isShared) this.#noteSparse(size, this.#hand, slab)
     return true
+  }
+
+  #dropHeads(slab: Slab | undefined): void {
+    if (slab?.heads === undefined) return
+    this.#size -= slab.heads.length
+    slab.heads = undefined
   }
 
   #release(number: number, slab: Slab, open: number[]): void {
@@ -282,7 +324,18 @@ export class ValueArena {
   #newSlab(slots: number, slotBytes: number): Slab {
     const bytes = this.#buffer(slots * slotBytes)
     this.#size += bytes.length
-    return { slots, slotBytes, bytes, block: 0, isRecent: true, isSparse: false, used: 0, free: [] }
+    return {
+      slots,
+      slotBytes,
+      bytes,
+      headBytes: 0,
+      heads: undefined,
+      block: 0,
+      isRecent: true,
+      isSparse: false,
+      used: 0,
+      free: [],
+    }
   }
 
   /** Returns a buffer for a slab. One that has about the usual size can be reused. */
@@ -294,6 +347,7 @@ export class ValueArena {
   /** Releases the memory of a slab, or its place in the cold store. */
   #forget(slab: Slab): void {
     this.#loaded = { address: NO_ADDRESS, bytes: this.#loaded.bytes }
+    this.#dropHeads(slab)
     if (slab.bytes === undefined) this.#store?.delete(slab.block, slab)
     else this.#size -= slab.bytes.length
   }
@@ -308,6 +362,16 @@ export class ValueArena {
     assert(slab !== undefined, 'an address is of a slab that is there')
     return slab
   }
+}
+
+/** Copies the heads of a slab's slots. Undefined if they would take more than half of its memory. */
+function headsOf(bytes: Uint8Array, { slots, slotBytes, headBytes }: Slab): Uint8Array | undefined {
+  if (headBytes === 0 || 2 * headBytes > slotBytes) return undefined
+  const heads = new Uint8Array(slots * headBytes)
+  for (let slot = 0; slot < slots; slot++) {
+    for (let at = 0; at < headBytes; at++) heads[slot * headBytes + at] = bytes[slot * slotBytes + at] ?? 0
+  }
+  return heads
 }
 
 function isLarge(address: Address): boolean {

@@ -41,9 +41,23 @@ export const COLD_CANARIES = [
   {
     name: 'serve a damaged value from the disk',
     file: 'host/cold-files.js',
-    find: ' && checksumAt(sealed, 0) === this.#checksum(bytes, position)',
+    find: ' || this.#disk.crc32(bytes) !== checksums[place]?.[part]',
     replace: '',
     suite: FILES,
+  },
+  {
+    name: 'return the last value read from the disk after its block was replaced',
+    file: 'host/cold-files.js',
+    find: 'this.#last = NO_PART;\n        file.checksums[place] = undefined;',
+    replace: '',
+    suite: FILES,
+  },
+  {
+    name: 'read a key that is longer than the heads in memory from these heads',
+    file: 'records/value-arena.js',
+    find: 'heads !== undefined && length <= headBytes',
+    replace: 'heads !== undefined',
+    suite: ARENA,
   },
   {
     name: 'trust the files with cold data of the previous process',

@@ -1,5 +1,6 @@
 /** The facets of maps: records, and watches of their changes. */
 
+import type { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { MapSize } from '../../command/status.ts'
 import type { CallOptions, Fence, Receipt, Revision } from './call.ts'
@@ -88,6 +89,19 @@ export interface ScanOptions extends ReadOptions {
   readonly reverse: boolean
   /** The most entries that the scan returns; Infinity for no limit. */
   readonly limit: number
+  /**
+   * Called with the error of a shard that does not answer, maybe more than once. The scan then goes on without the rest of
+   * that shard. A driver without shards ignores this option, and fails.
+   */
+  readonly onMissing?: (missing: MissingShard) => void
+}
+
+/** A shard whose keys a scan has left out, from some key on. */
+export interface MissingShard {
+  /** The number of the shard, as in `troupe status`. */
+  readonly shard: number
+  /** Why the shard gave no answer: `NO_QUORUM` or `TIMEOUT`. */
+  readonly error: TroupeError
 }
 
 /** An entry that a scan yields. */

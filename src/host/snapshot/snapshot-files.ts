@@ -239,6 +239,7 @@ function blockReader(disk: Disk, { name, file, headerBytes }: Body): ReadBlock {
 }
 
 function readBody(block: ReadBlock, offset: number, length: number): Uint8Array {
+  if (length === BLOCK_BYTES && offset % BLOCK_BYTES === 0) return block(offset / BLOCK_BYTES)
   const body = new Uint8Array(Math.max(0, length))
   for (let at = 0; at < body.length; ) {
     const within = (offset + at) % BLOCK_BYTES

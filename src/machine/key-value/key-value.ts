@@ -334,7 +334,9 @@ export class KeyValue {
   load(map: string, key: Span, revision: number, value: Uint8Array): void {
     assert(revision <= this.#revision, 'no record is newer than its shard')
     if (map !== this.#last.name) this.#last = this.#named(map)
-    this.#tableOf(this.#last).set({ ...key, hash: this.#hash.of(key) }, spanOf(value), revision)
+    // A spread would give each key a shape of its own on Node 20, which makes loading half as fast.
+    const hashed = { bytes: key.bytes, start: key.start, end: key.end, hash: this.#hash.of(key) }
+    this.#tableOf(this.#last).set(hashed, spanOf(value), revision)
   }
 
   /** Deletes up to `limit` keys of a range, which no watch sees. Returns how many there were. */

@@ -203,12 +203,7 @@ export class Memtable {
   }
 
   #keyOf(record: RecordNumber): Span {
-    const key = this.#key
-    const address = this.#records.address(record)
-    key.bytes = this.#values.bytesAt(address)
-    key.start = this.#values.startOf(address)
-    key.end = key.start + this.#records.keyLength(record)
-    return key
+    return this.#values.head(this.#records.address(record), this.#records.keyLength(record), this.#key)
   }
 
   #create(key: Key): RecordNumber {
@@ -247,7 +242,7 @@ export class Memtable {
   #write(record: RecordNumber, key: Span, value: Span): void {
     const keyLength = key.end - key.start
     const length = value.end - value.start
-    const address = this.#values.allocate(keyLength + length)
+    const address = this.#values.allocate(keyLength + length, keyLength)
     const bytes = this.#values.bytesAt(address)
     const start = this.#values.startOf(address)
     copySpan(key, bytes, start)
@@ -259,7 +254,7 @@ export class Memtable {
   #strip(record: RecordNumber): void {
     const key = this.#keyOf(record)
     const keyLength = key.end - key.start
-    const address = this.#values.allocate(keyLength)
+    const address = this.#values.allocate(keyLength, keyLength)
     copySpan(key, this.#values.bytesAt(address), this.#values.startOf(address))
     if (this.#isNeededByFrozen(record)) this.#preserve(record)
     else this.#values.free(this.#records.address(record), this.lengthOf(record))

@@ -12,6 +12,7 @@ import type { ClusterStatus } from '../../command/status.ts'
 import { type NativeDriver, nativeDriver } from '../../driver/native/native.ts'
 import type { PieceSizes } from '../../driver/native/queue/large.ts'
 import type { NoteFile } from '../../host/port.ts'
+import type { Meters } from '../../telemetry/metric/meters.ts'
 import type { NodeQuestion } from '../../telemetry/node/facts.ts'
 import { Invariants } from '../check/invariants.ts'
 import { type Election, Violation } from '../check/ledger.ts'
@@ -64,6 +65,9 @@ export class SimulatedCluster implements Victim {
   readonly #owners = new Map<Computer, Site>()
   readonly #clients: ClientConnections
   readonly #microtasks = new MacrotaskTurn()
+
+  /** Counts the calls of programs that connect from now on. */
+  meters: Meters | undefined
 
   constructor(scenario: Scenario, print?: (line: string) => void) {
     this.scenario = scenario
@@ -152,6 +156,7 @@ export class SimulatedCluster implements Victim {
       direct: seeds.length > 1,
       sizes,
       notes,
+      ...(this.meters && { meters: this.meters }),
     })
   }
 

@@ -151,6 +151,11 @@ export const METRICS = {
     help: 'Calls to a shard that failed, by the code of the error, in the program that called.',
     labels: ['shard', 'code'],
   },
+  troupe_shard_redirects_total: {
+    type: 'counter',
+    help: 'Calls that were sent again, because another node leads the shard or its keys have moved, in the program that called.',
+    labels: ['shard'],
+  },
   troupe_log_stage_duration_seconds: {
     type: 'histogram',
     unit: 'seconds',

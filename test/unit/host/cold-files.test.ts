@@ -41,9 +41,20 @@ test('the store for data that has left the memory never returns a damaged value'
   const store = new ColdFiles(disk)
   const id = put(store, 1)
   const [name = ''] = disk.list()
-  disk.flip(name, 244 * 3 + 100)
+  disk.flip(name, 240 * 5 + 100)
   expect(store.get(id, 2, SHAPE)[0]).toBe(3)
-  expect(() => store.get(id, 3, SHAPE)).toThrow(expect.objectContaining({ code: 'DISK_FAILED' }))
+  expect(() => store.get(id, 5, SHAPE)).toThrow(expect.objectContaining({ code: 'DISK_FAILED' }))
+  expect(store.get(id, 2, SHAPE)).toEqual(new Uint8Array(240).fill(3))
+})
+
+test('a value that was read from the disk stays as it is, and is not mistaken for the next one in its place', () => {
+  const store = new ColdFiles(new VirtualDisk({ random: new SeededRandom(1) }))
+  const id = put(store, 1)
+  const first = store.get(id, 19, SHAPE)
+  store.delete(id)
+  expect(put(store, 100)).toBe(id)
+  expect(store.get(id, 19, SHAPE)).toEqual(new Uint8Array(240).fill(119))
+  expect(first).toEqual(new Uint8Array(240).fill(20))
 })
 
 test('on a full disk, the store for data that has left the memory refuses new blocks, returns the old ones, and goes on when there is room', () => {

@@ -1,5 +1,6 @@
 import fc from 'fast-check'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
+import { spanOf } from '../../../src/base/span.ts'
 import { type Address, ValueArena } from '../../../src/records/value-arena.ts'
 import { MemoryCold } from './cold.ts'
 
@@ -88,6 +89,32 @@ describe('ValueArena', () => {
     expect(cold.blocks.size).toBeLessThan(blocks / 5)
     expect(arena.size).toBeLessThan(full * 1.1)
     expect(addresses.every((address, at) => Buffer.compare(arena.view(address, 250), filled(at)) === 0)).toBe(true)
+  })
+
+  test('the short heads of values on the disk stay in memory until nothing else can leave it', () => {
+    const cold = new MemoryCold()
+    const arena = new ValueArena(cold)
+    const get = vi.spyOn(cold, 'get')
+    const stored = [...Array.from({ length: 500 }, () => 250), 20_000].map((length, at) => {
+      const value = Uint8Array.from({ length }, (_, byte) => at + byte)
+      const head = value.subarray(0, at === 7 ? 100 : 1 + (at % 20))
+      const address = arena.allocate(length, head.length)
+      arena.bytesAt(address).set(value, arena.startOf(address))
+      return { address, head }
+    })
+    const expectHeads = (): void => {
+      for (const { address, head } of stored) {
+        const { bytes, start, end } = arena.head(address, head.length, spanOf(head))
+        expect([...bytes.subarray(start, end)]).toEqual([...head])
+      }
+    }
+    arena.chill(Number.POSITIVE_INFINITY)
+    expect(arena.size).toBeLessThan(1000 * 20)
+    expectHeads()
+    expect(get).toHaveBeenCalledTimes(1)
+    arena.chill(Number.POSITIVE_INFINITY)
+    expect(arena.size).toBe(0)
+    expectHeads()
   })
 
   test('a value on the disk is not mistaken for the deleted one that had its address', () => {

@@ -29,7 +29,7 @@ export async function* scanSlots(
       revision,
       value,
     }))
-    return { entries, rest: page?.rest }
+    return { entries, rest: page?.rest, missing: page?.missing }
   }
   yield* mergePages(
     Array.from({ length: SLOTS }, (_, slot) => ({ range: rangeInSlot(slot, range), read })),

@@ -13,7 +13,7 @@ import { Moved, Operation } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import { readPage } from './page.ts'
 import type { Pages } from './paged.ts'
-import { PAGE_BYTES, PAGE_ENTRIES, type RangePage } from './scan.ts'
+import { missingOf, PAGE_BYTES, PAGE_ENTRIES, type RangePage } from './scan.ts'
 
 const DEFAULT_TIMEOUT_MS = 10_000
 /** How often a map is cleared while others write to it. */
@@ -50,6 +50,7 @@ export class RangedMaps {
     for (let left = options.limit; left > 0 && rest !== undefined; ) {
       const page: RangePage | undefined = await following
       if (page === undefined) return
+      if (page.missing !== undefined) options.onMissing?.(page.missing)
       rest = page.rest
       // Read the next page while the consumer takes this one.
       if (rest !== undefined && left > page.entries.length) {
@@ -96,11 +97,13 @@ export class RangedMaps {
       if (part === undefined) return undefined
       const bounds = boundsOf(map, part)
       const query = { map, ...bounds, reverse, limit: Math.min(PAGE_ENTRIES, options.limit), byteLimit }
+      const whole = parts.length > 1 ? range : undefined
       try {
-        const page = await readPage(this.#router, part.shard, query, options)
-        return { entries: page.entries, rest: restOf(page, query, parts.length > 1 ? range : undefined) }
+        const { entries, next } = await readPage(this.#router, part.shard, query, options)
+        return { entries, rest: restOf(next, query, whole) }
       } catch (error) {
-        if (!(error instanceof Moved)) throw error
+        if (!(error instanceof Moved))
+          return { entries: [], rest: restOf(undefined, query, whole), missing: missingOf(part.shard, error, options) }
         await this.#pause()
       }
     }
@@ -117,7 +120,7 @@ export class RangedMaps {
  * @param range the keys that the scan still had before the page; undefined if they all lie in the shard of the page
  */
 function restOf(
-  { next }: Page,
+  next: Page['next'],
   { from, until, reverse }: ScanQuery,
   range: KeyRange | undefined,
 ): KeyRange | undefined {

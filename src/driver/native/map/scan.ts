@@ -1,7 +1,9 @@
 /** Merges the keys of several shards in order, page by page, as the consumer reads. */
 
+import { isTroupeError } from '../../../base/error.ts'
 import { compareKeys } from '../../../base/key-order.ts'
 import type { PageEntry } from '../../../command/command.ts'
+import type { MissingShard } from '../../contract/map.ts'
 import type { KeyRange, ScanOptions } from '../../contract.ts'
 import type { Router } from '../route/router.ts'
 import { readPage } from './page.ts'
@@ -14,6 +16,14 @@ export interface RangePage {
   readonly entries: readonly PageEntry[]
   /** The keys that are left; undefined at the end. */
   readonly rest: KeyRange | undefined
+  /** Set if the page is empty because its shard has not answered. */
+  readonly missing?: MissingShard | undefined
+}
+
+/** Returns the shard that has not answered, if the scan may go on without it. Throws the error otherwise. */
+export function missingOf(shard: number, error: unknown, { onMissing }: ScanOptions): MissingShard {
+  if (onMissing === undefined || !isTroupeError(error, 'NO_QUORUM', 'TIMEOUT')) throw error
+  return { shard, error }
 }
 
 /** Reads the first entries of a range, which may be none. */
@@ -29,9 +39,13 @@ export async function* scan(router: Router, map: string, range: KeyRange, option
     (shard: number): PageReader =>
     async (asked) => {
       const query = { map, ...asked, reverse, limit, byteLimit: PAGE_BYTES }
-      const { entries, next } = await readPage(router, shard, query, options)
-      if (next === undefined) return { entries, rest: undefined }
-      return { entries, rest: reverse ? { ...asked, until: next } : { ...asked, from: next } }
+      try {
+        const { entries, next } = await readPage(router, shard, query, options)
+        if (next === undefined) return { entries, rest: undefined }
+        return { entries, rest: reverse ? { ...asked, until: next } : { ...asked, from: next } }
+      } catch (error) {
+        return { entries: [], rest: undefined, missing: missingOf(shard, error, options) }
+      }
     }
   yield* mergePages(
     shards.map((shard) => ({ range, read: readerOf(shard) })),
@@ -44,7 +58,7 @@ export async function* mergePages(
   sources: readonly { readonly range: KeyRange; readonly read: PageReader }[],
   options: ScanOptions,
 ): Pages {
-  const streams = sources.map(({ range, read }) => new PageStream(range, read))
+  const streams = sources.map(({ range, read }) => new PageStream(range, read, options.onMissing))
   const queue: PageStream[] = []
   for (const stream of streams) if (await stream.turn()) insert(queue, stream, options.reverse)
   let merged: PageEntry[] = []
@@ -66,11 +80,13 @@ class PageStream {
   /** The next entry of the source; undefined before the first `turn` and at the end. */
   head: PageEntry | undefined
   readonly #read: PageReader
+  readonly #onMissing: ScanOptions['onMissing']
   #page: readonly PageEntry[] = []
   #at = 0
   #following: Promise<RangePage> | undefined
 
-  constructor(range: KeyRange, read: PageReader) {
+  constructor(range: KeyRange, read: PageReader, onMissing: ScanOptions['onMissing']) {
+    this.#onMissing = onMissing
     this.#read = read
     this.#fetch(range)
   }
@@ -85,8 +101,9 @@ class PageStream {
   /** Moves `head` to the first entry of the next page. Resolves with false at the end of the range. */
   async turn(): Promise<boolean> {
     while (this.#following !== undefined) {
-      const { entries, rest } = await this.#following
+      const { entries, rest, missing } = await this.#following
       this.#following = undefined
+      if (missing !== undefined) this.#onMissing?.(missing)
       this.#page = entries
       this.#at = 0
       if (rest !== undefined) this.#fetch(rest)

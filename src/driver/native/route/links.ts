@@ -90,6 +90,11 @@ export class Links {
     return this.#open.some((other) => other !== link && other.node !== '')
   }
 
+  /** Returns a link to one of these nodes that answers, or else any link. */
+  anyOf(nodes: readonly string[]): Link | undefined {
+    return this.#open.find(({ node, isSilent }) => !isSilent && nodes.includes(node)) ?? this.any()
+  }
+
   /** Returns the open link with the fewest operations under way, round-robin among equals. A silent link comes last. */
   any(): Link | undefined {
     if (this.#open.length < 2) return this.#open[0]

@@ -13,6 +13,7 @@ export class OperationMeters extends CallMeters {
   readonly #clock: Clock
   /** The failures of shards, by their codes. */
   readonly #shardErrors = new Map<string, Family>()
+  #redirects: Family | undefined
   /** When the present frame of answers arrived: one reading of the clock serves all of them. */
   #now: Millis = 0
   #sample: ((operation: Operation<unknown>, answer: unknown) => void) | undefined
@@ -50,6 +51,12 @@ export class OperationMeters extends CallMeters {
     this.fail(measured, operation.map, this.#clock.now() - operation.startedAt, error)
     if (operation.shard >= 0 && isTroupeError(error)) this.#errorsOf(error.code).of(`${operation.shard}`).add()
     this.#tell(operation, error)
+  }
+
+  /** Counts an operation that went to a node or shard that does not have its key any more. */
+  redirected({ shard }: Operation<unknown>): void {
+    this.#redirects ??= this.#meters.family('troupe_shard_redirects_total', {})
+    if (shard >= 0) this.#redirects.of(`${shard}`).add()
   }
 
   #errorsOf(code: string): Family {

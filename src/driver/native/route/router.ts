@@ -328,7 +328,7 @@ export class Router implements LinkHandler {
   #dispatch(operation: Operation<unknown>, lane: Lane): void {
     if (lane.pause !== undefined) operation.verb = operation.verb.stale ?? operation.verb
     const isLocal = operation.maxAge >= 0 || operation.verb.fresh !== undefined
-    const link = isLocal ? this.#replica(lane) : lane.linkFor(operation, this.#links)
+    const link = isLocal ? this.#links.anyOf(lane.owner.replicas) : lane.linkFor(operation, this.#links)
     if (link === undefined || link.isCongested || (lane.pause !== undefined && !isLocal)) {
       this.#park(operation, lane)
       return
@@ -338,11 +338,6 @@ export class Router implements LinkHandler {
     if (operation.source !== undefined) operation.acknowledged = operation.source.acknowledged
     link.send(operation)
     if (!isLocal) lane.sent(operation, link)
-  }
-
-  #replica(lane: Lane): Link | undefined {
-    const hosts = this.#links.open.find(({ node, isSilent }) => !isSilent && lane.owner.replicas.includes(node))
-    return hosts ?? this.#links.any()
   }
 
   /** Lets the operation wait for the end of the lane's pause, or for a link or a leader if one comes sooner. */
@@ -368,6 +363,7 @@ export class Router implements LinkHandler {
   /** Handles the reply of a node that does not lead the shard, and may name the leader. */
   #redirect(link: Link, operation: Operation<unknown>, leader: string): void {
     const lane = this.lanes.of(operation)
+    this.meters?.redirected(operation)
     // A program that uses only its own node cannot ask the named leader itself.
     operation.isLeaderless ||= leader === '' || !this.#options.direct
     if (leader === '') {
@@ -426,6 +422,7 @@ export class Router implements LinkHandler {
    * happens once. Until then it also keeps its old shard, which can tell the outcome.
    */
   #replace(operation: Operation<unknown>, moved: SendAgain): void {
+    this.meters?.redirected(operation)
     if (operation.isBound) {
       this.#reject(operation, moved)
       return

@@ -16,7 +16,8 @@ const WRITE: OptionsOf<WriteOptions> = {
   fence: fenceOf,
 }
 const UPDATE: OptionsOf<UpdateOptions> = { fence: fenceOf }
-const SCAN: OptionsOf<MapScanOptions> = {
+/** The checks of this workload expect complete scans. */
+const SCAN: OptionsOf<Omit<MapScanOptions, 'onMissing'>> = {
   ...READ,
   prefix: (actor) => actor.mostly(['a', 'b'], ['', '\ud800', '￿', '\u{10ffff}']),
   from: keyOf,

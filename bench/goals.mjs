@@ -1,0 +1,95 @@
+/** Measures everything for which Troupe has a goal of speed, and prints which goals it meets. */
+
+import { spawnSync } from 'node:child_process'
+import { find } from './built.mjs'
+import { measureAll, measureCell } from './cells.mjs'
+import { CLIENT, startAll } from './systems.mjs'
+
+/** @typedef {import('./cells.mjs').Row} Row */
+/** @typedef {{ what: string, value: number, least?: number, most?: number }} Goal */
+
+const MANY = 256
+const COLD_SECONDS = 2
+const PEERS = ['etcd', 'nats', 'rabbitmq']
+/** For each workload, how many times as fast as each other system Troupe should be. */
+const RATES = {
+  'map.set': { etcd: 16, nats: 4, floor: 0.7 },
+  'queue.send': { nats: 4, rabbitmq: 4 },
+  'queue.receive+ack': { nats: 1.5 },
+  'queue.roundtrip': { nats: 3, rabbitmq: 3 },
+  'topic.publish': {},
+  'topic.consume': { nats: 1.5 },
+}
+/** The same for a node in the application's process. */
+const EMBEDDED_RATES = { 'queue.send': { bullmq: 4 }, 'queue.receive+ack': { bullmq: 6 } }
+
+/**
+ * Sets the exit code to 1 unless all goals are met.
+ * @param {import('./site.mjs').Site} site
+ * @param {{ seconds: number, rounds: number, json: boolean }} given
+ */
+export async function printGoals(site, { seconds, rounds, json }) {
+  const options = { seconds, rounds, json, cpu: true, pids: () => site.pids, inflights: [MANY] }
+  if (!json) for (const server of ['etcd', 'nats-server', 'redis-server']) console.log(versionOf(server))
+  const [troupe] = await startAll(site, CLIENT, { systems: ['troupe'] })
+  if (troupe === undefined) return
+  const cold = await measureCell(troupe, { workload: 'map.set', inflight: MANY, seconds: COLD_SECONDS, isCold: true })
+  const clusters = [troupe, ...(await startAll(site, CLIENT, { systems: ['floor', ...PEERS] }))]
+  const rows = [
+    ...(await measureAll(clusters, { ...options, workloads: ['map.set'], inflights: [MANY, 1] })),
+    ...(await measureAll(clusters, { ...options, workloads: Object.keys(RATES).slice(1) })),
+  ]
+  const queues = await startAll(site, CLIENT, { systems: ['embedded', 'bullmq', 'postgres'] })
+  rows.push(...(await measureAll(queues, { ...options, workloads: Object.keys(EMBEDDED_RATES) })))
+  const judged = goalsOf(rows, cold).map(judge)
+  if (json) for (const goal of judged) console.log(JSON.stringify(goal))
+  else console.table(judged)
+  if (judged.some(({ result }) => result !== 'met')) process.exitCode = 1
+}
+
+/**
+ * @param {Row[]} rows
+ * @param {Pick<Row, 'opsPerSecond'>} cold the first seconds of writes after a start
+ * @returns {Goal[]} with the value NaN where a system is missing
+ */
+export function goalsOf(rows, cold) {
+  /** @type {(figure: 'opsPerSecond' | 'p50Ms' | 'p99Ms' | 'serverCpuMicros', system: string, workload: string, inflight?: number) => number} */
+  const of = (figure, system, workload, inflight = MANY) =>
+    rows.find((row) => row.system === system && row.workload === workload && row.inflight === inflight)?.[figure] ??
+    Number.NaN
+  const rates = (/** @type {string} */ ours, /** @type {Record<string, Record<string, number>>} */ goals) =>
+    Object.entries(goals).flatMap(([workload, others]) =>
+      Object.entries(others).map(([other, least]) => ({
+        what: `${workload}, ${ours} to ${other}`,
+        value: of('opsPerSecond', ours, workload) / of('opsPerSecond', other, workload),
+        least,
+      })),
+    )
+  const tails = Object.keys(RATES).map((workload) => {
+    const others = PEERS.map((peer) => of('p99Ms', peer, workload)).filter(Number.isFinite)
+    const best = others.length === 0 ? Number.NaN : Math.min(...others)
+    return { what: `${workload}, p99 to the best peer's`, value: of('p99Ms', 'troupe', workload) / best, most: 1 }
+  })
+  const warm = of('opsPerSecond', 'troupe', 'map.set')
+  return [
+    ...rates('troupe', RATES),
+    ...tails,
+    { what: 'map.set, µs of all servers', value: of('serverCpuMicros', 'troupe', 'map.set'), most: 30 },
+    { what: 'map.set, first two seconds to warm', value: cold.opsPerSecond / warm, least: 0.6 },
+    { what: 'map.set, one at a time, p50 ms', value: of('p50Ms', 'troupe', 'map.set', 1), most: 0.55 },
+    ...rates('embedded', EMBEDDED_RATES),
+  ]
+}
+
+/** @param {Goal} goal */
+export function judge({ what, value, least, most }) {
+  const isMet = least === undefined ? value <= Number(most) : value >= least
+  const result = Number.isNaN(value) ? 'not measured' : isMet ? 'met' : 'missed'
+  return { what, measured: Number(value.toFixed(2)), goal: least === undefined ? `≤ ${most}` : `≥ ${least}`, result }
+}
+
+/** @param {string} server */
+function versionOf(server) {
+  const { stdout } = spawnSync(find(server) ?? server, ['--version'], { encoding: 'utf8' })
+  return stdout?.split('\n')[0] ?? `${server} is not installed`
+}
