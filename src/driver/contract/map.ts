@@ -1,6 +1,6 @@
 /** The facets of maps: records, and watches of their changes. */
 
-import type { TroupeError } from '../../base/error.ts'
+import type { ErrorCode } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { MapSize } from '../../command/status.ts'
 import type { CallOptions, Fence, Receipt, Revision } from './call.ts'
@@ -101,7 +101,7 @@ export interface MissingShard {
   /** The number of the shard, as in `troupe status`. */
   readonly shard: number
   /** Why the shard gave no answer: `NO_QUORUM` or `TIMEOUT`. */
-  readonly error: TroupeError
+  readonly error: Error & { readonly code: ErrorCode }
 }
 
 /** An entry that a scan yields. */
