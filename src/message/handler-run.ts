@@ -32,6 +32,8 @@ const ROOM_MS: Millis = 10_000
 export class HandlerRun implements HandlerContext {
   readonly delivered: Delivery
   isCommitted = false
+  /** Whether the handler runs in a sampled trace. */
+  isSampled = false
   /** The error of the last commit if a queue was full. */
   full: unknown
   /** The reason why the attempt has failed, if it has. */
@@ -190,7 +192,7 @@ export class HandlerRun implements HandlerContext {
     const isAwaited = headers[PARENT_HEADER] !== undefined || headers[REQUEST_HEADER] !== undefined
     if (isAwaited || this.#effects?.isEmpty === false)
       return this.#finish(this.#sendEffects(isAwaited ? headers : undefined))
-    const span = settlementSpan(this.#parts.tracer, this.#queue)
+    const span = this.#settlementSpan()
     if (span !== undefined) return this.#finish(this.#send(undefined, span))
     // Most messages take this way. It needs few promises, which are slow in a traced application.
     const first = acknowledge(this.delivered)
@@ -198,6 +200,10 @@ export class HandlerRun implements HandlerContext {
       () => this.#ended(true),
       () => this.#finish(this.#send(undefined, undefined, first)),
     )
+  }
+
+  #settlementSpan(): Span | undefined {
+    return this.isSampled ? settlementSpan(this.#parts.tracer, this.#queue) : undefined
   }
 
   async #finish(settlement: Promise<void>): Promise<void> {
@@ -221,7 +227,7 @@ export class HandlerRun implements HandlerContext {
     if (awaited !== undefined) effects.addResult(awaited)
     const send = async (): Promise<void> => {
       const all = effects.isEmpty ? undefined : await this.#all(effects)
-      return this.#send(all, settlementSpan(this.#parts.tracer, this.#queue))
+      return this.#send(all, this.#settlementSpan())
     }
     try {
       await send()

@@ -38,6 +38,7 @@ export class HandlerTrace {
     const parent = this.#parent
     const isSampled = parent?.isSampled ?? (this.#origins.some(isSampledOrigin) || tracer.takesHandler())
     if (!isSampled) return parent === undefined ? work() : tracer.run(parent, work)
+    for (const run of this.#runs) run.isSampled = true
     const [first] = this.#runs
     if (parent !== undefined && first?.attempt === 1) waited(tracer, parent, first)
     this.#span = this.#begin()

@@ -40,26 +40,41 @@ export class MessageReader<Value, Input> {
     this.#rejected = rejected
   }
 
+  /** Reads a message without a promise, if it has no schema and is whole. Otherwise returns undefined: call `receive`. */
+  plain(delivered: Delivery): QueueMessage<Value> | undefined {
+    if (this.#definition.schema !== undefined || delivered.large !== undefined) return undefined
+    try {
+      return this.#messageOf(delivered, this.#parts.codec.decode(delivered.payload) as Value)
+    } catch {
+      // `receive` meets the same error, and handles it.
+      return undefined
+    }
+  }
+
   /**
    * Reads a message. Resolves with undefined if the message does not fit the schema: the message has then gone back to
    * the queue, or is a dead letter. Rejects if the schema throws or a large payload cannot be fetched, which is a
    * failed attempt.
    */
   async receive(delivered: Delivery): Promise<QueueMessage<Value> | undefined> {
-    const { id, key, headers, attempt, sentAt, large } = delivered
+    const { id, large } = delivered
     const { name, schema } = this.#definition
     const payload = large === undefined ? delivered.payload : await large.fetch()
     try {
       const stored = this.#parts.codec.decode(payload)
       const valid = schema === undefined ? (stored as Value) : validate(schema, stored, `message ${id} of '${name}'`)
-      const value = valid instanceof Promise ? await this.#wait(valid, delivered) : valid
-      if (this.#parts.misfits.size > 0) this.#parts.misfits.delete(this.#keyOf(delivered))
-      return { id, key, value, headers, attempt, sentAt }
+      return this.#messageOf(delivered, valid instanceof Promise ? await this.#wait(valid, delivered) : valid)
     } catch (error) {
       if (!isTroupeError(error, 'VALIDATION', 'DATA_DAMAGED')) throw error
       await this.#refuse(delivered, error)
       return undefined
     }
+  }
+
+  #messageOf(delivered: Delivery, value: Value): QueueMessage<Value> {
+    const { id, key, headers, attempt, sentAt } = delivered
+    if (this.#parts.misfits.size > 0) this.#parts.misfits.delete(this.#keyOf(delivered))
+    return { id, key, value, headers, attempt, sentAt }
   }
 
   #wait(valid: Promise<Value>, { lost }: Delivery): Promise<Value> {

@@ -48,6 +48,7 @@ const LONGEST_PAUSE_MS: Millis = 5000
 /** The pause before a message is delivered again after its handler emitted to a queue that stayed full. */
 const FULL_PAUSE_MS: Millis = 5000
 const DRAIN_OPTIONS: ReadonlySet<string> = new Set(['timeout'])
+const RESOLVED: Promise<void> = Promise.resolve()
 
 type BatchSize = Pick<BatchWorkOptions, 'size' | 'linger'>
 
@@ -362,8 +363,9 @@ export class QueueWorker<Value, Input> implements Worker {
     const { clock } = this.#parts
     let began: Millis | undefined
     try {
-      // This `await` also gives the handler an async context of its own, which later handlers do not inherit.
-      const message = await this.#reader.receive(run.delivered)
+      // This `await` gives the handler an async context of its own, which later handlers do not inherit.
+      await RESOLVED
+      const message = this.#reader.plain(run.delivered) ?? (await this.#reader.receive(run.delivered))
       if (message === undefined) return
       run.message = message
       began = clock.now()

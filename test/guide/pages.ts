@@ -188,6 +188,8 @@ export const PAGES: Readonly<Record<string, Page>> = {
       'de/eve 0',
       'de/eve',
       'de/ann',
+      'de/ann',
+      'de/eve',
       '2026-07-01/a',
       'accounts 2',
       'credits@shop 1',

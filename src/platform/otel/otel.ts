@@ -25,6 +25,15 @@ const KINDS: readonly SpanKind[] = ['internal', 'server', 'client', 'producer', 
 const FAILED = 2
 /** The key under which a context of OpenTelemetry has the scope in which Troupe runs code. */
 const SCOPE = Symbol('the trace scope of Troupe')
+const UNSAMPLED: unique symbol = Symbol('not sampled')
+
+/**
+ * A context never changes. So Troupe marks one whose trace is not sampled, and further calls in it need not load its span
+ * from memory. The mark is the context itself, so that it says nothing about a copy.
+ */
+interface MarkedContext extends Context {
+  [UNSAMPLED]?: Context
+}
 
 /**
  * The context in which Troupe runs code. It becomes a context of the API only when somebody reads it, because that
@@ -91,10 +100,13 @@ export class OpenTelemetrySdk implements Sdk {
   }
 
   get isUnsampled(): boolean {
-    const active = this.#api.context.active()
+    const active: MarkedContext = this.#api.context.active()
+    if (active[UNSAMPLED] === active) return true
     if (active instanceof ScopeContext) return !active.scope.isSampled
     const flags = this.#api.trace.getSpanContext(active)?.traceFlags
-    return flags !== undefined && (flags & 1) === 0
+    const isUnsampled = flags !== undefined && (flags & 1) === 0
+    if (isUnsampled && Object.isExtensible(active)) active[UNSAMPLED] = active
+    return isUnsampled
   }
 
   current(): TraceScope | undefined {

@@ -116,6 +116,8 @@ export class Operation<Answer> {
    * retry reads it again.
    */
   readonly value: Uint8Array
+  /** An estimate of the memory that the operation takes until it is answered. */
+  readonly bytes: number
   readonly ifRevision: number | undefined
   readonly token: number
   readonly maxAge: Millis
@@ -164,17 +166,13 @@ export class Operation<Answer> {
     this.map = asked.map ?? ''
     this.key = asked.key ?? ''
     this.value = asked.value ?? NOTHING
+    this.bytes = OPERATION_BYTES + this.map.length + this.key.length * 3 + this.value.length
     this.ifRevision = asked.ifRevision
     this.token = asked.token ?? 0
     this.maxAge = asked.maxAge ?? -1
     this.shard = asked.shard ?? NO_SHARD
     this.isBound = this.shard !== NO_SHARD
     this.session = 0 as SessionId
-  }
-
-  /** An estimate of the memory that the operation takes until it is answered. */
-  get bytes(): number {
-    return OPERATION_BYTES + this.map.length + this.key.length * 3 + this.value.length
   }
 
   /** When the application made the call. */

@@ -184,3 +184,15 @@ test('baggage outside of any span goes into a trace that begins there, and into 
   })
   expect(seen).toEqual(['ann', 'bob', undefined])
 })
+
+test('a context that is not sampled says nothing about one that was derived from it, and may be frozen', () => {
+  new NodeTracerProvider().register()
+  const sdk = new OpenTelemetrySdk(api)
+  const withFlags = (traceFlags: number) =>
+    api.trace.setSpanContext(api.ROOT_CONTEXT, { traceId: 'a'.repeat(32), spanId: 'b'.repeat(16), traceFlags })
+  const askTwice = (context: api.Context) => api.context.with(context, () => [sdk.isUnsampled, sdk.isUnsampled])
+  const unsampled = withFlags(0)
+  expect(askTwice(unsampled)).toEqual([true, true])
+  expect(askTwice({ ...unsampled, getValue: withFlags(1).getValue })).toEqual([false, false])
+  expect(askTwice(Object.freeze(withFlags(0)))).toEqual([true, true])
+})
