@@ -17,9 +17,9 @@ export const EVENTUAL_CANARIES = [
   },
   {
     name: 'overwrite the only value of a key with one whose writer had not seen it',
-    file: 'protocol/eventual/entries.js',
-    find: 'present.number !== removed.number || present.life !== removed.life',
-    replace: 'false',
+    file: 'protocol/eventual/replica.js',
+    find: 'compareDots(present, plain.removed) === 0',
+    replace: 'true',
     suite: CONVERGENCE,
   },
   {

@@ -31,8 +31,10 @@ import type {
   KeyRange,
   Receipt,
 } from '../contract.ts'
-import { Operation, type Verb } from './route/operation.ts'
+import { type Asked, Operation, type Verb } from './route/operation.ts'
 import type { Router } from './route/router.ts'
+
+type Place = Pick<Asked, 'map' | 'key'>
 
 const COMMON = {
   operation: OPERATION.eventual,
@@ -125,25 +127,30 @@ export class NativeEventualMaps implements EventualMaps {
   #send(write: Write, options: EventualOptions, freshMs: Millis): Promise<EventualWritten> {
     const sentAt = this.#clock.now()
     const until = this.#latest === 0 ? 0 : this.#latest + stampAt(sentAt - this.#latestAt + freshMs)
-    return this.#submit(WRITE, write, { type: 'write', write, until }, options).then(
-      ({ change, stamp, time, hasFound }) => {
+    const operation = this.#operation(WRITE, write, { type: 'write', write, until }, options)
+    // `router.submit` with `then` would cost a second promise for each write.
+    return new Promise((resolve, reject) => {
+      operation.resolve = ({ change, stamp, time, hasFound }) => {
         const now = this.#clock.now()
         this.#latest = time
         this.#latestAt = now
         this.#lastMs = now - sentAt
-        if (change.number === 0) {
-          const timeout = Math.max(1, (options.timeout ?? DEFAULT_TIMEOUT_MS) - this.#lastMs)
-          return this.#send({ ...write, shown: this.#shown }, { ...options, timeout }, 2 * freshMs)
-        }
         this.#shown = Math.max(this.#shown, stamp)
-        return { change, hasFound, receipt: this.#written }
-      },
-      (error: unknown) => {
+        resolve(change.number === 0 ? this.#repeat(write, options, freshMs) : { change, hasFound, receipt: this.#written })
+      }
+      operation.reject = (error) => {
         // Give the next write a later time than this one, which may still take effect.
         if (isTroupeError(error, 'OUTCOME_UNKNOWN')) this.#shown = Math.max(this.#shown, until)
-        throw error
-      },
-    )
+        reject(error)
+      }
+      this.#router.admit(operation, options)
+    })
+  }
+
+  /** Sends a write again that has come too late. */
+  #repeat(write: Write, options: EventualOptions, freshMs: Millis): Promise<EventualWritten> {
+    const timeout = Math.max(1, (options.timeout ?? DEFAULT_TIMEOUT_MS) - this.#lastMs)
+    return this.#send({ ...write, shown: this.#shown }, { ...options, timeout }, 2 * freshMs)
   }
 
   /** The receipt of writes. One object for all, because most callers do not read it. */
@@ -186,12 +193,11 @@ export class NativeEventualMaps implements EventualMaps {
     return this.#submit(LIST, {}, { type: 'list' }, options)
   }
 
-  #submit<Answer>(
-    verb: Verb<Answer>,
-    place: { readonly map?: string; readonly key?: string },
-    request: EventualCall,
-    options: EventualOptions,
-  ): Promise<Answer> {
+  #submit<Answer>(verb: Verb<Answer>, place: Place, request: EventualCall, options: EventualOptions): Promise<Answer> {
+    return this.#router.submit(this.#operation(verb, place, request, options), options)
+  }
+
+  #operation<Answer>(verb: Verb<Answer>, place: Place, request: EventualCall, options: EventualOptions): Operation<Answer> {
     const { after = [], timeout = DEFAULT_TIMEOUT_MS } = options
     const requests = this.#requests
     if (requests.length >= REQUESTS_BYTES / 2) requests.take(REQUESTS_BYTES)
@@ -199,6 +205,6 @@ export class NativeEventualMaps implements EventualMaps {
     writeEventualRequest(requests, request, { after, waitMs: Math.max(0, timeout - ANSWER_MS) })
     const value = requests.bytes.subarray(start, requests.length)
     const { map = '', key = '' } = place
-    return this.#router.submit(new Operation(verb, { map, key, value }), options)
+    return new Operation(verb, { map, key, value })
   }
 }

@@ -17,10 +17,12 @@ const COVERED_LIVES = 32
 export class VersionVector {
   /** The life that has changed last comes last. */
   readonly #lives = new Map<number, Ranges>()
-  #newest: number | undefined
+  /** The life that has changed last, and its ranges. Most changes belong to it. */
+  #newest = Number.NaN
+  #newestRanges: Ranges = []
 
   has({ life, number }: Dot): boolean {
-    const ranges = this.#lives.get(life)
+    const ranges = life === this.#newest ? this.#newestRanges : this.#lives.get(life)
     if (ranges === undefined || number > (ranges[ranges.length - 1] ?? 0)) return false
     return (ranges[placeOf(ranges, number) * 2] ?? number + 1) <= number
   }
@@ -56,13 +58,13 @@ export class VersionVector {
   /** Adds the changes `from` to `to`, both included, of a life (one run of a replica). */
   addRange(life: number, from: number, to: number): void {
     if (to < from || from < 1) return
-    const ranges = this.#lives.get(life)
     if (life !== this.#newest) {
       this.#newest = life
+      this.#newestRanges = this.#lives.get(life) ?? [from, to]
       this.#lives.delete(life)
-      this.#lives.set(life, ranges ?? [from, to])
+      this.#lives.set(life, this.#newestRanges)
     }
-    if (ranges === undefined) return
+    const ranges = this.#newestRanges
     const last = ranges.length - 1
     const end = ranges[last] ?? 0
     if (from === end + 1) ranges[last] = to

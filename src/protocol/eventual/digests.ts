@@ -3,7 +3,7 @@
 import { ByteWriter } from '../../base/bytes.ts'
 import { type Span, spanOf } from '../../base/span.ts'
 import { KeyHash } from '../../records/key-hash.ts'
-import { type HashedItem, hashOfItem } from './item.ts'
+import { type HashedItem, hashInLife, hashOfLife } from './item.ts'
 
 /**
  * The number of parts into which all keys are divided. Each part has a digest of its own, and consists of as many
@@ -30,6 +30,9 @@ export function rangeOf(map: string, key: string): number {
 export class Digests {
   /** Two sums of item hashes for each range. A sum does not depend on the order of its parts. */
   readonly #sums = new Uint32Array(2 * RANGES)
+  /** The life of the last item, which the next one probably has too, and its two hashes. */
+  #life = Number.NaN
+  readonly #lifeHashes = new Int32Array(2)
 
   /** The two sums of each part, for the first comparison of two replicas. */
   ofParts(): Uint32Array {
@@ -46,8 +49,14 @@ export class Digests {
 
   /** Adds an item to the sums, or subtracts it. */
   count(range: number, item: HashedItem, sign: 1 | -1): void {
-    add(this.#sums, range * 2, Math.imul(sign, hashOfItem(item, 0)))
-    add(this.#sums, range * 2 + 1, Math.imul(sign, hashOfItem(item, 1)))
+    const hashes = this.#lifeHashes
+    if (item.life !== this.#life) {
+      this.#life = item.life
+      hashes[0] = hashOfLife(item.life, 0)
+      hashes[1] = hashOfLife(item.life, 1)
+    }
+    add(this.#sums, range * 2, Math.imul(sign, hashInLife(item, hashes[0] ?? 0)))
+    add(this.#sums, range * 2 + 1, Math.imul(sign, hashInLife(item, hashes[1] ?? 0)))
   }
 }
 

@@ -40,12 +40,6 @@ export interface Difference {
 /** Executes a write on a copy of its key's items. Throws if a limit or the type of the value forbids it. */
 export function differenceOf(write: Write, before: Present, origin: Origin): Difference {
   const { key, context, steps } = write
-  const value = replacementOf(write, before)
-  if (value !== undefined) {
-    const { life, stamp } = origin
-    const item = { life, number: origin.next(), kind: KIND.newest, path: '', stamp, value, count: undefined }
-    return { added: [item], removed: before.items, hasFound: before.items.length > 0 }
-  }
   checkType(write, before.items)
   const draft = new Draft(before, steps, origin)
   draft.settle(context)
@@ -54,12 +48,11 @@ export function differenceOf(write: Write, before: Present, origin: Origin): Dif
   return { added: [...draft.added], removed: draft.removed, hasFound: draft.hasFound }
 }
 
-/** Returns the new value of the most common write, which only replaces the key's one value; otherwise undefined. */
-function replacementOf({ context, steps }: Write, { items }: Present): Uint8Array | undefined {
+/** Returns the value of the most common write, which only sets the value that wins by its time; otherwise undefined. */
+export function plainValueOf({ context, steps }: Write): Uint8Array | undefined {
   const step = steps[0]
-  if (step?.type !== 'newest' || steps.length > 1 || context.length > 0 || items.length > 1) return undefined
-  const isSameKind = (items[0]?.kind ?? KIND.newest) === KIND.newest
-  return isSameKind && (step.value?.length ?? 0) < ENTRY_LIMIT_BYTES / 2 ? step.value : undefined
+  if (step?.type !== 'newest' || steps.length > 1 || context.length > 0) return undefined
+  return (step.value?.length ?? 0) < ENTRY_LIMIT_BYTES / 2 ? step.value : undefined
 }
 
 class Draft {

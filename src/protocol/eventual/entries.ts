@@ -12,7 +12,7 @@ import { type Change, writeChange } from './change.ts'
 import { Digests, rangeOfName } from './digests.ts'
 import { bytesOfItem, type EventualItem, joinItems, KIND, readItem, writeItem } from './item.ts'
 import { KeyRecords } from './key-records.ts'
-import { BEFORE_DOT_BYTES, isPlainKind, type PlainChange, type ReusedDot, readInto } from './plain-change.ts'
+import { isPlainKind, type PlainChange, PlainItem } from './plain-change.ts'
 
 /** The state of a key. Its values may be views, which are valid until the next change of the replica. */
 export interface Entry {
@@ -31,7 +31,8 @@ export class Entries {
   // These objects are reused for each key.
   readonly #writer = new ByteWriter()
   readonly #written: Span = spanOf(this.#writer.bytes)
-  readonly #present: ReusedDot = { life: 0, number: 0, count: undefined }
+  readonly #present = new PlainItem()
+  #found: RecordNumber = NONE
 
   constructor(hash: KeyHash) {
     this.#records = new KeyRecords(hash)
@@ -88,24 +89,26 @@ export class Entries {
     }
   }
 
-  /**
-   * Applies a change with an item that is new to this replica. Returns false, and changes nothing, unless the key is
-   * absent or has only the item that the change removes.
-   */
-  replace({ map, name, record: content, added, removed }: PlainChange): boolean {
+  /** Finds the only item of a key that is plain or absent. Returns undefined for any other key. */
+  plainItem(name: Span): Readonly<PlainItem> | undefined {
     const record = this.#records.find(name)
-    const range = rangeOfName(name)
+    this.#found = record
+    if (record === NONE) this.#present.clear()
+    else if (this.#records.isBare(record)) return undefined
+    else this.#present.read(this.#readerOf(record, name.end - name.start))
+    return this.#present
+  }
+
+  /** Replaces the item that `plainItem` has just found by one that is new to this replica. */
+  replace({ map, name, record: content, added }: PlainChange): void {
+    const record = this.#found
+    const range = record === NONE ? rangeOfName(name) : this.#records.rangeOf(record)
     if (record === NONE) this.#records.add(map, range, content)
     else {
-      if (this.#records.isBare(record)) return false
-      const present = this.#present
-      readInto(present, this.#readerOf(record, name.end - name.start + BEFORE_DOT_BYTES))
-      if (present.number !== removed.number || present.life !== removed.life) return false
-      this.digests.count(range, present, -1)
+      this.digests.count(range, this.#present, -1)
       this.#records.replace(record, content)
     }
     this.digests.count(range, added, 1)
-    return true
   }
 
   /**

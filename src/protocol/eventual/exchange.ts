@@ -129,6 +129,8 @@ export class Exchange {
       if (peer.own !== undefined && now - peer.own.heardAt > PATIENCE_MS) peer.own = undefined
       if (peer.own !== undefined || now < peer.dueAt) continue
       if (this.#replica.seen.size === 0 && !isAwaited) continue
+      // Changes that are not sent yet would look like differences.
+      this.flush(now)
       this.#round++
       const round = this.#round
       peer.own = { round, since: now, seen: new VersionVector(), ranges: [], heardAt: now }
@@ -173,6 +175,7 @@ export class Exchange {
   #answer(from: string, peer: Peer, message: ReplicaMessage & { readonly type: 'compare' }, now: Millis): void {
     const { entries, seen } = this.#replica
     const { round, digests } = message
+    this.flush(now)
     peer.theirs = { round, seen: message.seen, since: now }
     peer.dueAt = now + COMPARE_EVERY_MS + SECOND_DELAY_MS
     const own = entries.digests.ofParts()

@@ -92,8 +92,17 @@ export function competes({ kind }: EventualItem): boolean {
 export type HashedItem = Pick<EventualItem, 'life' | 'number' | 'count'>
 
 /** A hash of the item's state, by which replicas compare what they have. */
-export function hashOfItem({ life, number, count }: HashedItem, seed: number): number {
-  const hash = hashNumber(number, hashNumber(Math.floor(life / 2 ** 32), hashNumber(life, seed)))
+export function hashOfItem(item: HashedItem, seed: number): number {
+  return hashInLife(item, hashOfLife(item.life, seed))
+}
+
+export function hashOfLife(life: number, seed: number): number {
+  return hashNumber(Math.floor(life / 2 ** 32), hashNumber(life, seed)) | 0
+}
+
+/** Like `hashOfItem`, for a caller who has the hash of the item's life. */
+export function hashInLife({ number, count }: HashedItem, lifeHash: number): number {
+  const hash = hashNumber(number, lifeHash)
   return count === undefined ? hash : hashNumber(count.deletedLatest, hashNumber(count.latest, hash))
 }
 

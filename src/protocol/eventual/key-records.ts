@@ -11,7 +11,6 @@ import { KeyIndex } from '../../records/key-index.ts'
 import { KeyTable } from '../../records/key-table.ts'
 import { NONE, type RecordNumber, RecordStore } from '../../records/record-store.ts'
 import { ValueArena } from '../../records/value-arena.ts'
-import { rangeOfName } from './digests.ts'
 
 const LENGTH_BYTES = 4
 
@@ -57,6 +56,7 @@ export class KeyRecords {
     const record = this.#records.add()
     this.#limit = Math.max(this.#limit, record + 1)
     this.#records.setKeyLength(record, end - start)
+    this.#records.setRevision(record, range)
     this.#write(record, this.#arena.allocate(content.end - content.start), content)
     this.#table.add(hash, record)
     this.#orderOf(map).insert(record)
@@ -79,7 +79,7 @@ export class KeyRecords {
 
   remove(map: string, record: RecordNumber): void {
     const name = this.#nameOf(record)
-    const range = rangeOfName(name)
+    const range = this.rangeOf(record)
     const inRange = this.#ranges.get(range) ?? []
     inRange.splice(inRange.indexOf(record), 1)
     if (inRange.length === 0) this.#ranges.delete(range)
@@ -91,6 +91,11 @@ export class KeyRecords {
     this.#arena.free(this.#records.address(record), this.#lengthOf(record))
     this.#records.setKeyLength(record, 0)
     this.#records.remove(record)
+  }
+
+  /** The range of a record's key. These records have no revision, so the range takes its place. */
+  rangeOf(record: RecordNumber): number {
+    return this.#records.revision(record)
   }
 
   /** Whether the record has only the name of its key. */

@@ -3,18 +3,41 @@
  * its bytes as they are.
  */
 
-import type { ByteReader } from '../../base/bytes.ts'
+import type { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import type { Span } from '../../base/span.ts'
-import { KIND, NO_BYTES } from './item.ts'
-
-/** The length of the number of added items and of the first item's kind, which come before the item's dot. */
-export const BEFORE_DOT_BYTES = 5
+import type { Stamp } from '../causality/hybrid-clock.ts'
+import { type Dot, writeDot } from '../causality/dot.ts'
+import { type EventualItem, KIND, NO_BYTES, writeItem } from './item.ts'
 
 /** A dot that is reused for each change. */
-export interface ReusedDot {
+interface ReusedDot {
   life: number
   number: number
   readonly count: undefined
+}
+
+/** The only item of a key, without its value. One object is reused for all. */
+export class PlainItem implements ReusedDot {
+  kind: number = KIND.newest
+  life = 0
+  /** 0 if the key is absent. */
+  number = 0
+  stamp: Stamp = 0
+  readonly count = undefined
+
+  /** Reads what follows the name in the record of a plain key. */
+  read(reader: ByteReader): void {
+    reader.u32()
+    this.kind = reader.u8()
+    readInto(this, reader)
+    reader.skipBlob()
+    this.stamp = reader.u53()
+  }
+
+  clear(): void {
+    this.kind = KIND.newest
+    this.life = this.number = this.stamp = 0
+  }
 }
 
 /** Whether an item of this kind can be all that a key stores, without anything to review later. */
@@ -53,9 +76,31 @@ export class PlainChange {
     readInto(removed, reader)
     return removed.number !== added.number || removed.life !== added.life
   }
+
+  /** Begins to write a change with an empty writer. Sets `name`, by which the key can be found. */
+  begin(writer: ByteWriter, map: string, key: string): void {
+    writer.text(map)
+    writer.text(key)
+    this.map = map
+    this.name.bytes = writer.bytes
+    this.name.start = this.record.start = 0
+    this.name.end = writer.length
+  }
+
+  /** Writes the rest of the change, like `writeChange`. It removes nothing if the number of `removed` is 0. */
+  complete(writer: ByteWriter, item: EventualItem, removed: Dot): void {
+    writer.u32(1)
+    writeItem(writer, item)
+    this.record.bytes = writer.bytes
+    this.record.end = writer.length
+    this.added.life = item.life
+    this.added.number = item.number
+    writer.u32(removed.number === 0 ? 0 : 1)
+    if (removed.number !== 0) writeDot(writer, removed)
+  }
 }
 
-export function readInto(dot: ReusedDot, reader: ByteReader): void {
+function readInto(dot: ReusedDot, reader: ByteReader): void {
   dot.life = reader.u53()
   dot.number = reader.u53()
 }

@@ -6,14 +6,14 @@
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import { type HashSecret, KeyHash } from '../../records/key-hash.ts'
-import type { Dot } from '../causality/dot.ts'
+import { compareDots, type Dot } from '../causality/dot.ts'
 import { HybridClock, type Stamp } from '../causality/hybrid-clock.ts'
 import { VersionVector } from '../causality/version-vector.ts'
 import { Aging } from './aging.ts'
 import { type Change, readChange, writeChange } from './change.ts'
-import { differenceOf, type Present } from './draft.ts'
+import { differenceOf, type Present, plainValueOf } from './draft.ts'
 import { Entries, newestOf } from './entries.ts'
-import { type EventualItem, joinCounts } from './item.ts'
+import { type EventualItem, joinCounts, KIND } from './item.ts'
 import { PlainChange } from './plain-change.ts'
 import type { Write } from './step.ts'
 
@@ -97,7 +97,33 @@ export class Replica {
   }
 
   /** Executes a write of a program. Throws, and changes nothing, if a limit forbids it. */
-  write(write: Write, { now, wallTime }: Time): Written {
+  write(write: Write, time: Time): Written {
+    return this.#writePlain(write, time) ?? this.#writeAny(write, time)
+  }
+
+  /** Executes a write that only replaces the one value of its key. Returns undefined for any other. */
+  #writePlain(write: Write, { wallTime }: Time): Written | undefined {
+    const value = plainValueOf(write)
+    if (value === undefined) return undefined
+    const plain = this.#plain
+    const writer = this.#writer
+    plain.begin(writer, write.map, write.key)
+    const present = this.entries.plainItem(plain.name)
+    if (present?.kind !== KIND.newest) {
+      writer.length = 0
+      return undefined
+    }
+    const stamp = this.#clock.next(wallTime, write.shown, present.stamp)
+    const item = { life: this.#life, number: ++this.#number, kind: KIND.newest, path: '', stamp, value, count: undefined }
+    plain.complete(writer, item, present)
+    this.entries.replace(plain)
+    this.seen.add(plain.added)
+    const change = writer.lend()
+    this.#journal.changed(change)
+    return { dot: { life: item.life, number: item.number }, stamp, hasFound: present.number !== 0, change }
+  }
+
+  #writeAny(write: Write, { now, wallTime }: Time): Written {
     const { map, key } = write
     const before = this.entries.get(map, key) ?? NO_ENTRY
     const stamp = this.#clock.next(wallTime, write.shown, newestOf(before.items)?.stamp)
@@ -184,9 +210,11 @@ export class Replica {
     const plain = this.#plain
     const start = reader.at
     const isPlain = plain.read(reader) && (learn !== this.#learn || !this.seen.has(plain.added))
-    if (isPlain && this.entries.replace(plain)) {
+    const present = isPlain ? this.entries.plainItem(plain.name) : undefined
+    if (present !== undefined && (present.number === 0 || compareDots(present, plain.removed) === 0)) {
+      this.entries.replace(plain)
       this.#learn(plain.added)
-      this.#learn(plain.removed)
+      if (present.number === 0) this.#learn(plain.removed)
       return
     }
     reader.at = start
