@@ -6,12 +6,12 @@
 import { PACKAGE, VALUE_BYTES } from './built.mjs'
 import { idle } from './cpu.mjs'
 import { repeat } from './inbox.mjs'
+import { CALLERS, rate } from './rate.mjs'
 import { eventually } from './site.mjs'
 import { serveFrom } from './troupe.mjs'
 import { mb, residentBytes, showProgress } from './waiting.mjs'
 
 const FEW = 10_000
-const CALLERS = 256
 const FILLERS = 4096
 const ROUNDS = 5
 /** A node optimizes its code during about so many calls. */
@@ -103,18 +103,4 @@ async function restartOfLast(site, { addresses, pids }) {
 /** @param {number} at */
 function keyOf(at) {
   return `key-${String(at).padStart(10, '0')}`
-}
-
-/**
- * @param {number} seconds
- * @param {() => Promise<unknown>} call
- */
-async function rate(seconds, call) {
-  const from = performance.now()
-  let calls = 0
-  const work = async () => {
-    for (; performance.now() < from + 1000 * seconds; calls++) await call()
-  }
-  await Promise.all(Array.from({ length: CALLERS }, work))
-  return (1000 * calls) / (performance.now() - from)
 }

@@ -13,6 +13,7 @@ import { measureAll, printRatios } from './cells.mjs'
 import { compareVersions } from './compare.mjs'
 import { benchEntities } from './entities.mjs'
 import { printGoals } from './goals.mjs'
+import { printGrowth } from './growth.mjs'
 import { printIdle } from './idle.mjs'
 import { printKeys } from './keys.mjs'
 import { benchOutage } from './outage.mjs'
@@ -59,6 +60,8 @@ const USAGE = `npm run bench -- [options]
   --keys 1000000       write so many keys to three nodes, and print the speed of random writes and reads beside that with
                        10,000 keys, the memory of each node, and how long one takes to start after it was killed. The
                        nodes have a memory limit of 1,000 MB, or TROUPE_MEMORY_MB
+  --growth             print what a call costs with ten and a hundred times the connections, watchers, queues, bytes of
+                       a message and keys
   --scan 1000000       write so many keys to a range-sharded map and to etcd, and compare the speed of a scan of all
   --outage             kill the node that leads a key, and print for how long writes of this key wait in a strong, an
                        eventually consistent and a Paxos map; default 5 rounds
@@ -115,6 +118,7 @@ const ARGUMENTS = {
   entities: { type: 'boolean', default: false },
   tracing: { type: 'boolean', default: false },
   goals: { type: 'boolean', default: false },
+  growth: { type: 'boolean', default: false },
   outage: { type: 'boolean', default: false },
   engines: { type: 'string' },
   keys: { type: 'string', default: '0' },
@@ -129,6 +133,7 @@ const site = new Site()
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void site.close().then(() => process.exit(130)))
 try {
   if (options.goals) await printGoals(site, options)
+  else if (options.growth) await printGrowth(site, options)
   else if (options.actors) await benchActors(options)
   else if (options.entities) await benchEntities(site, CLIENT, options)
   else if (options.tracing) await benchTracing(options)
@@ -209,6 +214,7 @@ function readOptions() {
       tracing: values.tracing,
       outage: values.outage,
       goals: values.goals,
+      growth: values.growth,
       against: values.against === undefined ? undefined : resolve(values.against),
       cpu: values.cpu,
       systems,

@@ -141,8 +141,9 @@ function consume({ topic: topicOf, consumed }, inflight) {
   let wanted = 0
   const fill = async (/** @type {number} */ count) => {
     wanted += count
-    await repeat(wanted - consumed.published, () => topic.publish(value))
-    consumed.published = Math.max(consumed.published, wanted)
+    const missing = Math.max(0, wanted - consumed.published)
+    consumed.published += missing
+    await repeat(missing, () => topic.publish(value))
   }
   return { operation: inbox.operation, fill, end: () => inbox.end(async () => ending.abort()) }
 }

@@ -53,8 +53,10 @@ export interface Machine {
   /**
    * Moves values and messages that nobody has used lately from memory to the disk, until about `bytes` have left the
    * memory. Returns how many have. The state stays the same.
+   *
+   * @param withKeys whether short keys may leave too, which each write needs. Default false.
    */
-  chill(bytes: number): number
+  chill(bytes: number, withKeys?: boolean): number
   /** The size of all messages of queues and all records of topics. A snapshot has at least so many bytes. */
   readonly backlogBytes: number
   /** Deletes everything that is not in memory. The machine must not be used any more. */

@@ -200,9 +200,10 @@ export class ValueArena {
   /**
    * Moves slabs to the cold store, until about `bytes` have left the memory. Begins with those that nobody has used since
    * the last search (the clock algorithm, Corbató 1968). Returns how many bytes have left; fewer if the store has no room.
-   * Drops heads if no slab can leave.
+   *
+   * @param withHeads whether heads leave the memory too, if that is not enough
    */
-  chill(bytes: number): number {
+  chill(bytes: number, withHeads = false): number {
     const count = this.#slabs.length + this.#large.length
     const before = this.#size
     for (let visits = 0; visits < 2 * count && before - this.#size < bytes; visits++) {
@@ -212,7 +213,7 @@ export class ValueArena {
       if (slab.isRecent) slab.isRecent = false
       else if (this.#store === undefined || !this.#move(slab, slab.bytes, this.#store)) break
     }
-    for (let at = 0, isStuck = this.#size === before; isStuck && at < count && before - this.#size < bytes; at++)
+    for (let at = 0; withHeads && at < count && before - this.#size < bytes; at++)
       this.#dropHeads(this.#slabs[at] ?? this.#large[at - this.#slabs.length])
     return before - this.#size
   }

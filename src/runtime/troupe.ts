@@ -164,7 +164,8 @@ export interface Troupe {
   subscribe(pattern: string, options?: PatternSubscribeOptions): AsyncIterable<TopicBatch<unknown>>
 
   /**
-   * Lists the maps of all kinds that have keys, with their number. Maps whose names begin with `troupe/` belong to Troupe itself.
+   * Lists the maps of all kinds that have keys, with their number. Keys that move to another shard are missing from
+   * it for a moment. Maps whose names begin with `troupe/` belong to Troupe itself.
    *
    * @example
    * for (const { name, keys } of await troupe.maps()) console.log(name, keys)

@@ -1,4 +1,5 @@
 import { afterEach, expect, test } from 'vitest'
+import { TroupeError } from '../../src/base/error.ts'
 import type { NodeId } from '../../src/base/identity.ts'
 import { quantile } from '../../src/cli/measure.ts'
 import { defineMap, type MissingShard, type Troupe, type TroupeMap } from '../../src/index.ts'
@@ -107,6 +108,18 @@ test.each(SHARDINGS)('a scan names a shard that has lost its majority, and can g
   expect(scene.now - begun).toBeLessThan(1000 * lost.length + 500)
   expect(missing.map(({ shard }) => shard).toSorted()).toEqual(lost.toSorted())
   expect(keys).toEqual(KEYS.filter((_, at) => !lost.includes(shards[at] ?? -1)))
+})
+
+test.each(SHARDINGS)('a scan that is aborted fails, and calls no shard missing: %s', async (name) => {
+  await begin()
+  const map = await filled(name)
+  const [ending, missing] = [new AbortController(), [] as MissingShard[]]
+  const scanned = keysOf(map.scan({ signal: ending.signal, onMissing: (shard) => missing.push(shard) }))
+  const outcome = scanned.catch((error: unknown) => error)
+  const reason = new TroupeError('TIMEOUT', 'the attempt has taken too long')
+  ending.abort(reason)
+  expect(await scene.settled(outcome)).toBe(reason)
+  expect(missing).toEqual([])
 })
 
 test('a program whose shard map is outdated by each move gets no wrong answer, and counts its redirects', {

@@ -33,7 +33,7 @@ import {
   proposeFirstShardMap,
   proposeLevel,
 } from './meta.ts'
-import { Pace } from './pace.ts'
+import { MovePace } from './pace.ts'
 import { changesAfter, EMPTY, reaches } from './recovered-log.ts'
 import { newRelief, type Relieve } from './relief.ts'
 
@@ -108,7 +108,7 @@ interface GroupSettings {
 const NO_SNAPSHOT: SnapshotHeader = { position: ORIGIN, chain: 0, configuration: new Uint8Array(0) }
 
 export class Groups {
-  readonly pace: Pace
+  readonly pace: MovePace
   readonly #host: RaftHost
   readonly #resources: Resources
   readonly #settings: GroupSettings
@@ -144,7 +144,7 @@ export class Groups {
     settings: GroupSettings & { readonly agreed: Level },
     handlers: Handlers,
   ) {
-    this.pace = new Pace(resources.clock)
+    this.pace = new MovePace(resources.clock)
     this.#host = host
     this.#resources = resources
     this.#settings = settings

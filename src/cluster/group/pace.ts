@@ -17,7 +17,7 @@ export const NO_MOVE_RULES: MoveRules = { isPaused: false, cancelled: 0 }
 const BURST_MS: Millis = 250
 
 /** A token bucket that all moves of a node share. A sender may overdraw it once, and then all wait for longer. */
-export class Pace implements CopyPace {
+export class MovePace implements CopyPace {
   rules: MoveRules = NO_MOVE_RULES
   readonly #clock: Clock
   /** The time at which the limit has paid for all bytes that were sent. */

@@ -15,14 +15,16 @@ const TURN_BYTES = 1024 * 1024
 export function newRelief(machines: () => readonly Pick<GroupMachine, 'chill'>[]): Relieve {
   /** Counts the turns, so that all groups take part equally. */
   let turn = 0
-  return (bytes) => {
+  const move = (bytes: number, withKeys: boolean): number => {
     const all = machines()
     let total = 0
     for (let idle = 0; total < bytes && idle < all.length; ) {
-      const moved = all[turn++ % all.length]?.chill(Math.min(bytes - total, TURN_BYTES)) ?? 0
+      const moved = all[turn++ % all.length]?.chill(Math.min(bytes - total, TURN_BYTES), withKeys) ?? 0
       total += moved
       idle = moved === 0 ? idle + 1 : 0
     }
     return total
   }
+  // Keys leave only if no group has anything else that can.
+  return (bytes) => move(bytes, false) || move(bytes, true)
 }

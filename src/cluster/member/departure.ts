@@ -37,7 +37,7 @@ export function checkDeparture(names: readonly string[], { present, copies, fewe
   throw new TroupeError(
     'CONFLICT',
     `without ${node}, the cluster has only ${fewer} of its data${risk}: add a node first, ` +
-      'or accept it with `--fewer-copies`',
+      'or accept it with `troupe leave --fewer-copies`',
   )
 }
 

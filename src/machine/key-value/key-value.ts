@@ -81,7 +81,7 @@ export class KeyValue {
    * Moves about this many bytes of keys and values to the cold store, from each map in proportion to its size. Returns
    * how many have left the memory.
    */
-  chill(bytes: number): number {
+  chill(bytes: number, withKeys: boolean): number {
     let total = 0
     for (const { table } of this.#maps.values()) total += table?.valueBytes ?? 0
     let moved = 0
@@ -89,7 +89,7 @@ export class KeyValue {
       if (table === undefined || table.valueBytes === 0) continue
       this.#due += (bytes * table.valueBytes) / total
       if (this.#due <= 0) continue
-      const left = table.chill(this.#due)
+      const left = table.chill(this.#due, withKeys)
       this.#due -= left
       moved += left
     }
@@ -299,16 +299,19 @@ export class KeyValue {
     return true
   }
 
-  /** Answers a `maps` query. Returns false if its body is malformed. */
-  list(reader: ByteReader, reply: ByteWriter): boolean {
+  /** Answers a `maps` query, without counting the keys that another shard owns. Returns false if its body is malformed. */
+  list(reader: ByteReader, reply: ByteWriter, owner: { foreignKeys(map: string, table: Memtable): number }): boolean {
     const after = reader.text(KEY_LIMIT_BYTES)
     const limit = Math.min(reader.u32(), MOST_PAGE_ENTRIES)
     if (reader.remaining > 0) return false
     this.#sorted ??= new SortedNames(this.#maps.keys())
     // Read one name more than asked, because at most one of the maps is empty.
     const names = this.#sorted.after(after, limit + 1)
-    const sizes = names.map((name) => ({ name, keys: this.#maps.get(name)?.table?.size ?? 0 }))
-    const page = sizes.filter(({ keys }) => keys > 0).slice(0, limit)
+    const sizes = names.flatMap((name) => {
+      const table = this.#maps.get(name)?.table
+      return table === undefined || table.size === 0 ? [] : { name, keys: table.size - owner.foreignKeys(name, table) }
+    })
+    const page = sizes.slice(0, limit)
     reply.u8(STATUS.ok)
     reply.u53(this.#revision)
     reply.u32(page.length)

@@ -77,8 +77,8 @@ export class Memtable {
   }
 
   /** Moves keys and values to the cold store; see `ValueArena.chill`. */
-  chill(bytes: number): number {
-    return this.#values.chill(bytes)
+  chill(bytes: number, withKeys = false): number {
+    return this.#values.chill(bytes, withKeys)
   }
 
   /**

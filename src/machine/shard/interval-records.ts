@@ -89,6 +89,14 @@ export class IntervalRecords {
     return found
   }
 
+  /** Counts the keys of one map that lie in an interval. */
+  protected count(map: string, table: Memtable, interval: KeyInterval): number {
+    const range = commonRange(map, interval)
+    let keys = 0
+    if (range !== undefined) table.scan(range, false, () => ++keys > 0)
+    return keys
+  }
+
   /** Stores the records of the command `load`. */
   protected store({ reader, end, time }: Task): void {
     while (reader.at < end) {

@@ -27,6 +27,7 @@ import {
   writeHandover,
 } from '../../command/interval.ts'
 import { forEachPart } from '../../command/transaction.ts'
+import type { Memtable } from '../key-value/memtable.ts'
 import type { IntervalView, SealedInterval } from '../table/leader-view.ts'
 import { type FrozenTable, TABLE, type Table, type Task } from '../table/table.ts'
 import { expectVersion } from '../table/version.ts'
@@ -156,6 +157,13 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
   owns(interval: KeyInterval): boolean {
     const one = this.#intervalAt(interval.from)
     return one !== undefined && includesInterval(one, interval)
+  }
+
+  /** Counts the keys of a map that this shard has and does not own, because they are moving to it or away from it. */
+  foreignKeys(map: string, table: Memtable): number {
+    if (this.version === 0) return 0
+    const gaps = this.owned.reduce(withoutInterval, [intervalOf(map, '', '')] as readonly KeyInterval[])
+    return gaps.reduce((keys, gap) => keys + this.count(map, table, gap), 0)
   }
 
   resumeAt(selected: KeyInterval, revision: number): number | undefined {

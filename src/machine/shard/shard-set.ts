@@ -68,9 +68,9 @@ export class ShardSet implements GroupMachine {
     return bytes
   }
 
-  chill(bytes: number): number {
+  chill(bytes: number, withKeys = false): number {
     let moved = 0
-    for (const machine of this.shards.values()) if (moved < bytes) moved += machine.chill(bytes - moved)
+    for (const machine of this.shards.values()) if (moved < bytes) moved += machine.chill(bytes - moved, withKeys)
     return moved
   }
 

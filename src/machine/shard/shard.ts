@@ -164,7 +164,7 @@ export class Shard implements Machine {
       }
       if (kind === QUERY.get && this.#keyValue.get(reader, answer)) return answer.lend()
       if (kind === QUERY.scan && this.#keyValue.scan(reader, answer)) return answer.lend()
-      if (kind === QUERY.maps && this.#keyValue.list(reader, answer)) return answer.lend()
+      if (kind === QUERY.maps && this.#keyValue.list(reader, answer, this.#tables.intervals)) return answer.lend()
       if (this.#tables.asked(kind).query(kind, reader, answer)) return answer.lend()
       this.#fail(Object.values(QUERY).some((known) => known === kind) ? STATUS.malformed : STATUS.unsupported)
     } catch (error) {
@@ -252,9 +252,9 @@ export class Shard implements Machine {
     return this.#tables.queues.bytes + this.#tables.topics.bytes
   }
 
-  chill(bytes: number): number {
-    const moved = this.#tables.chill(bytes)
-    return moved < bytes && this.#loading !== undefined ? moved + this.#loading.chill(bytes - moved) : moved
+  chill(bytes: number, withKeys = false): number {
+    const moved = this.#tables.chill(bytes, withKeys)
+    return moved < bytes ? moved + (this.#loading?.chill(bytes - moved, withKeys) ?? 0) : moved
   }
 
   discard(): void {

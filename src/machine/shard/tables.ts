@@ -126,11 +126,11 @@ export class Tables implements LeaderView {
    * Moves records of topics, values and messages to the cold store, until about `bytes` have left the memory. Returns how many have; see
    * `ValueArena.chill`.
    */
-  chill(bytes: number): number {
+  chill(bytes: number, withKeys: boolean): number {
     let moved = 0
     // Old records are read least, so they go first.
     for (const log of this.topics.logs()) if (this.#cold && moved < bytes) moved += log.chill(bytes - moved, this.#cold)
-    if (moved < bytes) moved += this.#keyValue.chill(bytes - moved)
+    if (moved < bytes) moved += this.#keyValue.chill(bytes - moved, withKeys)
     return moved < bytes ? moved + this.queues.chill(bytes - moved) : moved
   }
 

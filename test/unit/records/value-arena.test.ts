@@ -112,7 +112,7 @@ describe('ValueArena', () => {
     expect(arena.size).toBeLessThan(1000 * 20)
     expectHeads()
     expect(get).toHaveBeenCalledTimes(1)
-    arena.chill(Number.POSITIVE_INFINITY)
+    arena.chill(Number.POSITIVE_INFINITY, true)
     expect(arena.size).toBe(0)
     expectHeads()
   })

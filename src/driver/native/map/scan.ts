@@ -21,8 +21,9 @@ export interface RangePage {
 }
 
 /** Returns the shard that has not answered, if the scan may go on without it. Throws the error otherwise. */
-export function missingOf(shard: number, error: unknown, { onMissing }: ScanOptions): MissingShard {
-  if (onMissing === undefined || !isTroupeError(error, 'NO_QUORUM', 'TIMEOUT')) throw error
+export function missingOf(shard: number, error: unknown, { onMissing, signal }: ScanOptions): MissingShard {
+  // The reason of an abort may be a `TIMEOUT` too.
+  if (onMissing === undefined || signal?.aborted === true || !isTroupeError(error, 'NO_QUORUM', 'TIMEOUT')) throw error
   return { shard, error }
 }
 

@@ -1,4 +1,5 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
+import { newRelief } from '../../../../src/cluster/group/relief.ts'
 import { COMMAND, encodeSet } from '../../../../src/command/command.ts'
 import { SHARD_LIMITS, Shard } from '../../../../src/machine/shard/shard.ts'
 import { MemoryCold } from '../../records/cold.ts'
@@ -13,4 +14,31 @@ test('when a shard with many maps is asked to move a number of bytes to the disk
   const moved = Array.from({ length: 10 }, () => shard.chill(10_000)).reduce((sum, bytes) => sum + bytes)
   expect(moved).toBeGreaterThan(90_000)
   expect(moved).toBeLessThan(110_000)
+})
+
+test('the keys of a shard stay in memory while another shard has values that can move to the disk', () => {
+  const cold = new MemoryCold()
+  const [idle, busy] = [
+    new Shard(SHARD_LIMITS, undefined, undefined, cold),
+    new Shard(SHARD_LIMITS, undefined, undefined, cold),
+  ]
+  const value = new Uint8Array(256)
+  const fill = (shard: Shard, length: number): unknown =>
+    apply(
+      shard,
+      1,
+      ...Array.from({ length }, (_, at) =>
+        command(COMMAND.set, (writer) => encodeSet(writer, { map: 'm', key: `k${at}`, value })),
+      ),
+    )
+  fill(idle, 1000)
+  idle.chill(Number.POSITIVE_INFINITY)
+  fill(busy, 5000)
+  const relieve = newRelief(() => [idle, busy])
+  for (let round = 0; round < 5; round++) expect(relieve(100_000)).toBeGreaterThanOrEqual(100_000)
+  const reads = vi.spyOn(cold, 'get')
+  fill(idle, 10)
+  expect(reads).not.toHaveBeenCalled()
+  while (relieve(100_000) > 0);
+  expect(idle.chill(Number.POSITIVE_INFINITY, true)).toBe(0)
 })

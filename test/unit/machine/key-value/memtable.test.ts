@@ -51,7 +51,7 @@ class Pair {
     } else if (type === 'release') {
       this.frozen.splice(which % Math.max(this.frozen.length, 1), 1)[0]?.generation.release()
     } else if (type === 'chill') {
-      this.table.chill(length === LARGE ? 1_000_000 : 1)
+      this.table.chill(length === LARGE ? 1_000_000 : 1, which % 2 === 0)
     }
   }
 

@@ -6,6 +6,8 @@ import {
   COMMAND,
   type CommandReply,
   decodeCommandReply,
+  decodeMaps,
+  encodeMaps,
   encodeSet,
   sequenceAt,
 } from '../../../../src/command/command.ts'
@@ -20,7 +22,7 @@ import {
 } from '../../../../src/command/interval.ts'
 import { SHARD_LIMITS, Shard } from '../../../../src/machine/shard/shard.ts'
 import type { MapKey } from '../../../../src/machine/table/leader-view.ts'
-import { batchOf, command, from, setting } from '../operations.ts'
+import { batchOf, bytes, command, from, setting } from '../operations.ts'
 
 const SECOND = 1_000_000
 const LIMITS = { ...SHARD_LIMITS, hasInterval: true }
@@ -78,6 +80,17 @@ function opened(limits = LIMITS): Shard {
 }
 
 const writeOf = (session: number): Uint8Array => setting('k', 1, from(session, sequenceAt(SECOND), sequenceAt(SECOND)))
+
+test('the list of maps counts a key once, although two shards have it while it moves', () => {
+  const keysOf = (shard: Shard) => decodeMaps(shard.query(bytes((writer) => encodeMaps(writer, '', 10))))
+  const left = opened()
+  const right = divide(left, SECOND, SECOND)
+  apply(left, SECOND, setting('a', 0))
+  const attempt = { handover: 2, attempt: 1 }
+  const copy = copyCommand(INTERVAL_COMMAND.load, { ...attempt, step: 0 }, right.view.intervals.read(TAIL).records)
+  expect(apply(left, SECOND, receiveCommand(attempt, TAIL), copy).map(({ status }) => status)).toEqual(['ok', 'ok'])
+  expect([left, right].map(keysOf)).toEqual([[{ name: 'm', keys: 1 }], [{ name: 'm', keys: 1 }]])
+})
 
 describe('a range shard that gets keys back in a merge', () => {
   test('a merge keeps the answers of both shards, and the emptied shard refuses all keys', () => {
