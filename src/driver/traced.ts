@@ -180,9 +180,11 @@ function tracedTopics(topics: Topics, tracer: Tracer): Partial<Topics> {
   return {
     publish: (topic, record, options) => {
       if (!tracer.isOn) return topics.publish(topic, record, options)
-      const span = producer(tracer, 'publish', topic.name)
-      const traced = { ...record, headers: tracer.headers(record.headers, span) }
-      return follow(span, options, (call) => topics.publish(topic, traced, call))
+      const { scope } = tracer
+      const span = tracer.takesCallIn(scope) ? tracer.begin(producerStart('publish', topic.name), scope) : undefined
+      const traced = { key: record.key, payload: record.payload, headers: tracer.headers(record.headers, span, scope) }
+      if (span === undefined) return topics.publish(topic, traced, options)
+      return span.follow(topics.publish(topic, traced, withSpan(options, span)))
     },
   }
 }

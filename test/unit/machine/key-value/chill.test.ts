@@ -1,4 +1,4 @@
-import { expect, test, vi } from 'vitest'
+import { expect, test } from 'vitest'
 import { newRelief } from '../../../../src/cluster/group/relief.ts'
 import { COMMAND, encodeSet } from '../../../../src/command/command.ts'
 import { SHARD_LIMITS, Shard } from '../../../../src/machine/shard/shard.ts'
@@ -36,9 +36,8 @@ test('the keys of a shard stay in memory while another shard has values that can
   fill(busy, 5000)
   const relieve = newRelief(() => [idle, busy])
   for (let round = 0; round < 5; round++) expect(relieve(100_000)).toBeGreaterThanOrEqual(100_000)
-  const reads = vi.spyOn(cold, 'get')
-  fill(idle, 10)
-  expect(reads).not.toHaveBeenCalled()
+  const keyBytes = (shard: Shard): number => shard.chill(Number.POSITIVE_INFINITY, true)
+  expect(keyBytes(idle)).toBeGreaterThan(4000)
   while (relieve(100_000) > 0);
-  expect(idle.chill(Number.POSITIVE_INFINITY, true)).toBe(0)
+  expect(keyBytes(busy)).toBe(0)
 })
