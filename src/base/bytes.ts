@@ -139,13 +139,14 @@ export class ByteWriter {
   }
 
   #ascii(text: string): boolean {
-    let at = this.length
-    for (let index = 0; index < text.length; index++) {
+    const { bytes, length: at } = this
+    const { length } = text
+    for (let index = 0; index < length; index++) {
       const code = text.charCodeAt(index)
       if (code > 127) return false
-      this.bytes[at++] = code
+      bytes[at + index] = code
     }
-    this.length = at
+    this.length = at + length
     return true
   }
 

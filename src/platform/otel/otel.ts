@@ -148,7 +148,8 @@ export class OpenTelemetrySdk implements Sdk {
       // Before a provider is registered, another copy of the API could only give a tracer that stays silent.
       this.#tracer ??= this.#api.trace.getTracer('troupe')
       const active = this.#api.context.active()
-      const span = this.#tracer.startSpan(name, options, parent ? contextWith(this.#api, active, parent) : active)
+      const isActive = parent === undefined || this.#api.trace.getSpanContext(active)?.spanId === parent.spanId
+      const span = this.#tracer.startSpan(name, options, isActive ? active : contextWith(this.#api, active, parent))
       return { context: contextOf(span.spanContext()), end: (ended, children = []) => this.#end(span, ended, children) }
     } catch {
       // A fault in the application's tracing must not change the effect of the traced call.

@@ -55,6 +55,7 @@ test("if the application registers a tracer provider after `open`, the provider 
     ['troupe.wait', 'INTERNAL', 'send orders'],
   ])
   expect(new Set(spans.map((span) => span.spanContext().traceId)).size).toBe(1)
+  expect(spans.find(({ name }) => name === 'send orders')?.parentSpanContext?.isRemote).toBeFalsy()
   expect(spans.find(({ name }) => name === 'set users')?.attributes).toEqual({
     'db.system.name': 'troupe',
     'db.collection.name': 'users',
