@@ -4,7 +4,7 @@ import { required } from '../base/assert.ts'
 import { BytePool } from '../base/byte-pool.ts'
 import { TroupeError } from '../base/error.ts'
 import type { BlockId, BlockShape, ColdStore } from '../records/cold-store.ts'
-import { SpareSlabs } from '../records/spare-slabs.ts'
+import { SLAB_BYTES, SpareSlabs } from '../records/spare-slabs.ts'
 import { catchDiskError } from './catch-disk-error.ts'
 import type { Disk, DiskFile } from './port.ts'
 
@@ -30,8 +30,11 @@ export class ColdFiles implements ColdStore {
   readonly #files: (ColdFile | undefined)[] = []
   readonly #buffer = new Uint8Array(PART_BYTES)
   readonly #pool = new BytePool()
-  /** The part in `#buffer`. Scans and snapshots often read its other slots next. */
+  /** The part that was read last. Scans and snapshots often read its other slots next. */
   #last: Part = NO_PART
+  /** The block that was read ahead, and its bytes, which are not checked yet. */
+  #ahead: Omit<Part, 'part'> = NO_PART
+  readonly #aheadBuffer = new Uint8Array(SLAB_BYTES)
 
   /** An empty store. Deletes the files of the previous process. */
   constructor(disk: Disk) {
@@ -66,6 +69,7 @@ export class ColdFiles implements ColdStore {
   delete(block: BlockId): void {
     const file = required(this.#files[block % CLASSES], 'the file of a cold block')
     const place = Math.floor(block / CLASSES)
+    if (this.#ahead.block === block) this.#ahead = NO_PART
     this.#last = NO_PART
     file.checksums[place] = undefined
     file.vacant.push(place)
@@ -99,12 +103,22 @@ export class ColdFiles implements ColdStore {
     const perPart = slotsOfPart(slotBytes)
     const part = Math.floor(slot / perPart)
     if (this.#last.block === block && this.#last.part === part) return this.#last.bytes
+    const isAgain = this.#last.block === block
     this.#last = NO_PART
     const place = Math.floor(block / CLASSES)
     const { file, name, checksums, blockBytes } = required(this.#files[block % CLASSES], 'the file of a cold block')
-    const position = place * blockBytes + part * perPart * slotBytes
+    // Snapshots, scans and consumers go through a block in order. One read of the whole block takes as long as two of parts.
+    if (isAgain && this.#ahead.block !== block && slots * slotBytes <= SLAB_BYTES) {
+      this.#ahead = NO_PART
+      this.#ahead = { block, bytes: file.read(place * blockBytes, slots * slotBytes, this.#aheadBuffer) }
+    }
+    const start = part * perPart * slotBytes
+    const position = place * blockBytes + start
     const length = Math.min(perPart, slots - part * perPart) * slotBytes
-    const bytes = file.read(position, length, length <= PART_BYTES ? this.#buffer : undefined)
+    const bytes =
+      this.#ahead.block === block
+        ? this.#ahead.bytes.subarray(start, start + length)
+        : file.read(position, length, length <= PART_BYTES ? this.#buffer : undefined)
     if (bytes.length < length || this.#disk.crc32(bytes) !== checksums[place]?.[part]) throw damaged(name, position)
     if (length <= PART_BYTES) this.#last = { block, part, bytes }
     return bytes

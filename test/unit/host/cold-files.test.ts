@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { SeededRandom } from '../../../src/base/random.ts'
 import { ColdFiles } from '../../../src/host/cold-files.ts'
 import type { BlockId } from '../../../src/records/cold-store.ts'
@@ -55,6 +55,20 @@ test('a value that was read from the disk stays as it is, and is not mistaken fo
   expect(put(store, 100)).toBe(id)
   expect(store.get(id, 19, SHAPE)).toEqual(new Uint8Array(240).fill(119))
   expect(first).toEqual(new Uint8Array(240).fill(20))
+})
+
+test('the values of a block that are read in order need two reads of the disk, and a new block in its place has its own', () => {
+  const disk = new VirtualDisk({ random: new SeededRandom(1) })
+  const open = vi.spyOn(disk, 'open')
+  const store = new ColdFiles(disk)
+  const id = put(store, 1)
+  const read = vi.spyOn(open.mock.results[0]?.value, 'read')
+  const values = () => Array.from({ length: SHAPE.slots }, (_, slot) => store.get(id, slot, SHAPE)[0])
+  expect(values()).toEqual(Array.from({ length: SHAPE.slots }, (_, slot) => 1 + slot))
+  expect(read).toHaveBeenCalledTimes(2)
+  store.delete(id)
+  expect(put(store, 100)).toBe(id)
+  expect(values()).toEqual(Array.from({ length: SHAPE.slots }, (_, slot) => 100 + slot))
 })
 
 test('on a full disk, the store for data that has left the memory refuses new blocks, returns the old ones, and goes on when there is room', () => {
