@@ -18,19 +18,33 @@ export async function printWaiting(site, count, isJson) {
   const run = await client.begin({ workload: 'queue.send', inflight: SENDERS, seconds: 0 })
   let sent = 0
   const stop = showProgress(site.pids, () => `${sent} messages`)
-  await repeat(count, () => run.operation(0, sent++), SENDERS).finally(stop)
+  const send = async () => {
+    await run.operation(0, 0)
+    sent++
+  }
+  await repeat(count, send, SENDERS).catch(refused).finally(stop)
   if (!isJson)
     console.log('node      waiting messages    RSS before MB     RSS after MB    RSS highest MB    bytes a message')
   for (const [at, pid] of site.pids.entries()) {
     const { now, highest } = residentBytes(pid)
     const first = before[at]?.now ?? 0
-    const row = { node: `n${at + 1}`, waiting: count, rssBeforeMb: mb(first), rssMb: mb(now), highestMb: mb(highest) }
-    const bytes = Math.round((now - first) / count)
+    const row = { node: `n${at + 1}`, waiting: sent, rssBeforeMb: mb(first), rssMb: mb(now), highestMb: mb(highest) }
+    const bytes = Math.round((now - first) / sent)
     const cells = [row.waiting, row.rssBeforeMb, row.rssMb, row.highestMb, bytes]
     const text = `${row.node}  ${cells.map((cell) => String(cell).padStart(17)).join(' ')}`
     console.log(isJson ? JSON.stringify({ ...row, bytesOfMessage: bytes }) : text)
   }
   await client.close?.()
+}
+
+/**
+ * Reports that the nodes take no more messages, so that the table shows how many they have taken.
+ * @param {Error & { code?: string }} error
+ */
+function refused(error) {
+  if (error.code !== 'OVERLOADED') throw error
+  console.error(error.message)
+  process.exitCode = 1
 }
 
 /**

@@ -28,6 +28,7 @@ export class MemoryBudget {
   spare: { readonly size: number } = { size: 0 }
   #isFull = false
   #excess = 0
+  #used = 0
   /** The most resident memory so far. */
   #peak = 0
   /**
@@ -58,7 +59,16 @@ export class MemoryBudget {
     const growth = Math.max(0, now.resident - this.#peak)
     this.#peak += growth
     this.#room = Math.max(now.buffers, this.#room - growth)
-    const used = Math.min(now.resident, this.#peak - (this.#room - now.buffers))
+    this.#judge(Math.min(now.resident, this.#peak - (this.#room - now.buffers)))
+  }
+
+  /** Notes that so many bytes have moved to the disk. Measurements show that only after V8 has freed their buffers. */
+  relieved(bytes: number): void {
+    this.#judge(this.#used - bytes)
+  }
+
+  #judge(used: number): void {
+    this.#used = used
     const most = this.limitBytes - Math.max(this.limitBytes * RESERVE, LEAST_RESERVE_BYTES)
     this.#excess = Math.max(0, used - (most - this.limitBytes * COLD))
     this.#isFull = used > (this.#isFull ? most - this.limitBytes * RELIEF : most)

@@ -19,7 +19,10 @@ const LONGEST_PAUSE_MS: Millis = 1000
 const MOST_GROWTH_PER_MS = 1_000_000
 /** How often to collect garbage while memory is full: freed buffers do not make V8 collect by itself. */
 const COLLECT_MS: Millis = 5000
-/** How many bytes leave for the disk after a measurement. That takes a few milliseconds. Full memory is emptied at once. */
+/**
+ * How many bytes leave for the disk after a measurement, or half of the excess if that is more. That takes a few
+ * milliseconds. Full memory is emptied at once.
+ */
 const PORTION_BYTES: number = 4 * 1024 * 1024
 /** The part of the limit that must have left the memory before garbage is collected earlier. */
 const WORTHWHILE = 1 / 32
@@ -78,14 +81,14 @@ export class MemoryGuard {
   #relieve(): void {
     const { excess, isFull, relieve, spare } = this.budget
     if (excess === 0 || relieve === undefined || performance.now() < this.#relievedUntil) return
-    const wanted = isFull ? excess : Math.min(excess, PORTION_BYTES)
+    const wanted = isFull ? excess : Math.min(excess, Math.max(PORTION_BYTES, excess / 2))
     const before = spare.size
     const moved = relieve(wanted)
     // If hardly anything can leave the memory, do not search all data again at once.
     if (moved < wanted / 2) this.#relievedUntil = performance.now() + COLLECT_MS
     this.#garbage += moved - (spare.size - before)
     if (this.#garbage >= this.budget.limitBytes * WORTHWHILE) this.#collect(0)
-    if (isFull) this.#measure()
+    this.budget.relieved(moved)
   }
 
   #collect(pause: Millis = COLLECT_MS): void {

@@ -51,3 +51,12 @@ test('a node moves data from its memory to the disk before it is so full that it
   })
   expect([excess, memory.isFull]).toEqual([[0, 37.5], false])
 })
+
+test('a node whose data has just moved to the disk accepts writes, although V8 has not freed the buffers yet', () => {
+  const memory = new MemoryBudget(1000 * MB)
+  memory.look(use(900, 700))
+  memory.relieved(10 * MB)
+  expect(memory.isFull).toBe(true)
+  memory.relieved(memory.excess)
+  expect([memory.isFull, memory.excess]).toEqual([false, 0])
+})
