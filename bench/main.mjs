@@ -34,7 +34,7 @@ const USAGE = `npm run bench -- [options]
   --peers              also measure etcd, NATS, RabbitMQ and the baseline of this machine (floor), and print ratios.
                        With --embedded: BullMQ on Redis, and a queue in PostgreSQL (SKIP LOCKED)
   --goals              measure everything for which Troupe has a goal of speed, and print which goals it meets. Takes about
-                       15 minutes. \`npm run engines -- --peers\` builds the current versions of etcd and NATS before
+                       20 minutes. \`npm run engines -- --peers\` builds the current versions of etcd and NATS before
   --against DIR        compare with another, built checkout of Troupe: both versions warm up, then take 50 short turns,
                        or --rounds. Prints the ratio with its 95 % confidence interval, and whether the versions differ
   --sampled 0.01       with --against: both clients trace their requests of ten calls with OpenTelemetry's SDK, and

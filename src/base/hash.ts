@@ -9,40 +9,69 @@ export function hashBytes(bytes: Uint8Array, seed = 0): number {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   let hash = seed | 0
   const words = bytes.length & ~3
-  for (let at = 0; at < words; at += 4) {
-    hash ^= scramble(view.getInt32(at, true))
-    hash = (Math.imul((hash << 13) | (hash >>> 19), 5) + 0xe6546b64) | 0
-  }
+  for (let at = 0; at < words; at += 4) hash = mix(hash, view.getInt32(at, true))
   let tail = 0
   for (let at = bytes.length - 1; at >= words; at--) tail = (tail << 8) | view.getUint8(at)
   if (bytes.length > words) hash ^= scramble(tail)
   return avalanche(hash ^ bytes.length)
 }
 
-/**
- * {@link hashBytes} of the text as UTF-8.
- *
- * @param prefix comes before the text. Joining the two would cost more than hashing them.
- */
-export function hashText(text: string, seed = 0, prefix = ''): number {
-  const length = prefix.length + text.length
-  let hash = seed | 0
-  let word = 0
-  for (let at = 0; at < length; at++) {
-    const code = at < prefix.length ? prefix.charCodeAt(at) : text.charCodeAt(at - prefix.length)
-    if (code > 127) return hashBytes(TEXT.encode(prefix + text), seed)
+/** {@link hashBytes} of the text as UTF-8. */
+export function hashText(text: string, seed = 0): number {
+  return hashAscii(text, seed | 0, 0, 0) ?? hashBytes(TEXT.encode(text), seed)
+}
+
+/** Hashes texts that follow the same prefix, whose part of the work is done once. */
+export class PrefixedHash {
+  readonly #prefix: string
+  #isAscii = true
+  #hash = 0
+  /** The bytes of the prefix after its last whole word. */
+  #word = 0
+
+  constructor(prefix: string) {
+    this.#prefix = prefix
+    for (let at = 0; at < prefix.length; at++) {
+      const code = prefix.charCodeAt(at)
+      if (code > 127) this.#isAscii = false
+      this.#word |= code << ((at & 3) << 3)
+      if ((at & 3) !== 3) continue
+      this.#hash = mix(this.#hash, this.#word)
+      this.#word = 0
+    }
+  }
+
+  /** Returns `hashText(prefix + text)`. */
+  of(text: string): number {
+    const hash = this.#isAscii ? hashAscii(text, this.#hash, this.#word, this.#prefix.length) : undefined
+    return hash ?? hashText(this.#prefix + text)
+  }
+}
+
+/** Continues a hash after `from` bytes, the last of which are in `begun`. Undefined if the text is not ASCII. */
+function hashAscii(text: string, seed: number, begun: number, from: number): number | undefined {
+  const end = from + text.length
+  let hash = seed
+  let word = begun
+  for (let at = from; at < end; at++) {
+    const code = text.charCodeAt(at - from)
+    if (code > 127) return undefined
     word |= code << ((at & 3) << 3)
     if ((at & 3) !== 3) continue
-    hash ^= scramble(word)
-    hash = (Math.imul((hash << 13) | (hash >>> 19), 5) + 0xe6546b64) | 0
+    hash = mix(hash, word)
     word = 0
   }
-  if ((length & 3) !== 0) hash ^= scramble(word)
-  return avalanche(hash ^ length)
+  if ((end & 3) !== 0) hash ^= scramble(word)
+  return avalanche(hash ^ end)
 }
 
 export function hashNumber(number: number, seed: number): number {
   return avalanche(Math.imul((seed | 0) ^ scramble(number | 0), 5) + 0xe6546b64)
+}
+
+function mix(hash: number, word: number): number {
+  const mixed = hash ^ scramble(word)
+  return (Math.imul((mixed << 13) | (mixed >>> 19), 5) + 0xe6546b64) | 0
 }
 
 function scramble(word: number): number {

@@ -1,7 +1,7 @@
 /** Hash sharding spreads all keys evenly, so a range of keys lies in all shards. */
 
 import { assert } from '../base/assert.ts'
-import { hashText } from '../base/hash.ts'
+import { PrefixedHash } from '../base/hash.ts'
 import type { ShardId } from '../base/identity.ts'
 
 /**
@@ -14,7 +14,7 @@ export class HashSharding {
   readonly shards: number
   // The last map, because many calls in a row are on the same one.
   #map = ''
-  #prefix = '\0'
+  #hash = new PrefixedHash('\0')
 
   constructor(shards: number) {
     assert(Number.isSafeInteger(shards) && shards > 0, 'there is at least one shard')
@@ -23,10 +23,10 @@ export class HashSharding {
 
   shardOf(map: string, key: string): ShardId {
     if (map !== this.#map) {
-      this.#prefix = `${placementOf(map)}\0`
+      this.#hash = new PrefixedHash(`${placementOf(map)}\0`)
       this.#map = map
     }
-    return (hashText(key, 0, this.#prefix) % this.shards) as ShardId
+    return (this.#hash.of(key) % this.shards) as ShardId
   }
 }
 

@@ -67,27 +67,28 @@ export class Tracer implements SpanSink {
 
   /** Whether anybody wants spans. */
   get isOn(): boolean {
-    return this.#ports.outlet?.isWanted === true || this.#isSdkOn
+    return this.#ports.outlet?.isWanted === true || this.#isSdkOn()
   }
 
   /** Whether a call can have a span. The first span may begin before it is known whether somebody collects spans. */
   get mayTrace(): boolean {
     const { outlet } = this.#ports
-    return (outlet !== undefined && outlet.isWanted !== false) || this.#isSdkOn
+    return (outlet !== undefined && outlet.isWanted !== false) || this.#isSdkOn()
   }
 
-  get #isSdkOn(): boolean {
+  /** No getter, because V8 calls its runtime for each private one. */
+  #isSdkOn(): boolean {
     return this.#ports.sdk?.isOn === true
   }
 
   /** The trace to which the running code belongs. */
   get scope(): TraceScope | undefined {
-    return this.#scope(this.#isSdkOn)
+    return this.#scope(this.#isSdkOn())
   }
 
   /** The baggage that the application has set for the running code, even outside of any trace. */
   get baggage(): string | undefined {
-    return this.#isSdkOn ? this.#ports.sdk?.baggage() : undefined
+    return this.#isSdkOn() ? this.#ports.sdk?.baggage() : undefined
   }
 
   #scope(isSdkOn: boolean): TraceScope | undefined {
@@ -104,7 +105,7 @@ export class Tracer implements SpanSink {
   takesCall(): boolean {
     const { outlet, sdk } = this.#ports
     // Look for the application's tracing only once, because that takes longer than the rest.
-    const isSdkOn = this.#isSdkOn
+    const isSdkOn = this.#isSdkOn()
     if (!isSdkOn && (outlet === undefined || outlet.isWanted === false)) return false
     if (isSdkOn && sdk?.isUnsampled === true) return false
     return this.takesCallIn(this.#scope(isSdkOn))
@@ -112,12 +113,12 @@ export class Tracer implements SpanSink {
 
   /** Like `takesCall`, for a caller who has checked `mayTrace` and needs the present `scope` anyway. */
   takesCallIn(scope: TraceScope | undefined): boolean {
-    return scope === undefined ? !this.#isSdkOn && this.#roots.take() : this.mayGrow(scope)
+    return scope === undefined ? !this.#isSdkOn() && this.#roots.take() : this.mayGrow(scope)
   }
 
   /** Whether a failed or slow call without a span gets a trace. The application's own tracing decides for itself. */
   takesNotable(): boolean {
-    return this.#ports.outlet?.isWanted === true && !this.#isSdkOn && this.#notable.take()
+    return this.#ports.outlet?.isWanted === true && !this.#isSdkOn() && this.#notable.take()
   }
 
   /** Begins a span only if the running code belongs to a sampled trace. */
@@ -133,7 +134,7 @@ export class Tracer implements SpanSink {
 
   /** Whether a handler whose message belongs to no trace begins one. */
   takesHandler(): boolean {
-    return this.#isSdkOn || this.#roots.take()
+    return this.#isSdkOn() || this.#roots.take()
   }
 
   /** Adds the present trace to the headers of a message. `span` is the span of the sending, if there is one. */
@@ -162,7 +163,7 @@ export class Tracer implements SpanSink {
   begin(start: SpanStart, parent: TraceScope | undefined, began: Millis = this.now): Span {
     const { sdk } = this.#ports
     const startUs = Math.round(this.#wallTime(began) * 1000)
-    const sdkSpan = this.#isSdkOn ? sdk?.begin(start, parent, startUs) : undefined
+    const sdkSpan = this.#isSdkOn() ? sdk?.begin(start, parent, startUs) : undefined
     const own = sdkSpan?.context ?? this.#context(parent, start.traceId)
     const baggage = parent?.baggage ?? start.baggage
     const context = baggage === undefined ? own : { ...own, baggage }
@@ -181,7 +182,7 @@ export class Tracer implements SpanSink {
   run<Result>(scope: TraceScope, work: () => Result): Result {
     const { sdk, scopes } = this.#ports
     // Use either the SDK's context or `scopes`, because each makes all promises slower before Node 24.
-    if (this.#isSdkOn && sdk?.followsCode === true) return sdk.run(scope, work)
+    if (this.#isSdkOn() && sdk?.followsCode === true) return sdk.run(scope, work)
     return scopes === undefined ? work() : scopes.run(scope, work)
   }
 
@@ -226,7 +227,7 @@ export class Tracer implements SpanSink {
   #toSdk(span: SpanRecord): void {
     const { name, kind, traceId, parentId = '', startUs } = span
     const parent = { traceId, spanId: parentId, isSampled: true }
-    if (this.#isSdkOn) this.#ports.sdk?.begin({ name, kind, attributes: {} }, parent, startUs)?.end(span)
+    if (this.#isSdkOn()) this.#ports.sdk?.begin({ name, kind, attributes: {} }, parent, startUs)?.end(span)
   }
 
   #toOutlet(spans: readonly SpanRecord[]): void {

@@ -1,5 +1,18 @@
+import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
+import { hashBytes, hashText, PrefixedHash } from '../../../src/base/hash.ts'
 import { HashSharding } from '../../../src/sharding/hash.ts'
+
+test('a text has the hash of its bytes, also if it is hashed after a prefix', () => {
+  const text = fc.oneof(fc.string(), fc.string({ unit: 'grapheme' }))
+  fc.assert(
+    fc.property(text, text, (prefix, rest) => {
+      const expected = hashBytes(new TextEncoder().encode(prefix + rest))
+      expect([hashText(prefix + rest), new PrefixedHash(prefix).of(rest)]).toEqual([expected, expected])
+    }),
+    { numRuns: 1000 },
+  )
+})
 
 describe('HashSharding', () => {
   const sharding = new HashSharding(16)
