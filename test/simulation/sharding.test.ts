@@ -62,7 +62,7 @@ class Counter {
 
   /** The p99 of the increments since the last call. */
   takeP99(): number {
-    expect(this.#durations.length).toBeGreaterThan(200)
+    if (this.#durations.length <= 200) throw new Error(`${this.#durations.length} calls are too few for a p99`)
     return quantile(Float64Array.from(this.#durations.splice(0)).sort(), 0.99)
   }
 
@@ -106,7 +106,8 @@ test.each(SHARDINGS)('a scan names a shard that has lost its majority, and can g
   const [missing, begun] = [[] as MissingShard[], scene.now]
   const keys = await scene.settled(keysOf(map.scan({ timeout: 1000, onMissing: (shard) => missing.push(shard) })))
   expect(scene.now - begun).toBeLessThan(1000 * lost.length + 500)
-  expect(missing.map(({ shard }) => shard).toSorted()).toEqual(lost.toSorted())
+  expect(new Set(missing.map(({ shard }) => shard))).toEqual(new Set(lost))
+  expect(missing).toHaveLength(lost.length)
   expect(keys).toEqual(KEYS.filter((_, at) => !lost.includes(shards[at] ?? -1)))
 })
 

@@ -194,6 +194,6 @@ test('a context that is not sampled says nothing about one that was derived from
   const askTwice = (context: api.Context) => api.context.with(context, () => [sdk.isUnsampled, sdk.isUnsampled])
   const unsampled = withFlags(0)
   expect(askTwice(unsampled)).toEqual([true, true])
-  expect(askTwice({ ...unsampled, getValue: withFlags(1).getValue })).toEqual([false, false])
+  expect(askTwice({ ...unsampled, getValue: (key) => withFlags(1).getValue(key) })).toEqual([false, false])
   expect(askTwice(Object.freeze(withFlags(0)))).toEqual([true, true])
 })
