@@ -136,7 +136,9 @@ export class NativeEventualMaps implements EventualMaps {
         this.#latestAt = now
         this.#lastMs = now - sentAt
         this.#shown = Math.max(this.#shown, stamp)
-        resolve(change.number === 0 ? this.#repeat(write, options, freshMs) : { change, hasFound, receipt: this.#written })
+        resolve(
+          change.number === 0 ? this.#repeat(write, options, freshMs) : { change, hasFound, receipt: this.#written },
+        )
       }
       operation.reject = (error) => {
         // Give the next write a later time than this one, which may still take effect.
@@ -197,7 +199,12 @@ export class NativeEventualMaps implements EventualMaps {
     return this.#router.submit(this.#operation(verb, place, request, options), options)
   }
 
-  #operation<Answer>(verb: Verb<Answer>, place: Place, request: EventualCall, options: EventualOptions): Operation<Answer> {
+  #operation<Answer>(
+    verb: Verb<Answer>,
+    place: Place,
+    request: EventualCall,
+    options: EventualOptions,
+  ): Operation<Answer> {
     const { after = [], timeout = DEFAULT_TIMEOUT_MS } = options
     const requests = this.#requests
     if (requests.length >= REQUESTS_BYTES / 2) requests.take(REQUESTS_BYTES)

@@ -5,8 +5,8 @@
 
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import type { Span } from '../../base/span.ts'
-import type { Stamp } from '../causality/hybrid-clock.ts'
 import { type Dot, writeDot } from '../causality/dot.ts'
+import type { Stamp } from '../causality/hybrid-clock.ts'
 import { type EventualItem, KIND, NO_BYTES, writeItem } from './item.ts'
 
 /** A dot that is reused for each change. */

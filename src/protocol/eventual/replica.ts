@@ -114,7 +114,15 @@ export class Replica {
       return undefined
     }
     const stamp = this.#clock.next(wallTime, write.shown, present.stamp)
-    const item = { life: this.#life, number: ++this.#number, kind: KIND.newest, path: '', stamp, value, count: undefined }
+    const item = {
+      life: this.#life,
+      number: ++this.#number,
+      kind: KIND.newest,
+      path: '',
+      stamp,
+      value,
+      count: undefined,
+    }
     plain.complete(writer, item, present)
     this.entries.replace(plain)
     this.seen.add(plain.added)
