@@ -107,7 +107,7 @@ export class ColdFiles implements ColdStore {
     this.#last = NO_PART
     const place = Math.floor(block / CLASSES)
     const { file, name, checksums, blockBytes } = required(this.#files[block % CLASSES], 'the file of a cold block')
-    // Snapshots, scans and consumers go through a block in order. One read of the whole block takes as long as two of parts.
+    // Snapshots, scans and consumers go through a block in order.
     if (isAgain && this.#ahead.block !== block && slots * slotBytes <= SLAB_BYTES) {
       this.#ahead = NO_PART
       this.#ahead = { block, bytes: file.read(place * blockBytes, slots * slotBytes, this.#aheadBuffer) }

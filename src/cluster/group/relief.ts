@@ -25,6 +25,9 @@ export function newRelief(machines: () => readonly Pick<GroupMachine, 'chill'>[]
     }
     return total
   }
-  // Keys leave only if no group has anything else that can.
-  return (bytes) => move(bytes, false) || move(bytes, true)
+  return (bytes) => {
+    const moved = move(bytes, false)
+    // Keys leave only if all groups together have too little else.
+    return moved + move(bytes - moved, true)
+  }
 }
