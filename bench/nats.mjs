@@ -146,8 +146,9 @@ async function read(parts, inflight) {
   let wanted = 0
   const fill = async (/** @type {number} */ count) => {
     wanted += count
-    await repeat(wanted - consumed.published, () => stream.publish('consume', value))
-    consumed.published = Math.max(consumed.published, wanted)
+    const missing = Math.max(0, wanted - consumed.published)
+    consumed.published += missing
+    await repeat(missing, () => stream.publish('consume', value))
   }
   return { operation: inbox.operation, fill, end: () => inbox.end(end) }
 }

@@ -40,7 +40,7 @@ export class MessageReader<Value, Input> {
     this.#rejected = rejected
   }
 
-  /** Reads a message without a promise, if it has no schema and is whole. Otherwise returns undefined: call `receive`. */
+  /** Reads a message synchronously. Returns undefined if it has a schema or a large payload: call `receive` then. */
   plain(delivered: Delivery): QueueMessage<Value> | undefined {
     if (this.#definition.schema !== undefined || delivered.large !== undefined) return undefined
     try {

@@ -28,8 +28,8 @@ const SCOPE = Symbol('the trace scope of Troupe')
 const UNSAMPLED: unique symbol = Symbol('not sampled')
 
 /**
- * A context never changes. So Troupe marks one whose trace is not sampled, and further calls in it need not load its span
- * from memory. The mark is the context itself, so that it says nothing about a copy.
+ * Troupe marks a context whose trace is not sampled, so that later calls skip the lookup of its span. That is safe because
+ * a context is immutable. The mark refers to its own context, so a copy of the context does not count as marked.
  */
 interface MarkedContext extends Context {
   [UNSAMPLED]?: Context
