@@ -2,7 +2,7 @@
 
 import type { Span as ApiSpan, Tracer as ApiTracer, Context, SpanContext, TracerProvider } from '@opentelemetry/api'
 import type { SpanKind, SpanRecord, TraceContext } from '../../telemetry/span.ts'
-import type { Sdk, SdkSpan, SpanStart, TraceScope } from '../../telemetry/trace/scope.ts'
+import { type Sdk, type SdkSpan, SharedScope, type SpanStart, type TraceScope } from '../../telemetry/trace/scope.ts'
 
 export type OpenTelemetry = typeof import('@opentelemetry/api')
 
@@ -25,14 +25,14 @@ const KINDS: readonly SpanKind[] = ['internal', 'server', 'client', 'producer', 
 const FAILED = 2
 /** The key under which a context of OpenTelemetry has the scope in which Troupe runs code. */
 const SCOPE = Symbol('the trace scope of Troupe')
-const UNSAMPLED: unique symbol = Symbol('not sampled')
+const NOTE: unique symbol = Symbol('what Troupe has read from this context')
 
 /**
- * Troupe marks a context whose trace is not sampled, so that later calls skip the lookup of its span. That is safe because
- * a context is immutable. The mark refers to its own context, so a copy of the context does not count as marked.
+ * Troupe notes the scope of a context on it, so that later calls skip the lookup of its values. That is safe because a
+ * context is immutable. The note names its context, so a copy of the context does not use it.
  */
-interface MarkedContext extends Context {
-  [UNSAMPLED]?: Context
+interface NotedContext extends Context {
+  [NOTE]?: { readonly context: Context; readonly scope: TraceScope }
 }
 
 /**
@@ -99,27 +99,22 @@ export class OpenTelemetrySdk implements Sdk {
     return this.#followsCode
   }
 
-  get isUnsampled(): boolean {
-    const active: MarkedContext = this.#api.context.active()
-    if (active[UNSAMPLED] === active) return true
-    if (active instanceof ScopeContext) return !active.scope.isSampled
-    const flags = this.#api.trace.getSpanContext(active)?.traceFlags
-    const isUnsampled = flags !== undefined && (flags & 1) === 0
-    if (isUnsampled && Object.isExtensible(active)) active[UNSAMPLED] = active
-    return isUnsampled
+  current(): TraceScope | undefined {
+    const active: NotedContext = this.#api.context.active()
+    const note = active[NOTE]
+    if (note?.context === active) return note.scope
+    if (active instanceof ScopeContext) return active.scope
+    const scope = this.#read(active)
+    if (scope !== undefined && Object.isExtensible(active)) active[NOTE] = { context: active, scope }
+    return scope
   }
 
-  current(): TraceScope | undefined {
-    const { trace, context } = this.#api
-    const active = context.active()
-    if (active instanceof ScopeContext) return active.scope
-    const span = trace.getSpanContext(active)
+  #read(context: Context): TraceScope | undefined {
+    const span = this.#api.trace.getSpanContext(context)
     if (span === undefined) return undefined
-    const { traceId, spanId, traceFlags, traceState } = span
-    const entered = active.getValue(SCOPE) as TraceScope | undefined
-    const steps = entered?.traceId === traceId ? entered.steps : 0
-    const isSampled = (traceFlags & 1) === 1
-    return { traceId, spanId, isSampled, state: traceState?.serialize(), baggage: this.baggage(active), steps }
+    const entered = context.getValue(SCOPE) as TraceScope | undefined
+    const steps = entered?.traceId === span.traceId ? entered.steps : 0
+    return new SharedScope(contextOf(span), steps, this.baggage(context))
   }
 
   /** Writes the header `baggage` with the application's propagator, which decides what may leave the process. */
@@ -209,5 +204,6 @@ function hasDelegate(provider: ProxyProvider): boolean {
 
 function contextOf({ traceId, spanId, traceFlags, traceState }: SpanContext): TraceContext {
   const state = traceState?.serialize()
-  return { traceId, spanId, isSampled: (traceFlags & 1) === 1, ...(state === undefined ? {} : { state }) }
+  const isSampled = (traceFlags & 1) === 1
+  return state === undefined ? { traceId, spanId, isSampled } : { traceId, spanId, isSampled, state }
 }

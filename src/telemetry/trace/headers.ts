@@ -3,7 +3,7 @@
 import { decodeHeaders, encodeHeaders, HEADERS_LIMIT_BYTES, type Headers } from '../../base/headers.ts'
 import type { Millis } from '../../base/time.ts'
 import { readTraceparent, type TraceContext, writeTraceparent } from '../span.ts'
-import type { TraceScope } from './scope.ts'
+import { SharedScope, type TraceScope } from './scope.ts'
 
 /**
  * The header that names the trace which has caused a message, if the message begins a trace of its own. Its form is
@@ -34,7 +34,7 @@ const BAGGAGE = /^[\t\x20-\x7e]{1,8192}$/
 export function withTrace(headers: Headers, context: TraceContext, steps: number): Headers {
   if (headers.traceparent !== undefined) return headers
   const { state = '', baggage = '' } = context
-  const traceparent = writeTraceparent(context)
+  const traceparent = context instanceof SharedScope ? context.traceparent : writeTraceparent(context)
   if (state === '' && baggage === '' && steps === 0) return fitting(headers, { traceparent })
   const traced = fitting(headers, {
     traceparent,

@@ -1,12 +1,37 @@
 /** Declares the parts of a span that begins, and the tracing of the application itself. */
 
-import type { SpanKind, SpanRecord, TraceContext } from '../span.ts'
+import { type SpanKind, type SpanRecord, type TraceContext, writeTraceparent } from '../span.ts'
 import type { SpanAttributes } from './attribute.ts'
 
 /** The trace to which running code belongs. */
 export interface TraceScope extends TraceContext {
   /** How many messages led from the beginning of the trace to this code. */
   readonly steps: number
+}
+
+/** A scope that many calls share, such as all those of a request. It writes its `traceparent` only once. */
+export class SharedScope implements TraceScope {
+  readonly traceId: string
+  readonly spanId: string
+  readonly isSampled: boolean
+  readonly state: string | undefined
+  readonly baggage: string | undefined
+  readonly steps: number
+  #traceparent: string | undefined
+
+  constructor({ traceId, spanId, isSampled, state }: TraceContext, steps: number, baggage: string | undefined) {
+    this.traceId = traceId
+    this.spanId = spanId
+    this.isSampled = isSampled
+    this.state = state
+    this.baggage = baggage
+    this.steps = steps
+  }
+
+  get traceparent(): string {
+    this.#traceparent ??= writeTraceparent(this)
+    return this.#traceparent
+  }
 }
 
 export interface SpanStart {
@@ -27,8 +52,6 @@ export interface Sdk {
   readonly isOn: boolean
   /** Whether the application's tracing follows code through its promises, so that `current` knows the scope of `run`. */
   readonly followsCode: boolean
-  /** Whether the application's code runs in a trace that is not recorded. Faster than `current`. */
-  readonly isUnsampled: boolean
   /** Returns the span in which the application's code runs. */
   current(): TraceScope | undefined
   /** Returns the header `baggage` for the application's running code. */

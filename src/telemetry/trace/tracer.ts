@@ -103,11 +103,10 @@ export class Tracer implements SpanSink {
    * Ask once for each call, before anything is allocated for its span.
    */
   takesCall(): boolean {
-    const { outlet, sdk } = this.#ports
+    const { outlet } = this.#ports
     // Look for the application's tracing only once, because that takes longer than the rest.
     const isSdkOn = this.#isSdkOn()
     if (!isSdkOn && (outlet === undefined || outlet.isWanted === false)) return false
-    if (isSdkOn && sdk?.isUnsampled === true) return false
     return this.takesCallIn(this.#scope(isSdkOn))
   }
 

@@ -191,7 +191,8 @@ test('a context that is not sampled says nothing about one that was derived from
   const sdk = new OpenTelemetrySdk(api)
   const withFlags = (traceFlags: number) =>
     api.trace.setSpanContext(api.ROOT_CONTEXT, { traceId: 'a'.repeat(32), spanId: 'b'.repeat(16), traceFlags })
-  const askTwice = (context: api.Context) => api.context.with(context, () => [sdk.isUnsampled, sdk.isUnsampled])
+  const askTwice = (context: api.Context) =>
+    api.context.with(context, () => [0, 1].map(() => sdk.current()?.isSampled === false))
   const unsampled = withFlags(0)
   expect(askTwice(unsampled)).toEqual([true, true])
   expect(askTwice({ ...unsampled, getValue: (key) => withFlags(1).getValue(key) })).toEqual([false, false])
