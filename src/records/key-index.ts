@@ -5,7 +5,7 @@ import { commonLength, compareSpans, type Span, spanOf } from '../base/span.ts'
 import { NONE, type RecordNumber } from './record-store.ts'
 
 /** The number of records at which a leaf of the index is split. */
-const LEAF_RECORDS = 128
+const LEAF_RECORDS = 256
 /**
  * The number of bytes by which a leaf's marks may be outdated. They are computed again when the common prefix of its
  * keys is longer by at least this many bytes.
@@ -268,8 +268,9 @@ class Leaf {
   /** How many first bytes of each key are left out of `marks`: all keys that fit into this leaf share them. */
   skip = 0
   count = 0
-  readonly marks: Float64Array = new Float64Array(LEAF_RECORDS)
-  readonly records: Int32Array = new Int32Array(LEAF_RECORDS)
+  // Both share a buffer, because each buffer takes a few hundred bytes beside its content.
+  readonly marks: Float64Array = new Float64Array(new ArrayBuffer(LEAF_RECORDS * (8 + 4)), 0, LEAF_RECORDS)
+  readonly records: Int32Array = new Int32Array(this.marks.buffer, this.marks.byteLength)
 
   constructor(low: Uint8Array) {
     this.low = low

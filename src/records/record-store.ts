@@ -1,6 +1,8 @@
-/** A record is the current state of one key in a memtable. Its number finds its fields in columns. */
+/** A record is the current state of one key in a memtable. Its number finds its fields in a row. */
 
-import { longLivedBuffer } from '../base/long-lived-buffer.ts'
+import { assert } from '../base/assert.ts'
+import type { ColdStore } from './cold-store.ts'
+import { Rows } from './rows.ts'
 import type { Address } from './value-arena.ts'
 
 export type RecordNumber = number
@@ -10,38 +12,38 @@ export const NONE: RecordNumber = -1
 export const ABSENT = -1
 
 /**
- * The position of each field of a record. The fields lie together because they are read together, which saves cache
- * lines.
+ * The words of a record. Records never leave the memory, so their size limits the number of keys of a node.
+ *
+ * - `low`: the lowest 32 bits of the revision.
+ * - `high`: from the lowest bit on, 21 further bits of the revision, whether the record is reported, and the highest 10
+ *   bits of the key's length.
+ * - `lengths`: the lowest 5 bits of the key's length, and the value's length.
  */
-const FIELD = { revision: 0, address: 2, keyLength: 3, valueLength: 4, reported: 5 } as const
-/** The size of a record in words. It is even, because a revision takes two words. */
-const RECORD_WORDS = 6
-const CHUNK_BITS = 12
-/** The size of the first chunk, from which it grows, so that a map of a few keys is small. */
-const FEWEST_RECORDS = 32
-const CHUNK_MASK: number = (1 << CHUNK_BITS) - 1
+const FIELD = { low: 0, high: 1, address: 2, lengths: 3 } as const
+const RECORD_WORDS = 4
+const WORD = 2 ** 32
+const REPORTED: number = 1 << 21
+const REVISION_MASK: number = REPORTED - 1
+const KEY_SHIFT = 22
+const KEY_LOW_BITS = 5
+const KEY_LOW_MASK: number = (1 << KEY_LOW_BITS) - 1
+const KEY_BYTES_LIMIT: number = 2 ** 15
+const VALUE_BYTES_LIMIT: number = 2 ** 27 - 1
 
-/** Stores records in chunks, so that growing copies at most one chunk. */
 export class RecordStore {
-  readonly #words: Int32Array[] = []
-  /** Views of the memory of `#words`, for revisions. */
-  readonly #doubles: Float64Array[] = []
+  readonly #rows: Rows
   /** The numbers of removed records, for new ones. */
   readonly #vacant: RecordNumber[] = []
   #used = 0
 
+  /** @param cold has the memory of values that have moved to the disk, which new records use first */
+  constructor(cold?: ColdStore) {
+    this.#rows = new Rows(RECORD_WORDS, cold)
+  }
+
   /** Returns a new record, whose fields the caller must set. */
   add(): RecordNumber {
-    const vacant = this.#vacant.pop()
-    if (vacant !== undefined) return vacant
-    const chunk = this.#used >>> CHUNK_BITS
-    const words = this.#words[chunk]
-    if (words === undefined) this.#allocate(chunk, chunk === 0 ? FEWEST_RECORDS : 1 << CHUNK_BITS)
-    else if ((this.#used & CHUNK_MASK) * RECORD_WORDS === words.length) {
-      this.#allocate(chunk, (2 * words.length) / RECORD_WORDS)
-      this.#words[chunk]?.set(words)
-    }
-    return this.#used++
+    return this.#vacant.pop() ?? this.#used++
   }
 
   remove(record: RecordNumber): void {
@@ -50,16 +52,18 @@ export class RecordStore {
 
   /** The revision of the record's last change, also of a delete. */
   revision(record: RecordNumber): number {
-    return this.#doubles[record >>> CHUNK_BITS]?.[((record & CHUNK_MASK) * RECORD_WORDS) >>> 1] ?? 0
+    const rows = this.#rows
+    return (rows.word(record, FIELD.high) & REVISION_MASK) * WORD + (rows.word(record, FIELD.low) >>> 0)
   }
 
   /** The address of the record's key. The value follows the key. */
   address(record: RecordNumber): Address {
-    return this.#field(record, FIELD.address)
+    return this.#rows.word(record, FIELD.address)
   }
 
   keyLength(record: RecordNumber): number {
-    return this.#field(record, FIELD.keyLength)
+    const high = this.#rows.word(record, FIELD.high) >>> KEY_SHIFT
+    return (high << KEY_LOW_BITS) | (this.#rows.word(record, FIELD.lengths) & KEY_LOW_MASK)
   }
 
   /**
@@ -67,44 +71,37 @@ export class RecordStore {
    * generation needs its place.
    */
   valueLength(record: RecordNumber): number {
-    return this.#field(record, FIELD.valueLength)
+    return (this.#rows.word(record, FIELD.lengths) >>> KEY_LOW_BITS) + ABSENT
   }
 
   /** Whether the next write or delete of the record's key must be reported. */
   isReported(record: RecordNumber): boolean {
-    return this.#field(record, FIELD.reported) === 1
+    return (this.#rows.word(record, FIELD.high) & REPORTED) !== 0
   }
 
   setReported(record: RecordNumber, isReported: boolean): void {
-    this.#setField(record, FIELD.reported, isReported ? 1 : 0)
+    this.#setBits(record, FIELD.high, REPORTED, isReported ? REPORTED : 0)
   }
 
   setRevision(record: RecordNumber, revision: number): void {
-    const doubles = this.#doubles[record >>> CHUNK_BITS]
-    if (doubles !== undefined) doubles[((record & CHUNK_MASK) * RECORD_WORDS) >>> 1] = revision
+    const high = Math.floor(revision / WORD)
+    this.#rows.setWord(record, FIELD.low, revision - high * WORD)
+    this.#setBits(record, FIELD.high, REVISION_MASK, high)
   }
 
   setKeyLength(record: RecordNumber, keyLength: number): void {
-    this.#setField(record, FIELD.keyLength, keyLength)
+    assert(keyLength < KEY_BYTES_LIMIT, 'the length of a key fits into its record')
+    this.#setBits(record, FIELD.high, -1 << KEY_SHIFT, (keyLength >>> KEY_LOW_BITS) << KEY_SHIFT)
+    this.#setBits(record, FIELD.lengths, KEY_LOW_MASK, keyLength)
   }
 
   setValue(record: RecordNumber, address: Address, valueLength: number): void {
-    this.#setField(record, FIELD.address, address)
-    this.#setField(record, FIELD.valueLength, valueLength)
+    assert(valueLength < VALUE_BYTES_LIMIT, 'the length of a value fits into its record')
+    this.#rows.setWord(record, FIELD.address, address)
+    this.#setBits(record, FIELD.lengths, ~KEY_LOW_MASK, (valueLength - ABSENT) << KEY_LOW_BITS)
   }
 
-  #allocate(chunk: number, records: number): void {
-    const { buffer } = longLivedBuffer(records * RECORD_WORDS * Int32Array.BYTES_PER_ELEMENT)
-    this.#words[chunk] = new Int32Array(buffer)
-    this.#doubles[chunk] = new Float64Array(buffer)
-  }
-
-  #field(record: RecordNumber, field: number): number {
-    return this.#words[record >>> CHUNK_BITS]?.[(record & CHUNK_MASK) * RECORD_WORDS + field] ?? 0
-  }
-
-  #setField(record: RecordNumber, field: number, value: number): void {
-    const words = this.#words[record >>> CHUNK_BITS]
-    if (words !== undefined) words[(record & CHUNK_MASK) * RECORD_WORDS + field] = value
+  #setBits(record: RecordNumber, field: number, mask: number, bits: number): void {
+    this.#rows.setWord(record, field, (this.#rows.word(record, field) & ~mask) | (bits & mask))
   }
 }

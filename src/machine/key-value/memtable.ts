@@ -28,7 +28,7 @@ export interface Range {
  * The table of a map. It has no JavaScript object for a key or a value, so that the garbage collector has nothing to do
  * with them:
  *
- * - `records` has the fields of each key, in columns.
+ * - `records` has the fields of each key, in rows.
  * - `values` has the bytes: for each record its key, directly followed by its value.
  * - `table` finds single keys. `index` serves scans, and changes only when a key is added or removed.
  *
@@ -37,7 +37,7 @@ export interface Range {
 export class Memtable {
   readonly #hash: KeyHash
   readonly #keyChanged: (key: Uint8Array) => void
-  readonly #records: RecordStore = new RecordStore()
+  readonly #records: RecordStore
   readonly #values: ValueArena
   readonly #table: KeyTable = new KeyTable((record, key) => isEqualSpan(this.#keyOf(record), key))
   readonly #index: KeyIndex = new KeyIndex((record) => this.#keyOf(record))
@@ -64,6 +64,7 @@ export class Memtable {
   constructor(hash: KeyHash, keyChanged: (key: Uint8Array) => void = () => {}, cold?: ColdStore) {
     this.#hash = hash
     this.#keyChanged = keyChanged
+    this.#records = new RecordStore(cold)
     this.#values = new ValueArena(cold)
   }
 

@@ -154,15 +154,15 @@ function answerChildren(kind: number, state: QueueState, reader: ByteReader, rep
 
 function encodeMessage(reply: ByteWriter, state: QueueState, slot: number): void {
   const { messages } = state
-  const id = messages.id[slot] ?? 0
+  const id = messages.idOf(slot)
   const details = messages.details.get(slot)
   reply.u53(id)
   reply.u8(MESSAGE_STATES.indexOf(stateOf(state, slot)))
   reply.text(messages.keyOf(slot))
   reply.u32(messages.attempts.get(slot))
-  reply.u53(messages.time[slot] ?? 0)
+  reply.u53(messages.timeOf(slot))
   reply.u53(messages.dueOf(slot))
-  reply.u8(messages.priority[slot] ?? 0)
+  reply.u8(messages.priorityOf(slot))
   reply.u8(details?.death ?? 0)
   reply.raw(messages.body(slot))
   writeOptional(reply, details?.firstError)

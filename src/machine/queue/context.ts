@@ -1,5 +1,6 @@
 import type { LeaderMicros } from '../../command/batch.ts'
 import type { Level } from '../../command/level.ts'
+import type { ColdStore } from '../../records/cold-store.ts'
 import type { MachineLimits } from '../table/limits.ts'
 import type { BodyStore } from './bodies.ts'
 import type { LeaderNotices } from './order.ts'
@@ -19,6 +20,7 @@ export interface QueueContext {
   readonly isOrdered: (queue: string, schedule: string) => boolean
   readonly notices: LeaderNotices
   readonly bodies: BodyStore
+  readonly cold?: ColdStore | undefined
   readonly uploads: Uploads
   readonly limits: MachineLimits
 }

@@ -33,7 +33,7 @@ export class DeadList extends IdList {
   newest(deduplication: string): number {
     if (this.#named === undefined) {
       this.#named = new Map()
-      for (const slot of this.slots()) this.#name(this.#named, this.#messages.id[slot] ?? 0, slot)
+      for (const slot of this.slots()) this.#name(this.#named, this.#messages.idOf(slot), slot)
     }
     let newest = 0
     for (const id of this.#named.get(deduplication) ?? []) newest = Math.max(newest, id)

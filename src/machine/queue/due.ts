@@ -1,18 +1,21 @@
 import type { LeaderMicros } from '../../command/batch.ts'
-import { resized } from './column.ts'
+import { resized, roomFor } from './column.ts'
 
-/** A binary heap in typed arrays. Equal times are ordered by id, so that the heap's history does not matter. */
+/**
+ * A binary heap in typed arrays, which takes no memory until it is used. Equal times are ordered by id, so that the
+ * heap's history does not matter.
+ */
 export class DueHeap {
-  /**
-   * The message ids by slot, for equal times. The owner replaces the array when it grows. An unused heap takes no
-   * memory.
-   */
-  ids: Float64Array = new Float64Array(0)
+  readonly #idOf: (slot: number) => number
   #at: Float64Array = new Float64Array(0)
   /** The place of each slot in the heap, plus one; 0 if the slot is not in the heap. */
   #places: Int32Array = new Int32Array(0)
   #slots: Int32Array = new Int32Array(0)
   #length = 0
+
+  constructor(idOf: (slot: number) => number) {
+    this.#idOf = idOf
+  }
 
   get dueAt(): LeaderMicros {
     return this.#length === 0 ? Number.POSITIVE_INFINITY : (this.#at[this.#slots[0] ?? 0] ?? 0)
@@ -30,7 +33,7 @@ export class DueHeap {
       if (place >= 0) this.#remove(slot, place)
       return
     }
-    if (slot >= this.#at.length) this.#grow(this.ids.length)
+    if (slot >= this.#at.length) this.#grow(roomFor(slot, this.#at.length))
     this.#at[slot] = at
     const from = place < 0 ? this.#length++ : place
     this.#rise(slot, from)
@@ -83,6 +86,6 @@ export class DueHeap {
   #isBefore(a: number, b: number): boolean {
     const atA = this.#at[a] ?? 0
     const atB = this.#at[b] ?? 0
-    return atA < atB || (atA === atB && (this.ids[a] ?? 0) < (this.ids[b] ?? 0))
+    return atA < atB || (atA === atB && this.#idOf(a) < this.#idOf(b))
   }
 }

@@ -341,7 +341,7 @@ function readMessageCommand(
       const keep = reader.u53() * 1000
       const value = reader.blob(VALUE_LIMIT_BYTES)
       return (slot) => {
-        const owner = slot === -1 ? id : (state.messages.id[slot] ?? 0)
+        const owner = slot === -1 ? id : state.messages.idOf(slot)
         state.keepResult(owner, capped(time + keep), value, time)
       }
     }

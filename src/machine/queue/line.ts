@@ -1,7 +1,13 @@
 /** Many ordered lists of numbered items, in which most items are added at the end and removed at the start. */
 
 import { Heap, type HeapEntry } from '../../base/heap.ts'
+import type { ColdStore } from '../../records/cold-store.ts'
+import { Rows } from '../../records/rows.ts'
 import { resized } from './column.ts'
+
+/** The position of each field in the row of an item. */
+const FIELD = { rank: 0, next: 2, previous: 3 } as const
+const ITEM_WORDS = 4
 
 /** The items of a list that were added between others. A heap finds their order faster than a list. */
 interface Late {
@@ -10,24 +16,29 @@ interface Late {
 }
 
 /**
- * Many numbered lists; each item is in one list at most. The lists are doubly linked, in typed arrays.
+ * Many numbered lists; each item is in one list at most. The lists are doubly linked.
  *
  * Invariant: ranks ascend along a list. A list has items in a {@link Late} heap only while it has linked ones, too.
  */
 export class Lines {
-  /** The rank of each item. While an item is in no list, the owner may store any number as its rank. */
-  rank: Float64Array = new Float64Array(0)
-  #next: Int32Array = new Int32Array(0)
-  #previous: Int32Array = new Int32Array(0)
+  /** A row for each item. */
+  readonly items: Rows
   /** The first and the last item of each list, plus one; 0 for an empty list. */
   #heads: Int32Array = new Int32Array(0)
   #tails: Int32Array = new Int32Array(0)
   readonly #late: Map<number, Late> = new Map()
 
-  growItems(capacity: number): void {
-    this.rank = resized(this.rank, new Float64Array(capacity))
-    this.#next = resized(this.#next, new Int32Array(capacity))
-    this.#previous = resized(this.#previous, new Int32Array(capacity))
+  constructor(cold?: ColdStore) {
+    this.items = new Rows(ITEM_WORDS, cold)
+  }
+
+  rankOf(item: number): number {
+    return this.items.double(item, FIELD.rank)
+  }
+
+  /** While an item is in no list, the owner may store any number as its rank. */
+  setRank(item: number, rank: number): void {
+    this.items.setDouble(item, FIELD.rank, rank)
   }
 
   growLines(capacity: number): void {
@@ -45,35 +56,35 @@ export class Lines {
     const head = (this.#heads[line] ?? 0) - 1
     const late = this.#late.size === 0 ? undefined : this.#late.get(line)
     if (late === undefined) return head
-    return head === -1 || late.heap.lowest < (this.rank[head] ?? 0) ? (late.heap.peek() ?? -1) : head
+    return head === -1 || late.heap.lowest < this.rankOf(head) ? (late.heap.peek() ?? -1) : head
   }
 
   insert(line: number, item: number, rank: number): void {
-    this.rank[item] = rank
+    this.setRank(item, rank)
     const head = (this.#heads[line] ?? 0) - 1
     const tail = (this.#tails[line] ?? 0) - 1
-    if (tail === -1 || (this.rank[tail] ?? 0) <= rank) {
-      this.#previous[item] = tail
-      this.#next[item] = -1
+    if (tail === -1 || this.rankOf(tail) <= rank) {
+      this.items.setWord(item, FIELD.previous, tail)
+      this.items.setWord(item, FIELD.next, -1)
       if (tail === -1) this.#heads[line] = item + 1
-      else this.#next[tail] = item
+      else this.items.setWord(tail, FIELD.next, item)
       this.#tails[line] = item + 1
-    } else if (rank < (this.rank[head] ?? 0)) {
-      this.#previous[item] = -1
-      this.#next[item] = head
-      this.#previous[head] = item
+    } else if (rank < this.rankOf(head)) {
+      this.items.setWord(item, FIELD.previous, -1)
+      this.items.setWord(item, FIELD.next, head)
+      this.items.setWord(head, FIELD.previous, item)
       this.#heads[line] = item + 1
     } else this.#insertLate(line, item, rank)
   }
 
   remove(line: number, item: number): void {
     if (this.#late.size > 0 && this.#removeLate(line, item)) return
-    const previous = this.#previous[item] ?? -1
-    const next = this.#next[item] ?? -1
+    const previous = this.items.word(item, FIELD.previous)
+    const next = this.items.word(item, FIELD.next)
     if (previous === -1) this.#heads[line] = next + 1
-    else this.#next[previous] = next
+    else this.items.setWord(previous, FIELD.next, next)
     if (next === -1) this.#tails[line] = previous + 1
-    else this.#previous[next] = previous
+    else this.items.setWord(next, FIELD.previous, previous)
   }
 
   #insertLate(line: number, item: number, rank: number): void {

@@ -1,12 +1,14 @@
-/** The messages of a queue in columns. A slot is the place of a message in each column. */
+/** The messages of a queue. A slot is the number of a message's row, and its place in each column. */
 
 import type { LeaderMicros } from '../../command/batch.ts'
+import type { ColdStore } from '../../records/cold-store.ts'
 import type { BodyStore } from './bodies.ts'
 import { resized, roomFor, SparseColumn, SparseTexts } from './column.ts'
 import { DueHeap } from './due.ts'
 import type { Flow } from './flow.ts'
 import { KeyNames } from './keys.ts'
 import { Lines } from './line.ts'
+import { FIELD, FLAGS_SHIFT, MessageRows, newRows } from './message-rows.ts'
 import type { Uploads } from './uploads.ts'
 
 /**
@@ -65,18 +67,10 @@ export interface NewMessage {
 }
 
 /**
- * The columns of a queue's messages. An object for each message would need three times the memory, and time of the
- * garbage collector.
+ * The messages of a queue. An object for each message would need three times the memory, and time of the garbage
+ * collector.
  */
-export class Messages {
-  id: Float64Array = new Float64Array(0)
-  time: Float64Array = new Float64Array(0)
-  address: Uint32Array = new Uint32Array(0)
-  length: Uint32Array = new Uint32Array(0)
-  /** Numbers from `keys`. */
-  key: Uint32Array = new Uint32Array(0)
-  priority: Uint8Array = new Uint8Array(0)
-  flags: Uint8Array = new Uint8Array(0)
+export class Messages extends MessageRows {
   place: Uint8Array = new Uint8Array(0)
   readonly keys: KeyNames = new KeyNames()
   /** When each message is due; 0 stands for the time when it was sent. */
@@ -90,34 +84,51 @@ export class Messages {
   readonly uploadOf: Map<number, number> = new Map()
   readonly bodies: BodyStore
   readonly #uploads: Uploads
-  readonly lines: Lines = new Lines()
-  readonly dueHeap: DueHeap = new DueHeap()
+  readonly lines: Lines
+  readonly dueHeap: DueHeap = new DueHeap((slot) => this.idOf(slot))
   bytes = 0
-  readonly #free: number[] = []
+  /** The slot that became free last; -1 if none is free. Each free slot has the next one in the place of its address. */
+  #free = -1
   #used = 0
+  #size = 0
 
-  constructor(bodies: BodyStore, uploads: Uploads) {
+  constructor(bodies: BodyStore, uploads: Uploads, cold?: ColdStore) {
+    super(newRows(cold))
     this.bodies = bodies
     this.#uploads = uploads
+    this.lines = new Lines(cold)
+  }
+
+  /** Moves rows to the cold store; see `Rows.chill`. */
+  chill(bytes: number): number {
+    const moved = this.rows.chill(bytes)
+    return moved + this.lines.items.chill(bytes - moved)
+  }
+
+  /** Removes all rows, also from the cold store. */
+  clear(): void {
+    this.rows.clear()
+    this.lines.items.clear()
+    this.#free = -1
+    this.#used = 0
   }
 
   /** Copies the body. */
   add(id: number, time: LeaderMicros, message: NewMessage): number {
-    const slot = this.#free.pop() ?? this.#used++
-    if (slot >= this.id.length) this.#grow(roomFor(slot, this.id.length))
+    const slot = this.#takeSlot()
+    const { rows } = this
     const { body, due, upload } = message
     if (upload !== undefined) {
       this.#uploads.take(upload)
       this.uploadOf.set(slot, upload)
     }
-    this.id[slot] = id
-    this.time[slot] = time
-    this.address[slot] = this.bodies.put(body)
-    this.length[slot] = body.length
+    rows.setDouble(slot, FIELD.id, id)
+    rows.setDouble(slot, FIELD.time, time)
+    rows.setWord(slot, FIELD.address, this.bodies.put(body))
+    rows.setWord(slot, FIELD.length, body.length)
+    rows.setWord(slot, FIELD.key, this.keys.take(message.key))
+    rows.setWord(slot, FIELD.marks, message.priority)
     this.bytes += body.length
-    this.key[slot] = this.keys.take(message.key)
-    this.priority[slot] = message.priority
-    this.flags[slot] = 0
     this.place[slot] = PLACE.none
     this.due.set(slot, due === time ? 0 : due)
     this.expires.set(slot, message.expires)
@@ -128,15 +139,15 @@ export class Messages {
 
   /** Returns the body of a message as a view, valid until the next change. */
   body(slot: number): Uint8Array {
-    return this.bodies.get(this.address[slot] ?? 0, this.length[slot] ?? 0)
+    return this.bodies.get(this.addressOf(slot), this.lengthOf(slot))
   }
 
   keyOf(slot: number): string {
-    return this.keys.name(this.key[slot] ?? 0)
+    return this.keys.name(this.keyNumberOf(slot))
   }
 
   dueOf(slot: number): LeaderMicros {
-    return this.due.get(slot) || (this.time[slot] ?? 0)
+    return this.due.get(slot) || this.timeOf(slot)
   }
 
   /**
@@ -145,7 +156,7 @@ export class Messages {
    */
   editionOf(slot: number): number {
     const edition = this.details.size === 0 ? 0 : (this.details.get(slot)?.edition ?? 0)
-    return edition || (this.id[slot] ?? 0)
+    return edition || this.idOf(slot)
   }
 
   /** Returns the number that decides about the place of a message among those of its key. */
@@ -155,21 +166,21 @@ export class Messages {
   }
 
   rename(slot: number, key: string): void {
-    const before = this.key[slot] ?? 0
-    this.key[slot] = this.keys.take(key)
+    const before = this.keyNumberOf(slot)
+    this.rows.setWord(slot, FIELD.key, this.keys.take(key))
     this.keys.release(before)
   }
 
   remove(slot: number): void {
-    const length = this.length[slot] ?? 0
+    const length = this.lengthOf(slot)
     this.dueHeap.set(slot, Number.POSITIVE_INFINITY)
-    this.bodies.delete(this.address[slot] ?? 0, length)
+    this.bodies.delete(this.addressOf(slot), length)
     this.bytes -= length
     if (this.details.size > 0) this.details.delete(slot)
     if (this.uploadOf.size > 0) this.#release(slot)
-    this.keys.release(this.key[slot] ?? 0)
+    this.keys.release(this.keyNumberOf(slot))
     this.deduplication.set(slot, '')
-    this.#free.push(slot)
+    this.#freeSlot(slot)
   }
 
   #release(slot: number): void {
@@ -180,23 +191,31 @@ export class Messages {
   }
 
   has(slot: number, flag: number): boolean {
-    return ((this.flags[slot] ?? 0) & flag) !== 0
+    return (this.flagsOf(slot) & flag) !== 0
   }
 
   detail(slot: number, change: Partial<Details>): void {
     this.details.set(slot, { ...(this.details.get(slot) ?? NO_DETAILS), ...change })
   }
 
-  #grow(capacity: number): void {
-    this.id = resized(this.id, new Float64Array(capacity))
-    this.time = resized(this.time, new Float64Array(capacity))
-    this.address = resized(this.address, new Uint32Array(capacity))
-    this.length = resized(this.length, new Uint32Array(capacity))
-    this.key = resized(this.key, new Uint32Array(capacity))
-    this.priority = resized(this.priority, new Uint8Array(capacity))
-    this.flags = resized(this.flags, new Uint8Array(capacity))
-    this.place = resized(this.place, new Uint8Array(capacity))
-    this.lines.growItems(capacity)
-    this.dueHeap.ids = this.id
+  setFlags(slot: number, flags: number): void {
+    this.rows.setWord(slot, FIELD.marks, this.priorityOf(slot) | (flags << FLAGS_SHIFT))
+  }
+
+  #takeSlot(): number {
+    const slot = this.#free === -1 ? this.#used++ : this.#free
+    if (this.#free !== -1) this.#free = this.addressOf(slot)
+    const { place } = this
+    if (slot >= place.length) this.place = resized(place, new Uint8Array(roomFor(slot, place.length)))
+    this.#size++
+    return slot
+  }
+
+  #freeSlot(slot: number): void {
+    this.rows.setWord(slot, FIELD.address, this.#free)
+    this.#free = slot
+    this.#size--
+    // An empty queue must have nothing in the cold store, because it may be dropped at any time.
+    if (this.#size === 0 && this.rows.isLong) this.clear()
   }
 }

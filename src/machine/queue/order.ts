@@ -61,7 +61,6 @@ class Lanes {
     this.heldTurn = resized(this.heldTurn, new Float64Array(capacity))
     this.left = resized(this.left, new Uint16Array(capacity))
     this.heldLeft = resized(this.heldLeft, new Uint16Array(capacity))
-    this.rings.growItems(capacity)
   }
 
   forget(key: number): void {
@@ -77,7 +76,7 @@ class Lanes {
     const ring = this.ring[key] ?? 0
     if (ring > 0) this.rings.remove(ring - 1, key)
     this.ring[key] = 0
-    this.rings.rank[key] = 0
+    this.rings.setRank(key, 0)
   }
 }
 
@@ -119,8 +118,8 @@ export class DeliveryOrder {
    * Puts a message in its place. A message that is delayed by a failure stays in its key's lane, so that the key waits.
    */
   add(slot: number): void {
-    const { place, flags, lines } = this.#messages
-    const flag = flags[slot] ?? 0
+    const { place, lines } = this.#messages
+    const flag = this.#messages.flagsOf(slot)
     const key = this.#keyOf(slot)
     const isOrdered = key !== NO_KEY && this.#settings.order === 'key'
     if ((flag & FLAG.delayed) !== 0 && !(isOrdered && (flag & FLAG.retried) !== 0)) return
@@ -172,7 +171,7 @@ export class DeliveryOrder {
     this.held++
     if (key === NO_KEY) return true
     const { heldTurn, heldLeft, left, rings } = this.#lanes
-    heldTurn[key] = rings.rank[key] ?? 0
+    heldTurn[key] = rings.rankOf(key)
     heldLeft[key] = left[key] ?? 0
     this.#count(key, 1)
     this.#refresh(key)
@@ -192,12 +191,12 @@ export class DeliveryOrder {
     place[slot] = PLACE.inLine
     this.#countReleased(key)
     if (key === NO_KEY) {
-      lines.insert(this.#priorityOf(slot), slot, lines.rank[slot] ?? 0)
+      lines.insert(this.#priorityOf(slot), slot, lines.rankOf(slot))
       return
     }
     const { ring, rings, heldTurn, left, heldLeft } = this.#lanes
     lines.insert(LANES + key, slot, this.#rankOf(slot))
-    if (ring[key] === 0) rings.rank[key] = heldTurn[key] ?? 0
+    if (ring[key] === 0) rings.setRank(key, heldTurn[key] ?? 0)
     left[key] = heldLeft[key] ?? 0
     this.#refresh(key)
   }
@@ -274,11 +273,11 @@ export class DeliveryOrder {
   }
 
   #keyOf(slot: number): number {
-    return this.#messages.key[slot] ?? NO_KEY
+    return this.#messages.keyNumberOf(slot)
   }
 
   #priorityOf(slot: number): number {
-    return this.#messages.priority[slot] ?? 0
+    return this.#messages.priorityOf(slot)
   }
 
   /** The rank of a message in the lane of its key: by age, or first by priority if keys have no order. */
@@ -307,7 +306,7 @@ export class DeliveryOrder {
   #takeFrom(key: number): number {
     const lanes = this.#lanes
     const slot = this.#take(LANES + key)
-    const turn = lanes.rings.rank[key] ?? 0
+    const turn = lanes.rings.rankOf(key)
     this.#count(key, 1)
     lanes.heldTurn[key] = turn
     lanes.leaveRing(key)
@@ -316,7 +315,7 @@ export class DeliveryOrder {
       const leaves = left > 0 ? left - 1 : (this.#weights.get(this.#messages.keys.name(key)) ?? 1) - 1
       lanes.heldLeft[key] = left
       lanes.left[key] = leaves
-      if (leaves > 0) lanes.rings.rank[key] = turn
+      if (leaves > 0) lanes.rings.setRank(key, turn)
     }
     this.#refresh(key)
     return slot
@@ -362,7 +361,7 @@ export class DeliveryOrder {
     const key = rings.first(priority)
     if (key === -1) return NO_KEY
     if (lines.isEmpty(priority)) return key
-    return (lines.rank[lines.first(priority)] ?? 0) < (rings.rank[key] ?? 0) ? NO_KEY : key
+    return lines.rankOf(lines.first(priority)) < rings.rankOf(key) ? NO_KEY : key
   }
 
   /** Moves the key's lane to the ring of its priority, or out of all rings while it has nothing to deliver. */
@@ -375,7 +374,7 @@ export class DeliveryOrder {
     }
     const ring = first === -1 || this.#isBlocked(key, first) ? 0 : this.#priorityOf(first) + 1
     if (ring === lanes.ring[key]) return
-    const turn = lanes.rings.rank[key] ?? 0
+    const turn = lanes.rings.rankOf(key)
     lanes.leaveRing(key)
     if (ring === 0) return
     lanes.ring[key] = ring
@@ -400,9 +399,9 @@ export class DeliveryOrder {
     const opensAt = this.#keyRates.opensAt(this.#messages.keys.name(key), keyRate, keyRatePeriodMs * 1000)
     if (opensAt <= now) return false
     throttled.set(key, openings.add(key, opensAt))
-    const turn = rings.rank[key] ?? 0
+    const turn = rings.rankOf(key)
     this.#refresh(key)
-    rings.rank[key] = turn
+    rings.setRank(key, turn)
     return true
   }
 

@@ -44,7 +44,7 @@ export class Parents {
   /** Tells further flows that the message is done. Its worker tells the flow in the message's header. */
   tellDone(slot: number): void {
     const parents = this.#others(slot)
-    if (parents.length > 0) this.tellResult(parents, this.#messages.id[slot] ?? 0)
+    if (parents.length > 0) this.tellResult(parents, this.#messages.idOf(slot))
   }
 
   /** Tells flows the result of a message that is done. */
@@ -64,11 +64,11 @@ export class Parents {
    * within its `ttl`.
    */
   tellDead(parents: readonly string[], slot: number, death: (typeof DEATHS)[number]): void {
-    const { details, id } = this.#messages
-    const error = details.get(slot)?.lastError ?? NOTHING
+    const id = this.#messages.idOf(slot)
+    const error = this.#messages.details.get(slot)?.lastError ?? NOTHING
     for (const parent of named(parents)) {
       if (parent.ifDead === 'wait' && death !== 'expired') continue
-      this.#ports.lose(parent, { queue: this.#queue, id: id[slot] ?? 0, death, error }, parent.ifDead === 'fail')
+      this.#ports.lose(parent, { queue: this.#queue, id, death, error }, parent.ifDead === 'fail')
     }
   }
 

@@ -96,6 +96,7 @@ export class QueueTable implements Table, QueueView {
       isOrdered: (queue, schedule) => services.isOrdered(queue, schedule),
       notices: this.#notices,
       bodies: this.#bodies,
+      cold,
       uploads: this.#uploads,
       limits,
     }
@@ -107,13 +108,17 @@ export class QueueTable implements Table, QueueView {
     return this.#bodies.bytes
   }
 
-  chill(bytes: number): number {
-    return this.#bodies.chill(bytes)
+  /** @param withRows whether the rows of messages leave the memory too, if their bodies are not enough */
+  chill(bytes: number, withRows = false): number {
+    let moved = this.#bodies.chill(bytes)
+    if (withRows) for (const { messages } of this.#queues.allAwake) moved += messages.chill(bytes - moved)
+    return moved
   }
 
   /** Deletes everything from the cold store. The table must not be used any more. */
   discard(): void {
     this.#bodies.discard()
+    for (const { messages } of this.#queues.allAwake) messages.clear()
   }
 
   get dueAt(): LeaderMicros {
@@ -209,7 +214,7 @@ export class QueueTable implements Table, QueueView {
   oldestAt(queue: string): LeaderMicros {
     const state = this.#queues.awake(queue)
     const slot = state?.live.first() ?? -1
-    return state?.messages.time[slot] ?? Number.POSITIVE_INFINITY
+    return state === undefined || slot === -1 ? Number.POSITIVE_INFINITY : state.messages.timeOf(slot)
   }
 
   unhold(queue: string, id: number): void {
@@ -404,10 +409,10 @@ export class QueueTable implements Table, QueueView {
 function heldOf({ messages, settings }: QueueState, slot: number): HeldMessage {
   return {
     id: messages.editionOf(slot),
-    sentId: messages.id[slot] ?? 0,
+    sentId: messages.idOf(slot),
     key: messages.keyOf(slot),
     attempts: messages.attempts.get(slot),
-    time: messages.time[slot] ?? 0,
+    time: messages.timeOf(slot),
     body: messages.body(slot),
     leaseMs: settings.leaseMs,
     attemptMs: settings.attemptMs,

@@ -7,6 +7,7 @@ import { decodeSettings, encodeSettings, readOptional, writeOptional } from '../
 import { type FrozenTable, NO_RENEWAL, type Renewal } from '../table/table.ts'
 import { expectVersion } from '../table/version.ts'
 import { arrived, beginFlow, readFlow, withLoss, writeFlow } from './flow.ts'
+import { MessageRows } from './message-rows.ts'
 import { type Details, FLAG, type Messages, type NewMessage, NO_DETAILS } from './messages.ts'
 import type { Result } from './results.ts'
 import type { QueueFacts, QueueState } from './state.ts'
@@ -40,7 +41,7 @@ const HAS = { details: 1, upload: 2 } as const
 /** Flags in the header of a queue. */
 const FACT = { paused: 1, unruled: 2 } as const
 
-/** A queue at one moment: its indexes are copied, its bodies are not. */
+/** A queue at one moment: its indexes are copied, its rows and bodies are not. */
 export class FrozenQueue {
   readonly #name: string
   readonly #header: Uint8Array
@@ -80,6 +81,7 @@ export class FrozenQueue {
 
   release(): void {
     if (!this.#isReleased) this.#messages.bodies.thaw()
+    this.#columns.fields.rows.clear()
     this.#isReleased = true
   }
 
@@ -101,12 +103,12 @@ export class FrozenQueue {
     if (slots.length === 0) return
     this.#open(writer, kind)
     const first = writer.length
-    const { address, length } = this.#columns
+    const { fields } = this.#columns
     for (let at = 0; at < slots.length; at++) {
       const slot = slots[at] ?? 0
       const start = writer.length
       encodeRecord(writer, this.#columns, slot, this.#isLongFlow(slot))
-      writer.raw(this.#messages.bodies.get(address[slot] ?? 0, length[slot] ?? 0))
+      writer.raw(this.#messages.bodies.get(fields.addressOf(slot), fields.lengthOf(slot)))
       if (start === first || writer.length <= FULL_BYTES) continue
       yield writer.bytes.subarray(0, start)
       writer.bytes.copyWithin(first, start, writer.length)
@@ -116,16 +118,16 @@ export class FrozenQueue {
   }
 
   #isLongFlow(slot: number): boolean {
-    const { details, length } = this.#columns
+    const { details, fields } = this.#columns
     const results = details.size === 0 ? undefined : details.get(slot)?.flow?.results
     if (results === undefined) return false
-    let bytes = length[slot] ?? 0
+    let bytes = fields.lengthOf(slot)
     for (const result of results) bytes += (result?.length ?? 0) + 5
     return bytes > FLOW_BYTES
   }
 
   *#extras(): Generator<Uint8Array> {
-    const { details, id } = this.#columns
+    const { details, fields } = this.#columns
     if (details.size === 0) return
     const writer = new ByteWriter(1024)
     // Write the extra records in the order of ids, which is the same on all replicas; the order of `details` is not.
@@ -133,7 +135,7 @@ export class FrozenQueue {
     for (const slot of slots) {
       for (const encode of extrasOf(details.get(slot) ?? NO_DETAILS, this.#isLongFlow(slot))) {
         writer.length = 0
-        writer.u53(id[slot] ?? 0)
+        writer.u53(fields.idOf(slot))
         encode(writer)
         yield writer.bytes.subarray(0, writer.length)
       }
@@ -201,36 +203,16 @@ export function freezeUploads(uploads: Uploads): readonly Uint8Array[] {
   return uploads.freeze((writer) => openSection(writer, SECTION.uploads, ''))
 }
 
-/** Copies of the message columns. Copying them whole is faster than collecting the used slots. */
+/** The messages at one moment. Copying whole columns is faster than collecting the used slots. */
 interface FrozenMessages
-  extends Pick<
-    Messages,
-    | 'id'
-    | 'time'
-    | 'address'
-    | 'length'
-    | 'key'
-    | 'priority'
-    | 'flags'
-    | 'due'
-    | 'expires'
-    | 'attempts'
-    | 'deduplication'
-    | 'details'
-    | 'uploadOf'
-  > {
+  extends Pick<Messages, 'due' | 'expires' | 'attempts' | 'deduplication' | 'details' | 'uploadOf'> {
+  readonly fields: MessageRows
   readonly names: readonly string[]
 }
 
 function freezeMessages(messages: Messages): FrozenMessages {
   return {
-    id: messages.id.slice(),
-    time: messages.time.slice(),
-    address: messages.address.slice(),
-    length: messages.length.slice(),
-    key: messages.key.slice(),
-    priority: messages.priority.slice(),
-    flags: messages.flags.slice(),
+    fields: new MessageRows(messages.rows.copy()),
     due: messages.due.copy(),
     expires: messages.expires.copy(),
     attempts: messages.attempts.copy(),
@@ -243,18 +225,19 @@ function freezeMessages(messages: Messages): FrozenMessages {
 
 /** Writes all fields of a message except its body, `[headers blob, payload blob]`, which follows. */
 function encodeRecord(writer: ByteWriter, frozen: FrozenMessages, slot: number, isLongFlow: boolean): void {
-  const time = frozen.time[slot] ?? 0
+  const { fields } = frozen
+  const time = fields.timeOf(slot)
   const expires = frozen.expires.get(slot)
   const details = frozen.details.get(slot)
   const upload = frozen.uploadOf.get(slot)
-  writer.u53(frozen.id[slot] ?? 0)
+  writer.u53(fields.idOf(slot))
   writer.u53(time)
   writer.u53(frozen.due.get(slot) || time)
   writer.u53(expires === NEVER ? 0 : expires)
   writer.u32(frozen.attempts.get(slot))
-  writer.u8(frozen.priority[slot] ?? 0)
-  writer.u8(frozen.flags[slot] ?? 0)
-  writer.text(frozen.names[frozen.key[slot] ?? 0] ?? '')
+  writer.u8(fields.priorityOf(slot))
+  writer.u8(fields.flagsOf(slot))
+  writer.text(frozen.names[fields.keyNumberOf(slot)] ?? '')
   writer.text(frozen.deduplication.get(slot))
   writer.u8((details === undefined ? 0 : HAS.details) | (upload === undefined ? 0 : HAS.upload))
   if (upload !== undefined) writer.u53(upload)

@@ -91,7 +91,7 @@ export class QueueState implements QueueFacts {
     this.dropped = facts.dropped
     this.traffic = facts.traffic ?? { sent: 0, acknowledged: 0, failed: 0 }
     this.#context = context
-    this.messages = new Messages(context.bodies, context.uploads)
+    this.messages = new Messages(context.bodies, context.uploads, context.cold)
     this.dead = new DeadList(this.messages)
     this.windows = new Windows(context.limits.windows)
     this.results = new Results(context.limits)
@@ -154,7 +154,7 @@ export class QueueState implements QueueFacts {
 
   keepFlow(slot: number, flow: Flow): void {
     this.messages.detail(slot, { flow })
-    this.flows.set(flowNameOf(flow), this.messages.id[slot] ?? 0)
+    this.flows.set(flowNameOf(flow), this.messages.idOf(slot))
   }
 
   /** Finds the slot of a live message, by its id or its edition (see {@link Details}); -1 if the message is gone. */
@@ -211,8 +211,8 @@ export class QueueState implements QueueFacts {
   /** Adds the message in this slot to the live messages, with these flags. */
   restore(slot: number, flags: number): void {
     const { messages } = this
-    messages.flags[slot] = flags
-    this.live.add(messages.id[slot] ?? 0, slot)
+    messages.setFlags(slot, flags)
+    this.live.add(messages.idOf(slot), slot)
     this.#place(slot)
   }
 
@@ -260,7 +260,7 @@ export class QueueState implements QueueFacts {
   /** Replaces a message by another with the same id. Flows that wait for the old one now wait for the new one. */
   replace(slot: number, message: NewMessage, time: LeaderMicros): void {
     const { messages } = this
-    const id = messages.id[slot] ?? 0
+    const id = messages.idOf(slot)
     const parents = this.#parents.of(slot)
     this.order.revoke(slot)
     this.#withdraw(slot)
@@ -276,7 +276,7 @@ export class QueueState implements QueueFacts {
 
   restoreEdition(slot: number, edition: number): void {
     this.messages.detail(slot, { edition })
-    this.#editions.set(edition, this.messages.id[slot] ?? 0)
+    this.#editions.set(edition, this.messages.idOf(slot))
   }
 
   /**
@@ -361,7 +361,7 @@ export class QueueState implements QueueFacts {
     const { messages } = this
     if (reason === 'expired' || reason === 'overflow') this.order.revoke(slot)
     const successor = this.#leave(slot, false)
-    messages.flags[slot] = FLAG.dead
+    messages.setFlags(slot, FLAG.dead)
     messages.detail(slot, { death: DEATHS.indexOf(reason) + 1, died: time })
     this.restoreDead(slot)
     if (this.isCorrected) this.#parents.tellDead(this.#parents.of(slot), slot, reason)
@@ -378,9 +378,9 @@ export class QueueState implements QueueFacts {
 
   restoreDead(slot: number): void {
     const { messages } = this
-    messages.flags[slot] = FLAG.dead
-    this.dead.add(messages.id[slot] ?? 0, slot)
-    if (messages.details.get(slot)?.death === OVERFLOW) this.#surplus.add(messages.id[slot] ?? 0, slot)
+    messages.setFlags(slot, FLAG.dead)
+    this.dead.add(messages.idOf(slot), slot)
+    if (messages.details.get(slot)?.death === OVERFLOW) this.#surplus.add(messages.idOf(slot), slot)
     this.#keepDead(slot)
   }
 
@@ -391,7 +391,7 @@ export class QueueState implements QueueFacts {
   }
 
   #removeDead(slot: number): void {
-    const id = this.messages.id[slot] ?? 0
+    const id = this.messages.idOf(slot)
     this.dead.remove(id)
     this.#surplus.remove(id)
   }
@@ -399,7 +399,7 @@ export class QueueState implements QueueFacts {
   /** Lets a dead letter wait again, at its old place in its key, without expiry. A flow also waits for its children. */
   redrive(slot: number, time: LeaderMicros): void {
     const { messages } = this
-    const id = messages.id[slot] ?? 0
+    const id = messages.idOf(slot)
     const deduplication = messages.deduplication.get(slot)
     this.#removeDead(slot)
     // Open the deduplication window again, for as long as the message exists.
@@ -438,7 +438,7 @@ export class QueueState implements QueueFacts {
     this.order.remove(slot)
     if (messages.has(slot, FLAG.delayed)) this.delayed--
     messages.due.set(slot, due)
-    messages.flags[slot] = flags
+    messages.setFlags(slot, flags)
     this.#place(slot)
   }
 
@@ -459,18 +459,18 @@ export class QueueState implements QueueFacts {
 
   #forgetFlow(flow: Flow, slot: number): void {
     const name = flowNameOf(flow)
-    if (this.flows.get(name) === this.messages.id[slot]) this.flows.delete(name)
+    if (this.flows.get(name) === this.messages.idOf(slot)) this.flows.delete(name)
   }
 
   #tellParents(slot: number, isRemoved: boolean): void {
     if (!this.isCorrected) return
-    if (isRemoved) this.#parents.tellRemoved(this.#parents.of(slot), this.messages.id[slot] ?? 0)
+    if (isRemoved) this.#parents.tellRemoved(this.#parents.of(slot), this.messages.idOf(slot))
     else this.#parents.tellDone(slot)
   }
 
   /** Removes a live message. Returns the message that follows it, if any. */
   #leave(slot: number, isCancelled: boolean): NewMessage | undefined {
-    const id = this.messages.id[slot] ?? 0
+    const id = this.messages.idOf(slot)
     const deduplication = this.messages.deduplication.get(slot)
     this.#withdraw(slot)
     return deduplication === '' ? undefined : this.windows.ended(deduplication, id, isCancelled)
@@ -487,7 +487,7 @@ export class QueueState implements QueueFacts {
 
   #withdraw(slot: number): void {
     this.order.remove(slot)
-    this.live.remove(this.messages.id[slot] ?? 0)
+    this.live.remove(this.messages.idOf(slot))
     if (this.messages.has(slot, FLAG.delayed)) this.delayed--
   }
 

@@ -22,7 +22,7 @@ export function oldestWaiting(
   let left = most
   live.forEach(0, (slot) => {
     const isWaiting = !messages.has(slot, FLAG.delayed) && messages.place[slot] !== PLACE.held
-    if (isWaiting) oldest = messages.time[slot]
+    if (isWaiting) oldest = messages.timeOf(slot)
     left--
     return !isWaiting && left > 0
   })

@@ -131,7 +131,7 @@ export class Tables implements LeaderView {
     // Old records are read least, so they go first.
     for (const log of this.topics.logs()) if (this.#cold && moved < bytes) moved += log.chill(bytes - moved, this.#cold)
     if (moved < bytes) moved += this.#keyValue.chill(bytes - moved, withKeys)
-    return moved < bytes ? moved + this.queues.chill(bytes - moved) : moved
+    return moved < bytes ? moved + this.queues.chill(bytes - moved, withKeys) : moved
   }
 
   /** Deletes everything from the cold store, with the maps. The tables must not be used any more. */

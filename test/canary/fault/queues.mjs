@@ -327,7 +327,7 @@ export const FAULTS = [
   {
     name: 'let a key lose its turn while it waits for its rate',
     file: 'machine/queue/order.js',
-    find: 'this.#refresh(key);\n        rings.rank[key] = turn;',
+    find: 'this.#refresh(key);\n        rings.setRank(key, turn);',
     replace: 'this.#refresh(key);',
     suite: 'test/unit/machine/queue/rate.test.ts',
   },

@@ -6,8 +6,7 @@ test('messages that are due at the same time are delivered in the order of their
   const change = fc.record({ slot: fc.nat(29), at: fc.oneof(fc.nat(10), fc.constant(Number.POSITIVE_INFINITY)) })
   fc.assert(
     fc.property(fc.array(change, { maxLength: 200, size: 'max' }), (changes) => {
-      const heap = new DueHeap()
-      heap.ids = Float64Array.from({ length: 30 }, (_, slot) => (slot * 7) % 30)
+      const heap = new DueHeap((slot) => (slot * 7) % 30)
       const model = new Map<number, number>()
       for (const { slot, at } of changes) {
         heap.set(slot, at)

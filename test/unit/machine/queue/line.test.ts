@@ -7,8 +7,6 @@ test('the first item of the list is the one with the lowest rank, in whatever or
   fc.assert(
     fc.property(fc.array(change, { maxLength: 200, size: 'max' }), (changes) => {
       const lines = new Lines()
-      lines.growItems(16)
-      lines.growItems(32)
       lines.growLines(1)
       lines.growLines(3)
       const models = [new Map<number, number>(), new Map<number, number>(), new Map<number, number>()]
