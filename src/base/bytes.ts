@@ -9,9 +9,9 @@ const NO_BYTES = new Uint8Array(0)
 /** Turns eight bytes into a number. It holds nothing between two calls. */
 const DOUBLE = new DataView(new ArrayBuffer(8))
 const HIGH = 2 ** 32
-/** Up to this length, a loop over the characters is faster than `TextDecoder`. */
+/** Up to this length, a loop over the characters is faster than `TextEncoder` and `TextDecoder`. */
 const SHORT_TEXT = 32
-/** Up to this length, a loop over the bytes is faster than `set` and than `TextEncoder`. */
+/** Up to this length, a loop over the bytes is faster than `set`. */
 const SHORT_BYTES = 64
 
 export function malformed(what: string): TroupeError {
@@ -104,7 +104,7 @@ export class ByteWriter {
     this.u32(0)
     const most = text.length * 3
     if (this.length + most > this.bytes.length) this.#grow(most)
-    if (text.length > SHORT_BYTES || !this.#ascii(text)) {
+    if (text.length > SHORT_TEXT || !this.#ascii(text)) {
       this.length = start + 4 + ENCODER.encodeInto(text, this.bytes.subarray(start + 4)).written
     }
     this.#view.setUint32(start, this.length - start - 4, true)
