@@ -1,4 +1,5 @@
 import { type ByteReader, type ByteWriter, malformed } from '../base/bytes.ts'
+import { KEY_LIMIT_BYTES } from '../base/limit.ts'
 import type { Millis } from '../base/time.ts'
 import type { MapSize } from '../command/status.ts'
 import { type Dot, readDot, readDots, writeDot, writeDots } from '../protocol/causality/dot.ts'
@@ -71,7 +72,8 @@ export function readEventualRequest(reader: ByteReader, likelyMap = ''): Eventua
     return { type, after, waitMs, map: reader.text(), key: reader.text(), isNewest: reader.u8() === 1 }
   if (type === 'list') return { type, after, waitMs }
   if (type === 'load') {
-    const [map, entry] = [reader.text(), { key: reader.text(), items: readItems(reader) }]
+    const map = reader.text(KEY_LIMIT_BYTES)
+    const entry = { key: reader.text(KEY_LIMIT_BYTES), items: readItems(reader) }
     return { type, after, waitMs, map, entry, mayExist: reader.u8() === 1 }
   }
   if (type !== 'scan') throw malformed(`a request for an eventually consistent map has the unknown type ${code}`)

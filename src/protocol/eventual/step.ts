@@ -1,6 +1,7 @@
 /** The steps of a write. They say what to change, and also which of the present values the change replaces. */
 
 import { type ByteReader, type ByteWriter, malformed } from '../../base/bytes.ts'
+import { KEY_LIMIT_BYTES } from '../../base/limit.ts'
 import { type Dot, readDots, writeDots } from '../causality/dot.ts'
 import type { Stamp } from '../causality/hybrid-clock.ts'
 
@@ -49,8 +50,8 @@ export function writeWrite(writer: ByteWriter, { map, key, context, steps, shown
 
 /** Reads a write. Its values are views of the reader's bytes. */
 export function readWrite(reader: ByteReader, likelyMap: string): Write {
-  const map = reader.likelyText(likelyMap, reader.remaining)
-  const key = reader.text()
+  const map = reader.likelyText(likelyMap, KEY_LIMIT_BYTES)
+  const key = reader.text(KEY_LIMIT_BYTES)
   const context = readDots(reader)
   const shown = reader.u53()
   const steps: EventualStep[] = []

@@ -42,9 +42,9 @@ class Node {
   }
 
   /** Executes a write, and returns the status of the reply. */
-  write(step: EventualStep, until = 0): number | undefined {
+  write(step: EventualStep, until = 0, key = 'key'): number | undefined {
     const writer = new ByteWriter()
-    const write = { map: 'map', key: 'key', context: [], steps: [step], shown: 0 }
+    const write = { map: 'map', key, context: [], steps: [step], shown: 0 }
     writeEventualRequest(writer, { type: 'write', write, until }, { after: [], waitMs: 0 })
     let found: number | undefined
     const reply = (_: number, status: number): void => {
@@ -68,6 +68,13 @@ class Node {
     return replica.entries.get('map', 'key')?.items.length ?? 0
   }
 }
+
+test('a node takes a write of a key that is too long for malformed, and stores nothing of it', () => {
+  const node = new Node()
+  const step = { type: 'newest', value: Uint8Array.of(1) } as const
+  expect(() => node.write(step, 0, 'k'.repeat(40_000))).toThrow('a text must have at most 4096 bytes')
+  expect(node.write(step, 0, 'k'.repeat(4096))).toBe(REPLY.answered)
+})
 
 test('a node near its memory limit refuses new values of eventually consistent maps, and accepts deletions', () => {
   const node = new Node()
