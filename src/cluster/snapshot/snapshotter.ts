@@ -233,14 +233,18 @@ export class Snapshotter {
       this.#forget(group, this.#damaged.delete(group) ? position.index : Math.min(compactTo, needed))
       next()
     }
+    const abandon = (): void => {
+      writer.abandon()
+      frozen.release()
+    }
     const step = () => {
       if (this.#isStopped) return
-      if (group.isStopped) writer.abandon()
+      if (group.isStopped) abandon()
       if (hasLeft()) return
       for (portions.begin(bytes); portions.goesOn(bytes); ) {
         const chunk = writable(group, () => chunks.next())
         if (chunk === undefined) {
-          writer.abandon()
+          abandon()
           this.#active = undefined
           return
         }

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { TroupeError } from '../../../../src/base/error.ts'
 import type { GroupId, NodeId } from '../../../../src/base/identity.ts'
 import type { Group } from '../../../../src/cluster/group/group.ts'
@@ -200,22 +200,27 @@ test('a node that returns under heavy writes gets one snapshot, and the rest fro
   expect(applied[2]).toBeGreaterThan((applied[0] ?? 0) - 100)
 })
 
-test('a node that has to give up its replica of a group while it writes a snapshot of it continues to work', async () => {
+/** Begins a snapshot of a group with so many keys. The test runs the later steps, and lets the disk finish. */
+async function begunSnapshot(keys: number) {
   const cluster = new TestCluster(['n1'], 1, { snapshots: () => new MemorySnapshots(), compaction })
-  await fill(cluster, 50, (at) => `key ${at}`)
+  await fill(cluster, keys, (at) => `key ${at}`)
   const group = groupOf(cluster) as Group
   const store = new MemorySnapshots()
+  const steps: (() => void)[] = []
   const finishing: (() => void)[] = []
   const begin: SnapshotStore['begin'] = (...place) => {
     const writer = store.begin(...place)
     return { ...writer, finish: (done) => void finishing.push(() => writer.finish(done)) }
   }
-  let compacted = 0
-  const log = { groupsToCompact: () => [], chainAt: () => 1, compact: () => compacted++ } as unknown as LogDevice
+  const compact = vi.fn()
+  const log = { groupsToCompact: () => [], chainAt: () => 1, compact } as unknown as LogDevice
+  const frozen = group.machine.freeze()
+  const release = vi.spyOn(frozen, 'release')
+  vi.spyOn(group.machine, 'freeze').mockReturnValue(frozen)
   const snapshotter = new Snapshotter(
     {
       clock: new EventQueue(),
-      scheduler: { at: () => ({ cancel() {} }), defer: (task) => task() },
+      scheduler: { at: () => ({ cancel() {} }), defer: (task) => void steps.push(task) },
       damaged: () => {},
       shortened: () => {},
       log,
@@ -226,8 +231,23 @@ test('a node that has to give up its replica of a group while it writes a snapsh
     { bytesBetween: 1, entriesBetween: 1, entriesKept: 0 },
   )
   snapshotter.review(new Map([[shard, group]]))
+  return { group, steps, finishing, compact, release }
+}
+
+test('a node that has to give up its replica of a group while it writes a snapshot of it continues to work', async () => {
+  const { group, steps, finishing, compact } = await begunSnapshot(50)
+  for (const step of steps) step()
   expect(finishing).toHaveLength(1)
   group.stop()
   for (const finish of finishing) finish()
-  expect(compacted).toBe(0)
+  expect(compact).not.toHaveBeenCalled()
+})
+
+test('a node that abandons a snapshot releases the frozen state, so that its room on the disk becomes free', async () => {
+  const { group, steps, finishing, release } = await begunSnapshot(200)
+  expect(release).not.toHaveBeenCalled()
+  group.stop()
+  for (const step of steps) step()
+  expect(finishing).toEqual([])
+  expect(release).toHaveBeenCalledOnce()
 })
