@@ -3,6 +3,8 @@
 const ARENA = 'test/unit/records/value-arena.test.ts'
 const MEMTABLE = 'test/unit/machine/key-value/memtable.test.ts'
 const SNAPSHOT = 'test/unit/machine/shard/snapshot.test.ts'
+const ROWS = 'test/unit/records/rows.test.ts'
+const QUEUE = 'test/unit/machine/queue/cold.test.ts'
 const FILES = 'test/unit/host/cold-files.test.ts'
 
 /** @type {import('../../scripts/canary.mjs').Canary[]} */
@@ -72,5 +74,33 @@ export const COLD_CANARIES = [
     find: 'const place = file.vacant.at(-1) ?? file.places;',
     replace: 'const place = file.places;',
     suite: FILES,
+  },
+  {
+    name: 'change a page of rows that a snapshot shares',
+    file: 'records/rows.js',
+    find: 'page.holders > 1 || ',
+    replace: '',
+    suite: ROWS,
+  },
+  {
+    name: 'keep the old copy on the disk when a page of rows changes',
+    file: 'records/rows.js',
+    find: 'this.#freeBlock(page);\n        page.isRecent = true;',
+    replace: 'page.isRecent = true;',
+    suite: ROWS,
+  },
+  {
+    name: 'leave the old bytes of a slab in a new page of rows',
+    file: 'records/rows.js',
+    find: 'page.doubles.fill(0);',
+    replace: '',
+    suite: ROWS,
+  },
+  {
+    name: 'leave a page of rows on the disk when its queue is empty',
+    file: 'machine/queue/messages.js',
+    find: 'this.#size === 0 && this.rows.isLong',
+    replace: 'false',
+    suite: QUEUE,
   },
 ]

@@ -111,7 +111,10 @@ export class QueueTable implements Table, QueueView {
   /** @param withRows whether the rows of messages leave the memory too, if their bodies are not enough */
   chill(bytes: number, withRows = false): number {
     let moved = this.#bodies.chill(bytes)
-    if (withRows) for (const { messages } of this.#queues.allAwake) moved += messages.chill(bytes - moved)
+    for (const { messages } of this.#queues.allAwake) {
+      if (!withRows || moved >= bytes) break
+      moved += messages.chill(bytes - moved)
+    }
     return moved
   }
 

@@ -21,7 +21,8 @@ export function oldestWaiting(
   let oldest: LeaderMicros | undefined
   let left = most
   live.forEach(0, (slot) => {
-    const isWaiting = !messages.has(slot, FLAG.delayed) && messages.place[slot] !== PLACE.held
+    // Look at the place first: it is in memory, and the flags may be on the disk.
+    const isWaiting = messages.place[slot] === PLACE.inLine && !messages.has(slot, FLAG.delayed)
     if (isWaiting) oldest = messages.timeOf(slot)
     left--
     return !isWaiting && left > 0
