@@ -52,8 +52,9 @@ export class RecordStore {
 
   /** The revision of the record's last change, also of a delete. */
   revision(record: RecordNumber): number {
-    const rows = this.#rows
-    return (rows.word(record, FIELD.high) & REVISION_MASK) * WORD + (rows.word(record, FIELD.low) >>> 0)
+    const { words } = this.#rows.readable(record)
+    const at = this.#rows.startOf(record)
+    return ((words[at + FIELD.high] ?? 0) & REVISION_MASK) * WORD + ((words[at + FIELD.low] ?? 0) >>> 0)
   }
 
   /** The address of the record's key. The value follows the key. */
@@ -62,8 +63,10 @@ export class RecordStore {
   }
 
   keyLength(record: RecordNumber): number {
-    const high = this.#rows.word(record, FIELD.high) >>> KEY_SHIFT
-    return (high << KEY_LOW_BITS) | (this.#rows.word(record, FIELD.lengths) & KEY_LOW_MASK)
+    const { words } = this.#rows.readable(record)
+    const at = this.#rows.startOf(record)
+    const high = (words[at + FIELD.high] ?? 0) >>> KEY_SHIFT
+    return (high << KEY_LOW_BITS) | ((words[at + FIELD.lengths] ?? 0) & KEY_LOW_MASK)
   }
 
   /**
@@ -85,8 +88,10 @@ export class RecordStore {
 
   setRevision(record: RecordNumber, revision: number): void {
     const high = Math.floor(revision / WORD)
-    this.#rows.setWord(record, FIELD.low, revision - high * WORD)
-    this.#setBits(record, FIELD.high, REVISION_MASK, high)
+    const { words } = this.#rows.writable(record)
+    const at = this.#rows.startOf(record)
+    words[at + FIELD.low] = revision - high * WORD
+    words[at + FIELD.high] = ((words[at + FIELD.high] ?? 0) & ~REVISION_MASK) | high
   }
 
   setKeyLength(record: RecordNumber, keyLength: number): void {
@@ -97,8 +102,11 @@ export class RecordStore {
 
   setValue(record: RecordNumber, address: Address, valueLength: number): void {
     assert(valueLength < VALUE_BYTES_LIMIT, 'the length of a value fits into its record')
-    this.#rows.setWord(record, FIELD.address, address)
-    this.#setBits(record, FIELD.lengths, ~KEY_LOW_MASK, (valueLength - ABSENT) << KEY_LOW_BITS)
+    const { words } = this.#rows.writable(record)
+    const at = this.#rows.startOf(record)
+    words[at + FIELD.address] = address
+    words[at + FIELD.lengths] =
+      ((words[at + FIELD.lengths] ?? 0) & KEY_LOW_MASK) | ((valueLength - ABSENT) << KEY_LOW_BITS)
   }
 
   #setBits(record: RecordNumber, field: number, mask: number, bits: number): void {

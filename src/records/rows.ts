@@ -13,8 +13,14 @@ const WORD_MASK: number = (1 << PAGE_BITS) - 1
 const FEWEST_WORDS = 64
 const NO_MEMORY = new ArrayBuffer(0)
 
-/** Invariant: `isWritable` implies `isRecent`, one holder and no block. `isRecent` implies that the page is in memory. */
-class Page {
+/** Two views of the same memory. */
+export interface PageContent {
+  readonly words: Int32Array
+  readonly doubles: Float64Array
+}
+
+/** Invariant: a page with writable words is recent, has one holder, and no block. A recent page is in memory. */
+class Page implements PageContent {
   words: Int32Array = new Int32Array(NO_MEMORY)
   doubles: Float64Array = new Float64Array(NO_MEMORY)
   /** The copy of the page in the cold store. A page that has returned to memory keeps it until its first change. */
@@ -23,7 +29,8 @@ class Page {
   holders = 1
   /** Whether somebody has used the page since the last search for cold pages. */
   isRecent = false
-  isWritable = false
+  /** How many words may be changed without `Rows.#prepare`: all or none. */
+  writableWords = 0
 
   get isCold(): boolean {
     return this.words.length === 0
@@ -34,6 +41,10 @@ class Page {
     this.doubles = new Float64Array(memory)
   }
 }
+
+/** Stands for the pages of rows that were never set. */
+const NO_PAGE = new Page()
+NO_PAGE.isRecent = true
 
 /**
  * Each row has the same number of words. A field is a word, or a double in two words from an even one on. Fields that
@@ -49,7 +60,7 @@ export class Rows {
   /** The page at which the next search for cold pages begins. */
   #hand = 0
 
-  /** @param rowWords an even number */
+  /** @param rowWords a power of two, so that each row lies in one page */
   constructor(rowWords: number, store?: ColdStore) {
     this.#rowWords = rowWords
     this.#store = store
@@ -60,24 +71,38 @@ export class Rows {
     return this.#pages.length > 1
   }
 
+  /** The place of a row in the words of its page. */
+  startOf(row: number): number {
+    return (row * this.#rowWords) & WORD_MASK
+  }
+
+  /** Returns the page of a row for reading. It is valid until the next call that changes or moves rows. */
+  readable(row: number): PageContent {
+    const page = this.#pages[(row * this.#rowWords) >>> PAGE_BITS] ?? NO_PAGE
+    return page.isRecent ? page : this.#wake(page)
+  }
+
+  /** Like `readable`, for changes of the row. Setting several fields through one page is faster than `setWord`. */
+  writable(row: number): PageContent {
+    const at = row * this.#rowWords
+    const page = this.#pages[at >>> PAGE_BITS] ?? NO_PAGE
+    return (at & WORD_MASK) < page.writableWords ? page : this.#prepare(at)
+  }
+
   word(row: number, field: number): number {
-    const at = row * this.#rowWords + field
-    return this.#readable(at)?.words[at & WORD_MASK] ?? 0
+    return this.readable(row).words[this.startOf(row) + field] ?? 0
   }
 
   double(row: number, field: number): number {
-    const at = row * this.#rowWords + field
-    return this.#readable(at)?.doubles[(at & WORD_MASK) >>> 1] ?? 0
+    return this.readable(row).doubles[(this.startOf(row) + field) >>> 1] ?? 0
   }
 
   setWord(row: number, field: number, value: number): void {
-    const at = row * this.#rowWords + field
-    this.#writable(at).words[at & WORD_MASK] = value
+    this.writable(row).words[this.startOf(row) + field] = value
   }
 
   setDouble(row: number, field: number, value: number): void {
-    const at = row * this.#rowWords + field
-    this.#writable(at).doubles[(at & WORD_MASK) >>> 1] = value
+    this.writable(row).doubles[(this.startOf(row) + field) >>> 1] = value
   }
 
   /** Returns rows that later changes do not reach. Call `clear` on them after use. */
@@ -86,7 +111,7 @@ export class Rows {
     copy.#pages = this.#pages.slice()
     for (const page of this.#pages) {
       page.holders++
-      page.isWritable = false
+      page.writableWords = 0
     }
     return copy
   }
@@ -110,7 +135,7 @@ export class Rows {
       const page = required(pages[this.#hand], 'a page of the rows')
       const isWanted = page.isRecent
       page.isRecent = false
-      page.isWritable = false
+      page.writableWords = 0
       if (isWanted || page.isCold) continue
       page.block ??= store.put(new Uint8Array(page.words.buffer), PAGE)
       if (page.block === undefined) break
@@ -118,16 +143,6 @@ export class Rows {
       moved += SLAB_BYTES
     }
     return moved
-  }
-
-  #readable(at: number): Page | undefined {
-    const page = this.#pages[at >>> PAGE_BITS]
-    return page === undefined || page.isRecent ? page : this.#wake(page)
-  }
-
-  #writable(at: number): Page {
-    const page = this.#pages[at >>> PAGE_BITS]
-    return page?.isWritable === true && (at & WORD_MASK) < page.words.length ? page : this.#prepare(at)
   }
 
   #wake(page: Page): Page {
@@ -153,8 +168,8 @@ export class Rows {
 
   /** Returns a writable page of at least so many words, which takes the place of one that is shared or too short. */
   #own(number: number, words: number): Page {
-    const present = this.#readable(number << PAGE_BITS)
-    let page = present
+    const present = this.#pages[number]
+    let page = present && this.#wake(present)
     if (page === undefined || page.holders > 1 || page.words.length < words) {
       page = this.#newPage(Math.max(words, present?.words.length ?? 0))
       this.#pages[number] = page
@@ -165,7 +180,7 @@ export class Rows {
     }
     this.#freeBlock(page)
     page.isRecent = true
-    page.isWritable = true
+    page.writableWords = page.words.length
     return page
   }
 

@@ -60,18 +60,20 @@ export class Lines {
   }
 
   insert(line: number, item: number, rank: number): void {
-    this.setRank(item, rank)
+    const { words, doubles } = this.items.writable(item)
+    const at = this.items.startOf(item)
+    doubles[(at + FIELD.rank) >>> 1] = rank
     const head = (this.#heads[line] ?? 0) - 1
     const tail = (this.#tails[line] ?? 0) - 1
     if (tail === -1 || this.rankOf(tail) <= rank) {
-      this.items.setWord(item, FIELD.previous, tail)
-      this.items.setWord(item, FIELD.next, -1)
+      words[at + FIELD.previous] = tail
+      words[at + FIELD.next] = -1
       if (tail === -1) this.#heads[line] = item + 1
       else this.items.setWord(tail, FIELD.next, item)
       this.#tails[line] = item + 1
     } else if (rank < this.rankOf(head)) {
-      this.items.setWord(item, FIELD.previous, -1)
-      this.items.setWord(item, FIELD.next, head)
+      words[at + FIELD.previous] = -1
+      words[at + FIELD.next] = head
       this.items.setWord(head, FIELD.previous, item)
       this.#heads[line] = item + 1
     } else this.#insertLate(line, item, rank)
@@ -79,8 +81,10 @@ export class Lines {
 
   remove(line: number, item: number): void {
     if (this.#late.size > 0 && this.#removeLate(line, item)) return
-    const previous = this.items.word(item, FIELD.previous)
-    const next = this.items.word(item, FIELD.next)
+    const { words } = this.items.readable(item)
+    const at = this.items.startOf(item)
+    const previous = words[at + FIELD.previous] ?? -1
+    const next = words[at + FIELD.next] ?? -1
     if (previous === -1) this.#heads[line] = next + 1
     else this.items.setWord(previous, FIELD.next, next)
     if (next === -1) this.#tails[line] = previous + 1

@@ -122,12 +122,14 @@ export class Messages extends MessageRows {
       this.#uploads.take(upload)
       this.uploadOf.set(slot, upload)
     }
-    rows.setDouble(slot, FIELD.id, id)
-    rows.setDouble(slot, FIELD.time, time)
-    rows.setWord(slot, FIELD.address, this.bodies.put(body))
-    rows.setWord(slot, FIELD.length, body.length)
-    rows.setWord(slot, FIELD.key, this.keys.take(message.key))
-    rows.setWord(slot, FIELD.marks, message.priority)
+    const { words, doubles } = rows.writable(slot)
+    const at = rows.startOf(slot)
+    doubles[(at + FIELD.id) >>> 1] = id
+    doubles[(at + FIELD.time) >>> 1] = time
+    words[at + FIELD.address] = this.bodies.put(body)
+    words[at + FIELD.length] = body.length
+    words[at + FIELD.key] = this.keys.take(message.key)
+    words[at + FIELD.marks] = message.priority
     this.bytes += body.length
     this.place[slot] = PLACE.none
     this.due.set(slot, due === time ? 0 : due)
@@ -199,7 +201,8 @@ export class Messages extends MessageRows {
   }
 
   setFlags(slot: number, flags: number): void {
-    this.rows.setWord(slot, FIELD.marks, this.priorityOf(slot) | (flags << FLAGS_SHIFT))
+    if (flags !== this.flagsOf(slot))
+      this.rows.setWord(slot, FIELD.marks, this.priorityOf(slot) | (flags << FLAGS_SHIFT))
   }
 
   #takeSlot(): number {

@@ -5,9 +5,9 @@ import { Rows } from '../../../src/records/rows.ts'
 import { SLAB_BYTES } from '../../../src/records/spare-slabs.ts'
 import { MemoryCold } from './cold.ts'
 
-/** With six words in a row, some rows lie in two pages. */
-const ROW_WORDS = 6
-const ROWS = [0, 1, 10, 11, 500, 2730, 2731, 5461, 9000, 20_000]
+const ROW_WORDS = 8
+/** Rows at the ends of the first page while it grows, at the ends of whole pages, and far behind. */
+const ROWS = [0, 7, 8, 500, 2047, 2048, 4095, 4096, 9000, 20_000]
 
 const step = fc.record({
   what: fc.constantFrom('set', 'set', 'set', 'read', 'copy', 'clear', 'chill', 'fill disk'),

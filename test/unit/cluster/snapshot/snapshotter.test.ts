@@ -212,7 +212,7 @@ async function begunSnapshot(keys: number) {
     const writer = store.begin(...place)
     return { ...writer, finish: (done) => void finishing.push(() => writer.finish(done)) }
   }
-  const compact = vi.fn()
+  const compact = vi.fn<() => void>()
   const log = { groupsToCompact: () => [], chainAt: () => 1, compact } as unknown as LogDevice
   const frozen = group.machine.freeze()
   const release = vi.spyOn(frozen, 'release')
