@@ -50,7 +50,7 @@ NO_PAGE.isRecent = true
  * Each row has the same number of words. A field is a word, or a double in two words from an even one on. Fields that
  * were never set are 0.
  *
- * Growing copies at most one page. A copy takes no time, because a page is copied only when it changes (copy-on-write).
+ * Growing copies at most one page. A copy shares all pages, and a page is copied only when it changes (copy-on-write).
  * A page in the cold store returns to memory when somebody uses it.
  */
 export class Rows {

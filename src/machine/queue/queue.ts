@@ -111,8 +111,9 @@ export class QueueTable implements Table, QueueView {
   /** @param withRows whether the rows of messages leave the memory too, if their bodies are not enough */
   chill(bytes: number, withRows = false): number {
     let moved = this.#bodies.chill(bytes)
+    if (!withRows) return moved
     for (const { messages } of this.#queues.allAwake) {
-      if (!withRows || moved >= bytes) break
+      if (moved >= bytes) break
       moved += messages.chill(bytes - moved)
     }
     return moved

@@ -125,6 +125,8 @@ export class Tables implements LeaderView {
   /**
    * Moves records of topics, values and messages to the cold store, until about `bytes` have left the memory. Returns how many have; see
    * `ValueArena.chill`.
+   *
+   * @param withKeys whether keys and the rows of messages leave the memory too, if that is not enough
    */
   chill(bytes: number, withKeys: boolean): number {
     let moved = 0

@@ -1,4 +1,4 @@
-/** Declares the parts of a span that begins, and the tracing of the application itself. */
+/** Defines the trace scope of running code, the parts of a span that begins, and the application's own tracing. */
 
 import { type SpanKind, type SpanRecord, type TraceContext, writeTraceparent } from '../span.ts'
 import type { SpanAttributes } from './attribute.ts'
