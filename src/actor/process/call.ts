@@ -20,13 +20,12 @@ export class Call extends Letter {
   target: Party | undefined = undefined
   /** The error with which the call has failed. */
   failure: unknown = undefined
-  /** A function that runs once, when the call is settled. */
-  settled: (() => void) | undefined = undefined
   /** The list of calls with the same timeout to which this call belongs. */
   line: Line | undefined = undefined
   deadline: Millis = 0
   earlier: Call | undefined = undefined
   later: Call | undefined = undefined
+  #settled: (() => void) | undefined = undefined
   readonly #resolve: (value: unknown) => void
   readonly #reject: (reason: unknown) => void
 
@@ -57,16 +56,24 @@ export class Call extends Letter {
   #settle(): void {
     this.isSettled = true
     this.line?.remove(this)
-    this.settled?.()
+    this.#settled?.()
+  }
+
+  /** Runs `listener` once, when the call is settled, after the listeners that were added earlier. */
+  onSettled(listener: () => void): void {
+    const earlier = this.#settled
+    this.#settled =
+      earlier === undefined
+        ? listener
+        : () => {
+            earlier()
+            listener()
+          }
   }
 
   /** Adds this call to a set until the call is settled. Returns the set. */
   keepIn(calls: Set<Call> = new Set()): Set<Call> {
-    const { settled } = this
-    this.settled = () => {
-      calls.delete(this)
-      settled?.()
-    }
+    this.onSettled(() => calls.delete(this))
     return calls.add(this)
   }
 }

@@ -122,7 +122,7 @@ class Reference implements ActorRef, Sender {
       // This call is never sent. It only gives the wait for the actor's end a time limit and a signal.
       const waiting = new Call('ended', [], resolve, reject)
       const monitor: Monitor = { target, down: (reason) => waiting.reply(reason) }
-      waiting.settled = () => target.removeMonitor(monitor)
+      waiting.onSettled(() => target.removeMonitor(monitor))
       if (this.#limit(waiting, { ...NO_LIMIT, ...options })) target.addMonitor(monitor)
     })
   }
@@ -141,11 +141,7 @@ class Reference implements ActorRef, Sender {
       return false
     }
     const abort = (): void => call.fail(signal.reason)
-    const { settled } = call
-    call.settled = () => {
-      aborts.remove(abort, signal)
-      settled?.()
-    }
+    call.onSettled(() => aborts.remove(abort, signal))
     aborts.add(abort, signal)
     return true
   }

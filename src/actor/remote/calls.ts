@@ -33,15 +33,12 @@ export class RemoteCalls {
   begin(call: Call, target: Target | undefined): number {
     const number = this.#nextNumber()
     this.#own.set(number, { call, target })
-    const { settled } = call
-    call.settled = () => {
-      if (this.#own.delete(number) && this.#wire.isOpen) {
-        const reason = this.#wire.encodeReason(call.failure)
-        this.#wire.begin(SIGNAL.abandoned).u32(number)
-        this.#wire.send(reason)
-      }
-      settled?.()
-    }
+    call.onSettled(() => {
+      if (!this.#own.delete(number) || !this.#wire.isOpen) return
+      const reason = this.#wire.encodeReason(call.failure)
+      this.#wire.begin(SIGNAL.abandoned).u32(number)
+      this.#wire.send(reason)
+    })
     return number
   }
 

@@ -112,12 +112,10 @@ export class Server extends Process implements Running {
     this.#signals ??= new CallSignals()
     this.#signals.add(run)
     if (call.isSettled) run.abort(call.failure)
-    const { settled } = call
-    call.settled = () => {
-      settled?.()
+    call.onSettled(() => {
       // If the handler of a settled call still runs, the caller has given up.
       if (this.#call === call) run.abort(call.failure)
-    }
+    })
     return run.signal
   }
 

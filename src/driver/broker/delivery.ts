@@ -77,13 +77,15 @@ export class BrokerDelivery implements Delivery, PendingCall {
     this.#message = message
     this.#owner = owner
     this.dueAt = takenAt + message.leaseMs
-    if (message.postpone !== undefined)
-      this.postpone = (delay, error, options) =>
-        this.#settle(options, async () => message.postpone?.(delay, error, options))
-    if (message.progress !== undefined)
-      this.progress = (value, options) => this.#use(options, async () => message.progress?.(value, options))
-    if (message.commit !== undefined)
-      this.commit = (effects, options) => this.#settle(options, async () => message.commit?.(effects, options))
+    const postpone: Delivery['postpone'] = (delay, error, options) =>
+      this.#settle(options, async () => message.postpone?.(delay, error, options))
+    const progress: Delivery['progress'] = (value, options) =>
+      this.#use(options, async () => message.progress?.(value, options))
+    const commit: Delivery['commit'] = (effects, options) =>
+      this.#settle(options, async () => message.commit?.(effects, options))
+    if (message.postpone !== undefined) this.postpone = postpone
+    if (message.progress !== undefined) this.progress = progress
+    if (message.commit !== undefined) this.commit = commit
   }
 
   get id(): string {

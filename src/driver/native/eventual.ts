@@ -130,7 +130,7 @@ export class NativeEventualMaps implements EventualMaps {
     const operation = this.#operation(WRITE, write, { type: 'write', write, until }, options)
     // `router.submit` with `then` would cost a second promise for each write.
     return new Promise((resolve, reject) => {
-      operation.resolve = ({ change, stamp, time, hasFound }) => {
+      const answered = ({ change, stamp, time, hasFound }: WrittenAnswer): void => {
         const now = this.#clock.now()
         this.#latest = time
         this.#latestAt = now
@@ -140,11 +140,13 @@ export class NativeEventualMaps implements EventualMaps {
           change.number === 0 ? this.#repeat(write, options, freshMs) : { change, hasFound, receipt: this.#written },
         )
       }
-      operation.reject = (error) => {
+      const failed = (error: unknown): void => {
         // Give the next write a later time than this one, which may still take effect.
         if (isTroupeError(error, 'OUTCOME_UNKNOWN')) this.#shown = Math.max(this.#shown, until)
         reject(error)
       }
+      operation.resolve = answered
+      operation.reject = failed
       this.#router.admit(operation, options)
     })
   }

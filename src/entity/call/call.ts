@@ -114,7 +114,7 @@ export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall {
       this.#reject = reject
     })
     caller?.wait(this)
-    if (this.signal !== undefined) this.aborted = () => this.#giveUp(this.signal?.reason)
+    this.aborted = this.signal && (() => this.#giveUp(this.signal?.reason))
   }
 
   identify(): NonNullable<Request['origin']> {

@@ -277,7 +277,8 @@ export class Instance implements Before {
   #settled(result: PromiseLike<unknown>, run: EntityRun): Promise<unknown> {
     const { clock, scheduler } = this.#ground.parts
     const abandoned = new Promise<never>((_, reject) => {
-      run.onAbort = (reason) => void scheduler.at(clock.now() + GRACE_MS, () => reject(reason))
+      const abandonSoon = (reason: unknown): void => void scheduler.at(clock.now() + GRACE_MS, () => reject(reason))
+      run.onAbort = abandonSoon
     })
     return Promise.race([result, abandoned])
   }

@@ -7,10 +7,9 @@ import { totalmem } from 'node:os'
 import { performance } from 'node:perf_hooks'
 import process from 'node:process'
 import { clearTimeout, setTimeout } from 'node:timers'
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import type { Millis } from '../../base/time.ts'
 import { MemoryBudget } from '../../cluster/node/memory-budget.ts'
+import { garbageCollector } from '../system/garbage.ts'
 
 /** The shortest and the longest time between two measurements. Each takes up to half a millisecond. */
 const SHORTEST_PAUSE_MS: Millis = 50
@@ -95,14 +94,6 @@ export class MemoryGuard {
     if (performance.now() - this.#collectedAt < pause) return
     this.#collectedAt = performance.now()
     this.#garbage = 0
-    collectGarbage()
+    garbageCollector()('everything')
   }
-}
-
-/** Collects garbage. V8's flag for this applies only to contexts that are created while it is set. */
-function collectGarbage(): void {
-  setFlagsFromString('--expose-gc')
-  const collect: unknown = runInNewContext('gc')
-  setFlagsFromString('--no-expose-gc')
-  if (typeof collect === 'function') collect()
 }

@@ -1,9 +1,9 @@
 /** Frees the memory of array buffers that nothing refers to any more, earlier than V8 does by itself. */
 
 import { setImmediate } from 'node:timers'
-import { getHeapStatistics, setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
+import { getHeapStatistics } from 'node:v8'
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
+import { type Collection, garbageCollector } from '../system/garbage.ts'
 
 const MEBIBYTE = 2 ** 20
 /**
@@ -17,10 +17,14 @@ const OLD_BYTES = 6 * MEBIBYTE
 /** How many bytes of large frames count after a piece of a payload. That is more than a leader sends ahead. */
 const EXPECTED_BYTES = 4 * MEBIBYTE
 
-type Collection = 'young' | 'everything'
+/**
+ * After how many received bytes to collect the young generation. A follower makes so few objects that V8 would not do it
+ * in time, and would free the buffers of its sockets by full collections instead.
+ */
+const RECEIVED_BYTES = 4 * MEBIBYTE
 
 /**
- * Frees the buffers that large payloads leave behind. A collection of the young generation takes up to 1 ms. A full one
+ * Frees the buffers that sockets and large payloads leave behind. A collection of the young generation takes up to 1 ms. A full one
  * takes 10 to 40 ms and happens a few times in the life of a process. It changes V8 flags for a moment, so use it only
  * in a process that runs nothing but a node.
  */
@@ -29,19 +33,21 @@ export class BufferReclaimer {
   readonly #nowhere: MessagePort = new MessageChannel().port1
   /** The size of the large frames since the last collection. */
   #bytes = 0
+  /** The size of the received chunks since the last collection. */
+  #received = 0
   /** How many more bytes of large frames are likely to belong to a large payload. */
   #expected = 0
   /** The least memory that buffers used since the last full collection. */
   #settled = Number.POSITIVE_INFINITY
 
-  constructor(collect: (what: Collection) => void = collection()) {
+  constructor(collect: (what: Collection) => void = garbageCollector()) {
     this.#collect = collect
     this.#nowhere.close()
   }
 
   /**
    * Notes that a piece of a large payload was stored or read. Only frames that follow soon count: a busy node has large
-   * frames of small commands all the time, and collections would slow it down.
+   * frames of small commands all the time, and so many collections would slow it down.
    */
   expectPieces(): void {
     this.#expected = EXPECTED_BYTES
@@ -59,6 +65,14 @@ export class BufferReclaimer {
     if (!isDue && this.#bytes >= YOUNG_BYTES) setImmediate(() => this.#look())
   }
 
+  /** Counts a chunk that a socket has read into a buffer of its own. */
+  received(bytes: number): void {
+    this.#received += bytes
+    if (this.#received < RECEIVED_BYTES) return
+    this.#received = 0
+    setImmediate(this.#collect, 'young')
+  }
+
   /** Frees a buffer at once. Nothing may refer to it, or to a view of it. */
   giveBack(buffer: ArrayBuffer): void {
     // Transfer the buffer with a message that has no receiver, so that it is freed with the message.
@@ -73,12 +87,4 @@ export class BufferReclaimer {
     this.#collect(isOld ? 'everything' : 'young')
     if (isOld) this.#settled = Number.POSITIVE_INFINITY
   }
-}
-
-function collection(): (what: Collection) => void {
-  setFlagsFromString('--expose-gc')
-  const collect: unknown = runInNewContext('globalThis.gc')
-  setFlagsFromString('--no-expose-gc')
-  if (typeof collect !== 'function') return () => {}
-  return (what) => (what === 'young' ? collect({ type: 'minor' }) : collect())
 }

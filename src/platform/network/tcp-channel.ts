@@ -202,6 +202,7 @@ export class TcpChannel implements Channel, BufferedClient {
   #received(chunk: Uint8Array): void {
     if (this.#closed) return
     this.#input?.arrived(chunk.length)
+    this.#reclaimer?.received(chunk.length)
     try {
       if (!this.#reader.push(plainBytes(chunk), this.#receive)) this.#giveBack(chunk)
       this.#countUnfinished()

@@ -275,12 +275,14 @@ export class DeliveredMessage implements Delivered, Beginning, Begun {
     const operation = new Operation(verb, { map: queue, shard, value, token: this.token })
     // `router.submit` with `then` would cost a second promise for each message.
     return new Promise((resolve, reject) => {
-      operation.resolve = () => {
+      const settled = (): void => {
         this.#state = 'settled'
         this.#holder.settled(this)
         resolve()
       }
-      operation.reject = (error) => reject(this.#failed(error))
+      const failed = (error: unknown): void => reject(this.#failed(error))
+      operation.resolve = settled
+      operation.reject = failed
       router.admit(operation, options)
     })
   }

@@ -74,8 +74,9 @@ export class Results {
         settle()
       }
       const aborted = (): void => end(() => reject(signal?.reason))
-      const timer = this.#ports.scheduler.at(deadline, () => end(resolve))
-      waiter.wake = () => end(resolve)
+      const wake = (): void => end(resolve)
+      const timer = this.#ports.scheduler.at(deadline, wake)
+      waiter.wake = wake
       if (signal !== undefined) aborts.add(aborted, signal)
     })
   }

@@ -10,14 +10,15 @@ export function submitAs<Answer, Result>(
   convert: (answer: Answer) => Result,
 ): Promise<Result> {
   return new Promise((resolve, reject) => {
-    operation.reject = reject
-    operation.resolve = (answer) => {
+    const answered = (answer: Answer): void => {
       try {
         resolve(convert(answer))
       } catch (error) {
         reject(error)
       }
     }
+    operation.resolve = answered
+    operation.reject = reject
     router.admit(operation, options)
   })
 }

@@ -53,6 +53,11 @@ test('large frames cause collections only soon after a piece of a large payload'
   expect(await pass()).toBe(4)
 })
 
+test('the buffers into which sockets read are freed as soon as they take a few MiB', async () => {
+  const reclaimer = new BufferReclaimer()
+  expect(await mostBytes((bytes) => reclaimer.received(bytes))).toBeLessThan(12 * MEBIBYTE)
+})
+
 test('`giveBack` frees a network buffer at once', () => {
   const buffer = new ArrayBuffer(64 * 1024)
   const before = process.memoryUsage().arrayBuffers
