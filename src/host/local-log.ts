@@ -97,7 +97,8 @@ export class LocalLog {
     writer.u32(0)
     write(writer)
     writer.patchU32(start, writer.length - start - 4)
-    if (writer.length >= ENTRY_BYTES) this.flush()
+    // Commit a full entry soon, so that the buffers of the log stay small.
+    if (writer.length >= ENTRY_BYTES) this.sync(() => undefined)
   }
 
   /** Adds all changes to the next commit of the node's log. `sync` and `review` do so, too. */

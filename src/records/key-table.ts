@@ -36,6 +36,14 @@ export class KeyTable {
     }
   }
 
+  /** Returns the record in the first slot of a hash, or in the next one. Mostly that is the one that `find` returns. */
+  guess(hash: number): RecordNumber {
+    const { slots, mask } = this.#segment(hash)
+    const first = hash & mask
+    const slot = (first + Number(slots[2 * first] !== hash)) & mask
+    return (slots[2 * slot + 1] ?? 0) - 1
+  }
+
   /** Adds a record, whose key must not be in the table. */
   add(hash: number, record: RecordNumber): void {
     let segment = this.#segment(hash)

@@ -18,6 +18,7 @@ const FIRST_SLAB_BYTES = 4096
 const MANY_SLABS = 65_536
 const LARGEST_SLAB_BYTES = 1_048_576
 const GRAIN_BYTES = 16
+const CACHE_LINE_BYTES = 64
 /** The size of the largest slot in a slab. A larger value has a buffer of its own. */
 const LARGEST_SLOT_BYTES = 16_384
 /**
@@ -100,8 +101,13 @@ export class ValueArena {
 
   put(value: Uint8Array): Address {
     const address = this.allocate(value.length)
-    this.bytesAt(address).set(aligned(value), this.startOf(address))
+    this.write(address, value)
     return address
+  }
+
+  /** Writes a value that was just allocated, or that `fits`. */
+  write(address: Address, value: Uint8Array): void {
+    this.bytesAt(address).set(aligned(value), this.startOf(address))
   }
 
   /**
@@ -150,6 +156,17 @@ export class ValueArena {
     const slab = this.#slabAt(address)
     slab.isRecent = true
     return slab.bytes ?? this.#load(address, slab)
+  }
+
+  /**
+   * Loads the beginning of a value into the processor's cache, unless it is in the cold store. The caller must store the
+   * result, or V8 omits the work.
+   */
+  touch(address: Address): number {
+    const { bytes } = this.#slabAt(address)
+    if (bytes === undefined) return 0
+    const start = this.startOf(address)
+    return (bytes[start] ?? 0) + (bytes[Math.min(start + CACHE_LINE_BYTES, bytes.length - 1)] ?? 0)
   }
 
   startOf(address: Address): number {

@@ -5,6 +5,7 @@ import type { MapSize } from '../command/status.ts'
 import { type Dot, readDot, readDots, writeDot, writeDots } from '../protocol/causality/dot.ts'
 import type { Stamp } from '../protocol/causality/hybrid-clock.ts'
 import { type EventualItem, readItem, writeItem } from '../protocol/eventual/item.ts'
+import { readPlainWrite } from '../protocol/eventual/plain-write.ts'
 import type { FoundEntry, Page, Selection } from '../protocol/eventual/reading.ts'
 import { readWrite, type Write, writeWrite } from '../protocol/eventual/step.ts'
 
@@ -67,7 +68,10 @@ export function readEventualRequest(reader: ByteReader, likelyMap = ''): Eventua
   const type = TYPES[code]
   const after = readDots(reader)
   const waitMs = reader.f64()
-  if (type === 'write') return { type, after, waitMs, until: reader.u53(), write: readWrite(reader, likelyMap) }
+  if (type === 'write') {
+    const until = reader.u53()
+    return { type, after, waitMs, until, write: readPlainWrite(reader, likelyMap) ?? readWrite(reader, likelyMap) }
+  }
   if (type === 'read')
     return { type, after, waitMs, map: reader.text(), key: reader.text(), isNewest: reader.u8() === 1 }
   if (type === 'list') return { type, after, waitMs }

@@ -10,7 +10,9 @@ import type { Millis, TimePorts, Timer } from '../../base/time.ts'
 import { writeDots } from '../../protocol/causality/dot.ts'
 import { type Stamp, stampAt } from '../../protocol/causality/hybrid-clock.ts'
 import { Exchange } from '../../protocol/eventual/exchange.ts'
+import { MOST_EXPECTED } from '../../protocol/eventual/key-records.ts'
 import { isNews } from '../../protocol/eventual/message.ts'
+import { PlainWrite } from '../../protocol/eventual/plain-write.ts'
 import { hasSeen, mapSizes, readItems, readPage } from '../../protocol/eventual/reading.ts'
 import { Replica, type Time } from '../../protocol/eventual/replica.ts'
 import type { EventualStep } from '../../protocol/eventual/step.ts'
@@ -78,8 +80,11 @@ interface Pending {
   readonly id: number
 }
 
-interface Waiting extends Pending {
+interface Asked extends Pending {
   readonly request: EventualRequest
+}
+
+interface Waiting extends Asked {
   readonly since: Millis
   readonly deadline: Millis
 }
@@ -89,6 +94,8 @@ export class EventualMaps {
   readonly #journal: LogJournal
   readonly #replica: Replica
   readonly #exchange: Exchange
+  /** Plain writes of this turn of the event loop. Executing several together saves time. */
+  #gathered: Asked[] = []
   /** Writes whose answers wait for the disk. */
   #unsynced: (Pending & { readonly written: WrittenAnswer })[] = []
   readonly #answered = new ByteWriter()
@@ -174,19 +181,40 @@ export class EventualMaps {
   }
 
   request(source: ReplyTarget, { id, bytes }: Request): void {
-    const request = readEventualRequest(new ByteReader(bytes), this.#map)
+    let request = readEventualRequest(new ByteReader(bytes), this.#map)
+    // Copy a request that may wait for long, because it would keep its whole frame in memory.
+    if (request.after.length > 0) request = readEventualRequest(new ByteReader(bytes.slice()))
+    const asked = { source, id, request }
     if (request.type === 'write') this.#map = request.write.map
+    if (request.type === 'write' && request.write instanceof PlainWrite) {
+      this.#replica.entries.expect(request.write.name)
+      if (this.#gathered.push(asked) === MOST_EXPECTED) this.#beginGathered()
+      this.#ports.schedule()
+    } else {
+      this.#beginGathered()
+      this.#begin(asked, this.#time())
+    }
+  }
+
+  #beginGathered(): void {
+    const gathered = this.#gathered
+    if (gathered.length === 0) return
+    this.#gathered = []
     const time = this.#time()
+    for (const asked of gathered) this.#begin(asked, time)
+  }
+
+  /** Answers a request, or lets it wait for changes of other nodes. */
+  #begin(asked: Asked, time: Time): void {
+    const { source, id, request } = asked
     const { now } = time
-    if (request.type === 'write' && isLate(request.until, time)) this.#acknowledge({ source, id }, lateAnswer(time))
-    else if (this.#hasAllFor(request) && !this.#mustSettle(request, now)) this.#answer({ source, id }, request, time)
+    if (request.type === 'write' && isLate(request.until, time)) this.#acknowledge(asked, lateAnswer(time))
+    else if (this.#hasAllFor(request) && !this.#mustSettle(request, now)) this.#answer(asked, request, time)
     else if (this.#waiting.length >= WAITING_LIMIT) {
       const message = `${WAITING_LIMIT} calls wait for changes of other nodes already: wait until some have finished`
       source.reply(id, REPLY.refused, refusal('OVERLOADED', message))
     } else {
-      // Copy the request, because its bytes are valid only during this call.
-      const kept = readEventualRequest(new ByteReader(bytes.slice()))
-      this.#waiting.push({ source, id, request: kept, since: now, deadline: now + request.waitMs })
+      this.#waiting.push({ source, id, request, since: now, deadline: now + request.waitMs })
       this.#arm()
       const ports = this.#ports
       ports.scheduler.at(now + request.waitMs, () => ports.guard(() => ports.schedule()))
@@ -198,6 +226,7 @@ export class EventualMaps {
 
   /** Sends the new changes to the other nodes, and answers the writes once they are on disk. */
   flush(): void {
+    this.#beginGathered()
     if (this.#waiting.length > 0) this.#answerWaiting()
     if (this.#exchange.hasNews) this.#exchange.flush(this.#ports.clock.now())
     const unsynced = this.#unsynced

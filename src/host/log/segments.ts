@@ -23,6 +23,12 @@ const LARGEST_NUMBER = 2 ** 32 - 1
  */
 export const FIRST_BYTES: number = 4 * 1024 * 1024
 
+/**
+ * How many spare files a busy log keeps. A snapshot frees several segments at once, and the log soon needs them again. A
+ * new file would have to be filled with zeros, which delays the commits meanwhile.
+ */
+const MOST_SPARES = 4
+
 export function segmentName(number: number): string {
   return `log-${String(number).padStart(8, '0')}`
 }
@@ -54,7 +60,8 @@ export class Segments {
   readonly #disk: Disk
   readonly #options: SegmentOptions
   #segments: Segment[] = []
-  #spare: Spare | undefined = undefined
+  /** The files for the next segments, in the order of their numbers. */
+  #spares: Spare[] = []
   #newest: number
   /** The number of the segment from which on files may be recycled. */
   readonly #reusable: number
@@ -102,10 +109,11 @@ export class Segments {
    * waits.
    */
   next(neededBytes: number): Segment {
-    if (this.#spare?.state === 'failed') this.#spare = undefined
-    if (this.#spare?.state !== 'ready' || neededBytes > this.#options.bytes) return this.small(neededBytes)
-    const { number } = this.#spare
-    this.#spare = undefined
+    this.#dropFailed()
+    const [spare] = this.#spares
+    if (spare?.state !== 'ready' || neededBytes > this.#options.bytes) return this.small(neededBytes)
+    const { number } = spare
+    this.#spares.shift()
     if (number > this.current.number) return this.#open(number)
     // A newer segment had to be created before this spare one was ready, so the spare one gets a new number.
     this.#newest++
@@ -120,7 +128,7 @@ export class Segments {
    */
   prepare(writtenBytes: number): void {
     const { size } = this.current.file
-    if (this.#spare !== undefined || writtenBytes * (size < this.#options.bytes ? 8 : 2) <= size) return
+    if (this.#spares.length > 0 || writtenBytes * (size < this.#options.bytes ? 8 : 2) <= size) return
     this.#newest++
     this.#allocate(this.#newest)
   }
@@ -134,13 +142,16 @@ export class Segments {
   }
 
   /**
-   * Removes unneeded segments from the log. One of the files becomes the next spare segment; the others are deleted.
+   * Removes unneeded segments from the log, and keeps some of their files as spare ones. An idle log keeps only one.
    */
-  recycle(free: readonly Segment[]): void {
+  recycle(free: readonly Segment[], isBusy: boolean): void {
+    const most = isBusy ? MOST_SPARES : 1
+    while (this.#spares.length > most && this.#spares.at(-1)?.state === 'ready')
+      this.#disk.remove(segmentName(required(this.#spares.pop(), 'a spare segment').number))
     for (const segment of free) {
       segment.file.close()
       this.#segments = this.#segments.filter((other) => other !== segment)
-      this.#giveUp(segment.number, segment.file.size)
+      this.#giveUp(segment.number, segment.file.size, most)
     }
   }
 
@@ -148,17 +159,21 @@ export class Segments {
   discard(number: number): void {
     const file = this.#disk.open(segmentName(number))
     file.close()
-    this.#giveUp(number, file.size)
+    this.#giveUp(number, file.size, 1)
   }
 
   close(): void {
     for (const segment of this.#segments) segment.file.close()
   }
 
-  #giveUp(number: number, size: number): void {
+  #dropFailed(): void {
+    this.#spares = this.#spares.filter(({ state }) => state !== 'failed')
+  }
+
+  #giveUp(number: number, size: number, mostSpares: number): void {
     const name = segmentName(number)
-    const isWanted = this.#spare === undefined || this.#spare.state === 'failed'
-    if (!isWanted || number < this.#reusable || size !== this.#options.bytes) {
+    this.#dropFailed()
+    if (this.#spares.length >= mostSpares || number < this.#reusable || size !== this.#options.bytes) {
       this.#disk.remove(name)
       return
     }
@@ -169,7 +184,7 @@ export class Segments {
 
   #allocate(number: number): void {
     const spare: Spare = { number, state: 'awaited' }
-    this.#spare = spare
+    this.#spares.push(spare)
     this.#disk.prepare(segmentName(number), this.#options.bytes, (error) => {
       // If the allocation failed, the segment is created when it is needed, and the error is reported there.
       spare.state = error === undefined ? 'ready' : 'failed'

@@ -443,7 +443,7 @@ class WriteAheadLog implements LogDevice {
     if (this.#unsynced(free).length > 0) this.#synced = this.#sequence
     this.#content.cache.trim()
     this.#failure = catchDiskError(() => {
-      this.#segments.recycle(free)
+      this.#segments.recycle(free, this.#durability === 'disk' && !this.#isMarked)
       this.#segments.prepare(this.#end)
     })
     if (this.#durability === 'disk') this.#noteHead()

@@ -25,6 +25,7 @@ import { allocatePages, DIRECT, DirectFile, isRefused } from './direct-file.ts'
 import { type Abandoned, DirectoryLock, isLockFile } from './directory-lock.ts'
 import { directoryUnusable, diskFailed } from './disk-error.ts'
 import { makeDirectory } from './make-directory.ts'
+import { removeFile } from './remove-file.ts'
 import { type SyncPlace, Syncs } from './syncs.ts'
 
 export interface DiskOptions {
@@ -132,7 +133,7 @@ export class DirectoryDisk implements Disk {
   }
 
   remove(name: string): void {
-    this.#attempt(name, () => unlinkSync(this.#path(name)))
+    this.#attempt(name, () => removeFile(this.#path(name)))
   }
 
   syncDirectory(): void {

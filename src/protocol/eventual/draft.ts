@@ -48,13 +48,6 @@ export function differenceOf(write: Write, before: Present, origin: Origin): Dif
   return { added: [...draft.added], removed: draft.removed, hasFound: draft.hasFound }
 }
 
-/** Returns the value of the most common write, which only sets the value that wins by its time; otherwise undefined. */
-export function plainValueOf({ context, steps }: Write): Uint8Array | undefined {
-  const step = steps[0]
-  if (step?.type !== 'newest' || steps.length > 1 || context.length > 0) return undefined
-  return (step.value?.length ?? 0) < ENTRY_LIMIT_BYTES / 2 ? step.value : undefined
-}
-
 class Draft {
   /** The new items, and new versions of old ones. */
   readonly added: Set<EventualItem> = new Set()

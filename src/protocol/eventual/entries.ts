@@ -5,6 +5,7 @@
 
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import { type Span, spanOf } from '../../base/span.ts'
+import { emptyKey, type Key } from '../../records/key.ts'
 import type { KeyHash } from '../../records/key-hash.ts'
 import { NONE, type RecordNumber } from '../../records/record-store.ts'
 import { compareDots, type Dot, finderOf } from '../causality/dot.ts'
@@ -30,6 +31,7 @@ export class Entries {
   #objectBytes = 0
   // These objects are reused for each key.
   readonly #writer = new ByteWriter()
+  readonly #name: Key = emptyKey()
   readonly #written: Span = spanOf(this.#writer.bytes)
   readonly #present = new PlainItem()
   #found: RecordNumber = NONE
@@ -89,8 +91,13 @@ export class Entries {
     }
   }
 
+  /** Announces a call of `plainItem`; see `KeyRecords.expect`. */
+  expect(name: Key): void {
+    this.#records.expect(name)
+  }
+
   /** Finds the only item of a key that is plain or absent. Returns undefined for any other key. */
-  plainItem(name: Span): Readonly<PlainItem> | undefined {
+  plainItem(name: Key): Readonly<PlainItem> | undefined {
     const record = this.#records.find(name)
     this.#found = record
     if (record === NONE) this.#present.clear()
@@ -103,7 +110,7 @@ export class Entries {
   replace({ map, name, record: content, added }: PlainChange): void {
     const record = this.#found
     const range = record === NONE ? rangeOfName(name) : this.#records.rangeOf(record)
-    if (record === NONE) this.#records.add(map, range, content)
+    if (record === NONE) this.#records.add(map, name, range, content)
     else {
       this.digests.count(range, this.#present, -1)
       this.#records.replace(record, content)
@@ -172,7 +179,7 @@ export class Entries {
       writeItem(this.#writer, first)
     }
     const content = this.#writtenSpan()
-    const record = present === NONE ? this.#records.add(map, range, content) : present
+    const record = present === NONE ? this.#records.add(map, this.#name, range, content) : present
     if (present !== NONE && (isPlain || !wasObject)) this.#records.replace(record, content)
     if (isPlain) return
     this.#objects.set(record, entry)
@@ -191,12 +198,16 @@ export class Entries {
     return new ByteReader(bytes, start + skipped, end)
   }
 
-  #nameOf(map: string, key: string): Span {
+  #nameOf(map: string, key: string): Key {
     const writer = this.#writer
     writer.length = 0
     writer.text(map)
     writer.text(key)
-    return this.#writtenSpan()
+    const name = this.#name
+    name.bytes = writer.bytes
+    name.end = writer.length
+    name.hash = 0
+    return name
   }
 
   #writtenSpan(): Span {

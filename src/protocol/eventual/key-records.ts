@@ -4,8 +4,8 @@
  */
 
 import { wordAt } from '../../base/bytes.ts'
-import { copySpan, isEqualSpan, type Span, spanOf } from '../../base/span.ts'
-import { emptyKey, type Key } from '../../records/key.ts'
+import { isEqualSpan, type Span, spanOf } from '../../base/span.ts'
+import type { Key } from '../../records/key.ts'
 import type { KeyHash } from '../../records/key-hash.ts'
 import { KeyIndex } from '../../records/key-index.ts'
 import { KeyTable } from '../../records/key-table.ts'
@@ -13,6 +13,8 @@ import { NONE, type RecordNumber, RecordStore } from '../../records/record-store
 import { ValueArena } from '../../records/value-arena.ts'
 
 const LENGTH_BYTES = 4
+/** How many names `expect` remembers. */
+export const MOST_EXPECTED = 32
 
 export class KeyRecords {
   readonly #hash: KeyHash
@@ -22,8 +24,10 @@ export class KeyRecords {
   readonly #orders = new Map<string, KeyIndex>()
   readonly #ranges = new Map<number, RecordNumber[]>()
   // These objects are reused for each key.
-  readonly #sought: Key = emptyKey()
   readonly #span: Span = spanOf(new Uint8Array(0))
+  /** The hashes of the names that will be sought soon. */
+  readonly #expected = new Int32Array(MOST_EXPECTED)
+  #expectedCount = 0
   /** All numbers of records are below this one. */
   #limit = 0
   /** The length of all records together. */
@@ -41,18 +45,40 @@ export class KeyRecords {
     return this.#orders.get(map)?.size ?? 0
   }
 
-  find(name: Span): RecordNumber {
-    const sought = this.#sought
-    sought.bytes = name.bytes
-    sought.start = name.start
-    sought.end = name.end
-    sought.hash = this.#hash.of(name)
-    return this.#table.find(sought)
+  /**
+   * Announces that a name will be sought soon. The next `find` loads the records of all announced names into the
+   * processor's cache, which takes hardly longer than loading one.
+   */
+  expect(name: Key): void {
+    name.hash = this.#hash.of(name)
+    if (this.#expectedCount < MOST_EXPECTED) this.#expected[this.#expectedCount++] = name.hash
   }
 
-  /** Adds a record for the name that the last `find` has not found. */
-  add(map: string, range: number, content: Span): RecordNumber {
-    const { start, end, hash } = this.#sought
+  /** Finds the record of a name. Sets the name's hash, if that is 0. */
+  find(name: Key): RecordNumber {
+    if (this.#expectedCount > 0) this.#prefetch()
+    if (name.hash === 0) name.hash = this.#hash.of(name)
+    return this.#table.find(name)
+  }
+
+  /** No step of these loops needs the one before, so the processor waits for the memory of many at the same time. */
+  #prefetch(): void {
+    const found = this.#expected
+    const count = this.#expectedCount
+    this.#expectedCount = 0
+    for (let at = 0; at < count; at++) found[at] = this.#table.guess((found[at] ?? 0) >>> 0)
+    for (let at = 0; at < count; at++) {
+      const record = found[at] ?? NONE
+      if (record !== NONE) found[at] = this.#records.address(record)
+    }
+    for (let at = 0; at < count; at++) {
+      const address = found[at] ?? NONE
+      if (address !== NONE) found[at] = this.#arena.touch(address)
+    }
+  }
+
+  /** Adds a record for a name that `find` has not found. */
+  add(map: string, { start, end, hash }: Key, range: number, content: Span): RecordNumber {
     const record = this.#records.add()
     this.#limit = Math.max(this.#limit, record + 1)
     this.#records.setKeyLength(record, end - start)
@@ -131,7 +157,7 @@ export class KeyRecords {
 
   #write(record: RecordNumber, address: number, content: Span): void {
     const length = content.end - content.start
-    copySpan(content, this.#arena.bytesAt(address), this.#arena.startOf(address))
+    this.#arena.write(address, content.bytes.subarray(content.start, content.end))
     this.#records.setValue(record, address, length - this.#records.keyLength(record))
     this.bytes += length
   }

@@ -5,9 +5,11 @@
 
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import type { Span } from '../../base/span.ts'
+import { emptyKey, type Key } from '../../records/key.ts'
 import { type Dot, writeDot } from '../causality/dot.ts'
 import type { Stamp } from '../causality/hybrid-clock.ts'
 import { type EventualItem, KIND, NO_BYTES, writeItem } from './item.ts'
+import type { PlainWrite } from './plain-write.ts'
 
 /** A dot that is reused for each change. */
 interface ReusedDot {
@@ -49,7 +51,7 @@ export function isPlainKind(kind: number): boolean {
 export class PlainChange {
   map = ''
   /** The bytes of the map and the key. */
-  readonly name: Span = { bytes: NO_BYTES, start: 0, end: 0 }
+  readonly name: Key = emptyKey()
   /** The bytes of the name and the item. */
   readonly record: Span = { bytes: NO_BYTES, start: 0, end: 0 }
   readonly added: ReusedDot = { life: 0, number: 0, count: undefined }
@@ -77,27 +79,38 @@ export class PlainChange {
     return removed.number !== added.number || removed.life !== added.life
   }
 
-  /** Begins to write a change with an empty writer. Sets `name`, by which the key can be found. */
-  begin(writer: ByteWriter, map: string, key: string): void {
-    writer.text(map)
-    writer.text(key)
-    this.map = map
-    this.name.bytes = writer.bytes
-    this.name.start = this.record.start = 0
-    this.name.end = writer.length
-  }
-
-  /** Writes the rest of the change, like `writeChange`. It removes nothing if the number of `removed` is 0. */
-  complete(writer: ByteWriter, item: EventualItem, removed: Dot): void {
+  /**
+   * Writes the change of a plain write with an empty writer, like `writeChange`. It removes nothing if the number of
+   * `removed` is 0.
+   */
+  write(writer: ByteWriter, { map, name }: PlainWrite, item: EventualItem, removed: Dot): void {
+    writer.rawSpan(name)
     writer.u32(1)
     writeItem(writer, item)
-    this.record.bytes = writer.bytes
+    this.map = map
+    this.name.start = this.record.start = 0
+    this.name.end = name.end - name.start
+    this.name.hash = name.hash
     this.record.end = writer.length
     this.added.life = item.life
     this.added.number = item.number
     writer.u32(removed.number === 0 ? 0 : 1)
     if (removed.number !== 0) writeDot(writer, removed)
+    this.name.bytes = this.record.bytes = writer.bytes
   }
+}
+
+/** Reads as many plain changes as follow and fit into the list, and returns their number. The reader stops after the last. */
+export function readPlainChanges(reader: ByteReader, changes: readonly PlainChange[]): number {
+  let count = 0
+  let end = reader.at
+  try {
+    for (; reader.remaining > 0 && changes[count]?.read(reader) === true; count++) end = reader.at
+  } catch {
+    // The caller applies the changes before a malformed one, and gets the error when it reads on.
+  }
+  reader.at = end
+  return count
 }
 
 function readInto(dot: ReusedDot, reader: ByteReader): void {

@@ -3,6 +3,7 @@
  * any order. Two replicas that have seen the same changes have the same state.
  */
 
+import { required } from '../../base/assert.ts'
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import { type HashSecret, KeyHash } from '../../records/key-hash.ts'
@@ -11,10 +12,12 @@ import { HybridClock, type Stamp } from '../causality/hybrid-clock.ts'
 import { VersionVector } from '../causality/version-vector.ts'
 import { Aging } from './aging.ts'
 import { type Change, readChange, writeChange } from './change.ts'
-import { differenceOf, type Present, plainValueOf } from './draft.ts'
+import { differenceOf, type Present } from './draft.ts'
 import { Entries, newestOf } from './entries.ts'
 import { type EventualItem, joinCounts, KIND } from './item.ts'
-import { PlainChange } from './plain-change.ts'
+import { MOST_EXPECTED } from './key-records.ts'
+import { PlainChange, readPlainChanges } from './plain-change.ts'
+import { PlainWrite } from './plain-write.ts'
 import type { Write } from './step.ts'
 
 /**
@@ -61,7 +64,7 @@ export class Replica {
   readonly #journal: Journal
   readonly #clock = new HybridClock()
   readonly #writer = new ByteWriter()
-  readonly #plain = new PlainChange()
+  readonly #plains: readonly PlainChange[] = Array.from({ length: MOST_EXPECTED }, () => new PlainChange())
   #number = 0
 
   /**
@@ -98,21 +101,15 @@ export class Replica {
 
   /** Executes a write of a program. Throws, and changes nothing, if a limit forbids it. */
   write(write: Write, time: Time): Written {
-    return this.#writePlain(write, time) ?? this.#writeAny(write, time)
+    return (write instanceof PlainWrite ? this.#writePlain(write, time) : undefined) ?? this.#writeAny(write, time)
   }
 
-  /** Executes a write that only replaces the one value of its key. Returns undefined for any other. */
-  #writePlain(write: Write, { wallTime }: Time): Written | undefined {
-    const value = plainValueOf(write)
-    if (value === undefined) return undefined
-    const plain = this.#plain
+  /** Executes a write of a key that is absent, or has one newest value. Returns undefined for any other key. */
+  #writePlain(write: PlainWrite, { wallTime }: Time): Written | undefined {
+    const present = this.entries.plainItem(write.name)
+    if (present?.kind !== KIND.newest) return undefined
+    const plain = required(this.#plains[0], 'a change')
     const writer = this.#writer
-    plain.begin(writer, write.map, write.key)
-    const present = this.entries.plainItem(plain.name)
-    if (present?.kind !== KIND.newest) {
-      writer.length = 0
-      return undefined
-    }
     const stamp = this.#clock.next(wallTime, write.shown, present.stamp)
     const item = {
       life: this.#life,
@@ -120,10 +117,10 @@ export class Replica {
       kind: KIND.newest,
       path: '',
       stamp,
-      value,
+      value: write.value,
       count: undefined,
     }
-    plain.complete(writer, item, present)
+    plain.write(writer, write, item, present)
     this.entries.replace(plain)
     this.seen.add(plain.added)
     const change = writer.lend()
@@ -167,7 +164,7 @@ export class Replica {
     let count = 0
     let end = 0
     try {
-      for (; reader.remaining > 0; end = reader.at, count++) this.#applyNext(reader, this.#learn, now)
+      for (; reader.remaining > 0; end = reader.at) count += this.#applySome(reader, this.#learn, now)
     } finally {
       if (end > 0) this.#journal.changed(end === changes.length ? changes : changes.subarray(0, end))
     }
@@ -176,13 +173,13 @@ export class Replica {
 
   /** Applies changes that the journal has stored. */
   replay(reader: ByteReader, now: Millis): void {
-    while (reader.remaining > 0) this.#applyNext(reader, this.#learn, now)
+    while (reader.remaining > 0) this.#applySome(reader, this.#learn, now)
   }
 
   /** Adds the entries that `Entries.writeAll` has written. Restore `seen` first. */
   restore(reader: ByteReader, now: Millis): void {
     const learn = (dot: Dot): boolean => this.#learn(dot) || true
-    while (reader.remaining > 0) this.#applyNext(reader, learn, now)
+    while (reader.remaining > 0) this.#applySome(reader, learn, now)
   }
 
   /** Notes that this replica has all changes of a life (one run of a replica) from one number to another. */
@@ -214,18 +211,35 @@ export class Replica {
     return bytes
   }
 
-  #applyNext(reader: ByteReader, learn: (dot: Dot) => boolean, now: Millis): void {
-    const plain = this.#plain
-    const start = reader.at
-    const isPlain = plain.read(reader) && (learn !== this.#learn || !this.seen.has(plain.added))
-    const present = isPlain ? this.entries.plainItem(plain.name) : undefined
-    if (present !== undefined && (present.number === 0 || compareDots(present, plain.removed) === 0)) {
-      this.entries.replace(plain)
-      this.#learn(plain.added)
-      if (present.number === 0) this.#learn(plain.removed)
-      return
+  /** Applies the next plain changes, or else one other change. Returns how many it has applied. */
+  #applySome(reader: ByteReader, learn: (dot: Dot) => boolean, now: Millis): number {
+    const plains = this.#plains
+    const count = readPlainChanges(reader, plains)
+    const end = reader.at
+    for (let at = 0; at < count; at++) this.entries.expect(required(plains[at], 'a change').name)
+    for (let at = 0; at < count; at++) {
+      const plain = required(plains[at], 'a change')
+      const isNew = learn !== this.#learn || !this.seen.has(plain.added)
+      if (isNew && this.#replace(plain)) continue
+      reader.at = plain.name.start
+      this.#merge(reader, learn, now)
     }
-    reader.at = start
+    reader.at = end
+    if (count === 0) this.#merge(reader, learn, now)
+    return Math.max(1, count)
+  }
+
+  /** Applies a plain change if its key is absent, or has only the item that the change removes. */
+  #replace(plain: PlainChange): boolean {
+    const present = this.entries.plainItem(plain.name)
+    if (present === undefined || !(present.number === 0 || compareDots(present, plain.removed) === 0)) return false
+    this.entries.replace(plain)
+    this.#learn(plain.added)
+    if (present.number === 0) this.#learn(plain.removed)
+    return true
+  }
+
+  #merge(reader: ByteReader, learn: (dot: Dot) => boolean, now: Millis): void {
     const change = readChange(reader)
     const entry = this.entries.merge(change, learn)
     for (const dot of change.removed) this.#learn(dot)

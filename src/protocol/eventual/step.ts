@@ -31,7 +31,7 @@ export interface Write {
   readonly shown: Stamp
 }
 
-const TYPES = ['newest', 'beside', 'replace', 'add', 'remove', 'count'] as const
+export const STEP_TYPES = ['newest', 'beside', 'replace', 'add', 'remove', 'count'] as const
 
 export function writeWrite(writer: ByteWriter, { map, key, context, steps, shown }: Write): void {
   writer.text(map)
@@ -40,7 +40,7 @@ export function writeWrite(writer: ByteWriter, { map, key, context, steps, shown
   writer.u53(shown)
   writer.u32(steps.length)
   for (const step of steps) {
-    writer.u8(TYPES.indexOf(step.type))
+    writer.u8(STEP_TYPES.indexOf(step.type))
     if ('path' in step) writer.text(step.path)
     if (step.type === 'newest') writer.u8(step.value === undefined ? 0 : 1)
     if ('value' in step && step.value !== undefined) writer.blob(step.value)
@@ -61,7 +61,7 @@ export function readWrite(reader: ByteReader, likelyMap: string): Write {
 
 function readStep(reader: ByteReader): EventualStep {
   const code = reader.u8()
-  const type = TYPES[code]
+  const type = STEP_TYPES[code]
   switch (type) {
     case 'newest':
       return { type, value: reader.u8() === 1 ? reader.blob() : undefined }

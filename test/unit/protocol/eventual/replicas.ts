@@ -7,8 +7,9 @@ import { type Change, readChange, writeChange } from '../../../../src/protocol/e
 import { copied } from '../../../../src/protocol/eventual/entries.ts'
 import { Exchange } from '../../../../src/protocol/eventual/exchange.ts'
 import type { EventualItem } from '../../../../src/protocol/eventual/item.ts'
+import { readPlainWrite } from '../../../../src/protocol/eventual/plain-write.ts'
 import { NO_JOURNAL, Replica, type Written } from '../../../../src/protocol/eventual/replica.ts'
-import type { EventualStep } from '../../../../src/protocol/eventual/step.ts'
+import { type EventualStep, writeWrite } from '../../../../src/protocol/eventual/step.ts'
 
 const MAP = 'map'
 
@@ -71,7 +72,10 @@ export class Replicas {
   write(at: number, key: string, steps: readonly EventualStep[], context: readonly Dot[] = []): Written {
     const { replica, exchange } = this.site(at)
     const time = { now: this.now, wallTime: 1e12 + this.now }
-    const written = replica.write({ map: MAP, key, context, steps, shown: 0 }, time)
+    const write = { map: MAP, key, context, steps, shown: 0 }
+    const writer = new ByteWriter()
+    writeWrite(writer, write)
+    const written = replica.write(readPlainWrite(new ByteReader(writer.take()), '') ?? write, time)
     exchange.tell(written.change, this.now)
     if (this.random.next() < 0.7) exchange.flush(this.now)
     return written
