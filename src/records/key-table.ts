@@ -36,12 +36,19 @@ export class KeyTable {
     }
   }
 
-  /** Returns the record in the first slot of a hash, or in the next one. Mostly that is the one that `find` returns. */
+  /** Loads the first slot of a hash into the processor's cache. The caller must store the result, or V8 omits the work. */
+  touch(hash: number): number {
+    const { slots, mask } = this.#segment(hash)
+    return slots[2 * (hash & mask)] ?? 0
+  }
+
+  /** Returns the first record with this hash, without comparing keys. Nearly always `find` returns the same. */
   guess(hash: number): RecordNumber {
     const { slots, mask } = this.#segment(hash)
-    const first = hash & mask
-    const slot = (first + Number(slots[2 * first] !== hash)) & mask
-    return (slots[2 * slot + 1] ?? 0) - 1
+    for (let slot = hash & mask; ; slot = (slot + 1) & mask) {
+      const record = (slots[2 * slot + 1] ?? 0) - 1
+      if (record === NONE || slots[2 * slot] === hash) return record
+    }
   }
 
   /** Adds a record, whose key must not be in the table. */

@@ -10,13 +10,13 @@ import type { Millis, TimePorts, Timer } from '../../base/time.ts'
 import { writeDots } from '../../protocol/causality/dot.ts'
 import { type Stamp, stampAt } from '../../protocol/causality/hybrid-clock.ts'
 import { Exchange } from '../../protocol/eventual/exchange.ts'
-import { MOST_EXPECTED } from '../../protocol/eventual/key-records.ts'
 import { isNews } from '../../protocol/eventual/message.ts'
 import { PlainWrite } from '../../protocol/eventual/plain-write.ts'
 import { hasSeen, mapSizes, readItems, readPage } from '../../protocol/eventual/reading.ts'
 import { Replica, type Time } from '../../protocol/eventual/replica.ts'
 import type { EventualStep } from '../../protocol/eventual/step.ts'
 import type { HashSecret } from '../../records/key-hash.ts'
+import { MOST_PREFETCHED } from '../../records/prefetch.ts'
 import {
   type EventualRequest,
   readEventualRequest,
@@ -188,7 +188,7 @@ export class EventualMaps {
     if (request.type === 'write') this.#map = request.write.map
     if (request.type === 'write' && request.write instanceof PlainWrite) {
       this.#replica.entries.expect(request.write.name)
-      if (this.#gathered.push(asked) === MOST_EXPECTED) this.#beginGathered()
+      if (this.#gathered.push(asked) === MOST_PREFETCHED) this.#beginGathered()
       this.#ports.schedule()
     } else {
       this.#beginGathered()
@@ -224,15 +224,21 @@ export class EventualMaps {
     }
   }
 
-  /** Sends the new changes to the other nodes, and answers the writes once they are on disk. */
+  /**
+   * Sends the new changes to the other nodes once they are on disk, and then answers their writes. Nodes that share a
+   * machine would delay the disk's write if they got the changes earlier.
+   */
   flush(): void {
     this.#beginGathered()
     if (this.#waiting.length > 0) this.#answerWaiting()
-    if (this.#exchange.hasNews) this.#exchange.flush(this.#ports.clock.now())
     const unsynced = this.#unsynced
-    if (unsynced.length === 0) return
+    if (unsynced.length === 0) {
+      if (this.#exchange.hasNews) this.#exchange.flush(this.#ports.clock.now())
+      return
+    }
     this.#unsynced = []
     this.#ports.log.sync(() => {
+      this.#exchange.flush(this.#ports.clock.now())
       for (const pending of unsynced) this.#acknowledge(pending, pending.written)
       this.#ports.schedule()
     })

@@ -9,25 +9,22 @@ import type { Key } from '../../records/key.ts'
 import type { KeyHash } from '../../records/key-hash.ts'
 import { KeyIndex } from '../../records/key-index.ts'
 import { KeyTable } from '../../records/key-table.ts'
+import { Prefetch } from '../../records/prefetch.ts'
 import { NONE, type RecordNumber, RecordStore } from '../../records/record-store.ts'
 import { ValueArena } from '../../records/value-arena.ts'
 
 const LENGTH_BYTES = 4
-/** How many names `expect` remembers. */
-export const MOST_EXPECTED = 32
 
 export class KeyRecords {
   readonly #hash: KeyHash
   readonly #records = new RecordStore()
   readonly #arena = new ValueArena()
   readonly #table = new KeyTable((record, name) => isEqualSpan(this.#nameOf(record), name))
+  readonly #prefetch = new Prefetch(this.#table, this.#records, this.#arena)
   readonly #orders = new Map<string, KeyIndex>()
   readonly #ranges = new Map<number, RecordNumber[]>()
   // These objects are reused for each key.
   readonly #span: Span = spanOf(new Uint8Array(0))
-  /** The hashes of the names that will be sought soon. */
-  readonly #expected = new Int32Array(MOST_EXPECTED)
-  #expectedCount = 0
   /** All numbers of records are below this one. */
   #limit = 0
   /** The length of all records together. */
@@ -45,36 +42,17 @@ export class KeyRecords {
     return this.#orders.get(map)?.size ?? 0
   }
 
-  /**
-   * Announces that a name will be sought soon. The next `find` loads the records of all announced names into the
-   * processor's cache, which takes hardly longer than loading one.
-   */
+  /** Announces that a name will be sought soon, and sets its hash. Several names are found faster that way. */
   expect(name: Key): void {
     name.hash = this.#hash.of(name)
-    if (this.#expectedCount < MOST_EXPECTED) this.#expected[this.#expectedCount++] = name.hash
+    this.#prefetch.add(name.hash)
   }
 
   /** Finds the record of a name. Sets the name's hash, if that is 0. */
   find(name: Key): RecordNumber {
-    if (this.#expectedCount > 0) this.#prefetch()
+    this.#prefetch.load()
     if (name.hash === 0) name.hash = this.#hash.of(name)
     return this.#table.find(name)
-  }
-
-  /** No step of these loops needs the one before, so the processor waits for the memory of many at the same time. */
-  #prefetch(): void {
-    const found = this.#expected
-    const count = this.#expectedCount
-    this.#expectedCount = 0
-    for (let at = 0; at < count; at++) found[at] = this.#table.guess((found[at] ?? 0) >>> 0)
-    for (let at = 0; at < count; at++) {
-      const record = found[at] ?? NONE
-      if (record !== NONE) found[at] = this.#records.address(record)
-    }
-    for (let at = 0; at < count; at++) {
-      const address = found[at] ?? NONE
-      if (address !== NONE) found[at] = this.#arena.touch(address)
-    }
   }
 
   /** Adds a record for a name that `find` has not found. */

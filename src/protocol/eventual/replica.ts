@@ -7,6 +7,7 @@ import { required } from '../../base/assert.ts'
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import { type HashSecret, KeyHash } from '../../records/key-hash.ts'
+import { MOST_PREFETCHED } from '../../records/prefetch.ts'
 import { compareDots, type Dot } from '../causality/dot.ts'
 import { HybridClock, type Stamp } from '../causality/hybrid-clock.ts'
 import { VersionVector } from '../causality/version-vector.ts'
@@ -15,7 +16,6 @@ import { type Change, readChange, writeChange } from './change.ts'
 import { differenceOf, type Present } from './draft.ts'
 import { Entries, newestOf } from './entries.ts'
 import { type EventualItem, joinCounts, KIND } from './item.ts'
-import { MOST_EXPECTED } from './key-records.ts'
 import { PlainChange, readPlainChanges } from './plain-change.ts'
 import { PlainWrite } from './plain-write.ts'
 import type { Write } from './step.ts'
@@ -64,7 +64,7 @@ export class Replica {
   readonly #journal: Journal
   readonly #clock = new HybridClock()
   readonly #writer = new ByteWriter()
-  readonly #plains: readonly PlainChange[] = Array.from({ length: MOST_EXPECTED }, () => new PlainChange())
+  readonly #plains: readonly PlainChange[] = Array.from({ length: MOST_PREFETCHED }, () => new PlainChange())
   #number = 0
 
   /**
