@@ -74,7 +74,7 @@ const WRITE: Verb<WrittenAnswer> = {
   measured: { kind: 'map', operation: 'set' },
 }
 
-/** The size of a buffer for requests. The next one is begun when half of it is used. */
+/** The size of a buffer for requests. The next one is begun when less than an eighth is left. */
 const REQUESTS_BYTES = 32 * 1024
 const PAGE_ENTRIES = 1000
 /** How much earlier than the call a node gives up waiting for changes, so that its answer arrives in time. */
@@ -131,14 +131,11 @@ export class NativeEventualMaps implements EventualMaps {
     // `router.submit` with `then` would cost a second promise for each write.
     return new Promise((resolve, reject) => {
       const answered = ({ change, stamp, time, hasFound }: WrittenAnswer): void => {
-        const now = this.#clock.now()
-        this.#latest = time
-        this.#latestAt = now
-        this.#lastMs = now - sentAt
+        const isLate = change.number === 0
+        // A node executes many writes at the same time, and the first answer tells that time.
+        if (isLate || time !== this.#latest) this.#heard(time, sentAt)
         this.#shown = Math.max(this.#shown, stamp)
-        resolve(
-          change.number === 0 ? this.#repeat(write, options, freshMs) : { change, hasFound, receipt: this.#written },
-        )
+        resolve(isLate ? this.#repeat(write, options, freshMs) : { change, hasFound, receipt: this.#written })
       }
       const failed = (error: unknown): void => {
         // Give the next write a later time than this one, which may still take effect.
@@ -149,6 +146,12 @@ export class NativeEventualMaps implements EventualMaps {
       operation.reject = failed
       this.#router.admit(operation, options)
     })
+  }
+
+  #heard(time: Stamp, sentAt: Millis): void {
+    this.#latest = time
+    this.#latestAt = this.#clock.now()
+    this.#lastMs = this.#latestAt - sentAt
   }
 
   /** Sends a write again that has come too late. */
@@ -209,7 +212,7 @@ export class NativeEventualMaps implements EventualMaps {
   ): Operation<Answer> {
     const { after = [], timeout = DEFAULT_TIMEOUT_MS } = options
     const requests = this.#requests
-    if (requests.length >= REQUESTS_BYTES / 2) requests.take(REQUESTS_BYTES)
+    if (requests.length >= REQUESTS_BYTES * (7 / 8)) requests.take(REQUESTS_BYTES)
     const start = requests.length
     writeEventualRequest(requests, request, { after, waitMs: Math.max(0, timeout - ANSWER_MS) })
     const value = requests.bytes.subarray(start, requests.length)
