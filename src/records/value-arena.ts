@@ -19,6 +19,8 @@ const MANY_SLABS = 65_536
 const LARGEST_SLAB_BYTES = 1_048_576
 const GRAIN_BYTES = 16
 const CACHE_LINE_BYTES = 64
+/** How many bytes of a value `touch` loads. The processor foresees longer reads by itself. */
+const TOUCHED_BYTES = 512
 /** The size of the largest slot in a slab. A larger value has a buffer of its own. */
 const LARGEST_SLOT_BYTES = 16_384
 /**
@@ -163,10 +165,13 @@ export class ValueArena {
    * result, or V8 omits the work.
    */
   touch(address: Address): number {
-    const { bytes } = this.#slabAt(address)
+    const { bytes, slotBytes } = this.#slabAt(address)
     if (bytes === undefined) return 0
-    const start = this.startOf(address)
-    return (bytes[start] ?? 0) + (bytes[Math.min(start + CACHE_LINE_BYTES, bytes.length - 1)] ?? 0)
+    const start = isLarge(address) ? 0 : (address & SLOT_MASK) * slotBytes
+    const last = start + Math.min(slotBytes, TOUCHED_BYTES) - 1
+    let sum = bytes[last] ?? 0
+    for (let at = start; at < last; at += CACHE_LINE_BYTES) sum += bytes[at] ?? 0
+    return sum
   }
 
   startOf(address: Address): number {

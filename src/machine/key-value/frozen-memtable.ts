@@ -1,6 +1,7 @@
 import { assert } from '../../base/assert.ts'
 import { type Span, spanOf } from '../../base/span.ts'
 import type { KeyIndex } from '../../records/key-index.ts'
+import { MOST_PREFETCHED, type Prefetch } from '../../records/prefetch.ts'
 import { ABSENT, NONE, type RecordNumber, type RecordStore } from '../../records/record-store.ts'
 import type { Address, ValueArena } from '../../records/value-arena.ts'
 
@@ -22,6 +23,7 @@ export interface MemtableContent {
   readonly records: RecordStore
   readonly index: KeyIndex
   readonly values: ValueArena
+  readonly prefetch: Prefetch
 }
 
 /** A record whose key and value lie in the memtable's memory. It is valid until the next record or the next write. */
@@ -74,11 +76,12 @@ export class FrozenMemtable {
    * the next record, in the same object, and undefined at the end. The memtable may change between the calls.
    */
   cursor(): () => FrozenRecord | undefined {
-    const { index } = this.#content
+    const { index, prefetch } = this.#content
     const found = { key: spanOf(NO_BYTES), value: spanOf(NO_BYTES), revision: 0 }
     let position = index.seek(found.key)
     let { version } = index
     let record = NONE
+    let calls = 0
     return () => {
       assert(!this.#isReleased, 'a frozen generation is read before it is released')
       if (version !== index.version) {
@@ -86,6 +89,7 @@ export class FrozenMemtable {
         if (record !== NONE) index.next(position)
         version = index.version
       }
+      if (calls++ % MOST_PREFETCHED === 0) prefetch.loadAfter(index, position)
       for (let next = index.next(position); next !== NONE; next = index.next(position)) {
         if (!this.#read(next, found)) continue
         record = next

@@ -8,6 +8,7 @@ import type { Key } from '../../records/key.ts'
 import type { KeyHash } from '../../records/key-hash.ts'
 import { KeyIndex } from '../../records/key-index.ts'
 import { KeyTable } from '../../records/key-table.ts'
+import { Prefetch } from '../../records/prefetch.ts'
 import { ABSENT, NONE, type RecordNumber, RecordStore } from '../../records/record-store.ts'
 import { ValueArena } from '../../records/value-arena.ts'
 import { FrozenMemtable } from './frozen-memtable.ts'
@@ -174,7 +175,8 @@ export class Memtable {
    * the result after use.
    */
   freeze(revision: number): FrozenMemtable {
-    const content = { records: this.#records, index: this.#index, values: this.#values }
+    const prefetch = new Prefetch(this.#table, this.#records, this.#values)
+    const content = { records: this.#records, index: this.#index, values: this.#values, prefetch }
     const frozen = new FrozenMemtable(this.#frozen, content, revision, () => this.#thaw())
     this.#frozen.push(frozen)
     this.#frozenRevision = revision

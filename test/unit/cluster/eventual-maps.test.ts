@@ -1,13 +1,14 @@
 import { expect, test } from 'vitest'
-import { ByteWriter } from '../../../src/base/bytes.ts'
+import { ByteReader, ByteWriter } from '../../../src/base/bytes.ts'
 import type { NodeId } from '../../../src/base/identity.ts'
 import { EventualMaps } from '../../../src/cluster/eventual/eventual-maps.ts'
 import { LogJournal } from '../../../src/cluster/eventual/log-journal.ts'
+import { readDots } from '../../../src/protocol/causality/dot.ts'
 import { stampAt } from '../../../src/protocol/causality/hybrid-clock.ts'
 import { Replica } from '../../../src/protocol/eventual/replica.ts'
 import type { EventualStep } from '../../../src/protocol/eventual/step.ts'
 import { EventQueue } from '../../../src/simulation/world/event-queue.ts'
-import { writeEventualRequest } from '../../../src/wire/eventual.ts'
+import { type EventualCall, readItems, writeEventualRequest } from '../../../src/wire/eventual.ts'
 import { REPLY } from '../../../src/wire/request.ts'
 import { MemoryLocalLog } from './memory-local-log.ts'
 
@@ -19,6 +20,8 @@ class Node {
   readonly #log = new MemoryLocalLog()
   members: readonly NodeId[] = [SELF]
   isFull = false
+  /** Whether the node's turn of the event loop goes on after a request. */
+  isBusy = false
   readonly #maps: EventualMaps
 
   constructor() {
@@ -36,7 +39,7 @@ class Node {
       isFull: () => this.isFull,
       conflicted: () => undefined,
       repaired: () => undefined,
-      schedule: () => this.#maps.flush(),
+      schedule: () => void (this.isBusy || this.#maps.flush()),
       guard: (task) => task(),
     })
   }
@@ -53,6 +56,22 @@ class Node {
     this.#maps.request({ reply }, { id: 1, operation: 0, shard: 0, bytes: writer.take() })
     this.#maps.flush()
     return found
+  }
+
+  /** Passes a request to the node without ending its turn. */
+  ask(request: EventualCall, reply: (bytes: Uint8Array) => void): void {
+    const writer = new ByteWriter()
+    writeEventualRequest(writer, request, { after: [], waitMs: 0 })
+    this.isBusy = true
+    this.#maps.request(
+      { reply: (_id, _status, bytes) => reply(bytes) },
+      { id: 1, operation: 0, shard: 0, bytes: writer.take() },
+    )
+    this.isBusy = false
+  }
+
+  endTurn(): void {
+    this.#maps.flush()
   }
 
   pass(ms: number): void {
@@ -74,6 +93,30 @@ test('a node takes a write of a key that is too long for malformed, and stores n
   const step = { type: 'newest', value: Uint8Array.of(1) } as const
   expect(() => node.write(step, 0, 'k'.repeat(40_000))).toThrow('a text must have at most 4096 bytes')
   expect(node.write(step, 0, 'k'.repeat(4096))).toBe(REPLY.answered)
+})
+
+test.each([3, 32, 100])('a read sees the last of %i writes that came in the same turn of the event loop', (count) => {
+  const node = new Node()
+  let answers = 0
+  for (let number = 1; number <= count; number++) {
+    const steps = [{ type: 'newest', value: Uint8Array.of(number) }] as const
+    node.ask(
+      { type: 'write', write: { map: 'map', key: 'key', context: [], steps, shown: 0 }, until: 0 },
+      () => answers++,
+    )
+  }
+  let found: number[][] = []
+  node.ask({ type: 'read', map: 'map', key: 'key', isNewest: false }, (bytes) => {
+    const reader = new ByteReader(bytes)
+    reader.f64()
+    readDots(reader)
+    found = readItems(reader).map(({ value }) => [...value])
+  })
+  expect(found).toEqual([[count]])
+  expect(answers).toBe(0)
+  node.endTurn()
+  expect(answers).toBe(count)
+  expect(node.items).toBe(1)
 })
 
 test('a node near its memory limit refuses new values of eventually consistent maps, and accepts deletions', () => {

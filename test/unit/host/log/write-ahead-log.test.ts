@@ -108,6 +108,29 @@ describe('a write-ahead log', () => {
     expect(again.recovered.get(group(2))).toMatchObject({ start: { index: 1, term: 1 }, log: [] })
   })
 
+  test('a busy log reuses several files that became free together, and an idle log keeps only one', async () => {
+    const disk = virtualDisk()
+    const log = await open(disk)
+    const files = (): number => disk.list().filter((name) => name.startsWith('log-')).length
+    let index = 0
+    const fill = (): void => {
+      for (let count = 0; count < 16; count++) append(log, 1, entry(++index, 1, 'x'.repeat(3000)))
+    }
+    fill()
+    fill()
+    log.compact(group(1), { index, term: 1 })
+    commit(log)
+    const kept = files()
+    expect(kept).toBe(5)
+    fill()
+    expect(files()).toBe(kept)
+    expect(contents(await open(disk.clone()), 1, index - 16)).toHaveLength(16)
+    log.compact(group(1), { index, term: 1 })
+    commit(log)
+    commit(log)
+    expect(files()).toBe(2)
+  })
+
   test('a log whose next file is not prepared in time continues in a small file, so that writes hardly wait', async () => {
     const disk = virtualDisk()
     disk.prepare = () => {}
