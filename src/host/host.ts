@@ -276,18 +276,20 @@ export class Host<Message, Request, Output, Write, Event> {
     const batch = this.#staging
     this.#inFlight = batch
     this.#staging = emptyBatch(batch.number + 1)
+    // The log may also have writes that no replica waits for, such as the note of a compaction.
+    const isMarker = !this.#ports.log.isDirty && batch.written.length + batch.held.length === 0
     this.#ports.log.commit((error) => {
-      if (error === undefined) this.#guard(() => this.#committed(batch))
+      if (error === undefined) this.#guard(() => this.#committed(batch, isMarker))
       else if (!this.#isStopped) this.#fail(error)
     })
   }
 
-  #committed(batch: Batch<Slot<Message, Request, Output, Write, Event>>): void {
+  #committed(batch: Batch<Slot<Message, Request, Output, Write, Event>>, isMarker: boolean): void {
     this.#isCommitting = false
     this.#committingSince = undefined
     this.#inFlight = undefined
     this.#durable = batch.number
-    if (batch.written.length + batch.held.length > 0) this.#markWhenIdle()
+    if (!isMarker) this.#markWhenIdle()
     for (const leave of batch.held) leave()
     for (const { slot, upTo } of batch.written) {
       if (!slot.isRemoved && slot.hosted.persisted(upTo)) this.#touch(slot)

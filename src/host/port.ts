@@ -24,7 +24,8 @@ export interface Disk {
   openAppended(name: string): DiskFile
   /** Atomically replaces the file `to` by another one; durable after `syncDirectory`. */
   rename(from: string, to: string): void
-  remove(name: string): void
+  /** @param freeing `'later'` lets the call return before the file's space is free. Default: `'now'`. */
+  remove(name: string, freeing?: 'now' | 'later'): void
   /** Makes the creation, renaming and removal of files durable. */
   syncDirectory(): void
   /**

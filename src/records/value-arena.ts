@@ -19,7 +19,7 @@ const MANY_SLABS = 65_536
 const LARGEST_SLAB_BYTES = 1_048_576
 const GRAIN_BYTES = 16
 const CACHE_LINE_BYTES = 64
-/** How many bytes of a value `touch` loads. The processor foresees longer reads by itself. */
+/** How many bytes of a value `touch` loads. The processor prefetches longer reads by itself. */
 const TOUCHED_BYTES = 512
 /** The size of the largest slot in a slab. A larger value has a buffer of its own. */
 const LARGEST_SLOT_BYTES = 16_384

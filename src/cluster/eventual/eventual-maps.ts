@@ -82,9 +82,11 @@ interface Pending {
 
 interface Asked extends Pending {
   readonly request: EventualRequest
+  readonly bytes: Uint8Array
 }
 
-interface Waiting extends Asked {
+interface Waiting extends Pending {
+  readonly request: EventualRequest
   readonly since: Millis
   readonly deadline: Millis
 }
@@ -181,10 +183,8 @@ export class EventualMaps {
   }
 
   request(source: ReplyTarget, { id, bytes }: Request): void {
-    let request = readEventualRequest(new ByteReader(bytes), this.#map)
-    // Copy a request that may wait for long, because it would keep its whole frame in memory.
-    if (request.after.length > 0) request = readEventualRequest(new ByteReader(bytes.slice()))
-    const asked = { source, id, request }
+    const request = readEventualRequest(new ByteReader(bytes), this.#map)
+    const asked = { source, id, request, bytes }
     if (request.type === 'write') this.#map = request.write.map
     if (request.type === 'write' && request.write instanceof PlainWrite) {
       this.#replica.entries.expect(request.write.name)
@@ -214,7 +214,9 @@ export class EventualMaps {
       const message = `${WAITING_LIMIT} calls wait for changes of other nodes already: wait until some have finished`
       source.reply(id, REPLY.refused, refusal('OVERLOADED', message))
     } else {
-      this.#waiting.push({ source, id, request, since: now, deadline: now + request.waitMs })
+      // Copy the request, because it would keep its whole frame in memory.
+      const kept = readEventualRequest(new ByteReader(asked.bytes.slice()))
+      this.#waiting.push({ source, id, request: kept, since: now, deadline: now + request.waitMs })
       this.#arm()
       const ports = this.#ports
       ports.scheduler.at(now + request.waitMs, () => ports.guard(() => ports.schedule()))
@@ -225,8 +227,8 @@ export class EventualMaps {
   }
 
   /**
-   * Sends the new changes to the other nodes once they are on disk, and then answers their writes. Nodes that share a
-   * machine would delay the disk's write if they got the changes earlier.
+   * Sends the new changes to the other nodes, and then answers their writes once they are on disk. The changes usually
+   * leave after the sync: nodes on the same machine would otherwise take the processors while this node needs one.
    */
   flush(): void {
     this.#beginGathered()

@@ -132,7 +132,7 @@ export class NativeEventualMaps implements EventualMaps {
     return new Promise((resolve, reject) => {
       const answered = ({ change, stamp, time, hasFound }: WrittenAnswer): void => {
         const isLate = change.number === 0
-        // A node executes many writes at the same time, and the first answer tells that time.
+        // Writes that a node executes together have the same time, so only the first answer updates it.
         if (isLate || time !== this.#latest) this.#heard(time, sentAt)
         this.#shown = Math.max(this.#shown, stamp)
         resolve(isLate ? this.#repeat(write, options, freshMs) : { change, hasFound, receipt: this.#written })

@@ -27,7 +27,7 @@ export const FIRST_BYTES: number = 4 * 1024 * 1024
  * How many spare files a busy log keeps. A snapshot frees several segments at once, and the log soon needs them again. A
  * new file would have to be filled with zeros, which delays the commits meanwhile.
  */
-const MOST_SPARES = 4
+const MOST_SPARES = 3
 
 export function segmentName(number: number): string {
   return `log-${String(number).padStart(8, '0')}`
@@ -147,7 +147,7 @@ export class Segments {
   recycle(free: readonly Segment[], isBusy: boolean): void {
     const most = isBusy ? MOST_SPARES : 1
     while (this.#spares.length > most && this.#spares.at(-1)?.state === 'ready')
-      this.#disk.remove(segmentName(required(this.#spares.pop(), 'a spare segment').number))
+      this.#disk.remove(segmentName(required(this.#spares.pop(), 'a spare segment').number), 'later')
     for (const segment of free) {
       segment.file.close()
       this.#segments = this.#segments.filter((other) => other !== segment)
@@ -174,7 +174,7 @@ export class Segments {
     const name = segmentName(number)
     this.#dropFailed()
     if (this.#spares.length >= mostSpares || number < this.#reusable || size !== this.#options.bytes) {
-      this.#disk.remove(name)
+      this.#disk.remove(name, mostSpares > 1 ? 'later' : 'now')
       return
     }
     this.#newest++

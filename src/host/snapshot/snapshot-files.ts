@@ -184,7 +184,7 @@ export class SnapshotFiles implements SnapshotStore {
     this.#damaged.delete(group)
     if (damaged !== undefined && damaged.index !== index) this.#disk.remove(snapshotName(group, damaged.index))
     if (known === index) return
-    if (known !== undefined) this.#disk.remove(snapshotName(group, Math.min(known, index)))
+    if (known !== undefined) this.#disk.remove(snapshotName(group, Math.min(known, index)), 'later')
     this.#newest.set(group, Math.max(known ?? 0, index))
   }
 }

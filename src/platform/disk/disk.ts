@@ -132,8 +132,9 @@ export class DirectoryDisk implements Disk {
     this.#attempt(from, () => renameSync(this.#path(from), this.#path(to)))
   }
 
-  remove(name: string): void {
-    this.#attempt(name, () => removeFile(this.#path(name)))
+  remove(name: string, freeing: 'now' | 'later' = 'now'): void {
+    const remove = freeing === 'later' ? removeFile : unlinkSync
+    this.#attempt(name, () => remove(this.#path(name)))
   }
 
   syncDirectory(): void {

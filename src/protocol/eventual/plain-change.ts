@@ -47,7 +47,7 @@ export function isPlainKind(kind: number): boolean {
   return kind === KIND.newest || kind === KIND.value || kind === KIND.member
 }
 
-/** A view of an encoded change with one item, which replaces at most one other. One object is reused for all. */
+/** A view of an encoded change with one item, which replaces at most one other. Replicas reuse these objects. */
 export class PlainChange {
   map = ''
   /** The bytes of the map and the key. */

@@ -175,6 +175,14 @@ test('the end of a sync costs no work for replicas that have nothing to do after
   expect([turnsFor(false), turnsFor(true)]).toEqual([1, 2])
 })
 
+test('an idle log gets one marker, also after a write that no replica waits for', () => {
+  const { journal, log, host, run } = setUp()
+  log.isDirty = true
+  host.schedule()
+  run(1000)
+  expect(journal.filter((step) => step === 'sync')).toHaveLength(2)
+})
+
 test('a task that waits for the log runs when everything that was in the log before it is on disk', () => {
   const { journal, log, host, run, confirm } = setUp()
   host.whenCommitted(() => journal.push('nothing to wait for'))

@@ -114,17 +114,18 @@ describe('a write-ahead log', () => {
     const files = (): number => disk.list().filter((name) => name.startsWith('log-')).length
     let index = 0
     const fill = (): void => {
-      for (let count = 0; count < 16; count++) append(log, 1, entry(++index, 1, 'x'.repeat(3000)))
+      for (let count = 0; count < 12; count++) append(log, 1, entry(++index, 1, 'x'.repeat(3000)))
     }
+    fill()
     fill()
     fill()
     log.compact(group(1), { index, term: 1 })
     commit(log)
     const kept = files()
-    expect(kept).toBe(5)
+    expect(kept).toBe(4)
     fill()
     expect(files()).toBe(kept)
-    expect(contents(await open(disk.clone()), 1, index - 16)).toHaveLength(16)
+    expect(contents(await open(disk.clone()), 1, index - 12)).toHaveLength(12)
     log.compact(group(1), { index, term: 1 })
     commit(log)
     commit(log)
