@@ -200,13 +200,15 @@ describe.skipIf(!hasKafka)('the Kafka driver (these tests are skipped without Ka
     })
     const client = new Kafka({ brokers: [server.address], logLevel: logLevel.NOTHING })
     const admin = client.admin()
-    const producer = client.producer({ createPartitioner: Partitioners.DefaultPartitioner })
+    const producer = client.producer({ createPartitioner: Partitioners.DefaultPartitioner, metadataMaxAge: 100 })
     ends.push(() => Promise.all([admin.disconnect(), producer.disconnect()]))
     await Promise.all([admin.connect(), producer.connect()])
     await admin.createPartitions({ topicPartitions: [{ topic: topic.name, count: 3 }] })
     const messages = [{ partition: 2, value: '"after"' }]
-    await until(() => succeeds(producer.send({ topic: topic.name, messages })))
-    await expect.poll(() => readers.every((found) => found.some((text) => text.includes('after')))).toBe(true)
+    // kafkajs reports success, and sends nothing, while a broker tells it the old number of partitions.
+    await until(async () => (await producer.send({ topic: topic.name, messages }).catch(() => [])).length > 0)
+    const hasRead = (found: readonly string[]): boolean => found.some((text) => text.includes('after'))
+    await expect.poll(() => readers.map(hasRead)).toEqual([true, true, true, true])
   })
 
   test('publishers also use partitions that are added to a Kafka topic later, and lose no record', async () => {
