@@ -44,7 +44,8 @@ export class IdList {
     let chunk = this.#chunks[position]
     if (chunk === undefined) chunk = this.#insert(0)
     else if (chunk.end === chunk.ids.length) chunk = this.#makeRoom(chunk, position, id)
-    const at = lowerBound(chunk, id)
+    const isLast = chunk.end === chunk.start || (chunk.ids[chunk.end - 1] ?? 0) < id
+    const at = isLast ? chunk.end : lowerBound(chunk, id)
     if (at < chunk.end) {
       chunk.ids.copyWithin(at + 1, at, chunk.end)
       chunk.slots.copyWithin(at + 1, at, chunk.end)

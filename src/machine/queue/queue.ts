@@ -369,9 +369,9 @@ export class QueueTable implements Table, QueueView {
     execution.end = end
     execution.source = source
     const isPromised = mode === 'apply' && level >= CORRECTED_LEVEL
-    const isCleanup = level >= CORRECTED_LEVEL && CLEANUPS.has(kind)
+    const isCleanup = known === undefined && level >= CORRECTED_LEVEL && CLEANUPS.has(kind)
     execution.hasRoom = known !== undefined || isPromised || isCleanup || this.#hasRoom
-    if (!executeCommand(kind, state, reader, execution) || (known === undefined && isCleanup)) return
+    if (!executeCommand(kind, state, reader, execution) || isCleanup) return
     if (kind === QUEUE_COMMAND.configure && level < RULED_LEVEL) outcome.revision = 0
     if (known === undefined) this.#queues.add(state)
     this.#settle(state, time)

@@ -292,8 +292,8 @@ export const FAULTS = [
   {
     name: 'create a queue by redriving or purging it',
     file: 'machine/queue/queue.js',
-    find: ' || (known === undefined && isCleanup)',
-    replace: '',
+    find: ' || isCleanup)',
+    replace: ')',
     suite: 'test/unit/machine/queue/registry.test.ts',
   },
   {

@@ -24,9 +24,10 @@ import { RequestTable } from './request-table.ts'
 
 /**
  * The length from which on a frame is sent before the turn of the event loop ends. The node then works on it while the
- * application makes more calls. With larger frames, both take turns in waiting for each other.
+ * application makes more calls. With larger frames, both take turns in waiting for each other, and a frame no longer
+ * fits into one read of a socket.
  */
-const FRAME_BYTES = 32 * 1024
+const FRAME_BYTES = 60 * 1024
 /** Pause before a frame is offered again that the channel had no room for. */
 const OFFER_AGAIN_MS: Millis = 5
 /** How often a link is checked while an answer is awaited. */
