@@ -208,11 +208,11 @@ export const TOPIC_DELETES: readonly Case[] = topicCases({
       [Symbol.asyncIterator]()
     for (const reader of [plain, pattern]) checkEqual(await scene.read(reader, 1), ['1'], 'records')
     const ended = checkRejects(plain.next(), 'CLOSED')
-    const next = scene.next(pattern)
+    const next = pattern.next()
     await scene.driver.topicAdmin.delete(name, {})
     await ended
     await scene.driver.topics.publish(named, record('2'), {})
-    checkEqual(texts((await next).records), ['2'], 'records of the new topic')
+    checkEqual(texts((await scene.arrival(next)).records), ['2'], 'records of the new topic')
     await pattern.return?.()
   },
 })

@@ -66,13 +66,13 @@ export const NAMESPACE_CASES: readonly Case[] = casesOf({
       const scene = new TopicScene({ ...application, name: `${context.name}.*` })
       const reader = scene.subscribe({ from: 'earliest', batch: 1 })
       checkEqual(texts((await scene.next(reader)).records), [text], 'records')
-      const later = scene.next(reader)
+      const later = reader.next()
       for (const { driver } of [plain, shop]) {
         await new TopicScene({ ...context, driver, name: `${context.name}.later` }).publish(
           driver === shop.driver ? 'shop' : 'plain',
         )
       }
-      const { topic, records } = await later
+      const { topic, records } = await scene.arrival(later)
       checkEqual(
         [topic, texts(records)],
         [`${context.name}.later`, [application === shop ? 'shop' : 'plain']],

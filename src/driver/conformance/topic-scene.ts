@@ -35,8 +35,13 @@ export class TopicScene implements CaseContext {
     return this.driver.topics.subscribe(this.topic, { batch: 100, ...options })[Symbol.asyncIterator]()
   }
 
-  async next(batches: AsyncIterator<RecordBatch>): Promise<RecordBatch> {
-    const next = await Promise.race([batches.next(), this.sleep(5000)])
+  next(batches: AsyncIterator<RecordBatch>): Promise<RecordBatch> {
+    return this.arrival(batches.next())
+  }
+
+  /** Waits for a batch that was requested earlier. The time limit begins now. */
+  async arrival(requested: Promise<IteratorResult<RecordBatch>>): Promise<RecordBatch> {
+    const next = await Promise.race([requested, this.sleep(5000)])
     if (next === undefined || next.done === true) throw new ConformanceError('wanted a batch, found none')
     return next.value
   }

@@ -45,10 +45,10 @@ const RECORDS: readonly Case[] = topicCases({
   async 'a subscription without a group reads only what is published after it has started'(scene) {
     await scene.publish('before')
     const reader = scene.subscribe()
-    const batch = scene.next(reader)
+    const batch = reader.next()
     await scene.sleep(300)
     await scene.publish('after')
-    checkEqual(texts((await batch).records), ['after'], 'records')
+    checkEqual(texts((await scene.arrival(batch)).records), ['after'], 'records')
   },
   async 'a subscription can start at an offset or at a time'(scene) {
     await scene.publishAll('a', 'b')
@@ -165,10 +165,10 @@ const GROUPS: readonly Case[] = topicCases({
   async 'a group that started at the end reads what is published while it has no member'(scene) {
     await scene.publishAll('a')
     const first = scene.subscribe({ group: 'g', from: 'latest' })
-    const batch = scene.next(first)
+    const batch = first.next()
     await scene.sleep(500)
     await scene.publishAll('b')
-    checkEqual(texts((await batch).records), ['b'], 'first batch')
+    checkEqual(texts((await scene.arrival(batch)).records), ['b'], 'first batch')
     await first.return?.()
     checkEqual(await scene.read(scene.subscribe({ group: 'g', from: 'latest' }), 1), ['b'], 'after a pause')
   },

@@ -59,7 +59,7 @@ describe('a call', () => {
     const peer = world.engines[0]?.channels[0]?.peer
     const before = peer?.frames ?? 0
     const traced: TracedOptions = { trace: { context: { traceId: '1', spanId: '2', isSampled: true } } }
-    const writes = [{}, traced].map((options) => maps.set('m', 'a', new Uint8Array(40_000), options))
+    const writes = [{}, traced].map((options) => maps.set('m', 'a', new Uint8Array(62_000), options))
     expect((peer?.frames ?? 0) - before).toBe(2)
     await world.time.until(Promise.all(writes))
     expect((peer?.frames ?? 0) - before).toBe(2)

@@ -63,6 +63,8 @@ test('a change of the limits for keys does not make a queue sort its waiting mes
     expect(machine.holdAll(20)).toHaveLength(10)
     return cost
   }
+  // Code that runs only the first time must not count.
+  await costBeside(100)
   const growth = (await costBeside(10_000)) / (await costBeside(100))
   counter.stop()
   expect(growth).toBeLessThan(1.5)
