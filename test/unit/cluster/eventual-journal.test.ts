@@ -4,6 +4,7 @@ import { SeededRandom } from '../../../src/base/random.ts'
 import { LogJournal } from '../../../src/cluster/eventual/log-journal.ts'
 import { NO_JOURNAL, Replica } from '../../../src/protocol/eventual/replica.ts'
 import type { EventualStep } from '../../../src/protocol/eventual/step.ts'
+import { received } from '../protocol/eventual/replicas.ts'
 import { MemoryLocalLog } from './memory-local-log.ts'
 
 function start(log: MemoryLocalLog, life: number): Replica {
@@ -14,7 +15,10 @@ function start(log: MemoryLocalLog, life: number): Replica {
 }
 
 function write(replica: Replica, key: string, step: EventualStep): Uint8Array {
-  const { change } = replica.write({ map: 'map', key, context: [], steps: [step], shown: 0 }, { now: 0, wallTime: 1 })
+  const { change } = replica.write(received({ map: 'map', key, context: [], steps: [step], shown: 0 }), {
+    now: 0,
+    wallTime: 1,
+  })
   return change.slice()
 }
 

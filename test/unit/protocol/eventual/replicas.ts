@@ -9,7 +9,7 @@ import { Exchange } from '../../../../src/protocol/eventual/exchange.ts'
 import type { EventualItem } from '../../../../src/protocol/eventual/item.ts'
 import { readPlainWrite } from '../../../../src/protocol/eventual/plain-write.ts'
 import { NO_JOURNAL, Replica, type Written } from '../../../../src/protocol/eventual/replica.ts'
-import { type EventualStep, writeWrite } from '../../../../src/protocol/eventual/step.ts'
+import { type EventualStep, type Write, writeWrite } from '../../../../src/protocol/eventual/step.ts'
 
 const MAP = 'map'
 
@@ -21,6 +21,13 @@ export function encoded(change: Change): Uint8Array {
 
 export function decoded(change: Uint8Array): Change {
   return readChange(new ByteReader(change.slice()))
+}
+
+/** Returns a write as a node reads it, so that a plain one takes the replica's short way. */
+export function received(write: Write): Write {
+  const writer = new ByteWriter()
+  writeWrite(writer, write)
+  return readPlainWrite(new ByteReader(writer.take()), '') ?? write
 }
 
 export interface Site {
@@ -72,10 +79,7 @@ export class Replicas {
   write(at: number, key: string, steps: readonly EventualStep[], context: readonly Dot[] = []): Written {
     const { replica, exchange } = this.site(at)
     const time = { now: this.now, wallTime: 1e12 + this.now }
-    const write = { map: MAP, key, context, steps, shown: 0 }
-    const writer = new ByteWriter()
-    writeWrite(writer, write)
-    const written = replica.write(readPlainWrite(new ByteReader(writer.take()), '') ?? write, time)
+    const written = replica.write(received({ map: MAP, key, context, steps, shown: 0 }), time)
     exchange.tell(written.change, this.now)
     if (this.random.next() < 0.7) exchange.flush(this.now)
     return written
