@@ -2,7 +2,7 @@
 
 import { close, openSync, statSync, unlinkSync } from 'node:fs'
 
-/** The size from which freeing a file takes about a millisecond. 64 MiB take more than ten. */
+/** The size from which freeing a file takes noticeable time. This is an estimate: 64 MiB take about 10 ms. */
 const LARGE_BYTES = 4 * 1024 * 1024
 
 /**
