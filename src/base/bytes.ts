@@ -12,7 +12,7 @@ const HIGH = 2 ** 32
 /** Up to this length, a loop over the characters is faster than `TextEncoder` and `TextDecoder`. */
 const SHORT_TEXT = 32
 /** Up to this length, a loop over the bytes is faster than `set`. */
-const SHORT_BYTES = 64
+const SHORT_BYTES = 16
 
 export function malformed(what: string): TroupeError {
   return new TroupeError('DATA_DAMAGED', `malformed bytes: ${what}`)

@@ -26,10 +26,11 @@ export class KeyHash {
   }
 
   of({ bytes, start, end }: Span): number {
-    let v0 = this.#low
-    let v1 = this.#high
-    let v2 = this.#low ^ 0x6c796765
-    let v3 = this.#high ^ 0x74656462
+    // Without `| 0`, V8 keeps the state as floating-point numbers, which takes twice as long.
+    let v0 = this.#low | 0
+    let v1 = this.#high | 0
+    let v2 = v0 ^ 0x6c796765
+    let v3 = v1 ^ 0x74656462
     const words = (end - start) >> 2
     for (let round = 0; round <= words + LAST_ROUNDS; round++) {
       let word = 0

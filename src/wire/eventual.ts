@@ -10,7 +10,7 @@ import type { FoundEntry, Page, Selection } from '../protocol/eventual/reading.t
 import { readWrite, type Write, writeWrite } from '../protocol/eventual/step.ts'
 
 /** The node answers once it has the changes in `after`, or refuses after `waitMs`. */
-interface Condition {
+export interface Condition {
   readonly after: readonly Dot[]
   readonly waitMs: Millis
 }

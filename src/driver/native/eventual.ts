@@ -5,7 +5,7 @@ import { isTroupeError } from '../../base/error.ts'
 import { type Clock, DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
 import type { MapSize } from '../../command/status.ts'
 import { readDots } from '../../protocol/causality/dot.ts'
-import { type Stamp, stampAt } from '../../protocol/causality/hybrid-clock.ts'
+import type { Stamp } from '../../protocol/causality/hybrid-clock.ts'
 import type { Page, Selection } from '../../protocol/eventual/reading.ts'
 import type { Write } from '../../protocol/eventual/step.ts'
 import {
@@ -31,6 +31,7 @@ import type {
   KeyRange,
   Receipt,
 } from '../contract.ts'
+import { conditionOf, type ToldTime, WriteRequest } from './eventual-request.ts'
 import { type Asked, Operation, type Verb } from './route/operation.ts'
 import type { Router } from './route/router.ts'
 
@@ -70,15 +71,12 @@ const WRITE: Verb<WrittenAnswer> = {
   ...COMMON,
   isWrite: true,
   isSentOnce: true,
+  encode: (writer, { request, startedAt }) => request?.encode(writer, startedAt),
   decode: (bytes) => readWritten(new ByteReader(bytes)),
   measured: { kind: 'map', operation: 'set' },
 }
 
-/** The size of a buffer for requests. The next one is begun when less than an eighth is left. */
-const REQUESTS_BYTES = 32 * 1024
 const PAGE_ENTRIES = 1000
-/** How much earlier than the call a node gives up waiting for changes, so that its answer arrives in time. */
-const ANSWER_MS: Millis = 100
 
 /**
  * How long a write may be under way, at least. A node that gets it later does not execute it, and the write is sent again
@@ -89,11 +87,8 @@ const FRESH_MS: Millis = 500
 export class NativeEventualMaps implements EventualMaps {
   readonly #router: Router
   readonly #clock: Clock
-  /** The newest requests, one after the other, because a buffer for each would take longer. */
-  readonly #requests = new ByteWriter(REQUESTS_BYTES)
-  /** The last time that a node has told, and when it came; 0 before the first. They tell the nodes' later times. */
-  #latest: Stamp = 0
-  #latestAt: Millis = 0
+  readonly #writer = new ByteWriter()
+  #told: ToldTime = { time: 0, at: 0 }
   /** How long the last write took, so that a busy node need not refuse the next ones. */
   #lastMs: Millis = 0
   /**
@@ -125,21 +120,21 @@ export class NativeEventualMaps implements EventualMaps {
 
   /** Sends a write, and again with twice the time if it was under way for longer than `freshMs`. */
   #send(write: Write, options: EventualOptions, freshMs: Millis): Promise<EventualWritten> {
-    const sentAt = this.#clock.now()
-    const until = this.#latest === 0 ? 0 : this.#latest + stampAt(sentAt - this.#latestAt + freshMs)
-    const operation = this.#operation(WRITE, write, { type: 'write', write, until }, options)
+    const request = new WriteRequest(write, options, this.#told, freshMs)
+    const operation = new Operation(WRITE, { map: write.map, key: write.key, request })
     // `router.submit` with `then` would cost a second promise for each write.
     return new Promise((resolve, reject) => {
       const answered = ({ change, stamp, time, hasFound }: WrittenAnswer): void => {
         const isLate = change.number === 0
         // Writes that a node executes together have the same time, so only the first answer updates it.
-        if (isLate || time !== this.#latest) this.#heard(time, sentAt)
+        if (isLate || time !== this.#told.time) this.#heard(time, operation.startedAt)
         this.#shown = Math.max(this.#shown, stamp)
         resolve(isLate ? this.#repeat(write, options, freshMs) : { change, hasFound, receipt: this.#written })
       }
       const failed = (error: unknown): void => {
         // Give the next write a later time than this one, which may still take effect.
-        if (isTroupeError(error, 'OUTCOME_UNKNOWN')) this.#shown = Math.max(this.#shown, until)
+        if (isTroupeError(error, 'OUTCOME_UNKNOWN'))
+          this.#shown = Math.max(this.#shown, request.until(operation.startedAt))
         reject(error)
       }
       operation.resolve = answered
@@ -149,9 +144,8 @@ export class NativeEventualMaps implements EventualMaps {
   }
 
   #heard(time: Stamp, sentAt: Millis): void {
-    this.#latest = time
-    this.#latestAt = this.#clock.now()
-    this.#lastMs = this.#latestAt - sentAt
+    this.#told = { time, at: this.#clock.now() }
+    this.#lastMs = this.#told.at - sentAt
   }
 
   /** Sends a write again that has come too late. */
@@ -201,22 +195,8 @@ export class NativeEventualMaps implements EventualMaps {
   }
 
   #submit<Answer>(verb: Verb<Answer>, place: Place, request: EventualCall, options: EventualOptions): Promise<Answer> {
-    return this.#router.submit(this.#operation(verb, place, request, options), options)
-  }
-
-  #operation<Answer>(
-    verb: Verb<Answer>,
-    place: Place,
-    request: EventualCall,
-    options: EventualOptions,
-  ): Operation<Answer> {
-    const { after = [], timeout = DEFAULT_TIMEOUT_MS } = options
-    const requests = this.#requests
-    if (requests.length >= REQUESTS_BYTES * (7 / 8)) requests.take(REQUESTS_BYTES)
-    const start = requests.length
-    writeEventualRequest(requests, request, { after, waitMs: Math.max(0, timeout - ANSWER_MS) })
-    const value = requests.bytes.subarray(start, requests.length)
+    writeEventualRequest(this.#writer, request, conditionOf(options))
     const { map = '', key = '' } = place
-    return new Operation(verb, { map, key, value })
+    return this.#router.submit(new Operation(verb, { map, key, value: this.#writer.copy() }), options)
   }
 }

@@ -2,6 +2,7 @@
 
 import type { GroupId } from '../../base/identity.ts'
 import type { LogIndex } from '../../protocol/core.ts'
+import { isLocal } from '../local-log.ts'
 import type { GroupLog } from './group-log.ts'
 import { PayloadQueue } from './payload-queue.ts'
 import type { Usage } from './usage.ts'
@@ -35,6 +36,8 @@ export class PayloadCache implements Payloads {
   }
 
   add(group: GroupLog, index: LogIndex, payload: Uint8Array): void {
+    // Only a start reads a local log.
+    if (isLocal(group.id)) return
     const queue = this.#usage.isLarge(payload.length) ? this.#large : this.#small
     queue.add(group, index, payload)
   }

@@ -101,8 +101,11 @@ export class Entries {
     const record = this.#records.find(name)
     this.#found = record
     if (record === NONE) this.#present.clear()
-    else if (this.#records.isBare(record)) return undefined
-    else this.#present.read(this.#readerOf(record, name.end - name.start))
+    else {
+      const { bytes, end } = this.#records.found
+      if (this.#records.isBare(record)) return undefined
+      this.#present.read(bytes, end)
+    }
     return this.#present
   }
 

@@ -47,7 +47,7 @@ export interface ExchangePorts {
   readonly self: string
   /** The first byte of each frame, which tells its receiver what it is. */
   readonly type: number
-  /** Sends a frame, which arrives in order or not at all. False if there is no room for it. */
+  /** Sends a copy of a frame, which arrives in order or not at all. False if there is no room for it. */
   send(to: string, frame: Uint8Array): boolean
   /** Called when a comparison has brought changes of so many keys. */
   repaired(keys: number): void
@@ -57,7 +57,7 @@ export class Exchange {
   readonly #replica: Replica
   readonly #ports: ExchangePorts
   readonly #peers = new Map<string, Peer>()
-  /** The changes of this replica that were not sent yet. */
+  /** The next frame of news: room for its head, and the changes of this replica that were not sent yet. */
   readonly #news = new ByteWriter()
   #told: number
   #round = 0
@@ -66,6 +66,7 @@ export class Exchange {
     this.#replica = replica
     this.#ports = ports
     this.#told = replica.number
+    this.#beginNews({ life: 0, from: 0, to: 0 })
   }
 
   /** Whether this replica has changes that it has not sent yet. */
@@ -109,14 +110,16 @@ export class Exchange {
   flush(now: Millis): void {
     if (!this.hasNews) return
     const { life, number } = this.#replica
-    const writer = new ByteWriter(this.#news.length + 32)
-    writer.u8(this.#ports.type)
-    beginNews(writer, { life, from: this.#told + 1, to: number })
-    writer.raw(this.#news.bytes.subarray(0, this.#news.length))
-    this.#news.length = 0
+    const frame = this.#news.lend()
+    this.#beginNews({ life, from: this.#told + 1, to: number })
     this.#told = number
-    const frame = writer.take()
     for (const [name, peer] of this.#peers) if (!this.#ports.send(name, frame)) this.#missed(peer, now)
+  }
+
+  /** Overwrites the head of the news. The next changes follow it. */
+  #beginNews(head: Parameters<typeof beginNews>[1]): void {
+    this.#news.u8(this.#ports.type)
+    beginNews(this.#news, head)
   }
 
   /**

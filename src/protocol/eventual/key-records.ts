@@ -55,6 +55,11 @@ export class KeyRecords {
     return this.#table.find(name)
   }
 
+  /** Where the name lies that `find` has just found. The span is valid until the next call of this table. */
+  get found(): Span {
+    return this.#span
+  }
+
   /** Adds a record for a name that `find` has not found. */
   add(map: string, { start, end, hash }: Key, range: number, content: Span): RecordNumber {
     const record = this.#records.add()

@@ -79,6 +79,13 @@ export interface Carrier {
   flush(): void
 }
 
+/** A request that writes itself straight into a frame. */
+export interface LazyRequest {
+  /** About how many bytes the request has. */
+  readonly length: number
+  encode(writer: ByteWriter, startedAt: Millis): void
+}
+
 /** The parts of an operation that its verb reads. All have the same shape: unused parts keep their defaults. */
 export interface Asked {
   /**
@@ -88,6 +95,8 @@ export interface Asked {
   readonly map?: string
   readonly key?: string
   readonly value?: Uint8Array
+  /** The request, if it is encoded only when it is sent. */
+  readonly request?: LazyRequest
   readonly ifRevision?: number | undefined
   /** The token of the lease on which the operation relies. */
   readonly token?: number
@@ -116,6 +125,7 @@ export class Operation<Answer> {
    * retry reads it again.
    */
   readonly value: Uint8Array
+  readonly request: LazyRequest | undefined
   /** An estimate of the memory that the operation takes until it is answered. */
   readonly bytes: number
   readonly ifRevision: number | undefined
@@ -166,7 +176,8 @@ export class Operation<Answer> {
     this.map = asked.map ?? ''
     this.key = asked.key ?? ''
     this.value = asked.value ?? NOTHING
-    this.bytes = OPERATION_BYTES + this.map.length + this.key.length * 3 + this.value.length
+    this.request = asked.request
+    this.bytes = OPERATION_BYTES + this.map.length + this.key.length * 3 + (this.request ?? this.value).length
     this.ifRevision = asked.ifRevision
     this.token = asked.token ?? 0
     this.maxAge = asked.maxAge ?? -1

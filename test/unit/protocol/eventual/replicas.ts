@@ -175,7 +175,8 @@ export class Replicas {
     const link = this.#links.find((candidate) => candidate.from.name === from && candidate.to.name === to)
     if (link?.isOpen !== true || link.frames.length >= this.room) return false
     if (this.refused > 0 && this.random.next() < this.refused) return false
-    link.frames.push(frame)
+    // The exchange only lends its frame, so a link copies it as a socket does.
+    link.frames.push(frame.slice())
     this.bytes += frame.length
     return true
   }
