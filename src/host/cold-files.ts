@@ -56,12 +56,12 @@ export class ColdFiles implements ColdStore {
     return error === undefined ? block : undefined
   }
 
-  get(block: BlockId, slot: number, shape: BlockShape): Uint8Array {
+  get(block: BlockId, slot: number, shape: BlockShape, into?: Uint8Array): Uint8Array {
     const { slotBytes } = shape
     const part = this.#part(block, slot, shape)
     if (slotBytes > PART_BYTES) return part
     const start = (slot % slotsOfPart(slotBytes)) * slotBytes
-    const bytes = this.#pool.take(slotBytes)
+    const bytes = into !== undefined && slotBytes <= into.length ? into : this.#pool.take(slotBytes)
     bytes.set(part.subarray(start, start + slotBytes))
     return bytes
   }

@@ -81,8 +81,12 @@ export interface LogDevice {
    * The hash over all entries of a group up to `index`, equal on every replica; undefined if the log no longer has it.
    */
   chainAt(group: GroupId, index: LogIndex): number | undefined
-  /** The groups whose old entries keep the log above its size limit: they need a snapshot and a compaction. */
-  groupsToCompact(): readonly GroupId[]
+  /**
+   * The groups whose old entries keep the log above its size limit: they need a snapshot and a compaction.
+   *
+   * @param wastedBytes how many bytes that no group needs a log on a disk may keep in any case
+   */
+  groupsToCompact(wastedBytes?: number): readonly GroupId[]
   /** Closes the log, and loses what was not committed. Calls `done` once the log no longer uses the disk. */
   close(done?: () => void): void
 }

@@ -20,8 +20,12 @@ export interface ColdStore {
   readonly spare: SpareSlabs
   /** Copies a block into the store. Undefined if the disk has no room for it, or refuses it. */
   put(bytes: Uint8Array, shape: BlockShape): BlockId | undefined
-  /** Returns one slot in memory of its own. Throws `DISK_FAILED` if it differs from the bytes that were stored. */
-  get(block: BlockId, slot: number, shape: BlockShape): Uint8Array
+  /**
+   * Returns one slot in memory of its own. Throws `DISK_FAILED` if it differs from the bytes that were stored.
+   *
+   * @param into a buffer that the store may use instead, if the slot fits into it
+   */
+  get(block: BlockId, slot: number, shape: BlockShape, into?: Uint8Array): Uint8Array
   /** Deletes a block, whose place can then be used again. */
   delete(block: BlockId, shape: BlockShape): void
 }

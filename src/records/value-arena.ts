@@ -4,6 +4,8 @@ import { assert, required } from '../base/assert.ts'
 import { longLivedBuffer } from '../base/long-lived-buffer.ts'
 import type { Span } from '../base/span.ts'
 import type { BlockId, BlockShape, ColdStore } from './cold-store.ts'
+import { HeadReader, packHeads } from './heads.ts'
+import { SlotSet } from './slot-set.ts'
 import { SLAB_BYTES } from './spare-slabs.ts'
 
 /** The place of a value in its arena, in 32 bits, signed or unsigned. It is used together with the value's length. */
@@ -44,7 +46,7 @@ interface Slab extends BlockShape {
   bytes: Uint8Array | undefined
   /** The length of the longest head of a value that was ever in this slab; see `allocate`. */
   headBytes: number
-  /** While the slab is in the cold store, the first `headBytes` of each slot, if there is memory for them. */
+  /** While the slab is in the cold store, the first `headBytes` of each slot, if there is memory; see `packHeads`. */
   heads: Uint8Array | undefined
   /** Where the slab is in the cold store. */
   block: BlockId
@@ -54,8 +56,8 @@ interface Slab extends BlockShape {
   isSparse: boolean
   /** How many slots of the slab, from the first, have ever been used. */
   used: number
-  /** The numbers of the slab's slots that are free again. */
-  readonly free: number[]
+  /** The slots that are free again. */
+  readonly free: SlotSet
 }
 
 /** Smaller slabs stay in memory. */
@@ -86,6 +88,7 @@ export class ValueArena {
   readonly #large: (Slab | undefined)[] = []
   /** The numbers of deleted large values, for new ones. */
   readonly #vacantLarge: number[] = []
+  readonly #heads = new HeadReader()
   #size = 0
   /** The slab at which the next search for cold slabs begins. The large values follow the others. */
   #hand = 0
@@ -128,7 +131,7 @@ export class ValueArena {
   #addSmall(length: number): Address {
     const number = this.#slabFor(length)
     const slab = this.#slab(number)
-    const slot = slab.free.pop() ?? slab.used++
+    const slot = slab.free.take() ?? slab.used++
     if (isFull(slab)) this.#open[classOf(length)]?.pop()
     return (number << SLOT_BITS) | slot
   }
@@ -161,13 +164,22 @@ export class ValueArena {
   }
 
   /**
+   * Like `bytesAt`, for a reader that passes each value once. The value does not count as used, and one from the disk may
+   * be read into `buffer`.
+   */
+  pass(address: Address, buffer: Uint8Array): Uint8Array {
+    const slab = this.#slabAt(address)
+    return slab.bytes ?? this.#read(address, slab, buffer)
+  }
+
+  /**
    * Loads the beginning of a value into the processor's cache, unless it is in the cold store. The caller must store the
    * result, or V8 omits the work.
    */
   touch(address: Address): number {
     const { bytes, slotBytes } = this.#slabAt(address)
     if (bytes === undefined) return 0
-    const start = isLarge(address) ? 0 : (address & SLOT_MASK) * slotBytes
+    const start = slotOf(address) * slotBytes
     const last = start + Math.min(slotBytes, TOUCHED_BYTES) - 1
     let sum = bytes[last] ?? 0
     for (let at = start; at < last; at += CACHE_LINE_BYTES) sum += bytes[at] ?? 0
@@ -184,8 +196,7 @@ export class ValueArena {
   head(address: Address, length: number, span: Span): Span {
     const { heads, headBytes } = this.#slabAt(address)
     if (heads !== undefined && length <= headBytes) {
-      span.bytes = heads
-      span.start = isLarge(address) ? 0 : (address & SLOT_MASK) * headBytes
+      this.#heads.read(heads, headBytes, slotOf(address), span)
     } else {
       span.bytes = this.bytesAt(address)
       span.start = this.startOf(address)
@@ -212,10 +223,10 @@ export class ValueArena {
     const size = classOf(length)
     const open = required(this.#open[size], 'the slabs of a class')
     if (slab.bytes !== undefined && isFull(slab)) open.push(number)
-    slab.free.push(address & SLOT_MASK)
+    slab.free.add(address & SLOT_MASK)
     if (slab.bytes === undefined) this.#noteSparse(size, number, slab)
     // Keep the last slab of a size class, so that a value that comes and goes does not allocate each time.
-    const isSpare = slab.free.length === slab.used && (slab.bytes === undefined || open.length !== 1)
+    const isSpare = slab.free.size === slab.used && (slab.bytes === undefined || open.length !== 1)
     if (isSpare) this.#release(number, slab, open)
   }
 
@@ -253,7 +264,7 @@ export class ValueArena {
     const isShared = slab.slotBytes <= LARGEST_SLOT_BYTES
     const size = isShared ? classOf(slab.slotBytes) : 0
     const open = required(this.#open[size], 'the slabs of a class')
-    if (isShared && slab.free.length === slab.used) {
+    if (isShared && slab.free.size === slab.used) {
       this.#release(this.#hand, slab, open)
       return true
     }
@@ -261,7 +272,7 @@ export class ValueArena {
     if (block === undefined) return false
     slab.block = block
     slab.bytes = undefined
-    slab.heads = headsOf(bytes, slab)
+    slab.heads = packHeads(bytes, slab)
     this.#size -= bytes.length - (slab.heads?.length ?? 0)
     store.spare.keep(bytes)
     if (isShared && !isFull(slab)) open.splice(open.indexOf(this.#hand), 1)
@@ -283,17 +294,20 @@ export class ValueArena {
   }
 
   #noteSparse(size: number, number: number, slab: Slab): void {
-    if (slab.isSparse || 2 * (slab.used - slab.free.length) > slab.slots) return
+    if (slab.isSparse || 2 * (slab.used - slab.free.size) > slab.slots) return
     slab.isSparse = true
     this.#sparse[size]?.push(number)
   }
 
   #load(address: Address, slab: Slab): Uint8Array {
     if (this.#loaded.address === (address | 0)) return this.#loaded.bytes
-    const slot = isLarge(address) ? 0 : address & SLOT_MASK
-    const bytes = required(this.#store, 'the store of a cold slab').get(slab.block, slot, slab)
+    const bytes = this.#read(address, slab)
     this.#loaded = { address: address | 0, bytes }
     return bytes
+  }
+
+  #read(address: Address, slab: Slab, into?: Uint8Array): Uint8Array {
+    return required(this.#store, 'the store of a cold slab').get(slab.block, slotOf(address), slab, into)
   }
 
   /** Returns a sparse slab of a class to memory. Undefined if there is none. */
@@ -303,9 +317,8 @@ export class ValueArena {
       const slab = this.#slabs[number]
       if (slab?.isSparse !== true || classOf(slab.slotBytes) !== size) continue
       const bytes = this.#buffer(slab.slots * slab.slotBytes)
-      const free = new Set(slab.free)
       for (let slot = 0; slot < slab.used; slot++) {
-        if (!free.has(slot)) bytes.set(this.#load((number << SLOT_BITS) | slot, slab), slot * slab.slotBytes)
+        if (!slab.free.has(slot)) bytes.set(this.#load((number << SLOT_BITS) | slot, slab), slot * slab.slotBytes)
       }
       this.#forget(slab)
       this.#size += bytes.length
@@ -357,7 +370,7 @@ export class ValueArena {
       isRecent: true,
       isSparse: false,
       used: 0,
-      free: [],
+      free: new SlotSet(slots),
     }
   }
 
@@ -387,22 +400,16 @@ export class ValueArena {
   }
 }
 
-/** Copies the heads of a slab's slots. Undefined if they would take more than half of its memory. */
-function headsOf(bytes: Uint8Array, { slots, slotBytes, headBytes }: Slab): Uint8Array | undefined {
-  if (headBytes === 0 || 2 * headBytes > slotBytes) return undefined
-  const heads = new Uint8Array(slots * headBytes)
-  for (let slot = 0; slot < slots; slot++) {
-    for (let at = 0; at < headBytes; at++) heads[slot * headBytes + at] = bytes[slot * slotBytes + at] ?? 0
-  }
-  return heads
-}
-
 function isLarge(address: Address): boolean {
   return (address | 0) < 0
 }
 
+function slotOf(address: Address): number {
+  return isLarge(address) ? 0 : address & SLOT_MASK
+}
+
 function isFull(slab: Slab): boolean {
-  return slab.free.length === 0 && slab.used === slab.slots
+  return slab.free.size === 0 && slab.used === slab.slots
 }
 
 function classOf(length: number): number {

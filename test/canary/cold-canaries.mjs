@@ -62,6 +62,13 @@ export const COLD_CANARIES = [
     suite: ARENA,
   },
   {
+    name: 'let the keys of a slab share a prefix that not all of them have',
+    file: 'records/heads.js',
+    find: 'same < shared && !free.has(slot)',
+    replace: 'same === 0 && !free.has(slot)',
+    suite: ARENA,
+  },
+  {
     name: 'trust the files with cold data of the previous process',
     file: 'host/cold-files.js',
     find: 'if (NAME.test(name))\n                disk.remove(name);',

@@ -5,8 +5,10 @@ import type { Relieve } from '../group/relief.ts'
 export interface MemoryUse {
   /** Resident memory, as the operating system counts it. */
   readonly resident: number
-  /** Buffers, which hold nearly all of the engine's data. */
+  /** Buffers, which hold nearly all of the engine's data. Spare slabs are among them. */
   readonly buffers: number
+  /** The heap of JavaScript objects. It has pages of its own, so it never takes the memory of freed buffers. */
+  readonly heap?: number
 }
 
 /** The part of the limit that stays free for temporary memory: garbage, frames, a snapshot that is being written. */
@@ -29,7 +31,7 @@ export class MemoryBudget {
   #isFull = false
   #excess = 0
   #used = 0
-  /** The most resident memory so far. */
+  /** The most resident memory so far, without the heap. */
   #peak = 0
   /**
    * How large all buffers would be if the resident memory had no room for more. The memory of freed buffers stays
@@ -54,12 +56,13 @@ export class MemoryBudget {
    * Updates the present memory use. Call this several times a second. Freed buffers do not count: the process reuses
    * them.
    */
-  look(now: MemoryUse): void {
+  look({ resident, buffers, heap = 0 }: MemoryUse): void {
+    const rest = resident - heap
     // If the resident memory exceeds its peak, other data has taken as much of the memory of freed buffers.
-    const growth = Math.max(0, now.resident - this.#peak)
+    const growth = Math.max(0, rest - this.#peak)
     this.#peak += growth
-    this.#room = Math.max(now.buffers, this.#room - growth)
-    this.#judge(Math.min(now.resident, this.#peak - (this.#room - now.buffers)))
+    this.#room = Math.max(buffers, this.#room - growth)
+    this.#judge(heap + Math.min(rest, this.#peak - (this.#room - buffers)) - this.spare.size)
   }
 
   /** Notes that so many bytes have moved to the disk. Measurements show that only after V8 has freed their buffers. */

@@ -114,17 +114,14 @@ export class Snapshotter {
     for (const group of [...reviewed, ...this.#drains.ended()]) this.#candidates.add(group)
     if (this.#active !== undefined || this.#isStopped) return
     this.#scrubber.review(groups.keys())
-    const pinning = this.#ports.log.groupsToCompact()
     const share = this.#limits.bytesBetween / groups.size
-    for (const id of pinning) {
-      const group = groups.get(id)
-      if (group !== undefined) this.#candidates.add(group)
-    }
+    const pinning = this.#pinning(groups, share)
+    for (const group of pinning) this.#candidates.add(group)
     for (const group of this.#candidates) {
       this.#candidates.delete(group)
       if (group.failure !== undefined || group.isStopped) continue
       const { index } = this.#newest(group)
-      const isPinning = pinning.includes(group.id)
+      const isPinning = pinning.includes(group)
       const isDamaged = this.#damaged.has(group)
       if (isPinning && !isDamaged && index > group.core.first.index) this.#forget(group, index)
       else if (!isPinning && !isDamaged && !this.#isDue(group, share)) continue
@@ -149,6 +146,24 @@ export class Snapshotter {
   stop(): void {
     this.#isStopped = true
     this.#scrubber.stop()
+  }
+
+  /**
+   * Returns the groups that keep old segments of the log, and should give them up. A group with a large snapshot waits
+   * until the log wastes half as many bytes as all snapshots have. Otherwise a node with much data would write all of it
+   * again for each few segments.
+   */
+  #pinning(groups: ReadonlyMap<GroupId, Group>, share: number): readonly Group[] {
+    const { log } = this.#ports
+    const isRunning = (group: Group): boolean => group.failure === undefined && !group.isStopped
+    const pinning = log
+      .groupsToCompact()
+      .flatMap((id) => groups.get(id) ?? [])
+      .filter(isRunning)
+    const cheap = pinning.filter((group) => this.#newest(group).bytes <= share)
+    if (cheap.length === pinning.length) return pinning
+    const bytes = [...groups.values()].filter(isRunning).reduce((sum, group) => sum + this.#newest(group).bytes, 0)
+    return log.groupsToCompact(bytes / 2).length > 0 ? pinning : cheap
   }
 
   /**

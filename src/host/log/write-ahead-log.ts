@@ -316,11 +316,11 @@ class WriteAheadLog implements LogDevice {
     return this.#content.group(group).chainAt(index)
   }
 
-  groupsToCompact(): readonly GroupId[] {
+  groupsToCompact(wastedBytes = 0): readonly GroupId[] {
     if (this.#segments.bytes <= this.#limitBytes) return []
     const groups = [...this.#content.groups.values()]
     const needed = groups.reduce((bytes, { table }) => bytes + table.bytes, 0)
-    if (this.#segments.bytes <= 2 * needed) return []
+    if (this.#segments.bytes <= needed + Math.max(needed, wastedBytes)) return []
     const oldest = this.#segments.oldest.number
     return groups
       .filter(({ table }) => table.has(table.first) && table.segment(table.first) === oldest)

@@ -14,6 +14,8 @@ export interface Version {
 }
 
 const NO_BYTES: Uint8Array = new Uint8Array(0)
+/** A cursor reads records of up to this size from the disk into one buffer. New buffers would cause garbage collections. */
+const BUFFER_BYTES = 1024
 
 /** Stands for a record that did not exist in a generation. It has no memory of its own. */
 const MISSING: Version = { revision: 0, address: 0, keyLength: 0, valueLength: ABSENT }
@@ -78,6 +80,7 @@ export class FrozenMemtable {
   cursor(): () => FrozenRecord | undefined {
     const { index, prefetch } = this.#content
     const found = { key: spanOf(NO_BYTES), value: spanOf(NO_BYTES), revision: 0 }
+    const buffer = new Uint8Array(BUFFER_BYTES)
     let position = index.seek(found.key)
     let { version } = index
     let record = NONE
@@ -91,7 +94,7 @@ export class FrozenMemtable {
       }
       if (calls++ % MOST_PREFETCHED === 0) prefetch.loadAfter(index, position)
       for (let next = index.next(position); next !== NONE; next = index.next(position)) {
-        if (!this.#read(next, found)) continue
+        if (!this.#read(next, found, buffer)) continue
         record = next
         return found
       }
@@ -127,12 +130,12 @@ export class FrozenMemtable {
   }
 
   /** Reads a record into `found`. Returns false if the record was absent in this generation. */
-  #read(record: RecordNumber, found: FrozenRecord): boolean {
+  #read(record: RecordNumber, found: FrozenRecord, buffer: Uint8Array): boolean {
     const { values } = this.#content
     const { revision, address, keyLength, valueLength } = this.#versionOf(record)
     if (valueLength === ABSENT || revision > this.revision) return false
     const { key, value } = found
-    key.bytes = values.bytesAt(address)
+    key.bytes = values.pass(address, buffer)
     key.start = values.startOf(address)
     key.end = key.start + keyLength
     value.bytes = key.bytes

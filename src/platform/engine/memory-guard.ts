@@ -66,10 +66,9 @@ export class MemoryGuard {
   #measure(): number {
     const resident = process.memoryUsage.rss()
     const far = this.budget.limitBytes / 2 - resident
-    const spare = this.budget.spare.size
     // Measure the size of the buffers only near the limit, because this takes long.
-    const buffers = far < 0 ? process.memoryUsage().arrayBuffers - spare : 0
-    this.budget.look({ resident: resident - spare, buffers })
+    const { arrayBuffers, heapTotal } = far < 0 ? process.memoryUsage() : { arrayBuffers: 0, heapTotal: 0 }
+    this.budget.look({ resident, buffers: arrayBuffers, heap: heapTotal })
     return far
   }
 

@@ -79,8 +79,8 @@ export class MeteredLog implements LogDevice {
     return this.#log.chainAt(group, index)
   }
 
-  groupsToCompact(): readonly GroupId[] {
-    return this.#log.groupsToCompact()
+  groupsToCompact(wastedBytes?: number): readonly GroupId[] {
+    return this.#log.groupsToCompact(wastedBytes)
   }
 
   close(done?: () => void): void {

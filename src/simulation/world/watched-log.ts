@@ -96,8 +96,8 @@ export class WatchedLog implements LogDevice {
     return this.#log.chainAt(group, index)
   }
 
-  groupsToCompact(): readonly GroupId[] {
-    return this.#log.groupsToCompact()
+  groupsToCompact(wastedBytes?: number): readonly GroupId[] {
+    return this.#log.groupsToCompact(wastedBytes)
   }
 
   close(done: () => void): void {

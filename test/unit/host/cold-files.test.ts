@@ -36,6 +36,15 @@ test('the store for data that has left the memory returns each value of a block,
   expect(disk.bytes).toBe(0)
 })
 
+test('the store for data that has left the memory reads a value into the buffer of its caller only if it fits', () => {
+  const store = new ColdFiles(new VirtualDisk({ random: new SeededRandom(1) }))
+  const id = put(store, 1)
+  const [enough, short] = [new Uint8Array(240), new Uint8Array(239)]
+  expect(store.get(id, 3, SHAPE, enough)).toBe(enough)
+  expect(enough).toEqual(new Uint8Array(240).fill(4))
+  expect(store.get(id, 4, SHAPE, short)).toEqual(new Uint8Array(240).fill(5))
+})
+
 test('the store for data that has left the memory never returns a damaged value', () => {
   const disk = new VirtualDisk({ random: new SeededRandom(1) })
   const store = new ColdFiles(disk)

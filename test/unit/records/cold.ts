@@ -15,10 +15,12 @@ export class MemoryCold implements ColdStore {
     return this.#last
   }
 
-  get(block: BlockId, slot: number, { slotBytes }: BlockShape): Uint8Array {
+  get(block: BlockId, slot: number, { slotBytes }: BlockShape, into?: Uint8Array): Uint8Array {
     const bytes = this.blocks.get(block)
     if (bytes === undefined) throw new Error(`there is no block ${block}`)
-    return bytes.slice(slot * slotBytes, (slot + 1) * slotBytes)
+    const target = into !== undefined && slotBytes <= into.length ? into : new Uint8Array(slotBytes)
+    target.set(bytes.subarray(slot * slotBytes, (slot + 1) * slotBytes))
+    return target
   }
 
   delete(block: BlockId): void {

@@ -117,6 +117,37 @@ describe('ValueArena', () => {
     expectHeads()
   })
 
+  test('heads that begin alike share their prefix in memory, whatever the freed slots between them contain', () => {
+    const cold = new MemoryCold()
+    const arena = new ValueArena(cold)
+    const get = vi.spyOn(cold, 'get')
+    const stored = Array.from({ length: 3000 }, (_, at) => {
+      const head = Buffer.from(at % 5 === 0 ? 'another key' : `tenant-7/orders/2026/${at}`)
+      const address = arena.allocate(250, head.length)
+      arena.bytesAt(address).set(head, arena.startOf(address))
+      return { address, head }
+    })
+    for (const { address } of stored.filter((_, at) => at % 5 === 0)) arena.free(address, 250)
+    arena.chill(Number.POSITIVE_INFINITY)
+    expect(arena.size).toBeLessThan(3000 * 5)
+    const kept = stored.filter((_, at) => at % 5 !== 0)
+    const spans = kept.map(({ address, head }) => arena.head(address, head.length, spanOf(head)))
+    const texts = spans.map(({ bytes, start, end }) => Buffer.from(bytes.subarray(start, end)).toString())
+    expect(texts).toEqual(kept.map(({ head }) => head.toString()))
+    expect(get).not.toHaveBeenCalled()
+  })
+
+  test('a reader that passes the values on the disk does not change a value that somebody else has read', () => {
+    const arena = new ValueArena(new MemoryCold())
+    const [first = 0, second = 0] = [1, 2].map((byte) => arena.put(new Uint8Array(250).fill(byte)))
+    arena.chill(Number.POSITIVE_INFINITY)
+    const buffer = new Uint8Array(1024)
+    expect(arena.pass(first, buffer)[0]).toBe(1)
+    const view = arena.view(first, 250)
+    expect(arena.pass(second, buffer)).toBe(buffer)
+    expect([view[0], buffer[0]]).toEqual([1, 2])
+  })
+
   test('a value on the disk is not mistaken for the deleted one that had its address', () => {
     const arena = new ValueArena(new MemoryCold())
     const roundTrip = (byte: number): readonly [Address, number | undefined] => {

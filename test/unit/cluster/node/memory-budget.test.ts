@@ -36,6 +36,24 @@ test('a node does not count freed buffers as used, although its process keeps th
   expect(full).toEqual([false, true, true, false, true])
 })
 
+test('a node counts the growth of its heap once, because the heap does not take the memory of freed buffers', () => {
+  const memory = new MemoryBudget(1000 * MB)
+  memory.look({ ...use(850, 700), heap: 50 * MB })
+  memory.look({ ...use(900, 620), heap: 100 * MB })
+  expect(memory.excess / MB).toBe(7.5)
+})
+
+test('spare slabs count as used only once new data has taken them, and then only once', () => {
+  const memory = new MemoryBudget(1000 * MB)
+  memory.spare = { size: 30 * MB }
+  memory.look(use(850, 700))
+  memory.look(use(850, 670))
+  expect(memory.excess).toBe(0)
+  memory.spare = { size: 0 }
+  memory.look(use(850, 670))
+  expect(memory.excess / MB).toBe(7.5)
+})
+
 test('memory that the application uses in the process of its node counts towards the memory limit of the node', () => {
   const memory = new MemoryBudget(1000 * MB)
   memory.look(use(500, 400))

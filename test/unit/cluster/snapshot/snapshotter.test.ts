@@ -2,7 +2,7 @@ import { expect, test, vi } from 'vitest'
 import { TroupeError } from '../../../../src/base/error.ts'
 import type { GroupId, NodeId } from '../../../../src/base/identity.ts'
 import type { Group } from '../../../../src/cluster/group/group.ts'
-import { Snapshotter } from '../../../../src/cluster/snapshot/snapshotter.ts'
+import { Snapshotter, type SnapshotterPorts } from '../../../../src/cluster/snapshot/snapshotter.ts'
 import type { LogDevice, SnapshotStore } from '../../../../src/host/log-device.ts'
 import { MemoryPieceStores } from '../../../../src/host/piece-files.ts'
 import { MemorySnapshots } from '../../../../src/host/snapshot/memory-snapshots.ts'
@@ -200,6 +200,20 @@ test('a node that returns under heavy writes gets one snapshot, and the rest fro
   expect(applied[2]).toBeGreaterThan((applied[0] ?? 0) - 100)
 })
 
+/** Ports that add the work of later turns to `steps`. */
+function portsOf(log: Partial<LogDevice>, snapshots: SnapshotStore, steps: (() => void)[]): SnapshotterPorts {
+  return {
+    clock: new EventQueue(),
+    scheduler: { at: () => ({ cancel() {} }), defer: (task) => void steps.push(task) },
+    damaged: () => {},
+    shortened: () => {},
+    log: { chainAt: () => 1, ...log } as LogDevice,
+    snapshots,
+    pieces: new MemoryPieceStores(),
+    guard: (task) => task(),
+  }
+}
+
 /** Begins a snapshot of a group with so many keys. The test runs the later steps, and lets the disk finish. */
 async function begunSnapshot(keys: number) {
   const cluster = new TestCluster(['n1'], 1, { snapshots: () => new MemorySnapshots(), compaction })
@@ -213,23 +227,11 @@ async function begunSnapshot(keys: number) {
     return { ...writer, finish: (done) => void finishing.push(() => writer.finish(done)) }
   }
   const compact = vi.fn<() => void>()
-  const log = { groupsToCompact: () => [], chainAt: () => 1, compact } as unknown as LogDevice
   const frozen = group.machine.freeze()
   const release = vi.spyOn(frozen, 'release')
   vi.spyOn(group.machine, 'freeze').mockReturnValue(frozen)
-  const snapshotter = new Snapshotter(
-    {
-      clock: new EventQueue(),
-      scheduler: { at: () => ({ cancel() {} }), defer: (task) => void steps.push(task) },
-      damaged: () => {},
-      shortened: () => {},
-      log,
-      snapshots: { newest: () => undefined, begin, remove() {} },
-      pieces: new MemoryPieceStores(),
-      guard: (task) => task(),
-    },
-    { bytesBetween: 1, entriesBetween: 1, entriesKept: 0 },
-  )
+  const ports = portsOf({ groupsToCompact: () => [], compact }, { newest: () => undefined, begin, remove() {} }, steps)
+  const snapshotter = new Snapshotter(ports, { bytesBetween: 1, entriesBetween: 1, entriesKept: 0 })
   snapshotter.review(new Map([[shard, group]]))
   return { group, steps, finishing, compact, release }
 }
@@ -251,3 +253,22 @@ test('a node that abandons a snapshot releases the frozen state, so that its roo
   expect(finishing).toEqual([])
   expect(release).toHaveBeenCalledOnce()
 })
+
+test.each([
+  { snapshotBytes: SHARE, wastedBytes: 1, outcome: 'takes a snapshot' },
+  { snapshotBytes: 100 * SHARE, wastedBytes: 49 * SHARE, outcome: 'waits' },
+  { snapshotBytes: 100 * SHARE, wastedBytes: 51 * SHARE, outcome: 'takes a snapshot' },
+])(
+  'a group with a snapshot of $snapshotBytes bytes $outcome if it makes the log waste $wastedBytes bytes',
+  async ({ snapshotBytes, wastedBytes, outcome }) => {
+    const cluster = new TestCluster(['n1'], 1, { snapshots: () => new MemorySnapshots(), compaction })
+    await fill(cluster, 10, (at) => `key ${at}`)
+    const store = new MemorySnapshots()
+    const begin = vi.fn<SnapshotStore['begin']>((...place) => store.begin(...place))
+    const newest = () => ({ header: { position: { index: 0 } }, bytes: snapshotBytes, close() {} })
+    const groupsToCompact = (allowed = 0) => (wastedBytes > allowed ? [shard] : [])
+    const ports = portsOf({ groupsToCompact, compact() {} }, { newest, begin } as unknown as SnapshotStore, [])
+    new Snapshotter(ports, compaction).review(new Map([[shard, groupOf(cluster) as Group]]))
+    expect(begin.mock.calls.length === 0 ? 'waits' : 'takes a snapshot').toBe(outcome)
+  },
+)

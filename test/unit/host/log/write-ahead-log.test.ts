@@ -90,6 +90,15 @@ describe('a write-ahead log', () => {
     expect((await open(disk.reopen())).recovered.get(group(1))?.log.map(({ size }) => size)).toEqual([50_000, 3, 3])
   })
 
+  test('a log asks for no snapshot while it wastes no more bytes than its caller allows', async () => {
+    const log = await open(virtualDisk(), { limitBytes: 64 * 1024 })
+    append(log, 2, entry(1, 1))
+    for (let index = 1; index <= 1000; index++) append(log, 1, entry(index, 1))
+    log.compact(group(1), { index: 1000, term: 1 })
+    expect(log.groupsToCompact(64 * 1024)).toEqual([2])
+    expect(log.groupsToCompact(64 * 1024 * 1024)).toEqual([])
+  })
+
   test('log files whose entries are no longer needed are reused, and a restarted node reads the log from the others', async () => {
     const disk = virtualDisk()
     const log = await open(disk, { limitBytes: 64 * 1024 })

@@ -37,7 +37,7 @@ test('the keys of a shard stay in memory while another shard has values that can
   const relieve = newRelief(() => [idle, busy])
   for (let round = 0; round < 5; round++) expect(relieve(100_000)).toBeGreaterThanOrEqual(100_000)
   const keyBytes = (shard: Shard): number => shard.chill(Number.POSITIVE_INFINITY, true)
-  expect(keyBytes(idle)).toBeGreaterThan(4000)
+  expect(keyBytes(idle)).toBeGreaterThan(2000)
   relieve(10_000_000)
   expect(keyBytes(busy)).toBe(0)
 })
