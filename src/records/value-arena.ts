@@ -156,17 +156,16 @@ export class ValueArena {
   /**
    * Returns the buffer in which the value begins at `startOf`. The buffer may contain other values, too. Only a value
    * that was just allocated, or that `fits`, may be written there.
+   *
+   * @param buffer may take a value from the disk. New buffers would cause garbage collections.
    */
-  bytesAt(address: Address): Uint8Array {
+  bytesAt(address: Address, buffer?: Uint8Array): Uint8Array {
     const slab = this.#slabAt(address)
     slab.isRecent = true
-    return slab.bytes ?? this.#load(address, slab)
+    return slab.bytes ?? (buffer === undefined ? this.#load(address, slab) : this.#read(address, slab, buffer))
   }
 
-  /**
-   * Like `bytesAt`, for a reader that passes each value once. The value does not count as used, and one from the disk may
-   * be read into `buffer`.
-   */
+  /** Like `bytesAt`, for a reader that passes each value once. The value does not count as used. */
   pass(address: Address, buffer: Uint8Array): Uint8Array {
     const slab = this.#slabAt(address)
     return slab.bytes ?? this.#read(address, slab, buffer)

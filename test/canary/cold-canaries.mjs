@@ -83,6 +83,13 @@ export const COLD_CANARIES = [
     suite: FILES,
   },
   {
+    name: 'read the value of another key with the same hash',
+    file: 'machine/key-value/memtable.js',
+    find: '!isEqualSpan(this.#load(record, value), key)',
+    replace: '!this.#load(record, value)',
+    suite: MEMTABLE,
+  },
+  {
     name: 'change a page of rows that a snapshot shares',
     file: 'records/rows.js',
     find: 'page.holders > 1 || ',

@@ -256,7 +256,7 @@ export class KeyValue {
     const { table } = this.#readMap(reader)
     readKey(reader, this.#key, this.#hash)
     if (reader.remaining > 0) return false
-    const record = table?.find(this.#key) ?? NONE
+    const record = table?.read(this.#key, this.#value) ?? NONE
     if (table === undefined || record === NONE) {
       reply.u8(STATUS.absent)
       reply.u53(this.#revision)
@@ -264,7 +264,7 @@ export class KeyValue {
     }
     reply.u8(STATUS.ok)
     reply.u53(table.revisionOf(record))
-    reply.raw(table.valueOf(record))
+    reply.rawSpan(this.#value)
     return true
   }
 

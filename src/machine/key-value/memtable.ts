@@ -19,6 +19,9 @@ import { FrozenMemtable } from './frozen-memtable.ts'
  */
 const NOT_FROZEN = Number.NEGATIVE_INFINITY
 
+/** Takes each small record that `read` loads from the disk. */
+const READ_BUFFER: Uint8Array = new Uint8Array(1024)
+
 /** A range of keys in [from, until); an empty `until` means the end. */
 export interface Range {
   readonly from: Span
@@ -95,6 +98,23 @@ export class Memtable {
   find(key: Key): RecordNumber {
     const record = this.#table.find(key)
     return record === NONE || this.#records.valueLength(record) === ABSENT ? NONE : record
+  }
+
+  /**
+   * Like `find`, and points the span to the key's value, which is valid until the next call of any memtable. This compares
+   * the key that lies before the value, so a record on the disk needs no other access to the memory.
+   */
+  read(key: Key, value: Span): RecordNumber {
+    let record = this.#table.guess(key.hash)
+    if (record !== NONE && !isEqualSpan(this.#load(record, value), key)) {
+      record = this.#table.find(key)
+      if (record !== NONE) this.#load(record, value)
+    }
+    const length = record === NONE ? ABSENT : this.#records.valueLength(record)
+    if (length === ABSENT) return NONE
+    value.start = value.end
+    value.end += length
+    return record
   }
 
   revisionOf(record: RecordNumber): number {
@@ -207,6 +227,15 @@ export class Memtable {
 
   #keyOf(record: RecordNumber): Span {
     return this.#values.head(this.#records.address(record), this.#records.keyLength(record), this.#key)
+  }
+
+  /** Points the span to the key of a record, in bytes that have its value too. */
+  #load(record: RecordNumber, span: Span): Span {
+    const address = this.#records.address(record)
+    span.bytes = this.#values.bytesAt(address, READ_BUFFER)
+    span.start = this.#values.startOf(address)
+    span.end = span.start + this.#records.keyLength(record)
+    return span
   }
 
   #create(key: Key): RecordNumber {

@@ -63,6 +63,14 @@ class Pair {
     })
   }
 
+  read(key: string): unknown[] {
+    const value = spanOf(new Uint8Array(0))
+    const record = this.table.read(keyOf(bytesOf(key), HASH), value)
+    return record === NONE
+      ? []
+      : [[key, this.table.revisionOf(record), value.end - value.start, value.bytes[value.start]]]
+  }
+
   scanned(reverse: boolean, from = 0, until = KEYS.length): unknown[] {
     const found: unknown[] = []
     const range = { from: spanOf(bytesOf(KEYS[from] ?? '')), until: spanOf(bytesOf(KEYS[until] ?? '')) }
@@ -96,6 +104,7 @@ describe('a memtable', () => {
             expect(pair.scanned(true, from, until)).toEqual(part.reverse())
             const found = KEYS.filter((key) => pair.table.find(keyOf(bytesOf(key), HASH)) !== NONE)
             expect(found).toEqual(pair.content().map(([key]) => key))
+            expect(KEYS.flatMap((key) => pair.read(key))).toEqual(pair.content())
             for (const { generation, content: kept } of pair.frozen) expect(contentOf(generation)).toEqual(kept)
           })
           pair.table.discard()
@@ -107,6 +116,22 @@ describe('a memtable', () => {
         },
       ),
     )
+  })
+
+  test.each(['in memory', 'on the disk'])('a memtable reads the right value among keys with one hash %s', (where) => {
+    const cold = new MemoryCold()
+    const table = new Memtable(HASH, undefined, cold)
+    const colliding = (key: string) => ({ ...spanOf(bytesOf(key)), hash: 7 })
+    for (const [at, key] of ['a', 'b', 'cc'].entries())
+      table.set(colliding(key), spanOf(bytesOf(key.repeat(200))), at + 1)
+    if (where === 'on the disk') table.chill(1_000_000)
+    expect(cold.blocks.size > 0).toBe(where === 'on the disk')
+    const value = spanOf(new Uint8Array(0))
+    for (const key of ['cc', 'b', 'a']) {
+      expect(table.read(colliding(key), value)).not.toBe(NONE)
+      expect(textOf(value.bytes.slice(value.start, value.end))).toBe(key.repeat(200))
+    }
+    expect(table.read(colliding('c'), value)).toBe(NONE)
   })
 
   test('a memtable frees a value once neither it nor a frozen copy needs the value', () => {
