@@ -37,6 +37,13 @@ export const EVENTUAL_CANARIES = [
     suite: CONVERGENCE,
   },
   {
+    name: 'let news wait for a slow node in memory that later news overwrite',
+    file: 'cluster/node/window.js',
+    find: 'new Uint8Array(frame)',
+    replace: 'frame',
+    suite: 'test/unit/cluster/node/window.test.ts',
+  },
+  {
     name: 'let a new connection begin with a part of the news',
     file: 'protocol/eventual/exchange.js',
     find: 'this.flush(now);\n        const dueAt',

@@ -129,6 +129,23 @@ describe('an eventually consistent map on three nodes', () => {
     expect((await scene.settled(at('n3').map(online).get('ann')))?.value).toBe('new')
   })
 
+  test('a node that was suspended gets each write to an eventually consistent map that waited for it', async () => {
+    scene = await Scene.begin()
+    const keys = Array.from({ length: 240 }, (_, at) => `key-${1000 + at}`)
+    const one = at('n1').map(online)
+    const textOf = (key: string): string => key.padEnd(15_000 - 100 * (keys.indexOf(key) % 7))
+    await scene.pass(2000)
+    scene.cluster.pause('n3' as NodeId)
+    // The writes need more than the 2 MiB that may be unconfirmed.
+    for (const key of keys) await scene.settled(one.set(key, textOf(key)))
+    scene.cluster.resume('n3' as NodeId)
+    await scene.pass(10_000)
+    for (const node of ['n1', 'n2', 'n3']) {
+      const entries = await scene.settled(all(at(node).map(online).scan()))
+      expect(entries.filter(({ key, value }) => value === textOf(key)).map(({ key }) => key)).toEqual(keys)
+    }
+  })
+
   test('a merge function gives the same bytes on five nodes, and if it differs between nodes, the conflict stays visible', async () => {
     scene = await Scene.begin({ nodes: 5 })
     const nodes = ['n1', 'n2', 'n3', 'n4', 'n5']

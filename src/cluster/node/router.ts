@@ -129,7 +129,7 @@ export class Router {
     }
     let source = this.#peers.get(from)
     if (source === undefined) {
-      source = new Source(true, (view) => this.#ports.transport.sendForApplications(from, view.slice()), this.#dirty)
+      source = new Source(true, (view) => this.#ports.transport.sendForApplications(from, view), this.#dirty)
       this.#peers.set(from, source)
     }
     this.#serve(source, frame)

@@ -159,8 +159,8 @@ export class Transport {
   }
 
   /**
-   * Sends requests, replies or data of programs. While much is unconfirmed, they wait, so that Raft's messages are not delayed. Returns
-   * false if too much waits.
+   * Sends a copy of requests, replies or data of programs. While much is unconfirmed, they wait, so that Raft's messages
+   * are not delayed. Returns false if too much waits.
    */
   sendForApplications(to: NodeId, frame: Uint8Array): boolean {
     const window = this.#peers.get(to)?.window

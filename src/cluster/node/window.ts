@@ -12,20 +12,22 @@ export class Window {
   #waiting: Uint8Array[] = []
   #waitingBytes = 0
 
-  /** @param send hands a frame to the connection; false when it has no room */
+  /** @param send hands a frame to the connection, which copies it; false when it has no room */
   constructor(send: (frame: Uint8Array) => boolean) {
     this.#send = send
   }
 
   /**
-   * Sends a frame, at once or after earlier ones; the window owns its bytes from now on. Returns false if too much
-   * waits. A frame gets at most half of the room that is left, so that short frames still fit when long ones do not.
+   * Sends a copy of a frame, at once or after earlier ones. Returns false if too much waits. A frame gets at most half
+   * of the room that is left, so that short frames still fit when long ones do not.
    */
   send(frame: Uint8Array): boolean {
     if (frame.length > (WAITING_BYTES - this.#waitingBytes) / 2) return false
-    this.#waiting.push(frame)
-    this.#waitingBytes += frame.length
     this.advance()
+    if (this.#waiting.length === 0 && this.#sendNow(frame)) return true
+    // The sender may reuse the memory of its frame, as it may with a connection.
+    this.#waiting.push(new Uint8Array(frame))
+    this.#waitingBytes += frame.length
     return true
   }
 
@@ -39,11 +41,16 @@ export class Window {
   advance(): void {
     let sent = 0
     for (const frame of this.#waiting) {
-      if (this.#underWay >= UNDER_WAY_BYTES || !this.#send(frame)) break
-      this.#underWay += frame.length
+      if (!this.#sendNow(frame)) break
       this.#waitingBytes -= frame.length
       sent++
     }
     if (sent > 0) this.#waiting = this.#waiting.slice(sent)
+  }
+
+  #sendNow(frame: Uint8Array): boolean {
+    if (this.#underWay >= UNDER_WAY_BYTES || !this.#send(frame)) return false
+    this.#underWay += frame.length
+    return true
   }
 }

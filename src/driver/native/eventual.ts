@@ -195,6 +195,8 @@ export class NativeEventualMaps implements EventualMaps {
   }
 
   #submit<Answer>(verb: Verb<Answer>, place: Place, request: EventualCall, options: EventualOptions): Promise<Answer> {
+    // An earlier request may have been refused when a part of it was written.
+    this.#writer.length = 0
     writeEventualRequest(this.#writer, request, conditionOf(options))
     const { map = '', key = '' } = place
     return this.#router.submit(new Operation(verb, { map, key, value: this.#writer.copy() }), options)

@@ -38,3 +38,19 @@ test('a frame that a full connection refuses is sent later, before the frames th
   window.send(new Uint8Array(2))
   expect(sent).toEqual([1, 2])
 })
+
+test('a frame that waits keeps its content when its sender reuses the memory', () => {
+  const sent: number[][] = []
+  let hasRoom = false
+  const window = new Window((frame) => hasRoom && sent.push([...frame]) > 0)
+  const frame = Buffer.of(1, 2)
+  window.send(frame)
+  window.send(frame.fill(3))
+  frame.fill(0)
+  hasRoom = true
+  window.advance()
+  expect(sent).toEqual([
+    [1, 2],
+    [3, 3],
+  ])
+})
