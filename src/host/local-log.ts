@@ -55,6 +55,8 @@ export interface LocalLogOptions {
 
 /** How many bytes of a snapshot are written in one turn of the event loop. */
 const TURN_BYTES = 512 * 1024
+/** A snapshot with more bytes than this is replaced once the data has shrunk to half of it. */
+const WORTHWHILE_BYTES = 256 * 1024
 /** The length from which on a log entry takes no further changes. */
 const ENTRY_BYTES = 256 * 1024
 const TERM = 1
@@ -75,6 +77,8 @@ export class LocalLog {
   #snapshotEnd: LogIndex = 0
   /** How many bytes the log has since the newest snapshot. */
   #loggedBytes = 0
+  /** How many bytes the data had at the newest snapshot. */
+  #savedBytes = 0
   #isWriting = false
   #isStopped = false
 
@@ -120,13 +124,14 @@ export class LocalLog {
     else this.#ports.whenCommitted(done)
   }
 
-  /** Writes a snapshot if the log has become long, or if it keeps old segments only for this group. */
+  /** Writes a snapshot if the log has become long, the data has shrunk, or only this group keeps old segments. */
   review(): void {
     this.flush()
     if (this.#isWriting || this.#isStopped || this.#last === this.#snapshotEnd) return
     const { bytesBetween = 16 * 1024 * 1024, group } = this.#options
     const isLong = this.#loggedBytes > Math.max(bytesBetween, this.#data.bytes)
-    if (isLong || this.#ports.log.groupsToCompact().includes(group)) this.#save()
+    const hasShrunk = this.#savedBytes > Math.max(WORTHWHILE_BYTES, 2 * this.#data.bytes)
+    if (isLong || hasShrunk || this.#ports.log.groupsToCompact().includes(group)) this.#save()
   }
 
   stop(): void {
@@ -151,6 +156,7 @@ export class LocalLog {
         at += 4 + length
       }
       this.#snapshotEnd = snapshot.header.position.index
+      this.#savedBytes = this.#data.bytes
       snapshot.close()
     }
     const recovered = log.recovered.get(group)
@@ -184,6 +190,7 @@ export class LocalLog {
     const records = this.#data.records()[Symbol.iterator]()
     const chunk = new ByteWriter()
     const loggedBytes = this.#loggedBytes
+    this.#savedBytes = this.#data.bytes
     this.#isWriting = true
     const finished = (error: Error | undefined): void => {
       if (this.#isStopped) return

@@ -133,6 +133,33 @@ describe('a local store', () => {
     expect(next.entries.digests.ofParts()).toEqual(replica.entries.digests.ofParts())
   })
 
+  test.each([false, true])(
+    'the local store gives the disk back after most keys were deleted (restarted before: %s)',
+    async (isRestarted) => {
+      let disk = virtualDisk()
+      let opened = await openStore(disk)
+      const review = (): number => {
+        sync(opened.store)
+        opened.local.review()
+        opened.settle()
+        const snapshots = disk.list().filter((name) => name.startsWith(`snapshot-${group}-`))
+        return snapshots.reduce((sum, name) => sum + disk.open(name).size, 0)
+      }
+      for (let at = 0; at < 200; at++) opened.store.set(`key ${at % 10}`, new Uint8Array(100_000))
+      const full = review()
+      expect(full).toBeGreaterThan(1_000_000)
+      if (isRestarted) {
+        disk.kill()
+        disk = disk.reopen()
+        opened = await openStore(disk)
+      }
+      for (let key = 0; key < 4; key++) opened.store.set(`key ${key}`, undefined)
+      expect(review()).toBe(full)
+      for (let key = 4; key < 9; key++) opened.store.set(`key ${key}`, undefined)
+      expect(review()).toBeLessThan(110_000)
+    },
+  )
+
   test('the local store of a node deletes its old log files, although it rarely changes', async () => {
     const disk = virtualDisk()
     const { store, local, log, settle } = await openStore(disk)
