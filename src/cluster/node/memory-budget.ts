@@ -65,6 +65,11 @@ export class MemoryBudget {
     this.#judge(heap + Math.min(rest, this.#peak - (this.#room - buffers)) - this.spare.size)
   }
 
+  /** Updates the memory use from the resident memory alone. This is exact enough below half of the limit. */
+  glance(resident: number): void {
+    this.#judge(resident - this.spare.size)
+  }
+
   /** Notes that so many bytes have moved to the disk. Measurements show that only after V8 has freed their buffers. */
   relieved(bytes: number): void {
     this.#judge(this.#used - bytes)

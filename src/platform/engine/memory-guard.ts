@@ -67,8 +67,10 @@ export class MemoryGuard {
     const resident = process.memoryUsage.rss()
     const far = this.budget.limitBytes / 2 - resident
     // Measure the size of the buffers only near the limit, because this takes long.
-    const { arrayBuffers, heapTotal } = far < 0 ? process.memoryUsage() : { arrayBuffers: 0, heapTotal: 0 }
-    this.budget.look({ resident, buffers: arrayBuffers, heap: heapTotal })
+    if (far < 0) {
+      const { arrayBuffers, heapTotal } = process.memoryUsage()
+      this.budget.look({ resident, buffers: arrayBuffers, heap: heapTotal })
+    } else this.budget.glance(resident)
     return far
   }
 

@@ -43,6 +43,16 @@ test('a node counts the growth of its heap once, because the heap does not take 
   expect(memory.excess / MB).toBe(7.5)
 })
 
+test('a measurement without the sizes of heap and buffers does not make a node count its heap twice', () => {
+  const memory = new MemoryBudget(1000 * MB)
+  memory.glance(490 * MB)
+  memory.look({ ...use(600, 100), heap: 450 * MB })
+  memory.look({ ...use(900, 250), heap: 600 * MB })
+  expect(memory.isFull).toBe(true)
+  memory.look({ ...use(900, 50), heap: 600 * MB })
+  expect(memory.isFull).toBe(false)
+})
+
 test('spare slabs count as used only once new data has taken them, and then only once', () => {
   const memory = new MemoryBudget(1000 * MB)
   memory.spare = { size: 30 * MB }
