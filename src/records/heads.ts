@@ -46,6 +46,12 @@ export function packHeads(bytes: Uint8Array, slab: HeadedSlab): Uint8Array | und
   return heads
 }
 
+/** Loads a head into the processor's cache; see `ValueArena.touch`. */
+export function touchHead(heads: Uint8Array, headBytes: number, slot: number): number {
+  const shared = heads[0] ?? 0
+  return heads[shared + (slot + 1) * (headBytes - shared)] ?? 0
+}
+
 /** Puts heads together again. It never reuses memory, so a head stays valid. */
 export class HeadReader {
   #chunk: Uint8Array = new Uint8Array(0)

@@ -4,7 +4,7 @@ import { assert, required } from '../base/assert.ts'
 import { longLivedBuffer } from '../base/long-lived-buffer.ts'
 import type { Span } from '../base/span.ts'
 import type { BlockId, BlockShape, ColdStore } from './cold-store.ts'
-import { HeadReader, packHeads } from './heads.ts'
+import { HeadReader, packHeads, touchHead } from './heads.ts'
 import { SlotSet } from './slot-set.ts'
 import { SLAB_BYTES } from './spare-slabs.ts'
 
@@ -172,13 +172,15 @@ export class ValueArena {
   }
 
   /**
-   * Loads the beginning of a value into the processor's cache, unless it is in the cold store. The caller must store the
-   * result, or V8 omits the work.
+   * Loads the beginning of a value into the processor's cache. For a value in the cold store, loads what a write needs.
+   * The caller must store the result, or V8 omits the work.
    */
   touch(address: Address): number {
-    const { bytes, slotBytes } = this.#slabAt(address)
-    if (bytes === undefined) return 0
-    const start = slotOf(address) * slotBytes
+    const { bytes, slotBytes, heads, headBytes, free } = this.#slabAt(address)
+    const slot = slotOf(address)
+    if (bytes === undefined)
+      return (free.has(slot) ? 1 : 0) + (heads === undefined ? 0 : touchHead(heads, headBytes, slot))
+    const start = slot * slotBytes
     const last = start + Math.min(slotBytes, TOUCHED_BYTES) - 1
     let sum = bytes[last] ?? 0
     for (let at = start; at < last; at += CACHE_LINE_BYTES) sum += bytes[at] ?? 0

@@ -15,6 +15,7 @@ import type { KeyHash } from '../../records/key-hash.ts'
 import { NONE, type RecordNumber } from '../../records/record-store.ts'
 import type { Announcement, Task } from '../table/table.ts'
 import type { ChangeLog, NewChange } from './changes.ts'
+import { FEWEST_KEYS, LookAhead } from './look-ahead.ts'
 import { Memtable, type Range } from './memtable.ts'
 
 const NO_BYTES: Uint8Array = new Uint8Array(0)
@@ -105,6 +106,12 @@ export class KeyValue {
   maps(): readonly (readonly [string, Memtable])[] {
     const maps = [...this.#maps.values()].sort((a, b) => compareKeys(a.name, b.name))
     return maps.map((map) => [map.name, this.#tableOf(map)])
+  }
+
+  /** Returns a reader that prefetches the keys of a log entry, if the map of the previous command is large. */
+  lookAhead(entry: Uint8Array): LookAhead | undefined {
+    const { encoded, table } = this.#last
+    return table !== undefined && table.size >= FEWEST_KEYS ? new LookAhead(entry, encoded, table) : undefined
   }
 
   set(reader: ByteReader, end: number, time: LeaderMicros, outcome: Outcome): void {

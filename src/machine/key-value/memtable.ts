@@ -43,6 +43,7 @@ export class Memtable {
   readonly #keyChanged: (key: Uint8Array) => void
   readonly #records: RecordStore
   readonly #values: ValueArena
+  #prefetch: Prefetch | undefined
   readonly #table: KeyTable = new KeyTable((record, key) => isEqualSpan(this.#keyOf(record), key))
   readonly #index: KeyIndex = new KeyIndex((record) => this.#keyOf(record))
   /** Deleted records that keep their place in the index while a frozen generation needs them. */
@@ -92,6 +93,16 @@ export class Memtable {
   discard(): void {
     this.#isDiscarded = true
     if (this.#frozen.length === 0) this.#values.discard()
+  }
+
+  /** Announces a write of a key, for `loadExpected`. A discarded table ignores this. */
+  expect(key: Span): void {
+    if (!this.#isDiscarded) this.#prefetcher().add(this.#hash.of(key))
+  }
+
+  /** Loads the records of the announced keys into the processor's cache. */
+  loadExpected(): void {
+    this.#prefetch?.load()
   }
 
   /** Finds the record of a present key; {@link NONE} when the key is absent. */
@@ -195,12 +206,16 @@ export class Memtable {
    * the result after use.
    */
   freeze(revision: number): FrozenMemtable {
-    const prefetch = new Prefetch(this.#table, this.#records, this.#values)
-    const content = { records: this.#records, index: this.#index, values: this.#values, prefetch }
+    const content = { records: this.#records, index: this.#index, values: this.#values, prefetch: this.#prefetcher() }
     const frozen = new FrozenMemtable(this.#frozen, content, revision, () => this.#thaw())
     this.#frozen.push(frozen)
     this.#frozenRevision = revision
     return frozen
+  }
+
+  #prefetcher(): Prefetch {
+    this.#prefetch ??= new Prefetch(this.#table, this.#records, this.#values)
+    return this.#prefetch
   }
 
   #scanForth(range: Range, visit: (record: RecordNumber) => boolean): void {

@@ -142,7 +142,9 @@ export class Shard implements Machine {
     this.#time = Math.max(this.#time, batch.time)
     this.#task.time = this.#time
     if (this.#time >= this.dueAt) this.#tables.advance(this.#time, level)
+    const ahead = batch.count > 1 ? this.#keyValue.lookAhead(entry) : undefined
     while (batch.next()) {
+      ahead?.reach(batch.position)
       this.#execute(batch)
       reply(batch.position, this.#encodeReply())
     }
