@@ -1,6 +1,7 @@
 /**
  * Measures data that is larger than memory. One cluster has many keys and another one has few, and both take turns in
- * random writes and reads. Also prints the memory of each node, and how long one takes to start after it was killed.
+ * random writes and reads. Also prints how long a node takes to start after it was killed, the rate of writes that go on
+ * without a pause, and the memory of each node.
  */
 
 import { PACKAGE, VALUE_BYTES } from './built.mjs'
@@ -37,12 +38,35 @@ export async function printKeys(site, { keys, seconds, json }) {
     const [ofFew, ofMany] = await ratesInTurns(site, [few[call], many[call]], seconds)
     rows.push({ call, 'few keys/s': ofFew, 'many keys/s': ofMany, ratio: Number((ofMany / ofFew).toFixed(2)) })
   }
-  const nodes = many.pids.map(residentBytes).map(({ now, highest }) => ({ rssMb: mb(now), highestMb: mb(highest) }))
+  const nodes = memoryOf(many.pids)
   if (!json) for (const table of [rows, nodes]) console.table(table)
   const restartSeconds = await restartOfLast(site, many)
+  if (!json) console.log(`A killed node had its state again after ${restartSeconds} s.`)
+  const sustained = await overwrite(many, keys)
   await Promise.all([few.troupe.close(), many.troupe.close()])
-  if (json) console.log(JSON.stringify({ keys, rows, nodes, restartSeconds }))
-  else console.log(`A killed node had its state again after ${restartSeconds} s.`)
+  if (json) console.log(JSON.stringify({ keys, rows, nodes, restartSeconds, sustained }))
+  else {
+    console.log(`${keys} more writes without a pause: ${sustained.rate} a second, ${sustained.failed} failed attempts.`)
+    console.table(sustained.nodes)
+  }
+}
+
+/** @param {number[]} pids */
+function memoryOf(pids) {
+  return pids.map(residentBytes).map(({ now, highest }) => ({ rssMb: mb(now), highestMb: mb(highest) }))
+}
+
+/**
+ * Writes as many random keys as there are. This leaves holes in the data on the disk, and gives snapshots no pause.
+ * @param {Awaited<ReturnType<typeof filled>>} cluster
+ * @param {number} keys
+ */
+async function overwrite({ pids, write, attempts }, keys) {
+  const [from, before] = [performance.now(), attempts()]
+  const stop = showProgress(pids, () => `${attempts() - before} writes`)
+  await repeat(keys, write, CALLERS).finally(stop)
+  const seconds = (performance.now() - from) / 1000
+  return { rate: Math.round(keys / seconds), failed: attempts() - before - keys, nodes: memoryOf(pids) }
 }
 
 /**
@@ -56,12 +80,24 @@ async function filled(site, name, keys) {
   const pids = site.pids.slice(-addresses.length)
   const troupe = await eventually(() => open({ connect: addresses }), PATIENCE_MS)
   const map = troupe.map(KEYS)
-  const set = (/** @type {number} */ at) => eventually(() => map.set(keyOf(at), value), PATIENCE_MS)
+  let attempts = 0
+  const set = (/** @type {number} */ at) =>
+    eventually(() => {
+      attempts++
+      return map.set(keyOf(at), value)
+    }, PATIENCE_MS)
   let written = 0
   const stop = showProgress(pids, () => `${written} keys`)
   await repeat(keys, () => set(written++), FILLERS).finally(stop)
   const any = () => Math.floor(Math.random() * keys)
-  return { addresses, pids, troupe, write: () => set(any()), read: () => map.get(keyOf(any())) }
+  return {
+    addresses,
+    pids,
+    troupe,
+    attempts: () => attempts,
+    write: () => set(any()),
+    read: () => map.get(keyOf(any())),
+  }
 }
 
 /**
@@ -83,12 +119,13 @@ async function ratesInTurns(site, [first, second], seconds) {
 }
 
 /**
- * Kills the last node of a cluster and starts it again. Returns the seconds until it has its state.
+ * Kills the last node of a cluster and starts it again. Updates `pids`. Returns the seconds until the node has its state.
  * @param {import('./site.mjs').Site} site
  * @param {{ addresses: string[], pids: number[] }} cluster
  */
 async function restartOfLast(site, { addresses, pids }) {
   const { pid } = await site.restart(Number(pids.at(-1)))
+  pids[pids.length - 1] = Number(pid)
   const from = performance.now()
   const stop = showProgress([Number(pid)], () => 'the node starts')
   const troupe = await eventually(() => open({ connect: addresses.slice(-1) }), PATIENCE_MS)

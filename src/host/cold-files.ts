@@ -2,9 +2,11 @@
 
 import { required } from '../base/assert.ts'
 import { BytePool } from '../base/byte-pool.ts'
+import { ByteWriter, wordAt } from '../base/bytes.ts'
 import { TroupeError } from '../base/error.ts'
 import type { BlockId, BlockShape, ColdStore } from '../records/cold-store.ts'
 import { SLAB_BYTES, SpareSlabs } from '../records/spare-slabs.ts'
+import { type Address, ValueArena } from '../records/value-arena.ts'
 import { catchDiskError } from './catch-disk-error.ts'
 import type { Disk, DiskFile } from './port.ts'
 
@@ -17,6 +19,7 @@ const LEAST_BYTES = 4096
 const STEPS = 8
 /** A block's number is that of its place in its file, times this, plus its class. */
 const CLASSES = 128
+const CHECKSUM_BYTES = 4
 
 /**
  * A file for each size of blocks, in which a new block takes the place of a deleted one. So the files stay about as large
@@ -29,7 +32,10 @@ export class ColdFiles implements ColdStore {
   readonly #disk: Disk
   readonly #files: (ColdFile | undefined)[] = []
   readonly #buffer = new Uint8Array(PART_BYTES)
+  readonly #writer = new ByteWriter()
   readonly #pool = new BytePool()
+  /** The checksums of the parts of each block. An array for each block would take twice the memory. */
+  readonly #checksums = new ValueArena()
   /** The part that was read last. Scans and snapshots often read its other slots next. */
   #last: Part = NO_PART
   /** The block that was read ahead, and its bytes, which are not checked yet. */
@@ -42,14 +48,14 @@ export class ColdFiles implements ColdStore {
     for (const name of disk.list()) if (NAME.test(name)) disk.remove(name)
   }
 
-  put(bytes: Uint8Array, { slotBytes }: BlockShape): BlockId | undefined {
+  put(bytes: Uint8Array, shape: BlockShape): BlockId | undefined {
     const size = classOf(bytes.length)
     let block: BlockId | undefined
     const error = catchDiskError(() => {
       const file = this.#files[size] ?? this.#create(size)
       const place = file.vacant.at(-1) ?? file.places
       file.file.write(place * file.blockBytes, bytes)
-      file.checksums[place] = this.#checksumsOf(bytes, slotBytes)
+      file.checksums[place] = this.#keepChecksums(bytes, shape)
       if (file.vacant.pop() === undefined) file.places++
       block = place * CLASSES + size
     })
@@ -66,11 +72,12 @@ export class ColdFiles implements ColdStore {
     return bytes
   }
 
-  delete(block: BlockId): void {
+  delete(block: BlockId, shape: BlockShape): void {
     const file = required(this.#files[block % CLASSES], 'the file of a cold block')
     const place = Math.floor(block / CLASSES)
     if (this.#ahead.block === block) this.#ahead = NO_PART
     this.#last = NO_PART
+    this.#checksums.free(required(file.checksums[place], 'the checksums of a block'), partsOf(shape) * CHECKSUM_BYTES)
     file.checksums[place] = undefined
     file.vacant.push(place)
     if (file.vacant.length < file.places) return
@@ -119,17 +126,22 @@ export class ColdFiles implements ColdStore {
       this.#ahead.block === block
         ? this.#ahead.bytes.subarray(start, start + length)
         : file.read(position, length, length <= PART_BYTES ? this.#buffer : undefined)
-    if (bytes.length < length || this.#disk.crc32(bytes) !== checksums[place]?.[part]) throw damaged(name, position)
+    if (bytes.length < length || this.#disk.crc32(bytes) !== this.#checksumAt(checksums[place], part))
+      throw damaged(name, position)
     if (length <= PART_BYTES) this.#last = { block, part, bytes }
     return bytes
   }
 
-  #checksumsOf(bytes: Uint8Array, slotBytes: number): Uint32Array {
-    const partBytes = slotsOfPart(slotBytes) * slotBytes
-    const checksums = new Uint32Array(Math.ceil(bytes.length / partBytes))
-    for (let part = 0; part < checksums.length; part++)
-      checksums[part] = this.#disk.crc32(bytes.subarray(part * partBytes, (part + 1) * partBytes))
-    return checksums
+  #keepChecksums(bytes: Uint8Array, shape: BlockShape): Address {
+    const partBytes = slotsOfPart(shape.slotBytes) * shape.slotBytes
+    for (let part = 0; part < partsOf(shape); part++)
+      this.#writer.u32(this.#disk.crc32(bytes.subarray(part * partBytes, (part + 1) * partBytes)))
+    return this.#checksums.put(this.#writer.lend())
+  }
+
+  #checksumAt(address: Address | undefined, part: number): number | undefined {
+    if (address === undefined) return undefined
+    return wordAt(this.#checksums.bytesAt(address), this.#checksums.startOf(address) + part * CHECKSUM_BYTES) >>> 0
   }
 }
 
@@ -140,8 +152,8 @@ interface ColdFile {
   places: number
   readonly vacant: number[]
   readonly blockBytes: number
-  /** For each place, the checksums of the parts of its block. */
-  readonly checksums: (Uint32Array | undefined)[]
+  /** For each place, the address of the checksums of its block. */
+  readonly checksums: (Address | undefined)[]
 }
 
 interface Part {
@@ -162,6 +174,10 @@ function classOf(length: number): number {
 
 function slotsOfPart(slotBytes: number): number {
   return Math.max(1, Math.floor(PART_BYTES / slotBytes))
+}
+
+function partsOf({ slots, slotBytes }: BlockShape): number {
+  return Math.ceil(slots / slotsOfPart(slotBytes))
 }
 
 function damaged(file: string, offset: number): TroupeError {

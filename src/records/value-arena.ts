@@ -319,7 +319,7 @@ export class ValueArena {
       if (slab?.isSparse !== true || classOf(slab.slotBytes) !== size) continue
       const bytes = this.#buffer(slab.slots * slab.slotBytes)
       for (let slot = 0; slot < slab.used; slot++) {
-        if (!slab.free.has(slot)) bytes.set(this.#load((number << SLOT_BITS) | slot, slab), slot * slab.slotBytes)
+        if (!slab.free.has(slot)) bytes.set(this.#read(slot, slab, STAGES[size]), slot * slab.slotBytes)
       }
       this.#forget(slab)
       this.#size += bytes.length

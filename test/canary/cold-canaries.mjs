@@ -43,15 +43,15 @@ export const COLD_CANARIES = [
   {
     name: 'serve a damaged value from the disk',
     file: 'host/cold-files.js',
-    find: ' || this.#disk.crc32(bytes) !== checksums[place]?.[part]',
+    find: ' || this.#disk.crc32(bytes) !== this.#checksumAt(checksums[place], part)',
     replace: '',
     suite: FILES,
   },
   {
     name: 'return the last value read from the disk after its block was replaced',
     file: 'host/cold-files.js',
-    find: 'this.#last = NO_PART;\n        file.checksums[place] = undefined;',
-    replace: '',
+    find: 'this.#last = NO_PART;\n        this.#checksums.free(',
+    replace: 'this.#checksums.free(',
     suite: FILES,
   },
   {

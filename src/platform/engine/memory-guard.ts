@@ -23,6 +23,8 @@ const COLLECT_MS: Millis = 5000
  * milliseconds. Full memory is emptied at once.
  */
 const PORTION_BYTES: number = 4 * 1024 * 1024
+/** How many times as long as a search without success the pause after it is. */
+const REST_FACTOR = 10
 /** The part of the limit that must have left the memory before garbage is collected earlier. */
 const WORTHWHILE = 1 / 32
 
@@ -83,12 +85,21 @@ export class MemoryGuard {
     if (excess === 0 || relieve === undefined || performance.now() < this.#relievedUntil) return
     const wanted = isFull ? excess : Math.min(excess, Math.max(PORTION_BYTES, excess / 2))
     const before = spare.size
+    const begun = performance.now()
     const moved = relieve(wanted)
-    // If hardly anything can leave the memory, do not search all data again at once.
-    if (moved < wanted / 2) this.#relievedUntil = performance.now() + COLLECT_MS
+    if (moved < wanted / 2) this.#fellShort(performance.now() - begun)
     this.#garbage += moved - (spare.size - before)
     if (this.#garbage >= this.budget.limitBytes * WORTHWHILE) this.#collect(0)
     this.budget.relieved(moved)
+  }
+
+  /**
+   * Called when hardly anything could leave the memory. The excess may be garbage. The next search must come soon, because
+   * new values fill the memory meanwhile, and it must not take much of the node's time.
+   */
+  #fellShort(duration: Millis): void {
+    this.#relievedUntil = performance.now() + Math.min(COLLECT_MS, REST_FACTOR * duration)
+    this.#collect()
   }
 
   #collect(pause: Millis = COLLECT_MS): void {

@@ -26,13 +26,13 @@ test('the store for data that has left the memory returns each value of a block,
   const size = disk.bytes
   for (let round = 1; round < 50; round++) {
     for (const [at, id] of ids.entries()) {
-      store.delete(id)
+      store.delete(id, SHAPE)
       ids[at] = put(store, at + round)
     }
   }
   expect(disk.bytes).toBe(size)
   for (const [at, id] of ids.entries()) expect(store.get(id, 7, SHAPE)).toEqual(new Uint8Array(240).fill(at + 49 + 7))
-  for (const id of ids) store.delete(id)
+  for (const id of ids) store.delete(id, SHAPE)
   expect(disk.bytes).toBe(0)
 })
 
@@ -60,7 +60,7 @@ test('a value that was read from the disk stays as it is, and is not mistaken fo
   const store = new ColdFiles(new VirtualDisk({ random: new SeededRandom(1) }))
   const id = put(store, 1)
   const first = store.get(id, 19, SHAPE)
-  store.delete(id)
+  store.delete(id, SHAPE)
   expect(put(store, 100)).toBe(id)
   expect(store.get(id, 19, SHAPE)).toEqual(new Uint8Array(240).fill(119))
   expect(first).toEqual(new Uint8Array(240).fill(20))
@@ -75,7 +75,7 @@ test('the values of a block that are read in order need two reads of the disk, a
   const values = () => Array.from({ length: SHAPE.slots }, (_, slot) => store.get(id, slot, SHAPE)[0])
   expect(values()).toEqual(Array.from({ length: SHAPE.slots }, (_, slot) => 1 + slot))
   expect(read).toHaveBeenCalledTimes(2)
-  store.delete(id)
+  store.delete(id, SHAPE)
   expect(put(store, 100)).toBe(id)
   expect(values()).toEqual(Array.from({ length: SHAPE.slots }, (_, slot) => 100 + slot))
 })
