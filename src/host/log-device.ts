@@ -5,6 +5,11 @@ import type { GroupId, NodeId } from '../base/identity.ts'
 import type { LogIndex, LogPosition, Term } from '../protocol/core.ts'
 import type { Entry, RaftWrite } from '../protocol/raft/message.ts'
 
+export interface RecoveredEntry {
+  readonly term: Term
+  readonly size: number
+}
+
 /** The state of a group that the log has when a node starts. */
 export interface RecoveredGroup {
   readonly term: Term
@@ -12,7 +17,7 @@ export interface RecoveredGroup {
   /** The position before the first entry of the log: the end of a snapshot, or index 0 for the whole history. */
   readonly start: LogPosition
   /** Term and payload size of each entry after `start`, in order. */
-  readonly log: readonly { readonly term: Term; readonly size: number }[]
+  readonly log: readonly RecoveredEntry[]
   /** The entries after `start` that change the members, in order. */
   readonly configurations: readonly LogIndex[]
 }

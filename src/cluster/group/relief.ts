@@ -5,8 +5,10 @@ import type { GroupMachine } from '../../machine/machine.ts'
 /**
  * Moves about this many bytes from memory to the disk, or as many as the disk takes. Returns how many bytes have left the
  * memory. All callers of the node wait meanwhile.
+ *
+ * @param urgentBytes how many of the bytes must leave even if keys have to go. Default: all.
  */
-export type Relieve = (bytes: number) => number
+export type Relieve = (bytes: number, urgentBytes?: number) => number
 
 /** How many bytes each group moves in its turn. */
 const TURN_BYTES = 1024 * 1024
@@ -25,9 +27,9 @@ export function newRelief(machines: () => readonly Pick<GroupMachine, 'chill'>[]
     }
     return total
   }
-  return (bytes) => {
+  return (bytes, urgentBytes = bytes) => {
     const moved = move(bytes, false)
     // Keys leave only if all groups together have too little else.
-    return moved + move(bytes - moved, true)
+    return moved + move(urgentBytes - moved, true)
   }
 }

@@ -15,12 +15,16 @@ export interface MemoryUse {
 const RESERVE = 1 / 8
 const LEAST_RESERVE_BYTES: number = 40 * 1024 * 1024
 /**
- * Data begins to leave the memory when only this part of the limit is free beside the reserve. So writes are refused
- * only if the disk cannot take the data.
+ * Values begin to leave the memory when only this part of the limit is free beside the reserve. The heap needs the rest
+ * later: it grows with the data on the disk, and cannot use the memory that values have left.
  */
-const COLD = 1 / 16
+const COLD_VALUES = 1 / 8
+/** The same for keys. So writes are refused only if the disk cannot take the data. */
+const COLD_KEYS = 1 / 16
 /** The part of the limit that must become free before writes are accepted again. This prevents rapid switching. */
 const RELIEF = 1 / 50
+/** The part of the limit by which memory may grow although buffers were freed: large ones do not fit where small ones were. */
+const USUAL_GROWTH = 1 / 16
 
 export class MemoryBudget {
   readonly limitBytes: number
@@ -28,8 +32,9 @@ export class MemoryBudget {
   relieve: Relieve | undefined
   /** The memory of data that has moved to the disk, which new data uses first. It does not count as used. */
   spare: { readonly size: number } = { size: 0 }
+  /** The memory above which the node refuses writes. */
+  readonly #most: number
   #isFull = false
-  #excess = 0
   #used = 0
   /** The most resident memory so far, without the heap. */
   #peak = 0
@@ -38,9 +43,12 @@ export class MemoryBudget {
    * resident, and new buffers reuse it.
    */
   #room = 0
+  /** How much of `USUAL_GROWTH` has happened since buffers last filled their room. */
+  #usualGrowth = 0
 
   constructor(limitBytes: number) {
     this.limitBytes = limitBytes
+    this.#most = limitBytes - Math.max(limitBytes * RESERVE, LEAST_RESERVE_BYTES)
   }
 
   get isFull(): boolean {
@@ -49,7 +57,12 @@ export class MemoryBudget {
 
   /** How many bytes should leave the memory for the disk. */
   get excess(): number {
-    return this.#excess
+    return Math.max(0, this.#used - (this.#most - this.limitBytes * COLD_VALUES))
+  }
+
+  /** How many bytes of the excess should leave even if keys have to go. */
+  get keyExcess(): number {
+    return Math.max(0, this.#used - (this.#most - this.limitBytes * COLD_KEYS))
   }
 
   /**
@@ -58,10 +71,12 @@ export class MemoryBudget {
    */
   look({ resident, buffers, heap = 0 }: MemoryUse): void {
     const rest = resident - heap
-    // If the resident memory exceeds its peak, other data has taken as much of the memory of freed buffers.
     const growth = Math.max(0, rest - this.#peak)
     this.#peak += growth
-    this.#room = Math.max(buffers, this.#room - growth)
+    const usual = Math.min(growth, this.limitBytes * USUAL_GROWTH - this.#usualGrowth)
+    // Further growth means that other data has taken as much of the memory of freed buffers.
+    this.#room = Math.max(buffers, this.#room - (growth - usual))
+    this.#usualGrowth = this.#room === buffers ? 0 : this.#usualGrowth + usual
     this.#judge(heap + Math.min(rest, this.#peak - (this.#room - buffers)) - this.spare.size)
   }
 
@@ -77,8 +92,6 @@ export class MemoryBudget {
 
   #judge(used: number): void {
     this.#used = used
-    const most = this.limitBytes - Math.max(this.limitBytes * RESERVE, LEAST_RESERVE_BYTES)
-    this.#excess = Math.max(0, used - (most - this.limitBytes * COLD))
-    this.#isFull = used > (this.#isFull ? most - this.limitBytes * RELIEF : most)
+    this.#isFull = used > (this.#isFull ? this.#most - this.limitBytes * RELIEF : this.#most)
   }
 }

@@ -3,7 +3,7 @@
 import { assert } from '../../base/assert.ts'
 import type { GroupId, NodeId } from '../../base/identity.ts'
 import { type LogIndex, type LogPosition, ORIGIN, type Term } from '../../protocol/core.ts'
-import type { RecoveredGroup } from '../log-device.ts'
+import type { RecoveredEntry, RecoveredGroup } from '../log-device.ts'
 import { EntryTable } from './entry-table.ts'
 import { nextChain, RECORD } from './format.ts'
 import type { Usage } from './usage.ts'
@@ -74,11 +74,18 @@ export class GroupLog {
   }
 
   recovered(): RecoveredGroup {
-    const log: { term: Term; size: number }[] = []
+    const log: RecoveredEntry[] = []
+    // The result stays in memory, so equal entries share an object. A long log has small entries, and so few sizes.
+    const bySize = new Map<number, RecoveredEntry>()
     const configurations: LogIndex[] = []
     assert(this.table.first === this.start.index + 1, "the log's entries begin right after its start")
     for (let index = this.table.first; index <= this.table.last; index++) {
-      log.push({ term: this.table.term(index), size: this.table.size(index) })
+      const term = this.table.term(index)
+      const size = this.table.size(index)
+      const known = bySize.get(size)
+      const entry = known?.term === term ? known : { term, size }
+      bySize.set(size, entry)
+      log.push(entry)
       if (this.table.kind(index) === RECORD.configuration) configurations.push(index)
     }
     return { term: this.term, vote: this.vote, start: this.start, log, configurations }

@@ -23,15 +23,15 @@ const COLLECT_MS: Millis = 5000
  * milliseconds. Full memory is emptied at once.
  */
 const PORTION_BYTES: number = 4 * 1024 * 1024
-/** How many times as long as a search without success the pause after it is. */
-const REST_FACTOR = 10
 /** The part of the limit that must have left the memory before garbage is collected earlier. */
 const WORTHWHILE = 1 / 32
 
 export class MemoryGuard {
   readonly budget: MemoryBudget
-  /** When data may next be moved to the disk. */
-  #relievedUntil = 0
+  /** After a search that found hardly anything to move: when to search again, unless the excess grows before. */
+  #restsUntil = 0
+  /** The lowest excess since the last search. */
+  #leastExcess = 0
   /** How many bytes have left for the disk since garbage was last collected, without those of reusable buffers. */
   #garbage = 0
   #timer: NodeJS.Timeout | undefined
@@ -81,25 +81,20 @@ export class MemoryGuard {
    * disk takes it.
    */
   #relieve(): void {
-    const { excess, isFull, relieve, spare } = this.budget
-    if (excess === 0 || relieve === undefined || performance.now() < this.#relievedUntil) return
+    const { excess, keyExcess, isFull, relieve, spare } = this.budget
+    this.#leastExcess = Math.min(this.#leastExcess, excess)
+    const rests = performance.now() < this.#restsUntil && excess < this.#leastExcess + PORTION_BYTES
+    if (excess === 0 || relieve === undefined || rests) return
     const wanted = isFull ? excess : Math.min(excess, Math.max(PORTION_BYTES, excess / 2))
     const before = spare.size
-    const begun = performance.now()
-    const moved = relieve(wanted)
-    if (moved < wanted / 2) this.#fellShort(performance.now() - begun)
+    const moved = relieve(wanted, Math.min(wanted, keyExcess))
+    this.#restsUntil = moved < wanted / 2 ? performance.now() + COLLECT_MS : 0
+    this.#leastExcess = excess - moved
     this.#garbage += moved - (spare.size - before)
     if (this.#garbage >= this.budget.limitBytes * WORTHWHILE) this.#collect(0)
+    // V8 lets garbage fill half of the heap, and keys would have to make room for it.
+    else if (keyExcess > 0 && moved > 0) this.#collect()
     this.budget.relieved(moved)
-  }
-
-  /**
-   * Called when hardly anything could leave the memory. The excess may be garbage. The next search must come soon, because
-   * new values fill the memory meanwhile, and it must not take much of the node's time.
-   */
-  #fellShort(duration: Millis): void {
-    this.#relievedUntil = performance.now() + Math.min(COLLECT_MS, REST_FACTOR * duration)
-    this.#collect()
   }
 
   #collect(pause: Millis = COLLECT_MS): void {

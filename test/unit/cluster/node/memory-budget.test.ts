@@ -40,7 +40,7 @@ test('a node counts the growth of its heap once, because the heap does not take 
   const memory = new MemoryBudget(1000 * MB)
   memory.look({ ...use(850, 700), heap: 50 * MB })
   memory.look({ ...use(900, 620), heap: 100 * MB })
-  expect(memory.excess / MB).toBe(7.5)
+  expect(memory.keyExcess / MB).toBe(7.5)
 })
 
 test('a measurement without the sizes of heap and buffers does not make a node count its heap twice', () => {
@@ -58,10 +58,10 @@ test('spare slabs count as used only once new data has taken them, and then only
   memory.spare = { size: 30 * MB }
   memory.look(use(850, 700))
   memory.look(use(850, 670))
-  expect(memory.excess).toBe(0)
+  expect(memory.keyExcess).toBe(0)
   memory.spare = { size: 0 }
   memory.look(use(850, 670))
-  expect(memory.excess / MB).toBe(7.5)
+  expect(memory.keyExcess / MB).toBe(7.5)
 })
 
 test('memory that the application uses in the process of its node counts towards the memory limit of the node', () => {
@@ -71,13 +71,24 @@ test('memory that the application uses in the process of its node counts towards
   expect(memory.isFull).toBe(true)
 })
 
-test('a node moves data from its memory to the disk before it is so full that it refuses writes', () => {
+test('a node whose values have left the memory accepts writes although a few large buffers have raised its peak', () => {
   const memory = new MemoryBudget(1000 * MB)
-  const excess = [800, 850].map((resident) => {
+  memory.look(use(900, 830))
+  memory.look(use(900, 670))
+  memory.look(use(950, 720))
+  expect(memory.isFull).toBe(false)
+  // Growth that goes on must have another cause.
+  memory.look(use(990, 720))
+  expect(memory.isFull).toBe(true)
+})
+
+test('a node moves values and then keys from its memory to the disk before it is so full that it refuses writes', () => {
+  const memory = new MemoryBudget(1000 * MB)
+  const excess = [740, 800, 850].map((resident) => {
     memory.look(use(resident, 600))
-    return memory.excess / MB
+    return `${memory.excess / MB} with ${memory.keyExcess / MB} of keys`
   })
-  expect([excess, memory.isFull]).toEqual([[0, 37.5], false])
+  expect([excess, memory.isFull]).toEqual([['0 with 0 of keys', '50 with 0 of keys', '100 with 37.5 of keys'], false])
 })
 
 test('a node whose data has just moved to the disk accepts writes, although V8 has not freed the buffers yet', () => {

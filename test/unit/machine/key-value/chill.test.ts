@@ -36,6 +36,8 @@ test('the keys of a shard stay in memory while another shard has values that can
   fill(busy, 5000)
   const relieve = newRelief(() => [idle, busy])
   for (let round = 0; round < 5; round++) expect(relieve(100_000)).toBeGreaterThanOrEqual(100_000)
+  // Keys stay if only values are asked for.
+  expect(relieve(10_000_000, 0)).toBeGreaterThan(0)
   const keyBytes = (shard: Shard): number => shard.chill(Number.POSITIVE_INFINITY, true)
   expect(keyBytes(idle)).toBeGreaterThan(2000)
   relieve(10_000_000)

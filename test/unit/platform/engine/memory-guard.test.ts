@@ -2,31 +2,29 @@ import { performance } from 'node:perf_hooks'
 import { afterEach, expect, test, vi } from 'vitest'
 import { MemoryGuard } from '../../../../src/platform/engine/memory-guard.ts'
 
+const MB = 2 ** 20
+
 afterEach(() => {
   vi.restoreAllMocks()
 })
 
-test('a node that found little to move to its disk searches again soon, and spends at most a tenth of its time on this', async () => {
-  let now = 0
-  vi.spyOn(performance, 'now').mockImplementation(() => now)
-  // Each process exceeds this limit.
+test('a node that found nothing to move to its disk searches again when its memory has grown, or after five seconds', async () => {
+  const now = vi.spyOn(performance, 'now')
+  // Each process exceeds this limit, so the guard measures often.
   const guard = new MemoryGuard(1)
+  const excess = vi.spyOn(guard.budget, 'excess', 'get')
   const look = vi.spyOn(guard.budget, 'look')
   const searches: number[] = []
   guard.budget.relieve = () => {
-    searches.push(now)
-    now += 10
+    searches.push(performance.now())
     return 0
   }
-  for (const time of [0, 100, 110]) {
-    now = time
-    await new Promise<void>((measured) =>
-      look.mockImplementationOnce(function (this: typeof guard.budget, use) {
-        this.look(use)
-        measured()
-      }),
-    )
+  const excessAt = { 0: 20, 100: 21, 200: 25, 300: 10, 400: 15, 5000: 15, 5400: 15 }
+  for (const [time, megabytes] of Object.entries(excessAt)) {
+    now.mockReturnValue(Number(time))
+    excess.mockReturnValue(megabytes * MB)
+    await new Promise<void>((measured) => look.mockImplementation(() => measured()))
   }
   guard.close()
-  expect(searches).toEqual([0, 110])
+  expect(searches).toEqual([0, 200, 400, 5400])
 })
