@@ -44,6 +44,13 @@ export const EVENTUAL_CANARIES = [
     suite: 'test/unit/cluster/node/window.test.ts',
   },
   {
+    name: 'never confirm the frames that came before a node trusted their sender',
+    file: 'cluster/node/transport.js',
+    find: 'if (isForApplications(frame))\n                peer.handledBytes += frame.length;',
+    replace: '',
+    suite: 'test/unit/cluster/node/transport.test.ts',
+  },
+  {
     name: 'let a new connection begin with a part of the news',
     file: 'protocol/eventual/exchange.js',
     find: 'this.flush(now);\n        const dueAt',

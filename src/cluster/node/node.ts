@@ -66,7 +66,7 @@ export class ClusterNode {
     this.settings = settings
     this.#ports = ports
     this.#liveness = new NodeLiveness(ports, () => this.#transport, settings)
-    this.#transport = new Transport(ports.network, this.#liveness, {
+    this.#transport = new Transport(ports.network, this.#liveness, settings, {
       introduced: (from, introduction) => this.#introductions.received(from, introduction),
       message: (from, { group, message }) => this.#groups.receive(from, group, message),
       frame: (from, frame) => this.#frame(from, frame),

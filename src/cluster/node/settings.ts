@@ -37,6 +37,11 @@ export interface NodeSettings {
    * this out. Default: false.
    */
   readonly measuresDelay?: boolean | undefined
+  /**
+   * How many bytes of requests and replies to another node may be unconfirmed. All nodes need the same number, so only the
+   * simulation sets it. Default: 2 MiB.
+   */
+  readonly windowBytes?: number | undefined
   /** How long a member may stay away before the others take over its replicas. Default: any time. */
   readonly takeOverAfterMs?: Millis | undefined
   /** Whether a member that returns with an empty directory is replaced without an operator. Default: false. */

@@ -13,7 +13,8 @@ import { type GroupMessage, readGroupMessage, writeGroupMessage } from '../../wi
 import { type Introduction, readIntroduction, writeIntroduction } from '../../wire/introduction.ts'
 import { FRAME } from '../../wire/request.ts'
 import type { NodeLiveness } from './liveness.ts'
-import { Window } from './window.ts'
+import type { NodeSettings } from './settings.ts'
+import { WINDOW_BYTES, Window } from './window.ts'
 
 /** Receives the unpacked frames. */
 export interface TransportHandler {
@@ -34,8 +35,8 @@ export interface TransportHandler {
  * and frames stay short.
  */
 const ENVELOPE_BYTES = 256 * 1024
-/** How many bytes of requests and replies are handled before their sender gets a confirmation. */
-const HANDLED_BYTES = 256 * 1024
+/** The part of a window that is handled before its sender gets a confirmation. */
+const CONFIRMED_PART = 1 / 8
 /** The length from which on a frame about Paxos registers waits like requests, because its values would delay Raft. */
 const LONG_BYTES = 16 * 1024
 
@@ -56,10 +57,17 @@ export class Transport {
   readonly #network: Network
   readonly #liveness: NodeLiveness
   readonly #handler: TransportHandler
+  readonly #windowBytes: number
   readonly #peers = new Map<NodeId, Peer>()
   #dirty: Peer[] = []
 
-  constructor(network: Network, liveness: NodeLiveness, handler: TransportHandler) {
+  constructor(
+    network: Network,
+    liveness: NodeLiveness,
+    { windowBytes = WINDOW_BYTES }: Pick<NodeSettings, 'windowBytes'>,
+    handler: TransportHandler,
+  ) {
+    this.#windowBytes = windowBytes
     this.#network = network
     this.#liveness = liveness
     this.#handler = handler
@@ -94,7 +102,7 @@ export class Transport {
     const peer = this.#peers.get(node)
     if (peer === undefined) return
     peer.isTrusted = true
-    if (confirms) peer.window = new Window((frame) => this.sendFrame(node, frame))
+    if (confirms) peer.window = new Window((frame) => this.sendFrame(node, frame), this.#windowBytes)
   }
 
   isTrusted(node: NodeId): boolean {
@@ -119,8 +127,6 @@ export class Transport {
   /** Sends a frame without messages as a heartbeat. */
   beat(to: NodeId): void {
     this.#network.send(to, Uint8Array.of(FRAME.envelope))
-    // A heartbeat is also the time to retry frames for which the connection had no room.
-    this.#peers.get(to)?.window?.advance()
   }
 
   /** Tells a peer that this node does not hear it. */
@@ -189,6 +195,9 @@ export class Transport {
     this.#liveness.heard(from)
     try {
       this.#unpack(peer, frame)
+      // Each peer sends at least heartbeats. So this also retries what the connection had no room for.
+      this.#confirm(peer)
+      peer.window?.advance()
     } catch (error) {
       if (!isTroupeError(error, 'DATA_DAMAGED')) throw error
       this.#network.disconnect(from)
@@ -209,7 +218,8 @@ export class Transport {
         )
       this.#handler.introduced(peer.node, introduction)
     } else if (!peer.isTrusted) {
-      return
+      // The frame is lost, and its sender needs the room in its window again.
+      if (isForApplications(frame)) peer.handledBytes += frame.length
     } else if (frame[0] === FRAME.envelope) {
       const reader = new ByteReader(frame, 1)
       if (reader.remaining > 0) peer.hasTrusted = true
@@ -225,17 +235,15 @@ export class Transport {
       peer.window?.confirmed(new ByteReader(frame, 1).u32())
     } else {
       this.#handler.frame(peer.node, frame)
-      if (isForApplications(frame)) this.#handled(peer, frame.length)
+      if (isForApplications(frame)) peer.handledBytes += frame.length
     }
   }
 
-  #handled(peer: Peer, bytes: number): void {
-    peer.handledBytes += bytes
-    if (peer.handledBytes < HANDLED_BYTES) return
+  #confirm(peer: Peer): void {
+    if (peer.handledBytes < this.#windowBytes * CONFIRMED_PART) return
     const writer = new ByteWriter(8)
     writer.u8(FRAME.handled)
     writer.u32(peer.handledBytes)
-    // If the connection has no room, the next frame that is handled triggers another attempt.
     if (this.sendFrame(peer.node, writer.take())) peer.handledBytes = 0
   }
 }

@@ -1,19 +1,26 @@
 /** Limits the unconfirmed bytes of requests and replies to a peer, so that Raft's messages need not wait for them. */
 
 /** How many bytes may be unconfirmed: what a link of 100 Mbit/s carries in 170 ms. */
-const UNDER_WAY_BYTES = 2 * 2 ** 20
+export const WINDOW_BYTES: number = 2 * 2 ** 20
 /** How many bytes may wait until the peer has confirmed earlier ones. */
 const WAITING_BYTES = 32 * 2 ** 20
 
 export class Window {
   readonly #send: (frame: Uint8Array) => boolean
+  readonly #bytes: number
   #underWay = 0
   /** Oldest first. */
   #waiting: Uint8Array[] = []
   #waitingBytes = 0
 
-  /** @param send hands a frame to the connection, which copies it; false when it has no room */
-  constructor(send: (frame: Uint8Array) => boolean) {
+  /**
+   * A window in which nothing is unconfirmed.
+   *
+   * @param send hands a frame to the connection, which copies it; false when it has no room
+   * @param bytes how many bytes may be unconfirmed
+   */
+  constructor(send: (frame: Uint8Array) => boolean, bytes: number = WINDOW_BYTES) {
+    this.#bytes = bytes
     this.#send = send
   }
 
@@ -49,7 +56,7 @@ export class Window {
   }
 
   #sendNow(frame: Uint8Array): boolean {
-    if (this.#underWay >= UNDER_WAY_BYTES || !this.#send(frame)) return false
+    if (this.#underWay >= this.#bytes || !this.#send(frame)) return false
     this.#underWay += frame.length
     return true
   }

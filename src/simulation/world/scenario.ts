@@ -214,13 +214,14 @@ export function reliefMsOf({ seed }: Scenario): Millis | undefined {
 
 /**
  * The options of the nodes: every tenth seed has leases for reads, five copies of each shard, and members that take over
- * the copies of one that stays away.
+ * the copies of one that stays away. Two of seven later seeds have so small a window that frames wait for it.
  */
 export function optionsOf({
   seed,
-}: Scenario): Pick<NodeSettings, 'copies' | 'leaseReads' | 'takeOverAfterMs' | 'measuresDelay'> {
+}: Scenario): Pick<NodeSettings, 'copies' | 'leaseReads' | 'takeOverAfterMs' | 'measuresDelay' | 'windowBytes'> {
   const rare = seed % 10 === 9 ? { copies: seed % 20 === 9 ? 3 : 5, leaseReads: true, takeOverAfterMs: 12_000 } : {}
-  return { ...rare, measuresDelay: seed > LAST_RECORDED_SEED }
+  const isNew = seed > LAST_RECORDED_SEED
+  return { ...rare, measuresDelay: isNew, windowBytes: isNew && seed % 7 < 2 ? 256 : undefined }
 }
 
 /**
