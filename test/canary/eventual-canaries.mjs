@@ -46,8 +46,8 @@ export const EVENTUAL_CANARIES = [
   {
     name: 'never confirm the frames that came before a node trusted their sender',
     file: 'cluster/node/transport.js',
-    find: 'if (isForApplications(frame))\n                peer.handledBytes += frame.length;',
-    replace: '',
+    find: 'peer.handledBytes += frame.length;\n        }\n        else if (frame[0] === FRAME.envelope)',
+    replace: ';\n        }\n        else if (frame[0] === FRAME.envelope)',
     suite: 'test/unit/cluster/node/transport.test.ts',
   },
   {
