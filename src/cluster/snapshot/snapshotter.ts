@@ -149,9 +149,9 @@ export class Snapshotter {
   }
 
   /**
-   * Returns the groups that keep old segments of the log, and should give them up. A group that needs a new, large
-   * snapshot for this waits until the log wastes half as many bytes as all snapshots have. Otherwise a node with much
-   * data would write all of it again for each few segments.
+   * Returns the groups that keep old segments of the log, and should give them up. A group with a large snapshot waits
+   * until the log wastes half as many bytes as all snapshots have. Otherwise a node with much data would write all of it
+   * again for each few segments.
    */
   #pinning(groups: ReadonlyMap<GroupId, Group>, share: number): readonly Group[] {
     const { log } = this.#ports
@@ -160,10 +160,7 @@ export class Snapshotter {
       .groupsToCompact()
       .flatMap((id) => groups.get(id) ?? [])
       .filter(isRunning)
-    const cheap = pinning.filter((group) => {
-      const { index, bytes } = this.#newest(group)
-      return bytes <= share || index > group.core.first.index
-    })
+    const cheap = pinning.filter((group) => this.#newest(group).bytes <= share)
     if (cheap.length === pinning.length) return pinning
     const bytes = [...groups.values()].filter(isRunning).reduce((sum, group) => sum + this.#newest(group).bytes, 0)
     return log.groupsToCompact(bytes / 2).length > 0 ? pinning : cheap

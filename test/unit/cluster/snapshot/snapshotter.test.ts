@@ -272,16 +272,3 @@ test.each([
     expect(begin.mock.calls.length === 0 ? 'waits' : 'takes a snapshot').toBe(outcome)
   },
 )
-
-test('a group with a large snapshot gives up an old segment of the log at once if the snapshot covers it', async () => {
-  const cluster = new TestCluster(['n1'], 1)
-  await fill(cluster, 10, (at) => `key ${at}`)
-  const group = groupOf(cluster) as Group
-  const newest = () => ({ header: { position: group.applied }, bytes: 100 * SHARE, close() {} })
-  const compact = vi.fn<() => void>()
-  const log = { groupsToCompact: (allowed = 0) => (allowed === 0 ? [shard] : []), compact }
-  new Snapshotter(portsOf(log, { newest } as unknown as SnapshotStore, []), compaction).review(
-    new Map([[shard, group]]),
-  )
-  expect(compact).toHaveBeenCalledOnce()
-})
