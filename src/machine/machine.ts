@@ -23,8 +23,6 @@ export interface Machine {
    * @param answer memory for the answer, which is then valid until this writer is used again
    */
   query(query: Uint8Array, answer?: ByteWriter): Uint8Array
-  /** Announces one of several queries that follow, so that the machine can prefetch their keys. Never throws. */
-  expect(query: Uint8Array): void
   /**
    * Whether this command is a write of a key that nothing would refuse, if it were executed next, at this time and level.
    * False in case of doubt.

@@ -444,11 +444,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   }
 
   #answerReads(): void {
-    this.#reads.release(
-      this.applied.index,
-      (read: Read) => this.shard(read.shard)?.answers.answer(read),
-      (read: Read) => this.shard(read.shard)?.machine.expect(read.bytes),
-    )
+    this.#reads.release(this.applied.index, (read: Read) => this.shard(read.shard)?.answers.answer(read))
   }
 
   #sendEntries(output: Extract<RaftOutput, { type: 'send-entries' }>): void {

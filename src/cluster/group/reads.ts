@@ -89,20 +89,13 @@ export class Reads {
     this.#bytes = 0
   }
 
-  /**
-   * Answers the reads that may be answered now that `index` is applied.
-   *
-   * @param announce is called with all reads of one read index before the first is answered
-   */
-  release(index: LogIndex, answer: (read: Read) => void, announce?: (read: Read) => void): void {
+  /** Answers the reads that may be answered now that `index` is applied. */
+  release(index: LogIndex, answer: (read: Read) => void): void {
     if (this.#waiting.length === 0) return
     const still: Indexed[] = []
     for (const indexed of this.#waiting) {
       if (indexed.index > index) still.push(indexed)
-      else {
-        if (indexed.reads.length > 1) for (const read of indexed.reads) announce?.(read)
-        for (const read of indexed.reads) this.#answer(read, answer)
-      }
+      else for (const read of indexed.reads) this.#answer(read, answer)
     }
     this.#waiting = still
   }

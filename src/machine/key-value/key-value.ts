@@ -15,7 +15,7 @@ import type { KeyHash } from '../../records/key-hash.ts'
 import { NONE, type RecordNumber } from '../../records/record-store.ts'
 import type { Announcement, Task } from '../table/table.ts'
 import type { ChangeLog, NewChange } from './changes.ts'
-import { expectQuery, FEWEST_KEYS, LookAhead } from './look-ahead.ts'
+import { FEWEST_KEYS, LookAhead } from './look-ahead.ts'
 import { Memtable, type Range } from './memtable.ts'
 
 const NO_BYTES: Uint8Array = new Uint8Array(0)
@@ -112,12 +112,6 @@ export class KeyValue {
   lookAhead(entry: Uint8Array): LookAhead | undefined {
     const { encoded, table } = this.#last
     return table !== undefined && table.size >= FEWEST_KEYS ? new LookAhead(entry, encoded, table) : undefined
-  }
-
-  /** Prefetches the key of a query with the next `get`, if the map of the previous one is large. */
-  expect(query: Uint8Array): void {
-    const { encoded, table } = this.#last
-    if (table !== undefined && table.size >= FEWEST_KEYS) expectQuery(query, encoded, table)
   }
 
   set(reader: ByteReader, end: number, time: LeaderMicros, outcome: Outcome): void {
@@ -269,7 +263,6 @@ export class KeyValue {
     const { table } = this.#readMap(reader)
     readKey(reader, this.#key, this.#hash)
     if (reader.remaining > 0) return false
-    table?.loadExpected()
     const record = table?.read(this.#key, this.#value) ?? NONE
     if (table === undefined || record === NONE) {
       reply.u8(STATUS.absent)

@@ -1,10 +1,9 @@
-/** Prefetches the keys of the next commands and queries, because those of a large map are rarely in the cache. */
+/** Prefetches the keys that the next commands of a log entry write, because those of a large map are rarely in the cache. */
 
-import { ByteReader } from '../../base/bytes.ts'
 import { KEY_LIMIT_BYTES } from '../../base/limit.ts'
 import { isEqualSpan, type Span } from '../../base/span.ts'
 import { BatchReader } from '../../command/batch.ts'
-import { COMMAND, type CommandHead, QUERY, readCondition, readHead } from '../../command/command.ts'
+import { COMMAND, type CommandHead, readCondition, readHead } from '../../command/command.ts'
 import { MOST_PREFETCHED } from '../../records/prefetch.ts'
 import type { Memtable } from './memtable.ts'
 
@@ -40,24 +39,11 @@ export class LookAhead {
 
   #expect(): void {
     const { reader } = this.#batch
+    const { bytes } = reader
     readHead(reader, this.#head)
     if (this.#head.kind !== COMMAND.set && this.#head.kind !== COMMAND.delete) return
     readCondition(reader)
-    expectKey(reader, this.#map, this.#table)
+    if (!isEqualSpan(this.#map, { bytes, start: reader.skipText(KEY_LIMIT_BYTES), end: reader.at })) return
+    this.#table.expect({ bytes, start: reader.skipText(KEY_LIMIT_BYTES), end: reader.at })
   }
-}
-
-/** Announces the key of a query to a table, if the query reads one of its map. */
-export function expectQuery(query: Uint8Array, map: Span, table: Memtable): void {
-  try {
-    if (query[0] === QUERY.get) expectKey(new ByteReader(query, 1), map, table)
-  } catch {
-    // The state machine refuses a malformed query when it answers it.
-  }
-}
-
-function expectKey(reader: ByteReader, map: Span, table: Memtable): void {
-  const { bytes } = reader
-  if (!isEqualSpan(map, { bytes, start: reader.skipText(KEY_LIMIT_BYTES), end: reader.at })) return
-  table.expect({ bytes, start: reader.skipText(KEY_LIMIT_BYTES), end: reader.at })
 }

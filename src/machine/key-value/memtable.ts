@@ -95,7 +95,7 @@ export class Memtable {
     if (this.#frozen.length === 0) this.#values.discard()
   }
 
-  /** Announces a use of a key, for `loadExpected`. A discarded table ignores this. */
+  /** Announces a write of a key, for `loadExpected`. A discarded table ignores this. */
   expect(key: Span): void {
     if (!this.#isDiscarded) this.#prefetcher().add(this.#hash.of(key))
   }

@@ -175,10 +175,6 @@ export class Shard implements Machine {
     return new Uint8Array(this.#encodeReply())
   }
 
-  expect(query: Uint8Array): void {
-    this.#keyValue.expect(query)
-  }
-
   willRun(command: Uint8Array, time: LeaderMicros, level: Level): boolean {
     // The keys of an interval may move to another shard at any time.
     return this.#limits.hasInterval !== true && this.#sessions.willAdmit(command, Math.max(time, this.#time), level)

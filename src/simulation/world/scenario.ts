@@ -218,10 +218,13 @@ export function reliefMsOf({ seed }: Scenario): Millis | undefined {
  */
 export function optionsOf({
   seed,
+  network,
 }: Scenario): Pick<NodeSettings, 'copies' | 'leaseReads' | 'takeOverAfterMs' | 'measuresDelay' | 'windowBytes'> {
   const rare = seed % 10 === 9 ? { copies: seed % 20 === 9 ? 3 : 5, leaseReads: true, takeOverAfterMs: 12_000 } : {}
   const isNew = seed > LAST_RECORDED_SEED
-  return { ...rare, measuresDelay: isNew, windowBytes: isNew && seed % 7 < 2 ? 256 : undefined }
+  // A window relies on a connection that loses no frame.
+  const isNarrow = isNew && seed % 7 < 2 && network.mode === 'stream'
+  return { ...rare, measuresDelay: isNew, windowBytes: isNarrow ? 256 : undefined }
 }
 
 /**

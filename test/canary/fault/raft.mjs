@@ -75,7 +75,7 @@ export const FAULTS = [
   {
     name: 'send all that applications ask for before what Raft has to say',
     file: 'cluster/node/window.js',
-    find: 'this.#underWay >= UNDER_WAY_BYTES || ',
+    find: 'this.#underWay >= this.#bytes || ',
     replace: '',
     suite: 'unit/cluster/node/window',
   },

@@ -1,23 +1,11 @@
 import { expect, test, vi } from 'vitest'
-import { COMMAND, encodeGet, encodeSet } from '../../../../src/command/command.ts'
+import { COMMAND, encodeSet } from '../../../../src/command/command.ts'
 import { LEVEL } from '../../../../src/command/level.ts'
 import { FEWEST_KEYS } from '../../../../src/machine/key-value/look-ahead.ts'
 import { Memtable } from '../../../../src/machine/key-value/memtable.ts'
 import { SHARD_LIMITS, Shard } from '../../../../src/machine/shard/shard.ts'
-import { KeyTable } from '../../../../src/records/key-table.ts'
 import { MemoryCold } from '../../records/cold.ts'
-import {
-  apply,
-  applyEntry,
-  batchOf,
-  bytes,
-  clearing,
-  command,
-  contents,
-  deleting,
-  get,
-  setting,
-} from '../operations.ts'
+import { apply, applyEntry, batchOf, clearing, command, contents, deleting, get, setting } from '../operations.ts'
 
 const keyAt = (at: number): string => `key ${at}`
 
@@ -52,13 +40,6 @@ test('a shard prefetches the keys of a large map, and executes each command as i
     prefetched: 2,
   })
   expect([get(shard, keyAt(7)).status, get(shard, keyAt(8))]).toMatchObject(['absent', { value: Uint8Array.of(2) }])
-
-  const loaded = vi.spyOn(KeyTable.prototype, 'touch')
-  const queryOf = (map: string): Uint8Array => bytes((writer) => encodeGet(writer, { map, key: keyAt(9) }))
-  for (const query of [queryOf('m'), queryOf('n'), queryOf('m').subarray(0, -2), queryOf('m')]) shard.expect(query)
-  expect(get(shard, keyAt(9))).toMatchObject({ value: Uint8Array.of(1) })
-  expect(loaded).toHaveBeenCalledTimes(2)
-  loaded.mockRestore()
 
   // The commands after the first are prefetched from a table that the shard has discarded.
   const writes = Array.from({ length: 100 }, (_, at) => setting(keyAt(100 + at), 4))
