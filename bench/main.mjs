@@ -59,8 +59,8 @@ const USAGE = `npm run bench -- [options]
   --engines NAME,…     compare the drivers for other engines with the bare clients of these engines, in turns
   --keys 1000000       write so many keys to three nodes, and print the speed of random writes and reads beside that with
                        10,000 keys, the memory of each node, and how long one takes to start after it was killed. Then
-                       overwrite as many keys without a pause. The
-                       nodes have a memory limit of 1,000 MB, or TROUPE_MEMORY_MB
+                       overwrite as many keys without a pause. The nodes have a memory limit of 1,000 MB, or
+                       TROUPE_MEMORY_MB
   --growth             print what a call costs with ten and a hundred times the connections, watchers, queues, bytes of
                        a message and keys
   --scan 1000000       write so many keys to a range-sharded map and to etcd, and compare the speed of a scan of all

@@ -7,7 +7,10 @@ import { COMMAND, type CommandHead, readCondition, readHead } from '../../comman
 import { MOST_PREFETCHED } from '../../records/prefetch.ts'
 import type { Memtable } from './memtable.ts'
 
-/** The number of keys from which on prefetching saves more time than reading each command twice costs. */
+/**
+ * The number of keys from which on a shard prefetches. This reads each command twice, which slowed small maps down and
+ * paid off with 625,000 keys in a shard. The number between them is an estimate.
+ */
 export const FEWEST_KEYS = 100_000
 
 /** Reads a log entry ahead of the state machine. It changes no state, so replicas need not agree on its use. */

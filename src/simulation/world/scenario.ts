@@ -214,7 +214,7 @@ export function reliefMsOf({ seed }: Scenario): Millis | undefined {
 
 /**
  * The options of the nodes: every tenth seed has leases for reads, five copies of each shard, and members that take over
- * the copies of one that stays away. Two of seven later seeds have so small a window that frames wait for it.
+ * the copies of one that stays away. Some later seeds have so small a window that frames wait for it.
  */
 export function optionsOf({
   seed,
