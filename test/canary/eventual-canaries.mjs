@@ -44,13 +44,6 @@ export const EVENTUAL_CANARIES = [
     suite: 'test/unit/cluster/node/window.test.ts',
   },
   {
-    name: 'never confirm the frames that came before a node trusted their sender',
-    file: 'cluster/node/transport.js',
-    find: 'peer.handledBytes += frame.length;\n        }\n        else if (frame[0] === FRAME.envelope)',
-    replace: ';\n        }\n        else if (frame[0] === FRAME.envelope)',
-    suite: 'test/unit/cluster/node/transport.test.ts',
-  },
-  {
     name: 'let a new connection begin with a part of the news',
     file: 'protocol/eventual/exchange.js',
     find: 'this.flush(now);\n        const dueAt',

@@ -323,6 +323,7 @@ export class Introductions {
     const isCurrent = introduction.levels.own >= CORRECTED_LEVEL
     transport.trust(node, isCurrent)
     this.#ports.trusted(node, isCurrent)
+    transport.handleEarlyFrames(node)
   }
 
   #continueFounding(): void {

@@ -51,6 +51,9 @@ interface Peer {
   window: Window | undefined
   /** Bytes of requests and replies that were handled since the last confirmation. */
   handledBytes: number
+  /** Requests and data of programs that came before this node trusted the peer. The peer does not repeat them. */
+  readonly early: Uint8Array[]
+  earlyBytes: number
 }
 
 export class Transport {
@@ -74,8 +77,16 @@ export class Transport {
   }
 
   connected(node: NodeId): void {
-    const envelope = new ByteWriter(4096)
-    this.#peers.set(node, { node, envelope, isTrusted: false, hasTrusted: false, window: undefined, handledBytes: 0 })
+    this.#peers.set(node, {
+      node,
+      envelope: new ByteWriter(4096),
+      isTrusted: false,
+      hasTrusted: false,
+      window: undefined,
+      handledBytes: 0,
+      early: [],
+      earlyBytes: 0,
+    })
   }
 
   disconnected(node: NodeId): void {
@@ -103,6 +114,11 @@ export class Transport {
     if (peer === undefined) return
     peer.isTrusted = true
     if (confirms) peer.window = new Window((frame) => this.sendFrame(node, frame), this.#windowBytes)
+  }
+
+  /** Handles the frames that a peer has sent before this node trusted it. */
+  handleEarlyFrames(node: NodeId): void {
+    for (const frame of this.#peers.get(node)?.early.splice(0) ?? []) this.received(node, frame)
   }
 
   isTrusted(node: NodeId): boolean {
@@ -218,8 +234,7 @@ export class Transport {
         )
       this.#handler.introduced(peer.node, introduction)
     } else if (!peer.isTrusted) {
-      // The frame is lost, and its sender needs the room in its window again.
-      if (isForApplications(frame)) peer.handledBytes += frame.length
+      if (isForApplications(frame)) this.#keepEarly(peer, frame)
     } else if (frame[0] === FRAME.envelope) {
       const reader = new ByteReader(frame, 1)
       if (reader.remaining > 0) peer.hasTrusted = true
@@ -237,6 +252,13 @@ export class Transport {
       this.#handler.frame(peer.node, frame)
       if (isForApplications(frame)) peer.handledBytes += frame.length
     }
+  }
+
+  /** Only an earlier version sends more than a window holds. It repeats its requests after a disconnection. */
+  #keepEarly(peer: Peer, frame: Uint8Array): void {
+    if (peer.earlyBytes >= WINDOW_BYTES) this.#network.disconnect(peer.node)
+    else peer.early.push(new Uint8Array(frame))
+    peer.earlyBytes += frame.length
   }
 
   #confirm(peer: Peer): void {

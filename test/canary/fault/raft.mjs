@@ -3,6 +3,13 @@
 /** @type {import('../../../scripts/canary.mjs').Canary[]} */
 export const FAULTS = [
   {
+    name: 'never handle the frames that came before a node trusted their sender',
+    file: 'cluster/node/introductions.js',
+    find: 'transport.handleEarlyFrames(node);',
+    replace: '',
+    suite: 'test/unit/cluster/node/transport.test.ts',
+  },
+  {
     name: 'send a follower everything again while its disk hangs',
     file: 'protocol/raft/replication.js',
     find: 'const from = peer.sent + 1;',

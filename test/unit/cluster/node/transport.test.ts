@@ -1,9 +1,10 @@
 import { expect, test } from 'vitest'
-import type { NodeId } from '../../../../src/base/identity.ts'
+import type { GroupId, NodeId } from '../../../../src/base/identity.ts'
 import type { NodeLiveness } from '../../../../src/cluster/node/liveness.ts'
 import { Transport, type TransportHandler } from '../../../../src/cluster/node/transport.ts'
 import type { Network } from '../../../../src/host/port.ts'
 import { FRAME } from '../../../../src/wire/request.ts'
+import { TestCluster } from '../cluster.ts'
 
 const PEER = 'peer' as NodeId
 const WINDOW_BYTES = 100
@@ -18,7 +19,10 @@ class End {
   handled = 0
 
   constructor() {
-    const network = { send: (_: NodeId, frame: Uint8Array) => this.hasRoom && this.sent.push(frame.slice()) > 0 }
+    const network = {
+      send: (_: NodeId, frame: Uint8Array) => this.hasRoom && this.sent.push(frame.slice()) > 0,
+      disconnect: (node: NodeId) => this.transport.disconnected(node),
+    }
     const liveness = { spoke() {}, heard() {} } as unknown as NodeLiveness
     const handler = { frame: () => void this.handled++ } as unknown as TransportHandler
     this.transport = new Transport(network as unknown as Network, liveness, { windowBytes: WINDOW_BYTES }, handler)
@@ -38,15 +42,59 @@ function settle(sender: End, receiver: End): void {
   sender.deliver(receiver)
 }
 
-test('a node gets further requests from a peer that had filled its window before the node trusted it', () => {
+test('a node handles the requests that came before it trusted their sender, and then gets further ones', () => {
   const [sender, receiver] = [new End(), new End()]
   sender.transport.trust(PEER, true)
   sender.transport.sendForApplications(PEER, REQUEST)
   sender.deliver(receiver)
+  expect(receiver.handled).toBe(0)
   receiver.transport.trust(PEER, true)
+  receiver.transport.handleEarlyFrames(PEER)
   sender.transport.sendForApplications(PEER, REQUEST)
   settle(sender, receiver)
-  expect(receiver.handled).toBe(1)
+  expect(receiver.handled).toBe(2)
+})
+
+test('a node disconnects a peer that it does not trust yet and that sends more than a window holds', () => {
+  const receiver = new End()
+  const connected = [1, 2, 3].map(() => {
+    receiver.transport.received(PEER, new Uint8Array(2 ** 20).fill(FRAME.requests))
+    return receiver.transport.isConnected(PEER)
+  })
+  expect(connected).toEqual([true, true, false])
+})
+
+test('a watch begins although its node forwards it before the leader trusts that node', async () => {
+  let slow = ''
+  const cluster: TestCluster = new TestCluster(['n1', 'n2', 'n3'], 1, {
+    network: (node, simulated) => ({
+      onPeer: (handler) => simulated.onPeer(handler),
+      dial: (addresses) => simulated.dial(addresses),
+      disconnect: (peer) => simulated.disconnect(peer),
+      close: () => simulated.close(),
+      send: (to, frame) => {
+        if (node !== slow || frame[0] !== FRAME.introduction) return simulated.send(to, frame)
+        cluster.queue.at(cluster.queue.now() + 20, () => void simulated.send(to, frame))
+        return true
+      },
+    }),
+  })
+  await cluster.run(4000)
+  const leader = cluster.nodes[0]?.groups.get(1 as GroupId)?.leader ?? ''
+  slow = leader === 'n1' ? 'n2' : 'n1'
+  const { maps, watches } = cluster.applicationAt(slow)
+  await Promise.all([maps.set('m', 'k', Uint8Array.of(1), {}), cluster.run(500)])
+  cluster.events.length = 0
+  cluster.network.hangUp(slow as NodeId, leader as NodeId)
+  while (cluster.events.filter(({ type }) => type === 'connected').length < 2) await cluster.run(1)
+  await cluster.run(2)
+  let hasBegun = false
+  const onStanding = (): void => {
+    hasBegun = true
+  }
+  void watches.watch('m', { from: '', until: '' }, { onStanding })[Symbol.asyncIterator]().next()
+  await cluster.run(8000)
+  expect(hasBegun).toBe(true)
 })
 
 test('a node confirms requests later if its connection has no room, although the peer can send no further request', () => {
