@@ -103,6 +103,8 @@ export interface Agreement {
   readonly features: number
   /** The secret that both sides have proved to hold; undefined if the cluster has none. */
   readonly secret: Uint8Array | undefined
+  /** The secret that this side preferred when the handshake began. */
+  readonly preferred: Uint8Array | undefined
 }
 
 /** The handshake's state after a frame, and the frame to send now, if any. */
@@ -166,7 +168,8 @@ export class Handshake {
     const secret = this.#commonSecret(reader, type)
     if (this.side === 'listener') this.#settings.admit?.(this.#theirs)
     const send = this.side === 'dialer' ? undefined : this.#proof(READY, secret === undefined ? [] : [secret])
-    return { type: 'accepted', send, agreement: { ...agreementOf(this.#own, this.#theirs), secret } }
+    const [preferred] = this.#secrets
+    return { type: 'accepted', send, agreement: { ...agreementOf(this.#own, this.#theirs), secret, preferred } }
   }
 
   /** Writes a proof for each secret. Version 0.1.0 reads only the first. */
@@ -229,7 +232,7 @@ function checkHellos(own: Hello, theirs: Hello): void {
   }
 }
 
-function agreementOf(own: Hello, theirs: Hello): Omit<Agreement, 'secret'> {
+function agreementOf(own: Hello, theirs: Hello): Omit<Agreement, 'secret' | 'preferred'> {
   const { role, cluster, node, generation, start, address } = theirs
   return {
     peer: { role, cluster, node, generation, start, address },

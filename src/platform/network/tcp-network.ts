@@ -20,6 +20,7 @@ import { Dialer } from './dialer.ts'
 import { type HandshakeResult, hangUp, type Identify } from './handshake.ts'
 import { Listener } from './listener.ts'
 import { NameWatch } from './name-watch.ts'
+import { type NetworkCounters, newCounters } from './network-counters.ts'
 import { NETWORK_LIMITS, type NetworkLimits } from './network-limits.ts'
 import { Reception } from './reception.ts'
 import { TcpChannel, type TcpChannelSettings } from './tcp-channel.ts'
@@ -49,31 +50,6 @@ export interface NetworkIdentity {
   readonly start?: number | undefined
 }
 
-/** Counters since the start of the node. */
-export interface NetworkCounters {
-  /** The number of established connections to peers. */
-  connected: number
-  disconnected: number
-  clients: number
-  /** The number of handshakes that either side refused. */
-  refused: number
-  /**
-   * The number of connections that were closed because of invalid data, sent by something other than Troupe or damaged
-   * in transit.
-   */
-  malformed: number
-  /**
-   * The number of connections that were closed without an answer, because there were too many or the node was not
-   * ready.
-   */
-  dropped: number
-  /** The number of connections to peers that were closed because nothing came back. */
-  silent: number
-  dialFailures: number
-  /** The number of frames that were refused because the peer's byte budget was used up. */
-  overBudget: number
-}
-
 interface PeerConnection {
   readonly channel: TcpChannel
   readonly generation: number
@@ -101,17 +77,7 @@ const MOST_DIALERS = 1_024
  * has just learned. So a restarted node is connected within milliseconds, whichever of the two it is.
  */
 export class TcpNetwork implements Network {
-  readonly counters: NetworkCounters = {
-    connected: 0,
-    disconnected: 0,
-    clients: 0,
-    refused: 0,
-    malformed: 0,
-    dropped: 0,
-    silent: 0,
-    dialFailures: 0,
-    overBudget: 0,
-  }
+  readonly counters: NetworkCounters = newCounters()
   /** The error of the last attempt at each address; no entry for connected ones. */
   readonly lastErrors: Map<string, TroupeError> = new Map()
   readonly #options: TcpNetworkOptions
@@ -377,16 +343,18 @@ export class TcpNetwork implements Network {
     else this.#acceptPeer(socket, result.agreement)
   }
 
-  /** Whether this node no longer accepts a secret. `#renew` misses connections that are still in their handshake. */
-  #isRemoved(secret: Uint8Array | undefined): boolean {
-    return secret !== undefined && !this.#credentials.secrets.includes(secret)
+  /** Whether the secrets have changed during a handshake, so that `#renew` has missed its connection. */
+  #isOutdated({ secret, preferred }: Agreement): boolean {
+    const { secrets } = this.#credentials
+    return secret !== undefined && (preferred !== secrets[0] || !secrets.includes(secret))
   }
 
-  #acceptClient(socket: Socket, { features, secret }: Agreement): void {
-    if (this.#clientHandler === undefined || this.#isRemoved(secret)) {
+  #acceptClient(socket: Socket, agreement: Agreement): void {
+    if (this.#clientHandler === undefined || this.#isOutdated(agreement)) {
       hangUp(socket)
       return
     }
+    const { features, secret } = agreement
     this.counters.clients++
     const channel = this.#channel(socket, {
       budgetBytes: this.#limits.clientBudgetBytes,
@@ -425,11 +393,12 @@ export class TcpNetwork implements Network {
     })
   }
 
-  #established(socket: Socket, { peer, features, secret }: Agreement): void {
-    if (this.#isRemoved(secret)) {
+  #established(socket: Socket, agreement: Agreement): void {
+    if (this.#isOutdated(agreement)) {
       hangUp(socket)
       return
     }
+    const { peer, features, secret } = agreement
     const node = peer.node as NodeId
     const former = this.#peers.get(node)
     const channel = this.#channel(socket, { budgetBytes: this.#limits.peerBudgetBytes, features })

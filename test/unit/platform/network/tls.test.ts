@@ -288,23 +288,27 @@ describe('open connections', () => {
     await until(() => expect(node.network.formerSecret).toEqual({ nodes: [], clients: 0 }))
   })
 
-  test('a node drops a connection whose secret was removed during the handshake', async () => {
-    const [first, second] = [Buffer.from(FIRST), Buffer.from(SECOND)]
-    let reads = 0
-    const changing = Object.defineProperty({ ...NO_CREDENTIALS }, 'secrets', {
-      get: () => (reads++ === 0 ? [first] : [second]),
-    })
-    const node = await startNode('a', changing)
-    reads = 0
-    const { channel } = await connectChannel(node.address, { credentials: { ...NO_CREDENTIALS, secrets: [first] } })
-    cleanups.push(() => channel.close())
-    const outcome = await new Promise((resolve) => {
-      channel.onFrame(() => resolve('served'))
-      channel.onClose(() => resolve('dropped'))
-      channel.send(new Uint8Array([1]))
-    })
-    expect(outcome).toBe('dropped')
-  })
+  test.each(['removed', 'made the former one'])(
+    'a node drops a connection whose secret was %s during the handshake',
+    async (change) => {
+      const [first, second] = [Buffer.from(FIRST), Buffer.from(SECOND)]
+      const later = change === 'removed' ? [second] : [second, first]
+      let reads = 0
+      const changing = Object.defineProperty({ ...NO_CREDENTIALS }, 'secrets', {
+        get: () => (reads++ === 0 ? [first] : later),
+      })
+      const node = await startNode('a', changing)
+      reads = 0
+      const { channel } = await connectChannel(node.address, { credentials: { ...NO_CREDENTIALS, secrets: [first] } })
+      cleanups.push(() => channel.close())
+      const outcome = await new Promise((resolve) => {
+        channel.onFrame(() => resolve('served'))
+        channel.onClose(() => resolve('dropped'))
+        channel.send(new Uint8Array([1]))
+      })
+      expect(outcome).toBe('dropped')
+    },
+  )
 
   test('when the certificate authority changes, connections open again, and at no step do two nodes refuse each other', async () => {
     const names = ['a', 'b']
