@@ -25,6 +25,8 @@ const COLD_KEYS = 1 / 16
 const RELIEF = 1 / 50
 /** The part of the limit by which memory may grow although buffers were freed: large ones do not fit where small ones were. */
 const USUAL_GROWTH = 1 / 16
+/** The part of the limit that values leave free for the heap to grow into. */
+const HEAP_GROWTH = RESERVE + COLD_VALUES
 
 export class MemoryBudget {
   readonly limitBytes: number
@@ -45,6 +47,9 @@ export class MemoryBudget {
   #room = 0
   /** How much of `USUAL_GROWTH` has happened since buffers last filled their room. */
   #usualGrowth = 0
+  #leastHeap = Number.POSITIVE_INFINITY
+  /** Whether the heap has pushed the resident memory above the limit. Only a smaller heap helps then, no moving of data. */
+  #hasOutgrown = false
 
   constructor(limitBytes: number) {
     this.limitBytes = limitBytes
@@ -52,7 +57,7 @@ export class MemoryBudget {
   }
 
   get isFull(): boolean {
-    return this.#isFull
+    return this.#isFull || this.#hasOutgrown
   }
 
   /** How many bytes should leave the memory for the disk. */
@@ -70,6 +75,8 @@ export class MemoryBudget {
    * them.
    */
   look({ resident, buffers, heap = 0 }: MemoryUse): void {
+    this.#leastHeap = Math.min(this.#leastHeap, heap)
+    this.#hasOutgrown = resident > this.limitBytes && heap - this.#leastHeap > this.limitBytes * HEAP_GROWTH
     const rest = resident - heap
     const growth = Math.max(0, rest - this.#peak)
     this.#peak += growth
@@ -82,6 +89,7 @@ export class MemoryBudget {
 
   /** Updates the memory use from the resident memory alone. This is exact enough below half of the limit. */
   glance(resident: number): void {
+    this.#hasOutgrown = false
     this.#judge(resident - this.spare.size)
   }
 

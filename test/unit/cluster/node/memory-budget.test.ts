@@ -43,6 +43,15 @@ test('a node counts the growth of its heap once, because the heap does not take 
   expect(memory.keyExcess / MB).toBe(7.5)
 })
 
+test('a node refuses writes while its heap keeps it above its limit, although its values have left the memory', () => {
+  const memory = new MemoryBudget(1000 * MB)
+  const full = [30, 270, 290, 270, 200].map((heap, at) => {
+    memory.look({ ...use(720 + heap, at === 0 ? 680 : 100), heap: heap * MB })
+    return memory.isFull
+  })
+  expect(full).toEqual([false, false, true, false, false])
+})
+
 test('a measurement without the sizes of heap and buffers does not make a node count its heap twice', () => {
   const memory = new MemoryBudget(1000 * MB)
   memory.glance(490 * MB)
