@@ -317,8 +317,8 @@ export function connectChannel(address: string, options: ConnectOptions = {}): P
       done: (socket, result) => {
         signal?.removeEventListener('abort', abort)
         if (result.type === 'refused') return reject(unreachable(address, result.error))
-        // Connect again if the secret has changed during the handshake, because this connection used the old one.
-        if (credentials.secrets !== secrets) {
+        // Connect again if the credentials have changed during the handshake, because this connection used the old ones.
+        if (credentials.secrets !== secrets || credentials.tls?.hasFormerAuthority(socket) === true) {
           hangUp(socket)
           return resolve(connectChannel(address, options))
         }

@@ -343,14 +343,15 @@ export class TcpNetwork implements Network {
     else this.#acceptPeer(socket, result.agreement)
   }
 
-  /** Whether the secrets have changed during a handshake, so that `#renew` has missed its connection. */
-  #isOutdated({ secret, preferred }: Agreement): boolean {
-    const { secrets } = this.#credentials
+  /** Whether the credentials have changed during a handshake, so that `#renew` has missed its connection. */
+  #isOutdated(socket: Socket, { secret, preferred }: Agreement): boolean {
+    const { secrets, tls } = this.#credentials
+    if (tls?.hasFormerAuthority(socket) === true) return true
     return secret !== undefined && (preferred !== secrets[0] || !secrets.includes(secret))
   }
 
   #acceptClient(socket: Socket, agreement: Agreement): void {
-    if (this.#clientHandler === undefined || this.#isOutdated(agreement)) {
+    if (this.#clientHandler === undefined || this.#isOutdated(socket, agreement)) {
       hangUp(socket)
       return
     }
@@ -394,7 +395,7 @@ export class TcpNetwork implements Network {
   }
 
   #established(socket: Socket, agreement: Agreement): void {
-    if (this.#isOutdated(agreement)) {
+    if (this.#isOutdated(socket, agreement)) {
       hangUp(socket)
       return
     }

@@ -18,11 +18,15 @@ const CHECKED_LATER = { rejectUnauthorized: false } as const
 
 interface Arrival {
   readonly raw: Socket
+  readonly authority: string
   readonly ready: (socket: Socket | undefined) => void
 }
 
 export class Tls {
   #context: SecureContext
+  #authority: string
+  /** The authority that checked the other side of each connection. */
+  readonly #authorities = new WeakMap<Socket, string>()
   /** This server never listens: it gets connections that were accepted elsewhere. */
   readonly #server: Server
   readonly #arrivals = new Map<string, Arrival>()
@@ -30,6 +34,7 @@ export class Tls {
   /** Throws `INVALID_ARGUMENT` if OpenSSL does not accept the certificates. */
   constructor(certificates: Certificates) {
     this.#context = contextOf(certificates)
+    this.#authority = certificates.authority
     this.#server = createServer({
       ...optionsOf(certificates),
       ...CHECKED_LATER,
@@ -43,7 +48,13 @@ export class Tls {
   /** Uses these certificates for new connections. Throws `INVALID_ARGUMENT` if OpenSSL does not accept them. */
   use(certificates: Certificates): void {
     this.#context = contextOf(certificates)
+    this.#authority = certificates.authority
     this.#server.setSecureContext(optionsOf(certificates))
+  }
+
+  /** Whether this process has got another authority since the connection began. */
+  hasFormerAuthority(socket: Socket): boolean {
+    return this.#authorities.get(socket) !== this.#authority
   }
 
   connect({ host, port }: Address): TLSSocket {
@@ -55,6 +66,7 @@ export class Tls {
       checkServerIdentity: () => undefined,
       ...(isIP(host) === 0 ? { servername: host } : {}),
     })
+    this.#authorities.set(socket, this.#authority)
     return socket.setNoDelay(true)
   }
 
@@ -66,7 +78,7 @@ export class Tls {
    */
   accept(raw: Socket, ready: (socket: Socket | undefined) => void): void {
     const key = endsOf(raw)
-    this.#arrivals.set(key, { raw, ready })
+    this.#arrivals.set(key, { raw, ready, authority: this.#authority })
     raw.on('error', () => {})
     raw.once('close', () => this.#take(key, raw)?.ready(undefined))
     raw.setTimeout(HANDSHAKE_LIMITS.timeoutMs, () => raw.destroy())
@@ -85,8 +97,12 @@ export class Tls {
 
   #arrived(socket: TLSSocket): void {
     const arrival = this.#take(endsOf(socket))
-    if (arrival === undefined) socket.destroy()
-    else arrival.ready(socket)
+    if (arrival === undefined) {
+      socket.destroy()
+      return
+    }
+    this.#authorities.set(socket, arrival.authority)
+    arrival.ready(socket)
   }
 
   #take(key: string, raw?: Socket): Arrival | undefined {

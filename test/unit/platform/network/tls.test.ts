@@ -4,6 +4,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import type { NodeId } from '../../../../src/base/identity.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
 import type { TlsFiles } from '../../../../src/platform/network/certificate.ts'
+import { readCertificates } from '../../../../src/platform/network/certificate.ts'
 import {
   CredentialFiles,
   type CredentialSettings,
@@ -74,6 +75,17 @@ async function startNode(name: string, credentials: Credentials): Promise<Node> 
 const startWith = async (files: TlsFiles = folder.write('n1')): Promise<Node> => startNode('n1', await load(files))
 
 const until = (check: () => void): Promise<void> => vi.waitFor(check, { timeout: 50_000, interval: 5 })
+
+/** Whether a node answers a frame of a new client. */
+async function outcomeOf(address: string, credentials: Credentials): Promise<'served' | 'dropped'> {
+  const { channel } = await connectChannel(address, { credentials })
+  cleanups.push(() => channel.close())
+  return new Promise((resolve) => {
+    channel.onFrame(() => resolve('served'))
+    channel.onClose(() => resolve('dropped'))
+    channel.send(new Uint8Array([1]))
+  })
+}
 
 async function echo(address: string, credentials: Credentials): Promise<Uint8Array> {
   const { channel } = await connectChannel(address, { credentials })
@@ -299,14 +311,28 @@ describe('open connections', () => {
       })
       const node = await startNode('a', changing)
       reads = 0
-      const { channel } = await connectChannel(node.address, { credentials: { ...NO_CREDENTIALS, secrets: [first] } })
-      cleanups.push(() => channel.close())
-      const outcome = await new Promise((resolve) => {
-        channel.onFrame(() => resolve('served'))
-        channel.onClose(() => resolve('dropped'))
-        channel.send(new Uint8Array([1]))
-      })
-      expect(outcome).toBe('dropped')
+      expect(await outcomeOf(node.address, { ...NO_CREDENTIALS, secrets: [first] })).toBe('dropped')
+    },
+  )
+
+  test.each(['node', 'client'])(
+    'a connection is not used if the %s has got another authority during the handshake',
+    async (side) => {
+      const [node, client] = [await load(folder.write('n1')), await load(folder.write('client'))]
+      folder.authority = newAuthority('new')
+      const later = await readCertificates(folder.write('later'))
+      const changing = side === 'node' ? node : client
+      const { address } = await startNode(
+        'n1',
+        Object.defineProperty({ ...NO_CREDENTIALS, tls: node.tls }, 'secrets', {
+          // A node reads its secrets when TLS is ready, and its own handshake begins.
+          get() {
+            changing.tls?.use(later)
+            return []
+          },
+        }),
+      )
+      expect(await outcomeOf(address, client).catch(() => 'dropped')).toBe('dropped')
     },
   )
 
