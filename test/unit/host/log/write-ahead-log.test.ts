@@ -29,6 +29,15 @@ describe('a write-ahead log', () => {
     expect(again.chainAt(group(1), 2)).toBe(log.chainAt(group(1), 2))
   })
 
+  test('a recovered log has one object for all entries of the same size and term, so that a long log needs little memory', async () => {
+    const disk = virtualDisk()
+    append(await open(disk), 1, entry(1, 1), entry(2, 1, 'longer'), entry(3, 1), entry(4, 2), entry(5, 2))
+    disk.crash()
+    const entries = (await open(disk.reopen())).recovered.get(group(1))?.log ?? []
+    expect(entries.map(({ term }) => term)).toEqual([1, 1, 1, 2, 2])
+    expect(new Set(entries).size).toBe(3)
+  })
+
   test('writes to the log that were not committed are lost when the process ends', async () => {
     const disk = virtualDisk()
     const log = await open(disk)
