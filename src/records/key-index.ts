@@ -6,11 +6,6 @@ import { NONE, type RecordNumber } from './record-store.ts'
 
 /** The number of records at which a leaf of the index is split. */
 const LEAF_RECORDS = 256
-/**
- * The number of bytes by which a leaf's marks may be outdated. They are computed again when the common prefix of its
- * keys is longer by at least this many bytes.
- */
-const STALE_BYTES = 2
 /** How many records may wait to be inserted. This bounds the longest pause to a few hundred microseconds. */
 const MOST_ARRIVALS = 1024
 
@@ -27,7 +22,7 @@ export interface IndexPosition {
  * The index has sorted leaves below a sorted root: two binary searches find a key, and a change moves only one short
  * array.
  *
- * Each record has a mark: the first bytes of its key after the prefix that all keys of its leaf share (prefix
+ * Each record has a mark: the first four bytes of its key after the prefix that all keys of its leaf share (prefix
  * truncation, Bayer and Unterauer 1977). Marks lie together in memory and are compared first. Keys are spread over the
  * memory, and are read only if marks are equal.
  *
@@ -187,13 +182,12 @@ export class KeyIndex {
 
   /** Finds the first slot of a leaf whose key is not below `key`. */
   #slotOf(leaf: Leaf, key: Span): number {
-    const { marks } = leaf
     const mark = markOf(key, leaf.skip)
     let low = 0
     let high = leaf.count
     while (low < high) {
       const middle = (low + high) >>> 1
-      const other = marks[middle] ?? 0
+      const other = leaf.mark(middle)
       const isBelow = other === mark ? compareSpans(this.#keyOf(leaf.record(middle)), key) < 0 : other < mark
       if (isBelow) low = middle + 1
       else high = middle
@@ -232,18 +226,15 @@ export class KeyIndex {
     this.#refit(Math.max(at - 1, 0))
   }
 
-  /**
-   * Computes the marks of a leaf again if its bounds have moved and the marks now leave out bytes in which its keys can
-   * differ, or contain several bytes that all its keys share.
-   */
+  /** Computes the marks of a leaf again if its bounds have moved, and now share a longer or a shorter prefix. */
   #refit(at: number): void {
     const leaf = this.#leaf(at)
     const next = this.#leaves[at + 1]
     const common = next === undefined ? 0 : commonLength(spanOf(leaf.low), spanOf(next.low))
-    if (leaf.skip <= common && common < leaf.skip + STALE_BYTES) return
+    if (leaf.skip === common) return
     leaf.skip = common
     for (let slot = 0; slot < leaf.count; slot++) {
-      leaf.marks[slot] = markOf(this.#keyOf(leaf.record(slot)), common)
+      leaf.setMark(slot, markOf(this.#keyOf(leaf.record(slot)), common))
     }
   }
 
@@ -265,41 +256,43 @@ class Leaf {
    * before.
    */
   low: Uint8Array
-  /** How many first bytes of each key are left out of `marks`: all keys that fit into this leaf share them. */
+  /** How many first bytes of each key are left out of the marks: all keys that fit into this leaf share them. */
   skip = 0
   count = 0
-  // Both share a buffer, because each buffer takes a few hundred bytes beside its content.
-  readonly marks: Float64Array = new Float64Array(new ArrayBuffer(LEAF_RECORDS * (8 + 4)), 0, LEAF_RECORDS)
-  readonly records: Int32Array = new Int32Array(this.marks.buffer, this.marks.byteLength)
+  /** The mark and the record of each slot. They share an array, because each takes a few hundred bytes beside its content. */
+  readonly #words = new Int32Array(2 * LEAF_RECORDS)
 
   constructor(low: Uint8Array) {
     this.low = low
   }
 
   record(slot: number): RecordNumber {
-    return this.records[slot] ?? NONE
+    return this.#words[2 * slot + 1] ?? NONE
+  }
+
+  mark(slot: number): number {
+    return this.#words[2 * slot] ?? 0
+  }
+
+  setMark(slot: number, mark: number): void {
+    this.#words[2 * slot] = mark
   }
 
   insert(slot: number, record: RecordNumber, mark: number): void {
-    if (slot < this.count) {
-      this.marks.copyWithin(slot + 1, slot, this.count)
-      this.records.copyWithin(slot + 1, slot, this.count)
-    }
-    this.marks[slot] = mark
-    this.records[slot] = record
+    if (slot < this.count) this.#words.copyWithin(2 * slot + 2, 2 * slot, 2 * this.count)
+    this.#words[2 * slot] = mark
+    this.#words[2 * slot + 1] = record
     this.count++
   }
 
   remove(slot: number): void {
-    this.marks.copyWithin(slot, slot + 1, this.count)
-    this.records.copyWithin(slot, slot + 1, this.count)
+    this.#words.copyWithin(2 * slot, 2 * slot + 2, 2 * this.count)
     this.count--
   }
 
   /** Takes over all records of another leaf from a slot on. */
   take(other: Leaf, from: number): void {
-    this.marks.set(other.marks.subarray(from, other.count))
-    this.records.set(other.records.subarray(from, other.count))
+    this.#words.set(other.#words.subarray(2 * from, 2 * other.count))
     this.count = other.count - from
     other.count = from
   }
@@ -321,7 +314,7 @@ class RootMarks {
     const skip = this.#prefix.end
     const common = commonLength(this.#prefix, key)
     if (common < skip) return compareSpans(key, this.#prefix) < 0 ? 0 : this.#count - 1
-    const mark = markOf(key, skip)
+    const mark = longMarkOf(key, skip)
     let low = 0
     let high = this.#count - 1
     while (low < high) {
@@ -345,7 +338,7 @@ class RootMarks {
     this.#count++
     const low = spanOf(lowOf(leaves, at))
     const common = this.#count === 2 ? low.end : commonLength(this.#prefix, low)
-    if (this.#count > 2 && common === this.#prefix.end) this.#marks[at] = markOf(low, common)
+    if (this.#count > 2 && common === this.#prefix.end) this.#marks[at] = longMarkOf(low, common)
     else this.#shorten(spanOf(low.bytes.slice(0, common)), leaves)
   }
 
@@ -357,7 +350,7 @@ class RootMarks {
   #shorten(prefix: Span, leaves: readonly Leaf[]): void {
     this.#prefix = prefix
     for (let at = 1; at < leaves.length; at++) {
-      this.#marks[at] = markOf(spanOf(lowOf(leaves, at)), prefix.end)
+      this.#marks[at] = longMarkOf(spanOf(lowOf(leaves, at)), prefix.end)
     }
   }
 }
@@ -366,14 +359,17 @@ function lowOf(leaves: readonly Leaf[], at: number): Uint8Array {
   return required(leaves[at], 'a leaf').low
 }
 
-/**
- * Returns the six bytes of a key after the first `skip`, as a number that compares like them. Missing bytes count as 0.
- */
+/** Returns the four bytes of a key after the first `skip`, as a signed word that compares like them. */
 function markOf(key: Span, skip: number): number {
+  return wordOf(key, skip) ^ 0x8000_0000
+}
+
+/** Like `markOf`, with six bytes: the bounds of all leaves differ in more bytes than the keys of one. */
+function longMarkOf(key: Span, skip: number): number {
   return wordOf(key, skip) * 65_536 + (wordOf(key, skip + 4) >>> 16)
 }
 
-/** Returns four bytes of a key, as a number that compares like the bytes. */
+/** Returns four bytes of a key, as a number that compares like the bytes. Missing bytes count as 0. */
 function wordOf({ bytes, start, end }: Span, skip: number): number {
   const at = start + skip
   if (at + 4 <= end) {
