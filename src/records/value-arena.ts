@@ -42,6 +42,8 @@ const STAGES: readonly Uint8Array[] = makeStages()
 
 /** A slab: a buffer that is cut into slots of one size. A large value is a slab of one slot. */
 interface Slab extends BlockShape {
+  /** The address of the first slot. */
+  readonly address: Address
   /** Undefined while the slab is in the cold store. */
   bytes: Uint8Array | undefined
   /** The length of the longest head of a value that was ever in this slab; see `allocate`. */
@@ -90,8 +92,10 @@ export class ValueArena {
   readonly #vacantLarge: number[] = []
   readonly #heads = new HeadReader()
   #size = 0
-  /** The slab at which the next search for cold slabs begins. The large values follow the others. */
-  #hand = 0
+  /** The slabs that can move to the cold store, in the order in which a search visits them. */
+  readonly #warm = new Set<Address>()
+  /** The slabs in the cold store whose heads are in memory, oldest first. */
+  readonly #headed = new Set<Address>()
   /** The last value that was read from the cold store. Its key and its content are often read one after the other. */
   #loaded: { readonly address: Address; readonly bytes: Uint8Array } = { address: NO_ADDRESS, bytes: new Uint8Array(0) }
 
@@ -228,7 +232,7 @@ export class ValueArena {
     if (slab.bytes === undefined) this.#noteSparse(size, number, slab)
     // Keep the last slab of a size class, so that a value that comes and goes does not allocate each time.
     const isSpare = slab.free.size === slab.used && (slab.bytes === undefined || open.length !== 1)
-    if (isSpare) this.#release(number, slab, open)
+    if (isSpare) this.#release(slab, open)
   }
 
   /**
@@ -238,17 +242,21 @@ export class ValueArena {
    * @param withHeads whether heads leave the memory too, if that is not enough
    */
   chill(bytes: number, withHeads = false): number {
-    const count = this.#slabs.length + this.#large.length
     const before = this.#size
-    for (let visits = 0; visits < 2 * count && before - this.#size < bytes; visits++) {
-      this.#hand = (this.#hand + 1) % count
-      const slab = this.#slabs[this.#hand] ?? this.#large[this.#hand - this.#slabs.length]
-      if (slab?.bytes === undefined || slab.bytes.length < LEAST_COLD_BYTES) continue
-      if (slab.isRecent) slab.isRecent = false
-      else if (this.#store === undefined || !this.#move(slab, slab.bytes, this.#store)) break
+    for (const address of this.#warm) {
+      if (before - this.#size >= bytes) break
+      const slab = this.#slabAt(address)
+      if (slab.isRecent) {
+        slab.isRecent = false
+        // The loop visits this slab again after all others.
+        this.#warm.delete(address)
+        this.#warm.add(address)
+      } else if (!this.#move(slab)) break
     }
-    for (let at = 0; withHeads && at < count && before - this.#size < bytes; at++)
-      this.#dropHeads(this.#slabs[at] ?? this.#large[at - this.#slabs.length])
+    for (const address of withHeads ? this.#headed : []) {
+      if (before - this.#size >= bytes) break
+      this.#dropHeads(this.#slabAt(address))
+    }
     return before - this.#size
   }
 
@@ -258,36 +266,45 @@ export class ValueArena {
       if (slab !== undefined && slab.bytes === undefined) this.#store?.delete(slab.block, slab)
     this.#slabs.length = 0
     this.#large.length = 0
+    this.#warm.clear()
+    this.#headed.clear()
   }
 
-  /** Moves the slab at `#hand` to the cold store. Returns false if the store does not take it. */
-  #move(slab: Slab, bytes: Uint8Array, store: ColdStore): boolean {
+  /** Moves a slab to the cold store. Returns false if the store does not take it. */
+  #move(slab: Slab): boolean {
+    const store = required(this.#store, 'the store of a warm slab')
+    const bytes = required(slab.bytes, 'the bytes of a warm slab')
+    const number = slab.address >>> SLOT_BITS
     const isShared = slab.slotBytes <= LARGEST_SLOT_BYTES
     const size = isShared ? classOf(slab.slotBytes) : 0
     const open = required(this.#open[size], 'the slabs of a class')
     if (isShared && slab.free.size === slab.used) {
-      this.#release(this.#hand, slab, open)
+      this.#release(slab, open)
       return true
     }
     const block = store.put(bytes, slab)
     if (block === undefined) return false
     slab.block = block
     slab.bytes = undefined
+    this.#warm.delete(slab.address)
     slab.heads = packHeads(bytes, slab)
+    if (slab.heads !== undefined) this.#headed.add(slab.address)
     this.#size -= bytes.length - (slab.heads?.length ?? 0)
     store.spare.keep(bytes)
-    if (isShared && !isFull(slab)) open.splice(open.indexOf(this.#hand), 1)
-    if (isShared) this.#noteSparse(size, this.#hand, slab)
+    if (isShared && !isFull(slab)) open.splice(open.indexOf(number), 1)
+    if (isShared) this.#noteSparse(size, number, slab)
     return true
   }
 
-  #dropHeads(slab: Slab | undefined): void {
-    if (slab?.heads === undefined) return
+  #dropHeads(slab: Slab): void {
+    if (slab.heads === undefined) return
+    this.#headed.delete(slab.address)
     this.#size -= slab.heads.length
     slab.heads = undefined
   }
 
-  #release(number: number, slab: Slab, open: number[]): void {
+  #release(slab: Slab, open: number[]): void {
+    const number = slab.address >>> SLOT_BITS
     if (slab.bytes !== undefined) open.splice(open.indexOf(number), 1)
     this.#forget(slab)
     this.#slabs[number] = undefined
@@ -322,7 +339,7 @@ export class ValueArena {
         if (!slab.free.has(slot)) bytes.set(this.#read(slot, slab, STAGES[size]), slot * slab.slotBytes)
       }
       this.#forget(slab)
-      this.#size += bytes.length
+      this.#count(slab.address, bytes)
       slab.bytes = bytes
       slab.isSparse = false
       return number
@@ -348,20 +365,21 @@ export class ValueArena {
     this.#nextBytes[size] = Math.min(2 * bytes, this.#mostBytes(slotBytes))
     const number = this.#vacant.pop() ?? this.#slabs.length
     assert(number < SLABS_LIMIT, 'an arena has fewer slabs than there are numbers for them')
-    this.#slabs[number] = this.#newSlab(Math.floor(bytes / slotBytes), slotBytes)
+    this.#slabs[number] = this.#newSlab(number << SLOT_BITS, Math.floor(bytes / slotBytes), slotBytes)
     return number
   }
 
   #addLarge(length: number): number {
     const number = this.#vacantLarge.pop() ?? this.#large.length
-    this.#large[number] = this.#newSlab(1, length)
+    this.#large[number] = this.#newSlab(~number, 1, length)
     return number
   }
 
-  #newSlab(slots: number, slotBytes: number): Slab {
+  #newSlab(address: Address, slots: number, slotBytes: number): Slab {
     const bytes = this.#buffer(slots * slotBytes)
-    this.#size += bytes.length
+    this.#count(address, bytes)
     return {
+      address,
       slots,
       slotBytes,
       bytes,
@@ -375,6 +393,12 @@ export class ValueArena {
     }
   }
 
+  /** Notes that a slab is in memory now. */
+  #count(address: Address, bytes: Uint8Array): void {
+    this.#size += bytes.length
+    if (this.#store !== undefined && bytes.length >= LEAST_COLD_BYTES) this.#warm.add(address)
+  }
+
   /** Returns a buffer for a slab. One that has about the usual size can be reused. */
   #buffer(length: number): Uint8Array {
     const isUsual = length <= SLAB_BYTES && length > SLAB_BYTES - SLAB_BYTES / 8
@@ -385,6 +409,7 @@ export class ValueArena {
   #forget(slab: Slab): void {
     this.#loaded = { address: NO_ADDRESS, bytes: this.#loaded.bytes }
     this.#dropHeads(slab)
+    this.#warm.delete(slab.address)
     if (slab.bytes === undefined) this.#store?.delete(slab.block, slab)
     else this.#size -= slab.bytes.length
   }
