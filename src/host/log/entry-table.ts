@@ -6,6 +6,8 @@ import type { PayloadSlab } from './payload-slab.ts'
 import type { Usage } from './usage.ts'
 
 const FEWEST_ROWS = 16
+/** A table doubles up to this size, and then grows by a quarter: a node with much data has a million entries. */
+const DOUBLED_ROWS = 4096
 /**
  * The position of each field in the row of an entry, in words. The fields lie together because they are used together,
  * which saves cache lines. The term takes two words. `start` is the payload's offset in its slab.
@@ -156,10 +158,12 @@ export class EntryTable {
     this.#words[row * ROW_WORDS + field] = value
   }
 
-  /** Moves the rows to the front of a new array of twice their size, so that appending takes constant time. */
+  /** Moves the rows to the front of a new array that is larger by a factor, so that appending takes constant time. */
   #makeRoom(): void {
     const kept = this.#words.subarray(this.#head * ROW_WORDS)
-    this.#words = new Uint32Array(Math.max(FEWEST_ROWS * ROW_WORDS, 2 * kept.length))
+    const rows = kept.length / ROW_WORDS
+    const room = Math.max(FEWEST_ROWS, Math.min(rows, DOUBLED_ROWS), rows >>> 2)
+    this.#words = new Uint32Array((rows + room) * ROW_WORDS)
     this.#words.set(kept)
     this.#doubles = new Float64Array(this.#words.buffer)
     this.#slabs = this.#slabs.slice(this.#head)
