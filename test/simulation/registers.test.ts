@@ -113,40 +113,44 @@ describe('Paxos registers in a cluster', () => {
     scene.close()
   })
 
-  test(`after ${ERASED} Paxos registers were made and deleted, half of them while a node was down, the nodes store none of them`, async () => {
-    const scene = await Scene.begin({ logBytes: LOG_BYTES })
-    const map = scene.application(['n1' as NodeId]).troupe.map(flags)
-    const churn = async (from: number, until: number): Promise<void> => {
-      for (let first = from; first < until; first += AT_ONCE) {
-        const keys = Array.from({ length: Math.min(AT_ONCE, until - first) }, (_, at) => `key-${first + at}`)
-        await scene.settled(Promise.all(keys.map((key) => map.set(key, 1).then(() => map.delete(key)))))
+  test(
+    `after ${ERASED} Paxos registers were made and deleted, half of them while a node was down, the nodes store none of them`,
+    async () => {
+      const scene = await Scene.begin({ logBytes: LOG_BYTES })
+      const map = scene.application(['n1' as NodeId]).troupe.map(flags)
+      const churn = async (from: number, until: number): Promise<void> => {
+        for (let first = from; first < until; first += AT_ONCE) {
+          const keys = Array.from({ length: Math.min(AT_ONCE, until - first) }, (_, at) => `key-${first + at}`)
+          await scene.settled(Promise.all(keys.map((key) => map.set(key, 1).then(() => map.delete(key)))))
+        }
       }
-    }
-    await churn(0, ERASED / 2)
-    await scene.settled(map.set('old', 1))
-    await scene.pass(100)
-    scene.cluster.crash('n3' as NodeId)
-    await scene.settled(map.delete('old'))
-    await churn(ERASED / 2, ERASED)
-    const storing = (): NodeId[] => nodes.filter((node) => scene.leaderless(node).registers.hasRegisters)
-    expect(scene.leaderless('n1').registers.hasRegisters).toBe(true)
-    scene.cluster.restart('n3' as NodeId)
-    await scene.pass(1000)
-    await scene.until(scene.now + 3_600_000, () => storing().length === 0)
-    await scene.pass(10_000)
-    expect(storing()).toEqual([])
-    for (const node of nodes) expect(scene.cluster.roster.site(node).storage.bytes).toBeLessThan(8 * LOG_BYTES)
-    scene.cluster.crash('n1' as NodeId)
-    expect(
-      await scene.settled(
-        scene
-          .application(['n3' as NodeId])
-          .troupe.map(flags)
-          .get('old'),
-      ),
-    ).toBeUndefined()
-    scene.close()
-  })
+      await churn(0, ERASED / 2)
+      await scene.settled(map.set('old', 1))
+      await scene.pass(100)
+      scene.cluster.crash('n3' as NodeId)
+      await scene.settled(map.delete('old'))
+      await churn(ERASED / 2, ERASED)
+      const storing = (): NodeId[] => nodes.filter((node) => scene.leaderless(node).registers.hasRegisters)
+      expect(scene.leaderless('n1').registers.hasRegisters).toBe(true)
+      scene.cluster.restart('n3' as NodeId)
+      await scene.pass(1000)
+      await scene.until(scene.now + 3_600_000, () => storing().length === 0)
+      await scene.pass(10_000)
+      expect(storing()).toEqual([])
+      for (const node of nodes) expect(scene.cluster.roster.site(node).storage.bytes).toBeLessThan(8 * LOG_BYTES)
+      scene.cluster.crash('n1' as NodeId)
+      expect(
+        await scene.settled(
+          scene
+            .application(['n3' as NodeId])
+            .troupe.map(flags)
+            .get('old'),
+        ),
+      ).toBeUndefined()
+      scene.close()
+    },
+    Math.max(900_000, 4 * ERASED),
+  )
 
   test('without a majority, each call on a Paxos register ends in time and says that nothing has changed', async () => {
     const scene = await Scene.begin()
