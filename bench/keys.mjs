@@ -17,6 +17,8 @@ const FILLERS = 4096
 const ROUNDS = 5
 /** A node optimizes its code during about so many calls. */
 const WARMING_CALLS = 200_000
+/** So many random reads for each key touch most pages of the files on disk, which the operating system then caches. */
+const CACHING_READS = 1 / 4
 const PATIENCE_MS = 600_000
 
 /** @type {typeof import('../src/index.ts')} */
@@ -33,18 +35,21 @@ export async function printKeys(site, { keys, seconds, json }) {
   const many = await filled(site, 'many', keys)
   const few = await filled(site, 'few', FEW)
   const rows = []
+  let firstReads = 0
   for (const call of /** @type {const} */ (['write', 'read'])) {
+    if (call === 'read') firstReads = await rateOf(Math.ceil(keys * CACHING_READS), many.read)
     for (const cluster of [few, many]) await repeat(Math.min(keys, WARMING_CALLS), cluster[call], CALLERS)
     const [ofFew, ofMany] = await ratesInTurns(site, [few[call], many[call]], seconds)
     rows.push({ call, 'few keys/s': ofFew, 'many keys/s': ofMany, ratio: Number((ofMany / ofFew).toFixed(2)) })
   }
   const nodes = memoryOf(many.pids)
   if (!json) for (const table of [rows, nodes]) console.table(table)
+  if (!json) console.log(`The first reads, before those of the table: ${firstReads} a second.`)
   const restartSeconds = await restartOfLast(site, many)
   if (!json) console.log(`A killed node had its state again after ${restartSeconds} s.`)
   const sustained = await overwrite(many, keys)
   await Promise.all([few.troupe.close(), many.troupe.close()])
-  if (json) console.log(JSON.stringify({ keys, rows, nodes, restartSeconds, sustained }))
+  if (json) console.log(JSON.stringify({ keys, rows, firstReads, nodes, restartSeconds, sustained }))
   else {
     console.log(`${keys} more writes without a pause: ${sustained.rate} a second, ${sustained.failed} failed attempts.`)
     console.table(sustained.nodes)
@@ -62,11 +67,21 @@ function memoryOf(pids) {
  * @param {number} keys
  */
 async function overwrite({ pids, write, attempts }, keys) {
-  const [from, before] = [performance.now(), attempts()]
+  const before = attempts()
   const stop = showProgress(pids, () => `${attempts() - before} writes`)
-  await repeat(keys, write, CALLERS).finally(stop)
-  const seconds = (performance.now() - from) / 1000
-  return { rate: Math.round(keys / seconds), failed: attempts() - before - keys, nodes: memoryOf(pids) }
+  const rate = await rateOf(keys, write).finally(stop)
+  return { rate, failed: attempts() - before - keys, nodes: memoryOf(pids) }
+}
+
+/**
+ * Makes so many calls, and returns how many it has made in a second.
+ * @param {number} count
+ * @param {() => Promise<unknown>} call
+ */
+async function rateOf(count, call) {
+  const from = performance.now()
+  await repeat(count, call, CALLERS)
+  return Math.round((1000 * count) / (performance.now() - from))
 }
 
 /**
