@@ -31,7 +31,7 @@ const value = new Uint8Array(VALUE_BYTES).fill(1)
  * @param {{ keys: number, seconds: number, json: boolean }} options
  */
 export async function printKeys(site, { keys, seconds, json }) {
-  process.env.TROUPE_MEMORY_MB ??= '1000'
+  process.env.TROUPE_MEMORY_MB ??= '950'
   const many = await filled(site, 'many', keys)
   const few = await filled(site, 'few', FEW)
   const rows = []
