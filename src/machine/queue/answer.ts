@@ -99,7 +99,7 @@ function answerPeek(state: QueueState, reader: ByteReader, reply: ByteWriter): v
   const list = what === 2 ? state.dead : state.live
   list.forEach(after, (slot) => {
     if (count >= limit || reply.length - start > MOST_PAGE_BYTES) return false
-    if (stateOf(state, slot) !== PEEKED[what]) return true
+    if (what !== 2 && liveStateOf(state, slot) !== PEEKED[what]) return true
     encodeMessage(reply, state, slot)
     if (what === 2) died.push(diedOf(state, slot))
     count++
@@ -171,9 +171,13 @@ function encodeMessage(reply: ByteWriter, state: QueueState, slot: number): void
   writeOptional(reply, state.results.get(id)?.value)
 }
 
-function stateOf({ messages }: QueueState, slot: number): (typeof MESSAGE_STATES)[number] {
-  if (messages.has(slot, FLAG.dead)) return 'dead'
-  if (messages.has(slot, FLAG.delayed)) return 'delayed'
+function stateOf(state: QueueState, slot: number): (typeof MESSAGE_STATES)[number] {
+  return state.messages.has(slot, FLAG.dead) ? 'dead' : liveStateOf(state, slot)
+}
+
+/** The state of a message that is not dead. This reads nothing from the disk. */
+function liveStateOf({ messages }: QueueState, slot: number): (typeof MESSAGE_STATES)[number] {
+  if (messages.delayed.get(slot)) return 'delayed'
   return messages.place[slot] === PLACE.held ? 'leased' : 'waiting'
 }
 

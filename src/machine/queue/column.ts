@@ -30,6 +30,23 @@ export class SparseColumn {
   }
 }
 
+/** A column of bits with the default false. */
+export class SparseBits {
+  #words: Int32Array = new Int32Array(0)
+
+  get(slot: number): boolean {
+    const at = slot >>> 5
+    return at < this.#words.length && ((this.#words[at] ?? 0) & (1 << slot)) !== 0
+  }
+
+  set(slot: number, bit: boolean): void {
+    if (bit === this.get(slot)) return
+    const at = slot >>> 5
+    if (at >= this.#words.length) this.#words = resized(this.#words, new Int32Array(roomFor(at, this.#words.length)))
+    this.#words[at] = (this.#words[at] ?? 0) ^ (1 << slot)
+  }
+}
+
 /** A column of texts with the default `''`. */
 export class SparseTexts {
   readonly #values: string[]

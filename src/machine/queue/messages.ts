@@ -3,7 +3,7 @@
 import type { LeaderMicros } from '../../command/batch.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import type { BodyStore } from './bodies.ts'
-import { resized, roomFor, SparseColumn, SparseTexts } from './column.ts'
+import { resized, roomFor, SparseBits, SparseColumn, SparseTexts } from './column.ts'
 import { DueHeap } from './due.ts'
 import type { Flow } from './flow.ts'
 import { KeyNames } from './keys.ts'
@@ -76,6 +76,8 @@ export class Messages extends MessageRows {
   /** When each message is due; 0 stands for the time when it was sent. */
   readonly due: SparseColumn = new SparseColumn(0)
   readonly expires: SparseColumn = new SparseColumn(Number.POSITIVE_INFINITY)
+  /** A copy of the flag `delayed` that stays in memory, so that a search need not load the rows of all messages. */
+  readonly delayed: SparseBits = new SparseBits()
   readonly attempts: SparseColumn = new SparseColumn(0)
   readonly deduplication: SparseTexts = new SparseTexts()
   /** By slot. */
@@ -201,6 +203,7 @@ export class Messages extends MessageRows {
   }
 
   setFlags(slot: number, flags: number): void {
+    this.delayed.set(slot, (flags & FLAG.delayed) !== 0)
     if (flags !== this.flagsOf(slot))
       this.rows.setWord(slot, FIELD.marks, this.priorityOf(slot) | (flags << FLAGS_SHIFT))
   }

@@ -1,6 +1,6 @@
 import type { LeaderMicros } from '../../command/batch.ts'
 import type { QueueCounts } from '../../command/measures.ts'
-import { FLAG, PLACE } from './messages.ts'
+import { PLACE } from './messages.ts'
 import type { QueueState } from './state.ts'
 
 export const NO_MESSAGES: QueueCounts = { waiting: 0, delayed: 0, leased: 0, dead: 0 }
@@ -21,8 +21,7 @@ export function oldestWaiting(
   let oldest: LeaderMicros | undefined
   let left = most
   live.forEach(0, (slot) => {
-    // Look at the place first: it is in memory, and the flags may be on the disk.
-    const isWaiting = messages.place[slot] === PLACE.inLine && !messages.has(slot, FLAG.delayed)
+    const isWaiting = messages.place[slot] === PLACE.inLine && !messages.delayed.get(slot)
     if (isWaiting) oldest = messages.timeOf(slot)
     left--
     return !isWaiting && left > 0

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { SHARD_LIMITS, Shard } from '../../../../src/machine/shard/shard.ts'
 import { SLAB_BYTES } from '../../../../src/records/spare-slabs.ts'
 import { MemoryCold } from '../../records/cold.ts'
@@ -51,6 +51,22 @@ test('a snapshot has the messages of its moment, although they were on the disk 
   frozen.release()
   expect(copy.digest()).toBe(shard.digest())
   expect([...cold.blocks.values()].filter(({ length }) => length === SLAB_BYTES)).toEqual([])
+})
+
+test.each([
+  ['delayed', 0, 3_600_000_000],
+  ['waiting', 3_600_000_000, 0],
+] as const)('a queue finds its only %s message without loading all others from the disk', (what, others, own) => {
+  const cold = new MemoryCold()
+  const machine = new TestShard()
+  machine.shard = new Shard(SHARD_LIMITS, undefined, undefined, cold)
+  for (let at = 0; at < 5 * COUNT; at += 100)
+    machine.do(...Array.from({ length: 100 }, () => sending('other', { due: others })))
+  machine.do(sending('last', { due: own }))
+  machine.shard.chill(ALL, true)
+  const get = vi.spyOn(cold, 'get')
+  expect(machine.peek(what)).toHaveLength(1)
+  expect(get.mock.calls.length).toBeLessThan(5)
 })
 
 test('a shard that is discarded deletes its messages from the disk', () => {
