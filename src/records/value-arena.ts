@@ -246,12 +246,12 @@ export class ValueArena {
     for (const address of this.#warm) {
       if (before - this.#size >= bytes) break
       const slab = this.#slabAt(address)
-      if (slab.isRecent) {
-        slab.isRecent = false
-        // The loop visits this slab again after all others.
-        this.#warm.delete(address)
-        this.#warm.add(address)
-      } else if (!this.#move(slab)) break
+      if (!slab.isRecent && this.#move(slab)) continue
+      // The slab has its next turn after all others. A full disk may still have room for those of another size.
+      this.#warm.delete(address)
+      this.#warm.add(address)
+      if (!slab.isRecent) break
+      slab.isRecent = false
     }
     for (const address of withHeads ? this.#headed : []) {
       if (before - this.#size >= bytes) break

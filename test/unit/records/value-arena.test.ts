@@ -161,6 +161,17 @@ describe('ValueArena', () => {
     expect(roundTrip(2)).toEqual([address, 2])
   })
 
+  test('a value for which the disk has no room does not keep others in memory', () => {
+    const cold = new MemoryCold()
+    const put = cold.put.bind(cold)
+    vi.spyOn(cold, 'put').mockImplementation((bytes) => (bytes.length > 30_000 ? undefined : put(bytes)))
+    const arena = new ValueArena(cold)
+    for (const length of [40_000, 20_000]) arena.put(new Uint8Array(length))
+    arena.chill(20_000)
+    arena.chill(20_000)
+    expect(arena.size).toBe(40_000)
+  })
+
   test('values that were not used lately are moved to the disk first, and none are moved while the disk is full', () => {
     const cold = new MemoryCold()
     const arena = new ValueArena(cold)
