@@ -37,7 +37,10 @@ export interface ReceivedMessage<Value> extends QueueMessage<Value> {
 export interface ReceiveOptions {
   /** Ends the loop when it aborts. The loop then throws the signal's reason. */
   readonly signal?: AbortSignal
-  /** The most messages that may be received and not yet settled. Default 1. */
+  /**
+   * The most messages that may be received and not yet settled. Default 1. A burst that reaches several nodes of a
+   * cluster at once can bring more.
+   */
   readonly prefetch?: number
   /** The name of the receiver in `stats`. Default `'receiver'`. */
   readonly consumer?: string

@@ -17,6 +17,7 @@ import { DRAIN_CANARIES } from './drain-canaries.mjs'
 import { ENTITY_CANARIES } from './entity-canaries.mjs'
 import { EVENTUAL_CANARIES } from './eventual-canaries.mjs'
 import { FAULTS as CLIENT_FAULTS } from './fault/client.mjs'
+import { FAULTS as CREDIT_FAULTS } from './fault/credit.mjs'
 import { FAULTS as DIRECTORIES_FAULTS } from './fault/directories.mjs'
 import { FAULTS as MEMORY_FAULTS } from './fault/memory.mjs'
 import { FAULTS as QUEUES_FAULTS } from './fault/queues.mjs'
@@ -64,6 +65,7 @@ export const CANARIES = [
   ...RANGE_CANARIES,
   ...REGISTER_CANARIES,
   ...CLIENT_FAULTS,
+  ...CREDIT_FAULTS,
   ...DIRECTORIES_FAULTS,
   ...MEMORY_FAULTS,
   ...QUEUES_FAULTS,

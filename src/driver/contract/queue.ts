@@ -185,7 +185,10 @@ export interface ConsumeOptions {
   readonly signal?: AbortSignal
   /** The name of the worker, shown in `stats`. */
   readonly consumer: string
-  /** The most messages that this consumer may have unsettled at once, over all shards. */
+  /**
+   * The most messages that this consumer may have unsettled at once, over all shards. In a cluster, a burst can bring
+   * more, because two nodes may use the same credit while it moves between them.
+   */
   readonly credit: number
   /**
    * Whether the consumer calls `begin` before it works on a message, so that a delivery that ends earlier costs no

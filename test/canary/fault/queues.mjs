@@ -103,7 +103,7 @@ export const FAULTS = [
   {
     name: 'show what workers have as waiting',
     file: 'machine/queue/answer.js',
-    find: 'stateOf(state, slot) !== PEEKED[what]',
+    find: 'liveStateOf(state, slot) !== PEEKED[what]',
     replace: 'state.messages.has(slot, FLAG.delayed) !== (what === 1)',
     suite: 'test/unit/machine/queue/replace.test.ts',
   },

@@ -42,9 +42,14 @@ export class Allowance {
     return this.credit - this.unsettled
   }
 
-  /** Gives up all or half of the idle credit. Returns how much. */
-  giveIdle(part: 'all' | 'half'): number {
-    return this.#give(part === 'all' ? this.idle : Math.ceil(this.idle / 2))
+  /** Whether there is idle credit, and other members than this one have some. */
+  hasIdleBeside(member: Member): boolean {
+    return this.idle > 0 && this.credit > member.credit
+  }
+
+  /** Gives up all or half of the idle credit, but none of the member `spared`. Returns how much. */
+  giveIdle(part: 'all' | 'half', spared?: Member): number {
+    return this.#give(part === 'all' ? this.idle : Math.ceil(this.idle / 2), spared)
   }
 
   /** Promises other nodes the credit that unsettled messages still use. Returns how much. */
@@ -66,12 +71,12 @@ export class Allowance {
     return this.#owes > this.unsettled
   }
 
-  #give(credit: number): number {
+  #give(credit: number, spared?: Member): number {
     if (credit <= 0) return 0
     let left = credit
     for (const member of this.#members) {
       const given = Math.min(left, member.credit)
-      if (given <= 0) continue
+      if (given <= 0 || member === spared) continue
       left -= given
       member.grant(-given)
     }

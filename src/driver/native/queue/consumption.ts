@@ -31,8 +31,9 @@ const BUSY_PART = 4
  *
  * While credit moves between two nodes, both may use it, so there may be a few messages too many for a moment.
  *
- * Credit is stored for each shard, because a stream keeps its credit when its shard changes the leader. A wrong guess
- * of the present leader does no harm: it only affects between which nodes credit moves.
+ * Credit is stored for each shard, because a stream keeps its credit when its shard changes the leader. The shards of an
+ * allowance may not share their credit after all: the guess of a leader may be wrong, or streams may reach it through
+ * different nodes. So a shard that still asks for credit after a moment gets the idle credit of its own allowance.
  */
 export class Consumption implements FeedSource, ConsumptionHandler {
   readonly feed: Feed<Delivered>
@@ -48,6 +49,8 @@ export class Consumption implements FeedSource, ConsumptionHandler {
   readonly #allowances = new Map<string, Allowance>()
   /** The allowances of nodes that need more credit, with the shard that has said so. */
   readonly #needing = new Map<Allowance, ShardConsumer>()
+  /** The shards whose request for credit is not answered. Their nodes do not repeat it. */
+  readonly #asking = new Set<ShardConsumer>()
   /** Credit that no node has at present. */
   #spare = 0
   /** Credit that nodes have promised to give back as soon as messages are settled. */
@@ -56,7 +59,7 @@ export class Consumption implements FeedSource, ConsumptionHandler {
   #most = 0
   /** Whether credit is distributed again at the end of the turn of the event loop. */
   #isSharing = false
-  /** Runs while a node has not confirmed a grant of credit. */
+  /** Runs while a node has not confirmed a grant of credit, or asks for credit although it seems to have some. */
   #patience: Timer | undefined
   #isEnded = false
   /** Shards that have revoked leases, and whose leaders wait for a sign that this consumer is alive. */
@@ -135,13 +138,15 @@ export class Consumption implements FeedSource, ConsumptionHandler {
 
   /** Notes that the shard's node has more messages than credit. */
   needsCredit(shard: ShardConsumer): void {
+    this.#asking.add(shard)
     this.#needing.set(shard.allowance, shard)
     this.#share()
   }
 
   /** Notes that the shard's node has more credit than messages, so that other nodes can have some of it. */
-  hasSpareCredit({ allowance }: ShardConsumer): void {
-    if (!this.#needing.delete(allowance) || this.#needing.size === 0 || allowance.idle <= 0) return
+  hasSpareCredit(shard: ShardConsumer): void {
+    const { allowance } = shard
+    if (!this.#answered(shard) || this.#needing.size === 0 || allowance.idle <= 0) return
     this.#spare += allowance.giveIdle('half')
     this.#share()
   }
@@ -180,21 +185,32 @@ export class Consumption implements FeedSource, ConsumptionHandler {
     if (this.#needing.size === 0) return
     if (this.#spare === 0) {
       // Move no credit away from a node that needs credit itself.
-      if (!this.#needing.has(allowance)) this.#shareSoon()
+      if (this.#needing.has(allowance)) this.#askAgain()
+      else this.#shareSoon()
     } else if (this.#owed === 0 || this.#spare >= WORTH_MOVING || this.#leastCredit()?.credit === 0) this.#shareSoon()
   }
 
   /** Removes messages that the consumer of this shard no longer has. */
   lost(shard: ShardConsumer, messages: ReadonlySet<DeliveredMessage>): void {
-    const { allowance } = shard
-    if (this.#needing.get(allowance) === shard) this.#needing.delete(allowance)
-    for (; allowance.hasOverpromised && allowance.pay(); this.#owed--) this.#spare++
+    this.#answered(shard)
+    this.#collect(shard.allowance)
     this.feed.drop((message) => messages.has(message as DeliveredMessage))
     for (const message of messages) {
       this.forget(message)
       message.lose()
     }
     this.#share()
+  }
+
+  /** Notes that a stream and its unsettled messages have left this node for another one. */
+  left(allowance: Allowance): void {
+    this.#collect(allowance)
+    this.served()
+  }
+
+  /** Takes the credit that a node has promised, as far as no unsettled message is left to free it. */
+  #collect(allowance: Allowance): void {
+    for (; allowance.hasOverpromised && allowance.pay(); this.#owed--) this.#spare++
   }
 
   readonly #drain = (): void => {
@@ -223,11 +239,22 @@ export class Consumption implements FeedSource, ConsumptionHandler {
       const least = this.#leastCredit()
       if (least === undefined) return
       const found = this.#spare > 0 ? this.#takeSpare() : this.#takeIdle()
-      if (found === 0) return
+      if (found === 0) break
       least.grantedAt = this.#parts.ports.clock.now()
       const shard = this.#needing.get(least)
-      this.#needing.delete(least)
+      if (shard !== undefined) this.#answered(shard)
       shard?.grant(found)
+    }
+    for (const shard of this.#asking) if (shard.allowance.hasIdleBeside(shard)) this.#askAgain()
+  }
+
+  /** Gives each shard that asks the idle credit of the other shards in its allowance. */
+  #shareWithin(): void {
+    for (const shard of Array.from(this.#asking)) {
+      const found = this.#isDraining ? 0 : shard.allowance.giveIdle('all', shard)
+      if (found === 0) continue
+      this.#answered(shard)
+      shard.grant(found)
     }
   }
 
@@ -251,6 +278,18 @@ export class Consumption implements FeedSource, ConsumptionHandler {
       this.#isSharing = false
       this.#share()
     })
+  }
+
+  /**
+   * Ends the request of a shard for credit. Returns whether its allowance has needed credit, and needs none now. Several
+   * shards of an allowance ask if they do not share their credit.
+   */
+  #answered(shard: ShardConsumer): boolean {
+    const { allowance } = shard
+    if (!this.#asking.delete(shard)) return false
+    this.#needing.delete(allowance)
+    for (const other of this.#asking) if (other.allowance === allowance) this.#needing.set(allowance, other)
+    return !this.#needing.has(allowance)
   }
 
   #takeSpare(): number {
@@ -277,9 +316,11 @@ export class Consumption implements FeedSource, ConsumptionHandler {
 
   /** Distributes credit again later, even if the node has not confirmed its new credit by then: it may hang. */
   #askAgain(): void {
+    if (this.#isEnded || this.#isDraining) return
     const { clock, scheduler } = this.#parts.ports
     this.#patience ??= scheduler.at(clock.now() + ON_ITS_WAY_MS, () => {
       this.#patience = undefined
+      this.#shareWithin()
       this.#share()
     })
   }

@@ -51,6 +51,7 @@ export interface ConsumptionHandler {
   settled(shard: ShardConsumer): void
   /** Called when the leader of the shard has revoked leases. */
   revoking(shard: ShardConsumer): void
+  left(allowance: Allowance): void
   lost(shard: ShardConsumer, messages: ReadonlySet<DeliveredMessage>): void
 }
 
@@ -250,9 +251,11 @@ export class ShardConsumer implements StreamHandler, Holder, Member, BeginningRe
 
   /** Moves the credit to the node that the stream will use. */
   #follow(): void {
-    this.allowance.leave(this)
+    const former = this.allowance
+    former.leave(this)
     this.allowance = this.#consumption.allowanceOf(this.shard)
     this.allowance.join(this)
+    if (this.allowance !== former) this.#consumption.left(former)
   }
 
   #expect(grants: number): void {

@@ -5,6 +5,7 @@ import { Transport, type TransportHandler } from '../../../../src/cluster/node/t
 import type { Network } from '../../../../src/host/port.ts'
 import { FRAME } from '../../../../src/wire/request.ts'
 import { TestCluster } from '../cluster.ts'
+import { SlowIntroductions } from '../slow-introductions.ts'
 
 const PEER = 'peer' as NodeId
 const WINDOW_BYTES = 100
@@ -65,23 +66,12 @@ test('a node disconnects a peer that it does not trust yet and that sends more t
 })
 
 test('a watch begins although its node forwards it before the leader trusts that node', async () => {
-  let slow = ''
-  const cluster: TestCluster = new TestCluster(['n1', 'n2', 'n3'], 1, {
-    network: (node, simulated) => ({
-      onPeer: (handler) => simulated.onPeer(handler),
-      dial: (addresses) => simulated.dial(addresses),
-      disconnect: (peer) => simulated.disconnect(peer),
-      close: () => simulated.close(),
-      send: (to, frame) => {
-        if (node !== slow || frame[0] !== FRAME.introduction) return simulated.send(to, frame)
-        cluster.queue.at(cluster.queue.now() + 20, () => void simulated.send(to, frame))
-        return true
-      },
-    }),
-  })
+  const introductions = new SlowIntroductions()
+  const cluster = new TestCluster(['n1', 'n2', 'n3'], 1, { network: introductions.network })
   await cluster.run(4000)
   const leader = cluster.nodes[0]?.groups.get(1 as GroupId)?.leader ?? ''
-  slow = leader === 'n1' ? 'n2' : 'n1'
+  const slow = leader === 'n1' ? 'n2' : 'n1'
+  introductions.begin(cluster, (node) => (node === slow ? 20 : 0))
   const { maps, watches } = cluster.applicationAt(slow)
   await Promise.all([maps.set('m', 'k', Uint8Array.of(1), {}), cluster.run(500)])
   cluster.events.length = 0
