@@ -239,7 +239,12 @@ export interface WatchRequest {
   readonly creditBytes: number
   /** Whether the client reads the traces of changes. Version 0.1.0 neither sends nor reads this last byte. */
   readonly readsTraces?: boolean
+  /** Whether the client only observes a lock, and does not wait for it. A bit of the same byte says this. */
+  readonly isObserver?: boolean | undefined
 }
+
+const READS_TRACES = 1
+const OBSERVER = 2
 
 export function writeWatchRequest(writer: ByteWriter, watch: WatchRequest): void {
   writer.text(watch.map)
@@ -247,7 +252,7 @@ export function writeWatchRequest(writer: ByteWriter, watch: WatchRequest): void
   writer.text(watch.until)
   writer.u53(watch.revision)
   writer.u32(watch.creditBytes)
-  if (watch.readsTraces === true) writer.u8(1)
+  if (watch.readsTraces === true) writer.u8(READS_TRACES | (watch.isObserver === true ? OBSERVER : 0))
 }
 
 export function readWatchRequest(reader: ByteReader): WatchRequest {
@@ -258,6 +263,7 @@ export function readWatchRequest(reader: ByteReader): WatchRequest {
     revision: reader.u53(),
     creditBytes: reader.u32(),
     readsTraces: reader.remaining > 0,
+    isObserver: reader.remaining > 0 && (reader.u8() & OBSERVER) !== 0,
   }
 }
 

@@ -15,6 +15,7 @@ interface Watch extends Selection {
   readonly source: Source
   readonly id: number
   readonly readsTraces: boolean
+  readonly isObserver: boolean
   /** The revision up to which changes were sent, or do not concern this watch. */
   through: number
   creditBytes: number
@@ -82,6 +83,7 @@ export class Watches {
       source,
       id,
       readsTraces: request.readsTraces === true,
+      isObserver: request.isObserver === true,
       map: request.map,
       from: request.from,
       until: request.until,
@@ -106,10 +108,11 @@ export class Watches {
     else this.#catchUp(watch)
   }
 
+  /** Whether a client watches this key that may wait for a lock. */
   has(map: string, key: string): boolean {
     let isFound = false
-    this.#byMap.get(map)?.at(key, () => {
-      isFound = true
+    this.#byMap.get(map)?.at(key, ({ isObserver }) => {
+      isFound ||= !isObserver
     })
     return isFound
   }

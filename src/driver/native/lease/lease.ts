@@ -232,7 +232,10 @@ export class NativeLeases implements LeaseFacet {
       // lock.
       const isTold = this.#parts.router.sessions.level >= CORRECTED_LEVEL
       const news = isTold ? { map: GRANT_MAP, key: `${lease.id}` } : { map: LOCK_MAP, key: asked.lock }
-      for await (const _ of this.#changes(asked.lock, news, call)) {
+      // The leader ends the lease of a waiting client that has no watch open, and cannot tell it. So ask again.
+      const onResumed = (): void =>
+        void this.#claim(asked, call).catch((error: unknown) => isTroupeError(error, 'FENCED') && lease.ended())
+      for await (const _ of this.#changes(asked.lock, news, call, onResumed)) {
         const token = await this.#claim(asked, callOf(call, Math.max(0, deadline - clock.now())))
         if (token !== undefined) return token
       }
@@ -263,7 +266,7 @@ export class NativeLeases implements LeaseFacet {
 
   /** Yields the state of a lock now and after each change. */
   async *#states(name: string, options: CallOptions): AsyncGenerator<LockState | undefined> {
-    for await (const change of this.#changes(name, { map: LOCK_MAP, key: name }, options)) {
+    for await (const change of this.#changes(name, { map: LOCK_MAP, key: name, isObserver: true }, options)) {
       if (change === undefined) yield await this.#ask(name, options)
       else yield change.type === 'set' ? decodeLockState(change.value) : undefined
     }
@@ -272,16 +275,19 @@ export class NativeLeases implements LeaseFacet {
   /** Yields undefined once no change can be missed any more, then each change of this key in the lock's shard. */
   async *#changes(
     name: string,
-    { map, key }: { readonly map: string; readonly key: string },
+    { key, ...watched }: { readonly map: string; readonly key: string; readonly isObserver?: boolean },
     options: CallOptions,
+    onResumed?: () => void,
   ): AsyncGenerator<Change | undefined> {
     const { router, ports } = this.#parts
     await router.whenReady(options)
-    const range = { map, from: key, until: `${key}\0`, shard: this.#shardOf(name) }
+    const range = { ...watched, from: key, until: `${key}\0`, shard: this.#shardOf(name) }
     for (;;) {
       const signal = options.signal === undefined ? {} : { signal: options.signal }
       // The watch begins before the state is read, so that no change is missed in between.
-      const { changes, first } = await standing((onStanding) => watch(router, ports, range, { ...signal, onStanding }))
+      const { changes, first } = await standing((onStanding) =>
+        watch(router, ports, range, { ...signal, onStanding, onResumed }),
+      )
       let change = first
       try {
         yield undefined

@@ -26,6 +26,8 @@ export interface Spread {
 /** The keys that a watch covers. If they all lie in one shard, only that shard is watched. */
 export interface WatchedRange extends Selection {
   readonly shard?: number
+  /** See `WatchRequest`. */
+  readonly isObserver?: boolean
 }
 
 /** A watch of hashed keys has a part in each shard. */

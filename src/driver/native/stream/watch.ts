@@ -24,9 +24,14 @@ export function watch(
   router: Router,
   ports: WatchPorts,
   selection: WatchedRange,
-  options: WatchOptions,
+  options: ResumingOptions,
 ): AsyncIterable<Change> {
   return { [Symbol.asyncIterator]: () => new Watch(router, ports, selection, options) }
+}
+
+interface ResumingOptions extends WatchOptions {
+  /** Called when the watch of a shard is open again after it was lost. */
+  readonly onResumed?: (() => void) | undefined
 }
 
 interface WatchPorts extends BackoffPorts {
@@ -43,7 +48,7 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
   readonly #router: Router
   readonly #ports: WatchPorts
   readonly #selection: WatchedRange
-  readonly #options: WatchOptions
+  readonly #options: ResumingOptions
   readonly #aborted = (): void => this.#fail(this.#options.signal?.reason)
   readonly #waiting: Waiting[] = []
   #shards: readonly ShardWatch[] = []
@@ -60,7 +65,7 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
   /** The error that is thrown once the consumer has taken all earlier changes. */
   #failure: { readonly error: unknown } | undefined
 
-  constructor(router: Router, ports: WatchPorts, selection: WatchedRange, options: WatchOptions) {
+  constructor(router: Router, ports: WatchPorts, selection: WatchedRange, options: ResumingOptions) {
     this.#router = router
     this.#ports = ports
     this.#selection = selection
@@ -84,7 +89,10 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
     const hasMoved = this.#moved.delete(from)
     // The old shard does not know the changes of the keys any more, so later cursors must be those of the new one.
     if (hasMoved) this.#chunks.push({ from, changes: [], bytes: 0, through: from.through })
-    if (!this.#missing.delete(from)) return
+    if (!this.#missing.delete(from)) {
+      this.#options.onResumed?.()
+      return
+    }
     this.#spread?.advance(from.part, from.through)
     const { onStanding } = this.#options
     if (this.#missing.size === 0 && onStanding !== undefined) {
