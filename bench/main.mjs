@@ -59,7 +59,7 @@ const USAGE = `npm run bench -- [options]
   --engines NAME,…     compare the drivers for other engines with the bare clients of these engines, in turns
   --keys 1000000       write so many keys to three nodes, and print the speed of random writes and reads beside that with
                        10,000 keys, the memory of each node, and how long one takes to start after it was killed. Then
-                       overwrite as many keys without a pause. The nodes have a memory limit of 1,000 MB, or
+                       overwrite as many keys without a pause. The nodes have a memory limit of 950 MB, or
                        TROUPE_MEMORY_MB
   --growth             print what a call costs with ten and a hundred times the connections, watchers, queues, bytes of
                        a message and keys
