@@ -10,7 +10,7 @@ import { type QueueFacts, QueueState } from './state.ts'
 import { countsOf, NO_MESSAGES, oldestWaiting } from './survey.ts'
 import type { Uploads } from './uploads.ts'
 
-const PEEKED: readonly string[] = ['waiting', 'delayed', 'dead']
+const PEEKED: readonly string[] = ['waiting', 'delayed']
 const MOST_PAGE_ENTRIES = 1000
 const MOST_PAGE_BYTES = 1024 * 1024
 

@@ -3,8 +3,7 @@ import { connect, createServer } from 'node:net'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import type { NodeId } from '../../../../src/base/identity.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
-import type { TlsFiles } from '../../../../src/platform/network/certificate.ts'
-import { readCertificates } from '../../../../src/platform/network/certificate.ts'
+import { readCertificates, type TlsFiles } from '../../../../src/platform/network/certificate.ts'
 import {
   CredentialFiles,
   type CredentialSettings,

@@ -8,8 +8,9 @@ import { SlowIntroductions } from '../../../cluster/slow-introductions.ts'
 const NODES = ['n1', 'n2', 'n3', 'n4', 'n5'] as NodeId[]
 const QUEUE = { name: 'jobs', rules: { ...RULES, maxAttempts: 1000 } }
 const PLAIN = { headers: {}, delay: 0, ttl: Number.POSITIVE_INFINITY, priority: 0, deduplication: undefined }
-/** Seeds that have found faults. `CONSUMERS` adds so many others of each kind. */
+/** The variable `CONSUMERS` adds this many seeds for each kind of consumer. */
 const CAMPAIGN = Array.from({ length: Number(process.env.CONSUMERS ?? 0) }, (_, at) => at + 1)
+/** The fixed seeds have found faults. */
 const CASES = [
   ...[20, 40, 375, 1236, ...CAMPAIGN].map((seed) => ['quick', seed] as const),
   ...[1, 27, 97, ...CAMPAIGN].map((seed) => ['slow', seed] as const),
@@ -76,6 +77,7 @@ test.each(CASES)(
       await cluster.run(random.next() * 600)
     }
     await cluster.run(60_000)
+    expect(sent.size).toBeGreaterThan(0)
     expect([...sent].filter((key) => !received.has(key))).toEqual([])
     held = 0
     send(80)
