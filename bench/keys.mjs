@@ -17,7 +17,7 @@ const FILLERS = 4096
 const ROUNDS = 5
 /** A node optimizes its code during about so many calls. */
 const WARMING_CALLS = 200_000
-/** So many random reads for each key touch most pages of the files on disk, which the operating system then caches. */
+/** The bench first makes this many reads per key, so that the operating system caches the files of cold values. */
 const CACHING_READS = 1 / 4
 const PATIENCE_MS = 600_000
 

@@ -259,7 +259,7 @@ class Leaf {
   /** How many first bytes of each key are left out of the marks: all keys that fit into this leaf share them. */
   skip = 0
   count = 0
-  /** The mark and the record of each slot. They share an array, because each takes a few hundred bytes beside its content. */
+  /** The mark and the record of each slot. Both share one array, because an array has a few hundred bytes of overhead. */
   readonly #words = new Int32Array(2 * LEAF_RECORDS)
 
   constructor(low: Uint8Array) {

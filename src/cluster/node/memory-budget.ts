@@ -25,7 +25,7 @@ const COLD_KEYS = 1 / 16
 const RELIEF = 1 / 50
 /** The part of the limit by which memory may grow although buffers were freed: large ones do not fit where small ones were. */
 const USUAL_GROWTH = 1 / 16
-/** The part of the limit that values leave free for the heap to grow into. */
+/** Values leave this part of the limit free, so that the heap can grow. */
 const HEAP_GROWTH = RESERVE + COLD_VALUES
 
 export class MemoryBudget {
@@ -48,7 +48,7 @@ export class MemoryBudget {
   /** How much of `USUAL_GROWTH` has happened since buffers last filled their room. */
   #usualGrowth = 0
   #leastHeap = Number.POSITIVE_INFINITY
-  /** Whether the heap has pushed the resident memory above the limit. Only a smaller heap helps then, no moving of data. */
+  /** Whether the heap has pushed the resident memory above the limit. Moving data to the disk does not help then. */
   #hasOutgrown = false
 
   constructor(limitBytes: number) {

@@ -254,7 +254,7 @@ export class Transport {
     }
   }
 
-  /** Only an earlier version sends more than a window holds. It repeats its requests after a disconnection. */
+  /** Keeps a frame until this node trusts its sender. Disconnects a peer that exceeds the window, as earlier versions may. */
   #keepEarly(peer: Peer, frame: Uint8Array): void {
     if (peer.earlyBytes >= WINDOW_BYTES) this.#network.disconnect(peer.node)
     else peer.early.push(new Uint8Array(frame))

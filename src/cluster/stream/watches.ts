@@ -108,7 +108,7 @@ export class Watches {
     else this.#catchUp(watch)
   }
 
-  /** Whether a client watches this key that may wait for a lock. */
+  /** Whether a client watches this key. Observers of a lock do not count. */
   has(map: string, key: string): boolean {
     let isFound = false
     this.#byMap.get(map)?.at(key, ({ isObserver }) => {

@@ -6,7 +6,7 @@ import type { PayloadSlab } from './payload-slab.ts'
 import type { Usage } from './usage.ts'
 
 const FEWEST_ROWS = 16
-/** A table doubles up to this size, and then grows by a quarter: a node with much data has a million entries. */
+/** A table doubles up to this many rows. Then it grows by this many or by a quarter, whichever is more, to save memory. */
 const DOUBLED_ROWS = 4096
 /**
  * The position of each field in the row of an entry, in words. The fields lie together because they are used together,

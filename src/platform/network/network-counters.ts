@@ -1,4 +1,4 @@
-/** What the network of a node has counted since the node started. */
+/** A node counts its connections and network errors. The counters begin at 0 when the node starts. */
 
 export interface NetworkCounters {
   /** The number of established connections to peers. */

@@ -52,7 +52,7 @@ export class Tls {
     this.#server.setSecureContext(optionsOf(certificates))
   }
 
-  /** Whether this process has got another authority since the connection began. */
+  /** Whether this process has replaced its certificate authority since the connection began. */
   hasFormerAuthority(socket: Socket): boolean {
     return this.#authorities.get(socket) !== this.#authority
   }

@@ -42,12 +42,12 @@ export class Allowance {
     return this.credit - this.unsettled
   }
 
-  /** Whether there is idle credit, and other members than this one have some. */
+  /** Whether some credit is idle, and another member has credit. */
   hasIdleBeside(member: Member): boolean {
     return this.idle > 0 && this.credit > member.credit
   }
 
-  /** Gives up all or half of the idle credit, but none of the member `spared`. Returns how much. */
+  /** Gives up all or half of the idle credit, and returns how much. The member `spared` keeps its credit. */
   giveIdle(part: 'all' | 'half', spared?: Member): number {
     return this.#give(part === 'all' ? this.idle : Math.ceil(this.idle / 2), spared)
   }

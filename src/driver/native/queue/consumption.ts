@@ -29,11 +29,13 @@ const BUSY_PART = 4
  * moves all idle credit, so that a burst is delivered and settled together. Otherwise it moves half, so that a message
  * finds credit in any shard.
  *
- * While credit moves between two nodes, both may use it, so there may be a few messages too many for a moment.
+ * While credit moves between two nodes, both may use it. The consumer then has more messages than credit.
  *
- * Credit is stored for each shard, because a stream keeps its credit when its shard changes the leader. The shards of an
- * allowance may not share their credit after all: the guess of a leader may be wrong, or streams may reach it through
- * different nodes. So a shard that still asks for credit after a moment gets the idle credit of its own allowance.
+ * Credit is stored for each shard, because a stream keeps its credit when its shard changes the leader.
+ *
+ * The client assumes that the shards of one leader share their credit. They do not if the client has guessed the wrong
+ * leader, or if their streams reach it through different nodes. So a shard that still asks for credit after a moment gets
+ * the idle credit of the other shards in its allowance.
  */
 export class Consumption implements FeedSource, ConsumptionHandler {
   readonly feed: Feed<Delivered>
@@ -208,7 +210,7 @@ export class Consumption implements FeedSource, ConsumptionHandler {
     this.served()
   }
 
-  /** Takes the credit that a node has promised, as far as no unsettled message is left to free it. */
+  /** Takes promised credit at once if the node has no unsettled message that could free it. */
   #collect(allowance: Allowance): void {
     for (; allowance.hasOverpromised && allowance.pay(); this.#owed--) this.#spare++
   }
@@ -248,7 +250,7 @@ export class Consumption implements FeedSource, ConsumptionHandler {
     for (const shard of this.#asking) if (shard.allowance.hasIdleBeside(shard)) this.#askAgain()
   }
 
-  /** Gives each shard that asks the idle credit of the other shards in its allowance. */
+  /** Moves idle credit within each allowance to the shard that asks for credit. */
   #shareWithin(): void {
     for (const shard of Array.from(this.#asking)) {
       const found = this.#isDraining ? 0 : shard.allowance.giveIdle('all', shard)
@@ -281,8 +283,7 @@ export class Consumption implements FeedSource, ConsumptionHandler {
   }
 
   /**
-   * Ends the request of a shard for credit. Returns whether its allowance has needed credit, and needs none now. Several
-   * shards of an allowance ask if they do not share their credit.
+   * Removes a shard's request for credit. Returns true if that was the last request of its allowance.
    */
   #answered(shard: ShardConsumer): boolean {
     const { allowance } = shard
