@@ -360,8 +360,7 @@ class OpenTroupe extends ClusterCalls implements Troupe {
 
   async programs(): Promise<readonly ProgramInfo[]> {
     this.signal.throwIfAborted()
-    await this.#programs.join()
-    return this.#programs.all
+    return await this.#programs.list()
   }
 
   async spawnOn<Known extends Handlers, Input>(

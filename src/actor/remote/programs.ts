@@ -23,6 +23,8 @@ import { type Questions, SIGNAL } from './signal.ts'
 
 /** The name under which the programs of a cluster join each other by default. */
 const ROOM = 'actors'
+/** How long a list of programs waits for the current offers of a program that has just joined. */
+const OFFERS_TIMEOUT_MS: Millis = 1000
 
 /** Another program of the cluster. */
 export interface ProgramInfo {
@@ -51,6 +53,8 @@ export class Programs implements PeerHandler {
   /** The other programs that are connected now. */
   readonly #present = new Map<Peer, Connection>()
   readonly #offers = new Map<Connection, readonly string[]>()
+  /** The programs whose offers are still those with which they first joined. They may offer more by now. */
+  readonly #unconfirmed = new Set<Connection>()
   #membership: Membership | undefined = undefined
   observer: Observer | undefined = undefined
 
@@ -70,8 +74,10 @@ export class Programs implements PeerHandler {
       exports: this.#exports,
       answer: (call) => void this.#answer(call),
       heard: (from, signal, news) => {
-        if (signal === SIGNAL.offer) this.#offers.set(from, news as readonly string[])
-        else this.observer?.heard(from, news)
+        if (signal === SIGNAL.offer) {
+          this.#offers.set(from, news as readonly string[])
+          this.#unconfirmed.delete(from)
+        } else this.observer?.heard(from, news)
       },
       unused: (connection) => {
         if (this.#connections.get(connection.program) === connection) this.#connections.delete(connection.program)
@@ -121,8 +127,15 @@ export class Programs implements PeerHandler {
     for (const connection of this.#present.values()) connection.tell(signal, content)
   }
 
-  /** The other programs that have joined. */
-  get all(): readonly ProgramInfo[] {
+  /** Joins the other programs, and lists them. */
+  async list(): Promise<readonly ProgramInfo[]> {
+    await this.join()
+    // A program sends its offers first, so they arrive before the answer to any question.
+    const asked = Array.from(this.#unconfirmed, async (connection) => {
+      await connection.ask(['runs', 0], OFFERS_TIMEOUT_MS).catch(() => {})
+      this.#unconfirmed.delete(connection)
+    })
+    await Promise.all(asked)
     return Array.from(this.#offers, ([{ program }, offers]) => ({ id: program, offers }))
   }
 
@@ -167,7 +180,9 @@ export class Programs implements PeerHandler {
     const connection = this.#connectionTo(program)
     this.#present.set(peer, connection)
     this.#offers.set(connection, this.codec.decode(reader.raw(reader.remaining)) as readonly string[])
+    this.#unconfirmed.add(connection)
     connection.open(peer)
+    connection.tell(SIGNAL.offer, this.codec.encode([...this.#offered.keys()]))
     this.observer?.joined(connection)
   }
 
@@ -176,6 +191,7 @@ export class Programs implements PeerHandler {
     if (connection === undefined) return
     this.#present.delete(peer)
     this.#offers.delete(connection)
+    this.#unconfirmed.delete(connection)
     connection.close(reason)
     this.observer?.left(connection)
   }

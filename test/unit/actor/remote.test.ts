@@ -206,6 +206,17 @@ describe('an actor in another program', () => {
     await expect(settled(near.troupe.spawnOn('nobody', other))).rejects.toMatchObject({ code: 'UNREACHABLE' })
   })
 
+  test('a program lists all offers of another one, also if it joins late or connects again', async () => {
+    const { open, settled, far, cluster } = await scene()
+    await settled(far.troupe.offer(asking))
+    const late = open('n1')
+    const offers = async () => (await settled(late.troupe.programs())).flatMap((program) => program.offers)
+    expect(await offers()).toEqual(['counter', 'asking'])
+    cluster.disconnect(far.driver)
+    await cluster.run(3000)
+    expect(await offers()).toEqual(['counter', 'asking'])
+  })
+
   test('when a program closes, monitors in other programs get the real reason for which its actors have ended', async () => {
     const { remote, settled, far, cluster } = await scene()
     const ended = remote.ended()
