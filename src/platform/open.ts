@@ -160,6 +160,7 @@ async function openNode(settings: Settings, log: ProcessLog, hooks: OpenHooks): 
     connect,
     seeds: [engine.address],
     direct: false,
+    isInProcess: true,
     failed,
     notes,
     spans: telemetry,

@@ -72,6 +72,8 @@ export interface NativeDriverOptions extends TimePorts {
   readonly seeds: readonly string[]
   /** Whether to connect to the leaders of all shards directly. Otherwise the seeds forward all requests. */
   readonly direct: boolean
+  /** Whether the engine runs in this process. The driver then does not check whether its channel has gone silent. */
+  readonly isInProcess?: boolean | undefined
   /** Aborts with the reason if the engine ends by itself. Calls then reject with this reason. */
   readonly failed?: AbortSignal | undefined
   /** Prints warnings, such as one about changed rules of a queue. */

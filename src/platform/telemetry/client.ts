@@ -35,7 +35,7 @@ export function connectThrough(door: MessagePort, ports: ServerPorts, known: Kno
     door.postMessage({ end: far } satisfies Knock, [far.port])
     return new PortChannel(near)
   }
-  return { ...openBoth(ports, { connect, seeds: [''], direct: false }, known), isClient: false }
+  return { ...openBoth(ports, { connect, seeds: [''], direct: false, isInProcess: true }, known), isClient: false }
 }
 
 export function connectTo(
@@ -50,7 +50,7 @@ export function connectTo(
 
 function openBoth(
   ports: ServerPorts,
-  links: Pick<NativeDriverOptions, 'connect' | 'seeds' | 'direct'>,
+  links: Pick<NativeDriverOptions, 'connect' | 'seeds' | 'direct' | 'isInProcess'>,
   { metrics, receive }: Known,
 ): Omit<Client, 'isClient'> {
   const driver = nativeDriver({ ...ports, ...links })

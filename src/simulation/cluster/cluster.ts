@@ -154,6 +154,7 @@ export class SimulatedCluster implements Victim {
       connect: (address) => this.#clients.dial(computer, address),
       seeds: seeds.map(addressOf),
       direct: seeds.length > 1,
+      isInProcess: seeds.length === 1,
       sizes,
       notes,
       ...(this.meters && { meters: this.meters }),

@@ -47,6 +47,45 @@ describe('a client whose connections stay open but carry nothing any more', () =
     expect(took).toBeGreaterThan(28_000)
     expect(took).toBeLessThan(30_000)
   })
+
+  test('a client of one node gets answers over a new connection, too', async () => {
+    const { cluster } = await begin()
+    const driver = cluster.applicationAt('n1')
+    await settled(cluster, driver.maps.get('m', '1', TIMEOUT))
+    cluster.silence(driver)
+    expect(await settled(cluster, driver.maps.get('m', '1', TIMEOUT))).toBeLessThan(2000)
+  })
+})
+
+describe('a client whose connections carry the events of a watch all the time', () => {
+  /** Starts a watch, and another client that changes its keys. Returns the keys of the changes that have arrived. */
+  async function watchChanges({ cluster, driver }: Scene): Promise<string[]> {
+    const writer = cluster.application(true)
+    const keys: string[] = []
+    const watch = driver.watches.watch('m', { from: '', until: '' }, {})
+    const read = async (): Promise<void> => {
+      for await (const { key } of watch) keys.push(key)
+    }
+    read().catch(() => {})
+    await cluster.run(500)
+    const write = (round: number): void => {
+      for (let at = 0; at < 16; at++) writer.maps.set('m', `${at}`, VALUE, TIMEOUT).catch(() => {})
+      if (round < 50) cluster.queue.at(cluster.queue.now() + 400, () => write(round + 1))
+    }
+    write(1)
+    return keys
+  }
+
+  test('if only its requests are lost, it gets answers while the events go on, and the watch misses nothing', async () => {
+    const scene = await begin()
+    const { cluster, driver } = scene
+    const keys = await watchChanges(scene)
+    cluster.silence(driver)
+    // The call tries two connections, and gives up each of them after six seconds.
+    expect(await settled(cluster, driver.maps.get('m', '1', TIMEOUT))).toBeLessThan(13_000)
+    await cluster.run(20_000)
+    expect(keys).toHaveLength(50 * 16)
+  })
 })
 
 test('no call waits longer than 2.5 seconds for a node that is suspended', async () => {

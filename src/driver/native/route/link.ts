@@ -34,6 +34,11 @@ const OFFER_AGAIN_MS: Millis = 5
 const CHECK_MS: Millis = 500
 /** If only streams are open, which may be quiet, a node is pinged after this many checks without a frame. */
 const IDLE_CHECKS = 10
+/**
+ * After this many checks in which calls got no answer, events no longer prove that the link works. They may still arrive
+ * while requests are lost. Until then they do, because answers may wait behind them.
+ */
+const UNANSWERED_CHECKS = 10
 /** The topology is the first request. It keeps its id, because the answer is sent again after each change. */
 const TOPOLOGY_REQUEST = 0
 
@@ -70,8 +75,8 @@ export interface StreamRequest {
 }
 
 export interface LinkPorts extends TimePorts {
-  /** Whether the driver may connect to other nodes if this one hangs. */
-  readonly direct: boolean
+  /** Whether the engine runs in this process, so that its channel cannot go silent. */
+  readonly isInProcess?: boolean | undefined
   readonly handler: LinkHandler
   /** All open links, this one included. Another link takes over the operations of a silent one. */
   others(): readonly Link[]
@@ -102,6 +107,8 @@ export class Link implements Carrier {
   #isHeard = false
   /** The number of checks in a row without a new frame. */
   #quietChecks = 0
+  /** The number of checks that found calls under way since the node last answered a request. */
+  #unansweredChecks = 0
   /** Whether the node was pinged and has sent nothing since. */
   #isAsked = false
   /** The checks that are left until an unanswered ping counts as silence. */
@@ -331,12 +338,13 @@ export class Link implements Carrier {
    * may hang. If nothing has arrived since the last check, the node is pinged.
    */
   #checkLater(): void {
-    if (!this.#ports.direct || this.#check !== undefined) return
+    if (this.#ports.isInProcess === true || this.#check !== undefined) return
     const { clock, scheduler } = this.#ports
     this.#check = scheduler.at(clock.now() + CHECK_MS, () => {
       this.#check = undefined
       if (!this.#isOpen) return
       const isBusy = this.#operations.count > 0
+      if (isBusy) this.#unansweredChecks++
       this.#quietChecks = this.#isHeard ? 0 : this.#quietChecks + 1
       this.#isAsked &&= !this.#isHeard
       this.#isHeard = false
@@ -351,8 +359,7 @@ export class Link implements Carrier {
 
   #receive(frame: Uint8Array): void {
     if (!this.#isOpen) return
-    this.#isHeard = true
-    this.isSilent = false
+    if (this.#unansweredChecks < UNANSWERED_CHECKS) this.#heard()
     try {
       const reader = new ByteReader(frame)
       const type = reader.u8()
@@ -366,6 +373,11 @@ export class Link implements Carrier {
     }
   }
 
+  #heard(): void {
+    this.#isHeard = true
+    this.isSilent = false
+  }
+
   #reply(reply: Reply): void {
     const { handler } = this.#ports
     if (reply.id === TOPOLOGY_REQUEST) {
@@ -373,6 +385,10 @@ export class Link implements Carrier {
         throw malformed(`an engine replied to a request for the topology with the status ${reply.status}`)
       handler.topology(this, readTopology(new ByteReader(reply.bytes)))
       return
+    }
+    if (this.#unansweredChecks > 0 && !isEvent(reply.status)) {
+      this.#unansweredChecks = 0
+      this.#heard()
     }
     const operation = this.#operations.get(reply.id)
     if (operation === undefined) this.#streamReply(reply)
@@ -386,7 +402,7 @@ export class Link implements Carrier {
   #streamReply({ id, status, bytes }: Reply): void {
     const sink = this.#streams.get(id)
     if (sink === undefined) return
-    if (status === REPLY.event || status === REPLY.watchEvent) {
+    if (isEvent(status)) {
       sink.event(bytes)
       return
     }
@@ -412,4 +428,8 @@ export class Link implements Carrier {
     this.#ports.handler.closed(this, operations)
     for (const sink of streams) sink.lost()
   }
+}
+
+function isEvent(status: number): boolean {
+  return status === REPLY.event || status === REPLY.watchEvent
 }

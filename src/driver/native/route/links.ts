@@ -26,6 +26,8 @@ export interface LinksPorts extends Omit<LinkPorts, 'others'> {
   readonly random: Random
   readonly connect: Connect
   readonly seeds: readonly string[]
+  /** Whether the driver connects to other nodes than its seeds. */
+  readonly direct: boolean
 }
 
 /** Invariant: each address has at most one link, open or being opened, and one more while a silent link is replaced. */

@@ -10,6 +10,7 @@ export interface RouterOptions extends TimePorts {
   readonly connect: Connect
   readonly seeds: readonly string[]
   readonly direct: boolean
+  readonly isInProcess?: boolean | undefined
   /** Aborts with the reason when the engine has ended by itself. */
   readonly failed?: AbortSignal | undefined
   readonly meters?: Meters | undefined
