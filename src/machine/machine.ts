@@ -103,10 +103,11 @@ export interface Changes {
   /**
    * Returns encoded changes after `revision` in `selection`, oldest first, up to a limit of bytes. The answer is
    * complete up to revision `through`. `compacted` says that some changes after `revision` are already forgotten.
+   * Changes after `selection.last` are left out.
    */
   after(
     revision: number,
-    selection: Selection,
+    selection: Selection & { readonly last?: number | undefined },
     limitBytes: number,
   ): { readonly changes: Uint8Array; readonly count: number; readonly through: number; readonly compacted: boolean }
   /**

@@ -273,8 +273,8 @@ export function readWatchRequest(reader: ByteReader): WatchRequest {
  * - `'standing'`: the watch is open, and will report every change after `through`.
  * - `'changes'`: all changes up to `through` that were not sent before.
  * - `'compacted'`: the watch has ended, because the log of changes no longer reaches back to `through`.
- * - `'moved'`: the watch has ended, because this node no longer leads. Open it at the new leader from the last
- *   `through`.
+ * - `'moved'`: the watch has ended, because this node no longer leads or the shard's keys have changed. Open it at the
+ *   shard's leader from `through`. If `through` is 0, another shard has some of the keys and their next changes.
  */
 export interface WatchEvent {
   readonly type: 'standing' | 'changes' | 'compacted' | 'moved'

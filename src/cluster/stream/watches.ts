@@ -18,6 +18,11 @@ interface Watch extends Selection {
   readonly isObserver: boolean
   /** The revision up to which changes were sent, or do not concern this watch. */
   through: number
+  /**
+   * Set if the shard has given some of the watch's keys away: the revision up to which it had them all. The watch gets
+   * the changes up to there, which the new owner does not know, and then ends.
+   */
+  readonly last: number | undefined
   creditBytes: number
   /** Whether changes after `through` may be unsent. If not, the watch is up to date. */
   isBehind: boolean
@@ -73,11 +78,13 @@ export class Watches {
     }
     const { intervals } = this.#machine.view
     const selected = intervalOf(request.map, request.from, request.until)
-    if (intervals.version > 0 && !intervals.owns(selected)) {
+    const resumed = request.revision === 0 ? this.#through : intervals.resumeAt(selected, request.revision)
+    const isOwned = intervals.version === 0 || intervals.owns(selected)
+    const last = isOwned ? undefined : (intervals.ownedUntil(selected) ?? 0)
+    if (last !== undefined && (resumed ?? last) >= last) {
       source.reply(id, REPLY.watchEvent, MOVED)
       return
     }
-    const resumed = request.revision === 0 ? this.#through : intervals.resumeAt(selected, request.revision)
     const through = resumed ?? request.revision
     const watch: Watch = {
       source,
@@ -88,6 +95,7 @@ export class Watches {
       from: request.from,
       until: request.until,
       through,
+      last,
       creditBytes: request.creditBytes,
       isBehind: through < this.#through,
       pending: [],
@@ -104,7 +112,7 @@ export class Watches {
     })
     this.#add(watch)
     this.#send(watch, 'standing')
-    if (resumed === undefined) this.#endCompacted(watch)
+    if (resumed === undefined) this.#end(watch, 'compacted')
     else this.#catchUp(watch)
   }
 
@@ -199,21 +207,25 @@ export class Watches {
     while (watch.isBehind && watch.creditBytes > 0 && !watch.source.isCongested) {
       const page = this.#machine.changes.after(watch.through, watch, EVENT_BYTES)
       if (page.compacted || page.through <= watch.through) {
-        this.#endCompacted(watch)
+        this.#end(watch, 'compacted')
         return
       }
       watch.through = page.through
-      watch.isBehind = page.through < this.#through
-      if (page.count === 0) continue
-      watch.creditBytes -= page.changes.length
-      watch.pending.push(page.changes)
-      this.#send(watch, 'changes')
+      watch.isBehind = page.through < this.#through || watch.last !== undefined
+      if (page.count > 0) {
+        append(watch, page.changes)
+        this.#send(watch, 'changes')
+      }
+      if (page.through === watch.last) {
+        this.#end(watch, 'moved')
+        return
+      }
     }
   }
 
-  /** Ends a watch whose next changes were dropped, even if nobody reads it: it would stay open for ever. */
-  #endCompacted(watch: Watch): void {
-    this.#send(watch, 'compacted')
+  /** Ends a watch, even if nobody reads it: one whose next changes were dropped would stay open for ever. */
+  #end(watch: Watch, type: 'compacted' | 'moved'): void {
+    this.#send(watch, type)
     this.#remove(watch)
   }
 
@@ -223,7 +235,7 @@ export class Watches {
     for (const watch of this.#all) {
       if (time - watch.lastEventAt < PROGRESS_MICROS || left-- === 0) return
       if (!watch.isBehind) this.#send(watch, 'changes')
-      else if (this.#machine.changes.hasForgotten(watch.through, watch.map)) this.#endCompacted(watch)
+      else if (this.#machine.changes.hasForgotten(watch.through, watch.map)) this.#end(watch, 'compacted')
       else this.#reported(watch)
     }
   }

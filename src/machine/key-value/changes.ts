@@ -3,7 +3,7 @@
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import { longLivedBuffer } from '../../base/long-lived-buffer.ts'
 import { compareSpans, type Span, spanOf } from '../../base/span.ts'
-import { CHANGE_HEAD_BYTES, encodeChange, type Selection } from '../../command/change.ts'
+import { CHANGE_HEAD_BYTES, encodeChange } from '../../command/change.ts'
 import type { Changes, VisitedChange } from '../machine.ts'
 import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
 import { ForgottenChanges } from './forgotten-changes.ts'
@@ -95,7 +95,11 @@ export class ChangeLog implements Changes {
     this.#through = revision
   }
 
-  after(revision: number, selection: Selection, limitBytes: number): ReturnType<Changes['after']> {
+  after(
+    revision: number,
+    selection: Parameters<Changes['after']>[1],
+    limitBytes: number,
+  ): ReturnType<Changes['after']> {
     this.#mostSegments = SEGMENTS
     const found = new ByteWriter()
     let count = 0
@@ -103,8 +107,9 @@ export class ChangeLog implements Changes {
       return { changes: found.take(), count, through: revision, compacted: true }
     }
     const selected = { map: selection.map, from: encode(selection.from), until: encode(selection.until) }
+    const last = selection.last ?? this.#through
     for (const segment of this.#segments) {
-      for (let at = segment.firstAbove(revision); at < segment.count; at++) {
+      for (let at = segment.firstAbove(revision), end = segment.firstAbove(last); at < end; at++) {
         if (!segment.isSelected(at, selected)) continue
         const change = segment.bytesOf(at)
         if (count > 0 && found.length + CHANGE_HEAD_BYTES + change.length > limitBytes) {
@@ -114,7 +119,7 @@ export class ChangeLog implements Changes {
         count++
       }
     }
-    return { changes: found.take(), count, through: Math.max(this.#through, revision), compacted: false }
+    return { changes: found.take(), count, through: Math.max(last, revision), compacted: false }
   }
 
   hasForgotten(revision: number, map: string): boolean {

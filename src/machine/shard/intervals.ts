@@ -38,7 +38,8 @@ import { decodeSessions } from './snapshot.ts'
 const VERSION = 2
 /** The most keys that one command deletes, so that it does not hold up the others. */
 const MOST_RELEASED = 2000
-const MOST_ARRIVALS = 16
+/** How many arrivals, and how many departures, of intervals a shard remembers for watches. */
+const MOST_MOVES = 16
 /** The next step of an attempt that cannot go on. */
 const FAILED = 2 ** 32
 /** The commands about sessions, which a shard keeps even after it has handed all its keys over. */
@@ -53,6 +54,12 @@ const KEYED: ReadonlySet<number> = new Set([COMMAND.set, COMMAND.delete, COMMAND
 interface Arrival {
   readonly interval: KeyInterval
   readonly sealed: number
+  readonly at: number
+}
+
+/** An interval that the shard owned up to its revision `at`, when it sealed all or a part of it. */
+interface Departure {
+  readonly interval: KeyInterval
   readonly at: number
 }
 
@@ -73,6 +80,7 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
   #next: CopyStep = { handover: 0, attempt: 0, step: 0 }
   /** Snapshots do not need these, because no watch resumes from before a snapshot. */
   readonly #arrivals: Arrival[] = []
+  readonly #departures: Departure[] = []
   /** The revision of the last arrival that was dropped from the list. */
   #forgottenAt = 0
 
@@ -172,6 +180,10 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
     return revision >= arrival.sealed && includesInterval(arrival.interval, selected) ? arrival.at : undefined
   }
 
+  ownedUntil(selected: KeyInterval): number | undefined {
+    return this.#departures.findLast(({ interval }) => includesInterval(interval, selected))?.at
+  }
+
   freeze(): FrozenTable {
     const { owned, sealed } = this
     const { handover, attempt, step } = this.#next
@@ -226,7 +238,7 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
       return
     }
     this.keyValue.raise(newest)
-    if (this.#arrivals.length >= MOST_ARRIVALS) this.#forgottenAt = this.#arrivals.shift()?.at ?? 0
+    if (this.#arrivals.length >= MOST_MOVES) this.#forgottenAt = this.#arrivals.shift()?.at ?? 0
     this.#arrivals.push({ interval, sealed, at: this.keyValue.revision })
     this.taken = this.#next.handover
     this.takenTally = { keys, digest }
@@ -240,6 +252,8 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
     else if (!this.owns(handover)) outcome.status = STATUS.conflict
     else {
       this.sealed = { ...handover, revision: this.keyValue.revision }
+      if (this.#departures.length >= MOST_MOVES) this.#departures.shift()
+      this.#departures.push({ interval: this.#intervalAt(handover.from) ?? handover, at: this.sealed.revision })
       this.#change(left)
     }
   }

@@ -215,6 +215,8 @@ export interface IntervalView {
    * Undefined if it may have missed changes there.
    */
   resumeAt(selected: KeyInterval, revision: number): number | undefined
+  /** Returns the revision at which the shard last gave some of these keys away; undefined if it does not know one. */
+  ownedUntil(selected: KeyInterval): number | undefined
   /**
    * Encodes records of an interval for the command `load`, up to about 256 KiB. `next` is the next record, from which
    * the next call starts; undefined at the end.

@@ -27,13 +27,14 @@ async function during<Result>(cluster: TestCluster, promise: Promise<Result>, ms
   return ended
 }
 
-async function split(cluster: TestCluster, driver: CompleteDriver, key: string): Promise<void> {
-  for (;;) {
-    const { isDone } = await during(cluster, driver.nodes.change({ type: 'split', map: MAP, key }, {}))
-    if (isDone) return
-    await cluster.run(100)
-  }
+type Change = Parameters<CompleteDriver['nodes']['change']>[0]
+
+async function change(cluster: TestCluster, driver: CompleteDriver, wanted: Change): Promise<void> {
+  while (!(await during(cluster, driver.nodes.change(wanted, {}))).isDone) await cluster.run(100)
 }
+
+const split = (cluster: TestCluster, driver: CompleteDriver, key: string) =>
+  change(cluster, driver, { type: 'split', map: MAP, key })
 
 const boundariesOf = (cluster: TestCluster) =>
   cluster.nodes[0]
@@ -120,5 +121,59 @@ describe('maps whose keys are in order, and whose shards have ranges of keys', (
     expect(late.keys().toSorted()).toEqual(written.slice(66).toSorted())
     const early = watch(first.seen[5]?.cursor)
     expect(await during(cluster, early.ended)).toMatchObject({ code: 'COMPACTED' })
+  })
+})
+
+describe.each(['split', 'merge'] as const)('a watch that is behind during a %s of range shards', (type) => {
+  const KEYS = ['a', 'n', 'z']
+
+  /** Starts a watch. `pass` changes its keys before and after a move, and `rest` reads what the watch then has. */
+  async function begin(valueBytes: number) {
+    const cluster = clusterOf(['n1', 'n2', 'n3'])
+    await cluster.run(1000)
+    const [writer, reader] = [cluster.application(true), cluster.application(true)]
+    await during(cluster, writer.maps.set(MAP, 'a', bytes('first'), {}))
+    if (type === 'merge') await split(cluster, writer, 'm')
+    const watch = reader.watches.watch(MAP, { from: '', until: '' }, {})[Symbol.asyncIterator]()
+    let next = watch.next()
+    await cluster.run(1000)
+    const written = KEYS.map((): bigint[] => [])
+    const write = async (size: number): Promise<void> => {
+      for (let at = 0; at < 30; at++) {
+        const set = writer.maps.set(MAP, KEYS[at % 3] ?? '', new Uint8Array(size), {})
+        written[at % 3]?.push((await during(cluster, set)).revision)
+      }
+    }
+    const pass = async (): Promise<void> => {
+      await write(valueBytes)
+      await change(cluster, writer, { type, map: MAP, key: 'm' })
+      await write(1)
+    }
+    const rest = async (): Promise<bigint[][]> => {
+      const seen = KEYS.map((): bigint[] => [])
+      for (let left = written.flat().length; left > 0; left--) {
+        const { key, revision } = (await during(cluster, next)).value
+        seen[KEYS.indexOf(key)]?.push(revision)
+        if (left > 1) next = watch.next()
+      }
+      return seen
+    }
+    return { cluster, reader, written, pass, rest }
+  }
+
+  test('if it was disconnected, it gets each change once and in the order of its key', async () => {
+    const { cluster, reader, written, pass, rest } = await begin(1)
+    cluster.disconnect(reader)
+    cluster.silence(reader, 20_000)
+    await pass()
+    await cluster.run(20_000)
+    expect(await rest()).toEqual(written)
+  })
+
+  test('if its consumer is slow, it gets each change once and in the order of its key', async () => {
+    const { cluster, written, pass, rest } = await begin(60_000)
+    await pass()
+    await cluster.run(2000)
+    expect(await rest()).toEqual(written)
   })
 })

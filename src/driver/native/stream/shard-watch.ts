@@ -88,7 +88,8 @@ export class ShardWatch implements StreamHandler {
     }
     if (type === 'moved') {
       if (this.#through !== undefined) this.#through = Math.max(this.#through, through)
-      if (!this.#handler.moved(this)) this.#stream.moved()
+      // Only the old shard knows the changes before a move. It refuses the watch, with no revision, once it has sent them.
+      if (through !== 0 || !this.#handler.moved(this)) this.#stream.moved()
       return
     }
     this.#through = Math.max(this.through, through)
