@@ -136,6 +136,11 @@ export class Programs implements PeerHandler {
       this.#unconfirmed.delete(connection)
     })
     await Promise.all(asked)
+    return this.all
+  }
+
+  /** The other programs that have joined, with the offers that are known so far. */
+  get all(): readonly ProgramInfo[] {
     return Array.from(this.#offers, ([{ program }, offers]) => ({ id: program, offers }))
   }
 
