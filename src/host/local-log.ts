@@ -28,9 +28,12 @@ export interface LoggedData {
   replay(record: Uint8Array): void
   /**
    * Yields the records of a snapshot, each valid until the next. The data may change meanwhile: replaying these records
-   * and then all that were appended since the first must give the present data.
+   * and then all that were appended since this call must give the present data. An empty record is not stored, but ends
+   * the turn of the event loop.
    */
   records(): Iterable<Uint8Array>
+  /** Whether `records` leaves out what has changed since its call. A snapshot is then smaller if it is written later. */
+  readonly omitsChanged?: boolean
 }
 
 export interface LocalLogPorts {
@@ -53,6 +56,14 @@ export interface LocalLogOptions {
   readonly bytesBetween?: number
 }
 
+/** A snapshot that is not written yet. */
+interface Planned {
+  readonly position: LogPosition
+  /** How many bytes of the log it replaces. */
+  readonly loggedBytes: number
+  readonly records: Iterable<Uint8Array>
+}
+
 /** How many bytes of a snapshot are written in one turn of the event loop. */
 const TURN_BYTES = 512 * 1024
 /** A snapshot with more bytes than this is replaced once the data has shrunk to half of it. */
@@ -64,7 +75,8 @@ const NO_DATA: LoggedData = { bytes: 0, replay: () => undefined, records: () => 
 
 /**
  * All records up to a `flush` are one entry of the node's log. Once the log has more than the data, a snapshot
- * replaces it, so that at most twice as much is written as the changes need.
+ * replaces it, so that at most twice as much is written as the changes need. A snapshot that omits changed data waits
+ * until the log has grown by the size of the data once more.
  */
 export class LocalLog {
   readonly #ports: LocalLogPorts
@@ -79,6 +91,7 @@ export class LocalLog {
   #loggedBytes = 0
   /** How many bytes the data had at the newest snapshot. */
   #savedBytes = 0
+  #planned: Planned | undefined
   #isWriting = false
   #isStopped = false
 
@@ -129,9 +142,14 @@ export class LocalLog {
     this.flush()
     if (this.#isWriting || this.#isStopped || this.#last === this.#snapshotEnd) return
     const { bytesBetween = 16 * 1024 * 1024, group } = this.#options
-    const isLong = this.#loggedBytes > Math.max(bytesBetween, this.#data.bytes)
-    const hasShrunk = this.#savedBytes > Math.max(WORTHWHILE_BYTES, 2 * this.#data.bytes)
-    if (isLong || hasShrunk || this.#ports.log.groupsToCompact().includes(group)) this.#save()
+    const { bytes, omitsChanged = false } = this.#data
+    const excess = this.#loggedBytes - Math.max(bytesBetween, bytes)
+    const hasShrunk = this.#savedBytes > Math.max(WORTHWHILE_BYTES, 2 * bytes)
+    if (hasShrunk || this.#ports.log.groupsToCompact().includes(group)) this.#save(this.#plan())
+    else if (excess > 0) {
+      this.#planned ??= this.#plan()
+      if (!omitsChanged || excess > bytes) this.#save(this.#planned)
+    }
   }
 
   stop(): void {
@@ -177,19 +195,23 @@ export class LocalLog {
     }
   }
 
+  #plan(): Planned {
+    const position = { index: this.#last, term: TERM }
+    return { position, loggedBytes: this.#loggedBytes, records: this.#data.records() }
+  }
+
   /**
    * Writes a snapshot in small steps, while the data changes. The log from the snapshot's position on has every change
    * since, so repeating these changes after a restart gives the same data.
    */
-  #save(): void {
+  #save({ position, loggedBytes, ...planned }: Planned): void {
     const { log, snapshots, scheduler, guard } = this.#ports
     const { group } = this.#options
-    const position: LogPosition = { index: this.#last, term: TERM }
     const chain = log.chainAt(group, position.index) ?? 0
     const writer = snapshots.begin(group, { position, chain, configuration: new Uint8Array(0) })
-    const records = this.#data.records()[Symbol.iterator]()
+    const records = planned.records[Symbol.iterator]()
     const chunk = new ByteWriter()
-    const loggedBytes = this.#loggedBytes
+    this.#planned = undefined
     this.#savedBytes = this.#data.bytes
     this.#isWriting = true
     const finished = (error: Error | undefined): void => {
@@ -203,7 +225,7 @@ export class LocalLog {
     const step = (): void => {
       if (this.#isStopped) return
       let next = records.next()
-      for (; next.done !== true; next = records.next()) {
+      for (; next.done !== true && next.value.length > 0; next = records.next()) {
         chunk.blob(next.value)
         if (chunk.length >= TURN_BYTES) break
       }

@@ -30,6 +30,21 @@ export const EVENTUAL_CANARIES = [
     suite: 'test/unit/cluster/eventual-journal.test.ts',
   },
   {
+    name: 'let a late snapshot have the changes that were seen when it is written, not those of its position',
+    file: 'cluster/eventual/log-journal.js',
+    find: 'replica.seen.copy()',
+    replace: 'replica.seen',
+    suite: 'test/unit/cluster/eventual-journal.test.ts',
+  },
+  {
+    name: 'let a late snapshot replace the log that has its omitted keys',
+    file: 'host/local-log.js',
+    find: 'this.#save(this.#planned)',
+    replace: 'this.#save({ ...this.#plan(), records: this.#planned.records })',
+    seeds: 30,
+    options,
+  },
+  {
     name: 'send a value back to a replica that has deleted it',
     file: 'protocol/eventual/comparison.js',
     find: 'else if (seen.has(dot))',

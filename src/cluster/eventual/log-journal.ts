@@ -3,6 +3,9 @@
 import { ByteReader, ByteWriter, malformed } from '../../base/bytes.ts'
 import type { Millis } from '../../base/time.ts'
 import type { LocalLog } from '../../host/local-log.ts'
+import type { VersionVector } from '../../protocol/causality/version-vector.ts'
+import type { Entries } from '../../protocol/eventual/entries.ts'
+import { NO_BYTES } from '../../protocol/eventual/item.ts'
 import type { Journal, Replica } from '../../protocol/eventual/replica.ts'
 
 /** The first byte of each record. Data directories contain these numbers. */
@@ -58,7 +61,8 @@ export class LogJournal implements Journal {
         return replica.entries.bytes
       },
       replay: (record) => this.#replay(replica, new ByteReader(record), now),
-      records: () => this.#recordsOf(replica),
+      records: () => this.#recordsOf(replica.entries, replica.seen.copy()),
+      omitsChanged: true,
     })
   }
 
@@ -71,8 +75,11 @@ export class LogJournal implements Journal {
     else throw malformed(`a record of the eventually consistent maps has the unknown type ${type}`)
   }
 
-  /** The seen changes come first, and are those of the beginning. So the log after them finds later changes unseen. */
-  *#recordsOf({ seen, entries }: Replica): Iterable<Uint8Array> {
+  /**
+   * The seen changes come first, and are those of the snapshot's position. So the log after them finds later changes
+   * unseen, and adds the keys that the snapshot omits.
+   */
+  *#recordsOf(entries: Entries, seen: VersionVector): Iterable<Uint8Array> {
     const record = new ByteWriter()
     const head: Uint8Array[] = []
     seen.visitRanges((life, from, to) => {
@@ -85,9 +92,12 @@ export class LogJournal implements Journal {
       yield record.lend()
     }
     record.u8(RECORD.entries)
-    for (const _ of entries.writeAll(record, RECORD_BYTES)) {
-      yield record.lend()
-      record.u8(RECORD.entries)
+    for (const _ of entries.writeAll(record, RECORD_BYTES, seen)) {
+      if (record.length < RECORD_BYTES) yield NO_BYTES
+      else {
+        yield record.lend()
+        record.u8(RECORD.entries)
+      }
     }
     yield record.lend()
   }

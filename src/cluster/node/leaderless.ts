@@ -12,6 +12,7 @@ import { staying } from '../member/plan.ts'
 import type { AcceptorReport, MemberRequest } from '../member/request.ts'
 import { AcceptorChanges } from '../paxos/acceptor-changes.ts'
 import { PaxosRegisters } from '../paxos/registers.ts'
+import { DEFAULT_COMPACTION } from '../snapshot/snapshotter.ts'
 import { LEFT, leaderHint } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
 import type { Introductions } from './introductions.ts'
@@ -38,9 +39,6 @@ export interface LeaderlessPorts {
   guard(task: () => void): void
 }
 
-/** How much log of eventually consistent maps a start may have to replay: as much as of all shards together. */
-const EVENTUAL_LOG_BYTES = 128 * 2 ** 20
-
 export class Leaderless {
   readonly #ports: LeaderlessPorts
   readonly #logs: readonly LocalLog[]
@@ -53,7 +51,7 @@ export class Leaderless {
   #leavesSince: Millis | undefined
 
   constructor(ports: LeaderlessPorts, settings: NodeSettings) {
-    const { node, starts = [], directory, generation } = settings
+    const { node, starts = [], directory, generation, compaction = DEFAULT_COMPACTION } = settings
     this.#ports = ports
     this.#self = node
     const isVolatile = settings.durability === 'memory'
@@ -61,7 +59,8 @@ export class Leaderless {
       const isDamaged = ports.introductions.charter.damaged.some((replica) => replica.group === group)
       return new LocalLog({ ...ports.node, ...ports }, { group, isVolatile, isDamaged, ...options })
     }
-    const log = newLog(LOCAL_GROUP.eventual, { bytesBetween: EVENTUAL_LOG_BYTES })
+    // Eventually consistent maps get as much log as all shards together.
+    const log = newLog(LOCAL_GROUP.eventual, { bytesBetween: compaction.bytesBetween })
     const registers = newLog(LOCAL_GROUP.paxos)
     this.#logs = [log, registers]
     this.#registerLog = registers

@@ -9,11 +9,15 @@ import { emptyKey, type Key } from '../../records/key.ts'
 import type { KeyHash } from '../../records/key-hash.ts'
 import { NONE, type RecordNumber } from '../../records/record-store.ts'
 import { compareDots, type Dot, finderOf } from '../causality/dot.ts'
+import type { VersionVector } from '../causality/version-vector.ts'
 import { type Change, writeChange } from './change.ts'
 import { Digests, rangeOfName } from './digests.ts'
 import { bytesOfItem, type EventualItem, joinItems, KIND, readItem, writeItem } from './item.ts'
 import { KeyRecords } from './key-records.ts'
 import { isPlainKind, type PlainChange, PlainItem } from './plain-change.ts'
+
+/** How many keys `writeAll` omits before it yields. That takes about a millisecond. */
+const OMITTED_AT_ONCE = 16_384
 
 /** The state of a key. Its values may be views, which are valid until the next change of the replica. */
 export interface Entry {
@@ -75,18 +79,20 @@ export class Entries {
   }
 
   /**
-   * Writes each entry as a change that adds its items, and yields whenever the writer has at least `bytes`. Entries may
-   * change meanwhile.
+   * Writes each entry as a change that adds its items. Omits the plain keys whose item is not in `seen`, because the
+   * change that added this item has the whole key. Yields whenever the writer has at least `bytes`, and after many
+   * omitted keys. Entries may change meanwhile.
    */
-  *writeAll(writer: ByteWriter, bytes: number): Iterable<void> {
+  *writeAll(writer: ByteWriter, bytes: number, seen: VersionVector): Iterable<void> {
+    let omitted = 0
     for (const record of this.#records.all()) {
       if (this.#records.isBare(record)) {
         const { map, key, items } = this.#entryOf(record)
         writeChange(writer, { map, key, added: items, removed: [] })
-      } else {
+      } else if (seen.has(this.#itemOf(record))) {
         writer.rawSpan(this.#records.spanOf(record))
         writer.u32(0)
-      }
+      } else if (++omitted % OMITTED_AT_ONCE === 0) yield
       if (writer.length >= bytes) yield
     }
   }
@@ -187,6 +193,13 @@ export class Entries {
     if (isPlain) return
     this.#objects.set(record, entry)
     this.#objectBytes += entry.bytes
+  }
+
+  /** The only item of a plain key. It is valid until the next call. */
+  #itemOf(record: RecordNumber): PlainItem {
+    const { bytes, end } = this.#records.nameOf(record)
+    this.#present.read(bytes, end)
+    return this.#present
   }
 
   #entryOf(record: RecordNumber): Entry {

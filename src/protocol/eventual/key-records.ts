@@ -19,7 +19,7 @@ export class KeyRecords {
   readonly #hash: KeyHash
   readonly #records = new RecordStore()
   readonly #arena = new ValueArena()
-  readonly #table = new KeyTable((record, name) => isEqualSpan(this.#nameOf(record), name))
+  readonly #table = new KeyTable((record, name) => isEqualSpan(this.nameOf(record), name))
   readonly #prefetch = new Prefetch(this.#table, this.#records, this.#arena)
   readonly #orders = new Map<string, KeyIndex>()
   readonly #ranges = new Map<number, RecordNumber[]>()
@@ -87,7 +87,7 @@ export class KeyRecords {
   }
 
   remove(map: string, record: RecordNumber): void {
-    const name = this.#nameOf(record)
+    const name = this.nameOf(record)
     const range = this.rangeOf(record)
     const inRange = this.#ranges.get(range) ?? []
     inRange.splice(inRange.indexOf(record), 1)
@@ -112,9 +112,19 @@ export class KeyRecords {
     return this.#records.valueLength(record) === 0
   }
 
+  /** The name in a record. The span is valid until the next call of this table. */
+  nameOf(record: RecordNumber): Span {
+    const span = this.#span
+    const address = this.#records.address(record)
+    span.bytes = this.#arena.bytesAt(address)
+    span.start = this.#arena.startOf(address)
+    span.end = span.start + this.#records.keyLength(record)
+    return span
+  }
+
   /** The bytes of a record. The span is valid until the next call of this table. */
   spanOf(record: RecordNumber): Span {
-    const span = this.#nameOf(record)
+    const span = this.nameOf(record)
     span.end += this.#records.valueLength(record)
     return span
   }
@@ -157,17 +167,8 @@ export class KeyRecords {
     return this.#records.keyLength(record) + this.#records.valueLength(record)
   }
 
-  #nameOf(record: RecordNumber): Span {
-    const span = this.#span
-    const address = this.#records.address(record)
-    span.bytes = this.#arena.bytesAt(address)
-    span.start = this.#arena.startOf(address)
-    span.end = span.start + this.#records.keyLength(record)
-    return span
-  }
-
   #keyOf(record: RecordNumber): Span {
-    const span = this.#nameOf(record)
+    const span = this.nameOf(record)
     span.start += 2 * LENGTH_BYTES + wordAt(span.bytes, span.start)
     return span
   }

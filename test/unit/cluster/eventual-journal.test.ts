@@ -38,8 +38,8 @@ function stateOf({ entries, seen, aging }: Replica): unknown {
   }
 }
 
-test('after a restart, a replica has the same state, even if its keys changed while its snapshot was written', () => {
-  for (let seed = 1; seed <= 20; seed++) {
+test('after a restart, a replica has the same state, even if its keys changed before and while its snapshot was written', () => {
+  for (let seed = 1; seed <= 60; seed++) {
     const random = new SeededRandom(seed)
     const log = new MemoryLocalLog()
     const [replica, other] = [start(log, 1), new Replica(2, NO_JOURNAL)]
@@ -59,13 +59,23 @@ test('after a restart, a replica has the same state, even if its keys changed wh
     change(60)
     log.records = []
     const snapshot: Uint8Array[] = []
-    for (const record of log.data?.records() ?? []) {
+    const records = log.data?.records() ?? []
+    change(seed % 3 === 0 ? 0 : random.below(80))
+    for (const record of records) {
       snapshot.push(record.slice())
       change(5)
     }
     log.records.unshift(...snapshot)
     expect(stateOf(start(log, 3))).toEqual(stateOf(replica))
   }
+})
+
+test('a snapshot lets other work run while it omits many keys', () => {
+  const log = new MemoryLocalLog()
+  const replica = start(log, 1)
+  const records = log.data?.records() ?? []
+  for (let key = 0; key < 40_000; key++) write(replica, `${key}`, { type: 'newest', value: Uint8Array.of(1) })
+  expect(Array.from(records, ({ length }) => length)).toEqual([0, 0, 1])
 })
 
 test('a replica stores the changes before a malformed one, and starts again', () => {

@@ -39,6 +39,23 @@ async function openStore(...given: Parameters<typeof openLocal>) {
   return { ...opened, store: new LoggedStore(opened.local) }
 }
 
+async function openMaps(disk: VirtualDisk, life: number) {
+  const { local, settle } = await openLocal(disk, { group: LOCAL_GROUP.eventual, bytesBetween: 1 })
+  const journal = new LogJournal(local)
+  const replica = new Replica(life, journal)
+  journal.load(replica, 0)
+  const set = (key: string, length: number): void => {
+    const steps = [{ type: 'newest', value: new Uint8Array(length).fill(65) }] as const
+    replica.write({ map: 'map', key, context: [], steps, shown: 0 }, { now: 0, wallTime: 1 })
+  }
+  return { local, settle, replica, set }
+}
+
+function snapshotBytes(disk: VirtualDisk, of: number): number {
+  const names = disk.list().filter((name) => name.startsWith(`snapshot-${of}-`))
+  return names.reduce((sum, name) => sum + disk.open(name).size, 0)
+}
+
 function contentOf(store: LoggedStore): Record<string, string> {
   return Object.fromEntries([...store.entries()].map(([key, value]) => [key, new TextDecoder().decode(value)]))
 }
@@ -104,21 +121,10 @@ describe('a local store', () => {
 
   test('a snapshot of the eventually consistent maps has all keys, also those that change while it is written', async () => {
     const disk = virtualDisk()
-    const openMaps = async (disk: VirtualDisk, life: number) => {
-      const { local, settle } = await openLocal(disk, { group: LOCAL_GROUP.eventual, bytesBetween: 1 })
-      const journal = new LogJournal(local)
-      const replica = new Replica(life, journal)
-      journal.load(replica, 0)
-      const set = (key: string, length: number): void => {
-        const steps = [{ type: 'newest', value: new Uint8Array(length).fill(65) }] as const
-        replica.write({ map: 'map', key, context: [], steps, shown: 0 }, { now: 0, wallTime: 1 })
-      }
-      return { local, settle, replica, set }
-    }
     const { local, settle, replica, set } = await openMaps(disk, 1)
     // Each value fills a turn of the snapshot's writing.
     for (let key = 0; key < 5; key++) set(`large ${key}`, 600_000)
-    set('large 0', 600_000)
+    for (let again = 0; again < 6; again++) set('large 0', 600_000)
     sync(local)
     local.review()
     set('large 4', 1)
@@ -133,6 +139,27 @@ describe('a local store', () => {
     expect(next.entries.digests.ofParts()).toEqual(replica.entries.digests.ofParts())
   })
 
+  test('a snapshot of the eventually consistent maps waits, and omits the keys that the log has changed meanwhile', async () => {
+    const disk = virtualDisk()
+    const { local, settle, replica, set } = await openMaps(disk, 1)
+    const change = (keys: number[]): number => {
+      for (const key of keys) set(`key ${key}`, 2000)
+      sync(local)
+      local.review()
+      settle()
+      sync(local)
+      return Math.floor(snapshotBytes(disk, LOCAL_GROUP.eventual) / 2000)
+    }
+    expect(change([0, 1, 2, 3, 4, 0])).toBe(0)
+    expect(change([0, 1])).toBe(0)
+    // Only the keys 3 and 4 have stayed as they were at the first review.
+    expect(change([2, 0, 1])).toBe(2)
+    disk.kill()
+    const { replica: next } = await openMaps(disk.reopen(), 2)
+    expect(next.entries.sizeOf('map')).toBe(5)
+    expect(next.entries.digests.ofParts()).toEqual(replica.entries.digests.ofParts())
+  })
+
   test.each([false, true])(
     'the local store gives the disk back after most keys were deleted (restarted before: %s)',
     async (isRestarted) => {
@@ -142,8 +169,7 @@ describe('a local store', () => {
         sync(opened.store)
         opened.local.review()
         opened.settle()
-        const snapshots = disk.list().filter((name) => name.startsWith(`snapshot-${group}-`))
-        return snapshots.reduce((sum, name) => sum + disk.open(name).size, 0)
+        return snapshotBytes(disk, group)
       }
       for (let at = 0; at < 200; at++) opened.store.set(`key ${at % 10}`, new Uint8Array(100_000))
       const full = review()

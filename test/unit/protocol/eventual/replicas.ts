@@ -123,7 +123,7 @@ export class Replicas {
 
   #restore(replica: Replica, from: Replica): void {
     const writer = new ByteWriter()
-    Array.from(from.entries.writeAll(writer, 0))
+    Array.from(from.entries.writeAll(writer, 0, from.seen))
     replica.absorb(from.seen)
     replica.restore(new ByteReader(writer.lend()), this.now)
   }
