@@ -372,7 +372,7 @@ export interface Troupe {
   offer(...definitions: readonly Spawnable[]): Promise<void>
   /**
    * Lists the other programs that share actors: nodes and clients that have called `spawn`, `offer`, `programs`,
-   * `register`, `lookup` or `group`.
+   * `register`, `lookup` or `group`. The offers of a program that does not answer within a second may be incomplete.
    */
   programs(): Promise<readonly ProgramInfo[]>
   /**

@@ -48,6 +48,17 @@ describe('a client whose connections stay open but carry nothing any more', () =
     expect(took).toBeLessThan(30_000)
   })
 
+  test('a client that has often replaced silent connections is as quick as before five minutes later', async () => {
+    const { cluster, driver } = await begin()
+    const times: number[] = []
+    for (const pauseMs of [0, 0, 0, 0, 300_000]) {
+      await cluster.run(pauseMs)
+      cluster.silence(driver)
+      times.push(await settled(cluster, driver.maps.get('m', '1', TIMEOUT)))
+    }
+    expect(times.map((time) => time < 2000)).toEqual([true, true, expect.any(Boolean), false, true])
+  })
+
   test('a client of one node gets answers over a new connection, too', async () => {
     const { cluster } = await begin()
     const driver = cluster.applicationAt('n1')
@@ -70,7 +81,7 @@ describe('a client whose connections carry the events of a watch all the time', 
     await cluster.run(500)
     const write = (round: number): void => {
       for (let at = 0; at < 16; at++) writer.maps.set('m', `${at}`, VALUE, TIMEOUT).catch(() => {})
-      if (round < 50) cluster.queue.at(cluster.queue.now() + 400, () => write(round + 1))
+      if (round < 400) cluster.queue.at(cluster.queue.now() + 400, () => write(round + 1))
     }
     write(1)
     return keys
@@ -81,10 +92,10 @@ describe('a client whose connections carry the events of a watch all the time', 
     const { cluster, driver } = scene
     const keys = await watchChanges(scene)
     cluster.silence(driver)
-    // The call tries two connections, and gives up each of them after six seconds.
-    expect(await settled(cluster, driver.maps.get('m', '1', TIMEOUT))).toBeLessThan(13_000)
-    await cluster.run(20_000)
-    expect(keys).toHaveLength(50 * 16)
+    // The call tries two connections, and gives up each of them after a minute.
+    expect(await settled(cluster, driver.maps.get('m', '1', { timeout: 200_000 }))).toBeLessThan(125_000)
+    await cluster.run(60_000)
+    expect(keys).toHaveLength(400 * 16)
   })
 })
 

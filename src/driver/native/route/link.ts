@@ -35,10 +35,10 @@ const CHECK_MS: Millis = 500
 /** If only streams are open, which may be quiet, a node is pinged after this many checks without a frame. */
 const IDLE_CHECKS = 10
 /**
- * After this many checks in which calls got no answer, events no longer prove that the link works. They may still arrive
- * while requests are lost. Until then they do, because answers may wait behind them.
+ * After this many checks in which calls got no answer, events no longer prove that the link works: a broken proxy may
+ * pass them on and lose requests. That is a whole minute, because a slow network lets answers wait long behind events.
  */
-const UNANSWERED_CHECKS = 10
+const UNANSWERED_CHECKS = 120
 /** The topology is the first request. It keeps its id, because the answer is sent again after each change. */
 const TOPOLOGY_REQUEST = 0
 
@@ -80,6 +80,8 @@ export interface LinkPorts extends TimePorts {
   readonly handler: LinkHandler
   /** All open links, this one included. Another link takes over the operations of a silent one. */
   others(): readonly Link[]
+  /** For how many checks a ping may stay without an answer. */
+  patience(): number
 }
 
 /** Sends the requests of one turn of the event loop as one frame, at the end of the turn. */
@@ -322,13 +324,13 @@ export class Link implements Carrier {
     })
   }
 
-  /** Pings the node. If nothing arrives until the next check, the link is silent. */
+  /** Pings the node. If nothing arrives in time, the link is silent. */
   ask(): void {
     if (!this.#isOpen || this.#isAsked) return
     this.#isAsked = true
     this.#isHeard = false
     // A check that is already planned may come too soon for the answer, so one more is allowed.
-    this.#checksLeft = this.#check === undefined ? 1 : 2
+    this.#checksLeft = this.#ports.patience() + (this.#check === undefined ? 0 : 1)
     this.#seal(this.#open(this.#nextId(), OPERATION.ping, NO_SHARD))
     this.#checkLater()
   }

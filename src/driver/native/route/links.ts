@@ -8,6 +8,10 @@ import { Link, type LinkPorts } from './link.ts'
 
 const FIRST_PAUSE_MS: Millis = 20
 const LONGEST_PAUSE_MS: Millis = 1000
+/** How long a replaced link is remembered. Another silence in this time means that the network may only be slow. */
+const REMEMBERED_MS: Millis = 300_000
+/** For how many checks of a link a ping may stay without an answer, at most. That is 16 seconds. */
+const MOST_PATIENCE = 32
 
 /** Opens a channel to the engine at an address; rejects when nobody answers there. */
 export type Connect = (address: string) => Promise<Channel>
@@ -20,9 +24,11 @@ interface Dial {
   link: Link | undefined
   /** Whether another connection is being opened, because the link is silent. */
   isRenewing: boolean
+  /** When a silent link was last replaced, and for how many checks the new link waits for a ping's answer. */
+  renewal: { readonly at: Millis; readonly patience: number } | undefined
 }
 
-export interface LinksPorts extends Omit<LinkPorts, 'others'> {
+export interface LinksPorts extends Omit<LinkPorts, 'others' | 'patience'> {
   readonly random: Random
   readonly connect: Connect
   readonly seeds: readonly string[]
@@ -108,6 +114,9 @@ export class Links {
   /**
    * Opens another connection beside a silent one. After an outage TCP repeats lost packets ever more rarely, and
    * packets that a firewall drops never arrive. The new connection takes over if the old one is still silent by then.
+   *
+   * A slow network looks silent too, while it carries a large frame, which each new connection would begin again. So
+   * each further renewal doubles the time for an answer.
    */
   renew(silent: Link): void {
     const { address } = silent
@@ -121,6 +130,8 @@ export class Links {
           channel.close()
           return
         }
+        const patience = Math.min(MOST_PATIENCE, 2 * this.#recentPatience(dial)) || 1
+        dial.renewal = { at: this.#ports.clock.now(), patience }
         this.#connected(address, dial, channel)
         silent.close()
       },
@@ -168,8 +179,14 @@ export class Links {
       return
     }
     dial.failures = 0
-    dial.link = new Link(address, channel, { ...this.#ports, others: () => this.#open })
+    const patience = (): number => this.#recentPatience(dial) || 1
+    dial.link = new Link(address, channel, { ...this.#ports, others: () => this.#open, patience })
     this.#open = [...this.#open, dial.link]
+  }
+
+  /** The patience that the last renewal has set; 0 if there was none lately. */
+  #recentPatience({ renewal }: Dial): number {
+    return renewal !== undefined && this.#ports.clock.now() < renewal.at + REMEMBERED_MS ? renewal.patience : 0
   }
 
   #pause(address: string, dial: Dial): void {
@@ -185,7 +202,7 @@ export class Links {
 }
 
 function newDial(): Dial {
-  return { failures: 0, pause: undefined, isDialling: false, link: undefined, isRenewing: false }
+  return { failures: 0, pause: undefined, isDialling: false, link: undefined, isRenewing: false, renewal: undefined }
 }
 
 function isBetter(link: Link, other: Link): boolean {
