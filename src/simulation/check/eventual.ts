@@ -48,10 +48,15 @@ function checkTally(
   const undone = counts.filter(({ outcome, element }) => outcome === 'failed' && present.has(element))
   // Each element arrives together with its number, so the set says what the sum must be.
   const expected = counts.reduce((total, { by, element }) => total + (present.has(element) ? by : 0), 0)
+  // A node sends its whole sum with each addition. So the sum can outlive elements that were lost with the node's disk.
+  const possible = new Set([expected])
+  for (const { by, element, outcome } of mayLose ? counts : []) {
+    if (outcome !== 'failed' && !present.has(element)) for (const other of [...possible]) possible.add(other + by)
+  }
   return [
     ...(lost.length > 0 && !mayLose ? [`${key} has lost ${lost.length} confirmed additions`] : []),
     ...(undone.length > 0 ? [`${key} has ${undone.length} additions that had failed`] : []),
-    ...(sum === expected ? [] : [`the counter ${key} is ${sum} instead of ${expected}`]),
+    ...(possible.has(sum) ? [] : [`the counter ${key} is ${sum} instead of ${expected}`]),
   ]
 }
 

@@ -29,7 +29,7 @@ const tallies = defineMap('tallies', {
 interface Log {
   readonly events: EventualEvent[]
   readonly working: Set<string>
-  /** The newest token of each writer, which names all changes that the writer knows. */
+  /** The newest tokens of each writer: one for its last addition, and one for all its other changes. */
   readonly tokens: Map<string, string>
   /** Whether nodes may lose writes together with their disks. */
   readonly mayLose: boolean
@@ -94,7 +94,8 @@ class Writer {
       },
       { timeout: CALL_MS },
     )
-    event.outcome = (await this.#learn(change)).outcome
+    // This call waits for no earlier one, so its token must not replace the writer's other token.
+    event.outcome = (await this.#learn(change, `${name} counts`)).outcome
   }
 
   /** Writes a higher number to the own key of this program, and reads it through any node. */
@@ -133,9 +134,12 @@ class Writer {
     return done
   }
 
-  async #learn<Result extends { readonly token: string }>(call: Promise<Result>): Promise<Attempt<Result>> {
+  async #learn<Result extends { readonly token: string }>(
+    call: Promise<Result>,
+    owner = this.#context.name,
+  ): Promise<Attempt<Result>> {
     const done = await this.#attempt(call)
-    if (done.outcome === 'ok') this.#log.tokens.set(this.#context.name, done.value.token)
+    if (done.outcome === 'ok') this.#log.tokens.set(owner, done.value.token)
     return done
   }
 }
