@@ -19,8 +19,7 @@ import { line } from './line.mjs'
 export async function measureAll(measured, options) {
   /** @type {Row[]} */
   const rows = []
-  const cpuHeads = options.cpu ? ['cpu µs/op', 'client µs'] : []
-  if (!options.json) console.log(line(['system', 'workload', 'in flight', 'ops/s', 'p50 ms', 'p99 ms', ...cpuHeads]))
+  printHead(options)
   for (const workload of options.workloads) {
     const able = measured.filter(({ system }) => system.workloads.some((known) => known === workload))
     for (const { client } of able) {
@@ -62,7 +61,7 @@ async function measureInTurns(measured, cell, options) {
  * @param {Row[]} rows of one system and one cell
  * @returns {Row}
  */
-function medianOf(rows) {
+export function medianOf(rows) {
   const median = (/** @type {(row: Row) => number} */ figure) =>
     rows.map(figure).sort((a, b) => a - b)[Math.floor(rows.length / 2)] ?? 0
   const [first] = rows
@@ -112,11 +111,17 @@ export async function measureCell({ client, servers }, cell) {
   return whole
 }
 
+/** @param {Pick<Options, 'json' | 'cpu'>} options */
+export function printHead({ json, cpu }) {
+  const cpuHeads = cpu ? ['cpu µs/op', 'client µs'] : []
+  if (!json) console.log(line(['system', 'workload', 'in flight', 'ops/s', 'p50 ms', 'p99 ms', ...cpuHeads]))
+}
+
 /**
  * @param {Row} measuredRow
- * @param {Options} options
+ * @param {Pick<Options, 'json' | 'cpu'>} options
  */
-function printRow({ serverCpuMicros, clientCpuMicros, ...row }, options) {
+export function printRow({ serverCpuMicros, clientCpuMicros, ...row }, options) {
   const { system, workload, inflight, opsPerSecond, p50Ms, p99Ms } = row
   const cpuRow = options.cpu ? { serverCpuMicros, clientCpuMicros } : {}
   const cells = [system, workload, inflight, opsPerSecond, p50Ms.toFixed(2), p99Ms.toFixed(2)]

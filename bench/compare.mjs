@@ -114,14 +114,22 @@ async function orderAll(versions, order, isReversed = false) {
  * @param {boolean} json
  */
 function printRatio(cell, rounds, json) {
-  const logs = rounds.map(([own = 1, other = 1]) => Math.log(other / own))
-  const mean = sum(logs) / logs.length
-  const variance = sum(logs.map((log) => (log - mean) ** 2)) / Math.max(1, logs.length - 1)
-  const error = DEVIATIONS * Math.sqrt(variance / logs.length)
-  const [least, opsPerSecond, most] = [mean - error, mean, mean + error].map((log) => Number(Math.exp(log).toFixed(2)))
-  const verdict = Math.abs(mean) <= error ? 'no difference' : mean > 0 ? 'faster' : 'slower'
+  const { least, mean: opsPerSecond, most, verdict } = meanRatio(rounds.map(([own = 1, other = 1]) => other / own))
   const text = `${line(['ratio', cell.workload, cell.inflight, `${opsPerSecond}×`])}  ${least} to ${most}: ${verdict}`
   console.log(json ? JSON.stringify({ ratio: 'troupe/before', ...cell, opsPerSecond, least, most, verdict }) : text)
+}
+
+/**
+ * Returns the geometric mean of ratios of speeds, its confidence interval, and whether the interval excludes 1.
+ * @param {number[]} ratios
+ */
+export function meanRatio(ratios) {
+  const logs = ratios.map(Math.log)
+  const middle = sum(logs) / logs.length
+  const variance = sum(logs.map((log) => (log - middle) ** 2)) / Math.max(1, logs.length - 1)
+  const error = DEVIATIONS * Math.sqrt(variance / logs.length)
+  const [least, mean, most] = [middle - error, middle, middle + error].map((log) => Number(Math.exp(log).toFixed(2)))
+  return { least, mean, most, verdict: Math.abs(middle) <= error ? 'no difference' : middle > 0 ? 'faster' : 'slower' }
 }
 
 /** @param {Version} version */

@@ -12,6 +12,7 @@ import { benchActors } from './actors.mjs'
 import { measureAll, printRatios } from './cells.mjs'
 import { compareVersions } from './compare.mjs'
 import { benchEntities } from './entities.mjs'
+import { printEventual } from './eventual.mjs'
 import { printGoals } from './goals.mjs'
 import { printGrowth } from './growth.mjs'
 import { printIdle } from './idle.mjs'
@@ -54,6 +55,8 @@ const USAGE = `npm run bench -- [options]
                        an operation, and memory of an idle actor; default 3 rounds
   --entities           compare committed calls of entities, with a state of 256 bytes, with writes of a map: three
                        programs, each with its own node; default 3 rounds
+  --eventual           compare writes of an eventually consistent map with those of a strong one, in turns and with 256
+                       in flight; default 15 rounds
   --tracing            print what it costs to trace 1 % of an application's requests, in processor time, which depends
                        little on other load; with --against also how calls compare with that version; default 5 rounds
   --engines NAME,…     compare the drivers for other engines with the bare clients of these engines, in turns
@@ -117,6 +120,7 @@ const ARGUMENTS = {
   embedded: { type: 'boolean', default: false },
   actors: { type: 'boolean', default: false },
   entities: { type: 'boolean', default: false },
+  eventual: { type: 'boolean', default: false },
   tracing: { type: 'boolean', default: false },
   goals: { type: 'boolean', default: false },
   growth: { type: 'boolean', default: false },
@@ -137,6 +141,7 @@ try {
   else if (options.growth) await printGrowth(site, options)
   else if (options.actors) await benchActors(options)
   else if (options.entities) await benchEntities(site, CLIENT, options)
+  else if (options.eventual) await printEventual(site, options)
   else if (options.tracing) await benchTracing(options)
   else if (options.keys > 0) await printKeys(site, options)
   else if (options.scan > 0) await printScan(site, { ...options, keys: options.scan })
@@ -166,8 +171,9 @@ function benchEngines(names, seconds, rounds = '5') {
   process.exit(status ?? 1)
 }
 
-/** @param {{ against?: string | undefined, tracing: boolean, outage: boolean, actors: boolean, entities: boolean }} values */
-function usualRounds({ against, tracing, outage, actors, entities }) {
+/** @param {{ against?: string | undefined, tracing: boolean, outage: boolean, actors: boolean, entities: boolean, eventual: boolean }} values */
+function usualRounds({ against, tracing, outage, actors, entities, eventual }) {
+  if (eventual) return 15
   if (tracing || outage) return 5
   if (against !== undefined) return 50
   return actors || entities ? 3 : 1
@@ -212,6 +218,7 @@ function readOptions() {
       json: values.json,
       actors: values.actors,
       entities: values.entities,
+      eventual: values.eventual,
       tracing: values.tracing,
       outage: values.outage,
       goals: values.goals,

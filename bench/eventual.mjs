@@ -1,0 +1,35 @@
+/** Compares the writes of an eventually consistent map with those of a strong one, in turns on the same three nodes. */
+
+import { measureCell, medianOf, printHead, printRow } from './cells.mjs'
+import { FIRST_INFLIGHT, meanRatio } from './compare.mjs'
+import { idle } from './cpu.mjs'
+import { CLIENT, startAll } from './systems.mjs'
+
+/** The first rounds do not count: they add the keys, and V8 still optimizes the code. */
+const WARMING_ROUNDS = 3
+
+/**
+ * @param {import('./site.mjs').Site} site
+ * @param {{ seconds: number, rounds: number, json: boolean, cpu: boolean }} options
+ */
+export async function printEventual(site, options) {
+  const [troupe] = await startAll(site, CLIENT, { systems: ['troupe'] })
+  if (troupe === undefined) return
+  const measure = async (/** @type {string} */ workload) => {
+    await idle(site.pids)
+    return measureCell(troupe, { workload, inflight: FIRST_INFLIGHT, seconds: options.seconds })
+  }
+  const rounds = []
+  for (let round = -WARMING_ROUNDS; round < options.rounds; round++) {
+    const pair = { strong: await measure('map.set'), eventual: await measure('map.set eventual') }
+    if (round >= 0) rounds.push(pair)
+  }
+  printHead(options)
+  printRow(medianOf(rounds.map(({ strong }) => strong)), options)
+  printRow(medianOf(rounds.map(({ eventual }) => eventual)), options)
+  const { least, mean, most } = meanRatio(
+    rounds.map(({ strong, eventual }) => eventual.opsPerSecond / strong.opsPerSecond),
+  )
+  const text = `\nEventual writes reach ${mean} × the rate of strong ones (95 % confidence: ${least} to ${most}).`
+  console.log(options.json ? JSON.stringify({ ratio: 'eventual/strong', opsPerSecond: mean, least, most }) : text)
+}
