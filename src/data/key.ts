@@ -48,13 +48,16 @@ export function isWellFormed(text: string): boolean {
   return utf8Length(text) !== undefined
 }
 
-/** The smallest string that is greater than all strings with this prefix; `''` if there is none. */
+/** The smallest key that is greater than all keys with this prefix; `''` if there is none. */
 export function endOfPrefix(prefix: string): string {
   const points = Array.from(prefix)
   for (let last = points.pop(); last !== undefined; last = points.pop()) {
     const point = last.codePointAt(0) ?? 0
+    if (point === LAST_CODE_POINT) continue
     // Surrogates are no characters, so U+E000 follows U+D7FF.
-    if (point < LAST_CODE_POINT) return points.join('') + String.fromCodePoint(point === 0xd7ff ? 0xe000 : point + 1)
+    const end = points.join('') + String.fromCodePoint(point === 0xd7ff ? 0xe000 : point + 1)
+    // The next character can need one more byte, for which no key has room.
+    if (utf8Length(end) !== KEY_LIMIT_BYTES + 1) return end
   }
   return ''
 }

@@ -48,4 +48,10 @@ describe('endOfPrefix', () => {
     expect(endOfPrefix('\u{10ffff}')).toBe('')
     expect(endOfPrefix('')).toBe('')
   })
+
+  test('`endOfPrefix` returns no text that is longer than a key may be', () => {
+    expect(endOfPrefix(`${'y'.repeat(4095)}\x7f`)).toBe(`${'y'.repeat(4094)}z`)
+    expect(endOfPrefix(`${'y'.repeat(4094)}\u07ff`)).toBe(`${'y'.repeat(4093)}z`)
+    expect(endOfPrefix(`${'y'.repeat(4094)}\x7f`)).toBe(`${'y'.repeat(4094)}\x80`)
+  })
 })
