@@ -9,6 +9,7 @@ import type { Invariants } from '../../../telemetry/metric/invariants.ts'
 import { OPERATION } from '../../../wire/request.ts'
 import type { Written } from '../../contract.ts'
 import { Operation, type Verb } from '../route/operation.ts'
+import { refusal } from '../route/refusal.ts'
 import type { Router } from '../route/router.ts'
 
 /** How long after a write its key is read again. A change of leader in between makes the check worth more. */
@@ -21,6 +22,7 @@ const REVISION: Verb<{ readonly revision: number; readonly isThere: boolean }> =
   encode: encodeGet,
   decode(bytes) {
     const { status, revision } = decodeGetReply(bytes)
+    if (status !== 'ok' && status !== 'absent') throw refusal(status, revision)
     return { revision, isThere: status === 'ok' }
   },
 }

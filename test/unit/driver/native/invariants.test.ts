@@ -44,6 +44,17 @@ test('an acknowledged write that is missing some seconds later counts as lost, u
   expect(violations(own, 'acknowledged-is-stored')).toBe(1)
 })
 
+test('an acknowledged write does not count as lost while its key moves to another shard', async () => {
+  const own = allocateMeters()
+  const world = new World()
+  const { maps } = world.driver(undefined, new Meters(own))
+  await world.time.until(maps.set('m', 'a', text('1'), {}))
+  const shards = world.shards as Shard[]
+  for (const at of shards.keys()) shards[at] = new Shard({ hasInterval: true })
+  await world.time.advance(6_000)
+  expect(violations(own, 'acknowledged-is-stored')).toBe(0)
+})
+
 test("Troupe's check for lost writes ignores writes with a fence", async () => {
   const own = allocateMeters()
   const world = new World()
