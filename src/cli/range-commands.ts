@@ -1,10 +1,11 @@
 /** `troupe split`, `merge` and `resize`: change the shards of a map that is sharded by ranges. */
 
-import { isRanged } from '../base/ranged-name.ts'
+import { isHashRanged, isRanged } from '../base/ranged-name.ts'
 import { defineMap } from '../data/map.ts'
 import type { OrderedMap } from '../runtime/members.ts'
+import type { Troupe } from '../runtime/troupe.ts'
 import { CLIENT_FLAGS, callOptions, withClient } from './client-command.ts'
-import type { Command } from './command.ts'
+import type { Command, Terminal } from './command.ts'
 import type { CommandLine } from './command-line.ts'
 import { EXIT } from './failure.ts'
 
@@ -26,6 +27,7 @@ the new shard.`,
   run: (line, terminal) => {
     const map = mapOf('split', line)
     return withClient(line, terminal, async (client) => {
+      await checkMap(client, map, line, terminal)
       await client.splitMap(map, line.parameter(0), callOptions(line))
       await terminal.print(`a new shard has the keys of ${line.text('map')} from ${line.parameter(0)} on`)
       return EXIT.done
@@ -43,6 +45,7 @@ const merge: Command = {
   run: (line, terminal) => {
     const map = mapOf('merge', line)
     return withClient(line, terminal, async (client) => {
+      await checkMap(client, map, line, terminal)
       await client.mergeMap(map, line.parameter(0), callOptions(line))
       await terminal.print(`no shard of ${line.text('map')} begins at ${line.parameter(0)}`)
       return EXIT.done
@@ -64,9 +67,7 @@ const resize: Command = {
       ? { kind: 'map', name: given }
       : defineMap(given, { sharding: 'hash-range' })
     return withClient(line, terminal, async (client) => {
-      const names = (await client.maps(callOptions(line))).map(({ name }) => name)
-      if (names.includes(given) && !names.includes(map.name))
-        throw line.wrong(`${given} has a fixed number of shards: copy it to a map with \`sharding: 'hash-range'\``)
+      await checkMap(client, map, line, terminal)
       await client.resizeMap(map, shards, callOptions(line))
       await terminal.print(`${map.name} has ${shards} ${shards === 1 ? 'shard' : 'shards'}`)
       return EXIT.done
@@ -79,5 +80,28 @@ export const RANGE_COMMANDS: readonly Command[] = [split, merge, resize]
 function mapOf(command: string, line: CommandLine): OrderedMap {
   const given = line.text('map')
   if (given === undefined) throw line.wrong(`'${command}' needs --map MAP: a shard can have keys of several maps`)
-  return isRanged(given) ? { kind: 'map', name: given } : defineMap(given, { sharding: 'range' })
+  const map = defineMap(isRanged(given) ? withoutPlacement(given) : given, { sharding: 'range' })
+  return isRanged(given) ? { kind: 'map', name: given } : map
+}
+
+function withoutPlacement(name: string): string {
+  return name.split('@')[0] ?? ''
+}
+
+/** Refuses a map without keys if one of another kind has its name. Otherwise an empty map may be divided in advance. */
+async function checkMap(
+  client: Pick<Troupe, 'maps'>,
+  { name }: OrderedMap,
+  line: CommandLine,
+  terminal: Terminal,
+): Promise<void> {
+  const maps = await client.maps(callOptions(line))
+  if (maps.some((map) => map.name === name)) return
+  const short = withoutPlacement(name)
+  const other = maps.find((map) => withoutPlacement(map.name) === short)
+  if (other === undefined) return terminal.print(`${name} has no keys yet; 'troupe maps' lists the maps that have some`)
+  const sharding = isHashRanged(name) ? 'hash-range' : 'range'
+  throw line.wrong(
+    `${name} has no keys, and ${other.name} is sharded in another way: copy it to a map with \`sharding: '${sharding}'\``,
+  )
 }

@@ -37,3 +37,16 @@ test('`troupe place` moves a tenant from node to node while a program counts, an
   await counting
   expect((await counts.get('acme/1'))?.value).toBe(written)
 })
+
+test('`troupe split` and `troupe resize` refuse a map of another kind, and say if a map has no keys', async () => {
+  const run = (words: string) => troupe([...words.split(' '), '--connect', cluster.addresses.join(',')])
+  const client = await cluster.client()
+  await client.map(defineMap('users')).set('ann', 1)
+  await client.map(defineMap('events', { sharding: 'range' })).set('a', 1)
+  for (const words of ['split m --map users', 'merge m --map users', 'resize events --shards 2'])
+    expect(await run(words)).toMatchObject({ code: 2, stderr: expect.stringContaining('is sharded in another way') })
+  expect((await run('split m --map é!@+range')).stderr).toContain('é!')
+  expect((await client.status()).groups.filter(({ from }) => from !== undefined)).toHaveLength(1)
+  expect((await run('split m --map events')).stdout).not.toContain('no keys yet')
+  expect((await run('split m --map evnets')).stdout).toContain('evnets@+range has no keys yet')
+})
