@@ -118,6 +118,13 @@ export function writeInterval(writer: ByteWriter, { from, until }: KeyInterval):
   if (until !== undefined) writePoint(writer, until)
 }
 
+/** Reads intervals until the reader is at `end`. */
+export function readIntervals(reader: ByteReader, end: number = reader.at + reader.remaining): readonly KeyInterval[] {
+  const intervals: KeyInterval[] = []
+  while (reader.at < end) intervals.push(readInterval(reader))
+  return intervals
+}
+
 export function readInterval(reader: ByteReader): KeyInterval {
   const from = readPoint(reader)
   return { from, until: reader.u8() === 0 ? undefined : readPoint(reader) }

@@ -1,5 +1,6 @@
 import { ByteReader, ByteWriter, malformed } from '../base/bytes.ts'
 import type { SessionId } from '../base/identity.ts'
+import { type KeyInterval, writeInterval } from '../base/key-interval.ts'
 import type { LeaderMicros } from './batch.ts'
 import type { MapSize } from './status.ts'
 
@@ -207,11 +208,21 @@ export function encodeScan(writer: ByteWriter, query: ScanQuery): void {
   writer.u32(query.byteLimit)
 }
 
-/** Encodes the query for the maps that have keys, in the order of their names. */
-export function encodeMaps(writer: ByteWriter, after: string, limit: number): void {
+/**
+ * Encodes the query for the maps that have keys, in the order of their names.
+ *
+ * @param intervals for a range shard, which answers `moved` unless it owns all of them
+ */
+export function encodeMaps(
+  writer: ByteWriter,
+  after: string,
+  limit: number,
+  intervals: readonly KeyInterval[] = [],
+): void {
   writer.u8(QUERY.maps)
   writer.text(after)
   writer.u32(limit)
+  for (const interval of intervals) writeInterval(writer, interval)
 }
 
 export function encodeHead(writer: ByteWriter, kind: number, envelope: Envelope): void {

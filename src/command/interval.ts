@@ -11,7 +11,7 @@ import { anonymousCommand } from './command.ts'
 /**
  * The kinds of commands. All of them need level 3.
  *
- * - `own` `[interval]` opens a shard that has never had any.
+ * - `own` `[interval…]` opens a shard that has never had any: the first one, or one that has lost its data.
  * - `receive` `[handover u53, attempt u53, interval]` begins to copy an interval to a shard, and deletes some of the
  *   copy of earlier attempts. Number: 1 if there is more to delete, which needs another attempt.
  *   `duplicate`: an attempt has succeeded. `fenced`: there was a later attempt. `conflict`: the shard
@@ -61,8 +61,10 @@ export interface CopyStep extends CopyAttempt {
   readonly step: number
 }
 
-export function ownCommand(interval: KeyInterval): Uint8Array {
-  return anonymousCommand(INTERVAL_COMMAND.own, (writer) => writeInterval(writer, interval))
+export function ownCommand(...intervals: readonly KeyInterval[]): Uint8Array {
+  return anonymousCommand(INTERVAL_COMMAND.own, (writer) => {
+    for (const interval of intervals) writeInterval(writer, interval)
+  })
 }
 
 export function receiveCommand({ handover, attempt }: CopyAttempt, interval: KeyInterval): Uint8Array {

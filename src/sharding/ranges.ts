@@ -76,6 +76,14 @@ export function partsOf(
   return parts
 }
 
+/** Returns the intervals that one shard owns. */
+export function intervalsOf(
+  shards: readonly { readonly from: KeyPoint; readonly shard: number }[],
+  owner: number,
+): readonly KeyInterval[] {
+  return shards.flatMap(({ from, shard }, at) => (shard === owner ? { from, until: shards[at + 1]?.from } : []))
+}
+
 /** All intervals with their shards, and the shards that do not serve. */
 export function allRanges({ shards, moves, spares }: Ranges = NO_RANGES): readonly RangeShard[] {
   return [...shards, ...moves, ...spares]

@@ -202,3 +202,24 @@ test('a split or merge that is cancelled at any moment, with or without a crash,
   expect([...outcomes].toSorted()).toEqual(['merge cancelled', 'merge done', 'split cancelled', 'split done'])
   expect(await scene.settled(troupe.maps())).toMatchObject([{ keys: 60 }, { keys: 1 }])
 })
+
+test('the list of maps has all keys of a range-sharded map while it is split and merged', async () => {
+  await begin()
+  await fill(events, 20)
+  const counts = new Set<number | undefined>()
+  let isOver = false
+  const list = async (): Promise<void> => {
+    const other = scene.application().troupe
+    while (!isOver) counts.add((await other.maps())[0]?.keys)
+  }
+  const listing = Promise.all([list(), list(), list()])
+  for (let round = 0; round < 3; round++) {
+    await scene.settled(troupe.splitMap(events, 'k1005'))
+    await scene.settled(troupe.mergeMap(events, 'k1005'))
+  }
+  isOver = true
+  await scene.settled(listing)
+  expect(counts).toContain(20)
+  // The 15 keys that move may be counted twice.
+  expect([...counts].filter((count) => count !== 20 && count !== 35)).toEqual([])
+})

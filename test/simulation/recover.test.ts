@@ -32,6 +32,35 @@ test('after most nodes are lost, an operator can let one node continue as a clus
   expect((await scene.settled(later.map(map).get('k20')))?.value).toBe(20)
 })
 
+test.each([0, 2, 4])(
+  'range shards of which the recovered node %i has no copy begin empty, and the others keep their keys',
+  async (kept) => {
+    scene = await Scene.begin({ nodes: 5 })
+    const { cluster } = scene
+    const { troupe } = scene.application()
+    const events = defineMap<number>('events', { sharding: 'range' })
+    const keys = ['a', 'c', 'e', 'g', 'i']
+    for (const key of keys) await scene.settled(troupe.map(events).set(key, 1))
+    for (const key of keys.slice(1)) await scene.settled(troupe.splitMap(events, key))
+    await scene.pass(1000)
+    const node = cluster.nodes[kept] as NodeId
+    const { groups } = await scene.settled(troupe.status())
+    const isLost = (key: string): boolean =>
+      groups.some(({ from, replicas }) => from?.key === (key === 'a' ? '' : key) && !replicas.includes(node))
+    expect(keys.some(isLost)).toBe(true)
+    for (const other of cluster.nodes) cluster.crash(other)
+    await cluster.recover(node)
+    cluster.restart(node)
+    await scene.pass(5000)
+    const later = scene.application([node]).troupe
+    const values = keys.map(async (key) => (await later.map(events).get(key))?.value)
+    expect(await scene.settled(Promise.all(values))).toEqual(keys.map((key) => (isLost(key) ? undefined : 1)))
+    for (const key of keys) await scene.settled(later.map(events).set(key, 2))
+    for (const key of keys.slice(1)) await scene.settled(later.mergeMap(events, key))
+    expect(await scene.settled(later.maps())).toEqual([{ name: events.name, keys: 5, kind: 'strong' }])
+  },
+)
+
 const flags = defineMap<number>('flags', { consensus: 'paxos' })
 const visits = defineMap('visits', { consistency: 'eventual', merge: crdt.counter() })
 

@@ -3,7 +3,7 @@
 import { badArgument } from '../../base/argument.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { GroupId, NodeId } from '../../base/identity.ts'
-import { comparePoints, FIRST_POINT, indexOfPoint, type KeyPoint, pointOf } from '../../base/key-interval.ts'
+import { comparePoints, indexOfPoint, type KeyPoint, pointOf } from '../../base/key-interval.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../base/limit.ts'
 import { isRanged } from '../../base/ranged-name.ts'
 import { outsideTenants, tenantOf } from '../../base/tenant.ts'
@@ -20,7 +20,7 @@ import {
   withSplit,
   withTaken,
 } from '../../sharding/range-plan.ts'
-import { allRanges, NO_RANGES, type RangeShard, type Ranges } from '../../sharding/ranges.ts'
+import { allRanges, intervalsOf, NO_RANGES, type RangeShard, type Ranges } from '../../sharding/ranges.ts'
 import { encodeShardMap, type ShardMap } from '../../sharding/shard-map.ts'
 import type { MoveOutcome } from '../duty/division.ts'
 import type { Group } from '../group/group.ts'
@@ -164,8 +164,10 @@ export class RangeChanges {
     const { shard, machine } = replica
     const { intervals } = machine.view
     const { sealed, taken, version } = intervals
-    if (version === 0 && ranges.shards[0]?.shard === shard && replica.isActive) {
-      replica.add(NOBODY, 0, ownCommand({ from: FIRST_POINT, until: undefined }))
+    // The shard map names an empty shard if it is the first one, or if `troupe recover` has given up its data.
+    const missing = version === 0 && replica.isActive ? intervalsOf(ranges.shards, shard) : []
+    if (missing.length > 0) {
+      replica.add(NOBODY, 0, ownCommand(...missing))
       return true
     }
     if (ranges.moves.some((move) => move.shard === shard && move.number === taken))

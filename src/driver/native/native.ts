@@ -160,7 +160,7 @@ class NativeMaps implements Maps, Watches {
   constructor(router: Router, ports: NativeDriverOptions) {
     this.#router = router
     this.#ports = ports
-    this.#ranged = new RangedMaps(router, ports)
+    this.#ranged = new RangedMaps(router)
   }
 
   /** Submits an operation with a key. The first one on a ranged map waits until the cluster has range shards. */

@@ -2,6 +2,7 @@
 
 import { assert } from '../../base/assert.ts'
 import { type ByteReader, ByteWriter } from '../../base/bytes.ts'
+import { readIntervals } from '../../base/key-interval.ts'
 import { compareKeys } from '../../base/key-order.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../base/limit.ts'
 import { SortedNames } from '../../base/sorted-names.ts'
@@ -310,7 +311,7 @@ export class KeyValue {
   list(reader: ByteReader, reply: ByteWriter, owner: { foreignKeys(map: string, table: Memtable): number }): boolean {
     const after = reader.text(KEY_LIMIT_BYTES)
     const limit = Math.min(reader.u32(), MOST_PAGE_ENTRIES)
-    if (reader.remaining > 0) return false
+    readIntervals(reader)
     this.#sorted ??= new SortedNames(this.#maps.keys())
     // Read one name more than asked, because at most one of the maps is empty.
     const names = this.#sorted.after(after, limit + 1)

@@ -12,6 +12,7 @@ import {
   overlaps,
   pointOf,
   readInterval,
+  readIntervals,
   withInterval,
   withoutInterval,
   writeInterval,
@@ -88,7 +89,7 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
     const { kind, reader, end, outcome } = task
     outcome.status = STATUS.ok
     outcome.revision = 0
-    if (kind === INTERVAL_COMMAND.own) this.#own(readInterval(reader), outcome)
+    if (kind === INTERVAL_COMMAND.own) this.#own(readIntervals(reader, end), outcome)
     else if (kind === INTERVAL_COMMAND.receive) this.#receive(task)
     else if (kind === INTERVAL_COMMAND.load && this.#takesNext(task)) this.store(task)
     else if (kind === INTERVAL_COMMAND.take && this.#takesNext(task)) this.#take(reader, outcome)
@@ -159,7 +160,11 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
     const reader = new ByteReader(query)
     const kind = reader.u8()
     if (kind === QUERY.get) return this.#owns(pointOf(reader.text(), reader.text()))
-    return kind === QUERY.scan ? this.owns(intervalOf(reader.text(), reader.text(), reader.text())) : this.version > 0
+    if (kind === QUERY.scan) return this.owns(intervalOf(reader.text(), reader.text(), reader.text()))
+    if (kind !== QUERY.maps || this.version === 0) return this.version > 0
+    reader.skipText()
+    reader.u32()
+    return readIntervals(reader).every((interval) => this.owns(interval))
   }
 
   owns(interval: KeyInterval): boolean {
@@ -210,9 +215,9 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
     if (section.u8() > 0) this.sealed = { ...readHandover(section), revision: section.u53() }
   }
 
-  #own(interval: KeyInterval, outcome: Outcome): void {
-    if (this.version > 0 || this.#next.handover > 0) outcome.status = STATUS.duplicate
-    else this.#change([interval])
+  #own(intervals: readonly KeyInterval[], outcome: Outcome): void {
+    if (this.version > 0) outcome.status = STATUS.duplicate
+    else this.#change(intervals.reduce(withInterval, []))
   }
 
   #receive({ reader, outcome, time }: Task): void {

@@ -164,6 +164,13 @@ export class Invariants {
     this.#twins.set(node, [...(this.#twins.get(node) ?? []), twin])
   }
 
+  /** Notes that a stopped node becomes a new cluster, in which the groups that it lacks begin again. */
+  continuesAlone(node: NodeId): void {
+    for (const group of this.#ledgers.keys())
+      if (this.#reach.get(node)?.has(group) !== true) this.#ledgers.delete(group)
+    this.restored(node)
+  }
+
   /** Notes that a stopped node has lost its disk. */
   erased(node: NodeId): void {
     this.#lost.set(node, this.#reach.get(node) ?? new Map())

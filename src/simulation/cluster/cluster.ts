@@ -333,7 +333,7 @@ export class SimulatedCluster implements Victim {
 
   /** Makes the disk of a stopped node the beginning of a new cluster. */
   recover(node: NodeId): Promise<void> {
-    this.#invariants.restored(node)
+    this.#invariants.continuesAlone(node)
     return recoverSite(this.#site(node))
   }
 

@@ -3,6 +3,7 @@
 import { ByteReader, type ByteWriter } from '../../../base/bytes.ts'
 import { dateAt } from '../../../base/date.ts'
 import { TroupeError } from '../../../base/error.ts'
+import { readIntervals } from '../../../base/key-interval.ts'
 import { type Random, randomId } from '../../../base/random.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import { COPY_ANSWER, type CopyRequest, writeCopyRequest } from '../../../wire/copy.ts'
@@ -13,7 +14,7 @@ import { Operation } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import { EntryBlocks, type LeaderlessMaps, leaderlessBlocks } from './entries.ts'
 import { type BackupBlock, type BackupHeader, FORMAT } from './format.ts'
-import { addRecords, areComplete, readOwned } from './ranges.ts'
+import { addRecords, areComplete } from './ranges.ts'
 
 export interface BackupPorts extends TimePorts {
   readonly random: Random
@@ -121,7 +122,9 @@ export class Backup {
       const begun = await this.#inAll(all, { step: 'begin', backup, part: 0 }, options)
       const savedAt = dateAt(clock.wallTime()).toISOString()
       const confirmed = await this.#inAll(all, { step: 'confirm', backup, part: 0 }, options)
-      const ranges = begun.slice(shards).map(({ part }, at) => ({ shard: ranged[at] ?? 0, owned: readOwned(part) }))
+      const ranges = begun
+        .slice(shards)
+        .map(({ part }, at) => ({ shard: ranged[at] ?? 0, owned: readIntervals(new ByteReader(part)) }))
       const hasNewRanges = ranged.length === 0 && this.#router.lanes.ranges.length > 0
       if (confirmed.every(({ state }) => state === COPY_ANSWER.done) && areComplete(ranges) && !hasNewRanges) {
         const { cluster, sessions } = this.#router

@@ -4,17 +4,9 @@
  */
 
 import { ByteReader } from '../../../base/bytes.ts'
-import { comparePoints, FIRST_POINT, type KeyInterval, readInterval } from '../../../base/key-interval.ts'
+import { comparePoints, FIRST_POINT } from '../../../base/key-interval.ts'
 import type { EntryBlocks } from './entries.ts'
 import type { CopiedRange } from './format.ts'
-
-/** Reads the intervals with which a leader answers the step `begin`. */
-export function readOwned(bytes: Uint8Array): readonly KeyInterval[] {
-  const reader = new ByteReader(bytes)
-  const owned: KeyInterval[] = []
-  while (reader.remaining > 0) owned.push(readInterval(reader))
-  return owned
-}
 
 /** Whether each key was in exactly one of these shards. At the end of a move, some keys are in none for a moment. */
 export function areComplete(ranges: readonly CopiedRange[]): boolean {

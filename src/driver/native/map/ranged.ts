@@ -3,36 +3,35 @@
 import { TroupeError } from '../../../base/error.ts'
 import { boundsOf } from '../../../base/key-interval.ts'
 import { compareKeys } from '../../../base/key-order.ts'
+import { DEFAULT_TIMEOUT_MS } from '../../../base/time.ts'
 import { COMMAND, type Page, type ScanQuery } from '../../../command/command.ts'
 import { partsOf } from '../../../sharding/ranges.ts'
 import type { CallOptions, KeyRange, ScanOptions } from '../../contract.ts'
 import { askForChange } from '../nodes.ts'
-import { Backoff, type BackoffPorts } from '../route/backoff.ts'
+import { Backoff } from '../route/backoff.ts'
 import { type Bodies, commandVerb } from '../route/body.ts'
 import { Moved, Operation } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
+import { despiteMoves } from './moving.ts'
 import { readPage } from './page.ts'
 import type { Pages } from './paged.ts'
 import { missingOf, PAGE_BYTES, PAGE_ENTRIES, type RangePage } from './scan.ts'
 
-const DEFAULT_TIMEOUT_MS = 10_000
 /** How often a map is cleared while others write to it. */
 const MOST_ROUNDS = 10
 const CLEAR = commandVerb(COMMAND.clear)
 
 export class RangedMaps {
   readonly #router: Router
-  readonly #ports: BackoffPorts
 
-  constructor(router: Router, ports: BackoffPorts) {
+  constructor(router: Router) {
     this.#router = router
-    this.#ports = ports
   }
 
   /** Resolves once the cluster has range shards. The first call on a ranged map of a cluster creates the first one. */
   async whenReady(options: CallOptions): Promise<void> {
     await this.#router.whenReady(options)
-    const { clock } = this.#ports
+    const { clock } = this.#router.options
     const deadline = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
     while (this.#router.lanes.ranges.length === 0) {
       if (clock.now() >= deadline)
@@ -91,26 +90,29 @@ export class RangedMaps {
   ): Promise<RangePage | undefined> {
     const { reverse } = options
     if (range.until !== '' && compareKeys(range.from, range.until) >= 0) return undefined
-    for (;;) {
+    /** The page that is being read, for the case that its shard does not answer. */
+    let asked: { readonly shard: number; readonly rest: KeyRange | undefined } | undefined
+    const read = async (): Promise<RangePage | undefined> => {
       const parts = partsOf(this.#router.lanes.ranges, { map, ...range })
       const part = parts.at(reverse ? -1 : 0)
       if (part === undefined) return undefined
       const bounds = boundsOf(map, part)
       const query = { map, ...bounds, reverse, limit: Math.min(PAGE_ENTRIES, options.limit), byteLimit }
       const whole = parts.length > 1 ? range : undefined
-      try {
-        const { entries, next } = await readPage(this.#router, part.shard, query, options)
-        return { entries, rest: restOf(next, query, whole) }
-      } catch (error) {
-        if (!(error instanceof Moved))
-          return { entries: [], rest: restOf(undefined, query, whole), missing: missingOf(part.shard, error, options) }
-        await this.#pause()
-      }
+      asked = { shard: part.shard, rest: restOf(undefined, query, whole) }
+      const { entries, next } = await readPage(this.#router, part.shard, query, options)
+      return { entries, rest: restOf(next, query, whole) }
+    }
+    try {
+      return await despiteMoves(this.#router.options, options, read)
+    } catch (error) {
+      if (asked === undefined) throw error
+      return { entries: [], rest: asked.rest, missing: missingOf(asked.shard, error, options) }
     }
   }
 
   #pause(): Promise<void> {
-    return new Promise((resolve) => new Backoff(this.#ports).retry(resolve))
+    return new Promise((resolve) => new Backoff(this.#router.options).retry(resolve))
   }
 }
 

@@ -135,7 +135,7 @@ export class NativeQueues implements QueueFacet {
     this.#large = new LargePayloads(router, bodies, ports)
     this.#sender = new Sender({ ...ports, router, bodies, rules, large: this.#large })
     this.#effects = new EffectParts({ router, rules, sender: this.#sender, prepareTopic })
-    this.transactions = new NativeTransactions(router, bodies, this.#effects, ports)
+    this.transactions = new NativeTransactions(router, bodies, this.#effects)
     this.#results = new Results(router, ports)
     this.#flows = new Flows({ router, bodies, rules, effects: this.#effects, random: ports.random })
   }

@@ -24,7 +24,6 @@ import { otherPlace } from '../../other-shard.ts'
 import { placedShards } from '../../placed-shards.ts'
 import { changePart, expectPart, revisionNumber, splicePart } from '../map/change.ts'
 import { RangedMaps } from '../map/ranged.ts'
-import type { BackoffPorts } from '../route/backoff.ts'
 import { type Bodies, commandVerb, type Done } from '../route/body.ts'
 import { fenceOf, tokenNumber } from '../route/fence.ts'
 import { Operation, type Verb } from '../route/operation.ts'
@@ -55,8 +54,8 @@ export class NativeTransactions implements Transactions {
   readonly #homes = new WeakMap<Fence, number>()
   #count = 0
 
-  constructor(router: Router, bodies: Bodies, effects: EffectParts, ports: BackoffPorts) {
-    this.#ranged = new RangedMaps(router, ports)
+  constructor(router: Router, bodies: Bodies, effects: EffectParts) {
+    this.#ranged = new RangedMaps(router)
     this.#router = router
     this.#bodies = bodies
     this.#effects = effects

@@ -18,13 +18,13 @@ export interface ListQuery<Item> {
 /**
  * Reads the items of all shards. A name that several shards have comes several times.
  *
- * @param choose returns the shards to read, given those of hashed keys
+ * @param chosen the shards to read; default: those of hashed keys
  */
 export async function readList<Item>(
   router: Router,
   { encode, decode, nameOf }: ListQuery<Item>,
   options: CallOptions,
-  choose: (hashed: readonly number[]) => readonly number[] = (hashed) => hashed,
+  chosen?: readonly number[],
 ): Promise<readonly Item[]> {
   const bodies = new Bodies()
   const readShard = async (shard: number): Promise<readonly Item[]> => {
@@ -38,6 +38,6 @@ export async function readList<Item>(
       if (page.length < PAGE_LIMIT) return items
     }
   }
-  const shards = await router.whenReady(options)
-  return (await Promise.all(choose(shards).map(readShard))).flat()
+  const shards = chosen ?? (await router.whenReady(options))
+  return (await Promise.all(shards.map(readShard))).flat()
 }

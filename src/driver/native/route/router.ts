@@ -34,7 +34,7 @@ export class Router implements LinkHandler {
   collector: Link | undefined
   /** Whether a node has said if it collects spans. */
   isInformed = false
-  readonly #options: RouterOptions
+  readonly options: RouterOptions
   readonly sessions: Sessions
   readonly meters: OperationMeters | undefined
   readonly invariants: Invariants | undefined
@@ -53,7 +53,7 @@ export class Router implements LinkHandler {
   #closing: Promise<void> | undefined
 
   constructor(options: RouterOptions) {
-    this.#options = options
+    this.options = options
     this.sessions = new Sessions(options)
     this.meters = options.meters && new OperationMeters(options.meters, options.clock)
     this.invariants = options.meters && new Invariants(options.meters, options.log)
@@ -89,7 +89,7 @@ export class Router implements LinkHandler {
   }
 
   get closedError(): TroupeError {
-    return closedError(this.#options.failed?.reason)
+    return closedError(this.options.failed?.reason)
   }
 
   get isClosed(): boolean {
@@ -128,7 +128,7 @@ export class Router implements LinkHandler {
    */
   isNear(shard: number): boolean | undefined {
     const leader = this.leaderOf(shard)
-    if (this.#options.direct) return false
+    if (this.options.direct) return false
     return leader === '' ? undefined : leader === this.#topology?.self
   }
 
@@ -146,7 +146,7 @@ export class Router implements LinkHandler {
 
   /** Handles the refusal of a node that was removed. A program that knows no other node ends its streams with it. */
   excluded(refusal: TroupeError): void {
-    if (this.#options.direct || this.#options.seeds.length > 1) this.#links.tryAnother()
+    if (this.options.direct || this.options.seeds.length > 1) this.#links.tryAnother()
     else for (const subscriber of this.subscribers) subscriber.driverClosed(refusal)
   }
 
@@ -157,11 +157,10 @@ export class Router implements LinkHandler {
   }
 
   #close(closed: () => void): void {
-    const { clock, scheduler } = this.#options
+    const { clock, scheduler } = this.options
     this.#isClosed = true
     for (const operation of this.#admission.operations()) {
-      if (operation.verb.isRelease !== true)
-        this.#reject(operation, closeError(operation, this.#options.failed?.reason))
+      if (operation.verb.isRelease !== true) this.#reject(operation, closeError(operation, this.options.failed?.reason))
     }
     for (const subscriber of this.subscribers) subscriber.driverClosed(this.closedError)
     const timer = scheduler.at(clock.now() + CLOSE_TIMEOUT_MS, () => this.#shut())
@@ -170,7 +169,7 @@ export class Router implements LinkHandler {
       timer.cancel()
       this.#isShut = true
       for (const operation of this.#admission.operations())
-        this.#reject(operation, closeError(operation, this.#options.failed?.reason))
+        this.#reject(operation, closeError(operation, this.options.failed?.reason))
       this.#admission.stop()
       this.#replacing.cancel()
       for (const lane of this.lanes.all) {
@@ -220,7 +219,7 @@ export class Router implements LinkHandler {
   #concernsOneNode(refusal: TroupeError): boolean {
     const isRemoved = isTroupeError(refusal, 'CLOSED')
     if (isRemoved) this.#links.tryAnother()
-    return isRemoved ? this.#options.direct : isTroupeError(refusal, 'UNREACHABLE')
+    return isRemoved ? this.options.direct : isTroupeError(refusal, 'UNREACHABLE')
   }
 
   topology(link: Link, topology: Topology): void {
@@ -345,14 +344,14 @@ export class Router implements LinkHandler {
     operation.verb = operation.verb.fresh ?? operation.verb
     wait(operation, lane.parked)
     if (lane.pause !== undefined || this.#links.open.length === 0) return
-    const { clock, scheduler, random } = this.#options
+    const { clock, scheduler, random } = this.options
     lane.pause = scheduler.at(clock.now() + lane.nextPause(random), () => this.#unpark(lane))
   }
 
   #unpark(lane: Lane): void {
     lane.pause?.cancel()
     lane.pause = undefined
-    const now = this.#options.clock.now()
+    const now = this.options.clock.now()
     for (const operation of takeAll(lane.parked)) {
       operation.hops = 0
       if (lane.isTooLate(operation, now)) wait(operation, lane.parked)
@@ -365,7 +364,7 @@ export class Router implements LinkHandler {
     const lane = this.lanes.of(operation)
     this.meters?.redirected(operation)
     // A program that uses only its own node cannot ask the named leader itself.
-    operation.isLeaderless ||= leader === '' || !this.#options.direct
+    operation.isLeaderless ||= leader === '' || !this.options.direct
     if (leader === '') {
       operation.delay = undefined
       this.#links.tryAnother()
@@ -377,7 +376,7 @@ export class Router implements LinkHandler {
       this.#dispatch(operation, lane)
       return
     }
-    const next = this.#options.direct && leader !== link.node ? this.#links.byNode(leader) : undefined
+    const next = this.options.direct && leader !== link.node ? this.#links.byNode(leader) : undefined
     if (next === undefined || operation.hops >= HOPS_LIMIT || operation.verb.fresh !== undefined) {
       this.#park(operation, lane)
       return
@@ -471,7 +470,7 @@ export class Router implements LinkHandler {
     const { leader } = owner
     const term = lane.termOf(owner)
     lane.follow(leader === '' ? { ...owner, term } : owner)
-    lane.link = this.#options.direct ? this.#links.byNode(leader) : undefined
+    lane.link = this.options.direct ? this.#links.byNode(leader) : undefined
     if (leader !== '' && lane.pause !== undefined) this.#unpark(lane)
     return leader !== '' && owner.term > term
   }
@@ -492,7 +491,7 @@ export class Router implements LinkHandler {
   #resume(): void {
     for (const operation of takeAll(this.#waiting)) this.#place(operation)
     for (const lane of this.lanes.all) {
-      lane.link ??= this.#options.direct ? this.#links.byNode(lane.owner.leader) : undefined
+      lane.link ??= this.options.direct ? this.#links.byNode(lane.owner.leader) : undefined
       if (lane.pause === undefined && lane.parked.size > 0) this.#unpark(lane)
     }
   }
