@@ -129,10 +129,10 @@ function setOf<Element extends SetElement>(): Crdt<ReadonlySet<Element>, SetDraf
   return {
     read: ({ items, path }) =>
       new Set(
-        items.flatMap((item) => {
-          const name = nameBelow(path, item)
-          return name === undefined ? [] : [elementOf(name) as Element]
-        }),
+        items
+          .flatMap((item) => nameBelow(path, item) ?? [])
+          .sort()
+          .map((name) => elementOf(name) as Element),
       ),
     draft: ({ steps, path }) => ({
       add(...elements) {
@@ -247,7 +247,7 @@ export const crdt: {
   readonly counter: () => Crdt<number, CounterDraft>
   /** Something that is on or off. */
   readonly flag: () => Crdt<boolean, FlagDraft>
-  /** A set of texts, numbers, booleans or bigints. */
+  /** A set of texts, numbers, booleans or bigints. All nodes list its elements in the same order. */
   readonly set: <Element extends SetElement>() => Crdt<ReadonlySet<Element>, SetDraft<Element>>
   /** Any value that structured clone can copy. The newest one counts. */
   readonly register: <Value>() => Crdt<Value | undefined, RegisterDraft<Value>>

@@ -41,8 +41,7 @@ export const EVENTUAL_CANARIES = [
     file: 'host/local-log.js',
     find: 'this.#save(this.#planned)',
     replace: 'this.#save({ ...this.#plan(), records: this.#planned.records })',
-    seeds: 30,
-    options,
+    suite: 'test/unit/host/local-store.test.ts',
   },
   {
     name: 'send a value back to a replica that has deleted it',

@@ -311,4 +311,52 @@ describe('an eventually consistent map on three nodes', () => {
     await expect(scene.settled(four.map(online).set('ann', 'removed'))).rejects.toMatchObject({ code: 'CLOSED' })
     expect((await scene.settled(one.map(online).get('ann')))?.value).toBe('member')
   })
+
+  test.each(['n1', 'n2', 'n3', 'n4'])(
+    'the node %s refuses writes soon after its removal, however it has learned of it',
+    async (node) => {
+      // With slow disks, the log of the meta group brings the news before another node has stored it.
+      scene = await Scene.begin({ nodes: 4, syncMs: [20, 40] })
+      const [own, other] = [at(node), at(node === 'n1' ? 'n2' : 'n1')]
+      await scene.settled(own.map(online).set('ann', 'member'))
+      await scene.settled(other.removeNode(node, { timeout: 60_000 }))
+      await scene.pass(2000)
+      await expect(scene.settled(own.map(online).set('ann', 'removed'))).rejects.toMatchObject({ code: 'CLOSED' })
+    },
+  )
+
+  test('a node that leaves takes no writes while it reaches no other node, because the others remove it without them', async () => {
+    scene = await Scene.begin({ nodes: 4, shards: 8 })
+    const [one, four] = [at('n1'), at('n4')]
+    await scene.settled(one.map(online).set('ann', 'member'))
+    const removed = four.removeNode('n1', { timeout: 120_000 })
+    await scene.pass(10)
+    await scene.settled(four.changeMoves({ action: 'pause' }))
+    await scene.pass(1500)
+    scene.split(['n1'])
+    await scene.pass(5000)
+    await expect(scene.settled(one.map(online).set('ann', 'alone'))).rejects.toMatchObject({ code: 'NO_QUORUM' })
+    await scene.settled(four.changeMoves({ action: 'resume' }))
+    await scene.settled(removed)
+  })
+
+  test('after a partition, all nodes list the elements of a set in the same order, and a counter beyond its limit can fall', async () => {
+    scene = await Scene.begin()
+    const merge = crdt.object({ tags: crdt.set<string>(), likes: crdt.counter() })
+    const maps = ['n1', 'n3'].map((node) => at(node).map(defineMap('posts', { consistency: 'eventual', merge })))
+    scene.split(['n3'])
+    for (const [place, map] of maps.entries()) {
+      await scene.settled(map.change('post', ({ tags }) => tags.add(`tag ${place}`)))
+      await scene.settled(map.change('post', ({ likes }) => likes.add(2 ** 47)))
+    }
+    scene.split(['n3'], false)
+    await scene.pass(10_000)
+    for (const map of maps) {
+      expect([...((await scene.settled(map.get('post')))?.value.tags ?? [])]).toEqual(['tag 0', 'tag 1'])
+      await scene.settled(map.change('post', ({ likes }) => likes.add(-1)))
+      await expect(scene.settled(map.change('post', ({ likes }) => likes.add(1)))).rejects.toMatchObject({
+        code: 'TOO_LARGE',
+      })
+    }
+  })
 })

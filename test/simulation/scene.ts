@@ -27,6 +27,8 @@ export interface SceneOptions {
   readonly clockRates?: readonly number[]
   /** How long each message between nodes is under way. Default: less than a millisecond. */
   readonly delayMs?: Millis
+  /** How long a sync of a disk takes, at least and at most. Default: up to a millisecond. */
+  readonly syncMs?: readonly [Millis, Millis]
   /** When range shards are split and merged. Default: only on request. */
   readonly balance?: BalanceLimits
 }
@@ -50,7 +52,7 @@ export class Scene {
     const limits = { segmentBytes: logBytes / 4, logBytes, appendBytes: DEFAULT_LIMITS.appendBytes }
     const rates = clockRates === undefined ? {} : { clockRates }
     const network = delayMs === undefined ? QUIET : { ...QUIET, delayMs: [delayMs, delayMs] as const }
-    this.cluster = new SimulatedCluster({ ...drawn, ...limits, ...rates, network, syncMs: [0.1, 1] })
+    this.cluster = new SimulatedCluster({ ...drawn, ...limits, ...rates, network, syncMs: options.syncMs ?? [0.1, 1] })
     this.random = new SeededRandom(seed + 1)
     if (level !== undefined) for (const node of this.cluster.nodes) this.cluster.install(node, level)
     this.cluster.balance = options.balance

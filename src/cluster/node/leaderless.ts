@@ -156,8 +156,15 @@ export class Leaderless {
     }
     // Refuse the request if this node was removed from the cluster, because nobody would get its changes.
     else if (this.#ports.groups.hasLeft) source.reply(request.id, REPLY.refused, LEFT)
+    else if (this.#isStranded) source.reply(request.id, REPLY.notLeader, leaderHint(undefined))
     else this.#eventual.request(source, request)
     return true
+  }
+
+  /** Whether this node leaves, and reaches no member that stays. The others then remove it without its new changes. */
+  get #isStranded(): boolean {
+    if (this.#leavesSince === undefined) return false
+    return !staying(this.#ports.groups.memberList).some((node) => this.#ports.isAlive(node))
   }
 
   /** Sends the messages and answers that this turn of the event loop has produced. */

@@ -139,7 +139,6 @@ export class ClusterNode {
     this.#generations.set(this.settings.node, this.settings.generation)
     this.#recovery.begin()
     this.#introductions.begin()
-    if (this.#introductions.hasLeft) this.#groups.disband()
     this.#review()
   }
 
@@ -238,7 +237,7 @@ export class ClusterNode {
           // Store the new level, so that an earlier version, which cannot execute it, refuses this directory.
           this.#introductions.remember({ shardMap, level: agreed }, () => this.#introductions.renew())
           if (members.version > this.#introductions.charter.members.version) this.#introductions.follow(members)
-          // Elect the leaders of new groups soon, but after the other nodes have begun these groups, too.
+          // The review stops a removed node, and elects the leaders of new groups once the others have begun them, too.
           this.#reviewAt(this.#ports.clock.now() + UNSETTLED_REVIEW_MS)
         },
         commonLevel: (lost) => this.#introductions.commonLevel(lost),
@@ -418,6 +417,7 @@ export class ClusterNode {
   #review(): void {
     if (this.#isStopped) return
     this.#guard(() => {
+      if (this.#introductions.hasLeft && !this.#groups.hasLeft) this.#followed(this.#introductions.charter.members)
       const reviewed = this.#groups.takeReviewed()
       this.#snapshotter.review(this.#groups.all, reviewed)
       this.#exchange.review(this.#ports.clock.now())

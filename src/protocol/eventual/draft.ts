@@ -167,7 +167,8 @@ class Draft {
   #count(path: string, by: number): void {
     const counts = this.#places.at(path).filter((item) => item.count !== undefined)
     const total = counts.reduce((sum, { count }) => sum + (count === undefined ? 0 : count.sum - count.deletedSum), by)
-    if (Math.abs(total) > COUNT_LIMIT) {
+    // Separated nodes can together exceed the limit. The counter may then still move towards it.
+    if (Math.abs(total) > Math.max(COUNT_LIMIT, Math.abs(total - by))) {
       throw new TroupeError(
         'TOO_LARGE',
         `a counter must stay between -${COUNT_LIMIT} and ${COUNT_LIMIT}, and would become ${total}: reset the counter, or use several keys`,

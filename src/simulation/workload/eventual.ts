@@ -36,8 +36,11 @@ interface Log {
   isAudited: boolean
 }
 
-/** The faults by which a node loses writes that it has confirmed and not sent yet. */
-const LOSSES = ['old-copy', 'replacement', 'damaged-disk', 'twin'] as const
+/**
+ * The faults by which a node loses writes that it has confirmed and not sent yet. `resize` may remove a node while it is
+ * down.
+ */
+const LOSSES = ['old-copy', 'replacement', 'damaged-disk', 'twin', 'resize'] as const
 
 export function eventualWorkload({ scenario, random }: WorkloadPorts): Workload {
   const mayLose = LOSSES.some((fault) => scenario.faults.includes(fault))
