@@ -2,7 +2,7 @@ import { badArgument, checkFunction, checkIntegerOrInfinity } from '../base/argu
 import { equalBytes } from '../base/bytes.ts'
 import type { ValueCodec } from '../base/codec.ts'
 import { TroupeError } from '../base/error.ts'
-import { isLeftOut, KIND, timeOfStamp } from '../driver/contract/eventual-parts.ts'
+import { checkWhole, isLeftOut, KIND, timeOfStamp } from '../driver/contract/eventual-parts.ts'
 import type { EventualItem, EventualMaps, EventualOptions, EventualStep, EventualWritten } from '../driver/contract.ts'
 import { CALL_OPTIONS, callOf, checkCall, NO_OPTIONS } from './call.ts'
 import { changesOf, contextOf, readContext, readToken, tokenOf, WriteTokens } from './change-text.ts'
@@ -144,22 +144,12 @@ abstract class Handle<Value, Input> {
   /** Decodes a value, and checks it by the schema. */
   protected async valueOf(key: string, item: EventualItem): Promise<Value> {
     const { value } = item
-    this.checkWhole(key, [item])
+    checkWhole(this.name, key, [item])
     if (value.length === 0) throw this.#otherType(key)
     const decoded = this.codec.decode(value)
     const { schema } = this.definition
     if (schema === undefined) return decoded as Value
     return validate(schema, decoded, `the stored value of '${key}'`)
-  }
-
-  /** Throws if the engine has left out values, because the key is too large. */
-  protected checkWhole(key: string, items: readonly EventualItem[]): void {
-    if (!items.some(isLeftOut)) return
-    throw new TroupeError(
-      'TOO_LARGE',
-      `the values of the key '${key}' are too large to be read together, because several nodes have written them at the same time: delete the key, or write one value with the \`context\` that \`conflicts\` shows`,
-      { details: { map: this.name, key } },
-    )
   }
 
   /** Checks a value by the schema, and encodes it. */
@@ -355,7 +345,7 @@ export class CrdtHandle<Value, Draft> extends Handle<Value, never> implements Cr
   }
 
   #value(items: readonly EventualItem[], key: string): Value {
-    this.checkWhole(key, items)
+    checkWhole(this.name, key, items)
     return this.#type.read({ items, path: '', codec: this.codec })
   }
 }

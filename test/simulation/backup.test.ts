@@ -1,53 +1,11 @@
 import { describe, expect, test } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
-import { BackupEncoder, TITLE } from '../../src/driver/native/backup/format.ts'
-import type { RestoreOptions } from '../../src/driver/native/backup/restore.ts'
-import type { NativeDriver } from '../../src/driver/native/native.ts'
 import { crdt, defineMap, defineQueue, defineTopic, type Troupe, type TroupeMap } from '../../src/index.ts'
-import { Computer } from '../../src/simulation/world/computer.ts'
+import { backUp, operator, reading, restored, SHARDS } from './backup-scene.ts'
 import { Scene } from './scene.ts'
 
-const SHARDS = 4
 const TOKENS = 40
 const tokens = defineQueue<number>('tokens')
-
-interface Operator {
-  readonly driver: NativeDriver
-  readonly computer: Computer
-}
-
-/** A client that backs up and restores, on a computer of its own. */
-function operator(scene: Scene): Operator {
-  const computer = new Computer(scene.cluster.queue, 'operator')
-  return { computer, driver: scene.cluster.connect(computer, scene.cluster.nodes) }
-}
-
-/** Backs up the cluster. Calls `seen` after each block. */
-async function backUp(scene: Scene, seen: (blocks: number) => void = () => {}): Promise<readonly Uint8Array[]> {
-  const { driver } = operator(scene)
-  const collect = async (): Promise<readonly Uint8Array[]> => {
-    const encoder = new BackupEncoder()
-    const parts = [TITLE]
-    for await (const block of driver.backups.blocks({ timeout: 60_000 })) {
-      parts.push(encoder.encode(block))
-      seen(parts.length - 1)
-    }
-    return parts
-  }
-  return scene.settled(collect())
-}
-
-function reading(backup: readonly Uint8Array[]): () => AsyncGenerator<Uint8Array> {
-  return async function* read() {
-    yield* backup
-  }
-}
-
-async function restored(backup: readonly Uint8Array[], options: RestoreOptions = {}): Promise<Scene> {
-  const scene = await Scene.begin({ shards: SHARDS, seed: 77 })
-  await scene.settled(operator(scene).driver.backups.restore(reading(backup), { timeout: 60_000, ...options }))
-  return scene
-}
 
 /** Lets a worker pass each token on to another key, which mostly lies in another shard. */
 function passTokensOn(scene: Scene): void {

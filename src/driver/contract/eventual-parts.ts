@@ -2,4 +2,4 @@
 
 export { timeOfStamp } from '../../protocol/causality/hybrid-clock.ts'
 export { KIND } from '../../protocol/eventual/item.ts'
-export { isLeftOut } from '../../protocol/eventual/reading.ts'
+export { checkWhole, isLeftOut } from '../../protocol/eventual/reading.ts'

@@ -1,8 +1,10 @@
+import { ByteWriter } from '../../base/bytes.ts'
+import { TroupeError } from '../../base/error.ts'
 import { compareKeys } from '../../base/key-order.ts'
 import type { Dot } from '../causality/dot.ts'
 import { contestedItems } from './aging.ts'
 import { type Entry, isNewer, newestOf } from './entries.ts'
-import { type EventualItem, isDead, KIND, NO_BYTES } from './item.ts'
+import { type EventualItem, isDead, KIND, NO_BYTES, writeItem } from './item.ts'
 import type { Replica } from './replica.ts'
 
 export interface Selection {
@@ -93,18 +95,31 @@ export function hasSeen({ seen }: Replica, after: readonly Dot[]): boolean {
  */
 function withinRoom(items: readonly EventualItem[], bytes: number): readonly EventualItem[] {
   if (bytes * CHARACTER_BYTES <= ENTRY_ROOM_BYTES) return items
-  let left = ENTRY_ROOM_BYTES
+  const encoded = new ByteWriter()
   return items
     .toSorted((one, other) => (isNewer(one, other) ? -1 : 1))
     .map((item) => {
-      left -= item.path.length * CHARACTER_BYTES + item.value.length
-      return left >= 0 ? item : { ...item, kind: KIND.value, path: '', value: NO_BYTES, count: undefined }
+      if (encoded.length <= ENTRY_ROOM_BYTES) writeItem(encoded, item)
+      const fits = encoded.length <= ENTRY_ROOM_BYTES
+      return fits ? item : { ...item, kind: KIND.value, path: '', value: NO_BYTES, count: undefined }
     })
 }
 
 /** Whether an answer has only the dot of this item, because its key is too large. */
 export function isLeftOut({ kind, value }: EventualItem): boolean {
   return kind === KIND.value && value.length === 0
+}
+
+/** Throws if an answer has left out some items of this key. */
+export function checkWhole(map: string, key: string, items: readonly EventualItem[]): void {
+  if (!items.some(isLeftOut)) return
+  throw new TroupeError(
+    'TOO_LARGE',
+    `the values of the key '${key}' in the map '${map}' are too large to be read together, because separated nodes ` +
+      'have written more than 6 MiB. Delete the key, or make it smaller: remove parts of a `crdt` value with `change`, ' +
+      'and replace other values by a write with the `context` that `conflicts` shows',
+    { details: { map, key } },
+  )
 }
 
 /** The items that make up a value, without deletions. A deletion also hides the values that have lost against it. */

@@ -5,6 +5,7 @@ import { isTroupeError } from '../../../base/error.ts'
 import { SLOT_BYTES } from '../../../base/hash-range.ts'
 import { isHashRanged } from '../../../base/ranged-name.ts'
 import { readItems, writeItems } from '../../../wire/eventual.ts'
+import { checkWhole } from '../../contract/eventual-parts.ts'
 import type { CallOptions, EventualEntry, Maps } from '../../contract.ts'
 import type { NativeEventualMaps } from '../eventual.ts'
 import type { NativeRegisters } from '../registers.ts'
@@ -60,6 +61,7 @@ export async function* leaderlessBlocks(
   }
   for (const { name } of await maps.eventualMaps.list(options)) {
     for await (const { key, items } of allEntries(maps.eventualMaps, name, options)) {
+      checkWhole(name, key, items)
       writeItems(blocks.add('eventual', { map: name, key }), items)
       yield* blocks.take()
     }

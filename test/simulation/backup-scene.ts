@@ -1,0 +1,47 @@
+/** Backs up and restores simulated clusters. */
+
+import { BackupEncoder, TITLE } from '../../src/driver/native/backup/format.ts'
+import type { RestoreOptions } from '../../src/driver/native/backup/restore.ts'
+import type { NativeDriver } from '../../src/driver/native/native.ts'
+import { Computer } from '../../src/simulation/world/computer.ts'
+import { Scene } from './scene.ts'
+
+export const SHARDS = 4
+
+export interface Operator {
+  readonly driver: NativeDriver
+  readonly computer: Computer
+}
+
+/** A client that backs up and restores, on a computer of its own. */
+export function operator(scene: Scene): Operator {
+  const computer = new Computer(scene.cluster.queue, 'operator')
+  return { computer, driver: scene.cluster.connect(computer, scene.cluster.nodes) }
+}
+
+/** Backs up the cluster. Calls `seen` after each block. */
+export async function backUp(scene: Scene, seen: (blocks: number) => void = () => {}): Promise<readonly Uint8Array[]> {
+  const { driver } = operator(scene)
+  const collect = async (): Promise<readonly Uint8Array[]> => {
+    const encoder = new BackupEncoder()
+    const parts = [TITLE]
+    for await (const block of driver.backups.blocks({ timeout: 60_000 })) {
+      parts.push(encoder.encode(block))
+      seen(parts.length - 1)
+    }
+    return parts
+  }
+  return scene.settled(collect())
+}
+
+export function reading(backup: readonly Uint8Array[]): () => AsyncGenerator<Uint8Array> {
+  return async function* read() {
+    yield* backup
+  }
+}
+
+export async function restored(backup: readonly Uint8Array[], options: RestoreOptions = {}): Promise<Scene> {
+  const scene = await Scene.begin({ shards: SHARDS, seed: 77 })
+  await scene.settled(operator(scene).driver.backups.restore(reading(backup), { timeout: 60_000, ...options }))
+  return scene
+}
