@@ -1,7 +1,8 @@
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
+import { MemoryBudget } from '../../src/cluster/node/memory-budget.ts'
 import { crdt, defineMap } from '../../src/index.ts'
-import { backUp, restored, SHARDS } from './backup-scene.ts'
+import { backUp, operator, restored, SHARDS } from './backup-scene.ts'
 import { Scene } from './scene.ts'
 
 let scene: Scene
@@ -54,5 +55,39 @@ describe('a set that separated nodes have filled', () => {
     await scene.settled(map.change('large', (set) => elementsOf('n2').map((element) => set.delete(element))))
     await scene.pass(1000)
     await backUp(scene)
+  })
+})
+
+describe('nodes near their memory limit', () => {
+  const things = defineMap<number>('things')
+
+  /** Backs up full nodes. After each header, calls `between` and lets the nodes review their memory. */
+  async function attemptsOf(between: () => Promise<unknown>): Promise<number> {
+    vi.spyOn(MemoryBudget.prototype, 'isFull', 'get').mockReturnValue(true)
+    const blocks = operator(scene).driver.backups.blocks({ timeout: 60_000 })
+    for (let attempts = 0; ; ) {
+      const next = await scene.settled(blocks.next())
+      if (next.done === true) return attempts
+      if (next.value.type !== 'header') continue
+      attempts++
+      await scene.settled(between())
+      await scene.pass(2000)
+    }
+  }
+
+  test('a backup succeeds at its first attempt if no program writes', async () => {
+    scene = await Scene.begin({ shards: SHARDS })
+    const { troupe } = scene.application()
+    await scene.settled(troupe.map(things).set('key', 1))
+    await scene.settled(troupe.map(defineMap<number>('ranged', { sharding: 'range' })).set('key', 1))
+    expect(await attemptsOf(() => troupe.map(things).get('key'))).toBe(1)
+  })
+
+  test('a backup fails and names the memory if programs keep changing a shard', async () => {
+    scene = await Scene.begin({ shards: SHARDS })
+    const map = scene.application().troupe.map(things)
+    for (let key = 0; key < 20; key++) await scene.settled(map.set(`key-${key}`, key))
+    let deleted = 0
+    await expect(attemptsOf(() => map.delete(`key-${deleted++}`))).rejects.toThrow('memory limit')
   })
 })

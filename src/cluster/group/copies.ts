@@ -37,6 +37,8 @@ export interface CopyPorts extends TimePorts {
 
 interface Copy {
   readonly frozen: FrozenState
+  /** The shard's time and revision in the copy. */
+  readonly at: Pick<Machine, 'time' | 'revision'>
   readonly parts: Iterator<Uint8Array, void>
   next: number
   /** The answer with the part that was sent last, to repeat it if it gets lost. */
@@ -98,7 +100,13 @@ export class Copies {
     target.reply(id, REPLY.answered, answer.take())
   }
 
-  /** Forgets all copies: this replica no longer leads, or needs the memory. */
+  /** Frees memory: forgets the copies that can hold old values, because the shard has executed commands since. */
+  dropOutdated(): void {
+    const { time, revision } = this.#ports.machine
+    for (const [backup, { at }] of this.#copies) if (at.time !== time || at.revision !== revision) this.#delete(backup)
+  }
+
+  /** Forgets all copies, because this replica no longer leads. */
   abandon(): void {
     const beginning = this.#beginning
     this.#beginning = undefined
@@ -165,7 +173,8 @@ export class Copies {
     const frozen = machine.freeze()
     const { owned, version } = machine.view.intervals
     const parts = version > 0 ? ownedRecords(frozen, owned, PART_BYTES) : partsOf(frozen, pieces, this.#ports)
-    this.#copies.set(backup, { frozen, parts, next: 0, answer: GONE, timer: this.#expire(backup) })
+    const at = { time: machine.time, revision: machine.revision }
+    this.#copies.set(backup, { frozen, at, parts, next: 0, answer: GONE, timer: this.#expire(backup) })
   }
 
   #delete(backup: number): void {

@@ -297,9 +297,9 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
     this.shard(request.shard)?.answers.answerLocally(source, request, age)
   }
 
-  /** Deletes the copies for backups, because the node needs the memory. */
-  abandonCopies(): void {
-    for (const { copies } of this.#shards.values()) copies.abandon()
+  /** Deletes the copies for backups that can hold old values, because the node needs the memory. */
+  dropOutdatedCopies(): void {
+    for (const { copies } of this.#shards.values()) copies.dropOutdated()
   }
 
   /** Pauses deliveries until the given time. Returns whether consumers have unsettled messages. */

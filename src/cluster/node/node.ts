@@ -424,7 +424,7 @@ export class ClusterNode {
       this.#comparisons.review(this.#groups.all.values())
       this.#groups.reviewLevel()
       this.#recovery.review(reviewed)
-      if (this.#ports.memory?.isFull === true) for (const group of this.#groups.all.values()) group.abandonCopies()
+      if (this.#ports.memory?.isFull === true) for (const group of this.#groups.all.values()) group.dropOutdatedCopies()
       const changing = [this.#reviewLeaders(reviewed), this.#members.review(), this.#leaderless.review()]
       this.#isUnsettled = changing.includes(true)
       this.#announcer.repeat(this.#ports.clock.now())

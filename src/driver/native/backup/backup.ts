@@ -153,7 +153,8 @@ function shardsOf({ shards, ranges = [] }: BackupHeader): number[] {
 function unsettled(): TroupeError {
   return new TroupeError(
     'TIMEOUT',
-    `${ATTEMPTS} attempts to copy all shards in the state of one moment have failed, because their leaders change or ` +
-      "are overloaded: see 'troupe status', and try again",
+    `${ATTEMPTS} attempts to copy all shards in the state of one moment have failed. Their leaders change, are ` +
+      "overloaded, or are near their memory limit while programs write: see 'troupe status', and try again with fewer " +
+      'writes or more memory',
   )
 }
