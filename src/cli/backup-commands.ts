@@ -18,6 +18,9 @@ import { EXIT } from './failure.ts'
 import { columns, json, size } from './text.ts'
 
 const REPORT_MS = 2000
+const KEYS_LEFT =
+  'cancelled: the restored registers and eventually consistent keys stay, and all other restored data is deleted. ' +
+  'To restore another backup, start a new cluster with empty data directories'
 const { connect, timeout, json: asJson, help } = CLIENT_FLAGS
 
 const backup: Command = {
@@ -68,7 +71,7 @@ const restore: Command = {
   flags: {
     paused: { help: "start with paused queues, so that no message is handled before 'troupe queue resume'" },
     'dry-run': { help: 'only check the file; no cluster is needed' },
-    cancel: { help: 'delete the data that an interrupted restoration has loaded; takes no FILE' },
+    cancel: { help: 'undo an interrupted restoration, except for registers and eventual maps; takes no FILE' },
     ...CLIENT_FLAGS,
   },
   examples: [
@@ -126,9 +129,10 @@ async function load(file: FileHandle, line: CommandLine, terminal: Terminal): Pr
 }
 
 async function cancelRestoration(line: CommandLine, terminal: Terminal): Promise<number> {
-  const isCancelled = await withBackups(line, terminal, (backups) => backups.cancel(callOptions(line)))
-  if (line.has('json')) await terminal.print(json({ isCancelled }))
-  else await terminal.print(isCancelled ? 'cancelled: the cluster is empty' : 'no restoration is under way')
+  const { isCancelled, hasKeysLeft } = await withBackups(line, terminal, (backups) => backups.cancel(callOptions(line)))
+  if (line.has('json')) await terminal.print(json({ isCancelled, hasKeysLeft }))
+  else if (!isCancelled) await terminal.print('no restoration is under way')
+  else await terminal.print(hasKeysLeft ? KEYS_LEFT : 'cancelled: the restored data is deleted')
   return EXIT.done
 }
 

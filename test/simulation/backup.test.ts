@@ -341,7 +341,7 @@ describe('maps whose shards have intervals of keys', () => {
     const copy = await Scene.begin({ shards: SHARDS, seed: 77 })
     const { backups } = operator(copy).driver
     await expect(copy.settled(backups.restore(reading(backup), { onProgress: stop }))).rejects.toThrow('interrupted')
-    expect(await copy.settled(backups.cancel())).toBe(true)
+    expect(await copy.settled(backups.cancel())).toEqual({ isCancelled: true, hasKeysLeft: false })
     expect(await copy.settled(copy.application().troupe.maps())).toEqual([])
     for (const one of [scene, copy]) one.close()
   })

@@ -62,16 +62,29 @@ export class ShardRestore {
     if (step.type === 'cancel') return this.#cancel(step.backup)
     if (step.backup === 0) throw malformed('the id of a backup must not be 0')
     const isDone = !this.isClosed && step.backup === done
-    if (step.type === 'check' || step.type === 'begin') {
-      if (!this.isClosed && this.#ports.hasData()) return answer(isDone ? STATUS.duplicate : STATUS.conflict, 0)
-      return step.type === 'begin' ? this.#begin(step) : answer(STATUS.ok, this.isClosed ? 1 : 0)
+    if (step.type === 'check') return this.#check(step.backup, isDone)
+    if (step.type === 'begin') {
+      const checked = this.#check(step.backup, isDone)
+      return checked.status === STATUS.ok ? this.#begin(step) : checked
     }
     return isDone ? answer(STATUS.duplicate, 0) : this.#goOn(step, { time, level })
   }
 
-  #goOn(step: Extract<RestoreStep, { readonly type: 'load' | 'open' }>, at: At): Outcome {
+  #check(backup: number, isDone: boolean): Outcome {
+    const { claimed } = this.state
+    const closed = this.isClosed ? 1 : 0
+    if (claimed !== 0 && claimed !== backup) return answer(STATUS.fenced, closed)
+    if (this.isClosed || !this.#ports.hasData()) return answer(STATUS.ok, closed)
+    return answer(isDone ? STATUS.duplicate : STATUS.conflict, 0)
+  }
+
+  #goOn(step: Extract<RestoreStep, { readonly type: 'load' | 'claim' | 'open' }>, at: At): Outcome {
     const { backup, parts } = this.state
     if (step.backup !== backup) return answer(STATUS.conflict, 0)
+    if (step.type === 'claim') {
+      this.state = { ...this.state, claimed: backup }
+      return answer(STATUS.ok, 0)
+    }
     if (step.type === 'open') return step.parts === parts ? this.#open(at) : answer(STATUS.conflict, parts)
     if (step.part !== parts) return answer(step.part < parts ? STATUS.duplicate : STATUS.conflict, parts)
     this.#load(step.frames, at)
@@ -80,25 +93,25 @@ export class ShardRestore {
   }
 
   #begin({ backup, pausesQueues }: Extract<RestoreStep, { readonly type: 'begin' }>): Outcome {
-    const { done, parts, ...present } = this.state
+    const { done, claimed, parts, ...present } = this.state
     if (present.backup === backup && present.pausesQueues === pausesQueues) return answer(STATUS.ok, parts)
     this.#ports.clear()
-    this.state = { ...NOT_RESTORED, backup, pausesQueues, done }
+    this.state = { ...NOT_RESTORED, backup, pausesQueues, done, claimed }
     return answer(STATUS.ok, 0)
   }
 
   #cancel(backup: number): Outcome {
     if (!this.isClosed || (backup !== 0 && backup !== this.state.backup)) return answer(STATUS.absent, 0)
     this.#ports.clear()
-    this.state = { ...NOT_RESTORED, done: this.state.done }
+    this.state = { ...NOT_RESTORED, done: this.state.done, claimed: this.state.claimed }
     this.#ports.changed()
     return answer(STATUS.ok, 0)
   }
 
   #open({ time, level }: At): Outcome {
-    const { backup, savedAt } = this.state
+    const { backup, savedAt, claimed } = this.state
     const { keyValue, tables } = this.#ports.state()
-    this.state = { ...NOT_RESTORED, done: backup }
+    this.state = { ...NOT_RESTORED, done: backup, claimed }
     keyValue.raise(time + MARGIN_MICROS)
     this.#ports.changed()
     tables.reopen(time, { level, gap: Math.max(0, time - savedAt) + MARGIN_MICROS })

@@ -6,7 +6,7 @@ import { Backup, type BackupPorts, type BackupPosition } from './backup.ts'
 import type { OpenBackup } from './check.ts'
 import type { RestoredMaps } from './entries.ts'
 import type { BackupBlock } from './format.ts'
-import { Restoration, type RestoredBackup, type RestoreOptions } from './restore.ts'
+import { type Cancellation, Restoration, type RestoredBackup, type RestoreOptions } from './restore.ts'
 
 export class NativeBackups {
   readonly #backup: Backup
@@ -27,8 +27,8 @@ export class NativeBackups {
     return this.#restoration.restore(open, options)
   }
 
-  /** Deletes what an interrupted restoration has stored. Returns false if there is none. */
-  cancel(options: CallOptions = {}): Promise<boolean> {
+  /** Cancels an interrupted restoration: see `Restoration.cancel`. */
+  cancel(options: CallOptions = {}): Promise<Cancellation> {
     return this.#restoration.cancel(options)
   }
 }

@@ -69,16 +69,21 @@ export async function* leaderlessBlocks(
   yield* blocks.take(1)
 }
 
+interface Loading {
+  /** Whether an interrupted restoration may have got this far; false after the first key that was new. */
+  readonly mayExist: boolean
+  /** Awaited before each key without a leader is written. */
+  readonly claim: () => Promise<void>
+}
+
 /**
  * Writes the entries of a block. Keys without a leader that exist stay as they are, so a block can be loaded again.
  * Returns `mayExist` for the next block.
- *
- * @param mayExist whether an interrupted restoration may have got this far; false after the first key that was new
  */
 export async function loadEntries(
   { eventualMaps, registers, maps }: RestoredMaps,
   { entries }: BackupEntries,
-  mayExist: boolean,
+  { mayExist, claim }: Loading,
   options: CallOptions,
 ): Promise<boolean> {
   const reader = new ByteReader(entries)
@@ -87,6 +92,7 @@ export async function loadEntries(
   while (reader.remaining > 0) {
     const kind = reader.u8()
     const [map, key] = [reader.text(), reader.text()]
+    if (kind !== KIND.ranged) await claim()
     if (kind === KIND.register) {
       await registers.set(map, key, reader.blob(), { ...options, ifRevision: 0n }).catch(ignoreConflict)
     } else if (kind === KIND.ranged) {

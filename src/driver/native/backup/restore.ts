@@ -41,6 +41,13 @@ export interface RestoredBackup extends CheckedBackup {
   readonly isRepeated: boolean
 }
 
+export interface Cancellation {
+  /** False if no restoration was under way. */
+  readonly isCancelled: boolean
+  /** Whether a restoration has loaded registers or eventually consistent keys, which stay. */
+  readonly hasKeysLeft: boolean
+}
+
 export class Restoration {
   readonly #router: Router
   readonly #maps: RestoredMaps
@@ -62,9 +69,14 @@ export class Restoration {
     // A shard is opened after all entries are loaded, and programs may have changed them since.
     const hasEntries = begun.includes(Infinity)
     let mayExist = true
+    let claimed: Promise<void> | undefined
+    const claim = (): Promise<void> => {
+      claimed ??= this.#claim(backup, options)
+      return claimed
+    }
     for await (const { block, end } of blocksOf(open)) {
       if (block.type === 'entries' && !hasEntries && end >= checked.entriesFrom && end > checked.from) {
-        mayExist = await loadEntries(this.#maps, block, mayExist, options)
+        mayExist = await loadEntries(this.#maps, block, { mayExist, claim }, options)
         options.onProgress?.(end)
       }
       const isNeeded = block.type === 'part' && end > checked.from && block.part >= (begun[block.shard] ?? 0)
@@ -76,14 +88,21 @@ export class Restoration {
     return { ...checked, isRepeated: false }
   }
 
-  /** Deletes what an interrupted restoration has stored. Returns false if there is none. */
-  async cancel(options: CallOptions): Promise<boolean> {
+  /** Deletes what an interrupted restoration has stored, except for registers and eventually consistent keys. */
+  async cancel(options: CallOptions): Promise<Cancellation> {
     const shards = await this.#router.whenReady(options)
     const checked = await Promise.all(shards.map((shard) => this.#step(shard, { type: 'check', backup: 1 }, options)))
     // Delete the range-sharded maps while the shards are closed, so that an interrupted call can be repeated.
     if (checked.every(isClosed)) await this.#clearRanges(options)
     const all = await Promise.all(shards.map((shard) => this.#step(shard, { type: 'cancel', backup: 0 }, options)))
-    return all.some(({ status }) => status === 'ok')
+    return { isCancelled: all.some(({ status }) => status === 'ok'), hasKeysLeft: checked.some(isClaimed) }
+  }
+
+  /** Makes the cluster refuse all other backups from now on. The first shard remembers that. */
+  async #claim(backup: number, options: CallOptions): Promise<void> {
+    const { status } = await this.#step(0, { type: 'claim', backup }, options)
+    if (status !== 'conflict') return
+    throw new TroupeError('CONFLICT', 'another command has cancelled or replaced this restoration: restore again')
   }
 
   async #checkCluster({ shards, level }: BackupHeader, options: CallOptions): Promise<void> {
@@ -115,12 +134,14 @@ export class Restoration {
     const inAll = (step: RestoreStep): Promise<readonly CommandReply[]> =>
       Promise.all(shards.map((shard) => this.#step(shard, step, options)))
     const checked = await inAll({ type: 'check', backup })
+    if (checked.some(isClaimed)) throw hasOtherBackup()
     if (checked.some(isFull)) throw hasData(checked.findIndex(isFull))
     const isComplete = checked.some(isLoaded) && checked.every(({ revision }) => revision === 0)
     if (isComplete) return undefined
     const [ranged] = checked.some(isClosed) ? [] : await listRangedMaps(this.#router, options)
     if (ranged !== undefined) throw hasData(this.#router.shardOf(ranged.name, ''))
     const begun = await inAll({ type: 'begin', backup, pausesQueues })
+    if (begun.some(isClaimed)) throw hasOtherBackup()
     // Entries follow the parts of all shards. So while a shard has none, keys in range shards are from another backup.
     const isNew = begun.every(({ status }) => status === 'ok') && begun.some(({ revision }) => revision === 0)
     if (isNew && checked.some(isClosed)) await this.#clearRanges(options)
@@ -147,12 +168,25 @@ function isLoaded({ status }: CommandReply): boolean {
 }
 
 /** Whether a check has found the shard closed for a restoration. */
-function isClosed({ status, revision }: CommandReply): boolean {
-  return status === 'ok' && revision === 1
+function isClosed({ revision }: CommandReply): boolean {
+  return revision === 1
+}
+
+/** Whether the cluster has got registers or eventually consistent keys of another backup. */
+function isClaimed({ status }: CommandReply): boolean {
+  return status === 'fenced'
 }
 
 function isFull({ status }: CommandReply): boolean {
   return status === 'conflict'
+}
+
+function hasOtherBackup(): TroupeError {
+  return new TroupeError(
+    'CONFLICT',
+    'the cluster has loaded registers or eventually consistent keys of another backup, which would mix with those of ' +
+      'this one: restore into a new cluster with empty data directories',
+  )
 }
 
 function hasData(shard: number): TroupeError {

@@ -32,3 +32,15 @@ test('a shard that was restored from a backup can be stored and loaded, even if 
   again.restore(Array.from(copy.freeze().chunks(), (chunk) => chunk.slice()))
   expect(again.digest()).toBe(copy.digest())
 })
+
+test('a snapshot keeps which backup has claimed the cluster, so the shard still refuses other backups', () => {
+  const shard = new TestShard(LEVEL)
+  shard.shard = new Shard()
+  shard.ok(restoring({ type: 'begin', backup: 1, pausesQueues: false }))
+  shard.ok(restoring({ type: 'claim', backup: 1 }))
+  shard.ok(restoring({ type: 'cancel', backup: 0 }))
+  const chunks = Array.from(shard.shard.freeze().chunks(), (chunk) => chunk.slice())
+  shard.shard = new Shard()
+  shard.shard.restore(chunks)
+  expect(shard.do(restoring({ type: 'begin', backup: 2, pausesQueues: false }))[0]?.status).toBe('fenced')
+})
