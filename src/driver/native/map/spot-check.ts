@@ -44,16 +44,19 @@ export class SpotCheck {
       const { clock, scheduler } = this.#ports
       const { map, key } = operation
       const revision = Number((answer as Written).revision)
-      scheduler.at(clock.now() + PAUSE_MS, () => void this.#check(map, key, revision))
+      const { identity } = this.#router
+      scheduler.at(clock.now() + PAUSE_MS, () => void this.#check(map, key, revision, identity))
     })
   }
 
-  async #check(map: string, key: string, written: number): Promise<void> {
+  async #check(map: string, key: string, written: number, identity: number | undefined): Promise<void> {
     if (this.#router.isClosed) return
     try {
       const { revision, isThere } = await this.#router.submit(new Operation(REVISION, { map, key }), {})
       // If the key was deleted after the write, the shard's revision is now higher than that of the write.
-      if (isThere ? revision < written : revision <= written)
+      const isMissing = isThere ? revision < written : revision <= written
+      // A cluster that was restored from a backup lacks the later writes of the old one.
+      if (isMissing && identity === this.#router.identity)
         this.#invariants.violated('acknowledged-is-stored', `a read of map '${map}' did not find an acknowledged write`)
     } catch {
       // Without an answer there is nothing to compare.

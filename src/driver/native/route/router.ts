@@ -83,6 +83,10 @@ export class Router implements LinkHandler {
     return this.#topology?.cluster ?? ''
   }
 
+  get identity(): number | undefined {
+    return this.#topology?.identity
+  }
+
   /** Where the nodes store acknowledged writes. */
   get durability(): Topology['durability'] {
     return this.#topology?.durability ?? 'memory'

@@ -55,6 +55,25 @@ test('an acknowledged write does not count as lost while its key moves to anothe
   expect(violations(own, 'acknowledged-is-stored')).toBe(0)
 })
 
+test('a write does not count as lost after another cluster has replaced the one that acknowledged it', async () => {
+  const own = allocateMeters()
+  const world = new World()
+  const { maps } = world.driver(undefined, new Meters(own))
+  await world.time.until(maps.set('m', 'a', text('1'), {}))
+  for (const engine of world.engines) engine.crash()
+  // The check begins while no cluster answers.
+  await world.time.advance(6_000)
+  loseAll(world)
+  world.identity = 2
+  for (const engine of world.engines) engine.isUp = true
+  await world.time.advance(6_000)
+  expect(violations(own, 'acknowledged-is-stored')).toBe(0)
+  await world.time.until(maps.set('m', 'a', text('2'), {}))
+  loseAll(world)
+  await world.time.advance(6_000)
+  expect(violations(own, 'acknowledged-is-stored')).toBe(1)
+})
+
 test("Troupe's check for lost writes ignores writes with a fence", async () => {
   const own = allocateMeters()
   const world = new World()
