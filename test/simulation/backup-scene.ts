@@ -40,8 +40,14 @@ export function reading(backup: readonly Uint8Array[]): () => AsyncGenerator<Uin
   }
 }
 
-export async function restored(backup: readonly Uint8Array[], options: RestoreOptions = {}): Promise<Scene> {
+/** Restores a backup into a new cluster, which has waited for `laterMs` first. */
+export async function restored(
+  backup: readonly Uint8Array[],
+  options: RestoreOptions = {},
+  laterMs = 0,
+): Promise<Scene> {
   const scene = await Scene.begin({ shards: SHARDS, seed: 77 })
+  if (laterMs > 0) await scene.pass(laterMs)
   await scene.settled(operator(scene).driver.backups.restore(reading(backup), { timeout: 60_000, ...options }))
   return scene
 }

@@ -41,6 +41,8 @@ const VERSION = 2
 const MOST_RELEASED = 2000
 /** How many arrivals, and how many departures, of intervals a shard remembers for watches. */
 const MOST_MOVES = 16
+/** The revision that stands for the time before all changes, in any cluster. */
+const BEGINNING = 1
 /** The next step of an attempt that cannot go on. */
 const FAILED = 2 ** 32
 /** The commands about sessions, which a shard keeps even after it has handed all its keys over. */
@@ -84,15 +86,20 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
   readonly #departures: Departure[] = []
   /** The revision of the last arrival that was dropped from the list. */
   #forgottenAt = 0
+  /**
+   * The lowest revision that a watch of this shard's keys can have seen; 0 before the shard was open. Revisions follow
+   * the clock, so a lower one comes from another cluster, such as the one before a restoration.
+   */
+  #firstRevision = 0
 
   run(task: Task): void {
     const { kind, reader, end, outcome } = task
     outcome.status = STATUS.ok
     outcome.revision = 0
-    if (kind === INTERVAL_COMMAND.own) this.#own(readIntervals(reader, end), outcome)
+    if (kind === INTERVAL_COMMAND.own) this.#own(readIntervals(reader, end), task)
     else if (kind === INTERVAL_COMMAND.receive) this.#receive(task)
     else if (kind === INTERVAL_COMMAND.load && this.#takesNext(task)) this.store(task)
-    else if (kind === INTERVAL_COMMAND.take && this.#takesNext(task)) this.#take(reader, outcome)
+    else if (kind === INTERVAL_COMMAND.take && this.#takesNext(task)) this.#take(task)
     else if (kind === INTERVAL_COMMAND.seal) this.#seal(readHandover(reader), outcome)
     else if (kind === INTERVAL_COMMAND.reopen) this.#reopen(reader.u53(), outcome)
     else if (kind === INTERVAL_COMMAND.release) this.#release(reader.u53(), task)
@@ -180,6 +187,7 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
   }
 
   resumeAt(selected: KeyInterval, revision: number): number | undefined {
+    if (revision > BEGINNING && revision < this.#firstRevision) return undefined
     const arrival = this.#arrivals.findLast(({ interval, at }) => revision < at && overlaps(interval, selected))
     if (arrival === undefined) return revision < this.#forgottenAt ? undefined : revision
     return revision >= arrival.sealed && includesInterval(arrival.interval, selected) ? arrival.at : undefined
@@ -201,6 +209,7 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
       writer.u8(sealed === undefined ? 0 : 1)
       if (sealed !== undefined) writeHandover(writer, sealed)
       if (sealed !== undefined) writer.u53(sealed.revision)
+      writer.u53(this.#firstRevision)
     }
     const section = writer.take(0)
     return { sections: () => (section.length === 0 ? [] : [section]), release(): void {} }
@@ -213,11 +222,12 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
     this.version = section.u53()
     this.owned = Array.from({ length: section.u32() }, () => readInterval(section))
     if (section.u8() > 0) this.sealed = { ...readHandover(section), revision: section.u53() }
+    if (section.remaining > 0) this.#firstRevision = section.u53()
   }
 
-  #own(intervals: readonly KeyInterval[], outcome: Outcome): void {
+  #own(intervals: readonly KeyInterval[], { outcome, time }: Task): void {
     if (this.version > 0) outcome.status = STATUS.duplicate
-    else this.#change(intervals.reduce(withInterval, []))
+    else this.#open(intervals.reduce(withInterval, []), this.keyValue.revision || time)
   }
 
   #receive({ reader, outcome, time }: Task): void {
@@ -234,7 +244,7 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
     }
   }
 
-  #take(reader: ByteReader, outcome: Outcome): void {
+  #take({ reader, outcome, time }: Task): void {
     const { sealed, newest, keys, digest, interval } = readTaking(reader)
     const own = this.tally(interval)
     if (own.keys !== keys || own.digest !== digest) {
@@ -247,7 +257,13 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
     this.#arrivals.push({ interval, sealed, at: this.keyValue.revision })
     this.taken = this.#next.handover
     this.takenTally = { keys, digest }
-    this.#change(withInterval(this.owned, interval))
+    this.#open(withInterval(this.owned, interval), sealed || this.keyValue.revision || time)
+  }
+
+  /** Opens the shard for further keys, whose watches have seen at least `revision` if they have seen any. */
+  #open(owned: readonly KeyInterval[], revision: number): void {
+    this.#firstRevision = this.version === 0 ? revision : Math.min(this.#firstRevision, revision)
+    this.#change(owned)
   }
 
   #seal(handover: Handover, outcome: Outcome): void {

@@ -212,7 +212,7 @@ export interface IntervalView {
   middle(): MapKey | undefined
   /**
    * Returns the revision of this shard after which a watch goes on, which another shard may have served up to `revision`.
-   * Undefined if it may have missed changes there.
+   * Undefined if it may have missed changes there, or if the revision comes from an earlier cluster.
    */
   resumeAt(selected: KeyInterval, revision: number): number | undefined
   /** Returns the revision at which the shard last gave some of these keys away; undefined if it does not know one. */
