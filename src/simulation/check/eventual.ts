@@ -51,7 +51,8 @@ function checkTally(
   // A node sends its whole sum with each addition. So the sum can outlive elements that were lost with the node's disk.
   const possible = new Set([expected])
   for (const { by, element, outcome } of mayLose ? counts : []) {
-    if (outcome !== 'failed' && !present.has(element)) for (const other of [...possible]) possible.add(other + by)
+    if (outcome !== 'failed' && !present.has(element))
+      for (const other of Array.from(possible)) possible.add(other + by)
   }
   return [
     ...(lost.length > 0 && !mayLose ? [`${key} has lost ${lost.length} confirmed additions`] : []),

@@ -57,7 +57,7 @@ test('a client on a slow network keeps its connection while its answers wait beh
   }
   const answer = driver.maps.get('m', '0', TIMEOUT)
   await cluster.run(45_000)
-  expect([changes, counts.connections, (await answer)?.value.length]).toEqual([1000, 1, 1000])
+  expect([changes, counts.connections, (await answer)?.value?.length]).toEqual([1000, 1, 1000])
 })
 
 test.each(['read', 'write'])(

@@ -3,7 +3,7 @@ import { ByteWriter } from '../../../../src/base/bytes.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
 import type { Router } from '../../../../src/driver/native/route/router.ts'
 import { FIRST, PartitionReader } from '../../../../src/driver/native/topic/partition.ts'
-import { Shard } from '../../../../src/machine/shard/shard.ts'
+import { SHARD_LIMITS, Shard } from '../../../../src/machine/shard/shard.ts'
 import { Log } from '../../../../src/telemetry/log/log.ts'
 import { type Invariant, Invariants } from '../../../../src/telemetry/metric/invariants.ts'
 import { allocateMeters, readMeters } from '../../../../src/telemetry/metric/memory.ts'
@@ -50,7 +50,7 @@ test('an acknowledged write does not count as lost while its key moves to anothe
   const { maps } = world.driver(undefined, new Meters(own))
   await world.time.until(maps.set('m', 'a', text('1'), {}))
   const shards = world.shards as Shard[]
-  for (const at of shards.keys()) shards[at] = new Shard({ hasInterval: true })
+  for (const at of shards.keys()) shards[at] = new Shard({ ...SHARD_LIMITS, hasInterval: true })
   await world.time.advance(6_000)
   expect(violations(own, 'acknowledged-is-stored')).toBe(0)
 })
