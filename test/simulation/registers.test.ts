@@ -200,3 +200,30 @@ describe('Paxos registers in a cluster', () => {
     expect(history.operations.some(({ outcome }) => outcome === 'ok')).toBe(true)
   })
 })
+
+test('a node with an older copy of its directory does not count its own answer to a read that began before it noticed', async () => {
+  const scene = await Scene.begin()
+  const { cluster } = scene
+  const [one, two] = ['n1', 'n2'] as [NodeId, NodeId]
+  const map = scene.application([one]).troupe.map(flags)
+  await scene.settled(map.set('k', 1))
+  await scene.pass(500)
+  cluster.backUp(one)
+  await scene.restart(one, 100)
+  await scene.pass(3000)
+  // Only n1 and n2 get the second value. Then n2 stops, and n1 forgets it.
+  scene.split(['n3'])
+  await scene.settled(map.set('k', 2))
+  await scene.pass(3000)
+  cluster.crash(two)
+  cluster.crash(one)
+  cluster.restore(one)
+  await scene.pass(2000)
+  const answer = map.get('k', { timeout: 60_000 })
+  await scene.pass(500)
+  scene.split(['n3'], false)
+  await scene.pass(3000)
+  cluster.restart(two)
+  expect((await scene.settled(answer))?.value).toBe(2)
+  scene.close()
+})

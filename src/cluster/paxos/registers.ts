@@ -185,6 +185,8 @@ export class PaxosRegisters {
    */
   outdated(): void {
     this.#endLife()
+    // Requests that are under way have counted this node's outdated answers.
+    this.#core.beginAgain(this.#ports.clock.now())
     this.#retire()
   }
 

@@ -134,9 +134,7 @@ export class Paxos implements ProposerPorts {
     this.registers.raiseFloor(acceptors.floor)
     this.#scan?.stop()
     this.#scan = undefined
-    this.#writes.configured(now)
-    this.#reads.configured(now)
-    this.#listings.configured(now)
+    this.beginAgain(now)
     for (const { from, message } of this.#early.splice(0)) this.receive(from, message, now)
     if (acceptors.next.length > 0 && hasLife(acceptors.present, this.life)) {
       const read = (request: RegisterRequest): void => this.submit(request, this.#now)
@@ -144,6 +142,13 @@ export class Paxos implements ProposerPorts {
       this.#scan.proceed()
     }
     this.#planReview(now)
+  }
+
+  /** Starts all requests anew, so that no earlier answer counts for their quorums. */
+  beginAgain(now: Millis): void {
+    this.#writes.configured(now)
+    this.#reads.configured(now)
+    this.#listings.configured(now)
   }
 
   /** Forgets what is left to do for registers that were removed from the store. */
