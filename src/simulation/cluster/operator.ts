@@ -79,7 +79,9 @@ export function changeVoters(
       if (!group.isLeader) continue
       const { incoming, learners } = group.core.configuration
       const replicas = [...incoming, ...learners].sort()
-      const voters = choose(replicas)
+      // A new replica does not vote before it has caught up, so the cluster never makes it a voter earlier.
+      const behind = group.core.progress().filter(({ node, commit }) => learners.includes(node) && commit === 0)
+      const voters = choose(replicas.filter((node) => !behind.some((peer) => peer.node === node)))
       group.submit({ type: 'change-members', voters, learners: replicas.filter((other) => !voters.includes(other)) })
     }
   })
