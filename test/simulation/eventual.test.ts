@@ -328,14 +328,15 @@ describe('an eventually consistent map on three nodes', () => {
   test('a node that leaves takes no writes while it reaches no other node, because the others remove it without them', async () => {
     scene = await Scene.begin({ nodes: 4, shards: 8 })
     const [one, four] = [at('n1'), at('n4')]
-    await scene.settled(one.map(online).set('ann', 'member'))
     const removed = four.removeNode('n1', { timeout: 120_000 })
     await scene.pass(10)
     await scene.settled(four.changeMoves({ action: 'pause' }))
     await scene.pass(1500)
     scene.split(['n1'])
     await scene.pass(5000)
-    await expect(scene.settled(one.map(online).set('ann', 'alone'))).rejects.toMatchObject({ code: 'NO_QUORUM' })
+    await expect(scene.settled(one.map(online).set('ann', 'alone'))).rejects.toMatchObject({
+      message: expect.stringContaining('this node is leaving'),
+    })
     await scene.settled(four.changeMoves({ action: 'resume' }))
     await scene.settled(removed)
   })

@@ -13,7 +13,7 @@ import type { AcceptorReport, MemberRequest } from '../member/request.ts'
 import { AcceptorChanges } from '../paxos/acceptor-changes.ts'
 import { PaxosRegisters } from '../paxos/registers.ts'
 import { DEFAULT_COMPACTION } from '../snapshot/snapshotter.ts'
-import { LEFT, leaderHint } from '../stream/refusal.ts'
+import { LEFT, leaderHint, refusal } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
 import type { Introductions } from './introductions.ts'
 import type { NodePorts } from './ports.ts'
@@ -38,6 +38,11 @@ export interface LeaderlessPorts {
   /** Runs a task, and stops the node if the task throws. */
   guard(task: () => void): void
 }
+
+const STRANDED = refusal(
+  'UNREACHABLE',
+  'this node is leaving the cluster, and reaches no member that stays: connect to another node',
+)
 
 export class Leaderless {
   readonly #ports: LeaderlessPorts
@@ -156,15 +161,19 @@ export class Leaderless {
     }
     // Refuse the request if this node was removed from the cluster, because nobody would get its changes.
     else if (this.#ports.groups.hasLeft) source.reply(request.id, REPLY.refused, LEFT)
-    else if (this.#isStranded) source.reply(request.id, REPLY.notLeader, leaderHint(undefined))
+    else if (this.#isStranded) source.reply(request.id, REPLY.refused, STRANDED)
     else this.#eventual.request(source, request)
     return true
   }
 
   /** Whether this node leaves, and reaches no member that stays. The others then remove it without its new changes. */
   get #isStranded(): boolean {
-    if (this.#leavesSince === undefined) return false
-    return !staying(this.#ports.groups.memberList).some((node) => this.#ports.isAlive(node))
+    const list = this.#ports.groups.memberList
+    for (const { node, departure } of list.members) {
+      if (departure !== undefined && node === this.#self)
+        return !staying(list).some((other) => this.#ports.isAlive(other))
+    }
+    return false
   }
 
   /** Sends the messages and answers that this turn of the event loop has produced. */
