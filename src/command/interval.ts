@@ -1,6 +1,6 @@
 /**
  * The commands by which a shard with an interval of keys is opened, and hands an interval over to another
- * shard. Only leaders of shards make them.
+ * shard. Leaders of shards make them.
  */
 
 import type { ByteReader, ByteWriter } from '../base/bytes.ts'
@@ -27,6 +27,7 @@ import { anonymousCommand } from './command.ts'
  * - `reopen` `[handover u53]` undoes `seal`.
  * - `release` `[handover u53]` deletes some of the sealed keys, which the other shard has taken. Number: 1 if there are
  *   more.
+ * - `assign` `[interval…]` lets the shard own exactly these intervals, and ends its move. Only `troupe recover` makes it.
  */
 export const INTERVAL_COMMAND = {
   own: 160,
@@ -37,6 +38,7 @@ export const INTERVAL_COMMAND = {
   seal: 165,
   reopen: 166,
   release: 167,
+  assign: 168,
 } as const
 
 /** The number of the attempt that cancels a move. No step follows it, and no attempt is later. */
@@ -62,7 +64,15 @@ export interface CopyStep extends CopyAttempt {
 }
 
 export function ownCommand(...intervals: readonly KeyInterval[]): Uint8Array {
-  return anonymousCommand(INTERVAL_COMMAND.own, (writer) => {
+  return commandWith(INTERVAL_COMMAND.own, intervals)
+}
+
+export function assignCommand(intervals: readonly KeyInterval[]): Uint8Array {
+  return commandWith(INTERVAL_COMMAND.assign, intervals)
+}
+
+function commandWith(kind: number, intervals: readonly KeyInterval[]): Uint8Array {
+  return anonymousCommand(kind, (writer) => {
     for (const interval of intervals) writeInterval(writer, interval)
   })
 }

@@ -44,6 +44,13 @@ export const EVENTUAL_CANARIES = [
     suite: 'test/unit/host/local-store.test.ts',
   },
   {
+    name: 'let a node go on that has learned of its removal from the meta group',
+    file: 'cluster/node/node.js',
+    find: 'this.#introductions.hasLeft && !this.#groups.hasLeft',
+    replace: 'false',
+    suite: CLUSTER,
+  },
+  {
     name: 'send a value back to a replica that has deleted it',
     file: 'protocol/eventual/comparison.js',
     find: 'else if (seen.has(dot))',
@@ -137,7 +144,7 @@ export const EVENTUAL_CANARIES = [
   {
     name: 'send all values of a key that are too large for an answer',
     file: 'protocol/eventual/reading.js',
-    find: 'return left >= 0 ? item',
+    find: 'return fits ? item',
     replace: 'return true ? item',
     suite: CLUSTER,
   },

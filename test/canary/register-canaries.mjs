@@ -146,4 +146,11 @@ export const REGISTER_CANARIES = [
     replace: 'keys',
     suite: LISTING,
   },
+  {
+    name: 'count the answer that an outdated node has given to itself',
+    file: 'cluster/paxos/registers.js',
+    find: 'this.#core.beginAgain(this.#ports.clock.now());',
+    replace: '',
+    suite: 'test/simulation/registers.test.ts',
+  },
 ]

@@ -61,6 +61,36 @@ test.each([0, 2, 4])(
   },
 )
 
+test.each([
+  ['split', 4, 230],
+  ['merge', 4, 180],
+] as const)(
+  'if a %s had not ended when most nodes were lost, the recovered node %i serves and moves all keys',
+  async (type, kept, ms) => {
+    scene = await Scene.begin({ nodes: 5, delayMs: 3 })
+    const { cluster } = scene
+    const { troupe } = scene.application()
+    const events = defineMap<number>('events', { sharding: 'range' })
+    for (const key of ['a', 'z']) await scene.settled(troupe.map(events).set(key, 1))
+    if (type === 'merge') {
+      await scene.settled(troupe.splitMap(events, 'm'))
+      await scene.pass(1000)
+    }
+    troupe[`${type}Map`](events, 'm', { timeout: 700 }).catch(() => {})
+    await scene.pass(ms)
+    const node = cluster.nodes[kept] as NodeId
+    for (const other of cluster.nodes) cluster.crash(other)
+    await scene.pass(1000)
+    await cluster.recover(node)
+    cluster.restart(node)
+    const later = scene.application([node]).troupe
+    for (const key of ['a', 'z']) await scene.settled(later.map(events).set(key, 2))
+    await scene.settled(later.mergeMap(events, 'm'))
+    for (const key of ['c', 'x']) await scene.settled(later.splitMap(events, key))
+    expect(await scene.settled(later.maps())).toEqual([{ name: events.name, keys: 2, kind: 'strong' }])
+  },
+)
+
 const flags = defineMap<number>('flags', { consensus: 'paxos' })
 const visits = defineMap('visits', { consistency: 'eventual', merge: crdt.counter() })
 

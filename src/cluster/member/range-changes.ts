@@ -164,7 +164,7 @@ export class RangeChanges {
     const { shard, machine } = replica
     const { intervals } = machine.view
     const { sealed, taken, version } = intervals
-    // The shard map names an empty shard if it is the first one, or if `troupe recover` has given up its data.
+    // The shard map names an empty shard if it is the first one, or if `troupe repair` has given up its data.
     const missing = version === 0 && replica.isActive ? intervalsOf(ranges.shards, shard) : []
     if (missing.length > 0) {
       replica.add(NOBODY, 0, ownCommand(...missing))

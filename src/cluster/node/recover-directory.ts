@@ -25,6 +25,7 @@ import { type RecoveryRecord, recoveryCommands } from '../group/meta.ts'
 import { EMPTY, reaches } from '../group/recovered-log.ts'
 import { keepRegisters } from '../paxos/kept-registers.ts'
 import { type Charter, encodeCharter } from './charter.ts'
+import { assignments, withoutLostMoves } from './recover-ranges.ts'
 import { type IdleDirectory, openData, readOwner } from './repair-directory.ts'
 
 export interface Recovery {
@@ -86,7 +87,8 @@ export async function recoverDirectory(directory: IdleDirectory, order: Recovery
   const lastIndexes = Object.fromEntries(groups.map((group) => [group, lastIndexOf(log, snapshots, group)]))
   const record = { at: now, user, host, members: members.map(({ node }) => node), lastIndexes }
   for (const group of groups) {
-    const commands = group === META_GROUP ? recoveryCommands({ ...changed, acceptors }, record) : []
+    const commands =
+      group === META_GROUP ? recoveryCommands({ ...changed, acceptors }, record) : assignments(changed.shardMap, group)
     becomeOnlyVoter(log, snapshots, { group, node: identity.node, payload: entryOf(commands, changed.level, now) })
   }
   await toPromise((done) => log.commit(done))
@@ -121,7 +123,7 @@ function withoutOthers(charter: Charter, node: NodeId, directory: string): Chart
   return {
     ...charter,
     membership: { founders, founded: true },
-    shardMap: charter.shardMap && ownedBy(charter.shardMap, { node, directory }),
+    shardMap: charter.shardMap && ownedBy(withoutLostMoves(charter.shardMap, node), { node, directory }),
     members: { ...listOf(founders), version: charter.members.version + LATER },
     incarnations: [],
     isOutdated: false,

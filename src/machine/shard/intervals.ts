@@ -97,6 +97,7 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
     outcome.status = STATUS.ok
     outcome.revision = 0
     if (kind === INTERVAL_COMMAND.own) this.#own(readIntervals(reader, end), task)
+    else if (kind === INTERVAL_COMMAND.assign) this.#assign(readIntervals(reader, end), task)
     else if (kind === INTERVAL_COMMAND.receive) this.#receive(task)
     else if (kind === INTERVAL_COMMAND.load && this.#takesNext(task)) this.store(task)
     else if (kind === INTERVAL_COMMAND.take && this.#takesNext(task)) this.#take(task)
@@ -228,6 +229,11 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
   #own(intervals: readonly KeyInterval[], { outcome, time }: Task): void {
     if (this.version > 0) outcome.status = STATUS.duplicate
     else this.#open(intervals.reduce(withInterval, []), this.keyValue.revision || time)
+  }
+
+  #assign(intervals: readonly KeyInterval[], { time }: Task): void {
+    this.sealed = undefined
+    this.#open(intervals.reduce(withInterval, []), this.keyValue.revision || time)
   }
 
   #receive({ reader, outcome, time }: Task): void {

@@ -1,0 +1,30 @@
+/**
+ * Settles the range shards of a cluster that is recovered from one node. A move cannot go on if one of its two shards is
+ * lost, and the node's shard map may not say how far the move had come.
+ */
+
+import type { GroupId, NodeId } from '../../base/identity.ts'
+import { assignCommand } from '../../command/interval.ts'
+import { withoutMove, withTaken } from '../../sharding/range-plan.ts'
+import { allRanges, intervalsOf, NO_RANGES } from '../../sharding/ranges.ts'
+import type { ShardMap } from '../../sharding/shard-map.ts'
+
+/** Ends the moves of which the node lacks a shard. Their keys belong to the shard that it has. */
+export function withoutLostMoves(map: ShardMap, node: NodeId): ShardMap {
+  const groups = new Set(map.groups.filter(({ replicas }) => replicas.includes(node)).map(({ group }) => group))
+  const kept = new Set(allRanges(map.ranges).flatMap(({ shard, group }) => (groups.has(group) ? shard : [])))
+  let settled = map
+  for (const { number, source, shard } of map.ranges?.moves ?? []) {
+    if (!kept.has(shard)) settled = withoutMove(settled, number) ?? settled
+    else if (!kept.has(source)) settled = withTaken(settled, number) ?? settled
+  }
+  return settled
+}
+
+/** Returns the command that gives a range shard the intervals of the shard map. None for a shard whose move goes on. */
+export function assignments(map: ShardMap | undefined, group: GroupId): readonly Uint8Array[] {
+  const { shards, moves } = map?.ranges ?? NO_RANGES
+  const shard = allRanges(map?.ranges).find((range) => range.group === group)?.shard
+  if (shard === undefined || moves.some((move) => move.shard === shard || move.source === shard)) return []
+  return [assignCommand(intervalsOf(shards, shard))]
+}
