@@ -61,6 +61,8 @@ export class SimulatedCluster implements Victim {
   onStep: (node: NodeId | undefined) => void = () => {}
   readonly #random: SeededRandom
   readonly #invariants: Invariants
+  /** Whether a node has stopped itself in the present event. Its code may go on, but a real process would have ended. */
+  #hasNodeEnded = false
   readonly #sites: ReadonlyMap<NodeId, Site>
   readonly #owners = new Map<Computer, Site>()
   readonly #clients: ClientConnections
@@ -122,11 +124,12 @@ export class SimulatedCluster implements Victim {
 
   #next(until: Millis): boolean {
     this.onStep(undefined)
+    this.#hasNodeEnded = false
     try {
       return this.queue.step(until)
     } catch (error) {
       // Record any other uncaught error as a failure: in production it would end the process of the node.
-      if (!(error instanceof PowerCut)) this.failure ??= error
+      if (!(error instanceof PowerCut || this.#hasNodeEnded)) this.failure ??= error
       return true
     }
   }
@@ -405,6 +408,7 @@ export class SimulatedCluster implements Victim {
       },
       fatal: (error: unknown) => {
         this.#stopped(site, error)
+        this.#hasNodeEnded = computer.isOff
         if (computer.isOff) throw new PowerCut(`${id} has stopped, so its callers must not use its disk again`)
       },
       observe: (event: NodeEvent) => {

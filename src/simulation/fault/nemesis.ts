@@ -395,13 +395,13 @@ export class Nemesis {
   }
 
   /**
-   * Changes which replicas vote. At least three voters stay if a disk may be damaged, or replaced by an older copy: that
+   * Changes which replicas vote. At least three voters stay if a disk may be lost, damaged or outdated: that
    * node may not vote until it has recovered, and a single other voter could not be elected.
    */
   #changeMembers(node: NodeId): void {
     const { random, trace } = this.#ports
     const { faults } = this.#scenario
-    const least = faults.some((fault) => fault === 'old-copy' || fault === 'damaged-disk' || fault === 'twin') ? 3 : 1
+    const least = faults.some((fault) => ['old-copy', 'damaged-disk', 'twin', 'replacement'].includes(fault)) ? 3 : 1
     trace.record(`fault members ${node}`)
     this.#victim.changeMembers(node, (replicas) => {
       const voters = replicas.filter(() => random.next() < 0.6)
