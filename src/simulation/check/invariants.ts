@@ -84,7 +84,8 @@ export class Invariants {
     const { id, log } = inspected
     for (const [group, before] of this.#durable.get(id) ?? []) {
       const now = log.durable(group)
-      if (now.term < before.term)
+      // A local log has no elections, so its term means nothing.
+      if (now.term < before.term && !isLocal(group))
         throw new Violation(`${id} went back to term ${now.term} of group ${group} after ${before.term}`)
       if (now.term === before.term && before.vote !== undefined && now.vote !== before.vote) {
         throw new Violation(`${id} forgot its vote for ${before.vote} in term ${before.term} of group ${group}`)
