@@ -32,6 +32,8 @@ export interface Charter {
   readonly shardMap: ShardMap | undefined
   /** The highest known level that the members have agreed on. */
   readonly level: Level
+  /** The highest level that all founders could execute when they met. */
+  readonly foundingLevel: Level
   /** The last known start of each peer, by which older copies of data directories are recognised. */
   readonly incarnations: readonly Incarnation[]
   /** Whether the data directory is an older copy that was not brought up to date yet. */
@@ -155,6 +157,7 @@ export const NO_CHARTER: Charter = {
   membership: { founders: [], founded: false },
   shardMap: undefined,
   level: FIRST_LEVEL,
+  foundingLevel: FIRST_LEVEL,
   incarnations: [],
   isOutdated: false,
   members: listOf([]),
@@ -202,6 +205,7 @@ export function encodeCharter(charter: Charter): Uint8Array {
     writer.u53(confirmed.term)
   }
   writer.u8(charter.mayHavePromised ? 1 : 0)
+  writer.u8(charter.foundingLevel)
   return writer.take()
 }
 
@@ -222,7 +226,17 @@ export function decodeCharter(bytes: Uint8Array): Charter {
   const groups = { left: readGroups(), caughtUp: readGroups() }
   const damaged = reader.remaining === 0 ? [] : readDamaged(reader)
   const mayHavePromised = reader.remaining > 0 && reader.u8() === 1
-  return { membership: { founders, founded }, shardMap, level, ...rest, members, ...groups, damaged, mayHavePromised }
+  const levels = { level, foundingLevel: reader.remaining === 0 ? FIRST_LEVEL : reader.u8() }
+  return {
+    membership: { founders, founded },
+    shardMap,
+    ...levels,
+    ...rest,
+    members,
+    ...groups,
+    damaged,
+    mayHavePromised,
+  }
 }
 
 function readDamaged(reader: ByteReader): readonly DamagedReplica[] {

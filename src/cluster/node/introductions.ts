@@ -8,7 +8,7 @@ import { TroupeError } from '../../base/error.ts'
 import { hashText } from '../../base/hash.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { Millis } from '../../base/time.ts'
-import { CORRECTED_LEVEL, expectLevel, FIRST_LEVEL, LEVEL, type Level } from '../../command/level.ts'
+import { CORRECTED_LEVEL, expectLevel, LEVEL, type Level } from '../../command/level.ts'
 import type { Introduction } from '../../wire/introduction.ts'
 import type { Member, MemberList } from '../../wire/member.ts'
 import type { Groups } from '../group/groups.ts'
@@ -219,10 +219,16 @@ export class Introductions {
     for (const node of this.#ports.transport.peers) this.#ports.transport.introduce(node, this.#own)
   }
 
-  /** The highest level that all members but a lost one can execute, as far as they have introduced themselves. */
+  /** The highest level that all members but a lost one are known to execute. */
   commonLevel(lost?: NodeId): Level {
-    const others = this.#ports.groups().members.filter((node) => node !== this.#settings.node && node !== lost)
-    return Math.min(this.level, ...others.map((node) => this.#received.get(node)?.levels.own ?? FIRST_LEVEL))
+    return this.#levelOf(this.#ports.groups().members.filter((node) => node !== lost))
+  }
+
+  /** The highest level that these nodes can execute. A node that is away counts with the level of the founding. */
+  #levelOf(nodes: readonly string[]): Level {
+    const others = nodes.filter((node) => node !== this.#settings.node)
+    const levels = others.map((node) => this.#received.get(node as NodeId)?.levels.own ?? this.charter.foundingLevel)
+    return Math.min(this.level, ...levels)
   }
 
   /**
@@ -332,8 +338,12 @@ export class Introductions {
 
   #agree(): void {
     const { membership, members } = this.#founding
+    // A node has met all founders when it first agrees to them. Later, some of them may be down.
+    const foundingLevel = membership.founded
+      ? this.charter.foundingLevel
+      : this.#levelOf(membership.founders.map(({ node }) => node))
     this.#dial()
-    this.remember({ membership, members }, () => {
+    this.remember({ membership, members, foundingLevel }, () => {
       if (membership.founded && !this.#isFounded) this.#found()
       this.introduceAgain()
       for (const node of this.#received.keys()) this.#trust(node)

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { encodeCharter, NO_CHARTER } from '../../../../src/cluster/node/charter.ts'
+import { decodeCharter, encodeCharter, NO_CHARTER } from '../../../../src/cluster/node/charter.ts'
 import { LEVEL } from '../../../../src/command/level.ts'
 import { createTroupe } from '../../../../src/runtime/open-troupe.ts'
 import type { Troupe } from '../../../../src/runtime/troupe.ts'
@@ -78,4 +78,22 @@ test('an operator can activate a version without a member that has returned with
   await cluster.run(10_000)
   expect(await outcomeOf(cluster, (troupe) => troupe.activateVersion())).toContain('`troupe activate --without n3`')
   expect(await outcomeOf(cluster, (troupe) => troupe.activateVersion({ without: 'n3' }))).toBe('done')
+})
+
+test.each(NAMES)('a new cluster uses its version although %s stops as soon as the cluster is founded', async (lost) => {
+  const isFounded = new Set<string>()
+  const cluster = new TestCluster(NAMES, 2, {
+    charter: (node) => ({
+      read: () => undefined,
+      replace: (bytes, done) => {
+        if (decodeCharter(bytes).membership.founded) isFounded.add(node)
+        done(undefined)
+      },
+    }),
+  })
+  while (isFounded.size < NAMES.length) expect(cluster.queue.step(10_000)).toBe(true)
+  cluster.crash(lost)
+  await cluster.run(10_000)
+  const others = cluster.nodes.filter(({ settings }) => settings.node !== lost)
+  expect(others.map((node) => node.status().level)).toEqual([LEVEL, LEVEL])
 })

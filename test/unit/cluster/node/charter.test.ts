@@ -18,6 +18,7 @@ const charter = {
   membership: { founders, founded: true },
   shardMap: undefined,
   level: 7,
+  foundingLevel: 6,
   incarnations,
   isOutdated: true,
   members: { version: 2, members: [{ ...founders[0], departure: 'replaced' as const }], removed: ['n7'], copies: 5 },
@@ -28,8 +29,8 @@ const charter = {
 }
 /** The bytes after the level: a flag, the number of incarnations, and one of them. */
 const REST_BYTES = 1 + 4 + (4 + 2) + 8 + 8
-/** The bytes after the incarnations: the members, the removed nodes, the copies, lists of groups, and a flag. */
-const MEMBERS_BYTES = 8 + 4 + (4 + 2) + (4 + 2) + (4 + 7) + 1 + 4 + (4 + 2) + 1 + 4 + 4 + 4 + 4 + (4 + 4 + 8 + 8) + 1
+/** The bytes after the incarnations: the members, the removed nodes, the copies, lists of groups, a flag, and a level. */
+const MEMBERS_BYTES = 8 + 4 + (4 + 2) + (4 + 2) + (4 + 7) + 1 + 4 + (4 + 2) + 1 + 4 + 4 + 4 + 4 + (4 + 4 + 8 + 8) + 2
 
 test('the charter of a node, a file with its members and level, is unchanged after it was encoded and decoded', () => {
   expect(decodeCharter(encodeCharter(charter))).toEqual(charter)
@@ -40,6 +41,7 @@ test('a charter file (the members that a node knows) of a version without comman
     ...charter,
     mayHavePromised: false,
     level: 1,
+    foundingLevel: 1,
     incarnations: [],
     isOutdated: false,
     members: listOf(founders),
