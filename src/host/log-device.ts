@@ -2,6 +2,7 @@
 
 import type { TroupeError } from '../base/error.ts'
 import type { GroupId, NodeId } from '../base/identity.ts'
+import type { Millis } from '../base/time.ts'
 import type { LogIndex, LogPosition, Term } from '../protocol/core.ts'
 import type { Entry, RaftWrite } from '../protocol/raft/message.ts'
 
@@ -92,6 +93,8 @@ export interface LogDevice {
    * @param wastedBytes how many bytes that no group needs a log on a disk may keep in any case
    */
   groupsToCompact(wastedBytes?: number): readonly GroupId[]
+  /** Lets the log free disk space that it has kept for a load which is over. Call this about once a second. */
+  review?(now: Millis): void
   /** Closes the log, and loses what was not committed. Calls `done` once the log no longer uses the disk. */
   close(done?: () => void): void
 }

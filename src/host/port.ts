@@ -31,8 +31,10 @@ export interface Disk {
   /**
    * Prepares a file of zeros in the background and makes its name durable, so that a later `open`, even after a rename,
    * finds its blocks allocated. An existing file of this size keeps its content.
+   *
+   * @param dueBytes how many bytes should be ready by now. A disk that is ahead lets other writes go first. Default: all.
    */
-  prepare(name: string, bytes: number, ready: Done): void
+  prepare(name: string, bytes: number, ready: Done, dueBytes?: () => number): void
   /** CRC-32 (IEEE 802.3), by the fastest implementation available. */
   crc32(bytes: Uint8Array, seed?: number): number
 }

@@ -112,6 +112,7 @@ export class Snapshotter {
    */
   review(groups: ReadonlyMap<GroupId, Group>, reviewed: Iterable<Group> = groups.values()): void {
     for (const group of [...reviewed, ...this.#drains.ended()]) this.#candidates.add(group)
+    this.#ports.log.review?.(this.#ports.clock.now())
     if (this.#active !== undefined || this.#isStopped) return
     this.#scrubber.review(groups.keys())
     const share = this.#limits.bytesBetween / groups.size

@@ -1,7 +1,8 @@
 /** A segment is one file of the log: numbered, allocated in advance, written once in order, then recycled. */
 
 import { required } from '../../base/assert.ts'
-import type { Disk, DiskFile } from '../port.ts'
+import type { Millis } from '../../base/time.ts'
+import type { Disk, DiskFile, Done } from '../port.ts'
 
 export interface Segment {
   readonly number: number
@@ -11,6 +12,7 @@ export interface Segment {
 
 interface Spare {
   readonly number: number
+  readonly bytes: number
   state: 'awaited' | 'ready' | 'failed'
 }
 
@@ -22,12 +24,18 @@ const LARGEST_NUMBER = 2 ** 32 - 1
  * prepared one is ready. Allocating a segment of the usual size would stop the node for up to half a second.
  */
 export const FIRST_BYTES: number = 4 * 1024 * 1024
+/** A new segment is at most this many times as large as the one before, so a node that starts fills few zeros. */
+const GROWTH = 4
+/** The part of a segment that is written when the next one should be ready. */
+const READY_PART = 7 / 8
 
 /**
  * How many spare files a busy log keeps. A snapshot frees several segments at once, and the log soon needs them again. A
  * new file would have to be filled with zeros, which delays the commits meanwhile.
  */
-const MOST_SPARES = 3
+const MOST_SPARES = 8
+/** For how long a log counts as busy after it has filled a segment. */
+const BUSY_MS: Millis = 20_000
 
 export function segmentName(number: number): string {
   return `log-${String(number).padStart(8, '0')}`
@@ -63,6 +71,10 @@ export class Segments {
   /** The files for the next segments, in the order of their numbers. */
   #spares: Spare[] = []
   #newest: number
+  /** Which part of the next segment should be allocated by now. */
+  #duePart = 0
+  /** Until when the log is busy; Infinity if it has filled a segment since the last review, and undefined if it is not busy. */
+  #busyUntil: Millis | undefined
   /** The number of the segment from which on files may be recycled. */
   readonly #reusable: number
 
@@ -109,9 +121,10 @@ export class Segments {
    * waits.
    */
   next(neededBytes: number): Segment {
+    if (this.#options.isSynced) this.#busyUntil = Number.POSITIVE_INFINITY
     this.#dropFailed()
     const [spare] = this.#spares
-    if (spare?.state !== 'ready' || neededBytes > this.#options.bytes) return this.small(neededBytes)
+    if (spare?.state !== 'ready' || neededBytes > spare.bytes) return this.small(neededBytes)
     const { number } = spare
     this.#spares.shift()
     if (number > this.current.number) return this.#open(number)
@@ -123,14 +136,16 @@ export class Segments {
   }
 
   /**
-   * Starts to allocate the next segment in the background, once half of the current one is written. A small segment
-   * lasts for a shorter time, so an eighth of it is enough.
+   * Lets the disk allocate the next segment in the background, at the pace at which the second half of the current one is
+   * written. A small segment lasts for a shorter time, so its successor begins after an eighth.
    */
   prepare(writtenBytes: number): void {
     const { size } = this.current.file
-    if (this.#spares.length > 0 || writtenBytes * (size < this.#options.bytes ? 8 : 2) <= size) return
+    const begins = size < this.#options.bytes ? 1 / 8 : 1 / 2
+    this.#duePart = (writtenBytes / size - begins) / (READY_PART - begins)
+    if (this.#spares.length > 0 || this.#duePart <= 0) return
     this.#newest++
-    this.#allocate(this.#newest)
+    this.#allocate(this.#newest, Math.min(this.#options.bytes, GROWTH * size))
   }
 
   /**
@@ -141,13 +156,20 @@ export class Segments {
     return this.#segments.slice(0, needed)
   }
 
-  /**
-   * Removes unneeded segments from the log, and keeps some of their files as spare ones. An idle log keeps only one.
-   */
-  recycle(free: readonly Segment[], isBusy: boolean): void {
-    const most = isBusy ? MOST_SPARES : 1
-    while (this.#spares.length > most && this.#spares.at(-1)?.state === 'ready')
-      this.#disk.remove(segmentName(required(this.#spares.pop(), 'a spare segment').number), 'later')
+  /** Deletes all spare files but one, once the log is no longer busy. */
+  review(now: Millis): void {
+    this.#busyUntil &&= Math.min(this.#busyUntil, now + BUSY_MS)
+    if (this.#busyUntil !== undefined && now < this.#busyUntil) return
+    this.#busyUntil = undefined
+    while (this.#spares.length > 1 && this.#spares.at(-1)?.state !== 'awaited') {
+      const { number, state } = required(this.#spares.pop(), 'a spare segment')
+      if (state === 'ready') this.#disk.remove(segmentName(number), 'later')
+    }
+  }
+
+  /** Removes unneeded segments from the log, and keeps some of their files as spare ones: only one unless it is busy. */
+  recycle(free: readonly Segment[]): void {
+    const most = this.#busyUntil === undefined ? 1 : MOST_SPARES
     for (const segment of free) {
       segment.file.close()
       this.#segments = this.#segments.filter((other) => other !== segment)
@@ -179,16 +201,20 @@ export class Segments {
     }
     this.#newest++
     this.#disk.rename(name, segmentName(this.#newest))
-    this.#allocate(this.#newest)
+    this.#allocate(this.#newest, size)
   }
 
-  #allocate(number: number): void {
-    const spare: Spare = { number, state: 'awaited' }
+  #allocate(number: number, bytes: number): void {
+    const spare: Spare = { number, bytes, state: 'awaited' }
+    const before = this.current
     this.#spares.push(spare)
-    this.#disk.prepare(segmentName(number), this.#options.bytes, (error) => {
+    const ready: Done = (error) => {
       // If the allocation failed, the segment is created when it is needed, and the error is reported there.
       spare.state = error === undefined ? 'ready' : 'failed'
-    })
+    }
+    this.#disk.prepare(segmentName(number), bytes, ready, () =>
+      this.current === before ? this.#duePart * bytes : bytes,
+    )
   }
 
   #create(bytes: number): Segment {

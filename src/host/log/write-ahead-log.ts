@@ -2,6 +2,7 @@
 
 import { assert } from '../../base/assert.ts'
 import type { GroupId } from '../../base/identity.ts'
+import type { Millis } from '../../base/time.ts'
 import { type LogIndex, type LogPosition, ORIGIN } from '../../protocol/core.ts'
 import type { Entry, RaftWrite } from '../../protocol/raft/message.ts'
 import { catchDiskError } from '../catch-disk-error.ts'
@@ -316,6 +317,10 @@ class WriteAheadLog implements LogDevice {
     return this.#content.group(group).chainAt(index)
   }
 
+  review(now: Millis): void {
+    if (!this.#isClosing) this.#failure ??= catchDiskError(() => this.#segments.review(now))
+  }
+
   groupsToCompact(wastedBytes = 0): readonly GroupId[] {
     if (this.#segments.bytes <= this.#limitBytes) return []
     const groups = [...this.#content.groups.values()]
@@ -443,7 +448,7 @@ class WriteAheadLog implements LogDevice {
     if (this.#unsynced(free).length > 0) this.#synced = this.#sequence
     this.#content.cache.trim()
     this.#failure = catchDiskError(() => {
-      this.#segments.recycle(free, this.#durability === 'disk' && !this.#isMarked)
+      this.#segments.recycle(free)
       this.#segments.prepare(this.#end)
     })
     if (this.#durability === 'disk') this.#noteHead()

@@ -257,6 +257,12 @@ interface Draft {
   readonly partial: string
 }
 
+/**
+ * A snapshot is synced whenever it has grown by this many bytes. A single sync at its end would keep the disk from the log
+ * for as long as the whole file takes.
+ */
+const SYNC_BYTES = 1.25 * 1024 * 1024
+
 class FileWriter implements SnapshotWriter {
   readonly #disk: Disk
   readonly #draft: Draft
@@ -267,6 +273,12 @@ class FileWriter implements SnapshotWriter {
   #filled = 0
   #blocks = 0
   readonly #headerBytes: number
+  #unsyncedBytes = 0
+  #isSyncing = false
+  /** Called when the present sync has ended. */
+  #afterSync: (() => void) | undefined
+  /** The error of an early sync. A later sync could succeed, although the data is lost. */
+  #failure: Error | undefined
 
   constructor(disk: Disk, draft: Draft, finished: () => void) {
     this.#disk = disk
@@ -284,6 +296,18 @@ class FileWriter implements SnapshotWriter {
       at += part.length
       if (this.#filled === BLOCK_BYTES) this.#flush()
     }
+    this.#unsyncedBytes += chunk.length
+    if (this.#unsyncedBytes > SYNC_BYTES && !this.#isSyncing) this.#syncEarly()
+  }
+
+  #syncEarly(): void {
+    this.#unsyncedBytes = 0
+    this.#isSyncing = true
+    this.#file?.sync((error) => {
+      this.#isSyncing = false
+      this.#failure ??= error
+      if (this.#file !== undefined) this.#afterSync?.()
+    })
   }
 
   finish(done: Done): void {
@@ -291,12 +315,14 @@ class FileWriter implements SnapshotWriter {
     const header = this.#header()
     if (this.#filled > 0) this.#flush()
     file.write(0, header)
-    file.sync((error) => {
-      if (this.#file === undefined) return
-      this.#file = undefined
-      file.close()
-      done(error ?? catchDiskError(this.#finished))
-    })
+    this.#afterSync = () =>
+      file.sync((error) => {
+        if (this.#file === undefined) return
+        this.#file = undefined
+        file.close()
+        done(this.#failure ?? error ?? catchDiskError(this.#finished))
+      })
+    if (!this.#isSyncing) this.#afterSync()
   }
 
   abandon(): void {

@@ -14,14 +14,14 @@ import {
   unlinkSync,
   writeSync,
 } from 'node:fs'
-import { type FileHandle, open, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { assert } from '../../base/assert.ts'
 import type { TroupeError } from '../../base/error.ts'
 import type { Disk, DiskFile, Done } from '../../host/port.ts'
+import { allocate } from './allocation.ts'
 import { AppendedFile } from './appended-file.ts'
-import { allocatePages, DIRECT, DirectFile, isRefused } from './direct-file.ts'
+import { allocatePages, DirectFile } from './direct-file.ts'
 import { type Abandoned, DirectoryLock, isLockFile } from './directory-lock.ts'
 import { directoryUnusable, diskFailed } from './disk-error.ts'
 import { makeDirectory } from './make-directory.ts'
@@ -150,7 +150,7 @@ export class DirectoryDisk implements Disk {
     })
   }
 
-  prepare(name: string, bytes: number, ready: Done): void {
+  prepare(name: string, bytes: number, ready: Done, dueBytes = (): number => bytes): void {
     if (this.#isClosing) return
     this.#preparing++
     const ended = (error?: unknown): void => {
@@ -158,9 +158,9 @@ export class DirectoryDisk implements Disk {
       if (this.#isClosing) this.#releaseWhenIdle()
       else ready(error === undefined ? undefined : diskFailed(name, error))
     }
-    allocate({ path: this.#path(name), bytes, zeros: this.#forDirectWrites().zeros, isGivenUp: () => this.#isClosing })
-      .then(() => syncPath(this.#directory))
-      .then(() => ended(), ended)
+    const { zeros } = this.#forDirectWrites()
+    const isGivenUp = (): boolean => this.#isClosing
+    allocate({ path: this.#path(name), bytes, zeros, dueBytes, isGivenUp }).then(() => ended(), ended)
   }
 
   crc32(bytes: Uint8Array, seed?: number): number {
@@ -295,60 +295,5 @@ class DirectoryFile implements DiskFile {
     } catch (error) {
       throw diskFailed(this.#name, error)
     }
-  }
-}
-
-interface Allocation {
-  readonly path: string
-  readonly bytes: number
-  readonly zeros: Uint8Array
-  readonly isGivenUp: () => boolean
-}
-
-/** Fills a file with zeros in small steps, so no sync of the log waits for all zeros. Removes it if that fails. */
-async function allocate(wanted: Allocation): Promise<void> {
-  const existing = await open(wanted.path, 'r+').catch(() => undefined)
-  const isThere = (await existing?.stat())?.size === wanted.bytes
-  await existing?.close()
-  if (isThere) return
-  try {
-    await fill(wanted, DIRECT ?? 0).catch((error: unknown) => {
-      if (!isRefused(error)) throw error
-      return fill(wanted, 0)
-    })
-  } catch (error) {
-    await unlink(wanted.path)
-    throw error
-  }
-}
-
-async function fill({ path, bytes, zeros, isGivenUp }: Allocation, flags: number): Promise<void> {
-  const { O_WRONLY, O_CREAT, O_TRUNC } = constants
-  const file = await open(path, O_WRONLY | O_CREAT | O_TRUNC | flags, 0o600)
-  try {
-    for (let at = 0; at < bytes; at += zeros.length) {
-      if (isGivenUp()) throw new Error('the directory is being closed')
-      await writeAll(file, at, zeros.subarray(0, bytes - at))
-    }
-    await file.sync()
-  } finally {
-    await file.close()
-  }
-}
-
-async function writeAll(file: FileHandle, position: number, bytes: Uint8Array): Promise<void> {
-  for (let at = 0; at < bytes.length; ) {
-    at += (await file.write(bytes, at, bytes.length - at, position + at)).bytesWritten
-  }
-  await file.datasync()
-}
-
-async function syncPath(directory: string): Promise<void> {
-  if (process.platform === 'win32') return
-  const handle = await open(directory, 'r')
-  try {
-    await handle.sync()
-  } finally {
-    await handle.close()
   }
 }

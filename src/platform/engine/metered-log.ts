@@ -79,6 +79,10 @@ export class MeteredLog implements LogDevice {
     return this.#log.chainAt(group, index)
   }
 
+  review(now: Millis): void {
+    this.#log.review?.(now)
+  }
+
   groupsToCompact(wastedBytes?: number): readonly GroupId[] {
     return this.#log.groupsToCompact(wastedBytes)
   }

@@ -1,6 +1,7 @@
 /** Wraps the log of a node and records what is on disk, so that the simulation can check the node's claims. */
 
 import type { GroupId, NodeId } from '../../base/identity.ts'
+import type { Millis } from '../../base/time.ts'
 import type { LogDevice, RecoveredGroup } from '../../host/log-device.ts'
 import { type LogIndex, type LogPosition, ORIGIN, type Term } from '../../protocol/core.ts'
 import type { Entry, RaftWrite } from '../../protocol/raft/message.ts'
@@ -94,6 +95,10 @@ export class WatchedLog implements LogDevice {
 
   chainAt(group: GroupId, index: LogIndex): number | undefined {
     return this.#log.chainAt(group, index)
+  }
+
+  review(now: Millis): void {
+    this.#log.review?.(now)
   }
 
   groupsToCompact(wastedBytes?: number): readonly GroupId[] {

@@ -199,6 +199,7 @@ describe('a local store', () => {
     local.review()
     settle()
     commit(log)
+    for (const now of [0, 60_000]) log.review?.(now)
     expect(segmentsOf(disk)).toBeLessThan(before / 2)
   })
 

@@ -4,6 +4,7 @@ import { hashBytes } from '../../../src/base/hash.ts'
 import { SeededRandom } from '../../../src/base/random.ts'
 import { LOCAL_GROUP } from '../../../src/host/local-log.ts'
 import type { GroupStart, SnapshotHeader, SnapshotStore } from '../../../src/host/log-device.ts'
+import type { Done } from '../../../src/host/port.ts'
 import { MemorySnapshots } from '../../../src/host/snapshot/memory-snapshots.ts'
 import { SnapshotFiles } from '../../../src/host/snapshot/snapshot-files.ts'
 import { VirtualDisk } from '../../../src/simulation/world/disk.ts'
@@ -292,4 +293,49 @@ test('a node notices that a snapshot of its local store is damaged before it use
   const [name = ''] = disk.list()
   disk.flip(name, 3000)
   expect(new SnapshotFiles(disk).check(groups)).toMatchObject([{ id, error: { code: 'DATA_DAMAGED' } }])
+})
+
+describe('a large snapshot', () => {
+  /** Writes 4 MiB to a disk whose syncs end only when the test says so. */
+  function written() {
+    const disk = virtualDisk()
+    const syncs: Done[] = []
+    const open = disk.open.bind(disk)
+    disk.open = (...file) => Object.assign(open(...file), { sync: (done: Done) => void syncs.push(done) })
+    const store = new SnapshotFiles(disk)
+    const writer = store.begin(group(1), header(5))
+    for (let count = 0; count < 4; count++) writer.write(new Uint8Array(2 ** 20))
+    const results: (Error | undefined)[] = []
+    return { disk, store, writer, syncs, results, finish: () => writer.finish((error) => results.push(error)) }
+  }
+
+  test('is synced while it is written, with one sync at a time, and once more at its end', () => {
+    const { store, syncs, results, finish } = written()
+    expect(syncs).toHaveLength(1)
+    finish()
+    expect(syncs).toHaveLength(1)
+    syncs[0]?.(undefined)
+    expect([syncs.length, results]).toEqual([2, []])
+    syncs[1]?.(undefined)
+    expect(results).toEqual([undefined])
+    expect(load(store)).toHaveLength(4 * 2 ** 20)
+  })
+
+  test('fails if an early sync has failed, although the last one succeeds', () => {
+    const { store, syncs, results, finish } = written()
+    const error = new Error('the disk has lost a write')
+    syncs[0]?.(error)
+    finish()
+    syncs[1]?.(undefined)
+    expect(results).toEqual([error])
+    expect(load(store)).toBeUndefined()
+  })
+
+  test('leaves no file if it is abandoned during a sync', () => {
+    const { disk, writer, syncs, results, finish } = written()
+    finish()
+    writer.abandon()
+    syncs[0]?.(undefined)
+    expect([syncs.length, results, disk.list()]).toEqual([1, [], []])
+  })
 })

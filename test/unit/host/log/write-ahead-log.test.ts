@@ -126,7 +126,7 @@ describe('a write-ahead log', () => {
     expect(again.recovered.get(group(2))).toMatchObject({ start: { index: 1, term: 1 }, log: [] })
   })
 
-  test('a busy log reuses several files that became free together, and an idle log keeps only one', async () => {
+  test('a busy log reuses up to eight files that became free together, and keeps only one after a rest', async () => {
     const disk = virtualDisk()
     const log = await open(disk)
     const files = (): number => disk.list().filter((name) => name.startsWith('log-')).length
@@ -134,20 +134,44 @@ describe('a write-ahead log', () => {
     const fill = (): void => {
       for (let count = 0; count < 12; count++) append(log, 1, entry(++index, 1, 'x'.repeat(3000)))
     }
-    fill()
-    fill()
-    fill()
+    for (let count = 0; count < 5; count++) fill()
     log.compact(group(1), { index, term: 1 })
     commit(log)
     const kept = files()
-    expect(kept).toBe(4)
+    expect(kept).toBe(9)
     fill()
     expect(files()).toBe(kept)
     expect(contents(await open(disk.clone()), 1, index - 12)).toHaveLength(12)
     log.compact(group(1), { index, term: 1 })
     commit(log)
-    commit(log)
+    for (const now of [1000, 20_999]) log.review?.(now)
+    expect(files()).toBe(kept)
+    log.review?.(21_000)
     expect(files()).toBe(2)
+    fill()
+    expect(contents(await open(disk.clone()), 1, index - 12)).toHaveLength(12)
+  })
+
+  test('the files of a log grow in steps after a start, so that a new node fills few zeros', async () => {
+    const disk = virtualDisk()
+    const log = await open(disk, { segmentBytes: 8 * FIRST_BYTES })
+    for (let index = 1; index <= 7; index++) append(log, 1, entry(index, 1, 'x'.repeat(FIRST_BYTES / 4)))
+    const segments = disk.list().filter((name) => name.startsWith('log-'))
+    expect(segments.map((name) => disk.open(name).size / FIRST_BYTES)).toEqual([1, 4, 8])
+  })
+
+  test('a log lets the disk prepare its next file at the pace of its own writes', async () => {
+    const disk = virtualDisk()
+    let dueBytes: (() => number) | undefined
+    disk.prepare = (_name, _bytes, _ready, due?: () => number) => {
+      dueBytes = due
+    }
+    const log = await open(disk, { segmentBytes: 64_000 })
+    const due = Array.from({ length: 9 }, (_, at) => {
+      append(log, 1, entry(at + 1, 1, 'x'.repeat(7000)))
+      return dueBytes && Math.min(10, Math.round(dueBytes() / 6400))
+    })
+    expect(due).toEqual([undefined, undefined, undefined, undefined, 2, 5, 8, 10, 10])
   })
 
   test('a log whose next file is not prepared in time continues in a small file, so that writes hardly wait', async () => {

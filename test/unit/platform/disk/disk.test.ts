@@ -209,6 +209,22 @@ describe('a data directory', () => {
     expect(isTroupeError(await prepare('../missing/a', 1), 'DISK_FAILED')).toBe(true)
   })
 
+  test.each([
+    { due: 0, sizes: [0, 1, 2, 3, 4, 5, 6, 7] },
+    { due: 4, sizes: [0, 4, 5, 6, 7] },
+  ])('`prepare` fills a file in small steps, once it has the $due steps that are due', async ({ due, sizes }) => {
+    const step = 256 * 1024
+    const seen: number[] = []
+    const dueBytes = (): number => {
+      seen.push(statSync(join(directory, 'a')).size / step)
+      return due * step
+    }
+    expect(await new Promise((resolve) => current().prepare('a', 8 * step, resolve, dueBytes))).toBeUndefined()
+    // A file system that refuses direct writes makes the disk begin again.
+    expect(seen.slice(seen.lastIndexOf(0))).toEqual(sizes)
+    expect(statSync(join(directory, 'a')).size).toBe(8 * step)
+  })
+
   test('on a full disk, a file that could not be allocated is removed', async () => {
     opened()
     for (const name of ['a', 'b']) symlinkSync('/dev/full', join(directory, name))
