@@ -55,12 +55,13 @@ export function Conflict({ map, entryKey, close }: ConflictProps): VNode {
   )
   const [refusal, setRefusal] = useState<ApiError>()
   const conflict = answer?.items.find(({ key }) => key === entryKey)
-  const keep = async ({ context }: ConflictItem, { isDeletion, value }: ConflictingItem): Promise<void> => {
+  const keep = async ({ context }: ConflictItem, { isDeletion, path, value }: ConflictingItem): Promise<void> => {
     const place = { map, kind: 'eventual', key: entryKey, context }
     try {
       if (isDeletion) await call('DELETE', 'value', place)
+      else if (path !== '') await call('PUT', 'conflict', { map, key: entryKey, path }, { body: JSON.stringify(value) })
       else await call('PUT', 'value', place, { body: JSON.stringify(value) })
-      announce(`The conflict of ${entryKey} is settled.`)
+      announce(`The conflict of ${entryKey}${path} is settled.`)
       close()
     } catch (cause) {
       setRefusal(cause as ApiError)
@@ -80,8 +81,9 @@ export function Conflict({ map, entryKey, close }: ConflictProps): VNode {
       {answer !== undefined && conflict === undefined && <Empty>This key has no values in conflict any more.</Empty>}
       {refusal !== undefined && <Failed error={refusal} />}
       {conflict?.values.map((one) => (
-        <article key={`${one.writtenAt} ${JSON.stringify(one.value)}`} class="variant">
+        <article key={`${one.path} ${one.writtenAt} ${JSON.stringify(one.value)}`} class="variant">
           <header class="head">
+            {one.path !== '' && <code>{one.path}</code>}
             <Time at={one.writtenAt} />
             <div class="buttons">
               <button type="button" onClick={() => void keep(conflict, one)}>

@@ -1,10 +1,10 @@
 /** `troupe conflicts` and `troupe settle`: conflicts in eventually consistent maps. */
 
-import type { EventualMap, MapConflict } from '../data/eventual-map.ts'
-import { eventualMap } from '../data/map-kind.ts'
+import type { ConflictingValue, MapConflict } from '../data/eventual-map.ts'
+import { eventualMap, type MapOpener } from '../data/map-kind.ts'
+import { settleConflict } from '../data/settle.ts'
 import { CLIENT_FLAGS, callOptions, withClient } from './client-command.ts'
-import type { Client, Command, Terminal } from './command.ts'
-import type { CommandLine } from './command-line.ts'
+import type { Client, Command } from './command.ts'
 import { EXIT } from './failure.ts'
 import { json, row, show } from './text.ts'
 import { givenValue, VALUE_FLAGS } from './value.ts'
@@ -22,9 +22,13 @@ const list: Command = {
     ['troupe conflicts online', 'each value on a line, the newest first'],
     ['troupe conflicts online --json | wc -l', 'how many keys are in conflict'],
   ],
-  notes: ['A map that keeps the newest value shows the lost ones for a day.'],
+  notes: [
+    'A map that keeps the newest value shows the lost ones for a day.',
+    'In a `crdt` value, each line ends with the path of its register.',
+  ],
   run: (line, terminal) =>
-    withConflicts(line, terminal, async (map) => {
+    withClient(line, terminal, async (client) => {
+      const map = eventualMap(openerOf(client), { name: line.parameter(0) })
       const prefix = line.text('prefix')
       const limit = line.count('limit')
       const options = { ...(prefix === undefined ? {} : { prefix }), ...(limit === undefined ? {} : { limit }) }
@@ -42,41 +46,38 @@ const settle: Command = {
   name: 'settle',
   summary: 'replace the values of a key that are in conflict',
   parameters: ['MAP', 'KEY', 'VALUE'],
-  flags: { ...VALUE_FLAGS, ...CLIENT_FLAGS },
-  examples: [['troupe settle online ann "room 7"', 'this value replaces all that are in conflict']],
+  flags: {
+    path: { value: 'PATH', help: 'the register within a `crdt` value, if several have a conflict' },
+    ...VALUE_FLAGS,
+    ...CLIENT_FLAGS,
+  },
+  examples: [
+    ['troupe settle online ann "room 7"', 'this value replaces all that are in conflict'],
+    ['troupe settle posts post-1 News --path /title', 'the other fields stay as they are'],
+  ],
   notes: ['A value that somebody writes at the same time stays, and is a new conflict.'],
   run: (line, terminal) =>
-    withConflicts(line, terminal, async (map) => {
-      const key = line.parameter(1)
-      const value = await givenValue(line, 2, terminal)
-      for await (const conflict of map.conflicts({ ...callOptions(line), from: key, limit: 1 })) {
-        if (conflict.key !== key) break
-        await map.set(key, value, { ...callOptions(line), context: conflict.context })
-        const { length } = conflict.values
-        await terminal.print(
-          line.has('json') ? json({ map: map.name, key, replaced: length }) : `replaced ${length} values`,
-        )
-        return EXIT.done
+    withClient(line, terminal, async (client) => {
+      const [map, key] = [line.parameter(0), line.parameter(1)]
+      const settlement = { map, key, path: line.text('path'), value: await givenValue(line, 2, terminal) }
+      const replaced = await settleConflict(openerOf(client), settlement, callOptions(line))
+      if (replaced === 0) {
+        terminal.printError(`'${key}' has no conflict in ${map}`)
+        return EXIT.failed
       }
-      terminal.printError(`'${key}' has no conflict in ${map.name}`)
-      return EXIT.failed
+      await terminal.print(line.has('json') ? json({ map, key, replaced }) : `replaced ${replaced} values`)
+      return EXIT.done
     }),
 }
 
 export const CONFLICT_COMMANDS: readonly Command[] = [list, settle]
 
-function withConflicts(
-  line: CommandLine,
-  terminal: Terminal,
-  use: (map: EventualMap<unknown>) => Promise<number>,
-): Promise<number> {
-  const place = { name: line.parameter(0) }
-  const opened = (client: Client): EventualMap<unknown> => eventualMap({ map: (map) => client.map(map) }, place)
-  return withClient(line, terminal, (client) => use(opened(client)))
+function openerOf(client: Client): MapOpener {
+  return { map: (map) => client.map(map) }
 }
 
 function conflictText({ key, values }: MapConflict<unknown>): string {
-  return values
-    .map((one) => row(key, new Date(one.writtenAt).toISOString(), one.isDeletion ? '(deleted)' : show(one.value)))
-    .join('\n')
+  const lineOf = ({ writtenAt, isDeletion, value, path }: ConflictingValue<unknown>): string =>
+    row(key, new Date(writtenAt).toISOString(), isDeletion ? '(deleted)' : show(value), ...(path === '' ? [] : [path]))
+  return values.map(lineOf).join('\n')
 }

@@ -99,8 +99,25 @@ function below(path: string, name: string): string {
 /** The name of the first part below a path; undefined if the item belongs to the path itself. */
 function nameBelow(path: string, { path: at }: EventualItem): string | undefined {
   if (!at.startsWith(path) || at === path) return undefined
-  const name = at.slice(path.length, at.indexOf(END, path.length))
+  return unescaped(at.slice(path.length, at.indexOf(END, path.length)))
+}
+
+function unescaped(name: string): string {
   return name.replaceAll(/%([%0])/g, (_, code: string) => (code === '0' ? END : code))
+}
+
+/** Returns the place of an item as a JSON Pointer (RFC 6901), such as `/votes/ann`. */
+export function pointerOf({ path }: EventualItem): string {
+  const names = path.split(END).slice(0, -1).map(unescaped)
+  return names.map((name) => `/${name.replaceAll('~', '~0').replaceAll('/', '~1')}`).join('')
+}
+
+/** Returns the type of a value of which only one register is known: the one that a result of `pointerOf` names. */
+export function registerAt(pointer: string): Crdt<unknown, RegisterDraft<unknown>> {
+  const names = pointer.split('/').slice(1)
+  const path = names.reduce((above, name) => below(above, name.replaceAll('~1', '/').replaceAll('~0', '~')), '')
+  const { read, draft } = registerOf<unknown>()
+  return { read: (parts) => read({ ...parts, path }), draft: (target) => draft({ ...target, path }) }
 }
 
 const COUNTER: Crdt<number, CounterDraft> = {

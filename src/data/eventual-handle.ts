@@ -6,7 +6,7 @@ import { checkWhole, isLeftOut, KIND, timeOfStamp } from '../driver/contract/eve
 import type { EventualItem, EventualMaps, EventualOptions, EventualStep, EventualWritten } from '../driver/contract.ts'
 import { CALL_OPTIONS, callOf, checkCall, NO_OPTIONS } from './call.ts'
 import { changesOf, contextOf, readContext, readToken, tokenOf, WriteTokens } from './change-text.ts'
-import { type CrdtTarget, newestFirst } from './crdt.ts'
+import { type CrdtTarget, newestFirst, pointerOf } from './crdt.ts'
 import type {
   ConflictingValue,
   CrdtMap,
@@ -183,9 +183,9 @@ abstract class Handle<Value, Input> {
   }
 
   async #conflicting(key: string, item: EventualItem): Promise<ConflictingValue<Value>> {
-    const writtenAt = timeOfStamp(item.stamp)
-    if (item.kind === KIND.deletion) return { writtenAt, isDeletion: true, value: undefined }
-    return { writtenAt, isDeletion: false, value: await this.valueOf(key, item) }
+    const place = { writtenAt: timeOfStamp(item.stamp), path: pointerOf(item) }
+    if (item.kind === KIND.deletion) return { ...place, isDeletion: true, value: undefined }
+    return { ...place, isDeletion: false, value: await this.valueOf(key, item) }
   }
 }
 

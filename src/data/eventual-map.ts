@@ -122,6 +122,8 @@ export interface EventualValues<Value> extends EventualResult {
 export type ConflictingValue<Value> = {
   /** When the value was written, by the clock of the node that took it. */
   readonly writtenAt: WallMillis
+  /** The register within a `crdt` value, as a JSON Pointer such as `/title`; empty for the whole value of the key. */
+  readonly path: string
 } & ({ readonly isDeletion: false; readonly value: Value } | { readonly isDeletion: true; readonly value: undefined })
 
 /** A key that several writers have changed at the same time, without knowing of each other. */

@@ -28,6 +28,7 @@ export interface Answers {
   'GET /api/maps': Page<MapItem>
   'GET /api/entries': EntriesAnswer
   'GET /api/conflicts': ConflictsAnswer
+  'PUT /api/conflict': Changed
   'GET /api/value': EntryItem
   'PUT /api/value': WrittenAnswer
   'DELETE /api/value': Changed
@@ -273,6 +274,8 @@ export interface ConflictItem {
 export interface ConflictingItem {
   /** When the value was written, in milliseconds since 1970. */
   readonly writtenAt: number
+  /** The register within a `crdt` value, as a JSON Pointer such as `/title`; empty for the whole value of the key. */
+  readonly path: string
   /** Whether this is a deletion of the key. */
   readonly isDeletion: boolean
   /** The value, if the request asked for payloads with `payloads=true`, and this is no deletion. */

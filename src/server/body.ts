@@ -6,6 +6,8 @@ import type { JsonValue } from './answer.ts'
 export interface Bodies {
   /** The new value of the map's entry, in the form that `value` has in the answer of `GET /api/value`. */
   'PUT /api/value': JsonValue
+  /** The value that replaces those in conflict, in the same form. */
+  'PUT /api/conflict': JsonValue
   'POST /api/messages': MessageBody
   'POST /api/settle': SettleBody
   'POST /api/records': RecordBody

@@ -2,6 +2,7 @@ import { badArgument } from '../../base/argument.ts'
 import type { MapConflict } from '../../data/eventual-map.ts'
 import { endOfPrefix } from '../../data/key.ts'
 import type { MapKind } from '../../data/map-kind.ts'
+import { settleConflict } from '../../data/settle.ts'
 import type { ConflictItem, EntryChange, EntryItem, JsonValue } from '../answer.ts'
 import { eventualNamed, KIND, MAP, mapNamed, mapOf, notFound, PAYLOADS } from '../dataset.ts'
 import { type Field, integer, optionalText, text } from '../field.ts'
@@ -63,6 +64,19 @@ export const MAP_ROUTES: Routes = {
         (range) => eventualNamed(troupe, query.map).conflicts({ ...options, ...range }),
         (conflict) => conflictItem(conflict, query.payloads),
       ),
+  }),
+  'PUT /api/conflict': route({
+    summary:
+      'Replaces the values of a key that are in conflict, also within a `crdt` value. The body is the value alone.',
+    access: { right: 'write', kind: 'map', name: 'map' },
+    query: { map: MAP, key: KEY, path: optionalText('The `path` of the values, if the key has conflicts at several.') },
+    body: (json) => fromJson(json as JsonValue),
+    isAction: true,
+    answer: async ({ troupe }, { query: { map, key, path }, body, options }) => {
+      const changed = await settleConflict(troupe, { map: mapNamed(map).name, key, path, value: body }, options)
+      if (changed === 0) throw notFound('the key has no values in conflict')
+      return { changed }
+    },
   }),
   'GET /api/value': route({
     summary: 'Reads a key.',
@@ -141,8 +155,9 @@ function conflictItem({ key, context, values }: MapConflict<unknown>, payloads: 
   return {
     key,
     context,
-    values: values.map(({ writtenAt, isDeletion, value }) => ({
+    values: values.map(({ writtenAt, path, isDeletion, value }) => ({
       writtenAt,
+      path,
       isDeletion,
       ...(payloads && !isDeletion ? { value: toJson(value) } : {}),
     })),
