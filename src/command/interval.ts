@@ -28,6 +28,7 @@ import { anonymousCommand } from './command.ts'
  * - `release` `[handover u53]` deletes some of the sealed keys, which the other shard has taken. Number: 1 if there are
  *   more.
  * - `assign` `[interval…]` lets the shard own exactly these intervals, and ends its move. Only `troupe recover` makes it.
+ * - `retake` `[handover u53, shard u32, interval]` follows `assign`: the shard owns the interval again if it has taken it.
  */
 export const INTERVAL_COMMAND = {
   own: 160,
@@ -39,6 +40,7 @@ export const INTERVAL_COMMAND = {
   reopen: 166,
   release: 167,
   assign: 168,
+  retake: 169,
 } as const
 
 /** The number of the attempt that cancels a move. No step follows it, and no attempt is later. */
@@ -126,6 +128,10 @@ export function readTaking(reader: ByteReader): Taking {
 
 export function sealCommand(handover: Handover): Uint8Array {
   return anonymousCommand(INTERVAL_COMMAND.seal, (writer) => writeHandover(writer, handover))
+}
+
+export function retakeCommand(handover: Handover): Uint8Array {
+  return anonymousCommand(INTERVAL_COMMAND.retake, (writer) => writeHandover(writer, handover))
 }
 
 export function writeHandover(writer: ByteWriter, handover: Handover): void {

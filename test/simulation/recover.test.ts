@@ -91,6 +91,39 @@ test.each([
   },
 )
 
+const LINKS = ['n1', 'n2', 'n3'].flatMap((node, _, all) => all.flatMap((far) => (far === node ? [] : [[node, far]])))
+
+test.each(
+  ['split', 'merge'].flatMap((type) => LINKS.map((link) => [type, ...link] as ['split' | 'merge', NodeId, NodeId])),
+)(
+  'after a %s of which %s has missed the entries from %s, a recovery from that node gives each key one owner',
+  async (type, node, far) => {
+    scene = await Scene.begin({ delayMs: 1 })
+    const { cluster } = scene
+    const { troupe } = scene.application()
+    const events = defineMap<number>('events', { sharding: 'range' })
+    for (const key of ['a', 'z']) await scene.settled(troupe.map(events).set(key, 1))
+    await scene.settled(troupe.splitMap(events, 'm'))
+    if (type === 'split') await scene.settled(troupe.mergeMap(events, 'm'))
+    await scene.pass(3000)
+    cluster.cut(node, far)
+    cluster.cut(far, node)
+    await scene.settled(troupe[`${type}Map`](events, 'm', { timeout: 1500 }).catch(() => {}))
+    await scene.pass(500)
+    for (const other of cluster.nodes) cluster.crash(other)
+    await scene.pass(1000)
+    await cluster.recover(node)
+    cluster.restart(node)
+    const later = scene.application([node]).troupe
+    expect((await scene.settled(later.map(events).get('a')))?.value).toBe(1)
+    await scene.settled(later.map(events).set('z', 2))
+    await scene.settled(later.mergeMap(events, 'm'))
+    for (const key of ['c', 'x']) await scene.settled(later.splitMap(events, key))
+    expect((await scene.settled(later.map(events).get('z')))?.value).toBe(2)
+    expect(await scene.settled(later.maps())).toEqual([{ name: events.name, keys: 2, kind: 'strong' }])
+  },
+)
+
 const flags = defineMap<number>('flags', { consensus: 'paxos' })
 const visits = defineMap('visits', { consistency: 'eventual', merge: crdt.counter() })
 

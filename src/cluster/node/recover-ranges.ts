@@ -4,7 +4,7 @@
  */
 
 import type { GroupId, NodeId } from '../../base/identity.ts'
-import { assignCommand } from '../../command/interval.ts'
+import { assignCommand, retakeCommand, sealCommand } from '../../command/interval.ts'
 import { withoutMove, withTaken } from '../../sharding/range-plan.ts'
 import { allRanges, intervalsOf, NO_RANGES } from '../../sharding/ranges.ts'
 import type { ShardMap } from '../../sharding/shard-map.ts'
@@ -21,10 +21,17 @@ export function withoutLostMoves(map: ShardMap, node: NodeId): ShardMap {
   return settled
 }
 
-/** Returns the command that gives a range shard the intervals of the shard map. None for a shard whose move goes on. */
+/**
+ * Returns the commands that give a range shard the intervals of the shard map. The two replicas of a move may have come
+ * to different steps. So the source seals the interval, and serves it again once it learns that the target has not taken it.
+ */
 export function assignments(map: ShardMap | undefined, group: GroupId): readonly Uint8Array[] {
   const { shards, moves } = map?.ranges ?? NO_RANGES
   const shard = allRanges(map?.ranges).find((range) => range.group === group)?.shard
-  if (shard === undefined || moves.some((move) => move.shard === shard || move.source === shard)) return []
-  return [assignCommand(intervalsOf(shards, shard))]
+  if (shard === undefined) return []
+  return [
+    assignCommand(intervalsOf(shards, shard)),
+    ...moves.filter((move) => move.source === shard).map(sealCommand),
+    ...moves.filter((move) => move.shard === shard).map(retakeCommand),
+  ]
 }

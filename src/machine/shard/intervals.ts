@@ -45,6 +45,7 @@ const MOST_MOVES = 16
 const BEGINNING = 1
 /** The next step of an attempt that cannot go on. */
 const FAILED = 2 ** 32
+const NO_STEP: CopyStep = { handover: 0, attempt: 0, step: 0 }
 /** The commands about sessions, which a shard keeps even after it has handed all its keys over. */
 const OF_SESSIONS: ReadonlySet<number> = new Set([COMMAND.resolve, COMMAND.endSession])
 /** The commands that are for the whole shard, and not for a single key. */
@@ -80,7 +81,7 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
   takenTally: Tally | undefined
   version = 0
   /** The step that the shard expects of the latest attempt to copy an interval to it. */
-  #next: CopyStep = { handover: 0, attempt: 0, step: 0 }
+  #next: CopyStep = NO_STEP
   /** Snapshots do not need these, because no watch resumes from before a snapshot. */
   readonly #arrivals: Arrival[] = []
   readonly #departures: Departure[] = []
@@ -98,6 +99,7 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
     outcome.revision = 0
     if (kind === INTERVAL_COMMAND.own) this.#own(readIntervals(reader, end), task)
     else if (kind === INTERVAL_COMMAND.assign) this.#assign(readIntervals(reader, end), task)
+    else if (kind === INTERVAL_COMMAND.retake) this.#retake(readHandover(reader))
     else if (kind === INTERVAL_COMMAND.receive) this.#receive(task)
     else if (kind === INTERVAL_COMMAND.load && this.#takesNext(task)) this.store(task)
     else if (kind === INTERVAL_COMMAND.take && this.#takesNext(task)) this.#take(task)
@@ -233,7 +235,14 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
 
   #assign(intervals: readonly KeyInterval[], { time }: Task): void {
     this.sealed = undefined
+    this.#next = NO_STEP
     this.#open(intervals.reduce(withInterval, []), this.keyValue.revision || time)
+  }
+
+  #retake({ number, from, until }: Handover): void {
+    if (this.taken < number) return
+    this.taken = number
+    this.#change(withInterval(this.owned, { from, until }))
   }
 
   #receive({ reader, outcome, time }: Task): void {

@@ -166,10 +166,10 @@ export class Invariants {
     this.#twins.set(node, [...(this.#twins.get(node) ?? []), twin])
   }
 
-  /** Notes that a stopped node becomes a new cluster, in which the groups that it lacks begin again. */
+  /** Notes that a stopped node becomes a new cluster, which forgets the history of each group of which it lacks entries. */
   continuesAlone(node: NodeId): void {
-    for (const group of this.#ledgers.keys())
-      if (this.#reach.get(node)?.has(group) !== true) this.#ledgers.delete(group)
+    for (const [group, { decided }] of this.#ledgers)
+      if ((this.#reach.get(node)?.get(group) ?? -1) < decided) this.#ledgers.delete(group)
     this.restored(node)
   }
 
