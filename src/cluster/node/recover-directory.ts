@@ -32,7 +32,7 @@ export interface Recovery {
   readonly node: NodeId
   /** The other members of the old cluster. */
   readonly others: readonly string[]
-  /** The shards of which this node has a copy. It may lack the last writes. */
+  /** The shards of which this node has a copy. It may lack the last writes, and keys that were moving. */
   readonly kept: readonly number[]
   /** The shards of which this node has no copy. They begin empty. */
   readonly lost: readonly number[]

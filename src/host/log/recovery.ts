@@ -33,6 +33,8 @@ export interface RecoveredLog {
   readonly segments: readonly number[]
   /** The numbers of segment files without any part of the log: prepared and never used, or superseded. */
   readonly others: readonly number[]
+  /** Those of the other files that a busy log has kept for later, beyond the first. Nothing was ever written to them. */
+  readonly surplus: readonly number[]
   /** The number of the last complete batch; 0 when there is none. */
   readonly sequence: number
   /** The number of the batch up to which the disk is known to have confirmed everything. */
@@ -75,10 +77,12 @@ export async function recoverLog(disk: Disk, options: RecoveryOptions): Promise<
   })
   const end = files.loss ?? missingEnd(log, noted)
   const loss = end === undefined ? log.loss : { error: end, groups: undefined }
-  return { ...log, noted, loss, cut: files.cut, others: numbers.filter((number) => !log.segments.includes(number)) }
+  const others = numbers.filter((number) => !log.segments.includes(number))
+  const last = numbers.findLastIndex((number) => files.hasHeader(number) || log.segments.includes(number))
+  return { ...log, noted, loss, cut: files.cut, others, surplus: loss === undefined ? numbers.slice(last + 2) : [] }
 }
 
-type FoundLog = Omit<RecoveredLog, 'others' | 'noted' | 'cut'> & { readonly end: Place | undefined }
+type FoundLog = Omit<RecoveredLog, 'others' | 'surplus' | 'noted' | 'cut'> & { readonly end: Place | undefined }
 
 /** Reads a log without damage. Throws `DATA_DAMAGED` at the first damage that a crash cannot explain. */
 async function readLog(

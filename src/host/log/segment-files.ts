@@ -55,6 +55,11 @@ export class SegmentFiles {
     this.#salts.add(first.salt)
   }
 
+  /** Whether a file begins with an intact header of its own number. */
+  hasHeader(number: number): boolean {
+    return this.#firsts.has(number)
+  }
+
   /** Returns the segments that have a part of the log, without those that a later one supersedes. */
   started(numbers: readonly number[]): readonly StartedSegment[] {
     const found = numbers.map((number) => this.#started(number)).filter((segment) => segment !== undefined)

@@ -17,7 +17,7 @@ import { type Checksum, FORMAT_VERSION, isEntry, RECORD, type RecordHead } from 
 import { beginHead, type LogEnd, LogHead, NO_NOTE } from './head.ts'
 import { type RecoveredLog, recoverLog, type TornTail } from './recovery.ts'
 import { encodeCheckpoint } from './replay.ts'
-import { FIRST_BYTES, type Segment, Segments } from './segments.ts'
+import { FIRST_BYTES, type Segment, Segments, segmentName } from './segments.ts'
 import { Staging } from './staging.ts'
 
 export interface LogOptions {
@@ -89,6 +89,8 @@ export async function openLog(options: LogOptions): Promise<LogDevice> {
   }
   if (recovered.torn !== undefined) options.dropped?.(recovered.torn)
   const log = new WriteAheadLog(options, { ...recovered, loss }, lostStates)
+  // A full disk may have no other room for the first segment of this start.
+  for (const number of recovered.surplus) options.disk.remove(segmentName(number))
   await log.begin(recovered)
   return log
 }
@@ -202,7 +204,7 @@ class WriteAheadLog implements LogDevice {
     this.#staged.clear()
     this.#synced = this.#sequence
     if (this.#durability === 'disk') await toPromise((done) => this.#head.sync(this.#reached, done))
-    for (const number of recovered.others) this.#segments.discard(number)
+    for (const number of recovered.others) if (!recovered.surplus.includes(number)) this.#segments.discard(number)
   }
 
   /** Restores the size of a segment that was cut. Otherwise the next start would report the missing end again. */
@@ -447,7 +449,7 @@ class WriteAheadLog implements LogDevice {
   #settle(free: readonly Segment[]): void {
     if (this.#unsynced(free).length > 0) this.#synced = this.#sequence
     this.#content.cache.trim()
-    this.#failure = catchDiskError(() => {
+    this.#failure ??= catchDiskError(() => {
       this.#segments.recycle(free)
       this.#segments.prepare(this.#end)
     })

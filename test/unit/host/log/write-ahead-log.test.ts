@@ -1,6 +1,8 @@
 import { describe, expect, test } from 'vitest'
 import { isTroupeError, TroupeError } from '../../../../src/base/error.ts'
 import { FIRST_BYTES } from '../../../../src/host/log/segments.ts'
+import type { LogDevice } from '../../../../src/host/log-device.ts'
+import type { VirtualDisk } from '../../../../src/simulation/world/disk.ts'
 import { append, commit, contents, entry, group, node, open, virtualDisk } from './scene.ts'
 
 describe('a write-ahead log', () => {
@@ -150,6 +152,48 @@ describe('a write-ahead log', () => {
     expect(files()).toBe(2)
     fill()
     expect(contents(await open(disk.clone()), 1, index - 12)).toHaveLength(12)
+  })
+
+  /** Opens a log, and gives it eight spare files. */
+  async function withSpares(disk: VirtualDisk): Promise<LogDevice> {
+    const log = await open(disk)
+    for (let index = 1; index <= 60; index++) append(log, 1, entry(index, 1, 'x'.repeat(3000)))
+    log.compact(group(1), { index: 59, term: 1 })
+    commit(log)
+    return log
+  }
+
+  test('a log starts on a full disk if it can delete spare files', async () => {
+    let capacity = Number.POSITIVE_INFINITY
+    const disk = virtualDisk({ capacity: () => capacity })
+    await withSpares(disk)
+    capacity = disk.bytes
+    disk.kill()
+    expect(contents(await open(disk.reopen()), 1, 59)).toHaveLength(1)
+  })
+
+  test('a log fails if it cannot delete a spare file while a commit is under way', async () => {
+    const disk = virtualDisk()
+    let duringSync = (): void => {}
+    const openAppended = disk.openAppended.bind(disk)
+    disk.openAppended = (name) => {
+      const file = openAppended(name)
+      const sync = file.sync.bind(file)
+      file.sync = (done) => {
+        duringSync()
+        sync(done)
+      }
+      return file
+    }
+    const log = await withSpares(disk)
+    const error = new TroupeError('DISK_FAILED', 'the disk has failed')
+    disk.remove = () => {
+      throw error
+    }
+    duringSync = () => {
+      for (const now of [0, 30_000]) log.review?.(now)
+    }
+    expect(append(log, 1, entry(61, 1))).toBe(error)
   })
 
   test('the files of a log grow in steps after a start, so that a new node fills few zeros', async () => {
