@@ -25,7 +25,8 @@ export class Conversation {
 
   /** @param {object} message */
   say(message) {
-    this.#process.send(message)
+    // If the process has ended, `heard` says so. Without a callback, the error would end the bench before it cleans up.
+    this.#process.send(message, () => {})
   }
 
   /**

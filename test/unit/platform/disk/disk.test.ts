@@ -33,7 +33,7 @@ beforeEach(() => {
 afterEach(() => {
   disk?.close()
   disk = undefined
-  rmSync(directory, { recursive: true, force: true })
+  rmSync(dirname(directory), { recursive: true, force: true })
 })
 
 type Place = SyncPlace | 'pool'
@@ -159,7 +159,7 @@ describe('a data directory', () => {
   })
 
   test('a data directory that cannot be created is refused with DIRECTORY_UNUSABLE', () => {
-    const file = join(mkdtempSync(join(tmpdir(), 'troupe-disk-')), 'file')
+    const file = join(dirname(directory), 'file')
     writeFileSync(file, '')
     expect(
       isTroupeError(
