@@ -55,11 +55,12 @@ export function Conflict({ map, entryKey, close }: ConflictProps): VNode {
   )
   const [refusal, setRefusal] = useState<ApiError>()
   const conflict = answer?.items.find(({ key }) => key === entryKey)
-  const keep = async ({ context }: ConflictItem, { isDeletion, path, value }: ConflictingItem): Promise<void> => {
+  const keep = async ({ context }: ConflictItem, { isDeletion, path = '', value }: ConflictingItem): Promise<void> => {
     const place = { map, kind: 'eventual', key: entryKey, context }
     try {
       if (isDeletion) await call('DELETE', 'value', place)
-      else if (path !== '') await call('PUT', 'conflict', { map, key: entryKey, path }, { body: JSON.stringify(value) })
+      else if (path !== '')
+        await call('PUT', 'conflict', { map, key: entryKey, path, context }, { body: JSON.stringify(value) })
       else await call('PUT', 'value', place, { body: JSON.stringify(value) })
       announce(`The conflict of ${entryKey}${path} is settled.`)
       close()
@@ -83,7 +84,7 @@ export function Conflict({ map, entryKey, close }: ConflictProps): VNode {
       {conflict?.values.map((one) => (
         <article key={`${one.path} ${one.writtenAt} ${JSON.stringify(one.value)}`} class="variant">
           <header class="head">
-            {one.path !== '' && <code>{one.path}</code>}
+            {Boolean(one.path) && <code>{one.path}</code>}
             <Time at={one.writtenAt} />
             <div class="buttons">
               <button type="button" onClick={() => void keep(conflict, one)}>

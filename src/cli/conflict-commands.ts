@@ -55,7 +55,7 @@ const settle: Command = {
     ['troupe settle online ann "room 7"', 'this value replaces all that are in conflict'],
     ['troupe settle posts post-1 News --path /title', 'the other fields stay as they are'],
   ],
-  notes: ['A value that somebody writes at the same time stays, and is a new conflict.'],
+  notes: ['A value that somebody writes at the same time through another node stays, and is a new conflict.'],
   run: (line, terminal) =>
     withClient(line, terminal, async (client) => {
       const [map, key] = [line.parameter(0), line.parameter(1)]

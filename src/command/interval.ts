@@ -28,7 +28,8 @@ import { anonymousCommand } from './command.ts'
  * - `release` `[handover u53]` deletes some of the sealed keys, which the other shard has taken. Number: 1 if there are
  *   more.
  * - `assign` `[interval…]` lets the shard own exactly these intervals, and ends its move. Only `troupe recover` makes it.
- * - `retake` `[handover u53, shard u32, interval]` follows `assign`: the shard owns the interval again if it has taken it.
+ * - `retake` `[handover u53, shard u32, interval, interval…]` is `assign` for the target of a move. The shard also keeps
+ *   the interval of the move if it has taken it and still owns it. Otherwise it can take it again.
  */
 export const INTERVAL_COMMAND = {
   own: 160,
@@ -130,8 +131,11 @@ export function sealCommand(handover: Handover): Uint8Array {
   return anonymousCommand(INTERVAL_COMMAND.seal, (writer) => writeHandover(writer, handover))
 }
 
-export function retakeCommand(handover: Handover): Uint8Array {
-  return anonymousCommand(INTERVAL_COMMAND.retake, (writer) => writeHandover(writer, handover))
+export function retakeCommand(handover: Handover, intervals: readonly KeyInterval[]): Uint8Array {
+  return anonymousCommand(INTERVAL_COMMAND.retake, (writer) => {
+    writeHandover(writer, handover)
+    for (const interval of intervals) writeInterval(writer, interval)
+  })
 }
 
 export function writeHandover(writer: ByteWriter, handover: Handover): void {

@@ -1,6 +1,7 @@
 /** Settles a conflict in an eventually consistent map, for tools that do not know the map's definition. */
 
 import { badArgument } from '../base/argument.ts'
+import { TroupeError } from '../base/error.ts'
 import type { CallOptions } from '../driver/contract.ts'
 import { type RegisterDraft, registerAt } from './crdt.ts'
 import type { CrdtMap, MapConflict } from './eventual-map.ts'
@@ -12,6 +13,8 @@ export interface Settlement {
   readonly key: string
   /** The register within a `crdt` value; see `ConflictingValue`. It may be omitted if only one has a conflict. */
   readonly path: string | undefined
+  /** The `context` of the conflict that the caller has seen. Default: the present one. */
+  readonly context?: string | undefined
   readonly value: unknown
 }
 
@@ -21,6 +24,8 @@ export async function settleConflict(opener: MapOpener, settlement: Settlement, 
   const map = eventualMap(opener, { name })
   for await (const conflict of map.conflicts({ ...options, from: key, limit: 1 })) {
     if (conflict.key !== key) break
+    if ((settlement.context ?? conflict.context) !== conflict.context)
+      throw new TroupeError('CONFLICT', `the values of the key '${key}' have changed: look at them again`)
     const path = pathIn(conflict, settlement.path)
     if (path === '') await map.set(key, value, { ...options, context: conflict.context })
     else await registerMap(opener, name, path).change(key, (register) => register.set(value), options)
@@ -30,10 +35,11 @@ export async function settleConflict(opener: MapOpener, settlement: Settlement, 
 }
 
 function pathIn({ key, values }: MapConflict<unknown>, given: string | undefined): string {
-  const paths = [...new Set(values.map(({ path }) => path))].sort()
+  const paths = [...new Set(values.map(({ path }) => path))]
   const chosen = given ?? (paths.length === 1 ? paths[0] : undefined)
   if (chosen !== undefined && paths.includes(chosen)) return chosen
-  const remedy = paths.includes('') ? 'omit it, because the whole value is in conflict' : `choose ${paths.join(' or ')}`
+  // Do not list the paths: they are parts of the value, which the caller may have no right to read.
+  const remedy = 'choose one that the list of conflicts shows'
   throw badArgument('path', `that of a conflict in the key '${key}'`, given, { remedy })
 }
 

@@ -274,8 +274,8 @@ export interface ConflictItem {
 export interface ConflictingItem {
   /** When the value was written, in milliseconds since 1970. */
   readonly writtenAt: number
-  /** The register within a `crdt` value, as a JSON Pointer such as `/title`; empty for the whole value of the key. */
-  readonly path: string
+  /** Comes with `value`: its register within a `crdt` value as a JSON Pointer, such as `/title`; empty for a whole value. */
+  readonly path?: string
   /** Whether this is a deletion of the key. */
   readonly isDeletion: boolean
   /** The value, if the request asked for payloads with `payloads=true`, and this is no deletion. */

@@ -66,7 +66,7 @@ export function notFound(message: string): TroupeError {
   return new TroupeError('NOT_FOUND', message)
 }
 
-function placeOf(given: string): { readonly name: string; readonly placement?: string } {
+export function placeOf(given: string): { readonly name: string; readonly placement?: string } {
   const at = given.indexOf('@')
   return at < 0 ? { name: given } : { name: given.slice(0, at), placement: given.slice(at + 1) }
 }

@@ -65,7 +65,7 @@ test('the command line names each register of a `crdt` value that has a conflict
   expect(terminal.out.join('\n')).toMatch(/\ttitle-of-n3\t\/title$/m)
   for (const flags of ['', ' --path /likes']) {
     expect(await run(`settle posts post News${flags}`)).toBe(2)
-    expect(terminal.errors.join()).toContain('or /title')
+    expect(terminal.errors.join()).toContain('choose one that the list of conflicts shows')
   }
   expect(await run('settle posts post News --path /title')).toBe(0)
   expect(terminal.out).toEqual(['replaced 2 values'])
@@ -77,13 +77,19 @@ test('the HTTP API settles the conflicts of registers within a `crdt` value', as
   const computer = new Computer(scene.cluster.queue, 'server')
   const driver = scene.cluster.connect(computer, ['n2' as NodeId])
   const api = await scene.settled(TestApi.open(computer, { driver }))
-  const { items } = await scene.settled(api.get('GET /api/conflicts', '?map=posts'))
+  const { items } = await scene.settled(api.get('GET /api/conflicts', '?map=posts&payloads=true'))
+  expect(JSON.stringify(await scene.settled(api.get('GET /api/conflicts', '?map=posts')))).not.toContain('notes')
   expect(new Set(items[0]?.values.map(({ path }) => path))).toEqual(new Set(['/title', NOTE]))
-  const settle = (path: string, body: string) =>
-    scene.settled(api.ask(`PUT /api/conflict?${new URLSearchParams({ map: 'posts', key: 'post', path })}`, { body }))
-  expect(await settle('/likes', '7')).toMatchObject({ status: 400 })
-  expect(await settle('/title', '"News"')).toMatchObject({ status: 200, body: { changed: 2 } })
-  expect(await settle(NOTE, '"both"')).toMatchObject({ status: 200, body: { changed: 2 } })
+  const settle = (path: string, body: string, more = {}) =>
+    scene.settled(
+      api.ask(`PUT /api/conflict?${new URLSearchParams({ map: 'posts', key: 'post', path, ...more })}`, { body }),
+    )
+  const refused = await settle('/likes', '7')
+  expect([refused.status, JSON.stringify(refused.body).includes('notes')]).toEqual([400, false])
+  const seen = { context: items[0]?.context }
+  expect(await settle('/title', '"News"', seen)).toMatchObject({ status: 200, body: { changed: 2 } })
+  expect(await settle(NOTE, '"outdated"', seen)).toMatchObject({ status: 409 })
+  expect(await settle(NOTE, '"both"', { map: 'posts@home' })).toMatchObject({ status: 200, body: { changed: 2 } })
   expect(await settle('/title', '"Later"')).toMatchObject({ status: 404 })
   await expectSettled()
 })

@@ -29,9 +29,8 @@ export function assignments(map: ShardMap | undefined, group: GroupId): readonly
   const { shards, moves } = map?.ranges ?? NO_RANGES
   const shard = allRanges(map?.ranges).find((range) => range.group === group)?.shard
   if (shard === undefined) return []
-  return [
-    assignCommand(intervalsOf(shards, shard)),
-    ...moves.filter((move) => move.source === shard).map(sealCommand),
-    ...moves.filter((move) => move.shard === shard).map(retakeCommand),
-  ]
+  const intervals = intervalsOf(shards, shard)
+  const arriving = moves.find((move) => move.shard === shard)
+  if (arriving !== undefined) return [retakeCommand(arriving, intervals)]
+  return [assignCommand(intervals), ...moves.filter((move) => move.source === shard).map(sealCommand)]
 }

@@ -78,8 +78,8 @@ export async function recoverLog(disk: Disk, options: RecoveryOptions): Promise<
   const end = files.loss ?? missingEnd(log, noted)
   const loss = end === undefined ? log.loss : { error: end, groups: undefined }
   const others = numbers.filter((number) => !log.segments.includes(number))
-  const last = numbers.findLastIndex((number) => files.hasHeader(number) || log.segments.includes(number))
-  return { ...log, noted, loss, cut: files.cut, others, surplus: loss === undefined ? numbers.slice(last + 2) : [] }
+  const unused = others.filter((number) => !files.hasHeader(number) && begun.every((one) => one.number !== number))
+  return { ...log, noted, loss, cut: files.cut, others, surplus: loss === undefined ? unused.slice(1) : [] }
 }
 
 type FoundLog = Omit<RecoveredLog, 'others' | 'surplus' | 'noted' | 'cut'> & { readonly end: Place | undefined }

@@ -99,7 +99,7 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
     outcome.revision = 0
     if (kind === INTERVAL_COMMAND.own) this.#own(readIntervals(reader, end), task)
     else if (kind === INTERVAL_COMMAND.assign) this.#assign(readIntervals(reader, end), task)
-    else if (kind === INTERVAL_COMMAND.retake) this.#retake(readHandover(reader))
+    else if (kind === INTERVAL_COMMAND.retake) this.#retake(readHandover(reader), readIntervals(reader, end), task)
     else if (kind === INTERVAL_COMMAND.receive) this.#receive(task)
     else if (kind === INTERVAL_COMMAND.load && this.#takesNext(task)) this.store(task)
     else if (kind === INTERVAL_COMMAND.take && this.#takesNext(task)) this.#take(task)
@@ -239,10 +239,10 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
     this.#open(intervals.reduce(withInterval, []), this.keyValue.revision || time)
   }
 
-  #retake({ number, from, until }: Handover): void {
-    if (this.taken < number) return
-    this.taken = number
-    this.#change(withInterval(this.owned, { from, until }))
+  #retake({ number, from, until }: Handover, intervals: readonly KeyInterval[], task: Task): void {
+    const isTaken = this.taken >= number && this.owns({ from, until })
+    this.taken = isTaken ? number : Math.min(this.taken, number - 1)
+    this.#assign(isTaken ? [...intervals, { from, until }] : intervals, task)
   }
 
   #receive({ reader, outcome, time }: Task): void {

@@ -4,7 +4,7 @@ import { endOfPrefix } from '../../data/key.ts'
 import type { MapKind } from '../../data/map-kind.ts'
 import { settleConflict } from '../../data/settle.ts'
 import type { ConflictItem, EntryChange, EntryItem, JsonValue } from '../answer.ts'
-import { eventualNamed, KIND, MAP, mapNamed, mapOf, notFound, PAYLOADS } from '../dataset.ts'
+import { eventualNamed, KIND, MAP, mapNamed, mapOf, notFound, PAYLOADS, placeOf } from '../dataset.ts'
 import { type Field, integer, optionalText, text } from '../field.ts'
 import { fromJson, toJson } from '../json-value.ts'
 import { isListed, listFields, pageOf } from '../list.ts'
@@ -69,11 +69,16 @@ export const MAP_ROUTES: Routes = {
     summary:
       'Replaces the values of a key that are in conflict, also within a `crdt` value. The body is the value alone.',
     access: { right: 'write', kind: 'map', name: 'map' },
-    query: { map: MAP, key: KEY, path: optionalText('The `path` of the values, if the key has conflicts at several.') },
+    query: {
+      map: MAP,
+      key: KEY,
+      path: optionalText('The `path` of the values, if the key has conflicts at several.'),
+      context: optionalText('The `context` of the conflict. The request fails if the values have changed since.'),
+    },
     body: (json) => fromJson(json as JsonValue),
     isAction: true,
-    answer: async ({ troupe }, { query: { map, key, path }, body, options }) => {
-      const changed = await settleConflict(troupe, { map: mapNamed(map).name, key, path, value: body }, options)
+    answer: async ({ troupe }, { query, body, options }) => {
+      const changed = await settleConflict(troupe, { ...query, map: placeOf(query.map).name, value: body }, options)
       if (changed === 0) throw notFound('the key has no values in conflict')
       return { changed }
     },
@@ -157,9 +162,8 @@ function conflictItem({ key, context, values }: MapConflict<unknown>, payloads: 
     context,
     values: values.map(({ writtenAt, path, isDeletion, value }) => ({
       writtenAt,
-      path,
       isDeletion,
-      ...(payloads && !isDeletion ? { value: toJson(value) } : {}),
+      ...(payloads && !isDeletion ? { path, value: toJson(value) } : {}),
     })),
   }
 }

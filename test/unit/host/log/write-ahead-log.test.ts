@@ -163,14 +163,17 @@ describe('a write-ahead log', () => {
     return log
   }
 
-  test('a log starts on a full disk if it can delete spare files', async () => {
-    let capacity = Number.POSITIVE_INFINITY
-    const disk = virtualDisk({ capacity: () => capacity })
-    await withSpares(disk)
-    capacity = disk.bytes
-    disk.kill()
-    expect(contents(await open(disk.reopen()), 1, 59)).toHaveLength(1)
-  })
+  test.each([10, 20_000])(
+    'a log starts on a full disk if it can delete spare files, also after an entry of %i bytes',
+    async (bytes) => {
+      let capacity = Number.POSITIVE_INFINITY
+      const disk = virtualDisk({ capacity: () => capacity })
+      append(await withSpares(disk), 1, entry(61, 1, 'x'.repeat(bytes)))
+      capacity = disk.bytes
+      disk.kill()
+      expect(contents(await open(disk.reopen()), 1, 59)).toHaveLength(2)
+    },
+  )
 
   test('a log fails if it cannot delete a spare file while a commit is under way', async () => {
     const disk = virtualDisk()

@@ -16,6 +16,7 @@ import {
   INTERVAL_COMMAND,
   ownCommand,
   receiveCommand,
+  retakeCommand,
   sealCommand,
   sealedCommand,
   writeTaking,
@@ -225,3 +226,19 @@ describe('a range shard that takes keys over', () => {
     expect(copy.digest()).toBe(target.digest())
   })
 })
+
+test.each([
+  { holder: 'target', status: 'duplicate' },
+  { holder: 'source', status: 'ok' },
+])(
+  'after a recovery, a move counts as taken only if the target still has the keys: the $holder has them',
+  ({ holder, status }) => {
+    const [source, target] = [new Shard(LIMITS), new Shard(LIMITS)]
+    apply(source, SECOND, ownCommand({ from: FIRST_POINT, until: undefined }))
+    move(source, target)
+    if (holder === 'source') move(target, source, { number: 2 })
+    apply(target, SECOND, retakeCommand({ number: 1, shard: 7, ...TAIL }, []))
+    expect(target.view.intervals.owns(TAIL)).toBe(holder === 'target')
+    expect(apply(target, SECOND, receiveCommand({ handover: 1, attempt: 1 }, TAIL))[0]?.status).toBe(status)
+  },
+)
