@@ -116,8 +116,8 @@ export function pointerOf({ path }: EventualItem): string {
 export function registerAt(pointer: string): Crdt<unknown, RegisterDraft<unknown>> {
   const names = pointer.split('/').slice(1)
   const path = names.reduce((above, name) => below(above, name.replaceAll('~1', '/').replaceAll('~0', '~')), '')
-  const { read, draft } = registerOf<unknown>()
-  return { read: (parts) => read({ ...parts, path }), draft: (target) => draft({ ...target, path }) }
+  const register = registerOf<unknown>()
+  return { read: (parts) => register.read({ ...parts, path }), draft: (target) => register.draft({ ...target, path }) }
 }
 
 const COUNTER: Crdt<number, CounterDraft> = {
