@@ -1,10 +1,11 @@
 /** `troupe conflicts` and `troupe settle`: conflicts in eventually consistent maps. */
 
 import type { ConflictingValue, MapConflict } from '../data/eventual-map.ts'
-import { eventualMap, type MapOpener } from '../data/map-kind.ts'
+import { eventualMap } from '../data/map-kind.ts'
 import { settleConflict } from '../data/settle.ts'
 import { CLIENT_FLAGS, callOptions, withClient } from './client-command.ts'
-import type { Client, Command } from './command.ts'
+import type { Command } from './command.ts'
+import { openerOf } from './dataset.ts'
 import { EXIT } from './failure.ts'
 import { json, row, show } from './text.ts'
 import { givenValue, VALUE_FLAGS } from './value.ts'
@@ -59,8 +60,8 @@ const settle: Command = {
   run: (line, terminal) =>
     withClient(line, terminal, async (client) => {
       const [map, key] = [line.parameter(0), line.parameter(1)]
-      const settlement = { map, key, path: line.text('path'), value: await givenValue(line, 2, terminal) }
-      const replaced = await settleConflict(openerOf(client), settlement, callOptions(line))
+      const resolution = { map, key, path: line.text('path'), value: await givenValue(line, 2, terminal) }
+      const replaced = await settleConflict(openerOf(client), resolution, callOptions(line))
       if (replaced === 0) {
         terminal.printError(`'${key}' has no conflict in ${map}`)
         return EXIT.failed
@@ -71,10 +72,6 @@ const settle: Command = {
 }
 
 export const CONFLICT_COMMANDS: readonly Command[] = [list, settle]
-
-function openerOf(client: Client): MapOpener {
-  return { map: (map) => client.map(map) }
-}
 
 function conflictText({ key, values }: MapConflict<unknown>): string {
   const lineOf = ({ writtenAt, isDeletion, value, path }: ConflictingValue<unknown>): string =>

@@ -1,17 +1,12 @@
 /** Finds the queue or topic that a command names; for a misspelt name the error suggests the nearest one. */
 
 import { invalidArgument, nearestName } from '../base/argument.ts'
-import { type KindMap, MAP_KINDS, mapOfKind } from '../data/map-kind.ts'
+import { type KindMap, MAP_KINDS, type MapOpener, mapOfKind } from '../data/map-kind.ts'
+import { placeOf } from '../data/name.ts'
 import type { CallOptions, NamedTopic } from '../driver/contract.ts'
 import { defineQueue, type QueueDefinition } from '../message/queue.ts'
 import type { Client } from './command.ts'
 import type { CommandLine, Flags } from './command-line.ts'
-
-/** Splits the name of a dataset into its parts: `name@placement`. */
-export function placeOf(given: string): { readonly name: string; readonly placement?: string } {
-  const at = given.indexOf('@')
-  return at < 0 ? { name: given } : { name: given.slice(0, at), placement: given.slice(at + 1) }
-}
 
 /** The flag that says how a map was defined. */
 export const KIND_FLAG: Flags = {
@@ -25,7 +20,11 @@ export function mapNamed(client: Client, line: CommandLine): KindMap {
   if (kind === undefined) throw line.wrong(`--kind must be ${MAP_KINDS.join(', ')}, got ${given}`)
   const place = placeOf(line.parameter(0))
   if (kind !== 'strong' && place.placement !== undefined) throw line.wrong(`only strong maps have a placement`)
-  return mapOfKind({ map: (definition) => client.map(definition) }, kind, place)
+  return mapOfKind(openerOf(client), kind, place)
+}
+
+export function openerOf(client: Client): MapOpener {
+  return { map: (definition) => client.map(definition) }
 }
 
 /** Returns a queue's definition that leaves the rules of the queue as they are. */

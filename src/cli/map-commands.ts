@@ -2,11 +2,12 @@
 
 import type { MapChange, MapEntry, TroupeMap, Versioned } from '../data/map.ts'
 import { defineMap } from '../data/map.ts'
+import { placeOf } from '../data/name.ts'
 import type { Written } from '../driver/contract.ts'
 import { CLIENT_FLAGS, CREDENTIAL_FLAGS, callOptions, withClient } from './client-command.ts'
 import type { Client, Command, Terminal } from './command.ts'
 import type { CommandLine, Flags } from './command-line.ts'
-import { KIND_FLAG, mapNamed, placeOf } from './dataset.ts'
+import { KIND_FLAG, mapNamed } from './dataset.ts'
 import { EXIT } from './failure.ts'
 import { columns, json, row, show } from './text.ts'
 import { givenValue, VALUE_FLAGS } from './value.ts'

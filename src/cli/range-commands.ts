@@ -2,6 +2,7 @@
 
 import { isHashRanged, isRanged } from '../base/ranged-name.ts'
 import { defineMap } from '../data/map.ts'
+import { placeOf } from '../data/name.ts'
 import type { OrderedMap } from '../runtime/members.ts'
 import type { Troupe } from '../runtime/troupe.ts'
 import { CLIENT_FLAGS, callOptions, withClient } from './client-command.ts'
@@ -80,12 +81,8 @@ export const RANGE_COMMANDS: readonly Command[] = [split, merge, resize]
 function mapOf(command: string, line: CommandLine): OrderedMap {
   const given = line.text('map')
   if (given === undefined) throw line.wrong(`'${command}' needs --map MAP: a shard can have keys of several maps`)
-  const map = defineMap(isRanged(given) ? withoutPlacement(given) : given, { sharding: 'range' })
+  const map = defineMap(isRanged(given) ? placeOf(given).name : given, { sharding: 'range' })
   return isRanged(given) ? { kind: 'map', name: given } : map
-}
-
-function withoutPlacement(name: string): string {
-  return name.split('@')[0] ?? ''
 }
 
 /** Refuses a map without keys if one of another kind has its name. Otherwise an empty map may be divided in advance. */
@@ -97,8 +94,8 @@ async function checkMap(
 ): Promise<void> {
   const maps = await client.maps(callOptions(line))
   if (maps.some((map) => map.name === name)) return
-  const short = withoutPlacement(name)
-  const other = maps.find((map) => withoutPlacement(map.name) === short)
+  const short = placeOf(name).name
+  const other = maps.find((map) => placeOf(map.name).name === short)
   if (other === undefined) return terminal.print(`${name} has no keys yet; 'troupe maps' lists the maps that have some`)
   const sharding = isHashRanged(name) ? 'hash-range' : 'range'
   throw line.wrong(

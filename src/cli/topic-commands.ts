@@ -1,13 +1,14 @@
 /** `troupe topics` and `troupe topic …`: publish and read records, and manage consumer groups. */
 
 import { invalidArgument, unknownName } from '../base/argument.ts'
+import { placeOf } from '../data/name.ts'
 import type { GroupOffsets, NamedTopic, Position } from '../driver/contract.ts'
 import { matchesPattern } from '../driver/topic-pattern.ts'
 import { defineTopic, type TopicBatch, type TopicDefinition, type TopicRecord, topicPattern } from '../message/topic.ts'
 import { CLIENT_FLAGS, CREDENTIAL_FLAGS, callOptions, withClient } from './client-command.ts'
 import type { Client, Command, Terminal } from './command.ts'
 import { type CommandLine, parseDuration, readTime } from './command-line.ts'
-import { knownTopic, placeOf } from './dataset.ts'
+import { knownTopic } from './dataset.ts'
 import { EXIT } from './failure.ts'
 import { columns, elapsed, json, row, show } from './text.ts'
 import { givenValue, HEADER_FLAGS, headersOf, VALUE_FLAGS } from './value.ts'

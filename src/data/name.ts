@@ -65,3 +65,9 @@ export function checkSchema(what: string, schema: { readonly '~standard'?: unkno
   if (typeof standard?.validate === 'function') return
   throw badArgument(`the schema of ${what}`, 'a Standard Schema, such as one of zod, valibot or arktype', schema)
 }
+
+/** Splits the name of a dataset into its parts: `name@placement`. */
+export function placeOf(given: string): { readonly name: string; readonly placement?: string } {
+  const at = given.indexOf('@')
+  return at < 0 ? { name: given } : { name: given.slice(0, at), placement: given.slice(at + 1) }
+}

@@ -8,7 +8,7 @@ import type { CrdtMap, MapConflict } from './eventual-map.ts'
 import { defineMap, type MapDefinition } from './map.ts'
 import { eventualMap, type MapOpener } from './map-kind.ts'
 
-export interface Settlement {
+export interface Resolution {
   readonly map: string
   readonly key: string
   /** The register within a `crdt` value; see `ConflictingValue`. It may be omitted if only one has a conflict. */
@@ -19,14 +19,14 @@ export interface Settlement {
 }
 
 /** Replaces the values that are in conflict. Returns their number: 0 if the key has no conflict, and stays as it is. */
-export async function settleConflict(opener: MapOpener, settlement: Settlement, options: CallOptions): Promise<number> {
-  const { map: name, key, value } = settlement
+export async function settleConflict(opener: MapOpener, resolution: Resolution, options: CallOptions): Promise<number> {
+  const { map: name, key, value } = resolution
   const map = eventualMap(opener, { name })
   for await (const conflict of map.conflicts({ ...options, from: key, limit: 1 })) {
     if (conflict.key !== key) break
-    if ((settlement.context ?? conflict.context) !== conflict.context)
+    if ((resolution.context ?? conflict.context) !== conflict.context)
       throw new TroupeError('CONFLICT', `the values of the key '${key}' have changed: look at them again`)
-    const path = pathIn(conflict, settlement.path)
+    const path = pathIn(conflict, resolution.path)
     if (path === '') await map.set(key, value, { ...options, context: conflict.context })
     else await registerMap(opener, name, path).change(key, (register) => register.set(value), options)
     return conflict.values.filter((one) => one.path === path).length

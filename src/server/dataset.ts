@@ -4,6 +4,7 @@ import { TroupeError } from '../base/error.ts'
 import type { EventualMap } from '../data/eventual-map.ts'
 import { defineMap, type MapDefinition } from '../data/map.ts'
 import { eventualMap, type KindMap, MAP_KINDS, type MapKind, mapOfKind } from '../data/map-kind.ts'
+import { placeOf } from '../data/name.ts'
 import type { CallOptions } from '../driver/contract.ts'
 import { defineQueue, type QueueDefinition } from '../message/queue.ts'
 import { defineTopic, type TopicDefinition } from '../message/topic.ts'
@@ -64,9 +65,4 @@ export function newTopic(given: string): TopicDefinition<unknown> {
 
 export function notFound(message: string): TroupeError {
   return new TroupeError('NOT_FOUND', message)
-}
-
-export function placeOf(given: string): { readonly name: string; readonly placement?: string } {
-  const at = given.indexOf('@')
-  return at < 0 ? { name: given } : { name: given.slice(0, at), placement: given.slice(at + 1) }
 }

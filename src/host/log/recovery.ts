@@ -33,7 +33,7 @@ export interface RecoveredLog {
   readonly segments: readonly number[]
   /** The numbers of segment files without any part of the log: prepared and never used, or superseded. */
   readonly others: readonly number[]
-  /** Those of the other files that a busy log has kept for later, beyond the first. Nothing was ever written to them. */
+  /** Further such files: the spare ones of a busy log, beyond the first. They can be deleted before the log begins. */
   readonly surplus: readonly number[]
   /** The number of the last complete batch; 0 when there is none. */
   readonly sequence: number
@@ -77,9 +77,11 @@ export async function recoverLog(disk: Disk, options: RecoveryOptions): Promise<
   })
   const end = files.loss ?? missingEnd(log, noted)
   const loss = end === undefined ? log.loss : { error: end, groups: undefined }
-  const others = numbers.filter((number) => !log.segments.includes(number))
-  const unused = others.filter((number) => !files.hasHeader(number) && begun.every((one) => one.number !== number))
-  return { ...log, noted, loss, cut: files.cut, others, surplus: loss === undefined ? unused.slice(1) : [] }
+  const outside = numbers.filter((number) => !log.segments.includes(number))
+  const unused = outside.filter((number) => !files.hasHeader(number) && begun.every((one) => one.number !== number))
+  const surplus = loss === undefined ? unused.slice(1) : []
+  const others = outside.filter((number) => !surplus.includes(number))
+  return { ...log, noted, loss, cut: files.cut, others, surplus }
 }
 
 type FoundLog = Omit<RecoveredLog, 'others' | 'surplus' | 'noted' | 'cut'> & { readonly end: Place | undefined }

@@ -204,7 +204,7 @@ class WriteAheadLog implements LogDevice {
     this.#staged.clear()
     this.#synced = this.#sequence
     if (this.#durability === 'disk') await toPromise((done) => this.#head.sync(this.#reached, done))
-    for (const number of recovered.others) if (!recovered.surplus.includes(number)) this.#segments.discard(number)
+    for (const number of recovered.others) this.#segments.discard(number)
   }
 
   /** Restores the size of a segment that was cut. Otherwise the next start would report the missing end again. */

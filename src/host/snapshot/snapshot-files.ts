@@ -259,7 +259,7 @@ interface Draft {
 
 /**
  * A snapshot is synced whenever it has grown by this many bytes. A single sync at its end would keep the disk from the log
- * for as long as the whole file takes.
+ * for as long as the whole file takes. Keep this above 1 MiB: a real disk syncs fewer bytes in the engine's thread.
  */
 const SYNC_BYTES = 1.25 * 1024 * 1024
 

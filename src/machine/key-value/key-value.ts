@@ -311,6 +311,7 @@ export class KeyValue {
   list(reader: ByteReader, reply: ByteWriter, owner: { foreignKeys(map: string, table: Memtable): number }): boolean {
     const after = reader.text(KEY_LIMIT_BYTES)
     const limit = Math.min(reader.u32(), MOST_PAGE_ENTRIES)
+    // Only check the form of the intervals. A range shard has checked before that it owns them.
     readIntervals(reader)
     this.#sorted ??= new SortedNames(this.#maps.keys())
     // Read one name more than asked, because at most one of the maps is empty.

@@ -8,7 +8,7 @@ import { DIRECT, isRefused } from './direct-file.ts'
 
 /** How many zeros one write has. A commit of the log may have to wait for one such write. */
 const STEP_BYTES = 256 * 1024
-/** The pause after each write, in which the log has the disk for itself. */
+/** The pause before each write, in which the log has the disk for itself. */
 const PAUSE_MS = 3
 
 export interface Allocation {
