@@ -32,10 +32,17 @@ export class ByteWriter {
   bytes: Uint8Array
   length = 0
   #view: DataView
+  /** The last result of `lend`. Most replies have equal lengths, and a new view costs more than writing one. */
+  #lent: Uint8Array = NO_BYTES
 
   constructor(capacity = 256) {
     this.bytes = new Uint8Array(capacity)
     this.#view = new DataView(this.bytes.buffer)
+  }
+
+  /** A view of `bytes`, which is valid until the next write. */
+  get view(): DataView {
+    return this.#view
   }
 
   u8(value: number): void {
@@ -75,6 +82,12 @@ export class ByteWriter {
     if (this.length + length > this.bytes.length) this.#grow(length)
     if (length > SHORT_BYTES) this.bytes.set(bytes, this.length)
     else for (let at = 0; at < length; at++) this.bytes[this.length + at] = bytes[at] ?? 0
+    this.length += length
+  }
+
+  /** Adds room for bytes, which the caller must write through `view`. */
+  skip(length: number): void {
+    if (this.length + length > this.bytes.length) this.#grow(length)
     this.length += length
   }
 
@@ -124,16 +137,15 @@ export class ByteWriter {
 
   /** Returns the written bytes as a view, which is valid until the next write. The writer is empty afterwards. */
   lend(): Uint8Array {
-    const view = this.bytes.subarray(0, this.length)
+    if (this.#lent.length !== this.length) this.#lent = this.bytes.subarray(0, this.length)
     this.length = 0
-    return view
+    return this.#lent
   }
 
   /** Returns the written bytes without copying. The writer is empty afterwards and starts a new buffer. */
   take(capacity = 256): Uint8Array {
     const taken = this.bytes.subarray(0, this.length)
-    this.bytes = new Uint8Array(capacity)
-    this.#view = new DataView(this.bytes.buffer)
+    this.#use(new Uint8Array(capacity))
     this.length = 0
     return taken
   }
@@ -153,8 +165,13 @@ export class ByteWriter {
   #grow(more: number): void {
     const grown = new Uint8Array(Math.max(this.bytes.length * 2, this.length + more))
     grown.set(this.bytes.subarray(0, this.length))
-    this.bytes = grown
-    this.#view = new DataView(grown.buffer)
+    this.#use(grown)
+  }
+
+  #use(bytes: Uint8Array): void {
+    this.bytes = bytes
+    this.#view = new DataView(bytes.buffer)
+    this.#lent = NO_BYTES
   }
 }
 

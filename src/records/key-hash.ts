@@ -25,7 +25,8 @@ export class KeyHash {
     this.#high = high
   }
 
-  of({ bytes, start, end }: Span): number {
+  /** @param view a view of the bytes, through which words are read faster */
+  of({ bytes, start, end }: Span, view?: DataView): number {
     // Without `| 0`, V8 keeps the state as floating-point numbers, which takes twice as long.
     let v0 = this.#low | 0
     let v1 = this.#high | 0
@@ -34,7 +35,8 @@ export class KeyHash {
     const words = (end - start) >> 2
     for (let round = 0; round <= words + LAST_ROUNDS; round++) {
       let word = 0
-      if (round < words) word = wordAt(bytes, start + 4 * round)
+      if (round < words)
+        word = view === undefined ? wordAt(bytes, start + 4 * round) : view.getInt32(start + 4 * round, true)
       else if (round === words) word = lastWord(bytes, start, end)
       else if (round === words + 1) v2 ^= 0xff
       v3 ^= word

@@ -16,17 +16,17 @@ const DEEPEST = 20
  *
  * Invariant: the directory has `2 ** #depth` places, and a segment of depth d is in `2 ** (#depth - d)` of them.
  */
-export class KeyTable {
-  readonly #isOf: (record: RecordNumber, key: Key) => boolean
+export class KeyTable<Sought extends Key = Key> {
+  readonly #isOf: (record: RecordNumber, key: Sought) => boolean
   #directory: Segment[] = [new Segment(FEWEST_SLOTS, 0)]
   #depth = 0
 
   /** @param isOf whether the record has this key; called if their hashes are equal */
-  constructor(isOf: (record: RecordNumber, key: Key) => boolean) {
+  constructor(isOf: (record: RecordNumber, key: Sought) => boolean) {
     this.#isOf = isOf
   }
 
-  find(key: Key): RecordNumber {
+  find(key: Sought): RecordNumber {
     const { hash } = key
     const { slots, mask } = this.#segment(hash)
     for (let slot = hash & mask; ; slot = (slot + 1) & mask) {

@@ -8,12 +8,14 @@ import type { ValueArena } from './value-arena.ts'
 /** How many records are loaded together. */
 export const MOST_PREFETCHED = 32
 
+type Slots = Pick<KeyTable, 'touch' | 'guess'>
+
 /**
  * A search waits for the memory three times: for its slot, its record and its bytes. This class takes each step for all
  * keys before the next, so the processor waits for all of them at the same time (group prefetching, Chen et al. 2004).
  */
 export class Prefetch {
-  readonly #table: KeyTable
+  readonly #table: Slots
   readonly #records: RecordStore
   readonly #arena: ValueArena
   readonly #hashes: number[] = []
@@ -21,7 +23,7 @@ export class Prefetch {
   readonly #found: number[] = []
   #count = 0
 
-  constructor(table: KeyTable, records: RecordStore, arena: ValueArena) {
+  constructor(table: Slots, records: RecordStore, arena: ValueArena) {
     this.#table = table
     this.#records = records
     this.#arena = arena

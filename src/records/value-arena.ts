@@ -46,6 +46,8 @@ interface Slab extends BlockShape {
   readonly address: Address
   /** Undefined while the slab is in the cold store. */
   bytes: Uint8Array | undefined
+  /** A view of `bytes`, once somebody has asked for it. */
+  view: DataView | undefined
   /** The length of the longest head of a value that was ever in this slab; see `allocate`. */
   headBytes: number
   /** While the slab is in the cold store, the first `headBytes` of each slot, if there is memory; see `packHeads`. */
@@ -169,6 +171,13 @@ export class ValueArena {
     return slab.bytes ?? (buffer === undefined ? this.#load(address, slab) : this.#read(address, slab, buffer))
   }
 
+  /** Like `bytesAt`, as a `DataView`. The value must be in memory. */
+  dataViewAt(address: Address): DataView {
+    const slab = this.#slabAt(address)
+    slab.view ??= new DataView(required(slab.bytes, 'the bytes of a slab in memory').buffer)
+    return slab.view
+  }
+
   /** Like `bytesAt`, for a reader that passes each value once. The value does not count as used. */
   pass(address: Address, buffer: Uint8Array): Uint8Array {
     const slab = this.#slabAt(address)
@@ -285,7 +294,7 @@ export class ValueArena {
     const block = store.put(bytes, slab)
     if (block === undefined) return false
     slab.block = block
-    slab.bytes = undefined
+    slab.bytes = slab.view = undefined
     this.#warm.delete(slab.address)
     slab.heads = packHeads(bytes, slab)
     if (slab.heads !== undefined) this.#headed.add(slab.address)
@@ -383,6 +392,7 @@ export class ValueArena {
       slots,
       slotBytes,
       bytes,
+      view: undefined,
       headBytes: 0,
       heads: undefined,
       block: 0,

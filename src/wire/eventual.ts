@@ -1,3 +1,4 @@
+import { BufferView } from '../base/buffer-view.ts'
 import { type ByteReader, type ByteWriter, malformed } from '../base/bytes.ts'
 import { KEY_LIMIT_BYTES } from '../base/limit.ts'
 import type { Millis } from '../base/time.ts'
@@ -62,15 +63,16 @@ export function writeEventualRequest(writer: ByteWriter, request: EventualCall, 
   }
 }
 
-/** @param likelyMap a name that is read faster */
-export function readEventualRequest(reader: ByteReader, likelyMap = ''): EventualRequest {
+/** @param buffer the same for all requests of a frame, which are then read faster */
+export function readEventualRequest(bytes: Uint8Array, buffer: BufferView = new BufferView()): EventualRequest {
+  const reader = buffer.readerOf(bytes)
   const code = reader.u8()
   const type = TYPES[code]
   const after = readDots(reader)
   const waitMs = reader.f64()
   if (type === 'write') {
     const until = reader.u53()
-    return { type, after, waitMs, until, write: readPlainWrite(reader, likelyMap) ?? readWrite(reader, likelyMap) }
+    return { type, after, waitMs, until, write: readPlainWrite(reader, buffer.view) ?? readWrite(reader) }
   }
   if (type === 'read')
     return { type, after, waitMs, map: reader.text(), key: reader.text(), isNewest: reader.u8() === 1 }

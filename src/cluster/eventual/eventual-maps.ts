@@ -3,7 +3,8 @@
  * members that it can reach.
  */
 
-import { ByteReader, ByteWriter } from '../../base/bytes.ts'
+import { BufferView } from '../../base/buffer-view.ts'
+import { ByteWriter } from '../../base/bytes.ts'
 import { isTroupeError } from '../../base/error.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { Millis, TimePorts, Timer } from '../../base/time.ts'
@@ -104,8 +105,7 @@ export class EventualMaps {
   #waiting: Waiting[] = []
   #timer: Timer | undefined
   #storing: Timer | undefined
-  /** The map of the last request, which the next one probably has, too. */
-  #map = ''
+  readonly #frame = new BufferView()
   /** The time up to which this node has everything that the other members had; checked at each review. */
   #currentAt: Millis = Number.NEGATIVE_INFINITY
   /**
@@ -183,9 +183,8 @@ export class EventualMaps {
   }
 
   request(source: ReplyTarget, { id, bytes }: Request): void {
-    const request = readEventualRequest(new ByteReader(bytes), this.#map)
+    const request = readEventualRequest(bytes, this.#frame)
     const asked = { source, id, request, bytes }
-    if (request.type === 'write') this.#map = request.write.map
     if (request.type === 'write' && request.write instanceof PlainWrite) {
       this.#replica.entries.expect(request.write.name)
       if (this.#gathered.push(asked) === MOST_PREFETCHED) this.#beginGathered()
@@ -215,7 +214,7 @@ export class EventualMaps {
       source.reply(id, REPLY.refused, refusal('OVERLOADED', message))
     } else {
       // Copy the request, because it would keep its whole frame in memory.
-      const kept = readEventualRequest(new ByteReader(asked.bytes.slice()))
+      const kept = readEventualRequest(asked.bytes.slice())
       this.#waiting.push({ source, id, request: kept, since: now, deadline: now + request.waitMs })
       this.#arm()
       const ports = this.#ports
@@ -227,20 +226,17 @@ export class EventualMaps {
   }
 
   /**
-   * Sends the new changes to the other nodes, and then answers their writes once they are on disk. The changes usually
-   * leave after the sync: nodes on the same machine would otherwise take the processors while this node needs one.
+   * Sends the new changes to the other nodes, and then answers their writes once they are on disk. The other nodes
+   * apply the changes while this one waits for its disk.
    */
   flush(): void {
     this.#beginGathered()
     if (this.#waiting.length > 0) this.#answerWaiting()
+    if (this.#exchange.hasNews) this.#exchange.flush(this.#ports.clock.now())
     const unsynced = this.#unsynced
-    if (unsynced.length === 0) {
-      if (this.#exchange.hasNews) this.#exchange.flush(this.#ports.clock.now())
-      return
-    }
+    if (unsynced.length === 0) return
     this.#unsynced = []
     this.#ports.log.sync(() => {
-      this.#exchange.flush(this.#ports.clock.now())
       for (const pending of unsynced) this.#acknowledge(pending, pending.written)
       this.#ports.schedule()
     })

@@ -68,8 +68,8 @@ export class LogJournal implements Journal {
 
   #replay(replica: Replica, record: ByteReader, now: Millis): void {
     const type = record.u8()
-    if (type === RECORD.changes) replica.replay(record, now)
-    else if (type === RECORD.entries) replica.restore(record, now)
+    if (type === RECORD.changes) replica.replay(record.raw(record.remaining), now)
+    else if (type === RECORD.entries) replica.restore(record.raw(record.remaining), now)
     else if (type === RECORD.seen) replica.seen.addRange(record.u53(), record.u53(), record.u53())
     else if (type === RECORD.home) this.#home = record.u53()
     else throw malformed(`a record of the eventually consistent maps has the unknown type ${type}`)

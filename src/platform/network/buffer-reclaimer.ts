@@ -73,8 +73,14 @@ export class BufferReclaimer {
     setImmediate(this.#collect, 'young')
   }
 
-  /** Frees a buffer at once. Nothing may refer to it, or to a view of it. */
+  /**
+   * Frees a buffer at once, if pieces of a large payload are passing. Nothing may refer to it, or to a view of it.
+   *
+   * Small messages are not worth it: after the first such buffer, V8 discards all optimized code that uses typed arrays, and
+   * the new code checks each access.
+   */
   giveBack(buffer: ArrayBuffer): void {
+    if (this.#expected <= 0) return
     // Transfer the buffer with a message that has no receiver, so that it is freed with the message.
     this.#nowhere.postMessage(undefined, [buffer])
   }

@@ -5,7 +5,6 @@
 
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import { type Span, spanOf } from '../../base/span.ts'
-import { emptyKey, type Key } from '../../records/key.ts'
 import type { KeyHash } from '../../records/key-hash.ts'
 import { NONE, type RecordNumber } from '../../records/record-store.ts'
 import { compareDots, type Dot, finderOf } from '../causality/dot.ts'
@@ -14,6 +13,7 @@ import { type Change, writeChange } from './change.ts'
 import { Digests, rangeOfName } from './digests.ts'
 import { bytesOfItem, type EventualItem, joinItems, KIND, readItem, writeItem } from './item.ts'
 import { KeyRecords } from './key-records.ts'
+import { emptyName, type Name } from './name.ts'
 import { isPlainKind, type PlainChange, PlainItem } from './plain-change.ts'
 
 /** How many keys `writeAll` omits before it yields. That takes about a millisecond. */
@@ -35,7 +35,7 @@ export class Entries {
   #objectBytes = 0
   // These objects are reused for each key.
   readonly #writer = new ByteWriter()
-  readonly #name: Key = emptyKey()
+  readonly #name: Name = emptyName()
   readonly #written: Span = spanOf(this.#writer.bytes)
   readonly #present = new PlainItem()
   #found: RecordNumber = NONE
@@ -98,28 +98,25 @@ export class Entries {
   }
 
   /** Announces a call of `plainItem`; see `KeyRecords.expect`. */
-  expect(name: Key): void {
+  expect(name: Name): void {
     this.#records.expect(name)
   }
 
   /** Finds the only item of a key that is plain or absent. Returns undefined for any other key. */
-  plainItem(name: Key): Readonly<PlainItem> | undefined {
+  plainItem(name: Name): Readonly<PlainItem> | undefined {
     const record = this.#records.find(name)
     this.#found = record
     if (record === NONE) this.#present.clear()
-    else {
-      const { bytes, end } = this.#records.found
-      if (this.#records.isBare(record)) return undefined
-      this.#present.read(bytes, end)
-    }
+    else if (this.#records.isBare(record)) return undefined
+    else this.#records.readFound(this.#present)
     return this.#present
   }
 
   /** Replaces the item that `plainItem` has just found by one that is new to this replica. */
-  replace({ map, name, record: content, added }: PlainChange): void {
+  replace({ name, record: content, added }: PlainChange): void {
     const record = this.#found
     const range = record === NONE ? rangeOfName(name) : this.#records.rangeOf(record)
-    if (record === NONE) this.#records.add(map, name, range, content)
+    if (record === NONE) this.#records.add(name, range, content)
     else {
       this.digests.count(range, this.#present, -1)
       this.#records.replace(record, content)
@@ -188,7 +185,7 @@ export class Entries {
       writeItem(this.#writer, first)
     }
     const content = this.#writtenSpan()
-    const record = present === NONE ? this.#records.add(map, this.#name, range, content) : present
+    const record = present === NONE ? this.#records.add(this.#name, range, content) : present
     if (present !== NONE && (isPlain || !wasObject)) this.#records.replace(record, content)
     if (isPlain) return
     this.#objects.set(record, entry)
@@ -197,8 +194,7 @@ export class Entries {
 
   /** The only item of a plain key. It is valid until the next call. */
   #itemOf(record: RecordNumber): PlainItem {
-    const { bytes, end } = this.#records.nameOf(record)
-    this.#present.read(bytes, end)
+    this.#records.readItem(record, this.#present)
     return this.#present
   }
 
@@ -214,13 +210,14 @@ export class Entries {
     return new ByteReader(bytes, start + skipped, end)
   }
 
-  #nameOf(map: string, key: string): Key {
+  #nameOf(map: string, key: string): Name {
     const writer = this.#writer
     writer.length = 0
     writer.text(map)
     writer.text(key)
     const name = this.#name
     name.bytes = writer.bytes
+    name.view = writer.view
     name.end = writer.length
     name.hash = 0
     return name

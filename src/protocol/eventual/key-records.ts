@@ -4,14 +4,15 @@
  */
 
 import { wordAt } from '../../base/bytes.ts'
-import { isEqualSpan, type Span, spanOf } from '../../base/span.ts'
-import type { Key } from '../../records/key.ts'
+import { type Span, spanOf } from '../../base/span.ts'
 import type { KeyHash } from '../../records/key-hash.ts'
 import { KeyIndex } from '../../records/key-index.ts'
 import { KeyTable } from '../../records/key-table.ts'
 import { Prefetch } from '../../records/prefetch.ts'
 import { NONE, type RecordNumber, RecordStore } from '../../records/record-store.ts'
 import { ValueArena } from '../../records/value-arena.ts'
+import { isNameAt, mapIn, type Name } from './name.ts'
+import type { PlainItem } from './plain-change.ts'
 
 const LENGTH_BYTES = 4
 
@@ -19,12 +20,17 @@ export class KeyRecords {
   readonly #hash: KeyHash
   readonly #records = new RecordStore()
   readonly #arena = new ValueArena()
-  readonly #table = new KeyTable((record, name) => isEqualSpan(this.nameOf(record), name))
+  readonly #table = new KeyTable<Name>((record, name) => this.#hasName(record, name))
   readonly #prefetch = new Prefetch(this.#table, this.#records, this.#arena)
   readonly #orders = new Map<string, KeyIndex>()
   readonly #ranges = new Map<number, RecordNumber[]>()
   // These objects are reused for each key.
   readonly #span: Span = spanOf(new Uint8Array(0))
+  /** The slab of the record that `find` has just found, and where its name ends. */
+  #foundView: DataView = new DataView(new ArrayBuffer(0))
+  #foundAt = 0
+  /** The map of the last new record, which the next one probably has, too. */
+  #map = ''
   /** All numbers of records are below this one. */
   #limit = 0
   /** The length of all records together. */
@@ -43,32 +49,39 @@ export class KeyRecords {
   }
 
   /** Announces that a name will be sought soon, and sets its hash. Several names are found faster that way. */
-  expect(name: Key): void {
-    name.hash = this.#hash.of(name)
+  expect(name: Name): void {
+    name.hash = this.#hash.of(name, name.view)
     this.#prefetch.add(name.hash)
   }
 
   /** Finds the record of a name. Sets the name's hash, if that is 0. */
-  find(name: Key): RecordNumber {
+  find(name: Name): RecordNumber {
     this.#prefetch.load()
     if (name.hash === 0) name.hash = this.#hash.of(name)
     return this.#table.find(name)
   }
 
-  /** Where the name lies that `find` has just found. The span is valid until the next call of this table. */
-  get found(): Span {
-    return this.#span
+  /** Like `readItem`, for the record that `find` has just found. */
+  readFound(item: PlainItem): void {
+    item.read(this.#foundView, this.#foundAt)
+  }
+
+  /** Reads the item of a record that is not bare. */
+  readItem(record: RecordNumber, item: PlainItem): void {
+    item.read(this.#arena.dataViewAt(this.#records.address(record)), this.nameOf(record).end)
   }
 
   /** Adds a record for a name that `find` has not found. */
-  add(map: string, { start, end, hash }: Key, range: number, content: Span): RecordNumber {
+  add(name: Name, range: number, content: Span): RecordNumber {
+    const { start, end, hash } = name
+    this.#map = mapIn(name, this.#map)
     const record = this.#records.add()
     this.#limit = Math.max(this.#limit, record + 1)
     this.#records.setKeyLength(record, end - start)
     this.#records.setRevision(record, range)
     this.#write(record, this.#arena.allocate(content.end - content.start), content)
     this.#table.add(hash, record)
-    this.#orderOf(map).insert(record)
+    this.#orderOf(this.#map).insert(record)
     const inRange = this.#ranges.get(range)
     if (inRange === undefined) this.#ranges.set(range, [record])
     else inRange.push(record)
@@ -80,6 +93,10 @@ export class KeyRecords {
     const address = this.#records.address(record)
     const present = this.#lengthOf(record)
     const length = content.end - content.start
+    if (length === present) {
+      this.#arena.write(address, content.bytes.subarray(content.start, content.end))
+      return
+    }
     const fits = this.#arena.fits(address, present, length)
     if (!fits) this.#arena.free(address, present)
     this.bytes -= present
@@ -146,6 +163,15 @@ export class KeyRecords {
     for (let record = 0, limit = this.#limit; record < limit; record++) {
       if (this.#records.keyLength(record) > 0) yield record
     }
+  }
+
+  #hasName(record: RecordNumber, name: Name): boolean {
+    const length = name.end - name.start
+    const address = this.#records.address(record)
+    const start = this.#arena.startOf(address)
+    this.#foundView = this.#arena.dataViewAt(address)
+    this.#foundAt = start + length
+    return this.#records.keyLength(record) === length && isNameAt(name, this.#foundView, start)
   }
 
   #write(record: RecordNumber, address: number, content: Span): void {

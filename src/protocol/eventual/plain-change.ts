@@ -3,30 +3,23 @@
  * its bytes as they are.
  */
 
-import { type ByteReader, type ByteWriter, wordAt } from '../../base/bytes.ts'
+import { putU53, u53At } from '../../base/buffer-view.ts'
+import type { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import type { Span } from '../../base/span.ts'
-import { emptyKey, type Key } from '../../records/key.ts'
-import { compareDots, type Dot, writeDot } from '../causality/dot.ts'
+import { compareDots, type Dot } from '../causality/dot.ts'
 import type { Stamp } from '../causality/hybrid-clock.ts'
-import { type EventualItem, KIND, NO_BYTES, writeItem } from './item.ts'
+import { KIND, NO_BYTES } from './item.ts'
+import { copyName, emptyName, type Name, skipName } from './name.ts'
 import type { PlainWrite } from './plain-write.ts'
 
 /** Where the fields of a change with one item begin, counted from the end of its name. Those after `path` need an empty one. */
 const AT = { items: 0, kind: 4, dot: 5, path: 21, stamp: 25, valueLength: 33, value: 37 } as const
 const DOT_BYTES = 16
-const WORD = 2 ** 32
 /** The largest upper word of a safe integer. */
 const HIGHEST_WORD = 0x1fffff
 
-/** A dot that is reused for each change. */
-interface ReusedDot {
-  life: number
-  number: number
-  readonly count: undefined
-}
-
-/** The only item of a key, without its value. One object is reused for all. */
-export class PlainItem implements ReusedDot {
+/** The only item of a key, without its value. Replicas reuse these objects. */
+export class PlainItem implements Dot {
   kind: number = KIND.newest
   life = 0
   /** 0 if the key is absent. */
@@ -35,11 +28,10 @@ export class PlainItem implements ReusedDot {
   readonly count = undefined
 
   /** Reads the record of a plain key, whose name ends at `at`. */
-  read(bytes: Uint8Array, at: number): void {
-    this.kind = bytes[at + AT.kind] ?? 0
-    this.life = numberAt(bytes, at + AT.dot)
-    this.number = numberAt(bytes, at + AT.dot + 8)
-    this.stamp = numberAt(bytes, at + AT.stamp + wordAt(bytes, at + AT.path))
+  read(view: DataView, at: number): void {
+    this.kind = view.getUint8(at + AT.kind)
+    readInto(this, view, at + AT.dot)
+    this.stamp = u53At(view, at + AT.stamp + view.getUint32(at + AT.path, true))
   }
 
   clear(): void {
@@ -55,14 +47,12 @@ export function isPlainKind(kind: number): boolean {
 
 /** A view of an encoded change with one item without a path, which replaces at most one other. Replicas reuse these objects. */
 export class PlainChange {
-  map = ''
-  /** The bytes of the map and the key. */
-  readonly name: Key = emptyKey()
+  readonly name: Name = emptyName()
   /** The bytes of the name and the item. */
   readonly record: Span = { bytes: NO_BYTES, start: 0, end: 0 }
-  readonly added: ReusedDot = { life: 0, number: 0, count: undefined }
+  readonly added: PlainItem = new PlainItem()
   /** Its number is 0 if the change removes nothing. */
-  readonly removed: ReusedDot = { life: 0, number: 0, count: undefined }
+  readonly removed: PlainItem = new PlainItem()
 
   /**
    * Reads the next change; see `writeChange`. False if it is no plain one: the reader is then inside the change.
@@ -71,10 +61,9 @@ export class PlainChange {
    */
   read(reader: ByteReader, view: DataView): boolean {
     const { name, record, added, removed } = this
-    name.bytes = record.bytes = reader.bytes
+    this.#pointTo(reader.bytes, view)
     name.start = record.start = reader.at
-    this.map = reader.likelyText(this.map, reader.remaining)
-    reader.skipText()
+    skipName(reader, view, reader.remaining)
     const { at } = reader
     name.end = at
     if (!isPlainItem(view, at) || !readInto(added, view, at + AT.dot)) return false
@@ -87,30 +76,46 @@ export class PlainChange {
   }
 
   /**
-   * Writes the change of a plain write with an empty writer, like `writeChange`. It removes nothing if the number of
-   * `removed` is 0.
+   * Writes the change of a plain write with an empty writer, like `writeChange`. Set `added` before. The change removes
+   * nothing if the number of `removed` is 0.
    */
-  write(writer: ByteWriter, { map, name }: PlainWrite, item: EventualItem, removed: Dot): void {
-    writer.rawSpan(name)
-    writer.u32(1)
-    writeItem(writer, item)
-    this.map = map
+  write(writer: ByteWriter, { name, value }: PlainWrite, removed: Dot): void {
+    const at = name.end - name.start
+    const end = at + AT.value + value.length
+    const removals = removed.number === 0 ? 0 : 1
+    writer.skip(end + 4 + removals * DOT_BYTES)
+    const { bytes, view } = writer
+    copyName(name, view)
+    view.setInt32(at + AT.items, 1, true)
+    view.setUint8(at + AT.kind, KIND.newest)
+    putDot(view, at + AT.dot, this.added)
+    view.setInt32(at + AT.path, 0, true)
+    putU53(view, at + AT.stamp, this.added.stamp)
+    view.setInt32(at + AT.valueLength, value.length, true)
+    bytes.set(value, at + AT.value)
+    view.setInt32(end, removals, true)
+    if (removals > 0) putDot(view, end + 4, removed)
+    this.#pointTo(bytes, view)
     this.name.start = this.record.start = 0
-    this.name.end = name.end - name.start
+    this.name.end = at
     this.name.hash = name.hash
-    this.record.end = writer.length
-    this.added.life = item.life
-    this.added.number = item.number
-    writer.u32(removed.number === 0 ? 0 : 1)
-    if (removed.number !== 0) writeDot(writer, removed)
-    this.name.bytes = this.record.bytes = writer.bytes
+    this.record.end = end
+  }
+
+  #pointTo(bytes: Uint8Array, view: DataView): void {
+    // V8 has to note each reference to a young object that an old one gets, even the same one again.
+    if (this.name.view === view) return
+    this.name.view = view
+    this.name.bytes = this.record.bytes = bytes
   }
 }
 
-/** Reads as many plain changes as follow and fit into the list, and returns their number. The reader stops after the last. */
-export function readPlainChanges(reader: ByteReader, changes: readonly PlainChange[]): number {
-  const { buffer, byteOffset, length } = reader.bytes
-  const view = new DataView(buffer, byteOffset, length)
+/**
+ * Reads as many plain changes as follow and fit into the list, and returns their number. The reader stops after the last.
+ *
+ * @param view the reader's bytes
+ */
+export function readPlainChanges(reader: ByteReader, view: DataView, changes: readonly PlainChange[]): number {
   let count = 0
   let end = reader.at
   try {
@@ -132,13 +137,13 @@ function isPlainItem(view: DataView, at: number): boolean {
 }
 
 /** Returns false if the dot is malformed. */
-function readInto(dot: ReusedDot, view: DataView, at: number): boolean {
-  dot.life = view.getUint32(at + 4, true) * WORD + view.getUint32(at, true)
-  dot.number = view.getUint32(at + 12, true) * WORD + view.getUint32(at + 8, true)
+function readInto(dot: PlainItem, view: DataView, at: number): boolean {
+  dot.life = u53At(view, at)
+  dot.number = u53At(view, at + 8)
   return dot.life <= Number.MAX_SAFE_INTEGER && dot.number <= Number.MAX_SAFE_INTEGER
 }
 
-/** Reads what `ByteWriter.u53` has written. */
-function numberAt(bytes: Uint8Array, at: number): number {
-  return wordAt(bytes, at + 4) * WORD + (wordAt(bytes, at) >>> 0)
+function putDot(view: DataView, at: number, { life, number }: Dot): void {
+  putU53(view, at, life)
+  putU53(view, at + 8, number)
 }

@@ -1,34 +1,38 @@
 /** Most writes only give a key its newest value. A node reads such a write where it lies, without decoding its key. */
 
-import { ByteReader } from '../../base/bytes.ts'
+import { u53At } from '../../base/buffer-view.ts'
+import type { ByteReader } from '../../base/bytes.ts'
 import { KEY_LIMIT_BYTES } from '../../base/limit.ts'
-import type { Key } from '../../records/key.ts'
 import type { Dot } from '../causality/dot.ts'
 import type { Stamp } from '../causality/hybrid-clock.ts'
+import { keyIn, mapIn, type Name, skipName } from './name.ts'
 import { type EventualStep, STEP_TYPES, type Write } from './step.ts'
 
 /** Longer values take the general way, which checks the size of their key's entry. */
 const LONGEST_VALUE_BYTES: number = 2 ** 20
 const NEWEST = STEP_TYPES.indexOf('newest')
+/** Where the fields of a plain write begin, counted from the end of its name. */
+const AT = { context: 0, shown: 4, steps: 12, type: 16, hasValue: 17, valueLength: 18, value: 22 } as const
 
 export class PlainWrite implements Write {
-  readonly map: string
-  /** The bytes of the map and the key, as a change has them. */
-  readonly name: Key
-  readonly shown: Stamp
+  readonly name: Name
   readonly value: Uint8Array
 
-  constructor(map: string, name: Key, shown: Stamp, value: Uint8Array) {
-    this.map = map
+  constructor(name: Name, value: Uint8Array) {
     this.name = name
-    this.shown = shown
     this.value = value
   }
 
+  get map(): string {
+    return mapIn(this.name)
+  }
+
   get key(): string {
-    const reader = new ByteReader(this.name.bytes, this.name.start)
-    reader.skipText()
-    return reader.text()
+    return keyIn(this.name)
+  }
+
+  get shown(): Stamp {
+    return u53At(this.name.view, this.name.end + AT.shown)
   }
 
   get context(): readonly Dot[] {
@@ -40,17 +44,29 @@ export class PlainWrite implements Write {
   }
 }
 
-/** Reads what `writeWrite` has written. Returns undefined, and reads nothing, if that is no plain write. */
-export function readPlainWrite(reader: ByteReader, likelyMap: string): PlainWrite | undefined {
+/**
+ * Reads what `writeWrite` has written. Returns undefined, and reads nothing, if that is no plain write.
+ *
+ * @param view the reader's bytes
+ */
+export function readPlainWrite(reader: ByteReader, view: DataView): PlainWrite | undefined {
   const { bytes, at: start } = reader
-  const map = reader.likelyText(likelyMap, KEY_LIMIT_BYTES)
-  reader.skipText(KEY_LIMIT_BYTES)
-  const name = { bytes, start, end: reader.at, hash: 0 }
-  if (reader.u32() === 0) {
-    const shown = reader.u53()
-    const isNewest = reader.u32() === 1 && reader.u8() === NEWEST && reader.u8() === 1
-    if (isNewest && reader.remaining < LONGEST_VALUE_BYTES) return new PlainWrite(map, name, shown, reader.blob())
+  skipName(reader, view, KEY_LIMIT_BYTES)
+  const { at: end, remaining } = reader
+  if (remaining < AT.value || remaining > LONGEST_VALUE_BYTES || !isPlain(view, end)) {
+    reader.at = start
+    return undefined
   }
-  reader.at = start
-  return undefined
+  reader.at = end + AT.value
+  return new PlainWrite({ bytes, view, start, end, hash: 0 }, reader.raw(view.getUint32(end + AT.valueLength, true)))
+}
+
+function isPlain(view: DataView, at: number): boolean {
+  return (
+    view.getInt32(at + AT.context, true) === 0 &&
+    u53At(view, at + AT.shown) <= Number.MAX_SAFE_INTEGER &&
+    view.getInt32(at + AT.steps, true) === 1 &&
+    view.getUint8(at + AT.type) === NEWEST &&
+    view.getUint8(at + AT.hasValue) === 1
+  )
 }

@@ -4,7 +4,8 @@
  */
 
 import { required } from '../../base/assert.ts'
-import { ByteReader, ByteWriter } from '../../base/bytes.ts'
+import { BufferView } from '../../base/buffer-view.ts'
+import { type ByteReader, ByteWriter } from '../../base/bytes.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import { type HashSecret, KeyHash } from '../../records/key-hash.ts'
 import { MOST_PREFETCHED } from '../../records/prefetch.ts'
@@ -64,6 +65,7 @@ export class Replica {
   readonly #journal: Journal
   readonly #clock = new HybridClock()
   readonly #writer = new ByteWriter()
+  readonly #buffer = new BufferView()
   readonly #plains: readonly PlainChange[] = Array.from({ length: MOST_PREFETCHED }, () => new PlainChange())
   #number = 0
 
@@ -110,22 +112,21 @@ export class Replica {
     if (present?.kind !== KIND.newest) return undefined
     const plain = required(this.#plains[0], 'a change')
     const writer = this.#writer
-    const stamp = this.#clock.next(wallTime, write.shown, present.stamp)
-    const item = {
-      life: this.#life,
-      number: ++this.#number,
-      kind: KIND.newest,
-      path: '',
-      stamp,
-      value: write.value,
-      count: undefined,
-    }
-    plain.write(writer, write, item, present)
+    const { added } = plain
+    added.life = this.#life
+    added.number = ++this.#number
+    added.stamp = this.#clock.next(wallTime, write.shown, present.stamp)
+    plain.write(writer, write, present)
     this.entries.replace(plain)
-    this.seen.add(plain.added)
+    this.seen.add(added)
     const change = writer.lend()
     this.#journal.changed(change)
-    return { dot: { life: item.life, number: item.number }, stamp, hasFound: present.number !== 0, change }
+    return {
+      dot: { life: this.#life, number: this.#number },
+      stamp: added.stamp,
+      hasFound: present.number !== 0,
+      change,
+    }
   }
 
   #writeAny(write: Write, { now, wallTime }: Time): Written {
@@ -160,24 +161,26 @@ export class Replica {
 
   /** Applies encoded changes, and stores them. Returns how many there are. Throws at a malformed one. */
   apply(changes: Uint8Array, now: Millis): number {
-    const reader = new ByteReader(changes)
+    const reader = this.#buffer.readerOf(changes)
     let count = 0
-    let end = 0
+    let left = changes.length
     try {
-      for (; reader.remaining > 0; end = reader.at) count += this.#applySome(reader, this.#learn, now)
+      for (; left > 0; left = reader.remaining) count += this.#applySome(reader, this.#learn, now)
     } finally {
-      if (end > 0) this.#journal.changed(end === changes.length ? changes : changes.subarray(0, end))
+      if (left < changes.length) this.#journal.changed(left === 0 ? changes : changes.subarray(0, -left))
     }
     return count
   }
 
   /** Applies changes that the journal has stored. */
-  replay(reader: ByteReader, now: Millis): void {
+  replay(changes: Uint8Array, now: Millis): void {
+    const reader = this.#buffer.readerOf(changes)
     while (reader.remaining > 0) this.#applySome(reader, this.#learn, now)
   }
 
   /** Adds the entries that `Entries.writeAll` has written. Restore `seen` first. */
-  restore(reader: ByteReader, now: Millis): void {
+  restore(entries: Uint8Array, now: Millis): void {
+    const reader = this.#buffer.readerOf(entries)
     const learn = (dot: Dot): boolean => this.#learn(dot) || true
     while (reader.remaining > 0) this.#applySome(reader, learn, now)
   }
@@ -214,7 +217,7 @@ export class Replica {
   /** Applies the next plain changes, or else one other change. Returns how many it has applied. */
   #applySome(reader: ByteReader, learn: (dot: Dot) => boolean, now: Millis): number {
     const plains = this.#plains
-    const count = readPlainChanges(reader, plains)
+    const count = readPlainChanges(reader, this.#buffer.view, plains)
     const end = reader.at
     for (let at = 0; at < count; at++) this.entries.expect(required(plains[at], 'a change').name)
     for (let at = 0; at < count; at++) {

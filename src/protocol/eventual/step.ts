@@ -49,8 +49,8 @@ export function writeWrite(writer: ByteWriter, { map, key, context, steps, shown
 }
 
 /** Reads a write. Its values are views of the reader's bytes. */
-export function readWrite(reader: ByteReader, likelyMap: string): Write {
-  const map = reader.likelyText(likelyMap, KEY_LIMIT_BYTES)
+export function readWrite(reader: ByteReader): Write {
+  const map = reader.text(KEY_LIMIT_BYTES)
   const key = reader.text(KEY_LIMIT_BYTES)
   const context = readDots(reader)
   const shown = reader.u53()

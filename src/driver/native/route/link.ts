@@ -28,6 +28,11 @@ import { RequestTable } from './request-table.ts'
  * fits into one read of a socket.
  */
 const FRAME_BYTES = 60 * 1024
+/**
+ * The length from which on a frame is also sent once it has half of the application's calls. With two equal frames,
+ * the node and the application each have one to work on.
+ */
+const HALF_FRAME_BYTES = 32 * 1024
 /** Pause before a frame is offered again that the channel had no room for. */
 const OFFER_AGAIN_MS: Millis = 5
 /** How often a link is checked while an answer is awaited. */
@@ -96,6 +101,10 @@ export class Link implements Carrier {
   readonly #writer = new ByteWriter(4096)
   readonly #operations = new RequestTable()
   readonly #streams = new Map<number, StreamSink>()
+  /** The number of requests in the next frame. */
+  #framed = 0
+  /** How many calls were under way when the last replies arrived. */
+  #concurrency = 0
   #isLeaving = false
   readonly #leave = (): void => {
     this.#isLeaving = false
@@ -294,7 +303,9 @@ export class Link implements Carrier {
 
   #seal(start: number): void {
     this.#complete(start)
-    if (this.#writer.length > FRAME_BYTES) this.#flush()
+    const { length } = this.#writer
+    const isHalf = 2 * ++this.#framed >= this.#concurrency
+    if (length > (isHalf ? HALF_FRAME_BYTES : FRAME_BYTES)) this.#flush()
   }
 
   #complete(start: number): void {
@@ -304,6 +315,7 @@ export class Link implements Carrier {
   #flush(): void {
     if (!this.#isOpen || this.#writer.length === 0) return
     const frame = this.#writer.lend()
+    this.#framed = 0
     if (!this.isCongested && sendView(this.#channel, frame)) {
       this.#lastSent = this.#operations.lastId
       return
@@ -367,6 +379,7 @@ export class Link implements Carrier {
       const type = reader.u8()
       if (type !== FRAME.replies) throw malformed(`an engine must send frames of type ${FRAME.replies}, got ${type}`)
       this.#ports.handler.received()
+      this.#concurrency = this.#operations.count
       while (reader.remaining > 0) this.#reply(readReply(reader))
     } catch (error) {
       // Close the connection, because the other side is no engine, or its version should have failed the handshake.

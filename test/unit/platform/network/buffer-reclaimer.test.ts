@@ -58,10 +58,14 @@ test('the buffers into which sockets read are freed as soon as they take a few M
   expect(await mostBytes((bytes) => reclaimer.received(bytes))).toBeLessThan(12 * MEBIBYTE)
 })
 
-test('`giveBack` frees a network buffer at once', () => {
+test('`giveBack` frees a network buffer at once, but only while pieces of a large payload pass', () => {
   const buffer = new ArrayBuffer(64 * 1024)
   const before = process.memoryUsage().arrayBuffers
-  new BufferReclaimer().giveBack(buffer)
+  const reclaimer = new BufferReclaimer()
+  reclaimer.giveBack(buffer)
+  expect(buffer.byteLength).toBe(64 * 1024)
+  reclaimer.expectPieces()
+  reclaimer.giveBack(buffer)
   expect(buffer.byteLength).toBe(0)
   expect(process.memoryUsage().arrayBuffers).toBeLessThan(before)
 })

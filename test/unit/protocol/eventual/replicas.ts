@@ -27,7 +27,7 @@ export function decoded(change: Uint8Array): Change {
 export function received(write: Write): Write {
   const writer = new ByteWriter()
   writeWrite(writer, write)
-  return readPlainWrite(new ByteReader(writer.take()), '') ?? write
+  return readPlainWrite(new ByteReader(writer.lend()), writer.view) ?? write
 }
 
 export interface Site {
@@ -125,7 +125,7 @@ export class Replicas {
     const writer = new ByteWriter()
     Array.from(from.entries.writeAll(writer, 0, from.seen))
     replica.absorb(from.seen)
-    replica.restore(new ByteReader(writer.lend()), this.now)
+    replica.restore(writer.lend(), this.now)
   }
 
   /** Delivers one frame of a random connection. Returns false if nothing is under way. */
