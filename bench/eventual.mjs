@@ -1,4 +1,7 @@
-/** Compares the writes of an eventually consistent map with those of a strong one, in turns on the same three nodes. */
+/**
+ * Compares the writes of an eventually consistent map with those of a strong one, in turns. Each map has its own three
+ * nodes. Shared nodes would write most snapshots of the strong map during the turns of the other one.
+ */
 
 import { measureCell, medianOf, printHead, printRow } from './cells.mjs'
 import { FIRST_INFLIGHT, meanRatio } from './compare.mjs'
@@ -13,15 +16,15 @@ const WARMING_ROUNDS = 3
  * @param {{ seconds: number, rounds: number, json: boolean, cpu: boolean }} options
  */
 export async function printEventual(site, options) {
-  const [troupe] = await startAll(site, CLIENT, { systems: ['troupe'] })
-  if (troupe === undefined) return
-  const measure = async (/** @type {string} */ workload) => {
+  const [first, second] = await startAll(site, CLIENT, { systems: ['troupe', 'second'] })
+  if (first === undefined || second === undefined) throw new Error('the second cluster did not start')
+  const measure = async (/** @type {typeof first} */ cluster, /** @type {string} */ workload) => {
     await idle(site.pids)
-    return measureCell(troupe, { workload, inflight: FIRST_INFLIGHT, seconds: options.seconds })
+    return measureCell(cluster, { workload, inflight: FIRST_INFLIGHT, seconds: options.seconds })
   }
   const rounds = []
   for (let round = -WARMING_ROUNDS; round < options.rounds; round++) {
-    const pair = { strong: await measure('map.set'), eventual: await measure('map.set eventual') }
+    const pair = { strong: await measure(first, 'map.set'), eventual: await measure(second, 'map.set eventual') }
     if (round >= 0) rounds.push(pair)
   }
   printHead(options)
