@@ -2,12 +2,27 @@
 
 const CONVERGENCE = 'test/unit/protocol/eventual/convergence.test.ts'
 const ABSENCE = 'test/unit/protocol/eventual/absence.test.ts'
+const HINTS = 'test/unit/protocol/eventual/hints.test.ts'
 const CLOCK = 'test/unit/protocol/causality/version-vector.test.ts'
 const MAP = 'test/unit/data/eventual-map.test.ts'
 const CLUSTER = 'test/simulation/eventual.test.ts'
 const options = ['--workload', 'eventual']
 
 export const EVENTUAL_CANARIES = [
+  {
+    name: 'keep hints without a limit',
+    file: 'protocol/eventual/hints.js',
+    find: 'this.#bytes > LIMIT_BYTES',
+    replace: 'false',
+    suite: HINTS,
+  },
+  {
+    name: 'wait for ever for the answer to hints',
+    file: 'protocol/eventual/exchange.js',
+    find: 'now - peer.handoff.heardAt > PATIENCE_MS',
+    replace: 'false',
+    suite: HINTS,
+  },
   {
     name: 'accept a value again that was seen and deleted',
     file: 'protocol/eventual/replica.js',

@@ -11,6 +11,7 @@ import type { Millis, TimePorts, Timer } from '../../base/time.ts'
 import { writeDots } from '../../protocol/causality/dot.ts'
 import { type Stamp, stampAt } from '../../protocol/causality/hybrid-clock.ts'
 import { Exchange } from '../../protocol/eventual/exchange.ts'
+import type { HintEvent } from '../../protocol/eventual/hints.ts'
 import { isNews } from '../../protocol/eventual/message.ts'
 import { PlainWrite } from '../../protocol/eventual/plain-write.ts'
 import { hasSeen, mapSizes, readItems, readPage } from '../../protocol/eventual/reading.ts'
@@ -70,6 +71,8 @@ export interface EventualPorts extends TimePorts {
   conflicted(keys: number): void
   /** Called when a comparison has brought changes of keys that this node had missed. */
   repaired(keys: number): void
+  /** Counts the hints for nodes that are away. */
+  hinted(event: HintEvent, hints: number): void
   /** Asks for a call of `flush` at the end of this turn of the event loop. */
   schedule(): void
   /** Runs a task, and stops the node if the task throws. */
@@ -129,6 +132,7 @@ export class EventualMaps {
       type: FRAME.eventual,
       send: (to, frame) => ports.send(to as NodeId, frame),
       repaired: (keys) => ports.repaired(keys),
+      hinted: (event, hints) => ports.hinted(event, hints),
     })
     if (this.#replica.seen.size > 0) this.#arm()
   }
@@ -154,7 +158,7 @@ export class EventualMaps {
   }
 
   disconnected(node: NodeId): void {
-    this.#exchange.disconnected(node)
+    this.#exchange.disconnected(node, this.#ports.clock.now())
   }
 
   received(from: NodeId, frame: Uint8Array): void {

@@ -8,6 +8,7 @@ import { readNamed } from '../../command/batch.ts'
 import type { LogDevice, StoredSnapshot } from '../../host/log-device.ts'
 import type { ShardSet } from '../../machine/shard/shard-set.ts'
 import type { LogIndex, LogPosition } from '../../protocol/core.ts'
+import type { HintEvent } from '../../protocol/eventual/hints.ts'
 import type { Entry, RaftMessage } from '../../protocol/raft/message.ts'
 import type { Raft } from '../../protocol/raft/raft.ts'
 import { REPLY } from '../../wire/request.ts'
@@ -27,6 +28,8 @@ export interface NodeMeters {
   conflicted(keys: number): void
   /** Called when a comparison with another node has brought changes of eventually consistent maps. */
   repaired(keys: number): void
+  /** Counts the hints of eventually consistent maps for nodes that are away. */
+  hinted(event: HintEvent, hints: number): void
 }
 
 export interface ExecutionPorts extends Pick<TimePorts, 'clock'> {

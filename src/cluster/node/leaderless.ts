@@ -79,6 +79,7 @@ export class Leaderless {
       isFull: () => ports.node.memory?.isFull === true,
       conflicted: (keys) => ports.node.meters?.conflicted(keys),
       repaired: (keys) => ports.node.meters?.repaired(keys),
+      hinted: (event, hints) => ports.node.meters?.hinted(event, hints),
     })
     this.#registers = new PaxosRegisters({
       ...ports.node,

@@ -3,6 +3,7 @@
 import type { Millis } from '../../base/time.ts'
 import type { NodeMeters } from '../../cluster/group/execution.ts'
 import type { NodeEvent } from '../../cluster/node/ports.ts'
+import type { HintEvent } from '../../protocol/eventual/hints.ts'
 import type { Family, Meter, Meters } from '../../telemetry/metric/meters.ts'
 
 export class EngineMeters implements NodeMeters {
@@ -12,6 +13,7 @@ export class EngineMeters implements NodeMeters {
   readonly #execute: Meter
   readonly #conflicts: Meter
   readonly #repairs: Meter
+  readonly #hints: Family
   readonly #events: Family
 
   constructor(meters: Meters) {
@@ -21,6 +23,7 @@ export class EngineMeters implements NodeMeters {
     this.#execute = meters.fixed('troupe_log_stage_duration_seconds', ['execute'])
     this.#conflicts = meters.fixed('troupe_map_conflicts', [])
     this.#repairs = meters.fixed('troupe_map_repairs_total', [])
+    this.#hints = meters.family('troupe_map_hints_total')
     this.#events = meters.family('troupe_node_events_total')
   }
 
@@ -41,6 +44,10 @@ export class EngineMeters implements NodeMeters {
 
   repaired(keys: number): void {
     this.#repairs.add(keys)
+  }
+
+  hinted(event: HintEvent, hints: number): void {
+    this.#hints.of(event).add(hints)
   }
 
   observe(event: NodeEvent): void {

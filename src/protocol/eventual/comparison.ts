@@ -36,32 +36,56 @@ export function compare(
   theirs: readonly ListedEntry[],
   seen: VersionVector,
 ): Differences {
-  const changes: Change[] = []
-  const wanted: Wanted[] = []
+  const found = new Findings(replica, seen)
   const listedOf = new Map(theirs.map((entry) => [`${entry.map}\0${entry.key}`, entry]))
-  let [bytes, count] = [0, 0]
-  const compareOne = (own: Place, items: readonly ListedItem[]): void => {
-    const found = compareItems(replica, own.items, items, seen)
-    for (const item of found.added) bytes += bytesOfItem(item) + own.key.length
-    const { map, key } = own
-    if (found.added.length + found.removed.length > 0)
-      changes.push({ map, key, added: found.added, removed: found.removed })
-    if (found.items.length + found.outdated.length > 0)
-      wanted.push({ map, key, items: found.items, outdated: found.outdated })
-  }
-  for (; count < ranges.length && bytes < ROOM_BYTES; count++) {
+  let count = 0
+  for (; count < ranges.length && found.hasRoom; count++) {
     for (const entry of replica.entries.inRange(ranges[count] ?? 0)) {
       const id = `${entry.map}\0${entry.key}`
-      compareOne(entry, listedOf.get(id)?.items ?? [])
+      found.compare(entry, listedOf.get(id)?.items ?? [])
       listedOf.delete(id)
     }
   }
   const rest = ranges.slice(count)
   const later = new Set(rest)
   for (const { map, key, items } of listedOf.values()) {
-    if (later.size === 0 || !later.has(rangeOf(map, key))) compareOne({ map, key, items: [] }, items)
+    if (later.size === 0 || !later.has(rangeOf(map, key))) found.compare({ map, key, items: [] }, items)
   }
-  return { changes, wanted, rest }
+  return { changes: found.changes, wanted: found.wanted, rest }
+}
+
+/** Like `compare`, for the listed keys alone. Leaves those for which there is no room to a later comparison. */
+export function compareHinted(replica: Replica, theirs: readonly ListedEntry[], seen: VersionVector): Differences {
+  const found = new Findings(replica, seen)
+  for (const { map, key, items } of theirs) {
+    if (found.hasRoom) found.compare(replica.entries.get(map, key) ?? { map, key, items: [] }, items)
+  }
+  return { changes: found.changes, wanted: found.wanted, rest: [] }
+}
+
+/** Collects the differences of several keys. */
+class Findings {
+  readonly changes: Change[] = []
+  readonly wanted: Wanted[] = []
+  readonly #replica: Replica
+  readonly #seen: VersionVector
+  #bytes = 0
+
+  constructor(replica: Replica, seen: VersionVector) {
+    this.#replica = replica
+    this.#seen = seen
+  }
+
+  get hasRoom(): boolean {
+    return this.#bytes < ROOM_BYTES
+  }
+
+  compare({ map, key, items: own }: Place, theirs: readonly ListedItem[]): void {
+    const { added, removed, items, outdated } = compareItems(this.#replica, own, theirs, this.#seen)
+    for (const item of added) this.#bytes += bytesOfItem(item) + key.length
+    if (added.length + removed.length > 0) this.changes.push({ map, key, added, removed })
+    if (items.length + outdated.length > 0) this.wanted.push({ map, key, items, outdated })
+  }
 }
 
 /** Returns the items that the other replica has asked for, as far as this one has them. */

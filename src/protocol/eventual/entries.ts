@@ -29,6 +29,8 @@ export interface Entry {
 
 export class Entries {
   readonly digests: Digests = new Digests()
+  /** Learns of each key that changes. The name is valid only during the call. */
+  observer: { changed(name: Name): void } | undefined
   readonly #records: KeyRecords
   /** The keys that are not plain. Their records have only their names. */
   readonly #objects = new Map<RecordNumber, Entry>()
@@ -122,6 +124,7 @@ export class Entries {
       this.#records.replace(record, content)
     }
     this.digests.count(range, added, 1)
+    this.observer?.changed(name)
   }
 
   /**
@@ -165,6 +168,7 @@ export class Entries {
       })
     }
     if (!isChanged) return undefined
+    this.observer?.changed(name)
     this.#objectBytes -= bytes
     this.#place(record, range, entry)
     return entry

@@ -1,15 +1,24 @@
 /**
  * Exchanges changes with the other replicas: each sends its own changes immediately, and regular comparisons find what
- * a replica has missed.
+ * a replica has missed. Hints shorten the search after an absence.
  */
 
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import type { Millis } from '../../base/time.ts'
 import { VersionVector } from '../causality/version-vector.ts'
 import { type Change, writeChange } from './change.ts'
-import { changeFor, compare } from './comparison.ts'
+import { changeFor, compare, compareHinted } from './comparison.ts'
 import { PARTS } from './digests.ts'
-import { beginNews, type ListedEntry, listed, type ReplicaMessage, readMessage, writeMessage } from './message.ts'
+import { type Hint, type HintEvent, Hints } from './hints.ts'
+import {
+  beginNews,
+  type ListedEntry,
+  listed,
+  type ReplicaMessage,
+  readMessage,
+  type Wanted,
+  writeMessage,
+} from './message.ts'
 import type { Replica } from './replica.ts'
 
 /** The pause between two comparisons with the same replica. */
@@ -22,6 +31,8 @@ const PATIENCE_MS: Millis = 10_000
 const MESSAGE_BYTES = 256 * 1024
 /** The most bytes of values in a single change, unless it has only one value. */
 const PIECE_BYTES: number = 2 ** 20
+/** The most hints in one message. */
+const LISTED_HINTS = 1000
 
 interface Comparison {
   readonly round: number
@@ -33,7 +44,18 @@ interface Comparison {
   heardAt: Millis
 }
 
+/** The delivery of hints to a replica that has returned. */
+interface Handoff {
+  readonly round: number
+  /** The hints that the other replica has not answered yet. The last `listed` ones are under way. */
+  readonly hints: Hint[]
+  listed: number
+  heardAt: Millis
+}
+
 interface Peer {
+  /** No comparison begins before the handoff has ended. */
+  handoff: Handoff | undefined
   own: Comparison | undefined
   /** The comparison that the other replica has begun and not ended yet. */
   theirs: { readonly round: number; readonly seen: VersionVector; readonly since: Millis } | undefined
@@ -51,11 +73,14 @@ export interface ExchangePorts {
   send(to: string, frame: Uint8Array): boolean
   /** Called when a comparison has brought changes of so many keys. */
   repaired(keys: number): void
+  /** Counts hints. A key counts once for each replica that has missed it. */
+  hinted(event: HintEvent, hints: number): void
 }
 
 export class Exchange {
   readonly #replica: Replica
   readonly #ports: ExchangePorts
+  readonly #hints: Hints
   readonly #peers = new Map<string, Peer>()
   /** The next frame of news: room for its head, and the changes of this replica that were not sent yet. */
   readonly #news = new ByteWriter()
@@ -65,6 +90,8 @@ export class Exchange {
   constructor(replica: Replica, ports: ExchangePorts) {
     this.#replica = replica
     this.#ports = ports
+    this.#hints = new Hints((event, hints) => ports.hinted(event, hints))
+    replica.entries.observer = this.#hints
     this.#told = replica.number
     this.#beginNews({ life: 0, from: 0, to: 0 })
   }
@@ -78,11 +105,17 @@ export class Exchange {
     // Send the collected changes to the replicas that were connected before. A new one gets everything by comparisons.
     this.flush(now)
     const dueAt = this.#ports.self < peer ? now : now + SECOND_DELAY_MS
-    this.#peers.set(peer, { own: undefined, theirs: undefined, dueAt, confirmedAt: Number.NEGATIVE_INFINITY })
+    const hints = this.#hints.returned(peer)
+    const handoff = hints.length === 0 ? undefined : { round: ++this.#round, hints, listed: 0, heardAt: now }
+    this.#peers.set(peer, { handoff, own: undefined, theirs: undefined, dueAt, confirmedAt: Number.NEGATIVE_INFINITY })
   }
 
-  disconnected(peer: string): void {
-    this.#peers.delete(peer)
+  disconnected(name: string, now: Millis): void {
+    const peer = this.#peers.get(name)
+    if (peer === undefined) return
+    this.#endHandoff(peer)
+    this.#peers.delete(name)
+    this.#hints.left(name, now)
   }
 
   /** The time up to which these replicas have everything that this one had; -Infinity while one is not connected. */
@@ -123,22 +156,18 @@ export class Exchange {
   }
 
   /**
-   * Begins the comparisons that are due.
+   * Begins the handoffs and comparisons that are due.
    *
    * @param isAwaited whether a call waits for changes, so that even a replica without any data asks the others
    */
   review(now: Millis, isAwaited = false): void {
+    this.#hints.review(now)
     for (const [name, peer] of this.#peers) {
+      if (peer.handoff !== undefined && now - peer.handoff.heardAt > PATIENCE_MS) this.#endHandoff(peer)
+      if (peer.handoff?.listed === 0) this.#listHints(name, peer.handoff, now)
       if (peer.own !== undefined && now - peer.own.heardAt > PATIENCE_MS) peer.own = undefined
-      if (peer.own !== undefined || now < peer.dueAt) continue
-      if (this.#replica.seen.size === 0 && !isAwaited) continue
-      // Changes that are not sent yet would look like differences.
-      this.flush(now)
-      this.#round++
-      const round = this.#round
-      peer.own = { round, since: now, seen: new VersionVector(), ranges: [], heardAt: now }
-      const { entries, seen } = this.#replica
-      this.#send(name, { type: 'compare', round, seen, digests: entries.digests.ofParts() }, now)
+      const isDue = peer.handoff === undefined && peer.own === undefined && now >= peer.dueAt
+      if (isDue && (this.#replica.seen.size > 0 || isAwaited)) this.#begin(name, peer, now)
     }
   }
 
@@ -154,8 +183,15 @@ export class Exchange {
       case 'changes':
         this.#ports.repaired(this.#replica.apply(message.changes, now))
         break
+      case 'hinted':
+        this.#replica.apply(message.changes, now)
+        break
+      case 'hints':
+        this.#answerHints(from, message, now)
+        break
       case 'compare':
-        this.#answer(from, peer, message, now)
+        // This replica begins a comparison itself at the end of its handoff.
+        if (peer.handoff === undefined) this.#answer(from, peer, message, now)
         break
       case 'listing':
         this.#compare(from, peer, message, now)
@@ -170,8 +206,62 @@ export class Exchange {
         this.#send(from, { type: 'confirmed', round: message.round }, now)
         break
       default:
-        this.#continue(from, peer, message, now)
+        if (message.type === 'wanted' && message.round === peer.handoff?.round)
+          this.#handOver(from, peer, message.entries, now)
+        else this.#continue(from, peer, message, now)
     }
+  }
+
+  /** Lists the items of the next hinted keys. */
+  #listHints(to: string, handoff: Handoff, now: Millis): void {
+    const entries: ListedEntry[] = []
+    let bytes = 0
+    for (const { map, key } of handoff.hints.slice(-LISTED_HINTS).reverse()) {
+      const entry = this.#replica.entries.get(map, key)
+      entries.push({ map, key, items: entry?.items.map(listed) ?? [] })
+      bytes += map.length + key.length + (entry?.bytes ?? 0)
+      if (bytes >= MESSAGE_BYTES) break
+    }
+    handoff.listed = entries.length
+    handoff.heardAt = now
+    this.flush(now)
+    this.#send(to, { type: 'hints', round: handoff.round, seen: this.#replica.seen, entries }, now)
+  }
+
+  #answerHints(from: string, { round, entries, seen }: ReplicaMessage & { readonly type: 'hints' }, now: Millis): void {
+    const { changes, wanted, rest } = compareHinted(this.#replica, entries, seen)
+    if (this.#sendChanges(from, changes, now, 'hinted'))
+      this.#send(from, { type: 'wanted', round, entries: wanted, rest }, now)
+  }
+
+  /** Sends what the other replica lacks of the listed hints, and continues with the next ones, or with a comparison. */
+  #handOver(to: string, peer: Peer, wanted: readonly Wanted[], now: Millis): void {
+    const changes = wanted.map((one) => changeFor(this.#replica, one))
+    this.#sendChanges(to, changes, now, 'hinted')
+    const { handoff } = peer
+    if (handoff === undefined) return
+    handoff.hints.length -= handoff.listed
+    this.#ports.hinted('delivered', handoff.listed)
+    if (handoff.hints.length > 0) this.#listHints(to, handoff, now)
+    else {
+      peer.handoff = undefined
+      this.#begin(to, peer, now)
+    }
+  }
+
+  #endHandoff(peer: Peer): void {
+    if (peer.handoff !== undefined) this.#ports.hinted('dropped', peer.handoff.hints.length)
+    peer.handoff = undefined
+  }
+
+  /** Begins a comparison. */
+  #begin(to: string, peer: Peer, now: Millis): void {
+    // Changes that are not sent yet would look like differences.
+    this.flush(now)
+    const round = ++this.#round
+    peer.own = { round, since: now, seen: new VersionVector(), ranges: [], heardAt: now }
+    const { entries, seen } = this.#replica
+    this.#send(to, { type: 'compare', round, seen, digests: entries.digests.ofParts() }, now)
   }
 
   /** Answers the digests of another replica with those of the parts that differ. */
@@ -252,9 +342,9 @@ export class Exchange {
   }
 
   /** Sends changes, in several messages if they are long. Returns false if there was no room for all of them. */
-  #sendChanges(to: string, changes: readonly Change[], now: Millis): boolean {
+  #sendChanges(to: string, changes: readonly Change[], now: Millis, type: 'changes' | 'hinted' = 'changes'): boolean {
     const part = new ByteWriter()
-    const send = (): boolean => this.#send(to, { type: 'changes', changes: part.lend() }, now)
+    const send = (): boolean => this.#send(to, { type, changes: part.lend() }, now)
     for (const change of changes.flatMap(inPieces)) {
       writeChange(part, change)
       if (part.length >= MESSAGE_BYTES && !send()) return false
@@ -280,6 +370,7 @@ export class Exchange {
   #missed(peer: Peer, now: Millis): void {
     peer.own = undefined
     peer.theirs = undefined
+    this.#endHandoff(peer)
     peer.dueAt = Math.min(peer.dueAt, now + SECOND_DELAY_MS)
   }
 }

@@ -29,6 +29,9 @@ export interface Wanted {
  * the parts that differ (`differing`). The first one lists the items of the ranges that differ (`listing`). The second
  * one sends what the list lacks (`changes`), and asks for what it lacks itself (`wanted`). At the end each says that the
  * other has got everything that it had seen when the comparison began (`done`, `confirmed`).
+ *
+ * A replica with hints lists their keys before its first comparison (`hints`). The other one answers as it answers a
+ * listing. The changes of such a handoff have the type `hinted`.
  */
 export type ReplicaMessage =
   /** All changes that the sender has made itself, from one number to another. */
@@ -57,8 +60,14 @@ export type ReplicaMessage =
       readonly ranges: readonly number[]
       readonly entries: readonly ListedEntry[]
     }
+  | {
+      readonly type: 'hints'
+      readonly round: number
+      readonly seen: VersionVector
+      readonly entries: readonly ListedEntry[]
+    }
   /** Changes one after the other, as `writeChange` writes them. */
-  | { readonly type: 'changes'; readonly changes: Uint8Array }
+  | { readonly type: 'changes' | 'hinted'; readonly changes: Uint8Array }
   | {
       readonly type: 'wanted'
       readonly round: number
@@ -69,7 +78,18 @@ export type ReplicaMessage =
   | { readonly type: 'done'; readonly round: number }
   | { readonly type: 'confirmed'; readonly round: number }
 
-const TYPES = ['news', 'compare', 'differing', 'listing', 'changes', 'wanted', 'done', 'confirmed'] as const
+const TYPES = [
+  'news',
+  'compare',
+  'differing',
+  'listing',
+  'changes',
+  'wanted',
+  'done',
+  'confirmed',
+  'hints',
+  'hinted',
+] as const
 
 export function listed(item: EventualItem): ListedItem {
   return { life: item.life, number: item.number, mark: hashOfItem(item, 0) }
@@ -97,7 +117,11 @@ export function writeMessage(writer: ByteWriter, message: ReplicaMessage): void 
       writeAll(writer, message.ranges, (range) => writer.u32(range))
       writeAll(writer, message.entries, (entry) => writeListed(writer, entry))
       break
+    case 'hints':
+      writeAll(writer, message.entries, (entry) => writeListed(writer, entry))
+      break
     case 'changes':
+    case 'hinted':
       writer.raw(message.changes)
       break
     case 'wanted':
@@ -148,7 +172,15 @@ export function readMessage(reader: ByteReader): ReplicaMessage {
         ranges: readAll(reader, () => reader.u32()),
         entries: readAll(reader, () => readListed(reader)),
       }
+    case 'hints':
+      return {
+        type,
+        round: reader.u53(),
+        seen: VersionVector.read(reader),
+        entries: readAll(reader, () => readListed(reader)),
+      }
     case 'changes':
+    case 'hinted':
       return { type, changes: reader.raw(reader.remaining) }
     case 'wanted':
       return {

@@ -120,6 +120,11 @@ export const METRICS = {
     help: 'Keys of eventually consistent maps whose values are in conflict. All nodes have the same number once they have met.',
     labels: [],
   },
+  troupe_map_hints_total: {
+    type: 'counter',
+    help: 'Keys of eventually consistent maps that changed while another node was away: `stored`, and then `delivered` or `dropped`.',
+    labels: ['event'],
+  },
   troupe_map_repairs_total: {
     type: 'counter',
     help: 'Changes of eventually consistent maps that this node had missed, and got by a comparison with another node.',

@@ -39,6 +39,7 @@ class Node {
       isFull: () => this.isFull,
       conflicted: () => undefined,
       repaired: () => undefined,
+      hinted: () => undefined,
       schedule: () => void (this.isBusy || this.#maps.flush()),
       guard: (task) => task(),
     })

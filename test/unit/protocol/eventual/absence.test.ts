@@ -223,7 +223,7 @@ test('a counter accepts additions however often the nodes that count have restar
   expect(countAt(replicas, 0, 'count')).toBe(ITEMS_LIMIT + 1)
 })
 
-test('a replica that has missed ten minutes of writes, and one that has lost its store, get everything by comparisons', () => {
+test('a replica gets ten minutes of missed writes from hints, and a lost store by comparisons', () => {
   const replicas = new Replicas(3, 20)
   const nothing = replicas.copy(2)
   const digests = (): number =>
@@ -237,10 +237,11 @@ test('a replica that has missed ten minutes of writes, and one that has lost its
   replicas.heal()
   replicas.settle(5000)
   expect(digests()).toBe(1)
-  expect(replicas.repairs).toBeGreaterThanOrEqual(600)
+  expect([replicas.repairs, replicas.hints]).toEqual([0, { stored: 1200, delivered: 1200, dropped: 0 }])
   replicas.restart(2, nothing)
   replicas.settle(5000)
   expect([digests(), replicas.site(2).replica.entries.sizeOf('map')]).toEqual([1, 600])
+  expect(replicas.repairs).toBeGreaterThanOrEqual(600)
 })
 
 test('a replica sends a large amount of missing data in small steps, so that it can do other work between them', () => {

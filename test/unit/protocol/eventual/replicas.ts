@@ -6,6 +6,7 @@ import type { Dot } from '../../../../src/protocol/causality/dot.ts'
 import { type Change, readChange, writeChange } from '../../../../src/protocol/eventual/change.ts'
 import { copied } from '../../../../src/protocol/eventual/entries.ts'
 import { Exchange } from '../../../../src/protocol/eventual/exchange.ts'
+import type { HintEvent } from '../../../../src/protocol/eventual/hints.ts'
 import type { EventualItem } from '../../../../src/protocol/eventual/item.ts'
 import { readPlainWrite } from '../../../../src/protocol/eventual/plain-write.ts'
 import { NO_JOURNAL, Replica, type Written } from '../../../../src/protocol/eventual/replica.ts'
@@ -53,6 +54,7 @@ export class Replicas {
   bytes = 0
   /** The changes that all replicas got by comparisons. */
   repairs = 0
+  readonly hints: Record<HintEvent, number> = { stored: 0, delivered: 0, dropped: 0 }
   /** How many frames a connection can hold. */
   room = 1000
   /** The part of all frames that connections refuse, although they have room. */
@@ -168,7 +170,10 @@ export class Replicas {
     const repaired = (keys: number): void => {
       this.repairs += keys
     }
-    return { replica, exchange: new Exchange(replica, { self, type: 0, send, repaired }) }
+    const hinted = (event: HintEvent, hints: number): void => {
+      this.hints[event] += hints
+    }
+    return { replica, exchange: new Exchange(replica, { self, type: 0, send, repaired, hinted }) }
   }
 
   #send(from: string, to: string, frame: Uint8Array): boolean {
@@ -185,6 +190,6 @@ export class Replicas {
     if (!link.isOpen) return
     link.isOpen = false
     link.frames = []
-    link.from.exchange.disconnected(link.to.name)
+    link.from.exchange.disconnected(link.to.name, this.now)
   }
 }
