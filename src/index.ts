@@ -72,7 +72,8 @@ export type {
   SetDraft,
   SetElement,
 } from './data/crdt.ts'
-export { crdt } from './data/crdt.ts'
+export { crdt } from './data/crdt-catalogue.ts'
+export type { YjsDraft, YjsModule } from './data/crdt-yjs.ts'
 export type { CampaignOptions, ObserveOptions, Office } from './data/election.ts'
 export type {
   ConflictingValue,

@@ -92,7 +92,7 @@ export type FieldDrafts<Fields extends CrdtFields> = {
 const END = '\0'
 
 /** The path of a part with this name. No path of a part begins with that of another one beside it. */
-function below(path: string, name: string): string {
+export function below(path: string, name: string): string {
   return `${path}${name.replaceAll('%', '%%').replaceAll(END, '%0')}${END}`
 }
 
@@ -120,7 +120,7 @@ export function registerAt(pointer: string): Crdt<unknown, RegisterDraft<unknown
   return { read: (parts) => register.read({ ...parts, path }), draft: (target) => register.draft({ ...target, path }) }
 }
 
-const COUNTER: Crdt<number, CounterDraft> = {
+export const COUNTER: Crdt<number, CounterDraft> = {
   read: ({ items, path }) =>
     items.reduce(
       (sum, { path: at, count }) => (at === path && count !== undefined ? sum + count.sum - count.deletedSum : sum),
@@ -134,7 +134,7 @@ const COUNTER: Crdt<number, CounterDraft> = {
   }),
 }
 
-const FLAG: Crdt<boolean, FlagDraft> = {
+export const FLAG: Crdt<boolean, FlagDraft> = {
   read: ({ items, path }) => items.some((item) => item.path === path),
   draft: ({ steps, path }) => ({
     enable: () => void steps.push({ type: 'add', path }),
@@ -142,7 +142,7 @@ const FLAG: Crdt<boolean, FlagDraft> = {
   }),
 }
 
-function setOf<Element extends SetElement>(): Crdt<ReadonlySet<Element>, SetDraft<Element>> {
+export function setOf<Element extends SetElement>(): Crdt<ReadonlySet<Element>, SetDraft<Element>> {
   return {
     read: ({ items, path }) =>
       new Set(
@@ -181,7 +181,7 @@ function elementOf(name: string): SetElement {
   return name.startsWith('i') ? BigInt(text) : text
 }
 
-function registerOf<Value>(): Crdt<Value | undefined, RegisterDraft<Value>> {
+export function registerOf<Value>(): Crdt<Value | undefined, RegisterDraft<Value>> {
   return {
     read({ items, path, codec }) {
       const newest = newestFirst(items.filter((item) => item.path === path))[0]
@@ -202,7 +202,7 @@ export function newestFirst(items: readonly EventualItem[]): readonly EventualIt
   return items.toSorted((a, b) => b.stamp - a.stamp || b.life - a.life || b.number - a.number)
 }
 
-function mapOf<Value, Draft>(type: Crdt<Value, Draft>): Crdt<ReadonlyMap<string, Value>, MapDraft<Draft>> {
+export function mapOf<Value, Draft>(type: Crdt<Value, Draft>): Crdt<ReadonlyMap<string, Value>, MapDraft<Draft>> {
   checkCrdt('the type of a map', type)
   return {
     read({ items, path, codec }) {
@@ -230,7 +230,7 @@ function mapOf<Value, Draft>(type: Crdt<Value, Draft>): Crdt<ReadonlyMap<string,
   }
 }
 
-function objectOf<Fields extends CrdtFields>(fields: Fields): Crdt<FieldValues<Fields>, FieldDrafts<Fields>> {
+export function objectOf<Fields extends CrdtFields>(fields: Fields): Crdt<FieldValues<Fields>, FieldDrafts<Fields>> {
   const types = Object.entries(fields)
   for (const [name, type] of types) checkCrdt(`the type of the field '${name}'`, type)
   return {
@@ -249,34 +249,4 @@ function objectOf<Fields extends CrdtFields>(fields: Fields): Crdt<FieldValues<F
 export function checkCrdt(what: string, type: Crdt<unknown, unknown>): void {
   if (typeof type === 'object' && type !== null && 'read' in type && 'draft' in type) return
   throw badArgument(what, 'made by a function of `crdt`, such as crdt.counter()', type)
-}
-
-/**
- * Makes types of values that all nodes can change at once, even while they cannot reach each other. No change is lost:
- * they are merged.
- *
- * @example
- * const post = crdt.object({ title: crdt.register<string>(), likes: crdt.counter(), tags: crdt.set<string>() })
- * const posts = defineMap('posts', { consistency: 'eventual', merge: post })
- */
-export const crdt: {
-  /** A whole number to which everybody can add. It stays exact up to 2^47 (140 trillion). */
-  readonly counter: () => Crdt<number, CounterDraft>
-  /** Something that is on or off. */
-  readonly flag: () => Crdt<boolean, FlagDraft>
-  /** A set of texts, numbers, booleans or bigints. All nodes list its elements in the same order. */
-  readonly set: <Element extends SetElement>() => Crdt<ReadonlySet<Element>, SetDraft<Element>>
-  /** Any value that structured clone can copy. The newest one counts. */
-  readonly register: <Value>() => Crdt<Value | undefined, RegisterDraft<Value>>
-  /** A map from names to values of one type. */
-  readonly map: <Value, Draft>(type: Crdt<Value, Draft>) => Crdt<ReadonlyMap<string, Value>, MapDraft<Draft>>
-  /** An object whose fields have types of their own. */
-  readonly object: <Fields extends CrdtFields>(fields: Fields) => Crdt<FieldValues<Fields>, FieldDrafts<Fields>>
-} = {
-  counter: () => COUNTER,
-  flag: () => FLAG,
-  set: setOf,
-  register: registerOf,
-  map: mapOf,
-  object: objectOf,
 }

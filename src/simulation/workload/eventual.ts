@@ -4,7 +4,7 @@
  */
 
 import type { Millis } from '../../base/time.ts'
-import { crdt } from '../../data/crdt.ts'
+import { crdt } from '../../data/crdt-catalogue.ts'
 import { defineMap } from '../../data/map.ts'
 import type { Troupe } from '../../runtime/troupe.ts'
 import { checkEventual, type EventualEvent } from '../check/eventual.ts'

@@ -1,6 +1,6 @@
 /** The data of the `backup` workload: some of every kind that a backup must contain. */
 
-import { crdt } from '../../data/crdt.ts'
+import { crdt } from '../../data/crdt-catalogue.ts'
 import { defineMap } from '../../data/map.ts'
 import { defineQueue, type QueueDefinition } from '../../message/queue.ts'
 import { defineTopic } from '../../message/topic.ts'

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { z } from 'zod'
-import { crdt } from '../../../src/data/crdt.ts'
+import { crdt } from '../../../src/data/crdt-catalogue.ts'
 import { defineMap } from '../../../src/data/map.ts'
 
 describe('defineMap', () => {

@@ -1,8 +1,10 @@
 import { isDeepStrictEqual } from 'node:util'
 import { describe, expect, test } from 'vitest'
+import * as Y from 'yjs'
 import { ValueCodec } from '../../../../src/base/codec.ts'
 import type { SeededRandom } from '../../../../src/base/random.ts'
-import { type Crdt, crdt, newestFirst } from '../../../../src/data/crdt.ts'
+import { type Crdt, newestFirst } from '../../../../src/data/crdt.ts'
+import { crdt } from '../../../../src/data/crdt-catalogue.ts'
 import type { Dot } from '../../../../src/protocol/causality/dot.ts'
 import type { VersionVector } from '../../../../src/protocol/causality/version-vector.ts'
 import { type EventualItem, isDead } from '../../../../src/protocol/eventual/item.ts'
@@ -29,7 +31,7 @@ type History<Action> = ReadonlyMap<string, readonly Operation<Action>[]>
 function run<Action>(
   replicas: Replicas,
   draw: (random: SeededRandom) => Action,
-  stepsOf: (action: Action) => readonly EventualStep[],
+  stepsOf: (action: Action, key: string, at: number) => readonly EventualStep[],
 ): History<Action> {
   const { random } = replicas
   const keys = new Map<string, Operation<Action>[]>()
@@ -41,7 +43,7 @@ function run<Action>(
     keys.set(key, known)
     const seen = replicas.site(at).replica.seen.copy()
     for (const item of replicas.itemsOf(at, key)) addCounted(seen, item, known)
-    const steps = stepsOf(action)
+    const steps = stepsOf(action, key, at)
     const context = steps.some(({ type }) => type === 'beside') ? replicas.itemsOf(at, key).slice() : []
     known.push({ action, steps, seen, ...replicas.write(at, key, steps, context) })
     for (let frames = random.below(8); frames > 0; frames--) replicas.deliver()
@@ -84,8 +86,8 @@ function differing<Action>(
   return [...different, ...incomplete, ...wrong.flat()]
 }
 
-function reader(replicas: Replicas, type: Crdt<unknown, unknown>) {
-  return (key: string, at: number): unknown =>
+function reader<Value>(replicas: Replicas, type: Crdt<Value, unknown>) {
+  return (key: string, at: number): Value =>
     type.read({ items: replicas.itemsOf(at, key).filter((item) => !isDead(item)), path: '', codec })
 }
 
@@ -121,6 +123,32 @@ describe('seven replicas agree with a sequential model', () => {
         return operations.reduce((sum, one) => (one.action === 'reset' || isReset(one) ? sum : sum + one.action), 0)
       }),
     ).toEqual([])
+  })
+
+  test('replicas of a document of Yjs agree with one document that has got all edits in their order', () => {
+    const replicas = new Replicas(SITES, 8)
+    const { random } = replicas
+    const type = crdt.yjs(Y)
+    const read = reader(replicas, type)
+    const contentOf = (doc: Y.Doc): unknown => [doc.getText('text').toJSON(), doc.getArray('list').toJSON()]
+    let edits = 0
+    const edit = (updates: Uint8Array[], key: string, at: number): readonly EventualStep[] => {
+      const doc = read(key, at)
+      doc.clientID = ++edits
+      doc.on('update', (update: Uint8Array) => updates.push(update))
+      const part = random.next() < 0.5 ? doc.getText('text') : doc.getArray<number>('list')
+      if (part.length > 0 && random.next() < 0.3) part.delete(random.below(part.length), 1)
+      else if (part instanceof Y.Text) part.insert(random.below(part.length + 1), `${edits}`)
+      else part.insert(random.below(part.length + 1), [edits])
+      return stepsBy(type, (draft) => (random.next() < 0.2 ? draft.save(doc) : draft.apply(Y.mergeUpdates(updates))))
+    }
+    const keys = run(replicas, (): Uint8Array[] => [], edit)
+    const model = (operations: readonly Operation<Uint8Array[]>[]): unknown => {
+      const doc = new Y.Doc()
+      for (const update of operations.flatMap(({ action }) => action)) Y.applyUpdate(doc, update)
+      return contentOf(doc)
+    }
+    expect(differing(replicas, keys, (key, at) => contentOf(read(key, at)), model)).toEqual([])
   })
 
   test('replicas agree that a flag is on if somebody has turned it on, and nobody who knew of that has turned it off', () => {
