@@ -1,6 +1,7 @@
 /**
  * Stores a document of Yjs as a set of its updates, which Yjs can apply in any order. The hash of an update is its name.
- * So a name always stands for the same content, and a writer that has this content may remove it.
+ * So a writer that has read an update may remove its name. The hash is not cryptographic: whoever can craft updates can
+ * also delete the document's content.
  */
 
 import { badArgument } from '../base/argument.ts'
@@ -16,6 +17,8 @@ export interface YjsModule<Document> {
   applyUpdate(doc: Document, update: Uint8Array): void
   /** Returns a whole document as one update. */
   encodeStateAsUpdate(doc: Document): Uint8Array
+  /** Returns the insertions of an update. */
+  decodeUpdate(update: Uint8Array): { readonly structs: readonly object[] }
   /** Returns the part of an update that a document with this state vector lacks. */
   diffUpdate(update: Uint8Array, stateVector: Uint8Array): Uint8Array
 }
@@ -25,28 +28,28 @@ export interface YjsDraft<Doc> {
   /** Adds an update, as a document's event `update` has it. Adding the same update again has no effect. */
   apply(update: Uint8Array): void
   /**
-   * Merges a whole document into the stored one. If it comes from `get`, it replaces the updates from which it was read,
-   * which frees their room. Changes that others have made since then stay.
+   * Merges a whole document into the stored one. If it was read with this type, it replaces the updates that it was read
+   * from, which frees their room. Changes that others have made since then stay.
    */
   save(doc: Doc): void
 }
 
 /** Four hashes of 32 bits form a name. */
 const SEEDS = [0x243f6a88, 0x85a308d3, 0x13198a2e, 0x03707344]
-/** How many saves of a document try to remove the same updates. A draft does not learn whether its write has failed. */
-const REMOVALS = 4
+/** How many earlier saves of a document a save removes. A draft does not learn which of their writes have failed. */
+const REMOVED_SAVES = 64
 const NO_STATE = Uint8Array.of(0)
 
 export function yjsOf<Doc extends object>(yjs: YjsModule<Doc>): Crdt<Doc, YjsDraft<Doc>> {
-  if (typeof yjs?.Doc !== 'function' || typeof yjs.diffUpdate !== 'function')
+  if (typeof yjs?.Doc !== 'function' || typeof yjs.decodeUpdate !== 'function')
     throw badArgument('yjs', 'the module of Yjs 13', yjs, { remedy: "pass the result of `import * as Y from 'yjs'`" })
-  /** The paths of the updates that each document contains: those of its read, and of its last saves. */
-  const contained = new WeakMap<Doc, readonly (readonly string[])[]>()
+  /** The paths of the updates that each document contains. */
+  const contained = new WeakMap<object, { readonly read: readonly string[]; readonly saved: readonly string[] }>()
   return {
     read(parts) {
       const items = parts.items.filter(({ path }) => path.startsWith(parts.path))
       const doc = documentOf(yjs, { ...parts, items })
-      contained.set(doc, [items.map(({ path }) => path)])
+      contained.set(doc, { read: items.map(({ path }) => path), saved: [] })
       return doc
     },
     draft: (target) => ({
@@ -57,9 +60,10 @@ export function yjsOf<Doc extends object>(yjs: YjsModule<Doc>): Crdt<Doc, YjsDra
       save(doc) {
         if (!(doc instanceof yjs.Doc)) throw badArgument('doc', 'a `Y.Doc` of the module that `crdt.yjs` has got', doc)
         const update = yjs.encodeStateAsUpdate(doc)
-        const paths = contained.get(doc) ?? []
-        for (const path of paths.flat()) if (path.startsWith(target.path)) target.steps.push({ type: 'remove', path })
-        contained.set(doc, [...paths, [store(target, update)]].slice(-REMOVALS))
+        const { read = [], saved = [] } = contained.get(doc) ?? {}
+        for (const path of [...read, ...saved])
+          if (path.startsWith(target.path)) target.steps.push({ type: 'remove', path })
+        contained.set(doc, { read, saved: [...new Set(saved).add(store(target, update))].slice(-REMOVED_SAVES) })
       },
     }),
   }
@@ -79,16 +83,16 @@ function documentOf<Doc>(yjs: YjsModule<Doc>, { items, codec }: CrdtParts): Doc 
     for (const { value } of newestFirst(items).toReversed()) yjs.applyUpdate(doc, codec.decode(value) as Uint8Array)
   } catch (cause) {
     const message =
-      'the value has a part that Yjs cannot apply, perhaps because the map was defined with another `merge`: use one definition everywhere, or delete the key'
+      'the value has a part that Yjs cannot apply, because an update is damaged or the map was defined with another `merge`: use one definition everywhere, or delete the key and save an intact document'
     throw new TroupeError('CONFLICT', message, { cause })
   }
   return doc
 }
 
-/** Refuses bytes that would fail each later read, or that Yjs would ignore. */
+/** Refuses bytes that Yjs cannot apply to any document, or that it would ignore. */
 function checkUpdate<Doc>(yjs: YjsModule<Doc>, update: Uint8Array): void {
   const refusal = (cause?: unknown): TroupeError =>
-    badArgument('update', 'an update of Yjs in its first format', update, {
+    badArgument('update', 'an intact update of Yjs in its first format', update, {
       remedy:
         'pass the bytes of the event `update`, and convert those of `updateV2` with `Y.convertUpdateFormatV2ToV1`',
       cause,
@@ -99,6 +103,29 @@ function checkUpdate<Doc>(yjs: YjsModule<Doc>, update: Uint8Array): void {
   } catch (cause) {
     throw refusal(cause)
   }
+  if (yjs.decodeUpdate(update).structs.some((struct) => isImpossible(struct as Insertion))) throw refusal()
   // The second format begins like an update without insertions, and Yjs would ignore its rest.
   if (update[0] === 0 && yjs.diffUpdate(update, NO_STATE).length < update.length) throw refusal()
+}
+
+interface YjsId {
+  readonly client: number
+  readonly clock: number
+}
+
+/** The fields of Yjs's class `Item` that name other insertions. */
+interface Insertion extends Partial<Record<'origin' | 'rightOrigin' | 'parent', YjsId | null>> {
+  readonly id: YjsId
+  readonly length: number
+}
+
+/**
+ * Whether an insertion is empty, or builds on a later one of its own writer. Yjs would only notice that in a document
+ * with the earlier insertions, so each read would fail.
+ */
+function isImpossible({ id, length, origin, rightOrigin, parent }: Insertion): boolean {
+  return (
+    length === 0 ||
+    [origin, rightOrigin, parent].some((other) => other?.client === id.client && other.clock >= id.clock)
+  )
 }

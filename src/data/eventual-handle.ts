@@ -141,8 +141,13 @@ abstract class Handle<Value, Input> {
     )
   }
 
+  /** Decodes the whole value of a key. Refuses a part of a `crdt` value. */
+  protected valueOf(key: string, item: EventualItem): Promise<Value> {
+    return item.path === '' ? this.#decode(key, item) : Promise.reject(this.#otherType(key))
+  }
+
   /** Decodes a value, and checks it by the schema. */
-  protected async valueOf(key: string, item: EventualItem): Promise<Value> {
+  async #decode(key: string, item: EventualItem): Promise<Value> {
     const { value } = item
     checkWhole(this.name, key, [item])
     if (value.length === 0) throw this.#otherType(key)
@@ -185,7 +190,7 @@ abstract class Handle<Value, Input> {
   async #conflicting(key: string, item: EventualItem): Promise<ConflictingValue<Value>> {
     const place = { writtenAt: timeOfStamp(item.stamp), path: pointerOf(item) }
     if (item.kind === KIND.deletion) return { ...place, isDeletion: true, value: undefined }
-    return { ...place, isDeletion: false, value: await this.valueOf(key, item) }
+    return { ...place, isDeletion: false, value: await this.#decode(key, item) }
   }
 }
 

@@ -24,6 +24,8 @@ export class EngineMeters implements NodeMeters {
     this.#conflicts = meters.fixed('troupe_map_conflicts', [])
     this.#repairs = meters.fixed('troupe_map_repairs_total', [])
     this.#hints = meters.family('troupe_map_hints_total')
+    // Prometheus would miss the first increase of a series that appears with it.
+    for (const event of ['stored', 'delivered', 'dropped'] satisfies HintEvent[]) this.hinted(event, 0)
     this.#events = meters.family('troupe_node_events_total')
   }
 

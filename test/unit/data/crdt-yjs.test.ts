@@ -61,9 +61,12 @@ test('each save of a document of Yjs replaces the one before, also after failed 
   const doc = new Y.Doc()
   for (let edit = 0; edit <= 9; edit++) {
     doc.getText().insert(edit, `${edit}`)
-    const aborted = pages.change('home', (page) => page.save(doc), { signal: AbortSignal.abort('given up') })
-    await expect(aborted).rejects.toBe('given up')
-    if (edit % 2 === 0) await save(doc)
+    const aborted = pages.change('home', (page) => {
+      page.save(doc)
+      throw new Error('given up')
+    })
+    await expect(aborted).rejects.toThrow('given up')
+    if (edit % 8 === 0) await save(doc)
   }
   await save(doc)
   expect([await text(), await countParts()]).toEqual(['0123456789', 1])
@@ -101,4 +104,29 @@ test('`crdt.yjs` refuses a wrong module, a wrong document, and a value of anothe
     .map(defineMap('pages', { consistency: 'eventual', merge: crdt.counter() }))
     .change('home', (count) => count.add())
   await expect(read()).rejects.toMatchObject({ code: 'CONFLICT' })
+})
+
+test('an update with any one wrong bit is refused, or leaves its document readable', async () => {
+  const doc = new Y.Doc()
+  doc.clientID = 1
+  doc.getText().insert(0, 'hello')
+  const [base, state] = [Y.encodeStateAsUpdate(doc), Y.encodeStateVector(doc)]
+  doc.getText().insert(2, 'XY')
+  doc.getText().delete(0, 1)
+  doc.getMap('map').set('list', Y.Array.from([1, 2]))
+  const update = Y.encodeStateAsUpdate(doc, state)
+  for (let bit = 0; bit < 8 * update.length; bit++) {
+    const damaged = update.map((byte, at) => (at === bit >> 3 ? byte ^ (1 << (bit % 8)) : byte))
+    await pages.change(`${bit}`, (page) => page.apply(base))
+    await Promise.allSettled([pages.change(`${bit}`, (page) => page.apply(damaged))])
+    expect((await pages.get(`${bit}`))?.value).toBeInstanceOf(Y.Doc)
+  }
+})
+
+test('a reader that expects whole values, as an export does, gets an error instead of the newest part', async () => {
+  await save(documentWith('hello'))
+  for (const merge of ['last-writer-wins', 'keep-both'] as const) {
+    const whole = troupe.map(defineMap('pages', { consistency: 'eventual', merge: merge as 'keep-both' }))
+    await expect(whole.get('home')).rejects.toMatchObject({ code: 'CONFLICT' })
+  }
 })
