@@ -141,7 +141,8 @@ export class Progress {
     this.lostAt = now
     this.heardAt = -Infinity
     this.commit = 0
-    this.probeFrom(this.match + 1)
+    // A new leader's `match` is 0 until a probe succeeds. Going back there would send a snapshot that nobody needs.
+    this.probeFrom(this.state === 'probe' ? this.next : this.match + 1)
   }
 
   /** Notes that the peer may have lost entries that it confirmed, so that the leader probes its log again. */
