@@ -125,6 +125,21 @@ describe('refused starts of a node', () => {
     expect(refused.stderr).toContain('DIRECTORY_IN_USE')
   })
 
+  test.runIf(process.platform === 'linux')(
+    'a node starts in the directory of a killed one whose parent has not waited for it',
+    async () => {
+      const words = [main, 'start', '--node', 'n1', '--listen', address, '--data-dir', join(directory, 'n1')]
+      const parent = new OsProcess('sh', ['-c', '"$@" & exec sleep 600', 'sh', process.execPath, ...words])
+      await parent.says('its data is in')
+      const pid = Number(/pid (\d+)/.exec(parent.stdout)?.[1])
+      process.kill(pid, 'SIGKILL')
+      await expect
+        .poll(() => readFileSync(`/proc/${pid}/status`, 'utf8'), { timeout: 60_000 })
+        .toMatch(/zombie.*Threads:\s+1\n/s)
+      expect((await startNode()).stdout).toContain('listens on')
+    },
+  )
+
   test('a node does not start when its data directory cannot be created', async () => {
     writeFileSync(join(directory, 'file'), '')
     const refused = await start(['--data-dir', join(directory, 'file', 'n1')])

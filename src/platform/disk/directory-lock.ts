@@ -258,7 +258,7 @@ function inUse(directory: string, pid: number | undefined): TroupeError {
 function self(): Owner {
   return {
     pid: process.pid,
-    started: startOf(process.pid) ?? '',
+    started: processAt(process.pid)?.started ?? '',
     boot: readIfThere('/proc/sys/kernel/random/boot_id')?.trim() ?? '',
     host: hostname(),
     namespace: namespace(),
@@ -272,8 +272,8 @@ function ownerStateOf({ owner }: LockContent, directory: string): 'alive' | 'gon
   const me = self()
   if (owner.boot !== me.boot) return isLocal(directory) ? 'gone' : 'unknown'
   if (owner.namespace !== me.namespace) return 'unknown'
-  const started = startOf(owner.pid)
-  const isAlive = started === undefined ? exists(owner.pid) : started === owner.started
+  const found = processAt(owner.pid)
+  const isAlive = found === undefined ? exists(owner.pid) : found.started === owner.started && !found.isZombie
   return isAlive ? 'alive' : 'gone'
 }
 
@@ -282,13 +282,15 @@ function isLocal(directory: string): boolean {
 }
 
 /**
- * Returns the start time of a process in clock ticks since boot; undefined if there is no such process, or no /proc.
+ * Returns the start time of a process in clock ticks since boot; undefined if there is no such process, or no /proc. A
+ * zombie has ended with all its threads, but its parent has not asked for its exit code yet.
  */
-function startOf(pid: number): string | undefined {
+function processAt(pid: number): { readonly started: string; readonly isZombie: boolean } | undefined {
   const stat = readIfThere(`/proc/${pid}/stat`)
-  // The process name in parentheses may contain spaces, the fields after it do not. The start time is field 22: the
-  // 20th after the name.
-  return stat?.slice(stat.lastIndexOf(')') + 2).split(' ')[19]
+  // The process name in parentheses may contain spaces. The state, the number of threads and the start time are the
+  // 1st, 18th and 20th fields after it (proc(5)).
+  const fields = stat?.slice(stat.lastIndexOf(')') + 2).split(' ')
+  return fields && { started: fields[19] ?? '', isZombie: fields[0] === 'Z' && fields[17] === '1' }
 }
 
 function exists(pid: number): boolean {
