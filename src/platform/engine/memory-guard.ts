@@ -32,10 +32,14 @@ export class MemoryGuard {
   #restsUntil = 0
   /** The lowest excess since the last search. */
   #leastExcess = 0
+  /** Up to this excess, the last collection and the search for keys after it did not help. */
+  #lastingExcess = 0
   /** How many bytes have left for the disk since garbage was last collected, without those of reusable buffers. */
   #garbage = 0
   #timer: NodeJS.Timeout | undefined
   #collectedAt = Number.NEGATIVE_INFINITY
+  /** Whether garbage was collected after the last search. */
+  #isCollected = false
 
   /**
    * Watches the memory.
@@ -83,23 +87,28 @@ export class MemoryGuard {
   #relieve(): void {
     const { excess, keyExcess, isFull, relieve, spare } = this.budget
     this.#leastExcess = Math.min(this.#leastExcess, excess)
+    const isCollected = this.#isCollected && keyExcess > 0
+    this.#isCollected = false
     const rests = performance.now() < this.#restsUntil && excess < this.#leastExcess + PORTION_BYTES
-    if (excess === 0 || relieve === undefined || rests) return
+    if (excess === 0 || relieve === undefined || (rests && !isCollected)) return
     const wanted = isFull ? excess : Math.min(excess, Math.max(PORTION_BYTES, excess / 2))
     const before = spare.size
-    const moved = relieve(wanted, Math.min(wanted, keyExcess))
+    // Keys never return to the memory, and each write then reads the disk. So they make no room for garbage.
+    const moved = relieve(wanted, isCollected || isFull ? Math.min(wanted, keyExcess) : 0)
     this.#restsUntil = moved < wanted / 2 ? performance.now() + COLLECT_MS : 0
     this.#leastExcess = excess - moved
+    if (isCollected || keyExcess === 0)
+      this.#lastingExcess = moved === 0 && keyExcess > 0 ? keyExcess + PORTION_BYTES : 0
     this.#garbage += moved - (spare.size - before)
     if (this.#garbage >= this.budget.limitBytes * WORTHWHILE) this.#collect(0)
-    // V8 lets garbage fill half of the heap, and keys would have to make room for it.
-    else if (keyExcess > 0 && moved > 0) this.#collect()
+    else if (keyExcess > this.#lastingExcess) this.#collect()
     this.budget.relieved(moved)
   }
 
   #collect(pause: Millis = COLLECT_MS): void {
     if (performance.now() - this.#collectedAt < pause) return
     this.#collectedAt = performance.now()
+    this.#isCollected = true
     this.#garbage = 0
     garbageCollector()('everything')
   }

@@ -14,6 +14,7 @@ test('a node that found nothing to move to its disk searches again when its memo
   const guard = new MemoryGuard(1)
   const excess = vi.spyOn(guard.budget, 'excess', 'get')
   const look = vi.spyOn(guard.budget, 'look')
+  vi.spyOn(guard.budget, 'keyExcess', 'get').mockReturnValue(0)
   const searches: number[] = []
   guard.budget.relieve = () => {
     searches.push(performance.now())
@@ -27,4 +28,23 @@ test('a node that found nothing to move to its disk searches again when its memo
   }
   guard.close()
   expect(searches).toEqual([0, 200, 400, 5400])
+})
+
+test.for([
+  { excess: 'that is garbage', afterwards: 0, urgent: [0] },
+  { excess: 'that lasts', afterwards: MB, urgent: [0, MB] },
+])('keys leave the memory only after a garbage collection, for an excess $excess', async ({ afterwards, urgent }) => {
+  const guard = new MemoryGuard(1)
+  vi.spyOn(guard.budget, 'excess', 'get').mockReturnValue(20 * MB)
+  const keyExcess = vi.spyOn(guard.budget, 'keyExcess', 'get')
+  const look = vi.spyOn(guard.budget, 'look')
+  const relieve = vi.fn<(bytes: number, urgentBytes?: number) => number>(() => 0)
+  guard.budget.relieve = relieve
+  vi.spyOn(guard.budget, 'isFull', 'get').mockReturnValue(false)
+  for (const bytes of [5 * MB, afterwards]) {
+    keyExcess.mockReturnValue(bytes)
+    await new Promise<void>((measured) => look.mockImplementation(() => measured()))
+  }
+  guard.close()
+  expect(relieve.mock.calls.map(([, urgentBytes]) => urgentBytes)).toEqual(urgent)
 })
