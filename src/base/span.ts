@@ -14,25 +14,25 @@ export function spanOf(bytes: Uint8Array): Span {
   return { bytes, start: 0, end: bytes.length }
 }
 
+/** Returns the bytes of a span as a view. */
+export function bytesIn({ bytes, start, end }: Span): Uint8Array {
+  return bytes.subarray(start, end)
+}
+
 /**
  * Compares two spans: below 0 when `a` comes first in the order of bytes, above 0 when `b` does, 0 when they are equal.
  */
 export function compareSpans(a: Span, b: Span): number {
-  const left = a.bytes
-  const right = b.bytes
-  const length = Math.min(a.end - a.start, b.end - b.start)
-  for (let at = 0; at < length; at++) {
-    const difference = (left[a.start + at] ?? 0) - (right[b.start + at] ?? 0)
-    if (difference !== 0) return difference
-  }
-  return a.end - a.start - (b.end - b.start)
+  const at = commonLength(a, b)
+  if (a.start + at === a.end || b.start + at === b.end) return a.end - a.start - (b.end - b.start)
+  return (a.bytes[a.start + at] ?? 0) - (b.bytes[b.start + at] ?? 0)
 }
 
 /** The length of the longest common prefix. */
-export function commonLength(a: Span, b: Span): number {
-  const length = Math.min(a.end - a.start, b.end - b.start)
+export function commonLength({ bytes, start, end }: Span, { bytes: other, start: from, end: until }: Span): number {
+  const length = Math.min(end - start, until - from)
   let at = 0
-  while (at < length && a.bytes[a.start + at] === b.bytes[b.start + at]) at++
+  while (at < length && bytes[start + at] === other[from + at]) at++
   return at
 }
 

@@ -46,7 +46,7 @@ export function packHeads(bytes: Uint8Array, slab: HeadedSlab): Uint8Array | und
   return heads
 }
 
-/** Loads a head into the processor's cache; see `ValueArena.touch`. */
+/** Loads a head into the processor's cache; see `Prefetch`. */
 export function touchHead(heads: Uint8Array, headBytes: number, slot: number): number {
   const shared = heads[0] ?? 0
   return heads[shared + (slot + 1) * (headBytes - shared)] ?? 0

@@ -60,6 +60,13 @@ export class KeyIndex {
     if (this.#arrivals.push(record) === MOST_ARRIVALS) this.#settle()
   }
 
+  /** Adds a record whose key is above all that the index has ever had. */
+  push(record: RecordNumber, key: Span): void {
+    const at = this.#leaves.length - 1
+    this.#size++
+    this.#place(record, key, at, this.#leaf(at).count)
+  }
+
   remove(record: RecordNumber, key: Span): void {
     this.#size--
     if (this.#removeArrival(record)) return
@@ -118,7 +125,7 @@ export class KeyIndex {
     }
   }
 
-  /** Inserts records without a search while their keys ascend, as those of a snapshot do. Returns their number. */
+  /** Inserts records without a search while their keys ascend. Returns their number. */
   #append(records: readonly RecordNumber[]): number {
     let count = 0
     for (const record of records) {

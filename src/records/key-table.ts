@@ -36,10 +36,20 @@ export class KeyTable<Sought extends Key = Key> {
     }
   }
 
-  /** Loads the first slot of a hash into the processor's cache. The caller must store the result, or V8 omits the work. */
-  touch(hash: number): number {
-    const { slots, mask } = this.#segment(hash)
-    return slots[2 * (hash & mask)] ?? 0
+  /** Loads the first slots of these hashes into the processor's cache; see `Prefetch`. */
+  touch(hashes: readonly number[], count: number): number {
+    const directory = this.#directory
+    const shift = 32 - this.#depth
+    let sum = 0
+    if (this.#depth === 0) return sum
+    for (let at = 0; at < count; at++) sum ^= directory[(hashes[at] ?? 0) >>> shift]?.mask ?? 0
+    for (let at = 0; at < count; at++) sum ^= directory[(hashes[at] ?? 0) >>> shift]?.slots.length ?? 0
+    for (let at = 0; at < count; at++) {
+      const hash = hashes[at] ?? 0
+      const segment = directory[hash >>> shift]
+      sum ^= segment?.slots[2 * (hash & segment.mask)] ?? 0
+    }
+    return sum
   }
 
   /** Returns the first record with this hash, without comparing keys. Nearly always `find` returns the same. */
@@ -82,9 +92,7 @@ export class KeyTable<Sought extends Key = Key> {
     }
     const at = this.#directory.indexOf(segment)
     const half = 2 ** (this.#depth - segment.depth - 1)
-    const [low, high] = segment.halves()
-    this.#directory.fill(low, at, at + half)
-    this.#directory.fill(high, at + half, at + 2 * half)
+    this.#directory.fill(segment.split(), at + half, at + 2 * half)
   }
 }
 
@@ -108,7 +116,7 @@ function placeOf(hash: number, depth: number): number {
  */
 class Segment {
   /** The number of first bits that all hashes of this segment share. */
-  readonly depth: number
+  depth: number
   readonly slots: Uint32Array
   readonly mask: number
   #count = 0
@@ -136,15 +144,22 @@ class Segment {
     this.#count++
   }
 
-  /** Removes a record, and fills the gap with later records that may move up (Knuth 6.4, algorithm R). */
   remove(hash: number, record: RecordNumber): void {
     const { slots, mask } = this
-    let free = hash & mask
-    while (slots[2 * free + 1] !== record + 1) free = (free + 1) & mask
+    let slot = hash & mask
+    while (slots[2 * slot + 1] !== record + 1) slot = (slot + 1) & mask
+    this.#vacate(slot)
+  }
+
+  /** Empties a slot, and fills the gap with later records that may move up (Knuth 6.4, algorithm R). */
+  #vacate(gap: number): void {
+    const { slots, mask } = this
+    let free = gap
     for (let slot = (free + 1) & mask; slots[2 * slot + 1] !== 0; slot = (slot + 1) & mask) {
       const distance = (slot - (slots[2 * slot] ?? 0)) & mask
       if (distance < ((slot - free) & mask)) continue
-      slots.copyWithin(2 * free, 2 * slot, 2 * slot + 2)
+      slots[2 * free] = slots[2 * slot] ?? 0
+      slots[2 * free + 1] = slots[2 * slot + 1] ?? 0
       free = slot
     }
     slots[2 * free + 1] = 0
@@ -157,12 +172,21 @@ class Segment {
     return larger
   }
 
-  /** Splits the segment into two, by the bit of the hashes that follows the first `depth` bits. */
-  halves(): readonly [Segment, Segment] {
-    const low = new Segment(this.size, this.depth + 1)
-    const high = new Segment(this.size, this.depth + 1)
-    this.#forEach((hash, record) => ((placeOf(hash, low.depth) & 1) === 0 ? low : high).add(hash, record))
-    return [low, high]
+  /**
+   * Moves the hashes whose bit after the first `depth` ones is set to a new segment. This one keeps its memory: all
+   * segments split at about the same time, and V8 would free their old memory late.
+   */
+  split(): Segment {
+    const high = new Segment(this.size, ++this.depth)
+    const { slots } = this
+    for (let at = 0; at < slots.length; at += 2) {
+      // A removal can move another record to this slot.
+      while (slots[at + 1] !== 0 && (placeOf(slots[at] ?? 0, this.depth) & 1) === 1) {
+        high.add(slots[at] ?? 0, (slots[at + 1] ?? 0) - 1)
+        this.#vacate(at / 2)
+      }
+    }
+    return high
   }
 
   #forEach(visit: (hash: number, record: RecordNumber) => void): void {

@@ -8,19 +8,23 @@ import type { ValueArena } from './value-arena.ts'
 /** How many records are loaded together. */
 export const MOST_PREFETCHED = 32
 
+/** For each key its record, and then its address. It holds nothing between two calls. */
+const FOUND = new Int32Array(MOST_PREFETCHED)
+/** Takes the result of each `touch`, because V8 would otherwise omit the work. Nobody reads it. */
+const SINK = new Int32Array(1)
+
 type Slots = Pick<KeyTable, 'touch' | 'guess'>
 
 /**
- * A search waits for the memory three times: for its slot, its record and its bytes. This class takes each step for all
- * keys before the next, so the processor waits for all of them at the same time (group prefetching, Chen et al. 2004).
+ * A search waits for the memory at each object on its way to a slot, a record and its bytes. A `touch` takes one such step
+ * for all keys before the next, so the processor waits for all of them at the same time (group prefetching, Chen et al.
+ * 2004). Each step needs a short loop of its own: with two waits in one loop, the keys hardly overlap.
  */
 export class Prefetch {
   readonly #table: Slots
   readonly #records: RecordStore
   readonly #arena: ValueArena
   readonly #hashes: number[] = []
-  /** The result of the last step for each key. */
-  readonly #found: number[] = []
   #count = 0
 
   constructor(table: Slots, records: RecordStore, arena: ValueArena) {
@@ -40,12 +44,18 @@ export class Prefetch {
     this.#count = 0
   }
 
+  /** Like `load`, for keys that have no records yet. */
+  loadSlots(): void {
+    SINK[0] = this.#table.touch(this.#hashes, this.#count)
+    this.#count = 0
+  }
+
   /** Loads the records that follow a position of an index. */
   loadAfter(index: KeyIndex, { leaf, slot }: IndexPosition): void {
     const position = { leaf, slot }
     let count = 0
     for (let record = index.next(position); record !== NONE; record = index.next(position)) {
-      this.#found[count++] = record
+      FOUND[count++] = record
       if (count === MOST_PREFETCHED) break
     }
     this.#loadRecords(count)
@@ -53,19 +63,18 @@ export class Prefetch {
 
   #loadKeys(count: number): void {
     const hashes = this.#hashes
-    const found = this.#found
-    for (let at = 0; at < count; at++) found[at] = this.#table.touch((hashes[at] ?? 0) >>> 0) | 0
+    SINK[0] = this.#table.touch(hashes, count)
     let known = 0
     for (let at = 0; at < count; at++) {
       const record = this.#table.guess((hashes[at] ?? 0) >>> 0)
-      if (record !== NONE) found[known++] = record
+      if (record !== NONE) FOUND[known++] = record
     }
     this.#loadRecords(known)
   }
 
   #loadRecords(count: number): void {
-    const found = this.#found
-    for (let at = 0; at < count; at++) found[at] = this.#records.address(found[at] ?? 0)
-    for (let at = 0; at < count; at++) found[at] = this.#arena.touch(found[at] ?? 0)
+    SINK[0] = this.#records.touch(FOUND, count)
+    for (let at = 0; at < count; at++) FOUND[at] = this.#records.address(FOUND[at] ?? 0)
+    SINK[0] = this.#arena.touch(FOUND, count)
   }
 }

@@ -50,6 +50,11 @@ export class RecordStore {
     this.#vacant.push(record)
   }
 
+  /** Loads these records into the processor's cache; see `Prefetch`. */
+  touch(records: Int32Array, count: number): number {
+    return this.#rows.touch(records, count)
+  }
+
   /** The revision of the record's last change, also of a delete. */
   revision(record: RecordNumber): number {
     const { words } = this.#rows.readable(record)

@@ -89,6 +89,21 @@ export class Rows {
     return (at & WORD_MASK) < page.writableWords ? page : this.#prepare(at)
   }
 
+  /** Loads these rows into the processor's cache, if they are in memory; see `Prefetch`. */
+  touch(rows: Int32Array, count: number): number {
+    const pages = this.#pages
+    const bits = 31 - Math.clz32(this.#rowWords)
+    const shift = PAGE_BITS - bits
+    let sum = 0
+    for (let at = 0; at < count; at++) sum ^= pages[(rows[at] ?? 0) >>> shift]?.writableWords ?? 0
+    for (let at = 0; at < count; at++) sum ^= pages[(rows[at] ?? 0) >>> shift]?.words.length ?? 0
+    for (let at = 0; at < count; at++) {
+      const row = rows[at] ?? 0
+      sum ^= pages[row >>> shift]?.words[(row << bits) & WORD_MASK] ?? 0
+    }
+    return sum
+  }
+
   word(row: number, field: number): number {
     return this.readable(row).words[this.startOf(row) + field] ?? 0
   }

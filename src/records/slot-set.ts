@@ -15,15 +15,25 @@ export class SlotSet {
 
   /** An empty set for a slab with so many slots. */
   constructor(slots: number) {
-    this.#words = Array.from({ length: Math.ceil(slots / WORD_SLOTS) }, () => 0)
+    this.#words = new Array<number>(Math.ceil(slots / WORD_SLOTS)).fill(0)
   }
 
   get size(): number {
     return this.#size
   }
 
+  /** How many slots the set has room for. */
+  get capacity(): number {
+    return this.#words.length * WORD_SLOTS
+  }
+
   has(slot: number): boolean {
-    return ((this.#words[(slot / WORD_SLOTS) | 0] ?? 0) & bitOf(slot)) !== 0
+    return (this.wordOf(slot) & bitOf(slot)) !== 0
+  }
+
+  /** The bits of a slot and its neighbours. */
+  wordOf(slot: number): number {
+    return this.#words[(slot / WORD_SLOTS) | 0] ?? 0
   }
 
   /** Adds a slot, which must not be in the set. */

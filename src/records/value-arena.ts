@@ -2,9 +2,10 @@
 
 import { assert, required } from '../base/assert.ts'
 import { longLivedBuffer } from '../base/long-lived-buffer.ts'
-import type { Span } from '../base/span.ts'
-import type { BlockId, BlockShape, ColdStore } from './cold-store.ts'
-import { HeadReader, packHeads, touchHead } from './heads.ts'
+import { copySpan, type Span } from '../base/span.ts'
+import type { ColdStore } from './cold-store.ts'
+import { HeadReader, packHeads } from './heads.ts'
+import { SLOT_BITS, SLOT_MASK, type Slab, touchValues } from './slab.ts'
 import { SlotSet } from './slot-set.ts'
 import { SLAB_BYTES } from './spare-slabs.ts'
 
@@ -20,17 +21,8 @@ const FIRST_SLAB_BYTES = 4096
 const MANY_SLABS = 65_536
 const LARGEST_SLAB_BYTES = 1_048_576
 const GRAIN_BYTES = 16
-const CACHE_LINE_BYTES = 64
-/** How many bytes of a value `touch` loads. The processor prefetches longer reads by itself. */
-const TOUCHED_BYTES = 512
 /** The size of the largest slot in a slab. A larger value has a buffer of its own. */
 const LARGEST_SLOT_BYTES = 16_384
-/**
- * How many of the lowest bits of an address are the number of the slot. The bits above them are the number of the slab.
- * The address of a large value is the complement of the value's number, so its highest bit is set.
- */
-const SLOT_BITS = 12
-const SLOT_MASK: number = (1 << SLOT_BITS) - 1
 const SLABS_LIMIT: number = 2 ** (31 - SLOT_BITS)
 
 /** The sizes of slots: each is about an eighth larger than the one before, in steps of at least 16 bytes. */
@@ -39,30 +31,6 @@ const SLOT_BYTES: readonly number[] = makeSlotSizes()
 const CLASSES: Uint8Array = makeClasses()
 /** For each size class, a view of one buffer with the length of a slot. It holds nothing between two calls. */
 const STAGES: readonly Uint8Array[] = makeStages()
-
-/** A slab: a buffer that is cut into slots of one size. A large value is a slab of one slot. */
-interface Slab extends BlockShape {
-  /** The address of the first slot. */
-  readonly address: Address
-  /** Undefined while the slab is in the cold store. */
-  bytes: Uint8Array | undefined
-  /** A view of `bytes`, once somebody has asked for it. */
-  view: DataView | undefined
-  /** The length of the longest head of a value that was ever in this slab; see `allocate`. */
-  headBytes: number
-  /** While the slab is in the cold store, the first `headBytes` of each slot, if there is memory; see `packHeads`. */
-  heads: Uint8Array | undefined
-  /** Where the slab is in the cold store. */
-  block: BlockId
-  /** Whether a value of the slab was read or written since the last search for cold slabs. */
-  isRecent: boolean
-  /** Whether the slab is in the cold store and at most half full. */
-  isSparse: boolean
-  /** How many slots of the slab, from the first, have ever been used. */
-  used: number
-  /** The slots that are free again. */
-  readonly free: SlotSet
-}
 
 /** Smaller slabs stay in memory. */
 const LEAST_COLD_BYTES = 2048
@@ -113,6 +81,19 @@ export class ValueArena {
   put(value: Uint8Array): Address {
     const address = this.allocate(value.length)
     this.write(address, value)
+    return address
+  }
+
+  /** Stores a value that consists of a head and a rest; see `allocate`. */
+  putWithHead(head: Span, rest: Span): Address {
+    const headBytes = head.end - head.start
+    const length = headBytes + rest.end - rest.start
+    const address = this.allocate(length, headBytes)
+    const stage = length > LARGEST_SLOT_BYTES ? undefined : STAGES[classOf(length)]
+    const bytes = this.bytesAt(address)
+    copySpan(head, stage ?? bytes, 0)
+    copySpan(rest, stage ?? bytes, headBytes)
+    if (stage !== undefined) bytes.set(stage, this.startOf(address))
     return address
   }
 
@@ -184,20 +165,9 @@ export class ValueArena {
     return slab.bytes ?? this.#read(address, slab, buffer)
   }
 
-  /**
-   * Loads the beginning of a value into the processor's cache. For a value in the cold store, loads what a write needs.
-   * The caller must store the result, or V8 omits the work.
-   */
-  touch(address: Address): number {
-    const { bytes, slotBytes, heads, headBytes, free } = this.#slabAt(address)
-    const slot = slotOf(address)
-    if (bytes === undefined)
-      return (free.has(slot) ? 1 : 0) + (heads === undefined ? 0 : touchHead(heads, headBytes, slot))
-    const start = slot * slotBytes
-    const last = start + Math.min(slotBytes, TOUCHED_BYTES) - 1
-    let sum = bytes[last] ?? 0
-    for (let at = start; at < last; at += CACHE_LINE_BYTES) sum += bytes[at] ?? 0
-    return sum
+  /** Loads these values into the processor's cache; see `Prefetch`. */
+  touch(addresses: Int32Array, count: number): number {
+    return touchValues(this.#slabs, addresses, count)
   }
 
   startOf(address: Address): number {

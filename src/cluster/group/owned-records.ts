@@ -2,6 +2,7 @@
 
 import { ByteWriter } from '../../base/bytes.ts'
 import { includesPoint, indexOfPoint, type KeyInterval, pointOf } from '../../base/key-interval.ts'
+import { bytesIn } from '../../base/span.ts'
 import { writeRecord } from '../../command/interval.ts'
 import type { FrozenState } from '../../machine/machine.ts'
 import { checkSnapshot } from '../../machine/shard/snapshot.ts'
@@ -15,11 +16,14 @@ export function* ownedRecords(
   partBytes: number,
 ): Generator<Uint8Array, void> {
   const part = new ByteWriter(partBytes)
-  const reader = checkSnapshot((map, { bytes, start, end }, revision, value) => {
-    const key = bytes.subarray(start, end)
-    const point = pointOf(map, DECODER.decode(key))
-    const interval = owned[indexOfPoint(owned, point)]
-    if (interval !== undefined && includesPoint(interval, point)) writeRecord(part, { map, key }, { revision, value })
+  const reader = checkSnapshot((map, records) => {
+    for (const record of records) {
+      const key = bytesIn(record.key)
+      const point = pointOf(map, DECODER.decode(key))
+      const interval = owned[indexOfPoint(owned, point)]
+      if (interval !== undefined && includesPoint(interval, point))
+        writeRecord(part, { map, key }, { revision: record.revision, value: bytesIn(record.value) })
+    }
   })
   for (const frame of frozen.chunks()) {
     reader.push(frame)

@@ -17,7 +17,7 @@ import { NONE, type RecordNumber } from '../../records/record-store.ts'
 import type { Announcement, Task } from '../table/table.ts'
 import type { ChangeLog, NewChange } from './changes.ts'
 import { FEWEST_KEYS, LookAhead } from './look-ahead.ts'
-import { Memtable, type Range } from './memtable.ts'
+import { type LoadedRecord, Memtable, type Range } from './memtable.ts'
 
 const NO_BYTES: Uint8Array = new Uint8Array(0)
 const ENCODER = new TextEncoder()
@@ -341,6 +341,12 @@ export class KeyValue {
   raise(revision: number): void {
     this.#revision = Math.max(this.#revision, revision)
     this.#changes.reached(this.#revision)
+  }
+
+  /** Loads the next records of a snapshot. */
+  append(map: string, records: readonly LoadedRecord[]): void {
+    if (map !== this.#last.name) this.#last = this.#named(map)
+    this.#tableOf(this.#last).append(records)
   }
 
   load(map: string, key: Span, revision: number, value: Uint8Array): void {

@@ -8,7 +8,7 @@ import type { Key } from '../../records/key.ts'
 import type { KeyHash } from '../../records/key-hash.ts'
 import { KeyIndex } from '../../records/key-index.ts'
 import { KeyTable } from '../../records/key-table.ts'
-import { Prefetch } from '../../records/prefetch.ts'
+import { MOST_PREFETCHED, Prefetch } from '../../records/prefetch.ts'
 import { ABSENT, NONE, type RecordNumber, RecordStore } from '../../records/record-store.ts'
 import { ValueArena } from '../../records/value-arena.ts'
 import { FrozenMemtable } from './frozen-memtable.ts'
@@ -26,6 +26,13 @@ const READ_BUFFER: Uint8Array = new Uint8Array(1024)
 export interface Range {
   readonly from: Span
   readonly until: Span
+}
+
+/** A record of a snapshot. The table sets the hash of its key. */
+export interface LoadedRecord {
+  readonly key: Key
+  revision: number
+  readonly value: Span
 }
 
 /**
@@ -180,6 +187,24 @@ export class Memtable {
     this.#index.insert(record)
   }
 
+  /** Fills a new table with records whose keys ascend, as those of a snapshot do. This takes no search. */
+  append(records: readonly LoadedRecord[]): void {
+    const prefetch = this.#size < MOST_PREFETCHED ? undefined : this.#prefetcher()
+    for (const { key } of records) {
+      key.hash = this.#hash.of(key)
+      prefetch?.add(key.hash)
+    }
+    prefetch?.loadSlots()
+    for (const { key, value, revision } of records) {
+      const record = this.#create(key)
+      this.bytes += key.end - key.start + value.end - value.start
+      this.#write(record, key, value)
+      this.#records.setRevision(record, revision)
+      this.#table.add(key.hash, record)
+      this.#index.push(record, key)
+    }
+  }
+
   /** Deletes a record, whose key must exist. */
   delete(record: RecordNumber, revision: number): void {
     assert(this.#records.valueLength(record) !== ABSENT, 'a record to delete is present')
@@ -287,14 +312,7 @@ export class Memtable {
 
   /** Stores the key and the value of a record at a new address. */
   #write(record: RecordNumber, key: Span, value: Span): void {
-    const keyLength = key.end - key.start
-    const length = value.end - value.start
-    const address = this.#values.allocate(keyLength + length, keyLength)
-    const bytes = this.#values.bytesAt(address)
-    const start = this.#values.startOf(address)
-    copySpan(key, bytes, start)
-    copySpan(value, bytes, start + keyLength)
-    this.#records.setValue(record, address, length)
+    this.#records.setValue(record, this.#values.putWithHead(key, value), value.end - value.start)
   }
 
   /** Removes the value of a record, and keeps only the key. */

@@ -225,7 +225,7 @@ export class Shard implements Machine {
       },
       session: (session) => sessions.load(session),
       expired: (id, touched) => sessions.loadExpired(id, touched),
-      record: (map, key, revision, value) => keyValue.load(map, key, revision, value),
+      records: (map, records) => keyValue.append(map, records),
       section: (type, section) => tables.load(type, section),
       piece: (upload, offset, bytes) => {
         const piece = tables.queues.findPiece(upload, offset)

@@ -10,7 +10,10 @@ import { compareSpans, type Span, spanOf } from '../../base/span.ts'
 import type { LeaderMicros } from '../../command/batch.ts'
 import { isSettled, STATUS } from '../../command/command.ts'
 import { FIRST_LEVEL, type Level } from '../../command/level.ts'
+import { emptyKey } from '../../records/key.ts'
+import { MOST_PREFETCHED } from '../../records/prefetch.ts'
 import type { FrozenMemtable, FrozenRecord } from '../key-value/frozen-memtable.ts'
+import type { LoadedRecord } from '../key-value/memtable.ts'
 import type { Restoration } from '../machine.ts'
 import type { Piece } from '../table/pieces.ts'
 import type { FrozenTable } from '../table/table.ts'
@@ -67,8 +70,8 @@ export interface SnapshotSink {
   header(header: SnapshotHeader): void
   session(session: Session): void
   expired(id: number, touched: LeaderMicros): void
-  /** Called for each record of a map. The keys of a map come in order, and so do the maps. */
-  record(map: string, key: Span, revision: number, value: Uint8Array): void
+  /** Called with the next few records of a map, which are valid during the call. Maps and keys come in order. */
+  records(map: string, records: readonly LoadedRecord[]): void
   /** Called for each section of a table (see `Table.load`). The table must read all of it. */
   section(type: number, section: ByteReader): void
   /** Called for each piece of a large payload. It may be newer than the state, if a later entry has added it. */
@@ -329,12 +332,12 @@ export class SnapshotReader {
 /**
  * Checks the snapshot of a group, without the sections of tables. Throws `DATA_DAMAGED` for an invalid one.
  *
- * @param record called for each record of a map
+ * @param records called with the records of the maps
  */
-export function checkSnapshot(record: SnapshotSink['record'] = () => {}): Restoration {
+export function checkSnapshot(records: SnapshotSink['records'] = () => {}): Restoration {
   const nothing = (): void => {}
   const section = (_: number, content: ByteReader): void => void content.raw(content.remaining)
-  const sink = { header: nothing, session: nothing, expired: nothing, record, section, piece: nothing }
+  const sink = { header: nothing, session: nothing, expired: nothing, records, section, piece: nothing }
   return new SnapshotReader(sink, true)
 }
 
@@ -365,6 +368,8 @@ class SnapshotParser {
   #header: SnapshotHeader = NO_HEADER
   #map: string | undefined
   #key: Span | undefined
+  /** These objects are reused for each call of the sink. */
+  readonly #records: LoadedRecord[] = []
 
   constructor(sink: SnapshotSink, hasShards: boolean) {
     this.#sink = sink
@@ -435,20 +440,32 @@ class SnapshotParser {
       this.#key = undefined
     }
     while (reader.remaining > 0) {
-      const start = reader.skipText(KEY_LIMIT_BYTES)
-      const key = { bytes: reader.bytes, start, end: reader.at }
-      const revision = reader.u53()
-      if (this.#key !== undefined && compareSpans(this.#key, key) >= 0)
-        throw malformed('the keys of a map in a snapshot are not sorted')
-      if (revision === 0 || revision > this.#header.revision)
-        throw malformed(
-          `a record in a snapshot must have a revision from 1 to ${this.#header.revision}, got ${revision}`,
-        )
-      this.#key = key
-      this.#sink.record(map, key, revision, reader.blob(VALUE_LIMIT_BYTES))
+      const records: LoadedRecord[] = []
+      while (reader.remaining > 0 && records.length < MOST_PREFETCHED)
+        records.push(this.#readRecord(reader, records.length))
+      this.#sink.records(map, records)
     }
     // Copy the last key, because the next frame may reuse the buffer.
     if (this.#key !== undefined) this.#key = spanOf(this.#key.bytes.slice(this.#key.start, this.#key.end))
+  }
+
+  #readRecord(reader: ByteReader, place: number): LoadedRecord {
+    this.#records[place] ??= { key: emptyKey(), revision: 0, value: spanOf(reader.bytes) }
+    const record = this.#records[place]
+    const { key, value } = record
+    if (key.bytes !== reader.bytes) key.bytes = value.bytes = reader.bytes
+    key.start = reader.skipText(KEY_LIMIT_BYTES)
+    key.end = reader.at
+    const revision = reader.u53()
+    if (this.#key !== undefined && compareSpans(this.#key, key) >= 0)
+      throw malformed('the keys of a map in a snapshot are not sorted')
+    if (revision === 0 || revision > this.#header.revision)
+      throw malformed(`a record in a snapshot must have a revision from 1 to ${this.#header.revision}, got ${revision}`)
+    this.#key = key
+    record.revision = revision
+    value.start = reader.skipBlob(VALUE_LIMIT_BYTES)
+    value.end = reader.at
+    return record
   }
 
   #time(reader: ByteReader): LeaderMicros {

@@ -4,7 +4,7 @@
  */
 
 import { wordAt } from '../../base/bytes.ts'
-import { type Span, spanOf } from '../../base/span.ts'
+import { bytesIn, type Span, spanOf } from '../../base/span.ts'
 import type { KeyHash } from '../../records/key-hash.ts'
 import { KeyIndex } from '../../records/key-index.ts'
 import { KeyTable } from '../../records/key-table.ts'
@@ -94,7 +94,7 @@ export class KeyRecords {
     const present = this.#lengthOf(record)
     const length = content.end - content.start
     if (length === present) {
-      this.#arena.write(address, content.bytes.subarray(content.start, content.end))
+      this.#arena.write(address, bytesIn(content))
       return
     }
     const fits = this.#arena.fits(address, present, length)
@@ -176,7 +176,7 @@ export class KeyRecords {
 
   #write(record: RecordNumber, address: number, content: Span): void {
     const length = content.end - content.start
-    this.#arena.write(address, content.bytes.subarray(content.start, content.end))
+    this.#arena.write(address, bytesIn(content))
     this.#records.setValue(record, address, length - this.#records.keyLength(record))
     this.bytes += length
   }

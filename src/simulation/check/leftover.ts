@@ -19,7 +19,7 @@ export function leftoverOf(machine: Machine): readonly string[] {
     // Ignore idle sessions, which are removed when the next client arrives.
     session() {},
     expired: () => count('expired sessions'),
-    record: (map) => void (map.startsWith(REMEMBERED) || count(`records of map ${map}`)),
+    records: (map, { length }) => void (map.startsWith(REMEMBERED) || count(`records of map ${map}`, length)),
     section(type, section) {
       count(`bytes of ${nameOf(type)}`, section.remaining)
       section.at = section.end

@@ -127,7 +127,7 @@ export function sessionsIn(machine: Pick<Machine, 'freeze'>): number {
     header: nothing,
     session,
     expired: session,
-    record: nothing,
+    records: nothing,
     section: section as never,
     piece: nothing,
   })

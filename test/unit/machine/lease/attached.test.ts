@@ -22,7 +22,7 @@ function attached(shard: Shard): string[] {
     header: nothing,
     session: nothing,
     expired: nothing,
-    record: nothing,
+    records: nothing,
     piece: nothing,
     section: (type, section) => {
       if (type === TABLE.lease) readLeases(section, { ...sink, attached: (_, { key }) => keys.push(key) })

@@ -282,7 +282,7 @@ function outboxBytes(shard: Shard): number {
     header: nothing,
     session: nothing,
     expired: nothing,
-    record: nothing,
+    records: nothing,
     piece: nothing,
     section: (type, section) => {
       if (type === TABLE.machine) size += section.remaining
