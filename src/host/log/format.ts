@@ -5,6 +5,7 @@
  * damages a sector with confirmed bytes. All numbers are little-endian.
  */
 
+import { wordAt } from '../../base/bytes.ts'
 import { hashNumber } from '../../base/hash.ts'
 import type { EntryKind } from '../../protocol/raft/message.ts'
 
@@ -120,6 +121,11 @@ export function readBatchHeader(
     salt: getU53(view, at + 48),
     segmentBytes: getU53(view, at + 56),
   }
+}
+
+/** The number of the segment in what may be the header of a batch; undefined if the bytes do not begin like one. */
+export function segmentNamedAt(bytes: Uint8Array, at: number): number | undefined {
+  return wordAt(bytes, at) >>> 0 === MAGIC ? wordAt(bytes, at + 12) >>> 0 : undefined
 }
 
 /** Adds the checksum of a record's head to the digest of its batch. */

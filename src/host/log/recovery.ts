@@ -15,7 +15,7 @@ import {
   readBatch,
   type ScannedBatch,
   type SegmentBytes,
-  trailingBytes,
+  tornBytes,
   type WholeRecord,
   wholeRecords,
 } from './scan.ts'
@@ -160,7 +160,7 @@ class Recovery {
     const missed = this.#sequence + 1
     this.#refuseIfConfirmed(segment, offset, until)
     if (next === undefined || next.header.synced < missed) {
-      const bytes = trailingBytes(segment.bytes, offset)
+      const bytes = tornBytes(segment, offset, this.#checksum)
       if (bytes > 0) this.#torn = { file: segment.name, offset, bytes }
       return false
     }

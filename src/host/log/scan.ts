@@ -14,6 +14,7 @@ import {
   readBatchHeader,
   readHead,
   SECTOR,
+  segmentNamedAt,
   toSectors,
   viewOf,
 } from './format.ts'
@@ -105,8 +106,25 @@ export function wholeRecords(segment: SegmentBytes, batch: ScannedBatch | undefi
   return (batch?.records ?? []).map((record) => ({ head: record.head, payload: payloadOf(segment, record).slice() }))
 }
 
+/**
+ * Returns the length of an interrupted write at the end of the log. A reused file still has batches of its former
+ * number there. Then only bytes count that belong to a header of this segment.
+ */
+export function tornBytes(segment: SegmentBytes, offset: number, checksum: Checksum): number {
+  const { bytes, number } = segment
+  const trailing = trailingBytes(bytes, offset)
+  let [own, isReused] = [0, false]
+  for (let at = offset; at < offset + trailing; at += SECTOR) {
+    const named = segmentNamedAt(bytes, at)
+    const header = named === undefined ? undefined : readBatchHeader(bytes, at, named, checksum)
+    if (header?.segment === number) own = at - offset + BATCH_HEADER + header.length
+    else if (header !== undefined) isReused = true
+  }
+  return isReused ? Math.min(own, trailing) : trailing
+}
+
 /** Returns the bytes from `offset` to the last one that is not zero; unused parts of a segment are zeros. */
-export function trailingBytes(bytes: Uint8Array, offset: number): number {
+function trailingBytes(bytes: Uint8Array, offset: number): number {
   const words = new Int32Array(bytes.buffer, bytes.byteOffset, bytes.length >>> 2)
   let end = bytes.length
   if (end % 4 === 0) while (end > offset + 4 && words[end / 4 - 1] === 0) end -= 4

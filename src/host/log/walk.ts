@@ -8,7 +8,7 @@ import {
   readBatch,
   type ScannedBatch,
   type SegmentBytes,
-  trailingBytes,
+  tornBytes,
   type WholeRecord,
   wholeRecords,
 } from './scan.ts'
@@ -69,7 +69,7 @@ export class Walk {
       const whole = readBatch(segment, at, checksum)
       const isConfirmed = whole?.header.sequence === missed || this.#isConfirmed(segment, at, next)
       if (!isConfirmed) {
-        const bytes = trailingBytes(segment.bytes, at)
+        const bytes = tornBytes(segment, at, checksum)
         if (bytes > 0) this.torn = { ...this.end, bytes }
         return false
       }

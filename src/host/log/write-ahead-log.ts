@@ -251,7 +251,7 @@ class WriteAheadLog implements LogDevice {
     this.#staged = this.#written
     this.#written = batch
     const tasks = this.#tasks.splice(0)
-    const error = catchDiskError(() => this.#append(batch))
+    const error = this.#tryAppend(batch)
     if (isMarker) this.#isMarked = true
     if (error !== undefined) {
       this.#committed(error, [], done)
@@ -351,6 +351,17 @@ class WriteAheadLog implements LogDevice {
     if (this.#isCommitting) return
     if (isMarkable) this.commit(() => this.#finishClosing())
     else this.#finishClosing()
+  }
+
+  /** A bug ends the commit too. Otherwise the log would never close, and its node would end without a message. */
+  #tryAppend(batch: Batch): Error | undefined {
+    try {
+      return catchDiskError(() => this.#append(batch))
+    } catch (bug) {
+      this.#isCommitting = false
+      this.#failure = new Error('a write of the log has failed', { cause: bug })
+      throw bug
+    }
   }
 
   #append(batch: Batch): void {

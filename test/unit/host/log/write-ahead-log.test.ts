@@ -128,6 +128,33 @@ describe('a write-ahead log', () => {
     expect(again.recovered.get(group(2))).toMatchObject({ start: { index: 1, term: 1 }, log: [] })
   })
 
+  test('a log can be closed after a bug has ended a commit, so that its node can report the error', async () => {
+    let isBroken = false
+    const before = (): void => {
+      if (isBroken) throw new TypeError('a bug')
+    }
+    const log = await open(virtualDisk({ before }))
+    isBroken = true
+    expect(() => append(log, 1, entry(1, 1))).toThrow('a bug')
+    let isClosed = false
+    log.close(() => {
+      isClosed = true
+    })
+    expect(isClosed).toBe(true)
+  })
+
+  test('the old content of a reused log file does not count as a torn write', async () => {
+    const disk = virtualDisk()
+    const log = await open(disk)
+    const told: unknown[] = []
+    for (let index = 1; index <= 150; index++) {
+      if (index > 1) log.compact(group(1), { index: index - 1, term: 1 })
+      append(log, 1, entry(index, 1))
+      await open(disk.clone(), { dropped: (tail) => told.push(tail) })
+    }
+    expect(told).toEqual([])
+  })
+
   test('a busy log reuses up to eight files that became free together, and keeps only one after a rest', async () => {
     const disk = virtualDisk()
     const log = await open(disk)
