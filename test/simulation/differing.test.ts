@@ -107,3 +107,8 @@ test('both drivers tell a flow only after a new flow was sent that the new one h
   const found = await compare({ seed: 1710, calls: [1222313201, 677454662] })
   expect(describeResult(found)).toBe('no difference')
 })
+
+test('with both drivers, a message that a handler emits has its turn before the next message of the handled key', async () => {
+  const found = await compare({ seed: 5172, calls: [577894672, 3459412289] })
+  expect(describeResult(found)).toBe('no difference')
+})

@@ -14,7 +14,7 @@ export interface DeliveryTaker {
 export interface DeliveryOwner {
   readonly now: () => Millis
   readonly rules: Pick<QueueRules, 'leaseMs' | 'attemptMs'>
-  settle(options: CallOptions, delivery: MemoryDelivery, act: () => void): Promise<void>
+  settle(options: CallOptions, delivery: MemoryDelivery, act: () => void, effects?: readonly Effect[]): Promise<void>
   startLease(delivery: MemoryDelivery, leaseMs: Millis): Timer
   acknowledge(message: MemoryMessage): void
   retry(message: MemoryMessage, delay: Millis, error: Uint8Array | undefined): void
@@ -22,7 +22,6 @@ export interface DeliveryOwner {
   die(message: MemoryMessage, reason: DeathReason): void
   restore(message: MemoryMessage): void
   check(message: MemoryMessage, effects: readonly Effect[]): void
-  apply(message: MemoryMessage, effects: readonly Effect[]): void
 }
 
 export class MemoryDelivery implements Delivered {
@@ -131,10 +130,7 @@ export class MemoryDelivery implements Delivered {
     options.signal?.throwIfAborted()
     this.#checkLease()
     this.#owner.check(this.message, effects)
-    await this.#owner.settle(options, this, () => {
-      this.#owner.apply(this.message, effects)
-      this.#owner.acknowledge(this.message)
-    })
+    await this.#owner.settle(options, this, () => this.#owner.acknowledge(this.message), effects)
   }
 
   /** Ends the delivery, because the message is settled, or is lost for a reason that the handler sees. */

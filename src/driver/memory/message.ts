@@ -1,6 +1,6 @@
 import { PARENT_HEADER } from '../../base/headers.ts'
 import { VALUE_LIMIT_BYTES } from '../../base/limit.ts'
-import type { Millis, Timer, WallMillis } from '../../base/time.ts'
+import type { Clock, Millis, Timer, WallMillis } from '../../base/time.ts'
 import { FIRING_HEADER } from '../../command/schedule.ts'
 import type {
   DeathReason,
@@ -170,4 +170,10 @@ function idOf(number: number): string {
 
 export function sentAs(number: number, isDuplicate: boolean): Sent {
   return { id: idOf(number), isDuplicate, receipt: MEMORY_RECEIPT }
+}
+
+/** Returns when a message with this delay is due. */
+export function dueTime(clock: Clock, delay: OutgoingMessage['delay']): Millis {
+  const distance = typeof delay === 'number' ? delay : delay.at - clock.wallTime()
+  return clock.now() + Math.max(0, distance)
 }

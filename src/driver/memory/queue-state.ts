@@ -19,7 +19,7 @@ import { countsOf } from './counts.ts'
 import { type Earlier, MemoryDeduplication } from './deduplication.ts'
 import { type DeliveryOwner, MemoryDelivery } from './delivery.ts'
 import { type ChildNews, MemoryFlows } from './flows.ts'
-import { type Incoming, type MemoryFlow, MemoryMessage, parentsOf, sentAs } from './message.ts'
+import { dueTime, type Incoming, type MemoryFlow, MemoryMessage, parentsOf, sentAs } from './message.ts'
 import { MemoryOrder } from './queue-order.ts'
 import type { QueueParts } from './queue-parts.ts'
 import { Waiters } from './waiters.ts'
@@ -162,10 +162,10 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
     })
   }
 
-  settle(options: CallOptions, delivery: MemoryDelivery, act: () => void): Promise<void> {
+  settle(options: CallOptions, delivery: MemoryDelivery, act: () => void, effects?: readonly Effect[]): Promise<void> {
     return this.#parts.calls.answer(options, () => {
       if (delivery.isOver) throw staleDelivery(delivery.id)
-      this.#letGo(delivery)
+      this.#letGo(delivery, effects)
       delivery.end()
       act()
       this.dispatch()
@@ -220,8 +220,15 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
     this.#parts.effects.check(effects, message)
   }
 
-  apply(message: MemoryMessage, effects: readonly Effect[]): void {
-    this.#parts.effects.apply(effects, message)
+  #apply(message: MemoryMessage, effects: readonly Effect[]): void {
+    // Deliver nothing while the key is held, because its next message may have the highest priority.
+    const wasPaused = this.#isPaused
+    this.#isPaused = true
+    try {
+      this.#parts.effects.apply(effects, message)
+    } finally {
+      this.#isPaused = wasPaused
+    }
     for (const effect of effects) {
       if (effect.type !== 'result') continue
       message.result = effect.value.slice()
@@ -260,7 +267,7 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
     if (message === undefined || message.isWaitingForChildren) return false
     this.#take(message, 'the message was moved')
     message.isRetried = false
-    message.dueAt = this.#dueAt({ at: dueAt })
+    message.dueAt = dueTime(this.#parts.clock, { at: dueAt })
     this.#wait(message)
     this.dispatch()
     return true
@@ -385,7 +392,7 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
   #incoming(message: OutgoingMessage, beside?: number): Incoming {
     return {
       message,
-      dueAt: this.#dueAt(message.delay),
+      dueAt: dueTime(this.#parts.clock, message.delay),
       expiresAt: this.now() + message.ttl,
       shard: this.#parts.placeOf(this.#rules, message, beside),
     }
@@ -476,9 +483,11 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
     )
   }
 
-  #letGo(delivery: MemoryDelivery): void {
+  /** Frees the message's key. As in the engine, messages that the effects send get their turns before this key. */
+  #letGo(delivery: MemoryDelivery, effects?: readonly Effect[]): void {
     this.deliveries.delete(delivery.message)
     delivery.consumer.deliveries.delete(delivery)
+    if (effects !== undefined) this.#apply(delivery.message, effects)
     this.#order.unhold(delivery.message, this.now())
   }
 
@@ -500,10 +509,5 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
     this.#dropped.delete(message)
     this.flows.forget(message)
     this.flows.tellRemoved(parentsOf(message))
-  }
-
-  #dueAt(delay: OutgoingMessage['delay']): Millis {
-    const distance = typeof delay === 'number' ? delay : delay.at - this.#parts.clock.wallTime()
-    return this.now() + Math.max(0, distance)
   }
 }

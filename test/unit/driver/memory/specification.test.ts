@@ -326,3 +326,21 @@ test('if a message expires while it waits for an earlier one of its key, it is n
   expect(ran).toEqual(['first'])
   expect((await syncs.stats()).dead).toBe(1)
 })
+
+test.each([
+  { priority: 0, order: ['first', 'emitted', 'second'] },
+  { priority: 9, order: ['first', 'second', 'emitted'] },
+])(
+  'an emitted message comes before the next one of the handled key, unless that has a higher priority ($priority)',
+  async ({ priority, order }) => {
+    const jobs = defineQueue<string>('jobs', { single: true })
+    const ran: string[] = []
+    await troupe.queue(jobs).sendAll(['first', 'second'], { key: 'eve', priority })
+    troupe.queue(jobs).work(({ value }, context) => {
+      ran.push(value)
+      if (value === 'first') context.emit(jobs, 'emitted')
+    })
+    await pass(100)
+    expect(ran).toEqual(order)
+  },
+)
