@@ -20,6 +20,11 @@ test('a node that exports 1 % of all traces exports each failed call once, and i
   )
   await until(() => node.stdout.includes(address))
   await using troupe = await open({ connect: [address] })
+  // A node begins to collect spans a moment after it is ready, and a program reports none until it has learnt of that.
+  await until(async () => {
+    await troupe.trace('probe', () => Promise.reject(new Error('a failure is always exported'))).catch(() => {})
+    return collector.received.length > 0
+  })
   const users = troupe.map(defineMap<number>('users'))
   const { receipt } = await users.set('ann', 0)
   await Promise.allSettled(Array.from({ length: CALLS }, () => users.set('ann', 1, { ifRevision: 0n })))
