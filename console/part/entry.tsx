@@ -28,6 +28,8 @@ export function Entry({ map, kind, entryKey, close }: EntryProps): VNode {
     call<EntryItem>('GET', 'value', { map, kind, key: entryKey }).then(setEntry, setError)
   }
   useEffect(load, [map, kind, entryKey])
+  // The console cannot read a `crdt` value, and needs no revision to delete it.
+  const deletable = kind === 'eventual' && entryKey !== undefined ? { key: entryKey, revision: '0' } : entry
   return (
     <section class="entry" aria-label="Value">
       <header class="head">
@@ -38,7 +40,9 @@ export function Entry({ map, kind, entryKey, close }: EntryProps): VNode {
               Edit
             </button>
           )}
-          {!isEditing && entry !== undefined && <ActionButton action={deletionOf({ map, kind }, entry, close)} />}
+          {!isEditing && deletable !== undefined && (
+            <ActionButton action={deletionOf({ map, kind }, deletable, close)} />
+          )}
           <button type="button" onClick={close}>
             Close
           </button>

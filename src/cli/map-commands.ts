@@ -2,6 +2,7 @@
 
 import type { MapChange, MapEntry, TroupeMap, Versioned } from '../data/map.ts'
 import { defineMap } from '../data/map.ts'
+import { hasCrdtValue } from '../data/map-kind.ts'
 import { placeOf } from '../data/name.ts'
 import type { Written } from '../driver/contract.ts'
 import { CLIENT_FLAGS, CREDENTIAL_FLAGS, callOptions, withClient } from './client-command.ts'
@@ -221,7 +222,11 @@ async function scanMap(map: AnyMap, line: CommandLine, terminal: Terminal): Prom
     ...(limit === undefined ? {} : { limit }),
     ...(line.has('reverse') ? { reverse: true } : {}),
   })
-  for await (const entry of entries) await terminal.print(line.has('json') ? json(entry) : entryText(entry))
+  for await (const entry of entries) {
+    const { key } = entry
+    if (hasCrdtValue(entry)) await terminal.print(line.has('json') ? json({ key }) : row(key, '(crdt value)'))
+    else await terminal.print(line.has('json') ? json(entry) : entryText(entry))
+  }
   return EXIT.done
 }
 

@@ -1,5 +1,6 @@
 /** Maps of any kind, for tools that know only the name of a map and how it was defined. */
 
+import { isTroupeError } from '../base/error.ts'
 import type { CallOptions, Revision } from '../driver/contract.ts'
 import type { EventualMap } from './eventual-map.ts'
 import { defineMap, type MapDefinition } from './map.ts'
@@ -59,6 +60,16 @@ export function mapOfKind(opener: MapOpener, kind: MapKind, place: Place): KindM
 export function eventualMap(opener: MapOpener, { name }: Place): EventualMap<unknown> {
   const definition: unknown = defineMap(name, { consistency: 'eventual', merge: 'last-writer-wins' })
   return opener.map(definition as MapDefinition<unknown>) as EventualMap<unknown>
+}
+
+/** Whether a scan has yielded a `crdt` value, which tools cannot read because they do not know its type. */
+export function hasCrdtValue(entry: { readonly value?: unknown }): boolean {
+  try {
+    void entry.value
+    return false
+  } catch (error) {
+    return isTroupeError(error, 'CONFLICT')
+  }
 }
 
 function withRevisions(map: EventualMap<unknown>): KindMap {

@@ -15,7 +15,7 @@ export class SlotSet {
 
   /** An empty set for a slab with so many slots. */
   constructor(slots: number) {
-    this.#words = new Array<number>(Math.ceil(slots / WORD_SLOTS)).fill(0)
+    this.#words = Array.from({ length: Math.ceil(slots / WORD_SLOTS) }, () => 0)
   }
 
   get size(): number {

@@ -53,6 +53,7 @@ test('the command line names each register of a `crdt` value that has a conflict
   const terminal = new FakeTerminal()
   terminal.replaced = { map: ((definition: never) => troupe.map(definition)) as Client['map'] }
   const run = (line: string): Promise<number> => scene.settled(terminal.run(line))
+  expect([await run('map scan posts --kind eventual'), terminal.out]).toEqual([0, ['post\t(crdt value)']])
   expect(await run('conflicts posts --json')).toBe(0)
   const { values } = JSON.parse(terminal.out[0] ?? '') as { values: { path: string; value: string }[] }
   expect(values.map(({ path, value }) => `${value} ${path}`).sort()).toEqual([
@@ -77,6 +78,8 @@ test('the HTTP API settles the conflicts of registers within a `crdt` value', as
   const computer = new Computer(scene.cluster.queue, 'server')
   const driver = scene.cluster.connect(computer, ['n2' as NodeId])
   const api = await scene.settled(TestApi.open(computer, { driver }))
+  const listed = await scene.settled(api.get('GET /api/entries', '?map=posts&kind=eventual&payloads=true'))
+  expect(listed.items).toEqual([{ key: 'post', revision: '0' }])
   const { items } = await scene.settled(api.get('GET /api/conflicts', '?map=posts&payloads=true'))
   expect(JSON.stringify(await scene.settled(api.get('GET /api/conflicts', '?map=posts')))).not.toContain('notes')
   expect(new Set(items[0]?.values.map(({ path }) => path))).toEqual(new Set(['/title', NOTE]))

@@ -353,7 +353,7 @@ class WriteAheadLog implements LogDevice {
     else this.#finishClosing()
   }
 
-  /** A bug ends the commit too. Otherwise the log would never close, and its node would end without a message. */
+  /** Ends the commit after an unexpected error, too. The log could not close otherwise, and nobody would report it. */
   #tryAppend(batch: Batch): Error | undefined {
     try {
       return catchDiskError(() => this.#append(batch))

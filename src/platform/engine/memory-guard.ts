@@ -32,7 +32,7 @@ export class MemoryGuard {
   #restsUntil = 0
   /** The lowest excess since the last search. */
   #leastExcess = 0
-  /** Up to this excess, the last collection and the search for keys after it did not help. */
+  /** After a collection that did not help: the excess above which the guard tries another one. */
   #lastingExcess = 0
   /** How many bytes have left for the disk since garbage was last collected, without those of reusable buffers. */
   #garbage = 0
@@ -40,6 +40,8 @@ export class MemoryGuard {
   #collectedAt = Number.NEGATIVE_INFINITY
   /** Whether garbage was collected after the last search. */
   #isCollected = false
+  /** Whether the memory was still full after the last measurement. */
+  #wasFull = false
 
   /**
    * Watches the memory.
@@ -64,7 +66,8 @@ export class MemoryGuard {
   #look(): void {
     const far = this.#measure()
     this.#relieve()
-    if (this.budget.isFull) this.#collect()
+    this.#wasFull = this.budget.isFull
+    if (this.#wasFull) this.#collect()
     this.#lookIn(Math.min(LONGEST_PAUSE_MS, Math.max(SHORTEST_PAUSE_MS, far / MOST_GROWTH_PER_MS)))
   }
 
@@ -90,10 +93,11 @@ export class MemoryGuard {
     const isCollected = this.#isCollected && keyExcess > 0
     this.#isCollected = false
     const rests = performance.now() < this.#restsUntil && excess < this.#leastExcess + PORTION_BYTES
-    if (excess === 0 || relieve === undefined || (rests && !isCollected)) return
+    const hasFilled = isFull && !this.#wasFull
+    if (excess === 0 || relieve === undefined || (rests && !isCollected && !hasFilled)) return
     const wanted = isFull ? excess : Math.min(excess, Math.max(PORTION_BYTES, excess / 2))
     const before = spare.size
-    // Keys never return to the memory, and each write then reads the disk. So they make no room for garbage.
+    // A write of a key that has left the memory reads the disk. So collect garbage first, unless the memory is full.
     const moved = relieve(wanted, isCollected || isFull ? Math.min(wanted, keyExcess) : 0)
     this.#restsUntil = moved < wanted / 2 ? performance.now() + COLLECT_MS : 0
     this.#leastExcess = excess - moved

@@ -2,6 +2,7 @@ import { badArgument } from '../../base/argument.ts'
 import type { MapConflict } from '../../data/eventual-map.ts'
 import { endOfPrefix } from '../../data/key.ts'
 import type { MapKind } from '../../data/map-kind.ts'
+import { hasCrdtValue } from '../../data/map-kind.ts'
 import { placeOf } from '../../data/name.ts'
 import { settleConflict } from '../../data/settle.ts'
 import type { ConflictItem, EntryChange, EntryItem, JsonValue } from '../answer.ts'
@@ -182,7 +183,7 @@ function entryItem(
   payloads: boolean,
 ): EntryItem {
   const item = { key: entry.key, revision: `${entry.revision}` }
-  return payloads ? { ...item, value: toJson(entry.value) } : item
+  return payloads && !hasCrdtValue(entry) ? { ...item, value: toJson(entry.value) } : item
 }
 
 interface ConditionQuery {

@@ -15,6 +15,7 @@ test('a node that found nothing to move to its disk searches again when its memo
   const excess = vi.spyOn(guard.budget, 'excess', 'get')
   const look = vi.spyOn(guard.budget, 'look')
   vi.spyOn(guard.budget, 'keyExcess', 'get').mockReturnValue(0)
+  vi.spyOn(guard.budget, 'isFull', 'get').mockReturnValue(false)
   const searches: number[] = []
   guard.budget.relieve = () => {
     searches.push(performance.now())
@@ -47,4 +48,22 @@ test.for([
   }
   guard.close()
   expect(relieve.mock.calls.map(([, urgentBytes]) => urgentBytes)).toEqual(urgent)
+})
+
+test('keys leave as soon as the memory is full, although the last search has found nothing else', async () => {
+  vi.spyOn(performance, 'now').mockReturnValue(0)
+  const guard = new MemoryGuard(1)
+  vi.spyOn(guard.budget, 'excess', 'get').mockReturnValue(20 * MB)
+  const keyExcess = vi.spyOn(guard.budget, 'keyExcess', 'get')
+  const isFull = vi.spyOn(guard.budget, 'isFull', 'get')
+  const look = vi.spyOn(guard.budget, 'look')
+  const relieve = vi.fn<(bytes: number, urgentBytes?: number) => number>(() => 0)
+  guard.budget.relieve = relieve
+  for (const bytes of [0, MB]) {
+    keyExcess.mockReturnValue(bytes)
+    isFull.mockReturnValue(bytes > 0)
+    await new Promise<void>((measured) => look.mockImplementation(() => measured()))
+  }
+  guard.close()
+  expect(relieve.mock.calls.map(([, urgentBytes]) => urgentBytes)).toEqual([0, MB])
 })
