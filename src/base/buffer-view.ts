@@ -18,16 +18,3 @@ export class BufferView {
     return new ByteReader(this.#bytes, byteOffset, byteOffset + length)
   }
 }
-
-const WORD = 2 ** 32
-
-/** Reads what `ByteWriter.u53` has written. Other bytes may give a number above `Number.MAX_SAFE_INTEGER`. */
-export function u53At(view: DataView, at: number): number {
-  return view.getUint32(at + 4, true) * WORD + view.getUint32(at, true)
-}
-
-/** Writes a number like `ByteWriter.u53`. */
-export function putU53(view: DataView, at: number, value: number): void {
-  view.setUint32(at, value >>> 0, true)
-  view.setUint32(at + 4, Math.floor(value / WORD), true)
-}

@@ -65,8 +65,7 @@ export class ByteWriter {
   /** Writes a non-negative safe integer in eight bytes. */
   u53(value: number): void {
     if (this.length + 8 > this.bytes.length) this.#grow(8)
-    this.#view.setUint32(this.length, value >>> 0, true)
-    this.#view.setUint32(this.length + 4, Math.floor(value / HIGH), true)
+    putU53(this.#view, this.length, value)
     this.length += 8
   }
 
@@ -321,6 +320,17 @@ export function putWord(bytes: Uint8Array, at: number, word: number): void {
   bytes[at + 1] = word >> 8
   bytes[at + 2] = word >> 16
   bytes[at + 3] = word >> 24
+}
+
+/** Reads a number that `putU53` has written. Other bytes may give a number above `Number.MAX_SAFE_INTEGER`. */
+export function u53At(view: DataView, at: number): number {
+  return view.getUint32(at + 4, true) * HIGH + view.getUint32(at, true)
+}
+
+/** Writes a non-negative safe integer in eight bytes. */
+export function putU53(view: DataView, at: number, value: number): void {
+  view.setUint32(at, value >>> 0, true)
+  view.setUint32(at + 4, Math.floor(value / HIGH), true)
 }
 
 function decode(bytes: Uint8Array): string {

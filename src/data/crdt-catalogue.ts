@@ -1,3 +1,5 @@
+/** Lists all CRDT types for applications, as the object `crdt`. */
+
 import {
   COUNTER,
   type CounterDraft,

@@ -79,7 +79,7 @@ function store({ steps, path: above, codec }: CrdtTarget, update: Uint8Array): s
 function documentOf<Doc>(yjs: YjsModule<Doc>, { items, codec }: CrdtParts): Doc {
   const doc = new yjs.Doc()
   try {
-    // Yjs is much faster if an update follows those that it builds on.
+    // Apply the oldest first, because Yjs has to postpone an update whose base is missing.
     for (const { value } of newestFirst(items).toReversed()) yjs.applyUpdate(doc, codec.decode(value) as Uint8Array)
   } catch (cause) {
     const message =

@@ -5,7 +5,7 @@
  * damages a sector with confirmed bytes. All numbers are little-endian.
  */
 
-import { wordAt } from '../../base/bytes.ts'
+import { putU53, u53At, wordAt } from '../../base/bytes.ts'
 import { hashNumber } from '../../base/hash.ts'
 import type { EntryKind } from '../../protocol/raft/message.ts'
 
@@ -18,7 +18,6 @@ export const RECORD_HEAD = 40
 export type Checksum = (bytes: Uint8Array, seed?: number) => number
 
 const MAGIC = 0x4c505254 // 'TRPL'
-const HIGH = 2 ** 32
 
 /** The kinds of records. These numbers are on disk and never change their meaning. */
 export const RECORD = {
@@ -89,13 +88,13 @@ export function writeBatchHeader(
   view.setUint16(8, header.version, true)
   view.setUint16(10, 0)
   view.setUint32(12, header.segment, true)
-  setU53(view, 16, header.sequence)
-  setU53(view, 24, header.segmentFirst)
-  setU53(view, 32, header.synced)
+  putU53(view, 16, header.sequence)
+  putU53(view, 24, header.segmentFirst)
+  putU53(view, 32, header.synced)
   view.setUint32(40, length, true)
   view.setUint32(44, digest, true)
-  setU53(view, 48, header.salt)
-  setU53(view, 56, header.segmentBytes)
+  putU53(view, 48, header.salt)
+  putU53(view, 56, header.segmentBytes)
   view.setUint32(4, checksum(bytes.subarray(8, BATCH_HEADER)), true)
 }
 
@@ -113,13 +112,13 @@ export function readBatchHeader(
   return {
     version: view.getUint16(at + 8, true),
     segment,
-    sequence: getU53(view, at + 16),
-    segmentFirst: getU53(view, at + 24),
-    synced: getU53(view, at + 32),
+    sequence: u53At(view, at + 16),
+    segmentFirst: u53At(view, at + 24),
+    synced: u53At(view, at + 32),
     length: view.getUint32(at + 40, true),
     digest: view.getUint32(at + 44, true),
-    salt: getU53(view, at + 48),
-    segmentBytes: getU53(view, at + 56),
+    salt: u53At(view, at + 48),
+    segmentBytes: u53At(view, at + 56),
   }
 }
 
@@ -138,8 +137,8 @@ export function writeRecordHead(view: DataView, at: number, head: RecordHead): v
   view.setUint32(at + 4, head.payloadCrc, true)
   view.setUint32(at + 8, head.length, true)
   view.setUint32(at + 12, head.group, true)
-  setU53(view, at + 16, head.term)
-  setU53(view, at + 24, head.index)
+  putU53(view, at + 16, head.term)
+  putU53(view, at + 24, head.index)
   view.setUint32(at + 32, head.chain, true)
   view.setUint32(at + 36, head.kind, true)
 }
@@ -183,8 +182,8 @@ function readRecordHead(view: DataView, at: number): RecordHead {
     payloadCrc: view.getUint32(at + 4, true),
     length: view.getUint32(at + 8, true),
     group: view.getUint32(at + 12, true),
-    term: getU53(view, at + 16),
-    index: getU53(view, at + 24),
+    term: u53At(view, at + 16),
+    index: u53At(view, at + 24),
     chain: view.getUint32(at + 32, true),
     kind: view.getUint32(at + 36, true),
   }
@@ -203,13 +202,4 @@ export function isEntry(kind: number): boolean {
 export function entryKind(kind: number): EntryKind {
   if (kind === RECORD.command) return 'command'
   return kind === RECORD.empty ? 'empty' : 'configuration'
-}
-
-function setU53(view: DataView, at: number, value: number): void {
-  view.setUint32(at, value >>> 0, true)
-  view.setUint32(at + 4, Math.floor(value / HIGH), true)
-}
-
-function getU53(view: DataView, at: number): number {
-  return view.getUint32(at + 4, true) * HIGH + view.getUint32(at, true)
 }

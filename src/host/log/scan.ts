@@ -108,7 +108,7 @@ export function wholeRecords(segment: SegmentBytes, batch: ScannedBatch | undefi
 
 /**
  * Returns the length of an interrupted write at the end of the log. A reused file still has batches of its former
- * number there. Then only bytes count that belong to a header of this segment.
+ * number there. In such a file, only the batches of this segment count.
  */
 export function tornBytes(segment: SegmentBytes, offset: number, checksum: Checksum): number {
   const { bytes, number } = segment

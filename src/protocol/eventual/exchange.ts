@@ -234,7 +234,7 @@ export class Exchange {
       this.#send(from, { type: 'wanted', round, entries: wanted, rest }, now)
   }
 
-  /** Sends what the other replica lacks of the listed hints, and continues with the next ones, or with a comparison. */
+  /** Sends the items that the other replica has requested. Then lists the next hints, or begins a comparison. */
   #handOver(to: string, peer: Peer, wanted: readonly Wanted[], now: Millis): void {
     const changes = wanted.map((one) => changeFor(this.#replica, one))
     this.#sendChanges(to, changes, now, 'hinted')

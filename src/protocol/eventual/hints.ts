@@ -2,7 +2,7 @@
  * Hinted handoff (DeCandia et al. 2007): a replica notes the keys that change while another one is away. When that one
  * returns, both compare these keys first, instead of searching all ranges of keys.
  *
- * A hint has no value, so it can never bring back an old one. Hints only save work: comparisons find what they lack.
+ * A hint has no value, so it can never bring back an old one. Hints only save work: comparisons find all other changes.
  */
 
 import type { Millis } from '../../base/time.ts'
@@ -18,7 +18,10 @@ const HINT_BYTES = 96
 
 export type Hint = Pick<Entry, 'map' | 'key'>
 
-/** What has happened to hints. They are `dropped` because they are too many or too old, or their connection has failed. */
+/**
+ * A replica stores a hint, and later delivers or drops it. It drops hints that expire or exceed the limit, and those of a
+ * failed handoff.
+ */
 export type HintEvent = 'stored' | 'delivered' | 'dropped'
 
 interface Absence {

@@ -1,6 +1,6 @@
 /**
  * A name consists of the texts of a map and a key, each with its length. Replicas check, compare and copy names where
- * they lie, a word at a time: that takes a fifth of the time of a loop over their bytes.
+ * they lie, a word at a time. Comparing words takes about a quarter of the time of comparing bytes.
  */
 
 import { ByteReader } from '../../base/bytes.ts'

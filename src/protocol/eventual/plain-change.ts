@@ -3,8 +3,7 @@
  * its bytes as they are.
  */
 
-import { putU53, u53At } from '../../base/buffer-view.ts'
-import type { ByteReader, ByteWriter } from '../../base/bytes.ts'
+import { type ByteReader, type ByteWriter, putU53, u53At } from '../../base/bytes.ts'
 import type { Span } from '../../base/span.ts'
 import { compareDots, type Dot } from '../causality/dot.ts'
 import type { Stamp } from '../causality/hybrid-clock.ts'
@@ -103,7 +102,7 @@ export class PlainChange {
   }
 
   #pointTo(bytes: Uint8Array, view: DataView): void {
-    // V8 has to note each reference to a young object that an old one gets, even the same one again.
+    // Skip equal assignments, because each one runs V8's write barrier.
     if (this.name.view === view) return
     this.name.view = view
     this.name.bytes = this.record.bytes = bytes

@@ -1,7 +1,6 @@
 /** Most writes only give a key its newest value. A node reads such a write where it lies, without decoding its key. */
 
-import { u53At } from '../../base/buffer-view.ts'
-import type { ByteReader } from '../../base/bytes.ts'
+import { type ByteReader, u53At } from '../../base/bytes.ts'
 import { KEY_LIMIT_BYTES } from '../../base/limit.ts'
 import type { Dot } from '../causality/dot.ts'
 import type { Stamp } from '../causality/hybrid-clock.ts'
