@@ -34,14 +34,18 @@ export class FrameReader {
   /** The buffer of a frame that spans chunks. */
   #body: Uint8Array | undefined
   #bodyFilled = 0
+  /** The memory of the last frame that spanned chunks, if it may be reused. */
+  #spare: Uint8Array | undefined
   /** Whether a frame was a view of the chunk that is being read. */
   #isViewed = false
 
   /**
    * @param limit most bytes of a frame; a longer one throws `DATA_DAMAGED` before a buffer is allocated for it
    * @param isChecked whether headers repeat the length ({@link CHECKED_HEADER_BYTES})
+   * @param isLending whether a frame is valid only while `receive` runs, so that the next one can reuse its memory
    */
-  constructor(limit: number = FRAME_LIMIT_BYTES, isChecked = false) {
+  constructor(limit: number = FRAME_LIMIT_BYTES, isChecked = false, isLending = false) {
+    this.#spare = isLending ? new Uint8Array(0) : undefined
     this.#limit = limit
     this.#header = new Uint8Array(isChecked ? CHECKED_HEADER_BYTES : FRAME_HEADER_BYTES)
   }
@@ -90,11 +94,17 @@ export class FrameReader {
       return from + here
     }
     if (here === 0) return from
-    this.#body ??= new Uint8Array(length)
+    this.#body ??= this.#bufferFor(length)
     this.#body.set(chunk.subarray(from, from + here), this.#bodyFilled)
     this.#bodyFilled += here
     if (here === missing) this.#finish(receive)
     return from + here
+  }
+
+  #bufferFor(length: number): Uint8Array {
+    if (this.#spare === undefined) return new Uint8Array(length)
+    if (this.#spare.length < length) this.#spare = new Uint8Array(length)
+    return this.#spare.subarray(0, length)
   }
 
   #finish(receive: (frame: Uint8Array) => void): void {

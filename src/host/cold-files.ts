@@ -5,15 +5,18 @@ import { BytePool } from '../base/byte-pool.ts'
 import { ByteWriter, wordAt } from '../base/bytes.ts'
 import { TroupeError } from '../base/error.ts'
 import type { BlockId, BlockShape, ColdStore } from '../records/cold-store.ts'
+import type { Address } from '../records/slab.ts'
 import { SLAB_BYTES, SpareSlabs } from '../records/spare-slabs.ts'
-import { type Address, ValueArena } from '../records/value-arena.ts'
+import { ValueArena } from '../records/value-arena.ts'
+import { BlockCache, type CachedBlock } from './block-cache.ts'
 import { catchDiskError } from './catch-disk-error.ts'
 import type { Disk, DiskFile } from './port.ts'
 
 const NAME = /^cold-\d+$/
 /** Neighbouring slots of up to this size together are a *part* of their block: they are read and checked at once. */
 const PART_BYTES = 1024
-const NO_PART: Part = { block: -1, part: -1, bytes: new Uint8Array(0) }
+/** A part is more than half as long as it may be, unless it is the last of its block. */
+const MOST_PARTS: number = (2 * SLAB_BYTES) / PART_BYTES
 /** The smallest room for a block. The room of each class is about an eighth larger than that of the one before. */
 const LEAST_BYTES = 4096
 const STEPS = 8
@@ -36,11 +39,7 @@ export class ColdFiles implements ColdStore {
   readonly #pool = new BytePool()
   /** The checksums of the parts of each block. An array for each block would take twice the memory. */
   readonly #checksums = new ValueArena()
-  /** The part that was read last. Scans and snapshots often read its other slots next. */
-  #last: Part = NO_PART
-  /** The block that was read ahead, and its bytes, which are not checked yet. */
-  #ahead: Omit<Part, 'part'> = NO_PART
-  readonly #aheadBuffer = new Uint8Array(SLAB_BYTES)
+  readonly #cache = new BlockCache(MOST_PARTS)
 
   /** An empty store. Deletes the files of the previous process. */
   constructor(disk: Disk) {
@@ -58,26 +57,36 @@ export class ColdFiles implements ColdStore {
       file.checksums[place] = this.#keepChecksums(bytes, shape)
       if (file.vacant.pop() === undefined) file.places++
       block = place * CLASSES + size
+      this.#cache.added()
     })
     return error === undefined ? block : undefined
   }
 
   get(block: BlockId, slot: number, shape: BlockShape, into?: Uint8Array): Uint8Array {
-    const { slotBytes } = shape
-    const part = this.#part(block, slot, shape)
-    if (slotBytes > PART_BYTES) return part
-    const start = (slot % slotsOfPart(slotBytes)) * slotBytes
+    const { slots, slotBytes } = shape
+    const perPart = slotsOfPart(slotBytes)
+    const part = Math.floor(slot / perPart)
+    const from = part * perPart * slotBytes
+    const until = Math.min(slots, (part + 1) * perPart) * slotBytes
+    const cached = this.#cached(block, shape)
+    const source = cached?.bytes ?? this.#read(block, from, until, until - from > PART_BYTES ? undefined : this.#buffer)
+    if (cached?.checked[part] !== 1) {
+      const checksum = this.#disk.crc32(cached === undefined ? source : source.subarray(from, until))
+      if (checksum !== this.#checksumOf(block, part)) throw this.#damaged(block, from)
+    }
+    if (cached !== undefined) cached.checked[part] = 1
+    else if (slotBytes > PART_BYTES) return source
+    const start = slot * slotBytes - (cached === undefined ? from : 0)
     const bytes = into !== undefined && slotBytes <= into.length ? into : this.#pool.take(slotBytes)
-    bytes.set(part.subarray(start, start + slotBytes))
+    bytes.set(source.subarray(start, start + slotBytes))
     return bytes
   }
 
-  delete(block: BlockId, shape: BlockShape): void {
-    const file = required(this.#files[block % CLASSES], 'the file of a cold block')
-    const place = Math.floor(block / CLASSES)
-    if (this.#ahead.block === block) this.#ahead = NO_PART
-    this.#last = NO_PART
-    this.#checksums.free(required(file.checksums[place], 'the checksums of a block'), partsOf(shape) * CHECKSUM_BYTES)
+  delete(block: BlockId): void {
+    const file = this.#fileOf(block)
+    const place = placeOf(block)
+    this.#cache.deleted(block)
+    this.#checksums.free(required(file.checksums[place], 'the checksums of a block'))
     file.checksums[place] = undefined
     file.vacant.push(place)
     if (file.vacant.length < file.places) return
@@ -105,30 +114,19 @@ export class ColdFiles implements ColdStore {
     return file
   }
 
-  /** Reads the part of a block that has this slot, and checks it. The result is valid until the next call. */
-  #part(block: BlockId, slot: number, { slots, slotBytes }: BlockShape): Uint8Array {
-    const perPart = slotsOfPart(slotBytes)
-    const part = Math.floor(slot / perPart)
-    if (this.#last.block === block && this.#last.part === part) return this.#last.bytes
-    const isAgain = this.#last.block === block
-    this.#last = NO_PART
-    const place = Math.floor(block / CLASSES)
-    const { file, name, checksums, blockBytes } = required(this.#files[block % CLASSES], 'the file of a cold block')
-    // Snapshots, scans and consumers go through a block in order.
-    if (isAgain && this.#ahead.block !== block && slots * slotBytes <= SLAB_BYTES) {
-      this.#ahead = NO_PART
-      this.#ahead = { block, bytes: file.read(place * blockBytes, slots * slotBytes, this.#aheadBuffer) }
-    }
-    const start = part * perPart * slotBytes
-    const position = place * blockBytes + start
-    const length = Math.min(perPart, slots - part * perPart) * slotBytes
-    const bytes =
-      this.#ahead.block === block
-        ? this.#ahead.bytes.subarray(start, start + length)
-        : file.read(position, length, length <= PART_BYTES ? this.#buffer : undefined)
-    if (bytes.length < length || this.#disk.crc32(bytes) !== this.#checksumAt(checksums[place], part))
-      throw damaged(name, position)
-    if (length <= PART_BYTES) this.#last = { block, part, bytes }
+  /** Returns a block from the cache, if it is there or should be. */
+  #cached(block: BlockId, { slots, slotBytes }: BlockShape): CachedBlock | undefined {
+    const cached = this.#cache.get(block)
+    const length = slots * slotBytes
+    if (cached !== undefined || slots === 1 || length > SLAB_BYTES || !this.#cache.isWanted(block)) return cached
+    return this.#cache.add(block, (into) => this.#read(block, 0, length, into))
+  }
+
+  /** Reads some bytes of a block, without checking them. */
+  #read(block: BlockId, from: number, until: number, into: Uint8Array | undefined): Uint8Array {
+    const { file, blockBytes } = this.#fileOf(block)
+    const bytes = file.read(placeOf(block) * blockBytes + from, until - from, into)
+    if (bytes.length < until - from) throw this.#damaged(block, from)
     return bytes
   }
 
@@ -139,9 +137,24 @@ export class ColdFiles implements ColdStore {
     return this.#checksums.put(this.#writer.lend())
   }
 
-  #checksumAt(address: Address | undefined, part: number): number | undefined {
-    if (address === undefined) return undefined
+  #checksumOf(block: BlockId, part: number): number {
+    const address = required(this.#fileOf(block).checksums[placeOf(block)], 'the checksums of a block')
     return wordAt(this.#checksums.bytesAt(address), this.#checksums.startOf(address) + part * CHECKSUM_BYTES) >>> 0
+  }
+
+  #fileOf(block: BlockId): ColdFile {
+    return required(this.#files[block % CLASSES], 'the file of a cold block')
+  }
+
+  #damaged(block: BlockId, at: number): TroupeError {
+    const { name: file, blockBytes } = this.#fileOf(block)
+    const offset = placeOf(block) * blockBytes + at
+    return new TroupeError(
+      'DISK_FAILED',
+      `the file ${file} is damaged at byte ${offset}. It has only copies of other data, which the next start of the ` +
+        'node writes again: restart the node, and check the disk.',
+      { details: { file, offset } },
+    )
   }
 }
 
@@ -156,10 +169,8 @@ interface ColdFile {
   readonly checksums: (Address | undefined)[]
 }
 
-interface Part {
-  readonly block: BlockId
-  readonly part: number
-  readonly bytes: Uint8Array
+function placeOf(block: BlockId): number {
+  return Math.floor(block / CLASSES)
 }
 
 function bytesOf(size: number): number {
@@ -178,13 +189,4 @@ function slotsOfPart(slotBytes: number): number {
 
 function partsOf({ slots, slotBytes }: BlockShape): number {
   return Math.ceil(slots / slotsOfPart(slotBytes))
-}
-
-function damaged(file: string, offset: number): TroupeError {
-  return new TroupeError(
-    'DISK_FAILED',
-    `the file ${file} is damaged at byte ${offset}. It has only copies of other data, which the next start of the ` +
-      'node writes again: restart the node, and check the disk.',
-    { details: { file, offset } },
-  )
 }

@@ -125,8 +125,12 @@ export interface SnapshotHeader {
 export interface StoredSnapshot {
   readonly header: SnapshotHeader
   readonly bytes: number
-  /** Reads a part of the snapshot's body and checks its checksums. */
-  read(offset: number, length: number): Uint8Array
+  /**
+   * Reads a part of the snapshot's body and checks its checksums.
+   *
+   * @param into a buffer with room for the result, which the snapshot may use instead of a new one
+   */
+  read(offset: number, length: number, into?: Uint8Array): Uint8Array
   close(): void
 }
 

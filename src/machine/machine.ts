@@ -86,15 +86,19 @@ export type GroupMachine = Pick<
 
 /** Reads a snapshot beside the current state. Throws `DATA_DAMAGED` for an invalid one. */
 export interface Restoration {
-  /** Takes the next chunk of the snapshot; chunks may be cut anywhere. */
+  /** Takes the next chunk of the snapshot; chunks may be cut anywhere. The caller may reuse the bytes. */
   push(chunk: Uint8Array): void
   /** Replaces the current state by that of the snapshot. Throws if the snapshot is incomplete. */
   finish(): void
 }
 
 export interface FrozenState {
-  /** Returns the state in consecutive parts of at most 64 KiB or one record, whichever is larger. */
-  chunks(): Iterable<Uint8Array>
+  /**
+   * Returns the state in consecutive parts of at most 64 KiB or one record, whichever is larger.
+   *
+   * @param buffer takes each part that fits, until the next one. New buffers would cause garbage collections.
+   */
+  chunks(buffer?: Uint8Array): Iterable<Uint8Array>
   release(): void
 }
 

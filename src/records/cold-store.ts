@@ -27,5 +27,5 @@ export interface ColdStore {
    */
   get(block: BlockId, slot: number, shape: BlockShape, into?: Uint8Array): Uint8Array
   /** Deletes a block, whose place can then be used again. */
-  delete(block: BlockId, shape: BlockShape): void
+  delete(block: BlockId): void
 }

@@ -84,6 +84,12 @@ export class KeyIndex {
     return { leaf, slot: this.#slotOf(this.#leaf(leaf), key) }
   }
 
+  /** Says in which of so many about equal parts of the order a key belongs, without reading a record. */
+  partOf(key: Span, parts: number): number {
+    const leaves = this.#leaves
+    return leaves.length === 1 ? 0 : this.#root.search(key, leaves, Math.ceil(leaves.length / parts))
+  }
+
   end(): IndexPosition {
     this.#settle()
     const leaf = this.#leaves.length - 1
@@ -184,7 +190,7 @@ export class KeyIndex {
   /** Finds the last leaf whose `low` is not above `key`. */
   #leafOf(key: Span): number {
     const leaves = this.#leaves
-    return leaves.length === 1 ? 0 : this.#root.search(key, leaves)
+    return leaves.length === 1 ? 0 : this.#root.search(key, leaves, 1)
   }
 
   /** Finds the first slot of a leaf whose key is not below `key`. */
@@ -316,18 +322,19 @@ class RootMarks {
   #count = 1
   #prefix: Span = spanOf(new Uint8Array(0))
 
-  /** Finds the last leaf whose `low` is not above `key`. */
-  search(key: Span, leaves: readonly Leaf[]): number {
+  /** Finds the last run of `step` leaves whose first `low` is not above `key`. */
+  search(key: Span, leaves: readonly Leaf[], step: number): number {
+    const last = Math.floor((this.#count - 1) / step)
     const skip = this.#prefix.end
     const common = commonLength(this.#prefix, key)
-    if (common < skip) return compareSpans(key, this.#prefix) < 0 ? 0 : this.#count - 1
+    if (common < skip) return compareSpans(key, this.#prefix) < 0 ? 0 : last
     const mark = longMarkOf(key, skip)
     let low = 0
-    let high = this.#count - 1
+    let high = last
     while (low < high) {
       const middle = (low + high + 1) >>> 1
-      const other = this.#marks[middle] ?? 0
-      const isAbove = other === mark ? compareSpans(spanOf(lowOf(leaves, middle)), key) > 0 : other > mark
+      const other = this.#marks[middle * step] ?? 0
+      const isAbove = other === mark ? compareSpans(spanOf(lowOf(leaves, middle * step)), key) > 0 : other > mark
       if (isAbove) high = middle - 1
       else low = middle
     }

@@ -5,7 +5,7 @@ import { NONE, type RecordNumber } from './record-store.ts'
 
 const FEWEST_SLOTS = 8
 /** The number of slots at which a segment is split instead of enlarged, so that no insert copies more than a segment. */
-const MOST_SLOTS = 2048
+const MOST_SLOTS = 8192
 /** How many bits the hashes of a segment share at most. Such a segment is not split further. */
 const DEEPEST = 20
 

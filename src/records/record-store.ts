@@ -3,7 +3,7 @@
 import { assert } from '../base/assert.ts'
 import type { ColdStore } from './cold-store.ts'
 import { Rows } from './rows.ts'
-import type { Address } from './value-arena.ts'
+import type { Address } from './slab.ts'
 
 export type RecordNumber = number
 

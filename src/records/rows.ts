@@ -219,7 +219,7 @@ export class Rows {
   }
 
   #freeBlock(page: Page): void {
-    if (page.block !== undefined) this.#store?.delete(page.block, PAGE)
+    if (page.block !== undefined) this.#store?.delete(page.block)
     page.block = undefined
   }
 

@@ -4,7 +4,7 @@
 const WORD_SLOTS = 30
 
 /**
- * A bitmap. A list would need 8 bytes for each slot, and the set stays in memory while its slab is on the disk.
+ * A bitmap. A list would need 8 bytes for each slot.
  *
  * Invariant: the words before `#first` are 0.
  */
@@ -22,18 +22,8 @@ export class SlotSet {
     return this.#size
   }
 
-  /** How many slots the set has room for. */
-  get capacity(): number {
-    return this.#words.length * WORD_SLOTS
-  }
-
   has(slot: number): boolean {
-    return (this.wordOf(slot) & bitOf(slot)) !== 0
-  }
-
-  /** The bits of a slot and its neighbours. */
-  wordOf(slot: number): number {
-    return this.#words[(slot / WORD_SLOTS) | 0] ?? 0
+    return ((this.#words[(slot / WORD_SLOTS) | 0] ?? 0) & bitOf(slot)) !== 0
   }
 
   /** Adds a slot, which must not be in the set. */

@@ -2,15 +2,24 @@
 
 import { assert, required } from '../base/assert.ts'
 import { longLivedBuffer } from '../base/long-lived-buffer.ts'
-import { copySpan, type Span } from '../base/span.ts'
-import type { ColdStore } from './cold-store.ts'
-import { HeadReader, packHeads } from './heads.ts'
-import { SLOT_BITS, SLOT_MASK, type Slab, touchValues } from './slab.ts'
+import { commonLength, copySpan, type Span } from '../base/span.ts'
+import { ColdSlabs } from './cold-slabs.ts'
+import type { BlockShape, ColdStore } from './cold-store.ts'
+import { classOf, LARGEST_SLOT_BYTES, SLOT_BYTES, stageOf } from './size-classes.ts'
+import {
+  type Address,
+  isEmpty,
+  isFull,
+  isLarge,
+  REGIONS,
+  SLOT_BITS,
+  SLOT_MASK,
+  type Slab,
+  slotOf,
+  touchValues,
+} from './slab.ts'
 import { SlotSet } from './slot-set.ts'
 import { SLAB_BYTES } from './spare-slabs.ts'
-
-/** The place of a value in its arena, in 32 bits, signed or unsigned. It is used together with the value's length. */
-export type Address = number
 
 /**
  * The size of the first slab (a buffer for many values) of a size class. Each is twice as large as the one before, up to
@@ -20,23 +29,22 @@ const FIRST_SLAB_BYTES = 4096
 /** From this number of slabs on, new ones are larger, so that their numbers suffice for hundreds of GiB. */
 const MANY_SLABS = 65_536
 const LARGEST_SLAB_BYTES = 1_048_576
-const GRAIN_BYTES = 16
-/** The size of the largest slot in a slab. A larger value has a buffer of its own. */
-const LARGEST_SLOT_BYTES = 16_384
 const SLABS_LIMIT: number = 2 ** (31 - SLOT_BITS)
-
-/** The sizes of slots: each is about an eighth larger than the one before, in steps of at least 16 bytes. */
-const SLOT_BYTES: readonly number[] = makeSlotSizes()
-/** The size class of a value, indexed by its length in grains, rounded up. */
-const CLASSES: Uint8Array = makeClasses()
-/** For each size class, a view of one buffer with the length of a slot. It holds nothing between two calls. */
-const STAGES: readonly Uint8Array[] = makeStages()
 
 /** Smaller slabs stay in memory. */
 const LEAST_COLD_BYTES = 2048
 /** Longer heads leave the memory with their values. */
 const LONGEST_HEAD_BYTES = 64
-const NO_ADDRESS = Number.NaN
+
+/** The slabs in memory whose slots have one size. */
+interface SizeClass {
+  readonly number: number
+  /** For each region, its slabs with a free slot. */
+  readonly open: Slab[][]
+  slabs: number
+  /** How large the next slab will be. */
+  nextBytes: number
+}
 
 /**
  * A slab allocator (Bonwick 1994): values of about the same size reuse freed slots, and an empty slab is released. A
@@ -45,37 +53,37 @@ const NO_ADDRESS = Number.NaN
  * With a cold store, the arena can move slabs to the disk. Their values keep their addresses, and are read from there
  * one by one. A slab returns to memory when new values need its free slots.
  *
- * Invariant: the `#open` list of a class has its slabs with a free slot that are in memory.
+ * Values of different regions go to different slabs. So a reader that follows the order of keys needs only few slabs at
+ * a time, in whatever order the values were written.
  */
 export class ValueArena {
   readonly #store: ColdStore | undefined
+  /** The slabs in memory, by their numbers. */
   readonly #slabs: (Slab | undefined)[] = []
-  readonly #open: number[][] = SLOT_BYTES.map(() => [])
-  /** The slabs of each class that were found to be sparse. Some may have been released or have returned since. */
-  readonly #sparse: number[][] = SLOT_BYTES.map(() => [])
-  /** How large the next slab of each class will be. */
-  readonly #nextBytes: number[] = SLOT_BYTES.map((slotBytes) => Math.max(slotBytes, FIRST_SLAB_BYTES))
   /** The numbers of released slabs, for new ones. */
   readonly #vacant: number[] = []
   readonly #large: (Slab | undefined)[] = []
   /** The numbers of deleted large values, for new ones. */
   readonly #vacantLarge: number[] = []
-  readonly #heads = new HeadReader()
+  readonly #classes: (SizeClass | undefined)[] = SLOT_BYTES.map(() => undefined)
   #size = 0
   /** The slabs that can move to the cold store, in the order in which a search visits them. */
-  readonly #warm = new Set<Address>()
-  /** The slabs in the cold store whose heads are in memory, oldest first. */
-  readonly #headed = new Set<Address>()
-  /** The last value that was read from the cold store. Its key and its content are often read one after the other. */
-  #loaded: { readonly address: Address; readonly bytes: Uint8Array } = { address: NO_ADDRESS, bytes: new Uint8Array(0) }
+  readonly #warm = new Set<Slab>()
+  /** The slabs on the disk, from the first move on. */
+  #cold: ColdSlabs | undefined
 
   constructor(store?: ColdStore) {
     this.#store = store
   }
 
-  /** The memory of all slabs and large values. */
+  /** The memory of all slabs, large values and heads. */
   get size(): number {
-    return this.#size
+    return this.#size + (this.#cold?.size ?? 0)
+  }
+
+  /** Whether values have ever moved to the disk. Regions do not matter before. */
+  get hasChilled(): boolean {
+    return this.#cold !== undefined
   }
 
   put(value: Uint8Array): Address {
@@ -85,11 +93,11 @@ export class ValueArena {
   }
 
   /** Stores a value that consists of a head and a rest; see `allocate`. */
-  putWithHead(head: Span, rest: Span): Address {
+  putWithHead(head: Span, rest: Span, region = 0): Address {
     const headBytes = head.end - head.start
     const length = headBytes + rest.end - rest.start
-    const address = this.allocate(length, headBytes)
-    const stage = length > LARGEST_SLOT_BYTES ? undefined : STAGES[classOf(length)]
+    const address = this.allocate(length, headBytes, region)
+    const stage = stageOf(length)
     const bytes = this.bytesAt(address)
     copySpan(head, stage ?? bytes, 0)
     copySpan(rest, stage ?? bytes, headBytes)
@@ -99,7 +107,9 @@ export class ValueArena {
 
   /** Writes a value that was just allocated, or that `fits`. */
   write(address: Address, value: Uint8Array): void {
-    this.bytesAt(address).set(aligned(value), this.startOf(address))
+    const stage = stageOf(value.length)
+    stage?.set(value)
+    this.bytesAt(address).set(stage ?? value, this.startOf(address))
   }
 
   /**
@@ -107,35 +117,19 @@ export class ValueArena {
    *
    * @param headBytes the length of the value's *head*: its first bytes, which are read more often than the rest, and leave
    * the memory last
+   * @param region below `REGIONS`
    */
-  allocate(length: number, headBytes = 0): Address {
-    const address = length > LARGEST_SLOT_BYTES ? ~this.#addLarge(length) : this.#addSmall(length)
-    const slab = this.#slabAt(address)
-    if (headBytes > slab.headBytes && headBytes <= LONGEST_HEAD_BYTES) slab.headBytes = headBytes
-    return address
-  }
-
-  #addSmall(length: number): Address {
-    const number = this.#slabFor(length)
-    const slab = this.#slab(number)
+  allocate(length: number, headBytes = 0, region = 0): Address {
+    const slab = length > LARGEST_SLOT_BYTES ? this.#addLarge(length) : this.#slabFor(length, region)
     const slot = slab.free.take() ?? slab.used++
-    if (isFull(slab)) this.#open[classOf(length)]?.pop()
-    return (number << SLOT_BITS) | slot
-  }
-
-  /** Overwrites a value, or moves it if the new one does not fit. */
-  replace(address: Address, length: number, value: Uint8Array): Address {
-    if (!this.fits(address, length, value.length)) {
-      this.free(address, length)
-      return this.put(value)
-    }
-    this.bytesAt(address).set(value, this.startOf(address))
-    return address
+    if (isFull(slab)) this.#openOf(slab)?.pop()
+    if (headBytes > slab.headBytes && headBytes <= LONGEST_HEAD_BYTES) slab.headBytes = headBytes
+    return slab.address + slot
   }
 
   /** Whether a value of `length` bytes can overwrite the one of `present` bytes at this address. */
   fits(address: Address, present: number, length: number): boolean {
-    if (this.#slabAt(address).bytes === undefined) return false
+    if (this.#slabAt(address) === undefined) return false
     if (present > LARGEST_SLOT_BYTES || length > LARGEST_SLOT_BYTES) return present === length
     return classOf(present) === classOf(length)
   }
@@ -148,45 +142,59 @@ export class ValueArena {
    */
   bytesAt(address: Address, buffer?: Uint8Array): Uint8Array {
     const slab = this.#slabAt(address)
+    if (slab === undefined) return this.#coldSlabs().read(address, buffer)
     slab.isRecent = true
-    return slab.bytes ?? (buffer === undefined ? this.#load(address, slab) : this.#read(address, slab, buffer))
+    return slab.bytes
   }
 
   /** Like `bytesAt`, as a `DataView`. The value must be in memory. */
   dataViewAt(address: Address): DataView {
-    const slab = this.#slabAt(address)
-    slab.view ??= new DataView(required(slab.bytes, 'the bytes of a slab in memory').buffer)
+    const slab = required(this.#slabAt(address), 'the slab of a value in memory')
+    slab.view ??= new DataView(slab.bytes.buffer)
     return slab.view
   }
 
   /** Like `bytesAt`, for a reader that passes each value once. The value does not count as used. */
   pass(address: Address, buffer: Uint8Array): Uint8Array {
-    const slab = this.#slabAt(address)
-    return slab.bytes ?? this.#read(address, slab, buffer)
+    return this.#slabAt(address)?.bytes ?? this.#coldSlabs().read(address, buffer)
   }
 
-  /** Loads these values into the processor's cache; see `Prefetch`. */
+  /**
+   * Loads these values into the processor's cache, or their heads if they are on the disk; see `Prefetch`. Overwrites the
+   * list of addresses.
+   */
   touch(addresses: Int32Array, count: number): number {
-    return touchValues(this.#slabs, addresses, count)
+    const sum = touchValues(this.#slabs, addresses, count)
+    if (this.#cold === undefined) return sum
+    let cold = 0
+    for (let at = 0; at < count; at++) {
+      const address = addresses[at] ?? 0
+      if (this.#slabAt(address) === undefined) addresses[cold++] = address
+    }
+    return sum ^ this.#cold.touch(addresses, cold)
   }
 
   startOf(address: Address): number {
-    if (isLarge(address)) return 0
-    const slab = this.#slab(address >>> SLOT_BITS)
-    return slab.bytes === undefined ? 0 : (address & SLOT_MASK) * slab.slotBytes
+    return isLarge(address) ? 0 : (address & SLOT_MASK) * (this.#slabs[address >>> SLOT_BITS]?.slotBytes ?? 0)
   }
 
   /** Points the span to the head of a value, like `view`. A head that is still in memory needs no read from the disk. */
   head(address: Address, length: number, span: Span): Span {
-    const { heads, headBytes } = this.#slabAt(address)
-    if (heads !== undefined && length <= headBytes) {
-      this.#heads.read(heads, headBytes, slotOf(address), span)
-    } else {
+    if (this.#hasColdHead(address, length)) this.#coldSlabs().readHead(address, span)
+    else {
       span.bytes = this.bytesAt(address)
       span.start = this.startOf(address)
     }
     span.end = span.start + length
     return span
+  }
+
+  /** Whether a value begins with a head, which must not be longer than the value. This copies less than `head`. */
+  beginsWith(address: Address, head: Span): boolean {
+    const length = head.end - head.start
+    if (this.#hasColdHead(address, length)) return this.#coldSlabs().beginsWith(address, head)
+    const start = this.startOf(address)
+    return commonLength({ bytes: this.bytesAt(address), start, end: start + length }, head) === length
   }
 
   /** Returns a value as a view, valid until the value is replaced or freed. */
@@ -195,23 +203,17 @@ export class ValueArena {
     return this.bytesAt(address).subarray(start, start + length)
   }
 
-  free(address: Address, length: number): void {
+  free(address: Address): void {
     const slab = this.#slabAt(address)
-    if (isLarge(address)) {
-      this.#forget(slab)
-      this.#large[~address] = undefined
-      this.#vacantLarge.push(~address)
+    if (slab === undefined) {
+      if (this.#coldSlabs().free(address)) this.#vacate(address)
       return
     }
-    const number = address >>> SLOT_BITS
-    const size = classOf(length)
-    const open = required(this.#open[size], 'the slabs of a class')
-    if (slab.bytes !== undefined && isFull(slab)) open.push(number)
-    slab.free.add(address & SLOT_MASK)
-    if (slab.bytes === undefined) this.#noteSparse(size, number, slab)
+    const open = this.#openOf(slab)
+    if (isFull(slab)) open?.push(slab)
+    slab.free.add(slotOf(address))
     // Keep the last slab of a size class, so that a value that comes and goes does not allocate each time.
-    const isSpare = slab.free.size === slab.used && (slab.bytes === undefined || open.length !== 1)
-    if (isSpare) this.#release(slab, open)
+    if (isEmpty(slab) && open?.length !== 1) this.#release(slab)
   }
 
   /**
@@ -221,162 +223,118 @@ export class ValueArena {
    * @param withHeads whether heads leave the memory too, if that is not enough
    */
   chill(bytes: number, withHeads = false): number {
-    const before = this.#size
-    for (const address of this.#warm) {
-      if (before - this.#size >= bytes) break
-      const slab = this.#slabAt(address)
+    const before = this.size
+    for (const slab of this.#warm) {
+      if (before - this.size >= bytes) break
       if (!slab.isRecent && this.#move(slab)) continue
       // The slab has its next turn after all others. A full disk may still have room for those of another size.
-      this.#warm.delete(address)
-      this.#warm.add(address)
+      this.#warm.delete(slab)
+      this.#warm.add(slab)
       if (!slab.isRecent) break
       slab.isRecent = false
     }
-    for (const address of withHeads ? this.#headed : []) {
-      if (before - this.#size >= bytes) break
-      this.#dropHeads(this.#slabAt(address))
-    }
-    return before - this.#size
+    if (withHeads) this.#cold?.dropHeads(bytes - (before - this.size))
+    return before - this.size
   }
 
   /** Deletes all values from the cold store. The arena must not be used any more. */
   discard(): void {
-    for (const slab of [...this.#slabs, ...this.#large])
-      if (slab !== undefined && slab.bytes === undefined) this.#store?.delete(slab.block, slab)
+    this.#cold?.discard()
     this.#slabs.length = 0
     this.#large.length = 0
+    this.#classes.fill(undefined)
     this.#warm.clear()
-    this.#headed.clear()
   }
 
   /** Moves a slab to the cold store. Returns false if the store does not take it. */
   #move(slab: Slab): boolean {
-    const store = required(this.#store, 'the store of a warm slab')
-    const bytes = required(slab.bytes, 'the bytes of a warm slab')
-    const number = slab.address >>> SLOT_BITS
-    const isShared = slab.slotBytes <= LARGEST_SLOT_BYTES
-    const size = isShared ? classOf(slab.slotBytes) : 0
-    const open = required(this.#open[size], 'the slabs of a class')
-    if (isShared && slab.free.size === slab.used) {
-      this.#release(slab, open)
+    if (isEmpty(slab)) {
+      this.#release(slab)
       return true
     }
-    const block = store.put(bytes, slab)
-    if (block === undefined) return false
-    slab.block = block
-    slab.bytes = slab.view = undefined
-    this.#warm.delete(slab.address)
-    slab.heads = packHeads(bytes, slab)
-    if (slab.heads !== undefined) this.#headed.add(slab.address)
-    this.#size -= bytes.length - (slab.heads?.length ?? 0)
-    store.spare.keep(bytes)
-    if (isShared && !isFull(slab)) open.splice(open.indexOf(number), 1)
-    if (isShared) this.#noteSparse(size, number, slab)
+    const store = required(this.#store, 'the store of a warm slab')
+    this.#cold ??= new ColdSlabs(store, new ValueArena())
+    if (!this.#cold.add(slab)) return false
+    this.#forget(slab)
+    store.spare.keep(slab.bytes)
     return true
   }
 
-  #dropHeads(slab: Slab): void {
-    if (slab.heads === undefined) return
-    this.#headed.delete(slab.address)
-    this.#size -= slab.heads.length
-    slab.heads = undefined
-  }
-
-  #release(slab: Slab, open: number[]): void {
-    const number = slab.address >>> SLOT_BITS
-    if (slab.bytes !== undefined) open.splice(open.indexOf(number), 1)
+  #release(slab: Slab): void {
     this.#forget(slab)
-    this.#slabs[number] = undefined
-    this.#vacant.push(number)
+    this.#vacate(slab.address)
   }
 
-  #noteSparse(size: number, number: number, slab: Slab): void {
-    if (slab.isSparse || 2 * (slab.used - slab.free.size) > slab.slots) return
-    slab.isSparse = true
-    this.#sparse[size]?.push(number)
+  /** Lets a new slab have the number of the one at this address. */
+  #vacate(address: Address): void {
+    if (isLarge(address)) this.#vacantLarge.push(~address)
+    else this.#vacant.push(address >>> SLOT_BITS)
   }
 
-  #load(address: Address, slab: Slab): Uint8Array {
-    if (this.#loaded.address === (address | 0)) return this.#loaded.bytes
-    const bytes = this.#read(address, slab)
-    this.#loaded = { address: address | 0, bytes }
-    return bytes
+  /** Notes that a slab is no longer in memory. */
+  #forget(slab: Slab): void {
+    this.#size -= slab.bytes.length
+    this.#warm.delete(slab)
+    this.#place(slab.address, undefined)
+    const open = this.#openOf(slab)
+    if (open === undefined) return
+    if (!isFull(slab)) open.splice(open.indexOf(slab), 1)
+    this.#classFor(slab.slotBytes).slabs--
   }
 
-  #read(address: Address, slab: Slab, into?: Uint8Array): Uint8Array {
-    return required(this.#store, 'the store of a cold slab').get(slab.block, slotOf(address), slab, into)
+  /** Returns a slab with a free slot, which is the last one of its `open` list. */
+  #slabFor(length: number, wanted: number): Slab {
+    const sizeClass = this.#classFor(length)
+    // Neighbouring regions share their slabs if these would be more than half of the class's slabs in memory.
+    const regions = Math.max(1, REGIONS >> (31 - Math.clz32((sizeClass.slabs >> 1) | 1)))
+    const region = wanted & -regions
+    while (sizeClass.open.length <= region) sizeClass.open.push([])
+    const open = required(sizeClass.open[region], 'the slabs of a region')
+    if (open.length === 0) open.push(this.#addSlab(sizeClass, region, regions))
+    return required(open[open.length - 1], 'a slab with a free slot')
   }
 
-  /** Returns a sparse slab of a class to memory. Undefined if there is none. */
-  #takeBack(size: number): number | undefined {
-    const sparse = this.#sparse[size]
-    for (let number = sparse?.pop(); number !== undefined; number = sparse?.pop()) {
-      const slab = this.#slabs[number]
-      if (slab?.isSparse !== true || classOf(slab.slotBytes) !== size) continue
-      const bytes = this.#buffer(slab.slots * slab.slotBytes)
-      for (let slot = 0; slot < slab.used; slot++) {
-        if (!slab.free.has(slot)) bytes.set(this.#read(slot, slab, STAGES[size]), slot * slab.slotBytes)
-      }
-      this.#forget(slab)
-      this.#count(slab.address, bytes)
-      slab.bytes = bytes
-      slab.isSparse = false
-      return number
+  /** Returns a sparse slab to memory, or makes a new one. */
+  #addSlab(sizeClass: SizeClass, region: number, regions: number): Slab {
+    const slotBytes = SLOT_BYTES[sizeClass.number] ?? 0
+    const sparse = this.#cold?.chooseSparse(sizeClass.number, region, regions)
+    sizeClass.slabs++
+    if (sparse !== undefined) {
+      const slab = this.#newSlab(sparse, { slots: this.#coldSlabs().slotsOf(sparse), slotBytes }, region)
+      this.#coldSlabs().takeBack(slab)
+      return slab
     }
-    return undefined
-  }
-
-  #slabFor(length: number): number {
-    const size = classOf(length)
-    const open = required(this.#open[size], 'the slabs of a class')
-    if (open.length === 0) open.push(this.#takeBack(size) ?? this.#add(size))
-    return open[open.length - 1] ?? 0
-  }
-
-  /** The largest size of a slab for slots of this size. */
-  #mostBytes(slotBytes: number): number {
-    return this.#slabs.length < MANY_SLABS ? SLAB_BYTES : Math.min(slotBytes << SLOT_BITS, LARGEST_SLAB_BYTES)
-  }
-
-  #add(size: number): number {
-    const slotBytes = SLOT_BYTES[size] ?? 0
-    const bytes = this.#nextBytes[size] ?? 0
-    this.#nextBytes[size] = Math.min(2 * bytes, this.#mostBytes(slotBytes))
+    const bytes = sizeClass.nextBytes
+    const most = this.#slabs.length < MANY_SLABS ? SLAB_BYTES : Math.min(slotBytes << SLOT_BITS, LARGEST_SLAB_BYTES)
+    sizeClass.nextBytes = Math.min(2 * bytes, most)
     const number = this.#vacant.pop() ?? this.#slabs.length
     assert(number < SLABS_LIMIT, 'an arena has fewer slabs than there are numbers for them')
-    this.#slabs[number] = this.#newSlab(number << SLOT_BITS, Math.floor(bytes / slotBytes), slotBytes)
-    return number
+    return this.#newSlab(number << SLOT_BITS, { slots: Math.floor(bytes / slotBytes), slotBytes }, region)
   }
 
-  #addLarge(length: number): number {
-    const number = this.#vacantLarge.pop() ?? this.#large.length
-    this.#large[number] = this.#newSlab(~number, 1, length)
-    return number
+  #addLarge(length: number): Slab {
+    return this.#newSlab(~(this.#vacantLarge.pop() ?? this.#large.length), { slots: 1, slotBytes: length }, 0)
   }
 
-  #newSlab(address: Address, slots: number, slotBytes: number): Slab {
+  #newSlab(address: Address, { slots, slotBytes }: BlockShape, region: number): Slab {
     const bytes = this.#buffer(slots * slotBytes)
-    this.#count(address, bytes)
-    return {
+    const free = new SlotSet(slots)
+    const slab = {
       address,
       slots,
       slotBytes,
       bytes,
       view: undefined,
+      region,
       headBytes: 0,
-      heads: undefined,
-      block: 0,
       isRecent: true,
-      isSparse: false,
       used: 0,
-      free: new SlotSet(slots),
+      free,
     }
-  }
-
-  /** Notes that a slab is in memory now. */
-  #count(address: Address, bytes: Uint8Array): void {
     this.#size += bytes.length
-    if (this.#store !== undefined && bytes.length >= LEAST_COLD_BYTES) this.#warm.add(address)
+    if (this.#store !== undefined && bytes.length >= LEAST_COLD_BYTES) this.#warm.add(slab)
+    this.#place(address, slab)
+    return slab
   }
 
   /** Returns a buffer for a slab. One that has about the usual size can be reused. */
@@ -385,71 +343,37 @@ export class ValueArena {
     return isUsual && this.#store !== undefined ? this.#store.spare.take().subarray(0, length) : longLivedBuffer(length)
   }
 
-  /** Releases the memory of a slab, or its place in the cold store. */
-  #forget(slab: Slab): void {
-    this.#loaded = { address: NO_ADDRESS, bytes: this.#loaded.bytes }
-    this.#dropHeads(slab)
-    this.#warm.delete(slab.address)
-    if (slab.bytes === undefined) this.#store?.delete(slab.block, slab)
-    else this.#size -= slab.bytes.length
+  #classFor(length: number): SizeClass {
+    const number = classOf(length)
+    this.#classes[number] ??= {
+      number,
+      open: [],
+      slabs: 0,
+      nextBytes: Math.max(SLOT_BYTES[number] ?? 0, FIRST_SLAB_BYTES),
+    }
+    return this.#classes[number]
   }
 
-  #slabAt(address: Address): Slab {
-    if (isLarge(address)) return required(this.#large[~address], 'the large value at an address')
-    return this.#slab(address >>> SLOT_BITS)
+  /** Returns the list that has a slab while it has a free slot. Undefined for a large value. */
+  #openOf({ slotBytes, region }: Slab): Slab[] | undefined {
+    return slotBytes > LARGEST_SLOT_BYTES ? undefined : this.#classFor(slotBytes).open[region]
   }
 
-  #slab(number: number): Slab {
-    const slab = this.#slabs[number]
-    assert(slab !== undefined, 'an address is of a slab that is there')
-    return slab
+  #hasColdHead(address: Address, length: number): boolean {
+    return this.#slabAt(address) === undefined && this.#coldSlabs().hasHead(address, length)
   }
-}
 
-function isLarge(address: Address): boolean {
-  return (address | 0) < 0
-}
-
-function slotOf(address: Address): number {
-  return isLarge(address) ? 0 : address & SLOT_MASK
-}
-
-function isFull(slab: Slab): boolean {
-  return slab.free.size === 0 && slab.used === slab.slots
-}
-
-function classOf(length: number): number {
-  return CLASSES[(length + GRAIN_BYTES - 1) >>> 4] ?? 0
-}
-
-/**
- * Returns the content for a value's slot, which begins at a multiple of eight bytes. V8 copies from other addresses to
- * shared memory byte by byte, which is slower than two aligned copies.
- */
-function aligned(value: Uint8Array): Uint8Array {
-  const stage = value.length > LARGEST_SLOT_BYTES ? undefined : STAGES[classOf(value.length)]
-  stage?.set(value)
-  return stage ?? value
-}
-
-function makeStages(): readonly Uint8Array[] {
-  const bytes = new Uint8Array(LARGEST_SLOT_BYTES)
-  return SLOT_BYTES.map((length) => bytes.subarray(0, length))
-}
-
-function makeSlotSizes(): readonly number[] {
-  const sizes: number[] = []
-  for (let size = GRAIN_BYTES; size < LARGEST_SLOT_BYTES; ) {
-    sizes.push(size)
-    const step = Math.max(GRAIN_BYTES, 2 ** Math.floor(Math.log2(size / 8)))
-    size += step
+  #coldSlabs(): ColdSlabs {
+    return required(this.#cold, 'the slab of an address')
   }
-  return [...sizes, LARGEST_SLOT_BYTES]
-}
 
-function makeClasses(): Uint8Array {
-  const grains = LARGEST_SLOT_BYTES / GRAIN_BYTES
-  return Uint8Array.from({ length: grains + 1 }, (_, grain) =>
-    SLOT_BYTES.findIndex((size) => size >= grain * GRAIN_BYTES),
-  )
+  /** Returns the slab of a value. Undefined if it is on the disk. */
+  #slabAt(address: Address): Slab | undefined {
+    return isLarge(address) ? this.#large[~address] : this.#slabs[address >>> SLOT_BITS]
+  }
+
+  #place(address: Address, slab: Slab | undefined): void {
+    if (isLarge(address)) this.#large[~address] = slab
+    else this.#slabs[address >>> SLOT_BITS] = slab
+  }
 }

@@ -27,12 +27,14 @@ export class Restorer {
   readonly #snapshot: StoredSnapshot
   readonly #restoration: Restoration
   readonly #ports: RestorerPorts
+  readonly #buffer: Uint8Array
   #at = 0
   #isOver = false
 
   /** Starts to load a snapshot, and closes its file at the end. */
   constructor(snapshot: StoredSnapshot, machine: GroupMachine, ports: RestorerPorts) {
     this.#snapshot = snapshot
+    this.#buffer = new Uint8Array(Math.min(snapshot.bytes, READ_BYTES))
     this.#restoration = machine.beginRestore()
     this.#ports = ports
     ports.defer(() => this.#step())
@@ -50,7 +52,7 @@ export class Restorer {
     const { bytes, header } = this.#snapshot
     const end = Math.min(bytes, this.#at + TURN_BYTES)
     while (this.#at < end) {
-      const chunk = this.#snapshot.read(this.#at, Math.min(READ_BYTES, end - this.#at))
+      const chunk = this.#snapshot.read(this.#at, Math.min(READ_BYTES, end - this.#at), this.#buffer)
       if (!this.#load(() => this.#restoration.push(chunk))) return
       this.#at += chunk.length
     }

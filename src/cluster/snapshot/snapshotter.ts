@@ -78,6 +78,8 @@ export const MEMORY_COMPACTION: CompactionLimits = {
 }
 
 const REVIEW_MS: Millis = 1000
+/** Nearly all chunks of a snapshot fit into a buffer of this size. */
+const CHUNK_BYTES = 65_536
 
 /** A group's newest snapshot: its last index, and its size. */
 interface Taken {
@@ -228,7 +230,7 @@ export class Snapshotter {
     this.#active = group
     const configuration = encodeConfiguration(group.core.configurationAt(position.index).configuration)
     const writer = snapshots.begin(group.id, { position, chain, configuration })
-    const chunks = frozen.chunks()[Symbol.iterator]()
+    const chunks = frozen.chunks(new Uint8Array(CHUNK_BYTES))[Symbol.iterator]()
     const portions = new Portions(this.#ports.clock)
     let bytes = 0
     // The log of a group that this node has left is empty, so nothing of it can be deleted.

@@ -207,7 +207,10 @@ function openSnapshot(disk: Disk, { group, index, name }: Named, file: DiskFile)
   return {
     header: found.header,
     bytes: found.bodyBytes,
-    read: (offset, length) => readBody(block, offset, Math.min(length, found.bodyBytes - offset)),
+    read(offset, length, into) {
+      const most = Math.max(0, Math.min(length, found.bodyBytes - offset))
+      return readBody(block, offset, into?.subarray(0, most) ?? new Uint8Array(most))
+    },
     close: () => file.close(),
   }
 }
@@ -218,6 +221,7 @@ interface Body {
   readonly headerBytes: number
 }
 
+/** Returns a block, which is valid until the next call. */
 type ReadBlock = (number: number) => Uint8Array
 
 /**
@@ -226,10 +230,13 @@ type ReadBlock = (number: number) => Uint8Array
  */
 function blockReader(disk: Disk, { name, file, headerBytes }: Body): ReadBlock {
   let kept: { readonly number: number; readonly bytes: Uint8Array } | undefined
+  let buffer: Uint8Array | undefined
   return (number) => {
     if (kept?.number === number) return kept.bytes
+    kept = undefined
+    buffer ??= new Uint8Array(Math.min(file.size, BLOCK_STRIDE))
     const at = headerBytes + number * BLOCK_STRIDE
-    const stored = file.read(at, BLOCK_STRIDE)
+    const stored = file.read(at, BLOCK_STRIDE, buffer)
     const bytes = stored.subarray(4)
     const view = new DataView(stored.buffer, stored.byteOffset, stored.length)
     if (stored.length < 4 || view.getUint32(0, true) !== disk.crc32(bytes, number)) throw damagedSnapshot(name, at)
@@ -238,9 +245,7 @@ function blockReader(disk: Disk, { name, file, headerBytes }: Body): ReadBlock {
   }
 }
 
-function readBody(block: ReadBlock, offset: number, length: number): Uint8Array {
-  if (length === BLOCK_BYTES && offset % BLOCK_BYTES === 0) return block(offset / BLOCK_BYTES)
-  const body = new Uint8Array(Math.max(0, length))
+function readBody(block: ReadBlock, offset: number, body: Uint8Array): Uint8Array {
   for (let at = 0; at < body.length; ) {
     const within = (offset + at) % BLOCK_BYTES
     const part = block(Math.floor((offset + at) / BLOCK_BYTES)).subarray(within, within + body.length - at)

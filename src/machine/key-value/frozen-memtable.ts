@@ -3,7 +3,8 @@ import { type Span, spanOf } from '../../base/span.ts'
 import type { KeyIndex } from '../../records/key-index.ts'
 import { MOST_PREFETCHED, type Prefetch } from '../../records/prefetch.ts'
 import { ABSENT, NONE, type RecordNumber, type RecordStore } from '../../records/record-store.ts'
-import type { Address, ValueArena } from '../../records/value-arena.ts'
+import type { Address } from '../../records/slab.ts'
+import type { ValueArena } from '../../records/value-arena.ts'
 
 /** A record at the time when a generation was frozen, with the address of its key and value. */
 export interface Version {
@@ -124,9 +125,9 @@ export class FrozenMemtable {
     return this.#before.get(record)
   }
 
-  #free({ address, keyLength, valueLength }: Version): void {
+  #free({ address, valueLength }: Version): void {
     if (valueLength === ABSENT) return
-    this.#content.values.free(address, keyLength + valueLength)
+    this.#content.values.free(address)
   }
 
   /** Reads a record into `found`. Returns false if the record was absent in this generation. */

@@ -10,6 +10,7 @@ import { KeyIndex } from '../../records/key-index.ts'
 import { KeyTable } from '../../records/key-table.ts'
 import { MOST_PREFETCHED, Prefetch } from '../../records/prefetch.ts'
 import { ABSENT, NONE, type RecordNumber, RecordStore } from '../../records/record-store.ts'
+import { REGIONS } from '../../records/slab.ts'
 import { ValueArena } from '../../records/value-arena.ts'
 import { FrozenMemtable } from './frozen-memtable.ts'
 
@@ -51,7 +52,7 @@ export class Memtable {
   readonly #records: RecordStore
   readonly #values: ValueArena
   #prefetch: Prefetch | undefined
-  readonly #table: KeyTable = new KeyTable((record, key) => isEqualSpan(this.#keyOf(record), key))
+  readonly #table: KeyTable = new KeyTable((record, key) => this.#hasKey(record, key))
   readonly #index: KeyIndex = new KeyIndex((record) => this.#keyOf(record))
   /** Deleted records that keep their place in the index while a frozen generation needs them. */
   readonly #deleted: Set<RecordNumber> = new Set()
@@ -198,7 +199,7 @@ export class Memtable {
     for (const { key, value, revision } of records) {
       const record = this.#create(key)
       this.bytes += key.end - key.start + value.end - value.start
-      this.#write(record, key, value)
+      this.#records.setValue(record, this.#values.putWithHead(key, value), value.end - value.start)
       this.#records.setRevision(record, revision)
       this.#table.add(key.hash, record)
       this.#index.push(record, key)
@@ -269,6 +270,11 @@ export class Memtable {
     return this.#values.head(this.#records.address(record), this.#records.keyLength(record), this.#key)
   }
 
+  #hasKey(record: RecordNumber, key: Span): boolean {
+    const records = this.#records
+    return records.keyLength(record) === key.end - key.start && this.#values.beginsWith(records.address(record), key)
+  }
+
   /** Points the span to the key of a record, in bytes that have its value too. */
   #load(record: RecordNumber, span: Span): Span {
     const address = this.#records.address(record)
@@ -306,13 +312,14 @@ export class Memtable {
       copySpan(value, this.#values.bytesAt(address), this.#values.startOf(address) + keyLength)
       this.#records.setValue(record, address, length)
       return
-    } else this.#values.free(address, keyLength + Math.max(present, 0))
+    } else this.#values.free(address)
     this.#write(record, key, value)
   }
 
   /** Stores the key and the value of a record at a new address. */
   #write(record: RecordNumber, key: Span, value: Span): void {
-    this.#records.setValue(record, this.#values.putWithHead(key, value), value.end - value.start)
+    const region = this.#values.hasChilled ? this.#index.partOf(key, REGIONS) : 0
+    this.#records.setValue(record, this.#values.putWithHead(key, value, region), value.end - value.start)
   }
 
   /** Removes the value of a record, and keeps only the key. */
@@ -322,7 +329,7 @@ export class Memtable {
     const address = this.#values.allocate(keyLength, keyLength)
     copySpan(key, this.#values.bytesAt(address), this.#values.startOf(address))
     if (this.#isNeededByFrozen(record)) this.#preserve(record)
-    else this.#values.free(this.#records.address(record), this.lengthOf(record))
+    else this.#values.free(this.#records.address(record))
     this.#records.setValue(record, address, ABSENT)
   }
 
@@ -330,8 +337,7 @@ export class Memtable {
     const key = this.#keyOf(record)
     this.#table.remove(this.#hash.of(key), record)
     this.#index.remove(record, { ...key })
-    const length = this.#records.keyLength(record) + Math.max(this.#records.valueLength(record), 0)
-    this.#values.free(this.#records.address(record), length)
+    this.#values.free(this.#records.address(record))
     this.#records.remove(record)
   }
 

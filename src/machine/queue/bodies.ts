@@ -1,5 +1,6 @@
 import type { ColdStore } from '../../records/cold-store.ts'
-import { type Address, ValueArena } from '../../records/value-arena.ts'
+import type { Address } from '../../records/slab.ts'
+import { ValueArena } from '../../records/value-arena.ts'
 
 /** The store of message bodies. Callers must not assume that bodies are in memory. */
 export interface BodyStore {
@@ -14,8 +15,8 @@ export interface BodyStore {
 
 export class MemoryBodies implements BodyStore {
   readonly #arena: ValueArena
-  /** The addresses and lengths of bodies that were deleted while the store was frozen. */
-  #departed: number[] = []
+  /** The addresses of bodies that were deleted while the store was frozen. */
+  #departed: Address[] = []
   #frozen = 0
   #isDiscarded = false
   #bytes = 0
@@ -51,8 +52,8 @@ export class MemoryBodies implements BodyStore {
 
   delete(address: Address, length: number): void {
     this.#bytes -= length
-    if (this.#frozen > 0) this.#departed.push(address, length)
-    else this.#arena.free(address, length)
+    if (this.#frozen > 0) this.#departed.push(address)
+    else this.#arena.free(address)
   }
 
   freeze(): void {
@@ -64,7 +65,7 @@ export class MemoryBodies implements BodyStore {
     if (this.#frozen > 0) return
     const departed = this.#departed
     this.#departed = []
-    for (let at = 0; at < departed.length; at += 2) this.#arena.free(departed[at] ?? 0, departed[at + 1] ?? 0)
+    for (const address of departed) this.#arena.free(address)
     if (this.#isDiscarded) this.#arena.discard()
   }
 }

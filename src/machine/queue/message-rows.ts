@@ -3,7 +3,7 @@
 import type { LeaderMicros } from '../../command/batch.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import { Rows } from '../../records/rows.ts'
-import type { Address } from '../../records/value-arena.ts'
+import type { Address } from '../../records/slab.ts'
 
 /** The position of each field in a row. `marks` has the priority in its lowest byte, and the flags above it. */
 export const FIELD = { id: 0, time: 2, address: 4, length: 5, key: 6, marks: 7 } as const

@@ -28,10 +28,10 @@ export class ShardSet implements GroupMachine {
   freeze(): FrozenState {
     const parts = Array.from(this.shards, ([shard, machine]) => ({ shard, state: machine.freeze() }))
     return {
-      *chunks() {
+      *chunks(buffer) {
         for (const [at, { shard, state }] of parts.entries()) {
           if (at > 0) yield encodeName(shard)
-          yield* state.chunks()
+          yield* state.chunks(buffer)
         }
       },
       release() {

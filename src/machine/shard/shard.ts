@@ -191,7 +191,7 @@ export class Shard implements Machine {
     const tables = this.#tables.all.map((table) => ({ type: table.type, table: table.freeze() }))
     const unpin = this.#pieces.pin()
     return {
-      chunks: () => encodeSnapshot(beginning, { maps, tables }),
+      chunks: (buffer) => encodeSnapshot(beginning, { maps, tables }, buffer),
       release() {
         unpin()
         for (const { table } of tables) table.release()

@@ -30,6 +30,7 @@ import type { Sessions } from './sessions.ts'
 const [VERSION, LEVEL_VERSION] = [1, 2]
 /** The length at which a frame ends. With one more small record it stays below 64 KiB. */
 const FULL_BYTES = 60_000
+const FIRST_ROOM = 1024
 /**
  * The longest frame that is read. Written frames stay below 2 MiB. Earlier versions wrote a whole flow, up to 64 MiB,
  * as one frame.
@@ -124,10 +125,18 @@ export function encodeBeginning(header: SnapshotHeader, sessions: Sessions): rea
   return encoded
 }
 
-/** Yields the whole snapshot: the beginning, the maps in order of their names, the tables, and the hash over all. */
-export function* encodeSnapshot(beginning: readonly Uint8Array[], content: FrozenContent): Generator<Uint8Array> {
+/**
+ * Yields the whole snapshot: the beginning, the maps in order of their names, the tables, and the hash over all.
+ *
+ * @param buffer see `FrozenState.chunks`
+ */
+export function* encodeSnapshot(
+  beginning: readonly Uint8Array[],
+  content: FrozenContent,
+  buffer?: Uint8Array,
+): Generator<Uint8Array> {
   let hash = 0
-  for (const frame of encodeContent(beginning, content)) {
+  for (const frame of encodeContent(beginning, content, new FrameWriter(FIRST_ROOM, buffer))) {
     hash = hashBytes(frame.subarray(FRAME_HEADER_BYTES), hash)
     yield frame
   }
@@ -144,9 +153,12 @@ export function digestOf(chunks: Iterable<Uint8Array>): number {
   return hashBytes(last)
 }
 
-function* encodeContent(beginning: readonly Uint8Array[], content: FrozenContent): Generator<Uint8Array> {
+function* encodeContent(
+  beginning: readonly Uint8Array[],
+  content: FrozenContent,
+  frames: FrameWriter,
+): Generator<Uint8Array> {
   yield* beginning
-  const frames = new FrameWriter()
   const { writer } = frames
   for (const { name, table } of content.maps) {
     const next = table.cursor()
@@ -226,9 +238,12 @@ function unitsOf({ bytes, start, end }: Span): number {
 
 class FrameWriter {
   readonly writer: ByteWriter
+  readonly #buffer: Uint8Array | undefined
 
-  constructor(room = 1024) {
+  /** @param buffer takes each frame that fits. Default: each frame has memory of its own. */
+  constructor(room = FIRST_ROOM, buffer?: Uint8Array) {
     this.writer = new ByteWriter(room)
+    this.#buffer = buffer
   }
 
   get isOpen(): boolean {
@@ -241,8 +256,11 @@ class FrameWriter {
   }
 
   close(): Uint8Array {
-    this.writer.patchU32(0, this.writer.length - FRAME_HEADER_BYTES)
-    return this.writer.copy()
+    const { length } = this.writer
+    this.writer.patchU32(0, length - FRAME_HEADER_BYTES)
+    if (this.#buffer === undefined || length > this.#buffer.length) return this.writer.copy()
+    this.#buffer.set(this.writer.lend())
+    return this.#buffer.subarray(0, length)
   }
 }
 
@@ -310,7 +328,7 @@ function decodeSession(reader: ByteReader): Session {
 
 /** Reads a snapshot into a sink, from chunks that may be cut anywhere. Throws `DATA_DAMAGED` for an invalid one. */
 export class SnapshotReader {
-  readonly #frames = new FrameReader(FRAME_LIMIT_BYTES)
+  readonly #frames = new FrameReader(FRAME_LIMIT_BYTES, false, true)
   readonly #parser: SnapshotParser
 
   /** @param hasShards whether the snapshots of several shards may follow each other */
@@ -319,7 +337,8 @@ export class SnapshotReader {
   }
 
   push(chunk: Uint8Array): void {
-    this.#frames.push(chunk, (frame) => this.#parser.frame(frame))
+    // The sink may keep views of all but records.
+    this.#frames.push(chunk, (frame) => this.#parser.frame(frame[0] === FRAME.records ? frame : new Uint8Array(frame)))
   }
 
   /** Checks that the snapshot is complete. Call this after the last chunk. */

@@ -112,7 +112,7 @@ export class Segment {
 
   /** Deletes the copy in the cold store. */
   discard(): void {
-    this.#block?.store.delete(this.#block.id, this.#block)
+    this.#block?.store.delete(this.#block.id)
     this.#block = undefined
   }
 

@@ -98,7 +98,7 @@ export class KeyRecords {
       return
     }
     const fits = this.#arena.fits(address, present, length)
-    if (!fits) this.#arena.free(address, present)
+    if (!fits) this.#arena.free(address)
     this.bytes -= present
     this.#write(record, fits ? address : this.#arena.allocate(length), content)
   }
@@ -114,7 +114,7 @@ export class KeyRecords {
     order.remove(record, { ...this.#keyOf(record) })
     if (order.size === 0) this.#orders.delete(map)
     this.bytes -= this.#lengthOf(record)
-    this.#arena.free(this.#records.address(record), this.#lengthOf(record))
+    this.#arena.free(this.#records.address(record))
     this.#records.setKeyLength(record, 0)
     this.#records.remove(record)
   }

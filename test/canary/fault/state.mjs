@@ -12,7 +12,7 @@ export const FAULTS = [
   },
   {
     name: 'the address of a large value is not found again in a column without signs',
-    file: 'records/value-arena.js',
+    file: 'records/slab.js',
     find: '(address | 0) < 0',
     replace: 'address < 0',
     suite: 'test/unit/records/value-arena.test.ts',

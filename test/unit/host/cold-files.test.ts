@@ -26,13 +26,13 @@ test('the store for data that has left the memory returns each value of a block,
   const size = disk.bytes
   for (let round = 1; round < 50; round++) {
     for (const [at, id] of ids.entries()) {
-      store.delete(id, SHAPE)
+      store.delete(id)
       ids[at] = put(store, at + round)
     }
   }
   expect(disk.bytes).toBe(size)
   for (const [at, id] of ids.entries()) expect(store.get(id, 7, SHAPE)).toEqual(new Uint8Array(240).fill(at + 49 + 7))
-  for (const id of ids) store.delete(id, SHAPE)
+  for (const id of ids) store.delete(id)
   expect(disk.bytes).toBe(0)
 })
 
@@ -60,7 +60,7 @@ test('a value that was read from the disk stays as it is, and is not mistaken fo
   const store = new ColdFiles(new VirtualDisk({ random: new SeededRandom(1) }))
   const id = put(store, 1)
   const first = store.get(id, 19, SHAPE)
-  store.delete(id, SHAPE)
+  store.delete(id)
   expect(put(store, 100)).toBe(id)
   expect(store.get(id, 19, SHAPE)).toEqual(new Uint8Array(240).fill(119))
   expect(first).toEqual(new Uint8Array(240).fill(20))
@@ -75,9 +75,32 @@ test('the values of a block that are read in order need two reads of the disk, a
   const values = () => Array.from({ length: SHAPE.slots }, (_, slot) => store.get(id, slot, SHAPE)[0])
   expect(values()).toEqual(Array.from({ length: SHAPE.slots }, (_, slot) => 1 + slot))
   expect(read).toHaveBeenCalledTimes(2)
-  store.delete(id, SHAPE)
+  store.delete(id)
   expect(put(store, 100)).toBe(id)
   expect(values()).toEqual(Array.from({ length: SHAPE.slots }, (_, slot) => 100 + slot))
+})
+
+test('a reader that goes back and forth between a few blocks reads each of them twice', () => {
+  const disk = new VirtualDisk({ random: new SeededRandom(1) })
+  const open = vi.spyOn(disk, 'open')
+  const store = new ColdFiles(disk)
+  const ids = Array.from({ length: 600 }, (_, at) => put(store, at % 200))
+  const read = vi.spyOn(open.mock.results[0]?.value, 'read')
+  for (let slot = 0; slot < SHAPE.slots; slot++) {
+    for (let at = 0; at < 8; at++) expect(store.get(ids[at] ?? 0, slot, SHAPE)[0]).toBe(at + slot)
+  }
+  expect(read.mock.calls.length).toBe(2 * 8)
+})
+
+test('a damaged value is found although its block was read as a whole, into the memory of an intact one', () => {
+  const disk = new VirtualDisk({ random: new SeededRandom(1) })
+  const store = new ColdFiles(disk)
+  const [damaged, intact] = [put(store, 1), put(store, 1)]
+  disk.flip(disk.list()[0] ?? '', 240 * 19)
+  for (let slot = 0; slot < SHAPE.slots; slot++) store.get(intact, slot, SHAPE)
+  for (let slot = 0; slot < 16; slot++) expect(store.get(damaged, slot, SHAPE)[0]).toBe(1 + slot)
+  for (const slot of [19, 19])
+    expect(() => store.get(damaged, slot, SHAPE)).toThrow(expect.objectContaining({ code: 'DISK_FAILED' }))
 })
 
 test('on a full disk, the store for data that has left the memory refuses new blocks, returns the old ones, and goes on when there is room', () => {

@@ -1,7 +1,8 @@
 import fc from 'fast-check'
 import { describe, expect, test, vi } from 'vitest'
 import { spanOf } from '../../../src/base/span.ts'
-import { type Address, ValueArena } from '../../../src/records/value-arena.ts'
+import type { Address } from '../../../src/records/slab.ts'
+import { ValueArena } from '../../../src/records/value-arena.ts'
 import { MemoryCold } from './cold.ts'
 
 interface Stored {
@@ -29,16 +30,20 @@ describe('ValueArena', () => {
           if (now.type === 'chill') arena.chill(1_000_000)
           else if (now.type === 'put' || chosen === undefined) stored.push({ address: arena.put(value), value })
           else if (now.type === 'replace') {
-            chosen.address = arena.replace(chosen.address, chosen.value.length, value)
+            if (arena.fits(chosen.address, chosen.value.length, value.length)) arena.write(chosen.address, value)
+            else {
+              arena.free(chosen.address)
+              chosen.address = arena.put(value)
+            }
             chosen.value = value
           } else {
-            arena.free(chosen.address, chosen.value.length)
+            arena.free(chosen.address)
             stored.splice(stored.indexOf(chosen), 1)
           }
           const found = stored.map(({ address, value }) => Buffer.compare(arena.view(address, value.length), value))
           expect(found.filter((difference) => difference !== 0)).toEqual([])
         })
-        for (const { address, value } of stored) arena.free(address, value.length)
+        for (const { address } of stored) arena.free(address)
         expect(cold.blocks.size).toBe(0)
       }),
     )
@@ -50,11 +55,11 @@ describe('ValueArena', () => {
     const addresses = Array.from({ length: 2000 }, () => arena.put(value))
     const full = arena.size
     expect(full).toBeLessThan(2000 * 256 * 1.15)
-    for (const address of addresses.splice(0, 1500)) arena.free(address, 256)
+    for (const address of addresses.splice(0, 1500)) arena.free(address)
     for (let at = 0; at < 1500; at++) addresses.push(arena.put(value))
     // The new slabs may be larger than the ones that they replace.
     expect(arena.size).toBeLessThanOrEqual(full + 65_536)
-    for (const address of addresses) arena.free(address, 256)
+    for (const address of addresses) arena.free(address)
     expect(arena.size).toBeLessThanOrEqual(65_536)
   })
 
@@ -70,7 +75,7 @@ describe('ValueArena', () => {
     const arena = new ValueArena()
     const address = arena.put(new Uint8Array(100_000))
     expect(arena.size).toBe(100_000)
-    arena.free(address, 100_000)
+    arena.free(address)
     expect(arena.size).toBe(0)
   })
 
@@ -84,7 +89,7 @@ describe('ValueArena', () => {
     expect(arena.size).toBe(0)
     expect(addresses.every((address, at) => Buffer.compare(arena.view(address, 250), filled(at)) === 0)).toBe(true)
     const blocks = cold.blocks.size
-    for (const [at, address] of addresses.entries()) if (at % 3 > 0) arena.free(address, 250)
+    for (const [at, address] of addresses.entries()) if (at % 3 > 0) arena.free(address)
     for (const at of addresses.keys()) if (at % 3 > 0) addresses[at] = arena.put(filled(at))
     expect(cold.blocks.size).toBeLessThan(blocks / 5)
     expect(arena.size).toBeLessThan(full * 1.1)
@@ -106,6 +111,8 @@ describe('ValueArena', () => {
       for (const { address, head } of stored) {
         const { bytes, start, end } = arena.head(address, head.length, spanOf(head))
         expect([...bytes.subarray(start, end)]).toEqual([...head])
+        const others = [0, head.length - 1].map((changed) => head.map((byte, at) => (at === changed ? ~byte : byte)))
+        expect([head, ...others].map((one) => arena.beginsWith(address, spanOf(one)))).toEqual([true, false, false])
       }
     }
     arena.chill(Number.POSITIVE_INFINITY)
@@ -127,7 +134,7 @@ describe('ValueArena', () => {
       arena.bytesAt(address).set(head, arena.startOf(address))
       return { address, head }
     })
-    for (const { address } of stored.filter((_, at) => at % 5 === 0)) arena.free(address, 250)
+    for (const { address } of stored.filter((_, at) => at % 5 === 0)) arena.free(address)
     arena.chill(Number.POSITIVE_INFINITY)
     expect(arena.size).toBeLessThan(3000 * 5)
     const kept = stored.filter((_, at) => at % 5 !== 0)
@@ -154,7 +161,7 @@ describe('ValueArena', () => {
       const address = arena.put(new Uint8Array(20_000).fill(byte))
       arena.chill(20_000)
       const [first] = arena.view(address, 20_000)
-      arena.free(address, 20_000)
+      arena.free(address)
       return [address, first]
     }
     const [address] = roundTrip(1)

@@ -1,7 +1,12 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
+import { SeededRandom } from '../../../../src/base/random.ts'
+import { spanOf } from '../../../../src/base/span.ts'
 import { newRelief } from '../../../../src/cluster/group/relief.ts'
 import { COMMAND, encodeSet } from '../../../../src/command/command.ts'
+import { Memtable } from '../../../../src/machine/key-value/memtable.ts'
 import { SHARD_LIMITS, Shard } from '../../../../src/machine/shard/shard.ts'
+import { keyOf } from '../../../../src/records/key.ts'
+import { KeyHash } from '../../../../src/records/key-hash.ts'
 import { MemoryCold } from '../../records/cold.ts'
 import { apply, command } from '../operations.ts'
 
@@ -42,4 +47,33 @@ test('the keys of a shard stay in memory while another shard has values that can
   expect(keyBytes(idle)).toBeGreaterThan(2000)
   relieve(10_000_000)
   expect(keyBytes(busy)).toBe(0)
+})
+
+test('after keys were overwritten in random order, a reader of neighbouring keys still needs only few blocks of the disk', () => {
+  const [keys, memoryBytes, neighbours] = [60_000, 5_000_000, 1000]
+  const cold = new MemoryCold()
+  const hash = new KeyHash({ low: 1, high: 2 })
+  const table = new Memtable(hash, undefined, cold)
+  const random = new SeededRandom(1)
+  const contents = new Uint8Array(keys)
+  for (let revision = 1; revision <= 4 * keys; revision++) {
+    const at = revision <= keys ? revision - 1 : random.below(keys)
+    contents[at] = revision
+    table.set(keyOf(Buffer.from(`k${100_000 + at}`), hash), spanOf(new Uint8Array(256).fill(revision)), revision)
+    if (revision % 500 === 0) table.chill(table.valueBytes - memoryBytes)
+  }
+  const get = vi.spyOn(cold, 'get')
+  const next = table.freeze(4 * keys).cursor()
+  let mostBlocks = 0
+  for (let from = 0; from < keys; from += neighbours) {
+    const found = Uint8Array.from(
+      { length: neighbours },
+      (_, __, record = next()) => record?.value.bytes[record.value.start] ?? 0,
+    )
+    expect(found).toEqual(contents.subarray(from, from + neighbours))
+    mostBlocks = Math.max(mostBlocks, new Set(get.mock.calls.map(([block]) => block)).size)
+    get.mockClear()
+  }
+  expect(mostBlocks).toBeLessThan(cold.blocks.size / 4)
+  expect(cold.blocks.size * 65_536).toBeLessThan(2 * keys * 288)
 })

@@ -123,6 +123,27 @@ describe('a frozen state', () => {
     expect(resolve(copy, 30, 9, 5)).toBe('not-committed')
   })
 
+  test('a snapshot is the same if its writer and its reader each reuse one buffer', () => {
+    const shard = new Shard()
+    const lengthOf = (at: number): number => (at === 500 ? 70_000 : 200 + (at % 90))
+    const setAt = (at: number): Uint8Array =>
+      command(COMMAND.set, (writer) =>
+        encodeSet(writer, { map: 'm', key: `k${at}`, value: new Uint8Array(lengthOf(at)).fill(at) }),
+      )
+    apply(shard, 1, ...Array.from({ length: 1000 }, (_, at) => setAt(at)))
+    const buffer = new Uint8Array(65_536)
+    const whole = Buffer.concat(Array.from(shard.freeze().chunks(buffer), (chunk) => chunk.slice()))
+    expect(whole.equals(Buffer.concat([...shard.freeze().chunks()]))).toBe(true)
+    const copy = new Shard()
+    const restoration = copy.beginRestore()
+    for (let at = 0; at < whole.length; at += buffer.length) {
+      restoration.push(buffer.subarray(0, whole.copy(buffer, 0, at)))
+      buffer.fill(0)
+    }
+    restoration.finish()
+    expect(copy.digest()).toBe(shard.digest())
+  })
+
   test('a snapshot can be read in chunks cut anywhere, and is refused if any byte is damaged', () => {
     const shard = new Shard()
     apply(shard, 10, setting('a', 1, from(9, 1)), setting('b', 2, from(9, 2)), setting('c', 3, from(8, 1)))

@@ -1,0 +1,88 @@
+/** Keeps the blocks of cold data that a reader comes back to, so that their values need no read of their own. */
+
+import type { BlockId } from '../records/cold-store.ts'
+import { SLAB_BYTES } from '../records/spare-slabs.ts'
+
+/** The cache has room for one of so many blocks on the disk. A reader of one region of a shard needs fewer. */
+const PART = 64
+const MOST_BLOCKS = 256
+const SEEN_BITS = 12
+const NO_BLOCK: BlockId = -1
+
+export interface CachedBlock {
+  /** Memory of `SLAB_BYTES`, which begins with the block. */
+  readonly bytes: Uint8Array
+  /** The parts of the block whose checksums were found correct, as 1 at their numbers. */
+  readonly checked: Uint8Array
+}
+
+/**
+ * Snapshots, scans and consumers read most values of a few blocks, and then go on to other blocks. Reads of random keys
+ * hardly ever meet a block twice. So a block enters the cache if it is read again soon, and the oldest one leaves.
+ */
+export class BlockCache {
+  readonly #mostParts: number
+  /** Oldest first. */
+  readonly #cached = new Map<BlockId, CachedBlock>()
+  /** A hash table of recent reads, without chains: each place has a block, and the number of its last read. */
+  readonly #seen = new Float64Array(2 << SEEN_BITS).fill(NO_BLOCK)
+  #reads = 0
+  /** The memory of the last block that was deleted. */
+  #spare: CachedBlock | undefined
+  #stored = 0
+
+  /** @param mostParts the most parts that a block has */
+  constructor(mostParts: number) {
+    this.#mostParts = mostParts
+  }
+
+  get #capacity(): number {
+    return Math.min(MOST_BLOCKS, 1 + Math.floor(this.#stored / PART))
+  }
+
+  /** Counts a new block on the disk. */
+  added(): void {
+    this.#stored++
+  }
+
+  /** Forgets a block that has left the disk. */
+  deleted(block: BlockId): void {
+    this.#stored--
+    this.#evict(block)
+    if (this.#cached.size > this.#capacity) this.#evictOldest()
+  }
+
+  get(block: BlockId): CachedBlock | undefined {
+    return this.#cached.get(block)
+  }
+
+  /** Notes a read of a block that is not in the cache. Returns whether the block should enter it. */
+  isWanted(block: BlockId): boolean {
+    const at = 2 * (Math.imul(block, 0x9e3779b1) >>> (32 - SEEN_BITS))
+    const isAgain = this.#seen[at] === block && this.#reads - (this.#seen[at + 1] ?? 0) < this.#capacity
+    this.#seen[at] = block
+    this.#seen[at + 1] = ++this.#reads
+    return isAgain
+  }
+
+  /** @param read writes the block to the beginning of a buffer */
+  add(block: BlockId, read: (into: Uint8Array) => void): CachedBlock {
+    if (this.#cached.size >= this.#capacity) this.#evictOldest()
+    const cached = this.#spare ?? { bytes: new Uint8Array(SLAB_BYTES), checked: new Uint8Array(this.#mostParts) }
+    this.#spare = undefined
+    cached.checked.fill(0)
+    read(cached.bytes)
+    this.#cached.set(block, cached)
+    return cached
+  }
+
+  #evictOldest(): void {
+    const [oldest = NO_BLOCK] = this.#cached.keys()
+    this.#evict(oldest)
+  }
+
+  #evict(block: BlockId): void {
+    this.#spare = this.#cached.get(block) ?? this.#spare
+    this.#cached.delete(block)
+  }
+}

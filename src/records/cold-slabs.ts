@@ -1,0 +1,290 @@
+/** Keeps track of the slabs of one `ValueArena` that are on the disk. */
+
+import { assert } from '../base/assert.ts'
+import type { Span } from '../base/span.ts'
+import type { BlockShape, ColdStore } from './cold-store.ts'
+import { beginsWith, HeadReader, type PackedHeads, packedBytes, packHeads, sharedBytesOf, touchHead } from './heads.ts'
+import { classOf, LARGEST_SLOT_BYTES, stageOf } from './size-classes.ts'
+import { type Address, isLarge, REGIONS, SLOT_BITS, type Slab, slotOf } from './slab.ts'
+
+/** Memory for the notes about slabs. */
+export interface NoteArena {
+  allocate(length: number): Address
+  bytesAt(address: Address): Uint8Array
+  startOf(address: Address): number
+  free(address: Address): void
+}
+
+/**
+ * The words of a slab's row. `block` is a double, and `values` counts the slots in use. The slab's `note` has a bit for
+ * each slot in use, and then the packed heads unless `sharedBytes` is `NO_HEADS`. Rows of other slabs have no `slots`.
+ */
+const FIELD = { block: 0, slots: 2, slotBytes: 3, values: 4, note: 5, headBytes: 6, sharedBytes: 7, region: 8 } as const
+const ROW_WORDS = 10
+const NO_HEADS = -1
+const NO_BYTES: Uint8Array = new Uint8Array(0)
+const NO_ADDRESS = Number.NaN
+/** How many sparse slabs of other regions a search passes before it takes one of them. */
+const MOST_PASSED: number = 4 * REGIONS
+
+/**
+ * A node can have a hundred thousand such slabs. So each has a row of numbers and a note in shared buffers, and no
+ * objects: these would slow the garbage collector down, and a write would wait for the memory at each of them.
+ *
+ * Methods take the address of any value in a slab.
+ */
+export class ColdSlabs {
+  readonly #store: ColdStore
+  readonly #notes: NoteArena
+  #words = new Int32Array(0)
+  #doubles = new Float64Array(0)
+  /** The slabs of each size class that became *sparse*: at most half full. Some have left the disk since. */
+  readonly #sparse = new Map<number, Address[]>()
+  /** The row at which the next search for heads to drop begins. */
+  #hand = 0
+  readonly #reader = new HeadReader()
+  // These two objects are reused, to avoid allocations.
+  readonly #heads: PackedHeads = { bytes: NO_BYTES, start: 0, headBytes: 0, sharedBytes: 0 }
+  readonly #shape = { slots: 0, slotBytes: 0 }
+  /** The last value that was read into memory of its own. Its key and its content are often read one after the other. */
+  #loaded: { readonly address: Address; readonly bytes: Uint8Array } = { address: NO_ADDRESS, bytes: NO_BYTES }
+  /** The memory of all heads. */
+  size = 0
+
+  constructor(store: ColdStore, notes: NoteArena) {
+    this.#store = store
+    this.#notes = notes
+  }
+
+  /** Copies a slab with at least one value to the disk. Returns false if the store does not take it. */
+  add(slab: Slab): boolean {
+    const { slots, slotBytes, headBytes, used, free } = slab
+    const block = this.#store.put(slab.bytes, slab)
+    if (block === undefined) return false
+    const row = rowOf(slab.address)
+    if (row >= this.#words.length) this.#grow(2 * (row + ROW_WORDS))
+    const shared = sharedBytesOf(slab)
+    const sharedBytes = headBytes === 0 || 2 * (headBytes - shared) > slotBytes ? NO_HEADS : shared
+    const words = this.#words
+    this.#doubles[(row + FIELD.block) / 2] = block
+    words[row + FIELD.slots] = slots
+    words[row + FIELD.slotBytes] = slotBytes
+    words[row + FIELD.values] = used - free.size
+    words[row + FIELD.headBytes] = headBytes
+    words[row + FIELD.sharedBytes] = sharedBytes
+    words[row + FIELD.region] = slab.region
+    const bits = this.#addNote(row).fill(0)
+    for (let slot = 0; slot < used; slot++) if (!free.has(slot)) bits[slot >> 3] = (bits[slot >> 3] ?? 0) | bitOf(slot)
+    if (sharedBytes !== NO_HEADS) packHeads(slab, this.#headsOf(row))
+    if (this.#isSparse(row)) this.#noteSparse(slab.address)
+    return true
+  }
+
+  /** Reads a value, to the beginning of `into` if that is given and long enough. */
+  read(address: Address, into?: Uint8Array): Uint8Array {
+    if (into === undefined && this.#loaded.address === (address | 0)) return this.#loaded.bytes
+    const row = this.#rowAt(address)
+    const bytes = this.#store.get(this.#blockOf(row), slotOf(address), this.#shapeOf(row), into)
+    if (into === undefined) this.#loaded = { address: address | 0, bytes }
+    return bytes
+  }
+
+  /** Whether so many of the first bytes of a value are in memory. */
+  hasHead(address: Address, length: number): boolean {
+    const row = rowOf(address)
+    return this.#word(row, FIELD.sharedBytes) !== NO_HEADS && length <= this.#word(row, FIELD.headBytes)
+  }
+
+  /** Points the span to the head of a value; see `hasHead`. */
+  readHead(address: Address, span: Span): void {
+    this.#reader.read(this.#headsOf(rowOf(address)), slotOf(address), span)
+  }
+
+  /** Whether a value begins with a key; see `hasHead`. */
+  beginsWith(address: Address, key: Span): boolean {
+    return beginsWith(this.#headsOf(rowOf(address)), slotOf(address), key)
+  }
+
+  /** Frees a value. Returns true if it was the last one of its slab, which is deleted then. */
+  free(address: Address): boolean {
+    const row = this.#rowAt(address)
+    const values = this.#word(row, FIELD.values) - 1
+    if (values === 0) {
+      this.#delete(row)
+      return true
+    }
+    const slot = slotOf(address)
+    const note = this.#word(row, FIELD.note)
+    const bytes = this.#notes.bytesAt(note)
+    const at = this.#notes.startOf(note) + (slot >> 3)
+    bytes[at] = (bytes[at] ?? 0) & ~bitOf(slot)
+    this.#words[row + FIELD.values] = values
+    if (values === this.#word(row, FIELD.slots) >> 1) this.#noteSparse(address - slot)
+    return false
+  }
+
+  /**
+   * Chooses a sparse slab to return to memory, preferably one whose values are in a range of regions. Undefined if a
+   * new slab is better.
+   */
+  chooseSparse(sizeClass: number, region: number, regions: number): Address | undefined {
+    const sparse = this.#sparse.get(sizeClass) ?? []
+    for (let at = sparse.length - 1, passed = 0; at >= 0; at--) {
+      const address = sparse[at] ?? 0
+      const row = rowOf(address)
+      const isThere = this.#isSparse(row) && classOf(this.#word(row, FIELD.slotBytes)) === sizeClass
+      const distance = this.#word(row, FIELD.region) - region
+      if (isThere && (distance < 0 || distance >= regions) && ++passed < MOST_PASSED) continue
+      sparse[at] = sparse.at(-1) ?? 0
+      sparse.pop()
+      if (isThere) return address
+    }
+    return undefined
+  }
+
+  slotsOf(address: Address): number {
+    return this.#word(rowOf(address), FIELD.slots)
+  }
+
+  /** Fills a new slab with the values of the one at its address, which leaves the disk. */
+  takeBack(slab: Slab): void {
+    const { address, slots, slotBytes } = slab
+    const row = this.#rowAt(address)
+    const bits = this.#bitsOf(row)
+    for (let slot = 0; slot < slots; slot++) {
+      if (((bits[slot >> 3] ?? 0) & bitOf(slot)) === 0) slab.free.add(slot)
+      else slab.bytes.set(this.read(address + slot, stageOf(slotBytes)), slot * slotBytes)
+    }
+    slab.used = slots
+    slab.headBytes = this.#word(row, FIELD.headBytes)
+    this.#delete(row)
+  }
+
+  /** Removes heads of about so many bytes from the memory, or all of them. */
+  dropHeads(bytes: number): void {
+    const left = Math.max(0, this.size - bytes)
+    for (; this.size > left; this.#hand = (this.#hand + ROW_WORDS) % this.#words.length) {
+      const row = this.#hand
+      if (this.#headsBytesOf(row) === 0) continue
+      const bits = this.#bitsOf(row).slice()
+      this.#freeNote(row)
+      this.#words[row + FIELD.sharedBytes] = NO_HEADS
+      this.#addNote(row).set(bits)
+    }
+  }
+
+  /** Loads what a write of these values needs into the processor's cache; see `Prefetch`. */
+  touch(addresses: Int32Array, count: number): number {
+    let sum = 0
+    for (let at = 0; at < count; at++) sum ^= this.#word(rowOf(addresses[at] ?? 0), FIELD.note)
+    for (let at = 0; at < count; at++) sum ^= this.#notes.bytesAt(this.#noteOf(addresses[at] ?? 0)).length
+    for (let at = 0; at < count; at++) {
+      const address = addresses[at] ?? 0
+      if (this.hasHead(address, 0)) sum ^= touchHead(this.#headsOf(rowOf(address)), slotOf(address))
+    }
+    return sum
+  }
+
+  /** Deletes all slabs from the disk. */
+  discard(): void {
+    for (let row = 0; row < this.#words.length; row += ROW_WORDS)
+      if (this.#word(row, FIELD.slots) > 0) this.#delete(row)
+  }
+
+  #delete(row: number): void {
+    this.#loaded = { address: NO_ADDRESS, bytes: this.#loaded.bytes }
+    this.#store.delete(this.#blockOf(row))
+    this.#freeNote(row)
+    this.#words.fill(0, row, row + ROW_WORDS)
+  }
+
+  #isSparse(row: number): boolean {
+    const slots = this.#word(row, FIELD.slots)
+    return slots > 0 && 2 * this.#word(row, FIELD.values) <= slots
+  }
+
+  #noteSparse(address: Address): void {
+    const slotBytes = this.#word(rowOf(address), FIELD.slotBytes)
+    assert(slotBytes <= LARGEST_SLOT_BYTES, 'the slab of a large value is never sparse')
+    const sparse = this.#sparse.get(classOf(slotBytes)) ?? []
+    this.#sparse.set(classOf(slotBytes), sparse)
+    sparse.push(address)
+  }
+
+  /** Allocates the note of a row, and returns its bits. */
+  #addNote(row: number): Uint8Array {
+    this.size += this.#headsBytesOf(row)
+    this.#words[row + FIELD.note] = this.#notes.allocate(this.#bitsBytesOf(row) + this.#headsBytesOf(row))
+    return this.#bitsOf(row)
+  }
+
+  #freeNote(row: number): void {
+    this.size -= this.#headsBytesOf(row)
+    this.#notes.free(this.#word(row, FIELD.note))
+  }
+
+  #noteOf(address: Address): Address {
+    return this.#word(rowOf(address), FIELD.note)
+  }
+
+  #bitsOf(row: number): Uint8Array {
+    const note = this.#word(row, FIELD.note)
+    const start = this.#notes.startOf(note)
+    return this.#notes.bytesAt(note).subarray(start, start + this.#bitsBytesOf(row))
+  }
+
+  #bitsBytesOf(row: number): number {
+    return (this.#word(row, FIELD.slots) + 7) >> 3
+  }
+
+  #headsBytesOf(row: number): number {
+    const heads = { headBytes: this.#word(row, FIELD.headBytes), sharedBytes: this.#word(row, FIELD.sharedBytes) }
+    return heads.sharedBytes === NO_HEADS ? 0 : packedBytes(this.#word(row, FIELD.slots), heads)
+  }
+
+  #headsOf(row: number): PackedHeads {
+    const heads = this.#heads
+    const note = this.#word(row, FIELD.note)
+    heads.bytes = this.#notes.bytesAt(note)
+    heads.start = this.#notes.startOf(note) + this.#bitsBytesOf(row)
+    heads.headBytes = this.#word(row, FIELD.headBytes)
+    heads.sharedBytes = this.#word(row, FIELD.sharedBytes)
+    return heads
+  }
+
+  #shapeOf(row: number): BlockShape {
+    this.#shape.slots = this.#word(row, FIELD.slots)
+    this.#shape.slotBytes = this.#word(row, FIELD.slotBytes)
+    return this.#shape
+  }
+
+  #blockOf(row: number): number {
+    return this.#doubles[(row + FIELD.block) >>> 1] ?? 0
+  }
+
+  #rowAt(address: Address): number {
+    const row = rowOf(address)
+    assert(this.#word(row, FIELD.slots) > 0, 'an address is of a slab that is there')
+    return row
+  }
+
+  #word(row: number, field: number): number {
+    return this.#words[row + field] ?? 0
+  }
+
+  #grow(length: number): void {
+    const words = new Int32Array(length)
+    words.set(this.#words)
+    this.#words = words
+    this.#doubles = new Float64Array(words.buffer)
+  }
+}
+
+/** Returns where the row of a slab begins. The rows of slabs and of large values alternate. */
+function rowOf(address: Address): number {
+  return ROW_WORDS * (isLarge(address) ? 2 * ~address + 1 : 2 * (address >>> SLOT_BITS))
+}
+
+function bitOf(slot: number): number {
+  return 1 << (slot & 7)
+}
