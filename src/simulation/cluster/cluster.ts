@@ -5,6 +5,7 @@ import type { NodeId } from '../../base/identity.ts'
 import { SeededRandom } from '../../base/random.ts'
 import type { Millis } from '../../base/time.ts'
 import type { BalanceLimits } from '../../cluster/member/balancer.ts'
+import { sizesOf } from '../../cluster/node/measures.ts'
 import { ClusterNode } from '../../cluster/node/node.ts'
 import type { NodeEvent } from '../../cluster/node/ports.ts'
 import type { Level } from '../../command/level.ts'
@@ -403,7 +404,8 @@ export class SimulatedCluster implements Victim {
       network,
       answer: (question: NodeQuestion, reply: (answer: unknown) => void) => {
         const now = computer.wallTime()
-        if (question.type !== 'facts') reply(null)
+        if (question.type === 'sizes') reply(sizesOf(node.groups.values()))
+        else if (question.type !== 'facts') reply(null)
         else node.measure(question.sampleMs, (measured) => reply({ ...measured, received: now, answered: now }))
       },
       fatal: (error: unknown) => {
