@@ -70,4 +70,12 @@ export const OUTPUT: Readonly<Record<string, readonly string[]>> = {
     'the next payroll runs at 2040-01-06T08:00:00.000Z',
   ],
   '14-flags.ts': ['dark mode is on', 'a late change: refused', 'visits: 20'],
+  '15-sharding.ts': [
+    'June and July share a shard: false',
+    '2026-07-01 ordered',
+    '2026-07-02 paid',
+    'acme has a shard of its own on n1',
+    'acme owes 120',
+    'still open: bolt/cart-1',
+  ],
 }
