@@ -35,7 +35,7 @@
  *   npm run kills -- --catch-up 2000
  *       empties a follower of so many megabytes, and cuts its connections while it gets them again
  *   npm run kills -- --scan 1000000
- *       scans a map with so many keys, and measures the memory of the client
+ *       scans a hash-sharded and a range-sharded map with so many keys each, and measures the memory of the client
  *   npm run kills -- --engine rabbitmq --messages 100000
  *       kills the server of another engine five times and suspends it once, while its driver sends and handles messages,
  *       or writes to a map if the engine has no queues

@@ -1,10 +1,12 @@
-import { afterEach, expect, test } from 'vitest'
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
 import { TroupeError } from '../../src/base/error.ts'
 import type { NodeId } from '../../src/base/identity.ts'
 import { quantile } from '../../src/cli/measure.ts'
+import { Activity } from '../../src/cluster/node/activity.ts'
 import { defineMap, type MissingShard, type Troupe, type TroupeMap } from '../../src/index.ts'
 import { allocateMeters, readMeters } from '../../src/telemetry/metric/memory.ts'
 import { Meters } from '../../src/telemetry/metric/meters.ts'
+import { OPERATION } from '../../src/wire/request.ts'
 import { type Application, Scene, type SceneOptions } from './scene.ts'
 
 const SHARDINGS = ['hash', 'hash-range', 'range', 'directory'] as const
@@ -87,6 +89,27 @@ test.each(SHARDINGS)('the same program gets the same results with each sharding:
   const last = await scene.settled(keysOf(map.scan({ until: 'dash/cart-2', reverse: true, limit: 3 })))
   expect(last).toEqual(['dash/cart-1', 'core/cart-4', 'core/cart-3'])
   await changes.return?.()
+})
+
+test.each(['range', 'directory'] as const)('a scan asks only the shards of its range: %s', async (sharding) => {
+  await begin()
+  const map = await filled(sharding)
+  const read = await scene.settled(Promise.all(KEYS.map((key) => map.get(key))))
+  const requests = vi.spyOn(Activity.prototype, 'note')
+  onTestFinished(() => requests.mockRestore())
+  for (const [options, shards] of [
+    [{ prefix: 'core/' }, 1],
+    [{ from: 'bolt/', until: 'dash/' }, 1],
+    [{ from: 'core/', until: 'echo/', reverse: true }, 2],
+    [{ from: 'dash/', limit: 2 }, 1],
+    [{}, 4],
+  ] as const) {
+    requests.mockClear()
+    const keys = await scene.settled(keysOf(map.scan(options)))
+    const asked = requests.mock.calls.flatMap(([{ operation, shard }]) => (operation === OPERATION.query ? shard : []))
+    expect(new Set(asked)).toEqual(new Set(keys.map((key) => read[KEYS.indexOf(key)]?.receipt.shard)))
+    expect(new Set(asked).size).toBe(shards)
+  }
 })
 
 test.each(SHARDINGS)('a scan names a shard that has lost its majority, and can go on without it: %s', async (name) => {
