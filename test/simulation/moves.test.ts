@@ -1,4 +1,4 @@
-import { afterEach, expect, test } from 'vitest'
+import { afterEach, expect, test, vi } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
 import { defineMap, type MapDefinition, type Troupe } from '../../src/index.ts'
 import { Scene, type SceneOptions } from './scene.ts'
@@ -141,6 +141,39 @@ test('a split keeps to the limit, waits while moves are paused, and ends with a 
   await scene.settled(split)
   const digest: unknown = expect.stringMatching(/^[\da-f]{8}$/)
   expect(await plan()).toMatchObject({ moves: [], finished: [{ shard: 1, to: 2, keys: 100, digest }] })
+})
+
+test('while one byte of a copy is damaged on its way, the new shard does not open, and the old one serves', async () => {
+  await begin()
+  const [map, value] = [troupe.map(events), 'a value that moves']
+  const { shard } = (await scene.settled(map.set('y', value))).receipt
+  const owner = (await scene.settled(troupe.status())).groups.find((group) => group.shard === shard)?.leader
+  await scene.pass(1000)
+  const { network } = scene.cluster
+  const send = network.send.bind(network)
+  let repeated = 0
+  scene.cluster.onEvent = (event) => {
+    if (event.type !== 'keys-moved' || event.outcome !== 'differs') return
+    // The simulation takes a wrong copy for a bug, because its own network damages nothing.
+    expect(String(scene.cluster.failure)).toContain('got a wrong copy')
+    scene.cluster.failure = undefined
+    repeated++
+  }
+  const damage = vi.spyOn(network, 'send').mockImplementation((from, to, frame) => {
+    const at = from === owner ? Buffer.from(frame).indexOf(value) : -1
+    return send(from, to, at < 0 ? frame : frame.with(at, 'A'.charCodeAt(0)))
+  })
+  const split = troupe.splitMap(events, 'm', { timeout: 60_000 })
+  await scene.until(scene.now + 30_000, () => repeated >= 3)
+  expect(repeated).toBe(3)
+  expect(await scene.settled(map.set('z', 'new'))).toMatchObject({ receipt: { shard } })
+  expect(await scene.settled(map.get('y'))).toMatchObject({ value, receipt: { shard } })
+  expect(await plan()).toMatchObject({ moves: [{ kind: 'keys' }], finished: [] })
+  damage.mockRestore()
+  await scene.settled(split)
+  const { finished } = await plan()
+  expect(finished).toMatchObject([{ shard, keys: 2 }])
+  expect(await scene.settled(map.get('y'))).toMatchObject({ value, receipt: { shard: finished[0]?.to } })
 })
 
 test('a cancelled split does not begin again, even if the moves are resumed at once', async () => {
