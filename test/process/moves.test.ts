@@ -95,6 +95,10 @@ async function killDuringMove(cluster: ProcessCluster, troupe: Troupe, kill: num
   await cluster.healthy()
 }
 
+function p99Of(pauses: readonly number[]): number {
+  return quantile(Float64Array.from(pauses).sort(), 0.99)
+}
+
 async function sumOf(map: TroupeMap<number>): Promise<number> {
   let sum = 0
   for await (const { value } of map.scan(PATIENT)) sum += value
@@ -108,6 +112,7 @@ test(
     const cluster = await stage.cluster({ environmentOf: () => ({ TROUPE_BALANCING: 'manual' }) })
     const troupe = await cluster.client()
     await troupe.map(events).get('first', PATIENT)
+    const began = performance.now()
     const counters = new Counters(troupe)
     const pauses: Record<'quiet' | 'killed', number[]> = { quiet: [], killed: [] }
     for (let number = 0; number < MOVES; number++) {
@@ -120,10 +125,13 @@ test(
       pauses[hasKill ? 'killed' : 'quiet'].push(counters.longestMs)
     }
     await counters.stop()
+    const seconds = (performance.now() - began) / 1000
     expect(counters.wrong).toEqual([])
     expect((await sumOf(troupe.map(events))) + (await sumOf(troupe.map(carts)))).toBe(counters.sum)
     stage.measure('increments', counters.sum)
+    stage.measureRate('incrementsPerSecond', counters.sum / seconds, INCREMENTS_PER_SECOND)
     stage.measure('longestPauseWithKillMs', Math.max(...pauses.killed))
-    stage.measure('p99PauseMs', quantile(Float64Array.from(pauses.quiet).sort(), 0.99), 500)
+    stage.measure('p99PauseMs', p99Of(pauses.quiet), 500)
+    stage.measure('p99PauseOfAllMovesMs', p99Of([...pauses.quiet, ...pauses.killed]))
   }),
 )

@@ -75,15 +75,19 @@ export class Stage {
     if (rounded > most) this.exceeded.push(`${name} is ${rounded}, and its limit ${most}`)
   }
 
+  /** Notes the rate that a load has reached. In a campaign, it must come close to the wanted one. */
+  measureRate(name: string, rate: number, wanted = 0): void {
+    this.measure(name, rate)
+    if (rate < wanted * (1 - MOST_MISSED)) this.exceeded.push(`${name} is ${Math.round(rate)}, and should be ${wanted}`)
+  }
+
   /** Ends the load. No acknowledged write may be lost, and the history must be linearizable. Returns failed calls. */
   async finish(load: Load, client: Troupe, limits: Limits = {}): Promise<Pick<LoadResult, 'failed' | 'unknown'>> {
     const result = await load.finish(client)
     expectNothingLost(result)
     const { acknowledgedWrites, writesPerSecond, p99WriteMs, longestWriteMs, failed, unknown } = result
     this.measure('acknowledgedWrites', acknowledgedWrites)
-    this.measure('writesPerSecond', writesPerSecond)
-    if (writesPerSecond < (limits.writesPerSecond ?? 0) * (1 - MOST_MISSED))
-      this.exceeded.push(`writesPerSecond is ${writesPerSecond}, and should be ${limits.writesPerSecond}`)
+    this.measureRate('writesPerSecond', writesPerSecond, limits.writesPerSecond)
     this.measure('p99WriteMs', p99WriteMs)
     this.measure('longestWriteMs', longestWriteMs, limits.longestWriteMs)
     return { failed, unknown }
