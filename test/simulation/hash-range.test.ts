@@ -6,6 +6,9 @@ import { Scene } from './scene.ts'
 const counts = defineMap<number>('counts', { sharding: 'hash-range' })
 const KEYS = [...Array.from({ length: 300 }, (_, at) => `k${at}`), 'a', 'a\0', '😀', '＄'].toSorted(compareKeys)
 const SHARDS = Number(process.env.SHARDS ?? 2)
+const INCREMENTS_PER_SECOND = process.env.SHARDS === undefined ? 50 : 1000
+const COUNTED_KEYS = 10 * INCREMENTS_PER_SECOND
+const PATIENT = { timeout: 600_000 }
 let scene: Scene
 let troupe: Troupe
 let map: TroupeMap<number>
@@ -29,21 +32,38 @@ async function shards(): Promise<number> {
   return new Set((await scene.settled(Promise.all(reads))).map(({ receipt }) => receipt.shard)).size
 }
 
-test('a map gets four times as many shards, and then fewer, while programs count, and each increment counts once', async () => {
-  await scene.settled(troupe.resizeMap(counts, SHARDS))
+/** Increments random keys at a fixed rate until `isOver`. Returns the number of increments. */
+async function count(isOver: () => boolean): Promise<number> {
+  const { troupe: program, computer } = scene.application()
+  const adds: Promise<unknown>[] = []
+  while (!isOver()) {
+    for (let left = INCREMENTS_PER_SECOND / 50; left > 0; left--)
+      adds.push(program.map(counts).update(`k${scene.random.below(COUNTED_KEYS)}`, (sum = 0) => sum + 1, PATIENT))
+    await new Promise<void>((resolve) => computer.at(computer.now() + 20, resolve))
+  }
+  return (await Promise.all(adds)).length
+}
+
+test('a map gets four times as many shards, and then fewer, while programs count and nodes crash, and each increment counts once', {
+  timeout: 900_000 + 60_000 * SHARDS,
+}, async () => {
+  await scene.settled(troupe.resizeMap(counts, SHARDS, PATIENT))
   expect(await shards()).toBe(SHARDS)
-  let added = 0
+  let [added, crashes] = [0, 0]
   for (const wanted of [4 * SHARDS, 3]) {
     let isResized = false
-    const resized = troupe.resizeMap(counts, wanted).finally(() => {
+    const resized = troupe.resizeMap(counts, wanted, PATIENT).finally(() => {
       isResized = true
     })
+    const counted = count(() => isResized)
+    await scene.pass(100 + scene.random.below(200))
+    expect(isResized, 'the first crash comes too late').toBe(false)
     while (!isResized) {
-      const adds = Array.from({ length: 5 }, () => map.update(`k${scene.random.below(500)}`, (count = 0) => count + 1))
-      added += (await scene.settled(Promise.all(adds))).length
-      await scene.pass(100)
+      await scene.restart(scene.cluster.nodes[crashes++ % 3] ?? scene.leader, 500)
+      await scene.until(scene.now + 2000 + scene.random.below(2000), () => isResized)
     }
     await resized
+    added += await scene.settled(counted)
     expect(await shards()).toBe(wanted)
     expect((await scene.settled(scanned())).reduce((sum, { value }) => sum + value, 0)).toBe(added)
   }
