@@ -49,6 +49,11 @@ export function ownerOf(map: ShardMap, shard: number): GroupId | undefined {
   return map.shards[shard] ?? allRanges(map.ranges).find((range) => range.shard === shard)?.group
 }
 
+/** The group of each shard that has keys. Spares, and new shards that wait for their keys, have none. */
+export function servingGroups(map: ShardMap | undefined): readonly GroupId[] {
+  return [...(map?.shards ?? []), ...new Set(map?.ranges?.shards.map(({ group }) => group))]
+}
+
 /** The shards that each group owns, in ascending order. */
 export function shardsByGroup(map: ShardMap): ReadonlyMap<GroupId, readonly ShardId[]> {
   const { shards } = map

@@ -5,6 +5,7 @@ import type { Clock, Millis } from '../../base/time.ts'
 import { ANSWER_HEAD_BYTES } from '../../command/command.ts'
 import type { NodeMeasures, QueueTraffic } from '../../command/measures.ts'
 import { encodePage, TOPIC_QUERY } from '../../command/topic.ts'
+import { servingGroups } from '../../sharding/shard-map.ts'
 import type { Group } from '../group/group.ts'
 import type { ShardReplica } from '../group/shard-replica.ts'
 import type { NodeView } from './node-view.ts'
@@ -64,7 +65,7 @@ export function* measuresOf({ settings, groups, leaders }: NodeView): Generator<
   }
   return {
     node: settings.node,
-    leaderless: (groups.shardMap?.shards ?? []).filter((group) => leaders.leaderOf(group) === undefined).length,
+    leaderless: servingGroups(groups.shardMap).filter((group) => leaders.leaderOf(group) === undefined).length,
     shards,
     ...(yield* measureQueues(replicas, all.flatMap(replicasOf))),
     groups: consumers.slice(0, GROUP_LIMIT),

@@ -4,6 +4,7 @@ import { ByteReader } from '../../base/bytes.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../base/identity.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Acceptance } from '../../command/status.ts'
+import { servingGroups } from '../../sharding/shard-map.ts'
 import { ONLY_WHEN_CUT_OFF } from '../../wire/request.ts'
 import type { Group } from '../group/group.ts'
 import type { NodeView } from './node-view.ts'
@@ -44,7 +45,7 @@ export function localQueryOf(
 
 export function acceptanceOf(view: NodeView): Acceptance {
   const { groups, leaders, acceptors } = view
-  const owners = [...new Set(groups.shardMap?.shards ?? [])]
+  const owners = [...new Set(servingGroups(groups.shardMap))]
   const isLed = (id: GroupId): boolean => {
     const leader = leaders.leaderOf(id)
     return leader !== undefined && view.state(leader) === 'up' && hasQuorum(view, votersOf(view, id))
