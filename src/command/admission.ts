@@ -43,6 +43,7 @@ const GROWING: ReadonlySet<number> = new Set([
   TOPIC_COMMAND.publish,
   SCHEDULE_COMMAND.scheduleSet,
   SCHEDULE_COMMAND.schedulePut,
+  INTERVAL_COMMAND.load,
 ])
 
 export function needsMemory(command: Uint8Array): boolean {

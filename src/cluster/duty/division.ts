@@ -23,6 +23,7 @@ import type { Machine, VisitedChange } from '../../machine/machine.ts'
 import type { MapKey } from '../../machine/table/leader-view.ts'
 import type { CopyPace } from '../../protocol/raft/config.ts'
 import { REPLY } from '../../wire/request.ts'
+import { lacksMemory } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
 import type { ShardSender } from './outbox-relay.ts'
 
@@ -31,17 +32,22 @@ import type { ShardSender } from './outbox-relay.ts'
  * the copy ends however fast the keys change.
  */
 const FEW_KEYS = 64
-/** How long to wait for an answer, and the pause before a command is sent again. */
-const PATIENCE_MS: Millis = 1000
+/** How long to wait for an answer before a command is repeated. Slow answers lengthen the wait. */
+const LEAST_PATIENCE_MS: Millis = 1000
+const MOST_PATIENCE_MS: Millis = 16_000
+/** The pause before a command that has failed is sent again. */
 const AGAIN_MS: Millis = 50
+/** The pause after a copy that did not fit into the target's memory. It doubles each time. */
+const FIRST_REST_MS: Millis = 5000
+const LONGEST_REST_MS: Millis = 60_000
 /** Attempts of one term have numbers below this distance, so that each later leader has higher ones. */
 const ATTEMPTS = 2 ** 24
 
 /** Receives the status of a reply, and the lowest byte of its number. */
 type Reply = (status: number, number: number) => void
 
-/** The count and digest of the moved keys; `'differs'` if the copy was wrong, and the shard repeats it. */
-export type MoveOutcome = Tally | 'differs'
+/** The count and digest of the moved keys, or why the shard repeats the copy: it was wrong, or did not fit. */
+export type MoveOutcome = Tally | 'differs' | 'no-memory'
 
 /** The operator's rules for a move, and the receivers of its reports. */
 export interface MoveOrders {
@@ -88,6 +94,9 @@ export class Division {
   #attempts = 0
   /** The number of the request whose answer is awaited. */
   #request = 0
+  #patienceMs = LEAST_PATIENCE_MS
+  /** The last pause for lack of memory in this move, and its end. */
+  #rest: { readonly ms: Millis; readonly until: Millis } | undefined
   #timer: Timer | undefined
 
   constructor(ports: DivisionPorts) {
@@ -101,6 +110,7 @@ export class Division {
     if (number !== this.#handover.number) this.#attempts = 0
     this.#handover = { number, shard, from, until }
     this.#given = orders
+    this.#rest = undefined
     this.#receive()
   }
 
@@ -185,7 +195,8 @@ export class Division {
 
   #copyFrom(start?: MapKey): void {
     const { pace } = this.#orders
-    if (this.#isHeld(!pace.isOpen, () => this.#copyFrom(start))) return
+    const isResting = this.#rest !== undefined && this.#ports.clock.now() < this.#rest.until
+    if (this.#isHeld(isResting || !pace.isOpen, () => this.#copyFrom(start))) return
     const { records, next } = this.#ports.machine.view.intervals.read(this.#handover, start)
     pace.spend(records.length)
     this.#load(INTERVAL_COMMAND.load, records, () => (next === undefined ? this.#catchUp() : this.#copyFrom(next)))
@@ -261,6 +272,17 @@ export class Division {
     })
   }
 
+  /**
+   * Gives up an attempt that does not fit into the target's memory. The next one deletes the copy and reopens a sealed
+   * part, so that callers do not suffer while the move waits for room.
+   */
+  #backOff(): void {
+    if (this.#rest === undefined) this.#orders.report('no-memory')
+    const ms = this.#rest === undefined ? FIRST_REST_MS : Math.min(2 * this.#rest.ms, LONGEST_REST_MS)
+    this.#rest = { ms, until: this.#ports.clock.now() + ms }
+    this.#receive()
+  }
+
   /** Sends a command to the leader of the target until it is answered. */
   #send(command: Uint8Array, done: Reply): void {
     const { shards } = this.#ports
@@ -272,22 +294,29 @@ export class Division {
     this.#ask((reply, id) => this.#ports.propose({ reply }, id, command), done)
   }
 
+  /** Repeats a command until it is answered. The first answer counts, to whichever repetition it belongs. */
   #ask(ask: (reply: (id: number, status: number, bytes: Uint8Array) => void, id: number) => void, done: Reply): void {
+    const { clock } = this.#ports
     const request = ++this.#request
-    const again = (): void => this.#ask(ask, done)
-    this.#later(again, PATIENCE_MS)
-    const reply = (id: number, status: number, bytes: Uint8Array): void => {
-      if (id !== request || id !== this.#request) return
-      if (status !== REPLY.answered) {
-        this.#later(again)
-        return
-      }
-      const [outcome = 0, number = 0] = bytes
-      this.#request++
-      // Continue in a later turn, because the state machine may still be executing the log entry of this reply.
-      this.#later(() => done(outcome, number), 0)
+    const send = (patienceMs: Millis): void => {
+      const sentAt = clock.now()
+      this.#later(() => send(Math.min(2 * patienceMs, MOST_PATIENCE_MS)), patienceMs)
+      ask((id, status, bytes) => {
+        if (id !== this.#request) return
+        const isFull = status === REPLY.refused && lacksMemory(bytes)
+        if (status !== REPLY.answered && !isFull) {
+          this.#later(() => send(patienceMs))
+          return
+        }
+        const [outcome = 0, number = 0] = bytes
+        this.#request++
+        // On a slow link, each needless repetition would delay the next step further.
+        this.#patienceMs = Math.min(Math.max(2 * (clock.now() - sentAt), LEAST_PATIENCE_MS), MOST_PATIENCE_MS)
+        // Continue in a later turn, because the state machine may still be executing the log entry of this reply.
+        this.#later(() => (isFull ? this.#backOff() : done(outcome, number)), 0)
+      }, request)
     }
-    ask(reply, request)
+    send(this.#patienceMs)
   }
 
   #later(task: () => void, pause: Millis = AGAIN_MS): void {

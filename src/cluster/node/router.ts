@@ -18,7 +18,7 @@ import { isRemovalOf, type MemberRequest, readMemberRequest } from '../member/re
 import { type ProgramPorts, Programs } from '../program/programs.ts'
 import { Collectors } from '../stream/collectors.ts'
 import { Forwards } from '../stream/forwards.ts'
-import { LEFT, LOADING, leaderHint, refusal } from '../stream/refusal.ts'
+import { LEFT, LOADING, leaderHint, memoryRefusal, refusal } from '../stream/refusal.ts'
 import { type ReplyTarget, Source } from '../stream/source.ts'
 import { type AnswerQuestion, Inspection, type Measured } from './inspection.ts'
 import type { Leaders } from './leaders.ts'
@@ -36,12 +36,6 @@ import type { Transport } from './transport.ts'
 const TOO_LARGE = refusal(
   'TOO_LARGE',
   `a call may send at most ${COMMAND_LIMIT_BYTES} bytes, all its changes together: use several calls`,
-)
-
-const OUT_OF_MEMORY = refusal(
-  'OVERLOADED',
-  'the node that leads this shard is near its memory limit, and refuses writes that need more memory: ' +
-    'delete data, or give all nodes more memory',
 )
 
 export interface RouterPorts extends Omit<ProgramPorts, 'sendFrame'> {
@@ -397,7 +391,8 @@ export class Router {
         if (!(error instanceof TroupeError)) throw error
         source.reply(request.id, REPLY.refused, refusal(error.code, error.message))
       }
-    } else if (leader !== undefined && !source.isPeer) this.#forwards.forward(source, request, leader)
+    } else if (leader !== undefined && !source.isPeer)
+      this.#forwards.forward(source, request, leader)
     else source.reply(request.id, REPLY.notLeader, leaderHint(leaders.leaderOf(META_GROUP)))
   }
 
@@ -431,7 +426,7 @@ export class Router {
     if (group === undefined || shard === undefined) this.#forward(source, request, owner)
     else if (isCommand(request.operation)) {
       const isRefused = this.#ports.isFull() && needsMemory(request.bytes)
-      if (isRefused) source.reply(request.id, REPLY.refused, OUT_OF_MEMORY)
+      if (isRefused) source.reply(request.id, REPLY.refused, memoryRefusal(request.bytes))
       else group.command(shard, source, request)
     } else if (READS.has(request.operation)) group.read(source, request)
     else if (request.operation === OPERATION.watch) {

@@ -1,9 +1,10 @@
 /** A refusal tells a requester that its request was certainly not executed, and why. */
 
-import { ByteWriter } from '../../base/bytes.ts'
+import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import type { ErrorCode, TroupeError } from '../../base/error.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { Millis } from '../../base/time.ts'
+import { INTERVAL_COMMAND } from '../../command/interval.ts'
 
 export const NO_BYTES: Uint8Array = new Uint8Array(0)
 
@@ -31,6 +32,23 @@ export const NODE_OUT_OF_MEMORY: Uint8Array = refusal(
   'the node that received this write is near its memory limit, and refuses writes that need more memory: ' +
     'delete data, or give all nodes more memory',
 )
+
+const LEADER_OUT_OF_MEMORY = refusal(
+  'OVERLOADED',
+  'the node that leads this shard is near its memory limit, and refuses writes that need more memory: ' +
+    'delete data, or give all nodes more memory',
+)
+const NO_ROOM_FOR_MOVE = refusal('FULL', 'the node that leads this shard has no memory for the keys of a move')
+
+/** The refusal of a command by a leader near its memory limit. A move must tell it from a passing overload. */
+export function memoryRefusal(command: Uint8Array): Uint8Array {
+  return command[0] === INTERVAL_COMMAND.load ? NO_ROOM_FOR_MOVE : LEADER_OUT_OF_MEMORY
+}
+
+/** Whether a refusal of the keys of a move says that they do not fit into the memory. */
+export function lacksMemory(refused: Uint8Array): boolean {
+  return new ByteReader(refused).text() === 'FULL'
+}
 
 /** The refusal of a node that is no member any more. */
 export const LEFT: Uint8Array = refusal(

@@ -1,0 +1,82 @@
+import { expect, test } from 'vitest'
+import { MemoryBudget } from '../../../src/cluster/node/memory-budget.ts'
+import { MemorySnapshots } from '../../../src/host/snapshot/memory-snapshots.ts'
+import { TestCluster } from './cluster.ts'
+
+const MAP = 'events@+range'
+const [SOURCE, TARGET] = [1, 2]
+const VALUE = new Uint8Array(100_000)
+const KEYS = Array.from({ length: 20 }, (_, at) => `x${at}`)
+
+/** A budget that the test declares full. */
+class Budget extends MemoryBudget {
+  isFullNow = (): boolean => false
+
+  override get isFull(): boolean {
+    return this.isFullNow()
+  }
+}
+
+/** Starts three nodes with 2 MB in one range shard. */
+async function begin() {
+  const memory = new Budget(Number.POSITIVE_INFINITY)
+  const cluster = new TestCluster(['n1', 'n2', 'n3'], 1, { memory, snapshots: () => new MemorySnapshots() })
+  await cluster.run(1000)
+  const { maps, nodes } = cluster.application(true)
+  const done = async <Result>(call: Promise<Result>): Promise<Result> => {
+    let isOver = false
+    const end = (): boolean => (isOver = true)
+    call.then(end, end)
+    while (!isOver) await cluster.run(50)
+    return await call
+  }
+  for (const key of KEYS) await done(maps.set(MAP, key, VALUE, {}))
+  const intervalsOf = (shard: number) =>
+    cluster.nodes.flatMap(({ groups }) =>
+      [...groups.values()].flatMap((group) =>
+        group.isLeader ? (group.shard(shard)?.machine.view.intervals ?? []) : [],
+      ),
+    )[0]
+  const split = async () => (await done(nodes.change({ type: 'split', map: MAP, key: 'm' }, {}))).isDone
+  const outcomes = () => cluster.events.flatMap((event) => (event.type === 'keys-moved' ? [event.outcome] : []))
+  return { memory, cluster, maps, nodes, done, intervalsOf, split, outcomes }
+}
+
+test('a move copies nothing to a node near its memory limit, says so once, and ends when there is room', async () => {
+  const { memory, cluster, intervalsOf, split, outcomes } = await begin()
+  memory.isFullNow = () => true
+  await split()
+  await cluster.run(20_000)
+  expect(intervalsOf(TARGET)?.bytes).toBe(0)
+  expect(outcomes()).toEqual(['no-memory'])
+  memory.isFullNow = () => false
+  await cluster.run(30_000)
+  expect(await split()).toBe(true)
+  expect(outcomes()).toMatchObject(['no-memory', { keys: KEYS.length }])
+})
+
+test('a move whose copy does not fit into the memory deletes the copy, and can be cancelled', async () => {
+  const { memory, cluster, maps, nodes, done, intervalsOf, split } = await begin()
+  memory.isFullNow = () => (intervalsOf(TARGET)?.bytes ?? 0) > 1_000_000
+  await split()
+  await cluster.run(20_000)
+  expect(intervalsOf(TARGET)?.bytes).toBe(0)
+  await done(maps.set(MAP, 'x', VALUE, {}))
+  const cancel = async () => (await done(nodes.change({ type: 'moves', action: 'cancel' }, {}))).isDone
+  expect(await cancel()).toBe(false)
+  await cluster.run(2000)
+  expect(await cancel()).toBe(true)
+})
+
+test('a shard serves its sealed keys again if the memory does not suffice for their last changes', async () => {
+  const { memory, cluster, maps, nodes, done, intervalsOf, split, outcomes } = await begin()
+  let wasSealed = false
+  memory.isFullNow = () => (wasSealed ||= intervalsOf(SOURCE)?.sealed !== undefined)
+  await done(nodes.change({ type: 'moves', bytesPerSecond: 500_000 }, {}))
+  await split()
+  await cluster.run(2000)
+  await done(maps.set(MAP, 'x0', Uint8Array.of(7), {}))
+  await cluster.run(10_000)
+  expect([wasSealed, outcomes()]).toEqual([true, ['no-memory']])
+  expect((await done(maps.get(MAP, 'x0', {}))).value).toEqual(Uint8Array.of(7))
+})
