@@ -15,6 +15,7 @@ import { appliedAcceptors, appliedReplicas, proposeMembers, proposeReplicas, pro
 import { abandonedMember } from './abandonment.ts'
 import { Absences } from './absences.ts'
 import { activate, awaitLevel } from './activation.ts'
+import { Bridge, type BridgePorts } from './bridge.ts'
 import { checkDeparture, checkHeirs } from './departure.ts'
 import { GroupChanges, type GroupChangesPorts } from './group-changes.ts'
 import { withLeaders } from './leaders.ts'
@@ -26,7 +27,8 @@ import { isRangeReport, type MemberRequest } from './request.ts'
 
 export interface MembersPorts
   extends Omit<GroupChangesPorts, 'isAbandoned'>,
-    Pick<RangeChangesPorts, 'balance' | 'observe' | 'clock'> {
+    Pick<RangeChangesPorts, 'balance' | 'observe' | 'clock'>,
+    Pick<BridgePorts, 'isInContact'> {
   /** How many replicas of each group this node asks for. */
   readonly copies: number
   /** How long a member may stay away before the others take over its replicas; undefined for any time. */
@@ -55,6 +57,7 @@ export class Members {
   readonly #ports: MembersPorts
   readonly #groupChanges: GroupChanges
   readonly #rangeChanges: RangeChanges
+  readonly #bridge: Bridge
   readonly #absences = new Absences()
   /** The connected nodes that have no cluster and want to join this one. */
   readonly #candidates = new Map<NodeId, Member>()
@@ -64,6 +67,7 @@ export class Members {
     const isAlive = (node: NodeId): boolean => node === ports.self || (ports.isAlive(node) && !this.#isOutside(node))
     this.#ports = { ...ports, isAlive }
     this.#rangeChanges = new RangeChanges(this.#ports)
+    this.#bridge = new Bridge(this.#ports)
     this.#groupChanges = new GroupChanges({ ...this.#ports, isAbandoned: (node) => this.#isAbandoned(node) })
   }
 
@@ -105,7 +109,9 @@ export class Members {
     if (isUntouched && this.#candidates.size === 0) return false
     const isPlanning = this.#plan(meta, shardMap)
     const isDividing = this.#rangeChanges.review(shardMap)
-    return this.#groupChanges.review(shardMap) || isPlanning || isDividing
+    // Only range shards hand keys over. Without them, a node with an outdated shard map still finds each key.
+    const isCut = shardMap.ranges !== undefined && this.#bridge.review(meta)
+    return this.#groupChanges.review(shardMap) || isPlanning || isDividing || isCut
   }
 
   /** Asks the leader to raise the number of replicas to that of this node's settings. Nothing lowers it again. */
@@ -125,6 +131,10 @@ export class Members {
     }
     if (request.type === 'settled') {
       proposeReplicas(meta, request.group, request)
+      return { isDone: true, replicas: 0 }
+    }
+    if (request.type === 'bridge') {
+      this.#bridge.handle(request, meta)
       return { isDone: true, replicas: 0 }
     }
     if (request.type === 'plan') return this.#tellPlan(request, { meta, shardMap })

@@ -34,6 +34,13 @@ export type RangeReport =
   /** The shard has had few calls for minutes. */
   | { readonly type: 'idle'; readonly shard: number; readonly size: number }
 
+/** Says that `node` has no link to the leader of the meta group, and asks that `to`, which relays this, lead it. */
+export interface BridgeRequest {
+  readonly type: 'bridge'
+  readonly node: NodeId
+  readonly to: NodeId
+}
+
 export type MemberRequest =
   | MemberChange
   /** Asks for more replicas of each group. Only nodes send it. */
@@ -41,6 +48,7 @@ export type MemberRequest =
   /** Reports that a group has the replicas that the shard map of an epoch wants. Only nodes send it. */
   | { readonly type: 'settled'; readonly group: GroupId; readonly epoch: number; readonly nodes: readonly NodeId[] }
   | RangeReport
+  | BridgeRequest
   /** Reports the state of a node's Paxos registers. Only nodes send it. */
   | ({ readonly type: 'acceptor' } & AcceptorReport)
 
@@ -61,6 +69,8 @@ export function readMemberRequest(bytes: Uint8Array, isFromNode: boolean): Membe
   if (type === 'activate') return { type, ...(typeof without === 'string' ? { without } : {}) }
   if (type === 'lead' && typeof node === 'string') return { type, node, ...(typeof to === 'string' ? { to } : {}) }
   if (type === 'lead' && isNumber(shard) && typeof to === 'string') return { type, shard, to }
+  if (type === 'bridge' && isFromNode && typeof node === 'string' && typeof to === 'string')
+    return { type, node: node as NodeId, to: to as NodeId }
   if (type === 'copies' && isFromNode && isNumber(copies)) return { type, copies: Math.min(copies, MOST_COPIES) }
   if (type === 'settled' && isFromNode && isNumber(group) && isNumber(epoch) && Array.isArray(nodes))
     return { type, group: group as GroupId, epoch, nodes: nodes.map((name) => String(name) as NodeId) }
@@ -123,6 +133,11 @@ export function isRangeReport(request: MemberRequest): request is RangeReport {
 export function isRemovalOf(node: NodeId, bytes: Uint8Array): boolean {
   const request = parse(bytes)
   return request.type === 'remove' && request.node === node
+}
+
+/** Whether a request is one that a node sends through another because it cannot reach the leader. */
+export function isBridge(bytes: Uint8Array): boolean {
+  return parse(bytes).type === 'bridge'
 }
 
 function parse(bytes: Uint8Array): Readonly<Record<string, unknown>> {

@@ -301,6 +301,7 @@ export class ClusterNode {
       clock: this.#ports.clock,
       isUpgrading: () => this.#introductions.isMixed,
       leaderOf: (group) => this.#leaders.leaderOf(group),
+      isInContact: (node) => this.#liveness.isInContact(node),
       handOverMeta: () => this.#leaders.handOverMeta(),
       keepsData: (node) => this.#readiness.keepsData(node),
       groups: this.#groups,
@@ -442,11 +443,8 @@ export class ClusterNode {
     const isDiskWell = !this.#host.hasStalled(this.settings.timing.electionTimeoutMs)
     this.#hasArrived ||= this.#groups.shardMap !== undefined && !this.#groups.hasNew
     const keepsData = this.#leaderless.keepsData((node) => this.#stateOf(node) !== 'down')
-    this.#readiness.review(
-      isDiskWell && this.loaded === 1 && this.#hasArrived,
-      () => this.#groups.wereCurrent,
-      keepsData,
-    )
+    const wereCurrent = (): boolean => this.#groups.wereCurrent
+    this.#readiness.review(isDiskWell && this.loaded === 1 && this.#hasArrived, wereCurrent, keepsData)
     return this.#leaders.review(this.#ports.clock.now(), isDiskWell, reviewed)
   }
 

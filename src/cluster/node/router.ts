@@ -14,7 +14,7 @@ import { FRAME, NO_SHARD, OPERATION, REPLY, type Request, readRequest, readWatch
 import type { Groups } from '../group/groups.ts'
 import type { Question } from '../group/piece-repair.ts'
 import { READS } from '../group/reads.ts'
-import { isRemovalOf, type MemberRequest, readMemberRequest } from '../member/request.ts'
+import { isBridge, isRemovalOf, type MemberRequest, readMemberRequest } from '../member/request.ts'
 import { type ProgramPorts, Programs } from '../program/programs.ts'
 import { Collectors } from '../stream/collectors.ts'
 import { Forwards } from '../stream/forwards.ts'
@@ -391,7 +391,7 @@ export class Router {
         if (!(error instanceof TroupeError)) throw error
         source.reply(request.id, REPLY.refused, refusal(error.code, error.message))
       }
-    } else if (leader !== undefined && !source.isPeer)
+    } else if (leader !== undefined && (!source.isPeer || isBridge(request.bytes)))
       this.#forwards.forward(source, request, leader)
     else source.reply(request.id, REPLY.notLeader, leaderHint(leaders.leaderOf(META_GROUP)))
   }

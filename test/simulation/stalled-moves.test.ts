@@ -1,0 +1,134 @@
+import { afterEach, expect, test } from 'vitest'
+import { required } from '../../src/base/assert.ts'
+import type { NodeId } from '../../src/base/identity.ts'
+import { defineMap, type Troupe } from '../../src/index.ts'
+import { Scene, type SceneOptions } from './scene.ts'
+
+const events = defineMap<string>('events', { sharding: 'range' })
+const KIB = 1024
+const PATIENT = { timeout: 120_000 }
+let scene: Scene
+let troupe: Troupe
+
+afterEach(() => scene.close())
+
+/** Starts a cluster whose range-sharded map has a shard for each border, and one more. */
+async function begin(options: SceneOptions, borders: readonly string[] = []): Promise<void> {
+  scene = await Scene.begin(options)
+  troupe = scene.application().troupe
+  await scene.settled(troupe.map(events).set('z', 'first', PATIENT))
+  for (const key of borders) await scene.settled(troupe.splitMap(events, key, PATIENT))
+  await scene.pass(10_000)
+}
+
+async function metaLeader(): Promise<NodeId> {
+  const { groups } = await scene.settled(troupe.status())
+  return required(groups.find(({ shard }) => shard === 'meta')?.leader, 'a leader') as NodeId
+}
+
+function cut(one: NodeId, other: NodeId): void {
+  scene.cluster.cut(one, other)
+  scene.cluster.cut(other, one)
+}
+
+/** The nodes through which a program that uses no other node fails to write a key. */
+async function failingNodes(key: string): Promise<readonly NodeId[]> {
+  const failing: NodeId[] = []
+  for (const node of scene.cluster.nodes) {
+    const map = scene.application([node]).troupe.map(events)
+    await scene.settled(map.set(key, node, { timeout: 10_000 })).catch(() => failing.push(node))
+  }
+  return failing
+}
+
+const LINKS = [
+  ['n1', 'n2'],
+  ['n1', 'n3'],
+  ['n2', 'n3'],
+] as [NodeId, NodeId][]
+
+test.each(LINKS)('merges and splits end while the link between %s and %s is cut', async (one, other) => {
+  await begin({}, ['g', 'm', 't'])
+  cut(one, other)
+  for (const change of ['mergeMap', 'splitMap'] as const) {
+    for (const key of ['t', 'm', 'g']) {
+      await scene.settled(troupe[change](events, key, { timeout: 20_000 }))
+      expect(await failingNodes(key)).toEqual([])
+    }
+  }
+})
+
+test.each(LINKS)('a split ends although the link between %s and %s breaks during its copy', async (one, other) => {
+  await begin({})
+  for (let at = 0; at < 100; at++) await scene.settled(troupe.map(events).set(`x${at}`, 'x'.repeat(10 * KIB)))
+  await scene.settled(troupe.changeMoves({ bytesPerSecond: 256 * KIB }))
+  const split = troupe.splitMap(events, 'm', { timeout: 30_000 })
+  await scene.pass(1500)
+  expect((await scene.settled(troupe.moves())).moves).toHaveLength(1)
+  cut(one, other)
+  await scene.settled(split)
+  expect(await failingNodes('z')).toEqual([])
+})
+
+const DIRECTIONS = LINKS.flatMap(([one, other]) => [[one, other] as const, [other, one] as const])
+
+test.each(DIRECTIONS)('merges end while nothing gets from %s to %s', async (from, to) => {
+  await begin({}, ['g', 'm', 't'])
+  scene.cluster.cut(from, to)
+  for (const key of ['t', 'm', 'g']) {
+    await scene.settled(troupe.mergeMap(events, key, { timeout: 20_000 }))
+    expect(await failingNodes(key)).toEqual([])
+  }
+})
+
+test('in a cluster of seven, each node learns of a split although it has no link to the leader of the meta group', async () => {
+  await begin({ nodes: 7 })
+  for (const node of scene.cluster.nodes) {
+    const leader = await metaLeader()
+    if (node === leader) continue
+    cut(leader, node)
+    await scene.settled(troupe.splitMap(events, node, { timeout: 20_000 }))
+    expect(await failingNodes(node)).toEqual([])
+    scene.split([node], false)
+    await scene.pass(3000)
+  }
+})
+
+test('the meta group keeps its leader while another node is down, and when that node returns', async () => {
+  await begin({})
+  const leader = await metaLeader()
+  const termOf = async () => (await scene.settled(troupe.status())).groups.find(({ shard }) => shard === 'meta')?.term
+  const term = await termOf()
+  await scene.restart(
+    required(
+      scene.cluster.nodes.find((node) => node !== leader),
+      'a follower',
+    ),
+    10_000,
+  )
+  await scene.pass(10_000)
+  expect([await metaLeader(), await termOf()]).toEqual([leader, term])
+})
+
+test('a split and a merge end although each of their steps takes more than a second', async () => {
+  await begin({ delayMs: 300 })
+  await scene.settled(troupe.splitMap(events, 'm', PATIENT))
+  await scene.pass(20_000)
+  await scene.settled(troupe.mergeMap(events, 'm', PATIENT))
+  expect((await scene.settled(troupe.map(events).get('z', PATIENT)))?.value).toBe('first')
+})
+
+test('the status says that only some calls succeed while a range shard has no majority', async () => {
+  await begin({ nodes: 7 }, ['g', 'm', 't'])
+  const { groups, accepts } = await scene.settled(troupe.status())
+  expect(accepts?.strong).toBe('all')
+  const hashed = groups.find(({ shard }) => shard === 0)?.replicas ?? []
+  const others = groups.flatMap(({ from, replicas }) => (from ? [replicas.filter((one) => !hashed.includes(one))] : []))
+  const down = required(
+    others.find(({ length }) => length >= 2),
+    'a range shard on other nodes',
+  ).slice(0, 2)
+  for (const node of down) scene.cluster.crash(node as NodeId)
+  await scene.pass(5000)
+  expect((await scene.settled(troupe.status())).accepts?.strong).toBe('some')
+})
