@@ -1,6 +1,7 @@
 /**
  * Tests the tests: plants each bug of test/canary in a copy of dist, and fails if the simulation, or the test suite
  * that the bug names, does not find it. Before that, both must find nothing in the unchanged copy.
+ * A bug whose code uses an unknown name is refused, because it would only throw.
  *
  *   npm run canary                       plants all bugs
  *   npm run canary -- vote term          plants the bugs whose name contains one of the words
@@ -15,6 +16,7 @@ import { availableParallelism, tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { CANARIES } from '../test/canary/canaries.mjs'
+import { unknownNames } from './canary-names.mjs'
 import { findFailing, searchForBugs } from './canary-search.mjs'
 
 /**
@@ -65,6 +67,7 @@ for (const signal of ['SIGINT', 'SIGTERM'])
     process.exit(1)
   })
 try {
+  for (const canary of chosen) checkNames(canary)
   if (isBlind) await searchForBugs(chosen, plantTogether, note)
   else if (isReplay) {
     await checkSeeds()
@@ -204,15 +207,25 @@ function tell(name, task, failure) {
  * @param {Canary} canary
  */
 function plant(dist, canary) {
-  const file = join(dist, canary.file)
-  const before = readFileSync(file, 'utf8')
+  writeFileSync(join(dist, canary.file), plantedText(dist, canary))
+}
+
+/** @param {Canary} canary */
+function checkNames(canary) {
+  const names = unknownNames(plantedText(join(scratch, 'dist'), canary))
+  if (names.length > 0) throw new Error(`canary '${canary.name}': ${canary.file} does not declare ${names.join(', ')}`)
+}
+
+/**
+ * @param {string} dist
+ * @param {Canary} canary
+ */
+function plantedText(dist, canary) {
+  const before = readFileSync(join(dist, canary.file), 'utf8')
   const places = before.split(canary.find).length - 1
   if (places !== 1)
     throw new Error(`canary '${canary.name}': '${canary.find}' occurs ${places} times in ${canary.file}`)
-  writeFileSync(
-    file,
-    before.replace(canary.find, () => canary.replace),
-  )
+  return before.replace(canary.find, () => canary.replace)
 }
 
 /**

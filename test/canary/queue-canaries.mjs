@@ -196,7 +196,7 @@ export const QUEUE_CANARIES = [
     name: 'count a look at the next message towards its rate',
     file: 'cluster/duty/deliveries.js',
     find: 'view.isReady(rotation.queue, now)',
-    replace: 'view.hold(line.queue, now) !== undefined',
+    replace: 'view.hold(rotation.queue, now) !== undefined',
     suite: 'test/conformance/native-timed.test.ts',
   },
 ]

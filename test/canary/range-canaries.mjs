@@ -19,8 +19,8 @@ export const RANGE_CANARIES = [
     name: 'leave a gap between two ranges',
     file: 'machine/shard/intervals.js',
     find: 'this.#change(left);',
-    replace: `const { map, key } = interval.from;
-      this.#change(withoutInterval(left, { from: { map, key: key.slice(0, 2) }, until: interval.from }));`,
+    replace: `const { map, key } = handover.from;
+      this.#change(withoutInterval(left, { from: { map, key: key.slice(0, 2) }, until: handover.from }));`,
     seeds: 10,
     options: RANGE,
   },
@@ -142,5 +142,19 @@ export const RANGE_CANARIES = [
     find: 'right.isAutomatic !== true || ',
     replace: '',
     suite: 'test/simulation/balance.test.ts',
+  },
+  {
+    name: 'let a node lead the meta group although a member has no link to it',
+    file: 'cluster/member/bridge.js',
+    find: 'mayLead && ',
+    replace: 'false && ',
+    suite: 'test/simulation/stalled-moves.test.ts',
+  },
+  {
+    name: 'keep a copy of a range that does not fit into the memory',
+    file: 'cluster/duty/division.js',
+    find: 'status === REPLY.refused && lacksMemory(bytes)',
+    replace: 'false',
+    suite: 'test/unit/cluster/full-moves.test.ts',
   },
 ]

@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { unknownNames } from '../../scripts/canary-names.mjs'
 import { CANARIES } from '../canary/canaries.mjs'
 import { root } from '../process/os-process.ts'
 
@@ -17,6 +18,15 @@ test('for at least 20 planted bugs, test/canary/found.json has a seed with which
   const seeds = Object.keys(found)
   expect(seeds.filter((name) => !names.includes(name))).toEqual([])
   expect(seeds.length).toBeGreaterThanOrEqual(20)
+})
+
+test('the check of planted bugs finds names that are not in scope, and accepts imports and globals', () => {
+  const text = `import { known } from './known.js'
+    export class Table {
+      #open(interval) { return known(interval, Math.max(1, 2), undefined) }
+      seal(handover) { return this.#open(interval.from) ?? this.#close({ handover, until }) }
+    }`
+  expect(unknownNames(text)).toEqual(['interval', '#close', 'until'])
 })
 
 test('planted bugs name only test suites that exist', () => {

@@ -118,7 +118,7 @@ export const FAULTS = [
     name: 'say that nothing has changed after a request was sent',
     file: 'message/queue-handle.js',
     find: 'const why = error instanceof Error ? error.message : String(error);',
-    replace: 'throw error;',
+    replace: "const why = ''; throw error;",
     suite: 'test/unit/message/flow.test.ts',
   },
   {
