@@ -196,7 +196,7 @@ export const QUEUE_CANARIES = [
     name: 'count a look at the next message towards its rate',
     file: 'cluster/duty/deliveries.js',
     find: 'view.isReady(rotation.queue, now)',
-    replace: 'view.hold(rotation.queue, now) !== undefined',
+    replace: '[view.hold(rotation.queue, now)].some((held) => held && (view.unhold(rotation.queue, held.id), true))',
     suite: 'test/conformance/native-timed.test.ts',
   },
 ]
