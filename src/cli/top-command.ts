@@ -1,8 +1,6 @@
 /** `troupe top`: shows nodes, shards, keys and queues with their rates, and keeps them up to date. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { SLOT_BYTES } from '../base/hash-range.ts'
-import { isHashRanged } from '../base/ranged-name.ts'
 import type { ClusterStatus, GroupStatus, MemberStatus, NamedQueueStats } from '../driver/contract.ts'
 import type { NodeReport } from '../runtime/nodes.ts'
 import { busiestKeys } from '../server/diagnosis.ts'
@@ -175,7 +173,7 @@ function keyLines(nodes: readonly NodeReport[], width: number): readonly string[
   const rows = busiestKeys(nodes)
     .slice(0, SHOWN_KEYS)
     .map(({ name, key, calls, allCalls }) => [
-      cut(JSON.stringify(isHashRanged(name) ? key.slice(SLOT_BYTES) : key), 40),
+      cut(JSON.stringify(key), 40),
       cut(name, 24),
       `${Math.round((100 * calls) / allCalls)} %`,
     ])

@@ -1,5 +1,7 @@
 /** Finds slow and stuck parts of a cluster, and the causes. */
 
+import { SLOT_BYTES } from '../base/hash-range.ts'
+import { isHashRanged } from '../base/ranged-name.ts'
 import type { MovePlan } from '../command/moves.ts'
 import type { LockState } from '../data/lock.ts'
 import type { ClusterStatus, NamedQueueStats } from '../driver/contract.ts'
@@ -182,7 +184,8 @@ export function busiestKeys(nodes: readonly NodeReport[]): readonly BusyKey[] {
   const allCalls = answers.reduce((sum, [first]) => sum + (first?.allCalls ?? 0), 0)
   for (const busy of answers.flat()) {
     const place = JSON.stringify([busy.kind, busy.name, busy.key])
-    places.set(place, { ...busy, allCalls, calls: busy.calls + (places.get(place)?.calls ?? 0) })
+    const key = isHashRanged(busy.name) ? busy.key.slice(SLOT_BYTES) : busy.key
+    places.set(place, { ...busy, key, allCalls, calls: busy.calls + (places.get(place)?.calls ?? 0) })
   }
   return [...places.values()].sort((one, other) => other.calls - one.calls)
 }
