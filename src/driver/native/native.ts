@@ -58,6 +58,7 @@ import type { Connect } from './route/links.ts'
 import { Operation, type Verb } from './route/operation.ts'
 import { Router } from './route/router.ts'
 import { submitAs } from './route/submit-as.ts'
+import { orderedKey } from './route/write-order.ts'
 import { askStatus } from './status.ts'
 import { watch } from './stream/watch.ts'
 import { NativeTopics } from './topic/topic.ts'
@@ -163,10 +164,11 @@ class NativeMaps implements Maps, Watches {
     this.#ranged = new RangedMaps(router)
   }
 
-  /** Submits an operation with a key. The first one on a ranged map waits until the cluster has range shards. */
+  /** Submits an operation with a key. */
   #submit<Answer>(operation: Operation<Answer>, options: CallOptions): Promise<Answer> {
-    if (this.#isReadyFor(operation.map)) return this.#router.submit(operation, options)
-    return this.#ranged.whenReady(options).then(() => this.#router.submit(operation, options))
+    const { map, key, verb } = operation
+    if (!isRanged(map)) return this.#router.submit(operation, options)
+    return this.#ranged.submit(operation, options, verb.isWrite ? [orderedKey(map, key)] : undefined)
   }
 
   #isReadyFor(map: string): boolean {

@@ -1,6 +1,5 @@
 /** Reads, deletes and finds the keys of maps that are sharded by ranges. */
 
-import { TroupeError } from '../../../base/error.ts'
 import { boundsOf } from '../../../base/key-interval.ts'
 import { compareKeys } from '../../../base/key-order.ts'
 import { DEFAULT_TIMEOUT_MS } from '../../../base/time.ts'
@@ -10,7 +9,8 @@ import type { CallOptions, KeyRange, ScanOptions } from '../../contract.ts'
 import { askForChange } from '../nodes.ts'
 import { Backoff } from '../route/backoff.ts'
 import { type Bodies, commandVerb } from '../route/body.ts'
-import { Moved, Operation } from '../route/operation.ts'
+import { noRangeShardError } from '../route/failure.ts'
+import { Moved, Operation, READY } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import { despiteMoves } from './moving.ts'
 import { readPage } from './page.ts'
@@ -34,11 +34,25 @@ export class RangedMaps {
     const { clock } = this.#router.options
     const deadline = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
     while (this.#router.lanes.ranges.length === 0) {
-      if (clock.now() >= deadline)
-        throw new TroupeError('TIMEOUT', 'the cluster has not created its first range shard yet: try again')
+      if (clock.now() >= deadline) throw noRangeShardError()
       await askForChange(this.#router, { type: 'ranges' }, options)
       await this.#pause()
     }
+  }
+
+  /**
+   * Submits an operation with a key, and asks for the first range shard if there is none. The operation waits for that
+   * shard in the router, so that later ones do not overtake it.
+   *
+   * @param written the keys that the operation changes, from `orderedKey`
+   */
+  submit<Answer>(operation: Operation<Answer>, options: CallOptions, written?: readonly string[]): Promise<Answer> {
+    operation.ordered = written
+    const answer = this.#router.submit(operation, options)
+    const isAdmitted = operation.number > 0
+    if (isAdmitted && this.#router.lanes.ranges.length === 0)
+      this.whenReady(options).catch((error: unknown) => this.#router.withdraw(operation, error))
+    return answer
   }
 
   /** Yields the keys of a range, shard by shard. It asks only the shards that have keys of the range. */
@@ -63,6 +77,7 @@ export class RangedMaps {
 
   /** Deletes all keys of a map, and resolves with their number. */
   async clear(bodies: Bodies, map: string, options: CallOptions): Promise<number> {
+    await this.#afterWrites(map, options)
     await this.whenReady(options)
     const value = bodies.write((writer) => writer.text(map))
     let count = 0
@@ -109,6 +124,13 @@ export class RangedMaps {
       if (asked === undefined) throw error
       return { entries: [], rest: asked.rest, missing: missingOf(asked.shard, error, options) }
     }
+  }
+
+  /** Resolves once the writes to a map that are under way now have ended. */
+  #afterWrites(map: string, options: CallOptions): Promise<unknown> {
+    const operation = new Operation(READY, {})
+    operation.ordered = this.#router.order.keysOf(map)
+    return this.#router.submit(operation, options)
   }
 
   #pause(): Promise<void> {

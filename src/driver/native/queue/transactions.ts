@@ -28,6 +28,7 @@ import { type Bodies, commandVerb, type Done } from '../route/body.ts'
 import { fenceOf, tokenNumber } from '../route/fence.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
+import { orderedKey } from '../route/write-order.ts'
 import type { EffectParts } from './effects.ts'
 
 type FencedOptions = CallOptions & { readonly fence?: Fence }
@@ -85,15 +86,18 @@ export class NativeTransactions implements Transactions {
   /** Names the tenant's key instead of its shard, so that the operation follows a tenant that moves. */
   async #commitForTenant(place: Place, effects: readonly TransactionEffect[], options: CallOptions): Promise<Written> {
     checkInteger('the number of effects', effects.length, 1, PARTS_LIMIT - 1)
+    const written = new Set<string>()
     const parts = effects.map((effect) => {
       if (effect.type === 'send' || effect.type === 'publish')
         throw new TroupeError('UNSUPPORTED', 'the transaction of a tenant changes only maps: send the message after it')
       const { map, key } = effect
       if (!isDirectory(map) || tenantOf(key) !== tenantOf(place.key)) throw otherPlace(map, key, place)
-      return effect.type === 'expect' ? expectPart(effect) : changePart(effect)
+      if (effect.type === 'expect') return expectPart(effect)
+      written.add(orderedKey(map, key))
+      return changePart(effect)
     })
-    await this.#ranged.whenReady(options)
-    return this.#router.submit(new Operation(WRITE, { ...place, value: this.#bodies.transaction(parts) }), options)
+    const operation = new Operation(WRITE, { ...place, value: this.#bodies.transaction(parts) })
+    return await this.#ranged.submit(operation, options, [...written])
   }
 
   async #commitAll(place: Place, effects: readonly TransactionEffect[], options: FencedOptions): Promise<Written> {

@@ -56,6 +56,7 @@ export class Admission {
   }
 
   ended(operation: Operation<unknown>): void {
+    operation.isDone = true
     this.#deadlines.remove(operation)
     this.#count--
     this.#bytes -= operation.bytes

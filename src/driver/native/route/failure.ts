@@ -2,6 +2,7 @@
 
 import { ByteReader } from '../../../base/bytes.ts'
 import { ERROR_CODES, type ErrorCode, isTroupeError, TroupeError } from '../../../base/error.ts'
+import { isRanged } from '../../../base/ranged-name.ts'
 import { closed } from '../../refused.ts'
 import type { Operation } from './operation.ts'
 
@@ -45,9 +46,14 @@ export function timeoutError(operation: Operation<unknown>, reach: Reach): unkno
       },
     )
   }
+  if (operation.shard < 0 && isRanged(operation.map)) return noRangeShardError()
   return new TroupeError('TIMEOUT', `${nameOf(operation)} gave no answer ${when}: try again, or allow more time`, {
     details: { shard: operation.shard },
   })
+}
+
+export function noRangeShardError(): TroupeError {
+  return new TroupeError('TIMEOUT', 'the cluster has not created its first range shard yet: try again')
 }
 
 /** The error of an operation whose signal has aborted. */

@@ -1,5 +1,6 @@
 /** The links of a driver: channels to the nodes that it needs, opened again when they are lost. */
 
+import { isTroupeError, type TroupeError } from '../../../base/error.ts'
 import type { Random } from '../../../base/random.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
 import type { Channel } from '../../../wire/channel.ts'
@@ -91,6 +92,18 @@ export class Links {
 
   byNode(node: string): Link | undefined {
     return node === '' ? undefined : this.#open.find((link) => link.node === node)
+  }
+
+  /** Whether another node, or this one a little later, may accept an operation. */
+  concernsOneNode(refusal: TroupeError): boolean {
+    const isRemoved = isTroupeError(refusal, 'CLOSED')
+    if (isRemoved) this.tryAnother()
+    return isRemoved ? this.#ports.direct : isTroupeError(refusal, 'UNREACHABLE')
+  }
+
+  /** Returns a link to a node that collects spans. */
+  findCollector(): Link | undefined {
+    return this.#open.find((link) => link.isOpen && link.collectsSpans)
   }
 
   /** Whether a link other than this one leads to a known node. */

@@ -113,7 +113,7 @@ const NOTHING = new Uint8Array(0)
 
 /**
  * Invariant: `link` is set while a copy is under way on it, and its table then holds the operation as `requestId`.
- * Invariant: `parked` is set while the operation waits for a link, a leader or the topology.
+ * Invariant: `parked` is set while the operation waits for a link, a leader, the topology or the end of the turn.
  */
 export class Operation<Answer> {
   /** Changes only between a read and the `stale` one in its place. */
@@ -135,6 +135,8 @@ export class Operation<Answer> {
   shard: number
   /** Whether the caller has named the shard, so that only the caller can choose another one. */
   readonly isBound: boolean
+  /** The keys whose earlier writes must end before the operation is sent, each once; see `WriteOrder`. */
+  ordered: readonly string[] | undefined
   receipt: Receipt = NO_RECEIPT
   /** The session of a write; undefined until the write is sent for the first time. */
   source: Session | undefined

@@ -6,7 +6,7 @@ import { ByteReader } from '../../../base/bytes.ts'
 import { isTroupeError, type TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { Invariants } from '../../../telemetry/metric/invariants.ts'
-import { REPLY, type Reply } from '../../../wire/request.ts'
+import { NO_SHARD, REPLY, type Reply } from '../../../wire/request.ts'
 import { isOtherCluster, type ShardOwner, type Topology } from '../../../wire/topology.ts'
 import type { CallOptions } from '../../contract.ts'
 import { Admission } from './admission.ts'
@@ -20,6 +20,7 @@ import { detach, inOrder, Operation, READY, SendAgain, takeAll, wait } from './o
 import { OperationMeters } from './operation-meters.ts'
 import type { RouterOptions, Subscriber } from './router-options.ts'
 import { Sessions } from './sessions.ts'
+import { WriteOrder } from './write-order.ts'
 
 /** How often in a row a node may name another one as the leader before the operation pauses. */
 const HOPS_LIMIT = 3
@@ -38,12 +39,13 @@ export class Router implements LinkHandler {
   readonly sessions: Sessions
   readonly meters: OperationMeters | undefined
   readonly invariants: Invariants | undefined
+  readonly order: WriteOrder
   readonly #admission: Admission
   readonly #links: Links
   readonly lanes: Lanes = new Lanes()
   /** Operations that wait for the topology. */
   readonly #waiting = new Set<Operation<unknown>>()
-  /** The pause before operations whose shard is unknown are placed again. */
+  /** The pause before operations whose shard is unknown are placed again. A move's new epoch resets it. */
   readonly #replacing: Backoff
   #topology: Topology | undefined
   #isClosed = false
@@ -57,6 +59,7 @@ export class Router implements LinkHandler {
     this.sessions = new Sessions(options)
     this.meters = options.meters && new OperationMeters(options.meters, options.clock)
     this.invariants = options.meters && new Invariants(options.meters, options.log)
+    this.order = new WriteOrder(options.scheduler, (operation) => this.#place(operation))
     this.#replacing = new Backoff(options)
     this.#links = new Links({ ...options, handler: this })
     this.#admission = new Admission({
@@ -215,15 +218,8 @@ export class Router implements LinkHandler {
     if (refusal === undefined) operation.isExposed = true
     operation.delay = refusal?.message
     const isFinal = refusal !== undefined && !operation.mayHaveHappened && operation.verb.fresh === undefined
-    if (isFinal && !this.#concernsOneNode(refusal)) this.#reject(operation, refusal)
+    if (isFinal && !this.#links.concernsOneNode(refusal)) this.#reject(operation, refusal)
     else this.#park(operation, this.lanes.of(operation))
-  }
-
-  /** Whether another node, or this one a little later, may accept an operation. */
-  #concernsOneNode(refusal: TroupeError): boolean {
-    const isRemoved = isTroupeError(refusal, 'CLOSED')
-    if (isRemoved) this.#links.tryAnother()
-    return isRemoved ? this.options.direct : isTroupeError(refusal, 'UNREACHABLE')
   }
 
   topology(link: Link, topology: Topology): void {
@@ -239,7 +235,7 @@ export class Router implements LinkHandler {
     link.node = topology.self
     link.collectsSpans = topology.collectsSpans
     this.isInformed = true
-    this.#findCollector()
+    this.collector = this.#links.findCollector()
     if (twin !== undefined && twin !== link) {
       link.close()
       return
@@ -275,7 +271,7 @@ export class Router implements LinkHandler {
 
   closed(link: Link, operations: readonly Operation<unknown>[]): void {
     this.#links.closed(link)
-    this.#findCollector()
+    this.collector = this.#links.findCollector()
     if (this.#isShut) return
     for (const lane of this.lanes.all) if (lane.link === link) lane.link = undefined
     for (const operation of operations) {
@@ -283,10 +279,6 @@ export class Router implements LinkHandler {
       else this.#reject(operation, unknownOutcome(operation, 'the connection was lost', undefined))
     }
     this.#dial()
-  }
-
-  #findCollector(): void {
-    this.collector = this.#links.open.find((link) => link.isOpen && link.collectsSpans)
   }
 
   admit(operation: Operation<unknown>, options: CallOptions): void {
@@ -298,7 +290,12 @@ export class Router implements LinkHandler {
       operation.reject(error)
       return
     }
-    this.#place(operation)
+    if (operation.ordered === undefined || !this.order.holds(operation, operation.ordered)) this.#place(operation)
+  }
+
+  /** Rejects an operation that still waits for the first range shard. */
+  withdraw(operation: Operation<unknown>, error: unknown): void {
+    if (operation.shard === NO_SHARD && !operation.isDone) this.#reject(operation, error)
   }
 
   /** Finds the shard of a new operation, and sends it there. */
@@ -319,7 +316,8 @@ export class Router implements LinkHandler {
     if (!operation.isBound) operation.shard = this.shardOf(operation.map, operation.key)
     const lane = this.lanes.at(operation.shard)
     if (lane === undefined) {
-      this.#reject(operation, badArgument('the shard', 'a shard of this cluster', operation.shard))
+      if (operation.shard === NO_SHARD) wait(operation, this.#waiting)
+      else this.#reject(operation, badArgument('the shard', 'a shard of this cluster', operation.shard))
       return
     }
     operation.receipt = lane.receipt
@@ -455,12 +453,14 @@ export class Router implements LinkHandler {
     operation.parked?.delete(operation)
     operation.parked = undefined
     this.#admission.ended(operation)
+    if (operation.ordered !== undefined) this.order.ended(operation, operation.ordered)
     if (operation.source !== undefined && (isUnknown || operation.isExposed)) operation.source.hasUnknownOutcome = true
     if (!isUnknown) operation.source?.settle(operation.sequence)
     if (this.#isClosed && this.#admission.isEmpty) this.#shut()
   }
 
   #adopt(topology: Topology): void {
+    if (topology.epoch !== this.#topology?.epoch) this.#replacing.reset()
     this.#topology = topology
     this.sessions.level = topology.level
     const owners = this.lanes.adopt(topology)
