@@ -28,6 +28,7 @@ import { FAULTS as WORKERS_FAULTS } from './fault/workers.mjs'
 import { LARGE_CANARIES } from './large-canaries.mjs'
 import { LIFETIME_CANARIES } from './lifetime-canaries.mjs'
 import { MEMBERS_CANARIES } from './members-canaries.mjs'
+import { ORDER_CANARIES } from './order-canaries.mjs'
 import { PARTITION_CANARIES } from './partition-canaries.mjs'
 import { PROGRAM_CANARIES } from './program-canaries.mjs'
 import { QUEUE_CANARIES } from './queue-canaries.mjs'
@@ -48,6 +49,7 @@ export const CANARIES = [
   ...DAMAGE_CANARIES,
   ...TURN_CANARIES,
   ...QUEUE_CANARIES,
+  ...ORDER_CANARIES,
   ...PARTITION_CANARIES,
   ...PROGRAM_CANARIES,
   ...LARGE_CANARIES,
