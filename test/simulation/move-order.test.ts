@@ -29,8 +29,12 @@ async function begin({ hasRanges = true, hasOneNode = false } = {}): Promise<voi
   if (hasRanges) await scene.settled(troupe.map(events).set('a', 0))
 }
 
-/** Sets one of the keys each millisecond until `work` ends, without waiting for answers. Then checks the order. */
-async function expectOrder(map: MapDefinition<number>, keys: readonly string[], work: Promise<unknown>): Promise<void> {
+/** Sets one of the keys each millisecond until `work` ends, without waiting for answers. Returns what is out of order. */
+async function disorder(
+  map: MapDefinition<number>,
+  keys: readonly string[],
+  work: Promise<unknown>,
+): Promise<string[]> {
   let isOver = false
   const ended = work.finally(() => {
     isOver = true
@@ -43,12 +47,15 @@ async function expectOrder(map: MapDefinition<number>, keys: readonly string[], 
     }
   }
   await ended
+  const faults: string[] = []
   for (const { key, calls } of writes) {
     const revisions = (await scene.settled(Promise.all(calls))).map(({ revision }) => revision)
-    const late = revisions.flatMap((revision, at) => (revision >= (revisions[at + 1] ?? revision + 1n) ? at : []))
-    expect(late, `the writes to ${key} that took effect after the next one`).toEqual([])
-    expect((await scene.settled(troupe.map(map).get(key)))?.value).toBe(calls.length - 1)
+    for (const [at, revision] of revisions.entries())
+      if (revision <= (revisions[at - 1] ?? 0n)) faults.push(`write ${at} to ${key} has overtaken the one before`)
+    const last = (await scene.settled(troupe.map(map).get(key)))?.value
+    if (last !== calls.length - 1) faults.push(`${key} has the value of write ${last} of ${calls.length}`)
   }
+  return faults
 }
 
 /** Resolves after this time, while the test lets time pass. */
@@ -76,21 +83,22 @@ test.each([
   { program: 'a program with one node', hasOneNode: true },
 ])('writes of $program to one key keep their order during splits and merges', async ({ hasOneNode }) => {
   await begin({ hasOneNode })
-  for (let round = 0; round < 6; round++) await expectOrder(events, ['z'], splitOrMerge(round))
+  for (let round = 0; round < 6; round++) expect(await disorder(events, ['z'], splitOrMerge(round))).toEqual([])
 })
 
 test('writes to one key keep their order while its tenant moves', async () => {
   await begin()
   for (const node of scene.cluster.nodes) {
-    await expectOrder(carts, ['acme/a'], operator.placeTenant('acme', { on: node }))
+    expect(await disorder(carts, ['acme/a'], operator.placeTenant('acme', { on: node }))).toEqual([])
     await scene.settled(operator.placeTenant('acme'))
-    await expectOrder(carts, ['acme/a'], operator.mergeMap(carts, 'acme/'))
+    expect(await disorder(carts, ['acme/a'], operator.mergeMap(carts, 'acme/'))).toEqual([])
   }
 })
 
 test('writes to one key keep their order while its map is resized', async () => {
   await begin()
-  for (const shards of [4, 1]) await expectOrder(counts, ['a', 'b', 'c'], operator.resizeMap(counts, shards))
+  for (const shards of [4, 1])
+    expect(await disorder(counts, ['a', 'b', 'c'], operator.resizeMap(counts, shards))).toEqual([])
 })
 
 test.each([
@@ -104,7 +112,7 @@ test.each([
       () => 'cancelled',
     )
     const leader = await whenSealed()
-    const changed = operator.changeMoves({ action: isCancelled ? 'cancel' : 'pause' }, PATIENT)
+    const changed = operator.changeMoves({ action: isCancelled ? 'cancel' : 'pause' })
     await after(5)
     scene.cluster.crash(leader)
     scene.cluster.restart(leader)
@@ -113,7 +121,7 @@ test.each([
     await operator.changeMoves({ action: 'resume' })
     expect(await split).toBe(isCancelled ? 'cancelled' : 'done')
   }
-  await expectOrder(events, ['z'], move())
+  expect(await disorder(events, ['z'], move())).toEqual([])
 })
 
 test('writes to one key keep their order if their connections break while the key moves', async () => {
@@ -124,13 +132,13 @@ test('writes to one key keep their order if their connections break while the ke
     const broken = whenSealed()
       .then(() => after(5 * round))
       .then(() => connections.breakFrom(computer))
-    await expectOrder(events, ['z'], Promise.all([splitOrMerge(round), broken]))
+    expect(await disorder(events, ['z'], Promise.all([splitOrMerge(round), broken]))).toEqual([])
   }
 })
 
 test('writes to one key keep their order while the cluster creates its first range shard', async () => {
   await begin({ hasRanges: false })
-  await expectOrder(events, ['z'], after(300))
+  expect(await disorder(events, ['z'], after(300))).toEqual([])
 })
 
 test('the transaction of a tenant does not overtake earlier writes to its keys', async () => {
