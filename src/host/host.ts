@@ -22,6 +22,8 @@ export interface Hosted<Message, Request, Output, Write, Event> {
   written(): Written
   /** Whether there are committed entries that have not been executed yet. */
   readonly isBehind: boolean
+  /** Whether these entries are so many that they should not wait for more. Default: no. */
+  readonly isFarBehind?: boolean
   /** Whether a caller waits for the result of executing the committed entries. */
   readonly isAwaited: boolean
   execute(): void
@@ -48,8 +50,10 @@ export interface HostPorts extends TimePorts {
 
 /** How long the log may be idle before it gets a marker, which distinguishes a torn write from later damage. */
 const IDLE_MS: Millis = 100
-/** How long committed entries may wait, so that they are executed together, when no caller waits for them. */
+/** The time between two rounds that execute committed entries for which no caller waits. */
 const LAZY_EXECUTION_MS: Millis = 10
+/** For how many rounds a replica may gather such entries, so that its data is loaded into the processor's cache once. */
+const LAZY_ROUNDS = 5
 
 type Executing = Pick<Hosted<never, never, never, never, never>, 'isBehind' | 'execute'>
 
@@ -217,6 +221,7 @@ export class Host<Message, Request, Output, Write, Event> {
     if (slot.hosted.isAwaited) this.#awaited.push(slot)
     else if (!slot.isBehind) {
       slot.isBehind = true
+      slot.rounds = 0
       this.#behind.push(slot)
     }
   }
@@ -239,13 +244,16 @@ export class Host<Message, Request, Output, Write, Event> {
     })
   }
 
+  /** Lets the replicas take turns, so that each round is short. */
   #executeBehind(): void {
     const behind = this.#behind
     this.#behind = []
-    for (const slot of behind) {
-      slot.isBehind = false
-      execute(slot)
+    for (const [at, slot] of behind.entries()) {
+      slot.isBehind = ++slot.rounds < LAZY_ROUNDS && at * LAZY_ROUNDS >= behind.length && !slot.hosted.isFarBehind
+      if (slot.isBehind) this.#behind.push(slot)
+      else execute(slot)
     }
+    this.#executeRest()
   }
 
   /**
@@ -353,6 +361,8 @@ class Slot<Message, Request, Output, Write, Event> {
   readonly hosted: Hosted<Message, Request, Output, Write, Event>
   isDirty = false
   isBehind = false
+  /** How many rounds of lazy execution have begun since the replica fell behind. */
+  rounds = 0
   isRemoved = false
   stagedIn = 0
   timer: Timer | undefined = undefined

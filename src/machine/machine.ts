@@ -17,6 +17,8 @@ export interface Machine {
    * executed.
    */
   apply(entry: Uint8Array, reply: ReplySink): void
+  /** Announces the entries that are executed next, so that their keys can be prefetched together. */
+  expect(entries: readonly { readonly payload: Uint8Array }[]): void
   /**
    * Answers a query about the current state, without changing it. A malformed query gets a reply and does not throw.
    *

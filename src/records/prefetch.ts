@@ -6,7 +6,7 @@ import { NONE, type RecordStore } from './record-store.ts'
 import type { ValueArena } from './value-arena.ts'
 
 /** How many records are loaded together. */
-export const MOST_PREFETCHED = 32
+export const MOST_PREFETCHED = 64
 
 /** For each key its record, and then its address. It holds nothing between two calls. */
 const FOUND = new Int32Array(MOST_PREFETCHED)

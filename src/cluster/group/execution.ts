@@ -56,6 +56,8 @@ export interface ExecutionPorts extends Pick<TimePorts, 'clock'> {
 const APPLY_BYTES = 256 * 1024
 /** The same limit in entries, because small entries take much longer than their size suggests. */
 const APPLY_ENTRIES = 512
+/** Executing more than so many bytes of entries together saves no time. */
+const LAZY_BYTES = 64 * 1024
 
 export class Execution {
   readonly #ports: ExecutionPorts
@@ -97,6 +99,10 @@ export class Execution {
 
   get isBehind(): boolean {
     return this.#applied.index < this.#committed && this.#mayExecute
+  }
+
+  get isFarBehind(): boolean {
+    return this.isBehind && this.#ports.core.bytes(this.#applied.index, this.#committed) >= LAZY_BYTES
   }
 
   get #mayExecute(): boolean {
@@ -161,6 +167,7 @@ export class Execution {
       const range = { from: this.#applied.index + 1, until: last + 1, bytes: APPLY_BYTES }
       const entries = log.entries(id, range)
       this.#begunAt = clock.now()
+      if (entries.length > 1 && this.#ports.shards.size === 1) this.#first.machine.expect(entries)
       for (const entry of entries) {
         this.#apply(entry)
         if (containment.reason !== undefined) return

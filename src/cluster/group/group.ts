@@ -384,6 +384,10 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
     return this.#execution.isBehind
   }
 
+  get isFarBehind(): boolean {
+    return this.#execution.isFarBehind
+  }
+
   /**
    * Whether somebody waits until this replica has executed its entries: clients, or in the meta group the node itself.
    */

@@ -109,10 +109,10 @@ export class KeyValue {
     return maps.map((map) => [map.name, this.#tableOf(map)])
   }
 
-  /** Returns a reader that prefetches the keys of a log entry, if the map of the previous command is large. */
-  lookAhead(entry: Uint8Array): LookAhead | undefined {
+  /** Returns a reader that prefetches the keys of log entries, if the map of the previous command is large. */
+  lookAhead(entries: readonly { readonly payload: Uint8Array }[]): LookAhead | undefined {
     const { encoded, table } = this.#last
-    return table !== undefined && table.size >= FEWEST_KEYS ? new LookAhead(entry, encoded, table) : undefined
+    return table !== undefined && table.size >= FEWEST_KEYS ? new LookAhead(entries, encoded, table) : undefined
   }
 
   set(reader: ByteReader, end: number, time: LeaderMicros, outcome: Outcome): void {

@@ -1,4 +1,4 @@
-/** Prefetches the keys that the next commands of a log entry write, because those of a large map are rarely in the cache. */
+/** Prefetches the keys that the next commands of the log write, because those of a large map are rarely in the cache. */
 
 import { KEY_LIMIT_BYTES } from '../../base/limit.ts'
 import { isEqualSpan, type Span } from '../../base/span.ts'
@@ -13,26 +13,38 @@ import type { Memtable } from './memtable.ts'
  */
 export const FEWEST_KEYS = 100_000
 
-/** Reads a log entry ahead of the state machine. It changes no state, so replicas need not agree on its use. */
+/** Reads log entries ahead of the state machine. It changes no state, so replicas need not agree on its use. */
 export class LookAhead {
-  readonly #batch: BatchReader
+  readonly #entries: Iterator<{ readonly payload: Uint8Array }, undefined>
   readonly #map: Span
   readonly #table: Memtable
   readonly #head: CommandHead = { kind: 0, session: 0, sequence: 0, acknowledged: 0 }
+  #batch: BatchReader | undefined
+  /** How many commands were read and are not executed yet. */
+  #lead = 0
 
   /** @param map the name of the table's map. Commands for other maps are skipped. */
-  constructor(entry: Uint8Array, map: Span, table: Memtable) {
-    this.#batch = new BatchReader(entry)
+  constructor(entries: readonly { readonly payload: Uint8Array }[], map: Span, table: Memtable) {
+    this.#entries = entries.values()
     this.#map = map
     this.#table = table
   }
 
-  /** Call this before the command at a position is executed. */
-  reach(position: number): void {
-    if (position <= this.#batch.position) return
-    for (let count = 0; count < MOST_PREFETCHED && this.#batch.next(); count++) {
+  /** Call this before each command is executed. Returns whether further commands may follow. */
+  advance(): boolean {
+    if (this.#lead === 0) this.#read()
+    return --this.#lead > 0 || this.#batch !== undefined
+  }
+
+  #read(): void {
+    for (
+      let batch = this.#next();
+      batch !== undefined;
+      batch = this.#lead < MOST_PREFETCHED ? this.#next() : undefined
+    ) {
+      this.#lead++
       try {
-        this.#expect()
+        this.#expect(batch)
       } catch {
         // The state machine refuses a malformed command when it executes it.
       }
@@ -40,8 +52,17 @@ export class LookAhead {
     this.#table.loadExpected()
   }
 
-  #expect(): void {
-    const { reader } = this.#batch
+  /** Returns a reader at the next command. Undefined after the last one. */
+  #next(): BatchReader | undefined {
+    while (this.#batch?.next() !== true) {
+      const entry = this.#entries.next().value
+      this.#batch = entry && new BatchReader(entry.payload)
+      if (entry === undefined) break
+    }
+    return this.#batch
+  }
+
+  #expect({ reader }: BatchReader): void {
     const { bytes } = reader
     readHead(reader, this.#head)
     if (this.#head.kind !== COMMAND.set && this.#head.kind !== COMMAND.delete) return

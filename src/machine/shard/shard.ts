@@ -26,6 +26,7 @@ import type { ColdStore } from '../../records/cold-store.ts'
 import { KeyHash } from '../../records/key-hash.ts'
 import { ChangeLog } from '../key-value/changes.ts'
 import { KeyValue } from '../key-value/key-value.ts'
+import type { LookAhead } from '../key-value/look-ahead.ts'
 import type { FrozenState, Machine, ReplySink, Restoration } from '../machine.ts'
 import type { LeaderView } from '../table/leader-view.ts'
 import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
@@ -61,6 +62,7 @@ export class Shard implements Machine {
   #tables: Tables
   /** The tables of a snapshot that is being loaded. */
   #loading: Tables | undefined
+  #ahead: LookAhead | undefined
   /** The latest time of any batch: a leader whose clock is behind does not turn it back. */
   #time: LeaderMicros = 0
   /** The highest level of an executed entry; 1 until an entry of level 3 or higher was executed. */
@@ -132,6 +134,10 @@ export class Shard implements Machine {
     return this.#keyValue.revision
   }
 
+  expect(entries: readonly { readonly payload: Uint8Array }[]): void {
+    this.#ahead = this.#keyValue.lookAhead(entries)
+  }
+
   apply(entry: Uint8Array, reply: ReplySink): void {
     const batch = new BatchReader(entry)
     expectLevel('an entry of the log is', batch.level, this.#limits.level)
@@ -142,9 +148,9 @@ export class Shard implements Machine {
     this.#time = Math.max(this.#time, batch.time)
     this.#task.time = this.#time
     if (this.#time >= this.dueAt) this.#tables.advance(this.#time, level)
-    const ahead = batch.count > 1 ? this.#keyValue.lookAhead(entry) : undefined
+    if (batch.count > 1) this.#ahead ??= this.#keyValue.lookAhead([{ payload: entry }])
     while (batch.next()) {
-      ahead?.reach(batch.position)
+      if (this.#ahead?.advance() === false) this.#ahead = undefined
       this.#execute(batch)
       reply(batch.position, this.#encodeReply())
     }

@@ -14,6 +14,7 @@ class Replica implements Hosted<string, string, string, string, string> {
   readonly #told: Told[] = []
   readonly #journal: string[]
   isBehind = false
+  isFarBehind = false
   isAwaited: boolean
   /** Whether the replica has something to do when the disk confirms a write. */
   hasNews = false
@@ -144,19 +145,32 @@ test('a replica can hold back messages, such as acknowledgements, until the disk
   expect(journal.slice(-2)).toEqual(['send acknowledgement', 'flush'])
 })
 
-test('a node executes log entries that no caller waits for within 10 ms, together for all its replicas', () => {
+/** Lets replicas fall behind, and returns how many of them each of the next six rounds of 10 ms executes. */
+function lazyRounds(count: number, isFarBehind = false): number[] {
   const { journal, add, run } = setUp()
-  const replicas = [add(false), add(false)]
+  const replicas = Array.from({ length: count }, () => add(false))
   run(1)
-  journal.length = 0
   for (const { replica, touch } of replicas) {
+    replica.isFarBehind = isFarBehind
     replica.tell({ outputs: ['commit'] })
     touch()
-    run(3)
   }
-  expect(journal).toEqual(['perform commit', 'flush', 'perform commit', 'flush'])
-  run(10)
-  expect(journal.slice(4)).toEqual(['execute unawaited', 'execute unawaited'])
+  run(1)
+  expect(journal).not.toContain('execute unawaited')
+  return Array.from({ length: 6 }, () => {
+    journal.length = 0
+    run(10)
+    return journal.filter((line) => line === 'execute unawaited').length
+  })
+}
+
+test('replicas take turns in executing log entries that no caller waits for, and all are done within 50 ms', () => {
+  expect(lazyRounds(1)).toEqual([1, 0, 0, 0, 0, 0])
+  expect(lazyRounds(20)).toEqual([4, 4, 3, 2, 7, 0])
+})
+
+test('a replica with many log entries that no caller waits for executes them within 10 ms', () => {
+  expect(lazyRounds(20, true)).toEqual([20, 0, 0, 0, 0, 0])
 })
 
 test('the end of a sync costs no work for replicas that have nothing to do after it', () => {

@@ -46,3 +46,16 @@ test('a shard prefetches the keys of a large map, and executes each command as i
   expect(run(shard, clearing(), ...writes)).toEqual({ statuses: Array(101).fill('ok'), prefetched: 100 })
   expect(contents(shard)).toEqual(writes.map((_, at) => [keyAt(100 + at), 4]))
 })
+
+test('a shard prefetches the keys of announced entries together, and each of them once', () => {
+  const shard = shardWith(FEWEST_KEYS)
+  const entries = Array.from({ length: 20 }, (_, at) => ({
+    payload: batchOf(2, [setting(keyAt(2 * at), 5), setting(keyAt(2 * at + 1), 5)], LEVEL),
+  }))
+  const [expected, loaded] = [vi.spyOn(Memtable.prototype, 'expect'), vi.spyOn(Memtable.prototype, 'loadExpected')]
+  shard.expect(entries)
+  for (const { payload } of entries) applyEntry(shard, payload)
+  expect([expected.mock.calls.length, loaded.mock.calls.length]).toEqual([40, 1])
+  vi.restoreAllMocks()
+  expect(run(shard, setting(keyAt(0), 6), setting(keyAt(1), 6))).toEqual({ statuses: ['ok', 'ok'], prefetched: 2 })
+})
