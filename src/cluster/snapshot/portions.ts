@@ -1,39 +1,66 @@
 /** Decides how much of a snapshot a node writes in one turn of the event loop. */
 
-import type { Clock, Millis } from '../../base/time.ts'
+import type { Clock, Millis, Scheduler, TimePorts } from '../../base/time.ts'
 
 const LEAST_BYTES = 32 * 1024
 const MOST_BYTES = 512 * 1024
 /** The other work of a busy node gets so many times as much time as the snapshot. */
 const OTHERS_SHARE = 4
+/** A node is busy for so long after its log has grown. */
+const BUSY_MS: Millis = 50
+const PAUSE_MS: Millis = 2
+/** A busy node writes so many bytes for each new byte of its log, which is the most that snapshots need in the long run. */
+const BYTES_OF_LOGGED = 2
+/** A busy node also writes so many bytes in a millisecond. */
+const BYTES_OF_MS = 8 * 1024
 
 /**
  * A write passes through several turns of each node, and waits for a portion in each of them. So a portion takes only a
- * part of the time that the rest of its turn took. Turns with large writes are long, so the snapshot keeps up with the
- * log. An idle node has short turns, and writes small portions without a pause.
+ * part of the time that the rest of its turn took. A busy node also pauses once the snapshot keeps up with the log, so
+ * that the cost is spread evenly. An idle node has short turns, and writes small portions without a pause.
  */
 export class Portions {
   readonly #clock: Clock
+  readonly #scheduler: Scheduler
+  #begunAt: Millis
   #endedAt: Millis
   #until: Millis = 0
   #begunWith = 0
+  #logged = 0
+  #busyUntil: Millis = Number.NEGATIVE_INFINITY
+  /** The size at which the snapshot has to pause. */
+  #allowed = MOST_BYTES
 
-  constructor(clock: Clock) {
+  constructor({ clock, scheduler }: TimePorts) {
+    this.#scheduler = scheduler
     this.#clock = clock
-    this.#endedAt = clock.now()
+    this.#begunAt = this.#endedAt = clock.now()
   }
 
-  /** @param bytes how much of the snapshot is written */
-  begin(bytes: number): void {
+  /**
+   * @param bytes how much of the snapshot is written
+   * @param logged by how many bytes the node's log has grown since the snapshot began
+   */
+  begin(bytes: number, logged: number): void {
     const now = this.#clock.now()
+    if (logged > this.#logged) this.#busyUntil = now + BUSY_MS
+    const earned = BYTES_OF_LOGGED * Math.max(0, logged - this.#logged) + BYTES_OF_MS * (now - this.#begunAt)
+    this.#allowed = now < this.#busyUntil ? Math.min(this.#allowed + earned, bytes + MOST_BYTES) : bytes + MOST_BYTES
     this.#until = now + (now - this.#endedAt) / OTHERS_SHARE
+    this.#begunAt = now
     this.#begunWith = bytes
+    this.#logged = logged
   }
 
   /** Whether the present portion has room for more. */
   goesOn(bytes: number): boolean {
-    const size = bytes - this.#begunWith
     this.#endedAt = this.#clock.now()
-    return size < LEAST_BYTES || (size < MOST_BYTES && this.#endedAt < this.#until)
+    return bytes < this.#allowed && (bytes - this.#begunWith < LEAST_BYTES || this.#endedAt < this.#until)
+  }
+
+  /** Runs the next portion in the next turn, or after a pause. */
+  plan(bytes: number, portion: () => void): void {
+    if (bytes < this.#allowed || this.#endedAt >= this.#busyUntil) this.#scheduler.defer(portion)
+    else this.#scheduler.at(this.#endedAt + PAUSE_MS, portion)
   }
 }

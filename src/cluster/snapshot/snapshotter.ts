@@ -87,6 +87,14 @@ interface Taken {
   readonly bytes: number
 }
 
+/** The part of one group in the node's log. */
+interface LogShare {
+  /** How many bytes of log the group may have. */
+  readonly share: number
+  /** The number of all groups, which are assumed to write alike. */
+  readonly groups: number
+}
+
 export class Snapshotter {
   readonly #ports: SnapshotterPorts
   readonly #limits: CompactionLimits
@@ -128,7 +136,8 @@ export class Snapshotter {
       const isDamaged = this.#damaged.has(group)
       if (isPinning && !isDamaged && index > group.core.first.index) this.#forget(group, index)
       else if (!isPinning && !isDamaged && !this.#isDue(group, share)) continue
-      else if (this.#take(group, isPinning ? 0 : share, () => this.review(groups, []))) return
+      else if (this.#take(group, { share: isPinning ? 0 : share, groups: groups.size }, () => this.review(groups, [])))
+        return
     }
   }
 
@@ -215,10 +224,8 @@ export class Snapshotter {
   /**
    * Takes a snapshot of a group. Returns false if there is nothing new, or if the log begins after the last entry that
    * the machine has executed.
-   *
-   * @param share bytes of log that the group may have
    */
-  #take(group: Group, share: number, next: () => void): boolean {
+  #take(group: Group, { share, groups }: LogShare, next: () => void): boolean {
     const { log, snapshots, guard } = this.#ports
     const position = group.applied
     const chain = log.chainAt(group.id, position.index)
@@ -231,7 +238,7 @@ export class Snapshotter {
     const configuration = encodeConfiguration(group.core.configurationAt(position.index).configuration)
     const writer = snapshots.begin(group.id, { position, chain, configuration })
     const chunks = frozen.chunks(new Uint8Array(CHUNK_BYTES))[Symbol.iterator]()
-    const portions = new Portions(this.#ports.clock)
+    const portions = new Portions(this.#ports)
     let bytes = 0
     // The log of a group that this node has left is empty, so nothing of it can be deleted.
     const hasLeft = (): boolean => {
@@ -259,7 +266,8 @@ export class Snapshotter {
       if (this.#isStopped) return
       if (group.isStopped) abandon()
       if (hasLeft()) return
-      for (portions.begin(bytes); portions.goesOn(bytes); ) {
+      portions.begin(bytes, groups * group.core.bytes(position.index, group.core.last.index))
+      while (portions.goesOn(bytes)) {
         const chunk = writable(group, () => chunks.next())
         if (chunk === undefined) {
           abandon()
@@ -280,7 +288,7 @@ export class Snapshotter {
         writer.write(chunk.value)
         bytes += chunk.value.length
       }
-      this.#ports.scheduler.defer(() => guard(step))
+      portions.plan(bytes, () => guard(step))
     }
     step()
     return true

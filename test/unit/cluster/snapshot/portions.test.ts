@@ -1,15 +1,16 @@
 import { expect, test } from 'vitest'
 import { Portions } from '../../../../src/cluster/snapshot/portions.ts'
+import { EventQueue } from '../../../../src/simulation/world/event-queue.ts'
 
 const CHUNK_BYTES = 16 * 1024
 
 /** How many chunks the portion after a turn of this length has, if each chunk takes a millisecond. */
 function chunksAfter(turnMs: number): number {
   let now = 0
-  const portions = new Portions({ now: () => now, wallTime: () => now })
+  const portions = new Portions({ clock: { now: () => now, wallTime: () => now }, scheduler: new EventQueue() })
   now += turnMs
   let chunks = 0
-  for (portions.begin(0); portions.goesOn(chunks * CHUNK_BYTES); now++) chunks++
+  for (portions.begin(0, 0); portions.goesOn(chunks * CHUNK_BYTES); now++) chunks++
   return chunks
 }
 
@@ -19,4 +20,24 @@ test.each([
   { turnMs: 10_000, chunks: 32, what: 'a node writes at most 512 KiB of a snapshot in one turn' },
 ])('$what', ({ turnMs, chunks }) => {
   expect(chunksAfter(turnMs)).toBe(chunks)
+})
+
+/** How many milliseconds a snapshot of 100 MB takes while the log grows at this rate, if writing takes no time. */
+function durationWith(loggedPerMs: number): number {
+  const time = new EventQueue()
+  const portions = new Portions({ clock: time, scheduler: time })
+  let [bytes, endedAt] = [0, 0]
+  const portion = (): void => {
+    for (portions.begin(bytes, loggedPerMs * (1 + time.now())); portions.goesOn(bytes); ) bytes += CHUNK_BYTES
+    endedAt = time.now()
+    if (bytes < 100e6) portions.plan(bytes, portion)
+  }
+  portion()
+  while (time.step(60_000));
+  return endedAt
+}
+
+test('a busy node writes a snapshot at twice the rate of its log and 8 MiB a second, and an idle node without a pause', () => {
+  expect(durationWith(20_000)).toBeCloseTo(100e6 / (2 * 20_000 + 8192), -2)
+  expect(durationWith(0)).toBeLessThan(100)
 })
