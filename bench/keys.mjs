@@ -31,7 +31,7 @@ const value = new Uint8Array(VALUE_BYTES).fill(1)
  * @param {{ keys: number, seconds: number, json: boolean }} options
  */
 export async function printKeys(site, { keys, seconds, json }) {
-  process.env.TROUPE_MEMORY_MB ??= '950'
+  process.env.TROUPE_MEMORY_MB ??= '1000'
   const many = await filled(site, 'many', keys)
   const few = await filled(site, 'few', FEW)
   const rows = []
@@ -46,7 +46,10 @@ export async function printKeys(site, { keys, seconds, json }) {
   if (!json) for (const table of [rows, nodes]) console.table(table)
   if (!json) console.log(`The first reads, before those of the table: ${firstReads} a second.`)
   const restartSeconds = await restartOfLast(site, many)
-  if (!json) console.log(`A killed node had its state again after ${restartSeconds} s.`)
+  if (!json)
+    console.log(
+      `A killed node answered after ${restartSeconds.answers} s, and was current after ${restartSeconds.current} s.`,
+    )
   const sustained = await overwrite(many, keys)
   await Promise.all([few.troupe.close(), many.troupe.close()])
   if (json) console.log(JSON.stringify({ keys, rows, firstReads, nodes, restartSeconds, sustained }))
@@ -110,6 +113,7 @@ async function filled(site, name, keys) {
     pids,
     troupe,
     attempts: () => attempts,
+    set,
     write: () => set(any()),
     read: () => map.get(keyOf(any())),
   }
@@ -134,22 +138,33 @@ async function ratesInTurns(site, [first, second], seconds) {
 }
 
 /**
- * Kills the last node of a cluster and starts it again. Updates `pids`. Returns the seconds until the node has its state.
+ * Kills the last node of a cluster and starts it again. Updates `pids`. Returns the seconds until the node answers local
+ * reads, for which it needs its snapshots, and until these return the last writes, for which it needs its log.
  * @param {import('./site.mjs').Site} site
- * @param {{ addresses: string[], pids: number[] }} cluster
+ * @param {Awaited<ReturnType<typeof filled>>} cluster
  */
-async function restartOfLast(site, { addresses, pids }) {
+async function restartOfLast(site, { addresses, pids, set }) {
+  // Neighbouring keys are in all shards.
+  const last = await Promise.all(Array.from({ length: 100 }, (_, at) => set(at)))
   const { pid } = await site.restart(Number(pids.at(-1)))
   pids[pids.length - 1] = Number(pid)
   const from = performance.now()
   const stop = showProgress([Number(pid)], () => 'the node starts')
   const troupe = await eventually(() => open({ connect: addresses.slice(-1) }), PATIENCE_MS)
-  // A replica answers local reads once it has its state again. Neighbouring keys are in all shards.
-  const map = troupe.map(KEYS)
-  for (let at = 0; at < 100; at++) await eventually(() => map.get(keyOf(at), { read: 'local' }), PATIENCE_MS)
+  const secondsUntil = async (/** @type {readonly bigint[]} */ revisions) => {
+    for (const [at, revision] of revisions.entries()) {
+      await eventually(async () => {
+        const found = await troupe.map(KEYS).get(keyOf(at), { read: 'local' })
+        if ((found?.revision ?? 0n) < revision) throw new Error('the node lacks the last writes')
+      }, PATIENCE_MS)
+    }
+    return Math.round((performance.now() - from) / 100) / 10
+  }
+  const answers = await secondsUntil(last.map(() => 0n))
+  const current = await secondsUntil(last.map(({ revision }) => revision))
   stop()
   await troupe.close()
-  return Math.round((performance.now() - from) / 100) / 10
+  return { answers, current }
 }
 
 /** @param {number} at */
