@@ -5,7 +5,7 @@ import { SLAB_BYTES } from '../records/spare-slabs.ts'
 
 /** The cache has room for one of so many blocks on the disk. A reader of one region of a shard needs fewer. */
 const PART = 64
-const MOST_BLOCKS = 256
+const MOST_BLOCKS = 320
 const SEEN_BITS = 12
 const NO_BLOCK: BlockId = -1
 

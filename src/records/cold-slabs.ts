@@ -4,7 +4,7 @@ import { assert } from '../base/assert.ts'
 import type { Span } from '../base/span.ts'
 import type { BlockShape, ColdStore } from './cold-store.ts'
 import { beginsWith, HeadReader, type PackedHeads, packedBytes, packHeads, sharedBytesOf, touchHead } from './heads.ts'
-import { classOf, LARGEST_SLOT_BYTES, stageOf } from './size-classes.ts'
+import { classOf, LARGEST_SLOT_BYTES, SLOT_BYTES, stageOf } from './size-classes.ts'
 import { type Address, isLarge, REGIONS, SLOT_BITS, type Slab, slotOf } from './slab.ts'
 
 /** Memory for the notes about slabs. */
@@ -40,6 +40,8 @@ export class ColdSlabs {
   #doubles = new Float64Array(0)
   /** The slabs of each size class that became *sparse*: at most half full. Some have left the disk since. */
   readonly #sparse = new Map<number, Address[]>()
+  /** The number of slabs of each size class. */
+  readonly #counts = new Int32Array(SLOT_BYTES.length)
   /** The row at which the next search for heads to drop begins. */
   #hand = 0
   readonly #reader = new HeadReader()
@@ -77,6 +79,7 @@ export class ColdSlabs {
     for (let slot = 0; slot < used; slot++) if (!free.has(slot)) bits[slot >> 3] = (bits[slot >> 3] ?? 0) | bitOf(slot)
     if (sharedBytes !== NO_HEADS) packHeads(slab, this.#headsOf(row))
     if (this.#isSparse(row)) this.#noteSparse(slab.address)
+    this.#count(row, 1)
     return true
   }
 
@@ -142,6 +145,10 @@ export class ColdSlabs {
     return undefined
   }
 
+  countOf(sizeClass: number): number {
+    return this.#counts[sizeClass] ?? 0
+  }
+
   slotsOf(address: Address): number {
     return this.#word(rowOf(address), FIELD.slots)
   }
@@ -195,7 +202,13 @@ export class ColdSlabs {
     this.#loaded = { address: NO_ADDRESS, bytes: this.#loaded.bytes }
     this.#store.delete(this.#blockOf(row))
     this.#freeNote(row)
+    this.#count(row, -1)
     this.#words.fill(0, row, row + ROW_WORDS)
+  }
+
+  #count(row: number, change: number): void {
+    const slotBytes = this.#word(row, FIELD.slotBytes)
+    if (slotBytes <= LARGEST_SLOT_BYTES) this.#counts[classOf(slotBytes)] = this.countOf(classOf(slotBytes)) + change
   }
 
   #isSparse(row: number): boolean {

@@ -5,7 +5,7 @@ import { commonLength, compareSpans, type Span, spanOf } from '../base/span.ts'
 import { NONE, type RecordNumber } from './record-store.ts'
 
 /** The number of records at which a leaf of the index is split. */
-const LEAF_RECORDS = 256
+const LEAF_RECORDS = 512
 /** How many records may wait to be inserted. This bounds the longest pause to a few hundred microseconds. */
 const MOST_ARRIVALS = 1024
 
@@ -84,10 +84,10 @@ export class KeyIndex {
     return { leaf, slot: this.#slotOf(this.#leaf(leaf), key) }
   }
 
-  /** Says in which of so many about equal parts of the order a key belongs, without reading a record. */
+  /** Divides the order into at most so many about equal parts, and returns that of a key. This reads no record. */
   partOf(key: Span, parts: number): number {
     const leaves = this.#leaves
-    return leaves.length === 1 ? 0 : this.#root.search(key, leaves, Math.ceil(leaves.length / parts))
+    return leaves.length === 1 ? 0 : this.#root.search(key, leaves, Math.min(parts, leaves.length))
   }
 
   end(): IndexPosition {
@@ -190,7 +190,7 @@ export class KeyIndex {
   /** Finds the last leaf whose `low` is not above `key`. */
   #leafOf(key: Span): number {
     const leaves = this.#leaves
-    return leaves.length === 1 ? 0 : this.#root.search(key, leaves, 1)
+    return leaves.length === 1 ? 0 : this.#root.search(key, leaves, leaves.length)
   }
 
   /** Finds the first slot of a leaf whose key is not below `key`. */
@@ -322,9 +322,10 @@ class RootMarks {
   #count = 1
   #prefix: Span = spanOf(new Uint8Array(0))
 
-  /** Finds the last run of `step` leaves whose first `low` is not above `key`. */
-  search(key: Span, leaves: readonly Leaf[], step: number): number {
-    const last = Math.floor((this.#count - 1) / step)
+  /** Divides the leaves into so many equal parts, and finds the last part whose first `low` is not above `key`. */
+  search(key: Span, leaves: readonly Leaf[], parts: number): number {
+    const last = parts - 1
+    const step = this.#count / parts
     const skip = this.#prefix.end
     const common = commonLength(this.#prefix, key)
     if (common < skip) return compareSpans(key, this.#prefix) < 0 ? 0 : last
@@ -333,8 +334,9 @@ class RootMarks {
     let high = last
     while (low < high) {
       const middle = (low + high + 1) >>> 1
-      const other = this.#marks[middle * step] ?? 0
-      const isAbove = other === mark ? compareSpans(spanOf(lowOf(leaves, middle * step)), key) > 0 : other > mark
+      const at = (middle * step) | 0
+      const other = this.#marks[at] ?? 0
+      const isAbove = other === mark ? compareSpans(spanOf(lowOf(leaves, at)), key) > 0 : other > mark
       if (isAbove) high = middle - 1
       else low = middle
     }

@@ -13,7 +13,7 @@ export type Address = number
 export const SLOT_BITS = 12
 export const SLOT_MASK: number = (1 << SLOT_BITS) - 1
 /** The order of a map's keys is divided into so many *regions*, of about the same number of keys. */
-export const REGIONS = 32
+export const REGIONS = 16
 const CACHE_LINE_BYTES = 64
 /** How many bytes of a value `touchValues` loads. The processor prefetches longer reads by itself. */
 const TOUCHED_BYTES = 512

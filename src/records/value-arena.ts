@@ -36,12 +36,18 @@ const LEAST_COLD_BYTES = 2048
 /** Longer heads leave the memory with their values. */
 const LONGEST_HEAD_BYTES = 64
 
+/** A region keeps a slab in memory, so a size class has one region for so many slabs on the disk. */
+const SLABS_OF_REGION = 32
+/** With so many slabs in memory, an arena has room for those of its regions. */
+const ROOMY_SLABS: number = 4 * REGIONS
+
 /** The slabs in memory whose slots have one size. */
 interface SizeClass {
   readonly number: number
   /** For each region, its slabs with a free slot. */
   readonly open: Slab[][]
-  slabs: number
+  /** How many neighbouring regions share their slabs: a power of two. */
+  sharing: number
   /** How large the next slab will be. */
   nextBytes: number
 }
@@ -71,6 +77,8 @@ export class ValueArena {
   readonly #warm = new Set<Slab>()
   /** The slabs on the disk, from the first move on. */
   #cold: ColdSlabs | undefined
+  /** Whether memory is so short that all regions share their slabs. */
+  #isCramped = false
 
   constructor(store?: ColdStore) {
     this.#store = store
@@ -220,20 +228,17 @@ export class ValueArena {
    * Moves slabs to the cold store, until about `bytes` have left the memory. Begins with those that nobody has used since
    * the last search (the clock algorithm, Corbató 1968). Returns how many bytes have left; fewer if the store has no room.
    *
-   * @param withHeads whether heads leave the memory too, if that is not enough
+   * @param withHeads whether heads leave the memory too if that is not enough, and at last the slabs of the regions
    */
   chill(bytes: number, withHeads = false): number {
     const before = this.size
-    for (const slab of this.#warm) {
-      if (before - this.size >= bytes) break
-      if (!slab.isRecent && this.#move(slab)) continue
-      // The slab has its next turn after all others. A full disk may still have room for those of another size.
-      this.#warm.delete(slab)
-      this.#warm.add(slab)
-      if (!slab.isRecent) break
-      slab.isRecent = false
+    this.#moveUntil(before - bytes)
+    if (withHeads) this.#cold?.dropHeads(this.size - (before - bytes))
+    if (withHeads && this.size > before - bytes) {
+      this.#cramp()
+      this.#moveUntil(before - bytes)
+      this.#cold?.dropHeads(this.size - (before - bytes))
     }
-    if (withHeads) this.#cold?.dropHeads(bytes - (before - this.size))
     return before - this.size
   }
 
@@ -244,6 +249,30 @@ export class ValueArena {
     this.#large.length = 0
     this.#classes.fill(undefined)
     this.#warm.clear()
+  }
+
+  #moveUntil(size: number): void {
+    for (const slab of this.#warm) {
+      if (this.size <= size) break
+      if (this.#isFilling(slab) || (!slab.isRecent && this.#move(slab))) continue
+      // The slab has its next turn after all others. A full disk may still have room for those of another size.
+      this.#warm.delete(slab)
+      this.#warm.add(slab)
+      if (!slab.isRecent) break
+      slab.isRecent = false
+    }
+  }
+
+  #cramp(): void {
+    this.#isCramped = true
+    for (const sizeClass of this.#classes) if (sizeClass !== undefined) sizeClass.sharing = REGIONS
+  }
+
+  /** Whether a slab takes the next values of one of several regions. On the disk, it would have to return soon. */
+  #isFilling(slab: Slab): boolean {
+    if (this.#openOf(slab)?.at(-1) !== slab) return false
+    const { sharing } = this.#classFor(slab.slotBytes)
+    return sharing < REGIONS && slab.region % sharing === 0
   }
 
   /** Moves a slab to the cold store. Returns false if the store does not take it. */
@@ -277,28 +306,26 @@ export class ValueArena {
     this.#warm.delete(slab)
     this.#place(slab.address, undefined)
     const open = this.#openOf(slab)
-    if (open === undefined) return
-    if (!isFull(slab)) open.splice(open.indexOf(slab), 1)
-    this.#classFor(slab.slotBytes).slabs--
+    if (open !== undefined && !isFull(slab)) open.splice(open.indexOf(slab), 1)
   }
 
   /** Returns a slab with a free slot, which is the last one of its `open` list. */
   #slabFor(length: number, wanted: number): Slab {
     const sizeClass = this.#classFor(length)
-    // Neighbouring regions share their slabs if these would be more than half of the class's slabs in memory.
-    const regions = Math.max(1, REGIONS >> (31 - Math.clz32((sizeClass.slabs >> 1) | 1)))
-    const region = wanted & -regions
+    const region = wanted & -sizeClass.sharing
     while (sizeClass.open.length <= region) sizeClass.open.push([])
     const open = required(sizeClass.open[region], 'the slabs of a region')
-    if (open.length === 0) open.push(this.#addSlab(sizeClass, region, regions))
+    if (open.length === 0) open.push(this.#addSlab(sizeClass, region))
     return required(open[open.length - 1], 'a slab with a free slot')
   }
 
   /** Returns a sparse slab to memory, or makes a new one. */
-  #addSlab(sizeClass: SizeClass, region: number, regions: number): Slab {
+  #addSlab(sizeClass: SizeClass, region: number): Slab {
     const slotBytes = SLOT_BYTES[sizeClass.number] ?? 0
-    const sparse = this.#cold?.chooseSparse(sizeClass.number, region, regions)
-    sizeClass.slabs++
+    const sparse = this.#cold?.chooseSparse(sizeClass.number, region, sizeClass.sharing)
+    if (this.#warm.size > ROOMY_SLABS) this.#isCramped = false
+    const wanted = this.#isCramped ? 0 : (this.#cold?.countOf(sizeClass.number) ?? 0) / SLABS_OF_REGION
+    sizeClass.sharing = Math.max(1, REGIONS >> (31 - Math.clz32(wanted | 1)))
     if (sparse !== undefined) {
       const slab = this.#newSlab(sparse, { slots: this.#coldSlabs().slotsOf(sparse), slotBytes }, region)
       this.#coldSlabs().takeBack(slab)
@@ -348,7 +375,7 @@ export class ValueArena {
     this.#classes[number] ??= {
       number,
       open: [],
-      slabs: 0,
+      sharing: REGIONS,
       nextBytes: Math.max(SLOT_BYTES[number] ?? 0, FIRST_SLAB_BYTES),
     }
     return this.#classes[number]

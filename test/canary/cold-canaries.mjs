@@ -78,7 +78,7 @@ export const COLD_CANARIES = [
   {
     name: 'mix the values of all regions in each slab',
     file: 'records/value-arena.js',
-    find: 'const region = wanted & -regions;',
+    find: 'const region = wanted & -sizeClass.sharing;',
     replace: 'const region = 0;',
     suite: 'test/unit/machine/key-value/chill.test.ts',
   },

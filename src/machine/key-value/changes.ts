@@ -79,7 +79,8 @@ export class ChangeLog implements Changes {
     const isOfEntry = bytes === this.#entry
     const isKept = isOfEntry && this.#copiedAt >= 0
     this.#makeRoom(isKept ? 0 : bytes.length)
-    const at = isOfEntry && this.#copiedAt >= 0 ? this.#copiedAt : this.#newest.keep(bytes)
+    const at =
+      isOfEntry && this.#copiedAt >= 0 ? this.#copiedAt : this.#newest.keep(bytes, this.#limits.changeBytes / SEGMENTS)
     if (isOfEntry) this.#copiedAt = at
     this.#newest.add(change, this.#through, at + start)
   }
@@ -211,10 +212,12 @@ class Segment {
   /**
    * Copies the bytes of a log entry and returns where they are. The copy has the same alignment, because memory that
    * threads share is then copied word by word, and otherwise byte by byte.
+   *
+   * @param usualBytes the size beyond which the segment grows only as far as this entry needs
    */
-  keep(bytes: Uint8Array): number {
+  keep(bytes: Uint8Array, usualBytes: number): number {
     const at = this.length + ((bytes.byteOffset - this.length) & (WORD_BYTES - 1))
-    if (at + bytes.length > this.#bytes.length) this.#enlarge(at + bytes.length)
+    if (at + bytes.length > this.#bytes.length) this.#enlarge(at + bytes.length, usualBytes)
     this.#bytes.set(bytes, at)
     this.length = at + bytes.length
     return at
@@ -279,8 +282,8 @@ class Segment {
     return low
   }
 
-  #enlarge(length: number): void {
-    const larger = longLivedBuffer(Math.max(length, 2 * this.#bytes.length, FEWEST_BYTES))
+  #enlarge(length: number, usualBytes: number): void {
+    const larger = longLivedBuffer(Math.max(length, Math.min(2 * this.#bytes.length, usualBytes), FEWEST_BYTES))
     larger.set(this.#bytes.subarray(0, this.length))
     this.#bytes = larger
   }

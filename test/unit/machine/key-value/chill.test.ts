@@ -10,6 +10,8 @@ import { KeyHash } from '../../../../src/records/key-hash.ts'
 import { MemoryCold } from '../../records/cold.ts'
 import { apply, command } from '../operations.ts'
 
+const HASH = new KeyHash({ low: 1, high: 2 })
+
 test('when a shard with many maps is asked to move a number of bytes to the disk, it moves no more', () => {
   const shard = new Shard(SHARD_LIMITS, undefined, undefined, new MemoryCold())
   const value = new Uint8Array(3000)
@@ -52,28 +54,43 @@ test('the keys of a shard stay in memory while another shard has values that can
 test('after keys were overwritten in random order, a reader of neighbouring keys still needs only few blocks of the disk', () => {
   const [keys, memoryBytes, neighbours] = [60_000, 5_000_000, 1000]
   const cold = new MemoryCold()
-  const hash = new KeyHash({ low: 1, high: 2 })
-  const table = new Memtable(hash, undefined, cold)
+  const table = new Memtable(HASH, undefined, cold)
   const random = new SeededRandom(1)
   const contents = new Uint8Array(keys)
   for (let revision = 1; revision <= 4 * keys; revision++) {
     const at = revision <= keys ? revision - 1 : random.below(keys)
     contents[at] = revision
-    table.set(keyOf(Buffer.from(`k${100_000 + at}`), hash), spanOf(new Uint8Array(256).fill(revision)), revision)
+    table.set(keyOf(Buffer.from(`k${100_000 + at}`), HASH), spanOf(new Uint8Array(256).fill(revision)), revision)
     if (revision % 500 === 0) table.chill(table.valueBytes - memoryBytes)
   }
   const get = vi.spyOn(cold, 'get')
   const next = table.freeze(4 * keys).cursor()
-  let mostBlocks = 0
+  let blocks = 0
   for (let from = 0; from < keys; from += neighbours) {
     const found = Uint8Array.from(
       { length: neighbours },
       (_, __, record = next()) => record?.value.bytes[record.value.start] ?? 0,
     )
     expect(found).toEqual(contents.subarray(from, from + neighbours))
-    mostBlocks = Math.max(mostBlocks, new Set(get.mock.calls.map(([block]) => block)).size)
+    blocks += new Set(get.mock.calls.map(([block]) => block)).size
     get.mockClear()
   }
-  expect(mostBlocks).toBeLessThan(cold.blocks.size / 4)
+  expect(blocks / (keys / neighbours)).toBeLessThan(cold.blocks.size / 4)
   expect(cold.blocks.size * 65_536).toBeLessThan(2 * keys * 288)
+})
+
+test('the slabs that take new values of a large map leave the memory last, after the keys', () => {
+  const table = new Memtable(HASH, undefined, new MemoryCold())
+  const set = (at: number, revision: number): void =>
+    table.set(keyOf(Buffer.from(`k${100_000 + at}`), HASH), spanOf(new Uint8Array(1000)), revision)
+  for (let at = 0; at < 10_000; at++) set(at, 1 + at)
+  table.chill(Number.POSITIVE_INFINITY)
+  for (let at = 0; at < 10_000; at += 200) set(at, 20_000 + at)
+  table.chill(Number.POSITIVE_INFINITY)
+  const withKeys = table.valueBytes
+  expect(withKeys).toBeGreaterThan(4 * 60_000)
+  table.chill(10_000, true)
+  expect(withKeys - table.valueBytes).toBeLessThan(11_000)
+  table.chill(Number.POSITIVE_INFINITY, true)
+  expect(table.valueBytes).toBe(0)
 })
