@@ -3,9 +3,11 @@
 import type { BlockId } from '../records/cold-store.ts'
 import { SLAB_BYTES } from '../records/spare-slabs.ts'
 
-/** The cache has room for one of so many blocks on the disk. A reader of one region of a shard needs fewer. */
-const PART = 64
+/** The cache has room for one of so many blocks on the disk. That holds a region of a shard with a third of all blocks. */
+const PART = 32
 const MOST_BLOCKS = 320
+/** For each byte of a value in the cache, and of another value, so many bytes of whole blocks may be read. */
+const [CREDIT_OF_HIT, CREDIT_OF_MISS] = [4, 1]
 const SEEN_BITS = 12
 const NO_BLOCK: BlockId = -1
 
@@ -19,6 +21,8 @@ export interface CachedBlock {
 /**
  * Snapshots, scans and consumers read most values of a few blocks, and then go on to other blocks. Reads of random keys
  * hardly ever meet a block twice. So a block enters the cache if it is read again soon, and the oldest one leaves.
+ *
+ * A reader that needs more blocks than fit would replace them all the time. So blocks must earn their reads.
  */
 export class BlockCache {
   readonly #mostParts: number
@@ -30,6 +34,8 @@ export class BlockCache {
   /** The memory of the last block that was deleted. */
   #spare: CachedBlock | undefined
   #stored = 0
+  /** How many bytes of whole blocks may be read now. */
+  #credit = MOST_BLOCKS * SLAB_BYTES
 
   /** @param mostParts the most parts that a block has */
   constructor(mostParts: number) {
@@ -52,8 +58,12 @@ export class BlockCache {
     if (this.#cached.size > this.#capacity) this.#evictOldest()
   }
 
-  get(block: BlockId): CachedBlock | undefined {
-    return this.#cached.get(block)
+  /** Returns a block for a read of so many bytes, if it is in the cache. */
+  get(block: BlockId, bytes: number): CachedBlock | undefined {
+    const cached = this.#cached.get(block)
+    const earned = bytes * (cached === undefined ? CREDIT_OF_MISS : CREDIT_OF_HIT)
+    this.#credit = Math.min(this.#credit + earned, (1 + this.#capacity) * SLAB_BYTES)
+    return cached
   }
 
   /** Notes a read of a block that is not in the cache. Returns whether the block should enter it. */
@@ -62,16 +72,16 @@ export class BlockCache {
     const isAgain = this.#seen[at] === block && this.#reads - (this.#seen[at + 1] ?? 0) < this.#capacity
     this.#seen[at] = block
     this.#seen[at + 1] = ++this.#reads
-    return isAgain
+    return isAgain && this.#credit >= SLAB_BYTES
   }
 
-  /** @param read writes the block to the beginning of a buffer */
-  add(block: BlockId, read: (into: Uint8Array) => void): CachedBlock {
+  /** @param read writes the block to the beginning of a buffer, and returns that part */
+  add(block: BlockId, read: (into: Uint8Array) => Uint8Array): CachedBlock {
     if (this.#cached.size >= this.#capacity) this.#evictOldest()
     const cached = this.#spare ?? { bytes: new Uint8Array(SLAB_BYTES), checked: new Uint8Array(this.#mostParts) }
     this.#spare = undefined
     cached.checked.fill(0)
-    read(cached.bytes)
+    this.#credit -= read(cached.bytes).length
     this.#cached.set(block, cached)
     return cached
   }

@@ -39,6 +39,8 @@ export class ColdFiles implements ColdStore {
   readonly #pool = new BytePool()
   /** The checksums of the parts of each block. An array for each block would take twice the memory. */
   readonly #checksums = new ValueArena()
+  /** The part in `#buffer`. Its other slots are often read next. */
+  #last: Part | undefined
   readonly #cache = new BlockCache(MOST_PARTS)
 
   /** An empty store. Deletes the files of the previous process. */
@@ -63,19 +65,14 @@ export class ColdFiles implements ColdStore {
   }
 
   get(block: BlockId, slot: number, shape: BlockShape, into?: Uint8Array): Uint8Array {
-    const { slots, slotBytes } = shape
+    const { slotBytes } = shape
     const perPart = slotsOfPart(slotBytes)
-    const part = Math.floor(slot / perPart)
-    const from = part * perPart * slotBytes
-    const until = Math.min(slots, (part + 1) * perPart) * slotBytes
+    const number = Math.floor(slot / perPart)
+    const from = number * perPart * slotBytes
+    const part = { block, number, from, until: Math.min(shape.slots, (number + 1) * perPart) * slotBytes }
     const cached = this.#cached(block, shape)
-    const source = cached?.bytes ?? this.#read(block, from, until, until - from > PART_BYTES ? undefined : this.#buffer)
-    if (cached?.checked[part] !== 1) {
-      const checksum = this.#disk.crc32(cached === undefined ? source : source.subarray(from, until))
-      if (checksum !== this.#checksumOf(block, part)) throw this.#damaged(block, from)
-    }
-    if (cached !== undefined) cached.checked[part] = 1
-    else if (slotBytes > PART_BYTES) return source
+    if (cached === undefined && slotBytes > PART_BYTES) return this.#checked(part, this.#read(block, from, part.until))
+    const source = cached === undefined ? this.#buffered(part) : this.#inCache(part, cached)
     const start = slot * slotBytes - (cached === undefined ? from : 0)
     const bytes = into !== undefined && slotBytes <= into.length ? into : this.#pool.take(slotBytes)
     bytes.set(source.subarray(start, start + slotBytes))
@@ -86,6 +83,7 @@ export class ColdFiles implements ColdStore {
     const file = this.#fileOf(block)
     const place = placeOf(block)
     this.#cache.deleted(block)
+    this.#last = undefined
     this.#checksums.free(required(file.checksums[place], 'the checksums of a block'))
     file.checksums[place] = undefined
     file.vacant.push(place)
@@ -116,14 +114,35 @@ export class ColdFiles implements ColdStore {
 
   /** Returns a block from the cache, if it is there or should be. */
   #cached(block: BlockId, { slots, slotBytes }: BlockShape): CachedBlock | undefined {
-    const cached = this.#cache.get(block)
+    const cached = this.#cache.get(block, slotBytes)
     const length = slots * slotBytes
     if (cached !== undefined || slots === 1 || length > SLAB_BYTES || !this.#cache.isWanted(block)) return cached
     return this.#cache.add(block, (into) => this.#read(block, 0, length, into))
   }
 
+  /** Checks a part of a block in the cache, once. Returns the whole block. */
+  #inCache(part: Part, { bytes, checked }: CachedBlock): Uint8Array {
+    if (checked[part.number] !== 1) this.#checked(part, bytes.subarray(part.from, part.until))
+    checked[part.number] = 1
+    return bytes
+  }
+
+  /** Reads a short part into `#buffer`, and checks it, unless it is there already. */
+  #buffered(part: Part): Uint8Array {
+    if (this.#last?.block === part.block && this.#last.number === part.number) return this.#buffer
+    this.#last = undefined
+    this.#checked(part, this.#read(part.block, part.from, part.until, this.#buffer))
+    this.#last = part
+    return this.#buffer
+  }
+
+  #checked({ block, number, from }: Part, bytes: Uint8Array): Uint8Array {
+    if (this.#disk.crc32(bytes) !== this.#checksumOf(block, number)) throw this.#damaged(block, from)
+    return bytes
+  }
+
   /** Reads some bytes of a block, without checking them. */
-  #read(block: BlockId, from: number, until: number, into: Uint8Array | undefined): Uint8Array {
+  #read(block: BlockId, from: number, until: number, into?: Uint8Array): Uint8Array {
     const { file, blockBytes } = this.#fileOf(block)
     const bytes = file.read(placeOf(block) * blockBytes + from, until - from, into)
     if (bytes.length < until - from) throw this.#damaged(block, from)
@@ -167,6 +186,14 @@ interface ColdFile {
   readonly blockBytes: number
   /** For each place, the address of the checksums of its block. */
   readonly checksums: (Address | undefined)[]
+}
+
+/** A part of a block: its number, and where its bytes begin and end in the block. */
+interface Part {
+  readonly block: BlockId
+  readonly number: number
+  readonly from: number
+  readonly until: number
 }
 
 function placeOf(block: BlockId): number {

@@ -4,7 +4,7 @@ import { assert } from '../base/assert.ts'
 import type { Span } from '../base/span.ts'
 import type { BlockShape, ColdStore } from './cold-store.ts'
 import { beginsWith, HeadReader, type PackedHeads, packedBytes, packHeads, sharedBytesOf, touchHead } from './heads.ts'
-import { classOf, LARGEST_SLOT_BYTES, SLOT_BYTES, stageOf } from './size-classes.ts'
+import { classOf, LARGEST_SLOT_BYTES, stageOf } from './size-classes.ts'
 import { type Address, isLarge, REGIONS, SLOT_BITS, type Slab, slotOf } from './slab.ts'
 
 /** Memory for the notes about slabs. */
@@ -27,6 +27,13 @@ const NO_ADDRESS = Number.NaN
 /** How many sparse slabs of other regions a search passes before it takes one of them. */
 const MOST_PASSED: number = 4 * REGIONS
 
+/** The slabs on the disk whose slots have one size. */
+interface ColdClass {
+  count: number
+  /** The slabs that became *sparse*: at most half full. Some have left the disk since. */
+  readonly sparse: Address[]
+}
+
 /**
  * A node can have a hundred thousand such slabs. So each has a row of numbers and a note in shared buffers, and no
  * objects: these would slow the garbage collector down, and a write would wait for the memory at each of them.
@@ -38,10 +45,7 @@ export class ColdSlabs {
   readonly #notes: NoteArena
   #words = new Int32Array(0)
   #doubles = new Float64Array(0)
-  /** The slabs of each size class that became *sparse*: at most half full. Some have left the disk since. */
-  readonly #sparse = new Map<number, Address[]>()
-  /** The number of slabs of each size class. */
-  readonly #counts = new Int32Array(SLOT_BYTES.length)
+  readonly #classes = new Map<number, ColdClass>()
   /** The row at which the next search for heads to drop begins. */
   #hand = 0
   readonly #reader = new HeadReader()
@@ -78,8 +82,8 @@ export class ColdSlabs {
     const bits = this.#addNote(row).fill(0)
     for (let slot = 0; slot < used; slot++) if (!free.has(slot)) bits[slot >> 3] = (bits[slot >> 3] ?? 0) | bitOf(slot)
     if (sharedBytes !== NO_HEADS) packHeads(slab, this.#headsOf(row))
-    if (this.#isSparse(row)) this.#noteSparse(slab.address)
     this.#count(row, 1)
+    if (this.#isSparse(row)) this.#classAt(row).sparse.push(slab.address)
     return true
   }
 
@@ -122,7 +126,7 @@ export class ColdSlabs {
     const at = this.#notes.startOf(note) + (slot >> 3)
     bytes[at] = (bytes[at] ?? 0) & ~bitOf(slot)
     this.#words[row + FIELD.values] = values
-    if (values === this.#word(row, FIELD.slots) >> 1) this.#noteSparse(address - slot)
+    if (values === this.#word(row, FIELD.slots) >> 1) this.#classAt(row).sparse.push(address - slot)
     return false
   }
 
@@ -131,7 +135,7 @@ export class ColdSlabs {
    * new slab is better.
    */
   chooseSparse(sizeClass: number, region: number, regions: number): Address | undefined {
-    const sparse = this.#sparse.get(sizeClass) ?? []
+    const sparse = this.#classes.get(sizeClass)?.sparse ?? []
     for (let at = sparse.length - 1, passed = 0; at >= 0; at--) {
       const address = sparse[at] ?? 0
       const row = rowOf(address)
@@ -146,7 +150,7 @@ export class ColdSlabs {
   }
 
   countOf(sizeClass: number): number {
-    return this.#counts[sizeClass] ?? 0
+    return this.#classes.get(sizeClass)?.count ?? 0
   }
 
   slotsOf(address: Address): number {
@@ -167,12 +171,18 @@ export class ColdSlabs {
     this.#delete(row)
   }
 
-  /** Removes heads of about so many bytes from the memory, or all of them. */
+  /** Removes heads of at least so many bytes from the memory, or all of them. */
   dropHeads(bytes: number): void {
     const left = Math.max(0, this.size - bytes)
     for (; this.size > left; this.#hand = (this.#hand + ROW_WORDS) % this.#words.length) {
-      const row = this.#hand
-      if (this.#headsBytesOf(row) === 0) continue
+      if (this.#headsBytesOf(this.#hand) > 0) this.#dropHeadsBeside(this.#word(this.#hand, FIELD.note))
+    }
+  }
+
+  /** Removes all heads in the buffer of a note, because only a whole buffer can be freed. */
+  #dropHeadsBeside(note: Address): void {
+    for (let row = 0; row < this.#words.length; row += ROW_WORDS) {
+      if (rowOf(this.#word(row, FIELD.note)) !== rowOf(note) || this.#headsBytesOf(row) === 0) continue
       const bits = this.#bitsOf(row).slice()
       this.#freeNote(row)
       this.#words[row + FIELD.sharedBytes] = NO_HEADS
@@ -207,8 +217,7 @@ export class ColdSlabs {
   }
 
   #count(row: number, change: number): void {
-    const slotBytes = this.#word(row, FIELD.slotBytes)
-    if (slotBytes <= LARGEST_SLOT_BYTES) this.#counts[classOf(slotBytes)] = this.countOf(classOf(slotBytes)) + change
+    if (this.#word(row, FIELD.slotBytes) <= LARGEST_SLOT_BYTES) this.#classAt(row).count += change
   }
 
   #isSparse(row: number): boolean {
@@ -216,12 +225,11 @@ export class ColdSlabs {
     return slots > 0 && 2 * this.#word(row, FIELD.values) <= slots
   }
 
-  #noteSparse(address: Address): void {
-    const slotBytes = this.#word(rowOf(address), FIELD.slotBytes)
-    assert(slotBytes <= LARGEST_SLOT_BYTES, 'the slab of a large value is never sparse')
-    const sparse = this.#sparse.get(classOf(slotBytes)) ?? []
-    this.#sparse.set(classOf(slotBytes), sparse)
-    sparse.push(address)
+  #classAt(row: number): ColdClass {
+    const number = classOf(this.#word(row, FIELD.slotBytes))
+    const found = this.#classes.get(number) ?? { count: 0, sparse: [] }
+    this.#classes.set(number, found)
+    return found
   }
 
   /** Allocates the note of a row, and returns its bits. */

@@ -26,6 +26,8 @@ import { SLAB_BYTES } from './spare-slabs.ts'
  * `SLAB_BYTES`.
  */
 const FIRST_SLAB_BYTES = 4096
+/** The same for the notes about slabs on the disk, which must take less memory than a small arena gives up. */
+const FIRST_NOTES_BYTES = 64
 /** From this number of slabs on, new ones are larger, so that their numbers suffice for hundreds of GiB. */
 const MANY_SLABS = 65_536
 const LARGEST_SLAB_BYTES = 1_048_576
@@ -64,6 +66,7 @@ interface SizeClass {
  */
 export class ValueArena {
   readonly #store: ColdStore | undefined
+  readonly #firstSlabBytes: number
   /** The slabs in memory, by their numbers. */
   readonly #slabs: (Slab | undefined)[] = []
   /** The numbers of released slabs, for new ones. */
@@ -71,7 +74,7 @@ export class ValueArena {
   readonly #large: (Slab | undefined)[] = []
   /** The numbers of deleted large values, for new ones. */
   readonly #vacantLarge: number[] = []
-  readonly #classes: (SizeClass | undefined)[] = SLOT_BYTES.map(() => undefined)
+  readonly #classes: (SizeClass | undefined)[] = []
   #size = 0
   /** The slabs that can move to the cold store, in the order in which a search visits them. */
   readonly #warm = new Set<Slab>()
@@ -80,8 +83,9 @@ export class ValueArena {
   /** Whether memory is so short that all regions share their slabs. */
   #isCramped = false
 
-  constructor(store?: ColdStore) {
+  constructor(store?: ColdStore, firstSlabBytes: number = FIRST_SLAB_BYTES) {
     this.#store = store
+    this.#firstSlabBytes = firstSlabBytes
   }
 
   /** The memory of all slabs, large values and heads. */
@@ -247,7 +251,7 @@ export class ValueArena {
     this.#cold?.discard()
     this.#slabs.length = 0
     this.#large.length = 0
-    this.#classes.fill(undefined)
+    this.#classes.length = 0
     this.#warm.clear()
   }
 
@@ -270,9 +274,9 @@ export class ValueArena {
 
   /** Whether a slab takes the next values of one of several regions. On the disk, it would have to return soon. */
   #isFilling(slab: Slab): boolean {
-    if (this.#openOf(slab)?.at(-1) !== slab) return false
-    const { sharing } = this.#classFor(slab.slotBytes)
-    return sharing < REGIONS && slab.region % sharing === 0
+    if (this.#openOf(slab)?.at(-1) !== slab || isEmpty(slab)) return false
+    const { sharing, open } = this.#classFor(slab.slotBytes)
+    return open.length > 1 && sharing < REGIONS && slab.region % sharing === 0
   }
 
   /** Moves a slab to the cold store. Returns false if the store does not take it. */
@@ -282,7 +286,7 @@ export class ValueArena {
       return true
     }
     const store = required(this.#store, 'the store of a warm slab')
-    this.#cold ??= new ColdSlabs(store, new ValueArena())
+    this.#cold ??= new ColdSlabs(store, new ValueArena(undefined, FIRST_NOTES_BYTES))
     if (!this.#cold.add(slab)) return false
     this.#forget(slab)
     store.spare.keep(slab.bytes)
@@ -372,11 +376,12 @@ export class ValueArena {
 
   #classFor(length: number): SizeClass {
     const number = classOf(length)
+    while (this.#classes.length <= number) this.#classes.push(undefined)
     this.#classes[number] ??= {
       number,
       open: [],
       sharing: REGIONS,
-      nextBytes: Math.max(SLOT_BYTES[number] ?? 0, FIRST_SLAB_BYTES),
+      nextBytes: Math.max(SLOT_BYTES[number] ?? 0, this.#firstSlabBytes),
     }
     return this.#classes[number]
   }

@@ -43,7 +43,7 @@ export const COLD_CANARIES = [
   {
     name: 'serve a damaged value from the disk',
     file: 'host/cold-files.js',
-    find: 'checksum !== this.#checksumOf(block, part)',
+    find: 'this.#disk.crc32(bytes) !== this.#checksumOf(block, number)',
     replace: 'false',
     suite: FILES,
   },

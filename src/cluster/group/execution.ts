@@ -56,8 +56,8 @@ export interface ExecutionPorts extends Pick<TimePorts, 'clock'> {
 const APPLY_BYTES = 256 * 1024
 /** The same limit in entries, because small entries take much longer than their size suggests. */
 const APPLY_ENTRIES = 512
-/** Executing more than so many bytes of entries together saves no time. */
-const LAZY_BYTES = 64 * 1024
+/** A follower gathers at most about a quarter of such a portion, so that one portion makes it current for a local read. */
+const [LAZY_BYTES, LAZY_ENTRIES] = [APPLY_BYTES / 4, APPLY_ENTRIES / 4]
 
 export class Execution {
   readonly #ports: ExecutionPorts
@@ -102,7 +102,9 @@ export class Execution {
   }
 
   get isFarBehind(): boolean {
-    return this.isBehind && this.#ports.core.bytes(this.#applied.index, this.#committed) >= LAZY_BYTES
+    if (!this.isBehind) return false
+    const { index } = this.#applied
+    return this.#committed - index >= LAZY_ENTRIES || this.#ports.core.bytes(index, this.#committed) >= LAZY_BYTES
   }
 
   get #mayExecute(): boolean {

@@ -39,7 +39,7 @@ export class Portions {
 
   /**
    * @param bytes how much of the snapshot is written
-   * @param logged by how many bytes the node's log has grown since the snapshot began
+   * @param logged the size of the node's log, or 0 for the first portion
    */
   begin(bytes: number, logged: number): void {
     const now = this.#clock.now()

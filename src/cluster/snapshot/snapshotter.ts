@@ -87,14 +87,6 @@ interface Taken {
   readonly bytes: number
 }
 
-/** The part of one group in the node's log. */
-interface LogShare {
-  /** How many bytes of log the group may have. */
-  readonly share: number
-  /** The number of all groups, which are assumed to write alike. */
-  readonly groups: number
-}
-
 export class Snapshotter {
   readonly #ports: SnapshotterPorts
   readonly #limits: CompactionLimits
@@ -136,8 +128,7 @@ export class Snapshotter {
       const isDamaged = this.#damaged.has(group)
       if (isPinning && !isDamaged && index > group.core.first.index) this.#forget(group, index)
       else if (!isPinning && !isDamaged && !this.#isDue(group, share)) continue
-      else if (this.#take(group, { share: isPinning ? 0 : share, groups: groups.size }, () => this.review(groups, [])))
-        return
+      else if (this.#take(group, isPinning ? 0 : share, groups)) return
     }
   }
 
@@ -224,8 +215,11 @@ export class Snapshotter {
   /**
    * Takes a snapshot of a group. Returns false if there is nothing new, or if the log begins after the last entry that
    * the machine has executed.
+   *
+   * @param share bytes of log that the group may have
    */
-  #take(group: Group, { share, groups }: LogShare, next: () => void): boolean {
+  #take(group: Group, share: number, groups: ReadonlyMap<GroupId, Group>): boolean {
+    const next = (): void => this.review(groups, [])
     const { log, snapshots, guard } = this.#ports
     const position = group.applied
     const chain = log.chainAt(group.id, position.index)
@@ -266,7 +260,7 @@ export class Snapshotter {
       if (this.#isStopped) return
       if (group.isStopped) abandon()
       if (hasLeft()) return
-      portions.begin(bytes, groups * group.core.bytes(position.index, group.core.last.index))
+      portions.begin(bytes, bytes === 0 ? 0 : logBytesOf(groups))
       while (portions.goesOn(bytes)) {
         const chunk = writable(group, () => chunks.next())
         if (chunk === undefined) {
@@ -304,6 +298,12 @@ export class Snapshotter {
     this.#ports.log.compact(group.id, group.core.first)
     this.#ports.shortened()
   }
+}
+
+function logBytesOf(groups: ReadonlyMap<GroupId, Group>): number {
+  let bytes = 0
+  for (const { core } of groups.values()) bytes += core.bytes(0, core.last.index)
+  return bytes
 }
 
 /** The size of the large payloads of a group, which a peer gets after the snapshot. */

@@ -15,36 +15,35 @@ export const FEWEST_KEYS = 100_000
 
 /** Reads log entries ahead of the state machine. It changes no state, so replicas need not agree on its use. */
 export class LookAhead {
-  readonly #entries: Iterator<{ readonly payload: Uint8Array }, undefined>
+  readonly #entries: readonly { readonly payload: Uint8Array }[]
   readonly #map: Span
   readonly #table: Memtable
   readonly #head: CommandHead = { kind: 0, session: 0, sequence: 0, acknowledged: 0 }
+  #entriesRead = 0
+  /** The reader at the first command that is not prefetched yet. Undefined if there is none. */
   #batch: BatchReader | undefined
   /** How many commands were read and are not executed yet. */
   #lead = 0
 
   /** @param map the name of the table's map. Commands for other maps are skipped. */
   constructor(entries: readonly { readonly payload: Uint8Array }[], map: Span, table: Memtable) {
-    this.#entries = entries.values()
+    this.#entries = entries
     this.#map = map
     this.#table = table
+    this.#step()
   }
 
-  /** Call this before each command is executed. Returns whether further commands may follow. */
+  /** Call this before each command is executed. Returns whether further commands follow. */
   advance(): boolean {
     if (this.#lead === 0) this.#read()
     return --this.#lead > 0 || this.#batch !== undefined
   }
 
   #read(): void {
-    for (
-      let batch = this.#next();
-      batch !== undefined;
-      batch = this.#lead < MOST_PREFETCHED ? this.#next() : undefined
-    ) {
+    for (; this.#batch !== undefined && this.#lead < MOST_PREFETCHED; this.#step()) {
       this.#lead++
       try {
-        this.#expect(batch)
+        this.#expect(this.#batch)
       } catch {
         // The state machine refuses a malformed command when it executes it.
       }
@@ -52,14 +51,12 @@ export class LookAhead {
     this.#table.loadExpected()
   }
 
-  /** Returns a reader at the next command. Undefined after the last one. */
-  #next(): BatchReader | undefined {
+  #step(): void {
     while (this.#batch?.next() !== true) {
-      const entry = this.#entries.next().value
+      const entry = this.#entries[this.#entriesRead++]
       this.#batch = entry && new BatchReader(entry.payload)
-      if (entry === undefined) break
+      if (entry === undefined) return
     }
-    return this.#batch
   }
 
   #expect({ reader }: BatchReader): void {

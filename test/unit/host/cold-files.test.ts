@@ -92,6 +92,33 @@ test('a reader that goes back and forth between a few blocks reads each of them 
   expect(read.mock.calls.length).toBe(2 * 8)
 })
 
+test('a reader that needs more blocks than the cache holds does not read whole blocks again and again', () => {
+  const disk = new VirtualDisk({ random: new SeededRandom(1) })
+  const open = vi.spyOn(disk, 'open')
+  const store = new ColdFiles(disk)
+  const shape = { slots: 256, slotBytes: 256 }
+  const ids = Array.from({ length: 200 }, () => store.put(new Uint8Array(65_536), shape) ?? -1)
+  const read = vi.spyOn(open.mock.results[0]?.value, 'read')
+  const random = new SeededRandom(2)
+  for (let count = 0; count < 5000; count++) store.get(ids[random.below(20)] ?? 0, random.below(256), shape)
+  const bytes = read.mock.calls.reduce((sum: number, [, length]) => sum + Number(length), 0)
+  expect(bytes / 5000).toBeLessThan(2 * 1024)
+})
+
+test('neighbouring values of a block that is too large for the cache share one read', () => {
+  const disk = new VirtualDisk({ random: new SeededRandom(1) })
+  const open = vi.spyOn(disk, 'open')
+  const store = new ColdFiles(disk)
+  const shape = { slots: 2048, slotBytes: 64 }
+  const putFilled = (byte: number): BlockId => store.put(new Uint8Array(2048 * 64).fill(byte), shape) ?? -1
+  const id = putFilled(1)
+  const read = vi.spyOn(open.mock.results[0]?.value, 'read')
+  for (let slot = 0; slot < 32; slot++) expect(store.get(id, slot, shape)[0]).toBe(1)
+  expect(read).toHaveBeenCalledTimes(2)
+  store.delete(id)
+  expect([putFilled(2), store.get(id, 31, shape)[0]]).toEqual([id, 2])
+})
+
 test('a damaged value is found although its block was read as a whole, into the memory of an intact one', () => {
   const disk = new VirtualDisk({ random: new SeededRandom(1) })
   const store = new ColdFiles(disk)

@@ -168,6 +168,15 @@ describe('ValueArena', () => {
     expect(roundTrip(2)).toEqual([address, 2])
   })
 
+  test('an arena whose values have no regions, like that of a queue, can move all of them to the disk', () => {
+    const arena = new ValueArena(new MemoryCold())
+    for (let round = 0; round < 2; round++) {
+      for (let at = 0; at < 1001; at++) arena.put(new Uint8Array(8000))
+      arena.chill(Number.POSITIVE_INFINITY)
+    }
+    expect(arena.size).toBe(0)
+  })
+
   test('a value for which the disk has no room does not keep others in memory', () => {
     const cold = new MemoryCold()
     const put = cold.put.bind(cold)

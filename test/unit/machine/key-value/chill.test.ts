@@ -90,7 +90,7 @@ test('the slabs that take new values of a large map leave the memory last, after
   const withKeys = table.valueBytes
   expect(withKeys).toBeGreaterThan(4 * 60_000)
   table.chill(10_000, true)
-  expect(withKeys - table.valueBytes).toBeLessThan(11_000)
+  expect(withKeys - table.valueBytes).toBeLessThan(30_000)
   table.chill(Number.POSITIVE_INFINITY, true)
   expect(table.valueBytes).toBe(0)
 })

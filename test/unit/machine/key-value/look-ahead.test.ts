@@ -49,13 +49,13 @@ test('a shard prefetches the keys of a large map, and executes each command as i
 
 test('a shard prefetches the keys of announced entries together, and each of them once', () => {
   const shard = shardWith(FEWEST_KEYS)
-  const entries = Array.from({ length: 20 }, (_, at) => ({
+  const entries = Array.from({ length: 32 }, (_, at) => ({
     payload: batchOf(2, [setting(keyAt(2 * at), 5), setting(keyAt(2 * at + 1), 5)], LEVEL),
   }))
   const [expected, loaded] = [vi.spyOn(Memtable.prototype, 'expect'), vi.spyOn(Memtable.prototype, 'loadExpected')]
   shard.expect(entries)
   for (const { payload } of entries) applyEntry(shard, payload)
-  expect([expected.mock.calls.length, loaded.mock.calls.length]).toEqual([40, 1])
+  expect([expected.mock.calls.length, loaded.mock.calls.length]).toEqual([64, 1])
   vi.restoreAllMocks()
   expect(run(shard, setting(keyAt(0), 6), setting(keyAt(1), 6))).toEqual({ statuses: ['ok', 'ok'], prefetched: 2 })
 })
