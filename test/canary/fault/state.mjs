@@ -11,6 +11,13 @@ export const FAULTS = [
     suite: 'test/unit/machine/shard/session.test.ts',
   },
   {
+    name: 'a follower gathers any number of entries before it executes them',
+    file: 'cluster/group/group.js',
+    find: 'return this.#execution.isFarBehind;',
+    replace: 'return false;',
+    suite: 'test/unit/cluster/group/execution.test.ts',
+  },
+  {
     name: 'the address of a large value is not found again in a column without signs',
     file: 'records/slab.js',
     find: '(address | 0) < 0',

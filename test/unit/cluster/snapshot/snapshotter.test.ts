@@ -272,3 +272,24 @@ test.each([
     expect(begin.mock.calls.length === 0 ? 'waits' : 'takes a snapshot').toBe(outcome)
   },
 )
+
+test.each([
+  { otherBytes: 0, outcome: 'pauses' },
+  { otherBytes: 100_000, outcome: 'goes on' },
+])(
+  'the snapshot of a group with few writes $outcome if another group logs $otherBytes bytes in each turn',
+  async ({ otherBytes, outcome }) => {
+    const cluster = new TestCluster(['n1'], 1, { snapshots: () => new MemorySnapshots(), compaction })
+    await fill(cluster, 1000, (at) => `key ${at}`)
+    const group = groupOf(cluster) as Group
+    const steps: (() => void)[] = []
+    const other = { isStopped: true, core: { last: { index: 1 }, bytes: () => steps.length * otherBytes } }
+    const ports = portsOf({ groupsToCompact: () => [], compact() {} }, new MemorySnapshots(), steps)
+    const pause = vi.spyOn(ports.scheduler, 'at')
+    const groups = new Map([group, other as unknown as Group].map((one, at) => [(1 + at) as GroupId, one]))
+    new Snapshotter(ports, { bytesBetween: 1, entriesBetween: 1, entriesKept: 0 }).review(groups)
+    for (const step of steps) step()
+    const isWritten = ports.snapshots.newest(shard) !== undefined
+    expect([isWritten, pause.mock.calls.length > 0]).toEqual(outcome === 'pauses' ? [false, true] : [true, false])
+  },
+)
