@@ -1,5 +1,7 @@
 /** Says when a node must refuse writes, before the operating system kills it for using too much memory. */
 
+import { needsMemory } from '../../command/admission.ts'
+import { INTERVAL_COMMAND } from '../../command/interval.ts'
 import type { Relieve } from '../group/relief.ts'
 
 export interface MemoryUse {
@@ -21,6 +23,8 @@ const LEAST_RESERVE_BYTES: number = 40 * 1024 * 1024
 const COLD_VALUES = 1 / 8
 /** The same for keys. So writes are refused only if the disk cannot take the data. */
 const COLD_KEYS = 1 / 16
+/** The same for the copies of moves, which are refused. It is less than `COLD_KEYS`, so the disk takes data first. */
+const NO_MOVES = 1 / 32
 /** The part of the limit that must become free before writes are accepted again. This prevents rapid switching. */
 const RELIEF = 1 / 50
 /** The part of the limit by which memory may grow although buffers were freed: large ones do not fit where small ones were. */
@@ -58,6 +62,12 @@ export class MemoryBudget {
 
   get isFull(): boolean {
     return this.#isFull || this.#hasOutgrown
+  }
+
+  /** Whether a leader must refuse a command. It refuses the keys of a move first, to keep room for other writes. */
+  refuses(command: Uint8Array): boolean {
+    if (this.isFull) return needsMemory(command)
+    return command[0] === INTERVAL_COMMAND.load && this.#used > this.#most - this.limitBytes * NO_MOVES
   }
 
   /** How many bytes should leave the memory for the disk. */

@@ -114,7 +114,7 @@ export class ClusterNode {
       leaders: this.#leaders,
       transport: this.#transport,
       time: ports,
-      isFull: () => ports.memory?.isFull === true,
+      lacksMemoryFor: (command) => ports.memory?.refuses(command) === true,
       disconnect: (node) => ports.network.disconnect(node),
       schedule: () => this.#host.schedule(),
       later: (task) => void ports.scheduler.at(ports.clock.now() + ROOM_MS, () => this.#guard(task)),

@@ -5,7 +5,7 @@ import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../base/identity.ts'
 import { COMMAND_LIMIT_BYTES } from '../../base/limit.ts'
 import type { Millis } from '../../base/time.ts'
-import { engineKind, needsMemory } from '../../command/admission.ts'
+import { engineKind } from '../../command/admission.ts'
 import type { MemberProgress } from '../../command/member.ts'
 import { ownerOf } from '../../sharding/shard-map.ts'
 import { type Channel, sendView } from '../../wire/channel.ts'
@@ -42,8 +42,8 @@ export interface RouterPorts extends Omit<ProgramPorts, 'sendFrame'> {
   readonly groups: Groups
   readonly leaders: Leaders
   readonly transport: Transport
-  /** Whether this node is near its memory limit, so that it must refuse more data. */
-  isFull(): boolean
+  /** Whether this node is so near its memory limit that it must refuse a command. */
+  lacksMemoryFor(command: Uint8Array): boolean
   disconnect(node: NodeId): void
   /** Runs a task unless the node has stopped, and stops the node if the task throws. */
   guard(task: () => void): void
@@ -425,7 +425,7 @@ export class Router {
     const shard = group?.isLeader === true ? group.shard(request.shard) : undefined
     if (group === undefined || shard === undefined) this.#forward(source, request, owner)
     else if (isCommand(request.operation)) {
-      const isRefused = this.#ports.isFull() && needsMemory(request.bytes)
+      const isRefused = this.#ports.lacksMemoryFor(request.bytes)
       if (isRefused) source.reply(request.id, REPLY.refused, memoryRefusal(request.bytes))
       else group.command(shard, source, request)
     } else if (READS.has(request.operation)) group.read(source, request)

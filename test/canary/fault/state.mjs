@@ -97,8 +97,8 @@ export const FAULTS = [
   {
     name: 'a node takes data until its operating system ends it',
     file: 'cluster/node/router.js',
-    find: 'this.#ports.isFull() &&',
-    replace: 'false &&',
+    find: 'this.#ports.lacksMemoryFor(request.bytes)',
+    replace: 'false',
     suite: 'test/unit/cluster/node/memory-budget.test.ts',
   },
   {

@@ -6,6 +6,7 @@ import { TestCluster } from './cluster.ts'
 const MAP = 'events@+range'
 const [SOURCE, TARGET] = [1, 2]
 const VALUE = new Uint8Array(100_000)
+const LIMIT_BYTES = 1_000_000_000
 const KEYS = Array.from({ length: 20 }, (_, at) => `x${at}`)
 
 /** A budget that the test declares full. */
@@ -13,13 +14,13 @@ class Budget extends MemoryBudget {
   isFullNow = (): boolean => false
 
   override get isFull(): boolean {
-    return this.isFullNow()
+    return this.isFullNow() || super.isFull
   }
 }
 
 /** Starts three nodes with 2 MB in one range shard. */
-async function begin() {
-  const memory = new Budget(Number.POSITIVE_INFINITY)
+async function begin(limitBytes = Number.POSITIVE_INFINITY) {
+  const memory = new Budget(limitBytes)
   const cluster = new TestCluster(['n1', 'n2', 'n3'], 1, { memory, snapshots: () => new MemorySnapshots() })
   await cluster.run(1000)
   const { maps, nodes } = cluster.application(true)
@@ -79,4 +80,27 @@ test('a shard serves its sealed keys again if the memory does not suffice for th
   await cluster.run(10_000)
   expect([wasSealed, outcomes()]).toEqual([true, ['no-memory']])
   expect((await done(maps.get(MAP, 'x0', {}))).value).toEqual(Uint8Array.of(7))
+})
+
+/** Splits while the nodes use so many bytes besides the copy. Returns whether they were ever full. */
+async function splitBeside(usedBytes: number) {
+  const scene = await begin(LIMIT_BYTES)
+  const { memory, cluster, intervalsOf, split } = scene
+  let wasFull = false
+  await split()
+  for (let ms = 0; ms < 3000; ms++) {
+    // Each byte of the copy counts 50 times, so that the copy takes a tenth of the limit.
+    memory.glance(usedBytes + 50 * (intervalsOf(TARGET)?.bytes ?? 0))
+    wasFull ||= memory.isFull
+    await cluster.run(1)
+  }
+  return { wasFull, outcomes: scene.outcomes() }
+}
+
+test('a move that does not fit stops before its target has to refuse the writes of applications', async () => {
+  expect(await splitBeside(0.8 * LIMIT_BYTES)).toEqual({ wasFull: false, outcomes: ['no-memory'] })
+})
+
+test('a move ends although its target uses so much memory that values and keys should leave for the disk', async () => {
+  expect(await splitBeside(0.72 * LIMIT_BYTES)).toMatchObject({ wasFull: false, outcomes: [{ keys: KEYS.length }] })
 })
