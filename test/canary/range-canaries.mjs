@@ -151,6 +151,13 @@ export const RANGE_CANARIES = [
     suite: 'test/simulation/stalled-moves.test.ts',
   },
   {
+    name: 'change the leader of the meta group for a member that has missed nothing',
+    file: 'cluster/member/bridge.js',
+    find: ' && digest !== digestOf(groups)',
+    replace: '',
+    suite: 'test/simulation/stalled-moves.test.ts',
+  },
+  {
     name: 'keep a copy of a range that does not fit into the memory',
     file: 'cluster/duty/division.js',
     find: 'status === REPLY.refused && lacksMemory(bytes)',

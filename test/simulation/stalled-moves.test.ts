@@ -1,6 +1,7 @@
 import { afterEach, expect, test } from 'vitest'
 import { required } from '../../src/base/assert.ts'
-import type { NodeId } from '../../src/base/identity.ts'
+import { META_GROUP, type NodeId } from '../../src/base/identity.ts'
+import type { Group } from '../../src/cluster/group/group.ts'
 import { defineMap, type Troupe } from '../../src/index.ts'
 import { Scene, type SceneOptions } from './scene.ts'
 
@@ -29,6 +30,16 @@ async function metaLeader(): Promise<NodeId> {
 function cut(one: NodeId, other: NodeId): void {
   scene.cluster.cut(one, other)
   scene.cluster.cut(other, one)
+}
+
+/** All nodes, beginning with the leader of the meta group. */
+async function leaderFirst(): Promise<readonly NodeId[]> {
+  const leader = await metaLeader()
+  return [leader, ...scene.cluster.nodes.filter((node) => node !== leader)]
+}
+
+function metaOf(node: NodeId): Group {
+  return required(scene.cluster.roster.site(node).running?.node.groups.get(META_GROUP), 'a running node')
 }
 
 /** The nodes through which a program that uses no other node fails to write a key. */
@@ -92,6 +103,50 @@ test('in a cluster of seven, each node learns of a split although it has no link
     scene.split([node], false)
     await scene.pass(3000)
   }
+})
+
+test('a program that uses only a node without a link to the leader of the meta group creates the first range shard', async () => {
+  scene = await Scene.begin()
+  troupe = scene.application().troupe
+  const [leader, node] = (await leaderFirst()) as [NodeId, NodeId]
+  cut(leader, node)
+  await scene.settled(scene.application([node]).troupe.map(events).set('a', 'first', { timeout: 15_000 }))
+  expect(await failingNodes('a')).toEqual([])
+})
+
+test('a node learns of the first range shard although it has no link to the leader of the meta group', async () => {
+  scene = await Scene.begin()
+  troupe = scene.application().troupe
+  const [leader, node] = (await leaderFirst()) as [NodeId, NodeId]
+  cut(leader, node)
+  await scene.settled(scene.application([leader]).troupe.map(events).set('a', 'first', PATIENT))
+  expect(await failingNodes('a')).toEqual([])
+})
+
+test('a node learns of a split although it has a link only to the former leader of the meta group', async () => {
+  await begin({ nodes: 5 })
+  const [leader, next, node] = (await leaderFirst()) as [NodeId, NodeId, NodeId]
+  cut(next, node)
+  metaOf(leader).submit({ type: 'transfer', to: next })
+  await scene.pass(500)
+  expect([metaOf(next).isLeader, metaOf(node).leader]).toEqual([true, leader])
+  await scene.settled(troupe.splitMap(events, 'm', { timeout: 30_000 }))
+  expect(await failingNodes('z')).toEqual([])
+})
+
+test('if no node reaches all others, splits end, and then the meta group keeps its leader', async () => {
+  await begin({ nodes: 4 })
+  const [a, b, c, d] = (await leaderFirst()) as [NodeId, NodeId, NodeId, NodeId]
+  cut(a, b)
+  cut(c, d)
+  for (const key of ['g', 'm', 't']) {
+    await scene.settled(troupe.splitMap(events, key, { timeout: 30_000 }))
+    expect(await failingNodes(key)).toEqual([])
+  }
+  await scene.pass(20_000)
+  const { term } = metaOf(a).core
+  await scene.pass(60_000)
+  expect(metaOf(a).core.term).toBe(term)
 })
 
 test('the meta group keeps its leader while another node is down, and when that node returns', async () => {

@@ -1,19 +1,30 @@
 /**
- * Moves the leadership of the meta group when a member has no link to its leader. Only the leader replicates the shard
- * map and accepts reports. Without the link, the member could neither end a move of keys nor learn where keys have gone.
+ * Moves the leadership of the meta group when a member that has no link to its leader misses a change of the ranges.
+ * Other members relay requests to the leader, but only the leader replicates the shard map. Without the link, the member
+ * could neither begin a move of keys nor learn where keys have gone.
  */
 
+import { hashText } from '../../base/hash.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { Clock, Millis } from '../../base/time.ts'
+import type { Term } from '../../protocol/core.ts'
 import type { Group } from '../group/group.ts'
+import type { Groups } from '../group/groups.ts'
 import type { BridgeRequest } from './request.ts'
 
-/** How long a member is without a leader before it asks. Each leader thus has this long, even if none reaches all. */
+/** How long a member is without a leader before it asks, and how long a leader leads before it hands over. */
 const CUT_MS: Millis = 2000
 
 export interface BridgePorts {
   readonly self: NodeId
   readonly clock: Clock
+  readonly groups: Groups
+  /** The last reports of the nodes about themselves. */
+  readonly readiness: {
+    isReady(peer: NodeId): boolean
+    leadsMeta(peer: NodeId): boolean
+    readonly knowsOfRanges: boolean
+  }
   /** Whether this node and another one hear each other. */
   readonly isInContact: (node: NodeId) => boolean
   tell(node: NodeId, request: BridgeRequest): void
@@ -21,8 +32,10 @@ export interface BridgePorts {
 
 export class Bridge {
   readonly #ports: BridgePorts
-  /** Since when this node has neither had contact with a leader nor asked for another one. */
+  /** When this node lost its link to the leader, or last asked for another leader. Undefined while it has a link. */
   #cutSince: Millis | undefined
+  /** The last term that this node has led, and since when. */
+  #led: { readonly term: Term; readonly since: Millis } | undefined
   #turn = 0
 
   constructor(ports: BridgePorts) {
@@ -31,8 +44,12 @@ export class Bridge {
 
   /** Asks the leader, through another voter, to hand over to that voter. Returns whether this node lacks a leader. */
   review({ isLeader, leader, core }: Group): boolean {
-    const { self, clock, isInContact } = this.#ports
-    if (isLeader || (leader !== undefined && isInContact(leader))) {
+    const { self, clock, groups, readiness, isInContact } = this.#ports
+    if (isLeader && this.#led?.term !== core.term) this.#led = { term: core.term, since: clock.now() }
+    // A replica that hears nothing from the new leader goes on following the former one.
+    const isLinked = isLeader || (leader !== undefined && isInContact(leader) && readiness.leadsMeta(leader))
+    // Only range shards hand keys over. Without them, a node with an outdated shard map still finds each key.
+    if (isLinked || !readiness.knowsOfRanges) {
       this.#cutSince = undefined
       return false
     }
@@ -41,14 +58,25 @@ export class Bridge {
     this.#cutSince = clock.now()
     const voters = core.configuration.incoming.filter((node) => node !== self && isInContact(node))
     const to = voters[this.#turn++ % voters.length]
-    if (to !== undefined) this.#ports.tell(to, { type: 'bridge', node: self, to })
+    if (to !== undefined) this.#ports.tell(to, { type: 'bridge', node: self, to, digest: digestOf(groups) })
     return true
   }
 
   /** Handles such a request on the leader. Its arrival shows that the voter has links to both nodes. */
-  handle({ node, to }: BridgeRequest, meta: Group): void {
-    const { self, isInContact } = this.#ports
-    const mayLead = to !== self && meta.core.configuration.incoming.includes(to)
-    if (mayLead && !isInContact(node) && !meta.core.isTransferring) meta.submit({ type: 'transfer', to })
+  handle({ node, to, digest }: BridgeRequest, meta: Group): void {
+    const { self, clock, groups, readiness, isInContact } = this.#ports
+    const { term, configuration, isTransferring } = meta.core
+    if (isTransferring || this.#led?.term !== term || clock.now() - this.#led.since < CUT_MS) return
+    const mayLead = to !== self && configuration.incoming.includes(to) && readiness.isReady(to)
+    // If no node reaches all others, some member always asks. Only those that have missed something move the leader.
+    if (mayLead && !isInContact(node) && digest !== digestOf(groups)) meta.submit({ type: 'transfer', to })
   }
+}
+
+/**
+ * A digest of the ranges and the rules for their moves. It leaves out the places of replicas: a leader takes them from a
+ * member that it does not reach, the next leader would give them back, and so on for ever.
+ */
+function digestOf({ shardMap, pace }: Groups): number {
+  return hashText(JSON.stringify([shardMap?.ranges, pace.rules])) >>> 0
 }

@@ -27,8 +27,8 @@ import { isRangeReport, type MemberRequest } from './request.ts'
 
 export interface MembersPorts
   extends Omit<GroupChangesPorts, 'isAbandoned'>,
-    Pick<RangeChangesPorts, 'balance' | 'observe' | 'clock'>,
-    Pick<BridgePorts, 'isInContact'> {
+    Pick<RangeChangesPorts, 'balance' | 'observe' | 'clock' | 'towardsMeta'>,
+    Pick<BridgePorts, 'isInContact' | 'readiness'> {
   /** How many replicas of each group this node asks for. */
   readonly copies: number
   /** How long a member may stay away before the others take over its replicas; undefined for any time. */
@@ -105,12 +105,11 @@ export class Members {
     const { memberList: list } = groups
     for (const member of list.members) this.#joined(member)
     if (list.copies < this.#ports.copies) this.#askForCopies(meta)
+    const isCut = this.#bridge.review(meta)
     const isUntouched = list.version === 0 && shardMap.epoch === 1 && this.#ports.takeOverAfterMs === undefined
-    if (isUntouched && this.#candidates.size === 0) return false
+    if (isUntouched && this.#candidates.size === 0) return isCut
     const isPlanning = this.#plan(meta, shardMap)
     const isDividing = this.#rangeChanges.review(shardMap)
-    // Only range shards hand keys over. Without them, a node with an outdated shard map still finds each key.
-    const isCut = shardMap.ranges !== undefined && this.#bridge.review(meta)
     return this.#groupChanges.review(shardMap) || isPlanning || isDividing || isCut
   }
 

@@ -48,6 +48,8 @@ export interface RangeChangesPorts {
   readonly clock: Clock
   readonly isAlive: (node: NodeId) => boolean
   readonly leaderOf: (group: GroupId) => NodeId | undefined
+  /** Chooses the leader of the meta group, or a member that may relay a request to it. */
+  readonly towardsMeta: () => NodeId | undefined
   /** Sends a request to the leader of the meta group. */
   tell(leader: NodeId, request: MemberRequest): void
   readonly observe: (event: MovedEvent | UnsplitEvent) => void
@@ -197,10 +199,13 @@ export class RangeChanges {
   }
 
   #tell(report: RangeReport): void {
-    const { groups, self } = this.#ports
-    const { meta, shardMap } = groups
-    if (meta?.isLeader === true && shardMap !== undefined) this.reported(report, { meta, shardMap })
-    else if (meta?.leader !== undefined && meta.leader !== self) this.#ports.tell(meta.leader, report)
+    const { meta, shardMap } = this.#ports.groups
+    if (meta?.isLeader === true && shardMap !== undefined) {
+      this.reported(report, { meta, shardMap })
+      return
+    }
+    const node = this.#ports.towardsMeta()
+    if (node !== undefined) this.#ports.tell(node, report)
   }
 }
 

@@ -39,6 +39,8 @@ export interface BridgeRequest {
   readonly type: 'bridge'
   readonly node: NodeId
   readonly to: NodeId
+  /** A digest of the ranges that `node` knows. */
+  readonly digest: number
 }
 
 export type MemberRequest =
@@ -57,7 +59,7 @@ const MOST_COPIES = 5
 /** Reads a request. Throws `DATA_DAMAGED` if it is invalid, or if only a node may send it. */
 export function readMemberRequest(bytes: Uint8Array, isFromNode: boolean): MemberRequest {
   const { type, node, group, epoch, nodes, fewerCopies, directory, copies, shard, to, ...rest } = parse(bytes)
-  const { life, scanned, floor, isUsed, map, key, tenant, isWaiting, others, without, cancelled } = rest
+  const { life, scanned, floor, isUsed, map, key, tenant, isWaiting, others, without, cancelled, digest } = rest
   const known = (isFromNode ? readRangeReport({ type, shard, ...rest }) : undefined) ?? readMoves({ type, ...rest })
   if (known !== undefined) return known
   if ((type === 'remove' || type === 'replace') && typeof node === 'string') {
@@ -69,8 +71,8 @@ export function readMemberRequest(bytes: Uint8Array, isFromNode: boolean): Membe
   if (type === 'activate') return { type, ...(typeof without === 'string' ? { without } : {}) }
   if (type === 'lead' && typeof node === 'string') return { type, node, ...(typeof to === 'string' ? { to } : {}) }
   if (type === 'lead' && isNumber(shard) && typeof to === 'string') return { type, shard, to }
-  if (type === 'bridge' && isFromNode && typeof node === 'string' && typeof to === 'string')
-    return { type, node: node as NodeId, to: to as NodeId }
+  if (type === 'bridge' && isFromNode && typeof node === 'string' && typeof to === 'string' && isNumber(digest))
+    return { type, node: node as NodeId, to: to as NodeId, digest }
   if (type === 'copies' && isFromNode && isNumber(copies)) return { type, copies: Math.min(copies, MOST_COPIES) }
   if (type === 'settled' && isFromNode && isNumber(group) && isNumber(epoch) && Array.isArray(nodes))
     return { type, group: group as GroupId, epoch, nodes: nodes.map((name) => String(name) as NodeId) }
@@ -133,11 +135,6 @@ export function isRangeReport(request: MemberRequest): request is RangeReport {
 export function isRemovalOf(node: NodeId, bytes: Uint8Array): boolean {
   const request = parse(bytes)
   return request.type === 'remove' && request.node === node
-}
-
-/** Whether a request is one that a node sends through another because it cannot reach the leader. */
-export function isBridge(bytes: Uint8Array): boolean {
-  return parse(bytes).type === 'bridge'
 }
 
 function parse(bytes: Uint8Array): Readonly<Record<string, unknown>> {

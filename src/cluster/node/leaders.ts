@@ -2,6 +2,7 @@
 
 import { type GroupId, META_GROUP, type NodeId } from '../../base/identity.ts'
 import type { Millis, TimePorts } from '../../base/time.ts'
+import { CORRECTED_LEVEL } from '../../command/level.ts'
 import type { Term } from '../../protocol/core.ts'
 import type { PeerProgress } from '../../protocol/raft/raft.ts'
 import { ownerOf } from '../../sharding/shard-map.ts'
@@ -51,6 +52,7 @@ export class Leaders {
   readonly #asked = new Map<GroupId, NodeId>()
   readonly #pausedSince = new Map<GroupId, Millis>()
   #turn = 0
+  #metaTurn = 0
   /** Whether this node is about to stop, so that only `handOver` moves its leaderships. */
   isDraining = false
 
@@ -94,6 +96,18 @@ export class Leaders {
   relayFor(id: GroupId): NodeId | undefined {
     const leader = this.#groups.get(id)?.leader
     return leader !== undefined && leader !== this.#self && this.#liveness.isInContact(leader) ? leader : undefined
+  }
+
+  /**
+   * Chooses the node that gets this node's request for the meta group: the leader, or else each member in turn, which
+   * relays it. During an upgrade only the leader gets it, because an earlier version cannot relay it.
+   */
+  towardsMeta(): NodeId | undefined {
+    const leader = this.relayFor(META_GROUP)
+    if (this.#groups.level < CORRECTED_LEVEL || (leader !== undefined && this.#readiness.leadsMeta(leader)))
+      return leader
+    const others = this.#groups.members.filter((node) => node !== this.#self && this.#liveness.isInContact(node))
+    return others[this.#metaTurn++ % others.length]
   }
 
   /**

@@ -302,6 +302,8 @@ export class ClusterNode {
       isUpgrading: () => this.#introductions.isMixed,
       leaderOf: (group) => this.#leaders.leaderOf(group),
       isInContact: (node) => this.#liveness.isInContact(node),
+      readiness: this.#readiness,
+      towardsMeta: () => this.#leaders.towardsMeta(),
       handOverMeta: () => this.#leaders.handOverMeta(),
       keepsData: (node) => this.#readiness.keepsData(node),
       groups: this.#groups,
@@ -444,7 +446,7 @@ export class ClusterNode {
     this.#hasArrived ||= this.#groups.shardMap !== undefined && !this.#groups.hasNew
     const keepsData = this.#leaderless.keepsData((node) => this.#stateOf(node) !== 'down')
     const wereCurrent = (): boolean => this.#groups.wereCurrent
-    this.#readiness.review(isDiskWell && this.loaded === 1 && this.#hasArrived, wereCurrent, keepsData)
+    this.#readiness.review(isDiskWell && this.loaded === 1 && this.#hasArrived, wereCurrent, keepsData, this.#groups)
     return this.#leaders.review(this.#ports.clock.now(), isDiskWell, reviewed)
   }
 

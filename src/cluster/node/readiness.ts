@@ -3,15 +3,21 @@
  * loaded its data and its disk responds.
  *
  * The same report says whether the node has caught up since its start. Until then nobody knows whether its data
- * directory is complete. It also says whether the node must stay a member for its eventually consistent maps.
+ * directory is complete. It also says whether the node must stay a member for its eventually consistent maps,
+ * whether it leads the meta group, and whether its shard map has range shards.
  */
 
 import type { NodeId } from '../../base/identity.ts'
+import type { Groups } from '../group/groups.ts'
 
 /** The bits of a report. */
 export const READY = 1
 const CAUGHT_UP = 2
 const KEEPS_DATA = 4
+const LEADS_META = 8
+const HAS_RANGES = 16
+
+type MetaState = Partial<Pick<Groups, 'meta' | 'shardMap'>>
 
 export class Readiness {
   readonly #tell: (peer: NodeId, report: number) => void
@@ -59,15 +65,27 @@ export class Readiness {
     return ((this.#peers.get(peer) ?? 0) & KEEPS_DATA) !== 0
   }
 
+  /** Whether a peer is connected, and its last report said that it leads the meta group. */
+  leadsMeta(peer: NodeId): boolean {
+    return ((this.#peers.get(peer) ?? 0) & LEADS_META) !== 0
+  }
+
+  /** Whether the shard map of this node or of a peer has range shards. */
+  get knowsOfRanges(): boolean {
+    return [this.#report, ...this.#peers.values()].some((report) => (report & HAS_RANGES) !== 0)
+  }
+
   /**
    * Sends this node's readiness to all peers, even if it is unchanged, because a peer ignores it until it trusts this
    * node.
    *
    * @param isCurrent says whether each replica has had all writes of its group; not called after it has once said so
    */
-  review(isReady: boolean, isCurrent: () => boolean, keepsData = false): void {
+  review(isReady: boolean, isCurrent: () => boolean, keepsData = false, { meta, shardMap }: MetaState = {}): void {
     this.#report = (isReady ? READY : 0) | (this.hasCaughtUp() || isCurrent() ? CAUGHT_UP : 0)
     if (keepsData) this.#report |= KEEPS_DATA
+    if (meta?.isLeader === true) this.#report |= LEADS_META
+    if (shardMap?.ranges !== undefined) this.#report |= HAS_RANGES
     for (const peer of this.#peers.keys()) this.#tell(peer, this.#report)
   }
 }

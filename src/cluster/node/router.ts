@@ -14,7 +14,7 @@ import { FRAME, NO_SHARD, OPERATION, REPLY, type Request, readRequest, readWatch
 import type { Groups } from '../group/groups.ts'
 import type { Question } from '../group/piece-repair.ts'
 import { READS } from '../group/reads.ts'
-import { isBridge, isRemovalOf, type MemberRequest, readMemberRequest } from '../member/request.ts'
+import { isRemovalOf, type MemberRequest, readMemberRequest } from '../member/request.ts'
 import { type ProgramPorts, Programs } from '../program/programs.ts'
 import { Collectors } from '../stream/collectors.ts'
 import { Forwards } from '../stream/forwards.ts'
@@ -382,7 +382,6 @@ export class Router {
       source.reply(request.id, REPLY.status, json({ isDone: true, replicas: 0 }))
       return
     }
-    const leader = leaders.relayFor(META_GROUP)
     if (groups.meta?.isLeader === true) {
       try {
         const change = readMemberRequest(request.bytes, source.isPeer)
@@ -391,8 +390,11 @@ export class Router {
         if (!(error instanceof TroupeError)) throw error
         source.reply(request.id, REPLY.refused, refusal(error.code, error.message))
       }
-    } else if (leader !== undefined && (!source.isPeer || isBridge(request.bytes)))
-      this.#forwards.forward(source, request, leader)
+      return
+    }
+    // A node that drains relays nothing: the request may ask that it lead the meta group.
+    const node = source.isPeer ? leaders.relayFor(META_GROUP) : leaders.towardsMeta()
+    if (node !== undefined && !(source.isPeer && leaders.isDraining)) this.#forwards.forward(source, request, node)
     else source.reply(request.id, REPLY.notLeader, leaderHint(leaders.leaderOf(META_GROUP)))
   }
 

@@ -124,8 +124,9 @@ export const FAULTS = [
   {
     name: 'say only once that a node is ready',
     file: 'cluster/node/readiness.js',
-    find: 'review(isReady, isCurrent, keepsData = false) {',
-    replace: 'review(isReady, isCurrent, keepsData = false) { if (isReady && (this.#report & READY) !== 0) return;',
+    find: 'review(isReady, isCurrent, keepsData = false, { meta, shardMap } = {}) {',
+    replace:
+      'review(isReady, isCurrent, keepsData = false, { meta, shardMap } = {}) { if (isReady && (this.#report & READY) !== 0) return;',
     suite: 'test/unit/cluster/node/readiness.test.ts',
   },
   {

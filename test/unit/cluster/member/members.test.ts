@@ -32,6 +32,7 @@ test('a new replica that has restarted gets a vote only once it has all entries 
     self: SELF,
     clock: { now: () => 0 },
     groups,
+    readiness: { knowsOfRanges: false },
     isAlive: () => true,
     tell: () => undefined,
     drop: () => undefined,

@@ -27,6 +27,7 @@ test('a further shard is refused before the shard map becomes too large for the 
     observe: () => undefined,
     isAlive: () => true,
     leaderOf: () => node,
+    towardsMeta: () => undefined,
     tell: () => undefined,
   })
   const leading = { meta: {} as Group, shardMap }
