@@ -105,7 +105,9 @@ export class Watches {
     source.open(id, {
       credit: (bytes) => {
         watch.creditBytes += bytes
-        this.#catchUp(watch)
+        // A credit of 0 asks for the watch's position: a client joins watches of adjacent keys at the same revision.
+        if (bytes === 0 && !watch.isBehind) this.#send(watch, 'changes')
+        else this.#catchUp(watch)
       },
       resume: () => this.#catchUp(watch),
       close: () => this.#remove(watch),
