@@ -11,7 +11,7 @@ import type { Spread, WatchPart } from './spread.ts'
 /** How far the consumer has come with the keys from `key` on, up to the next mark. */
 interface Mark {
   readonly key: string
-  revision: number
+  readonly revision: number
 }
 
 const PATTERN = /^w2(?:\.[^.:]*:[0-9a-z]{1,11})+$/
@@ -24,62 +24,54 @@ export class RangeSpread implements Spread {
   readonly parts: readonly WatchPart[]
   readonly #ranges: () => readonly RangeOwner[]
   readonly #marks: Mark[]
-  /** The marks of each part. A part whose keys were divided has several. */
-  readonly #marksOf = new WeakMap<WatchPart, readonly Mark[]>()
 
   constructor(ranges: () => readonly RangeOwner[], selection: Selection, from: string | bigint | undefined) {
     this.#ranges = ranges
     this.#marks = typeof from === 'string' ? readMarks(from) : [{ key: '', revision: Number(from ?? 0) }]
-    const first = from === undefined ? undefined : (mark: Mark): number => mark.revision
-    this.parts = this.#divide(selection, (mark) => first?.(mark))
+    this.parts = this.#placesOf(selection).flatMap((place) =>
+      this.#marks.slice(...this.#span(place)).map(({ key, revision }, at, marks) => ({
+        ...place,
+        from: key,
+        until: marks[at + 1]?.key ?? place.until,
+        after: from === undefined ? undefined : revision,
+      })),
+    )
   }
 
+  /** Leaves one mark for the keys of the part, so the marks of joined parts become one. */
   advance(part: WatchPart, revision: number): void {
-    for (const mark of this.#marksOf.get(part) ?? []) mark.revision = revision
+    const [first, end] = this.#span(part)
+    this.#marks.splice(first, end - first, { key: part.from, revision })
   }
 
   divide(part: WatchPart, through: number | undefined): readonly WatchPart[] | undefined {
-    const [first, ...others] = partsOf(this.#ranges(), part)
-    if (first === undefined || (others.length === 0 && first.shard === part.shard)) return undefined
-    const parts = this.#divide(part, () => through)
-    this.#marksOf.set(
-      part,
-      parts.flatMap((next) => this.#marksOf.get(next) ?? []),
-    )
-    return parts
+    const places = this.#placesOf(part)
+    if (places.every(({ shard }) => shard === part.shard)) return undefined
+    return places.map((place) => ({ ...place, after: through }))
   }
 
   get cursor(): string {
     return `w2.${this.#marks.map(({ key, revision }) => `${encode(key)}:${revision.toString(36)}`).join('.')}`
   }
 
-  /** Makes a part for each interval that lies in one shard and has one mark. */
-  #divide({ map, from, until }: Selection, after: (mark: Mark) => number | undefined): readonly WatchPart[] {
-    const places = partsOf(this.#ranges(), { map, from, until }).map((part) => ({
-      ...boundsOf(map, part),
-      shard: part.shard,
-    }))
-    for (const place of places) this.#cut(place.from)
-    if (until !== '') this.#cut(until)
-    return places.flatMap((place) =>
-      this.#marks.flatMap((mark, at) => {
-        const end = this.#marks[at + 1]?.key ?? ''
-        const isInside =
-          compareKeys(mark.key, place.from) >= 0 && (place.until === '' || compareKeys(mark.key, place.until) < 0)
-        if (!isInside) return []
-        const part = { map, from: mark.key, until: end, shard: place.shard, after: after(mark) }
-        this.#marksOf.set(part, [mark])
-        return [part]
-      }),
-    )
+  /** Divides keys among the shards that have them now. */
+  #placesOf(selection: Selection): readonly Omit<WatchPart, 'after'>[] {
+    const { map } = selection
+    return partsOf(this.#ranges(), selection).map((part) => ({ map, ...boundsOf(map, part), shard: part.shard }))
   }
 
-  /** Makes sure that a mark begins at this key. */
-  #cut(key: string): void {
-    const next = this.#marks.findIndex((mark) => compareKeys(mark.key, key) > 0)
-    const at = next < 0 ? this.#marks.length : next
-    const before = this.#marks[at - 1]
-    if (before !== undefined && before.key !== key) this.#marks.splice(at, 0, { key, revision: before.revision })
+  /** Cuts the marks at both ends of these keys. Returns the index of their first mark, and that after their last. */
+  #span({ from, until }: Selection): readonly [number, number] {
+    return [this.#cut(from), until === '' ? this.#marks.length : this.#cut(until)]
+  }
+
+  /** Makes sure that a mark begins at this key, and returns its index. */
+  #cut(key: string): number {
+    const at = this.#marks.findLastIndex((mark) => compareKeys(mark.key, key) <= 0)
+    const mark = this.#marks[at]
+    if (mark === undefined || mark.key === key) return at
+    this.#marks.splice(at + 1, 0, { key, revision: mark.revision })
+    return at + 1
   }
 }
 

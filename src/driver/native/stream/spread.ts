@@ -13,7 +13,7 @@ export interface WatchPart extends Selection {
 
 /** How far the consumer of a watch has come. */
 export interface Spread {
-  /** The parts with which the watch begins. */
+  /** The parts with which the watch begins. Those of a range-sharded map are in the order of their keys. */
   readonly parts: readonly WatchPart[]
   /** Notes that the consumer has taken all changes of a part up to a revision. */
   advance(part: WatchPart, revision: number): void
