@@ -1,7 +1,10 @@
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { SeededRandom } from '../../../src/base/random.ts'
+import { refusal } from '../../../src/cluster/stream/refusal.ts'
+import { Watches } from '../../../src/cluster/stream/watches.ts'
 import type { CompleteDriver } from '../../../src/driver/contract/complete.ts'
 import { MemorySnapshots } from '../../../src/host/snapshot/memory-snapshots.ts'
+import { REPLY } from '../../../src/wire/request.ts'
 import { TestCluster } from './cluster.ts'
 
 const MAP = 'events@+range'
@@ -121,6 +124,143 @@ describe('maps whose keys are in order, and whose shards have ranges of keys', (
     expect(late.keys().toSorted()).toEqual(written.slice(66).toSorted())
     const early = watch(first.seen[5]?.cursor)
     expect(await during(cluster, early.ended)).toMatchObject({ code: 'COMPACTED' })
+  })
+})
+
+describe('a watch of a map whose shards split and merge', () => {
+  /** Starts a cluster and a watch of the keys below `until`. `opens` records the watches that the shards open. */
+  async function begin(until = '') {
+    const cluster = clusterOf(['n1', 'n2', 'n3'])
+    await cluster.run(1000)
+    const driver = cluster.application(true)
+    const opens = vi.spyOn(Watches.prototype, 'open')
+    onTestFinished(() => opens.mockRestore())
+    const set = async (key: string, size = 1) => {
+      const { revision } = await driver.maps.set(MAP, key, new Uint8Array(size), {})
+      return { key, revision }
+    }
+    const write = (key: string, size = 1) => during(cluster, set(key, size))
+    const watch = (options: { readonly from?: string }) => {
+      const seen: { readonly key: string; readonly revision: bigint }[] = []
+      const state = { seen, cursor: '', error: undefined as unknown }
+      const run = async (): Promise<void> => {
+        for await (const { key, revision, cursor } of driver.watches.watch(MAP, { from: '', until }, options)) {
+          seen.push({ key, revision })
+          state.cursor = cursor
+        }
+      }
+      run().catch((error: unknown) => {
+        state.error = error
+      })
+      return state
+    }
+    await write('a')
+    const first = watch({})
+    await cluster.run(1000)
+    const move = async (type: 'split' | 'merge', key: string): Promise<void> => {
+      await change(cluster, driver, { type, map: MAP, key })
+      await cluster.run(1000)
+    }
+    /** Writes more bytes than a shard keeps for watches. */
+    const flood = async (key: string): Promise<void> => {
+      for (let left = 50; left > 0; left--) await write(key, 100_000)
+    }
+    /** Resumes from the newest cursor, and writes the key `n`. */
+    const resume = async () => {
+      const resumed = watch({ from: first.cursor })
+      await write('n')
+      await cluster.run(500)
+      return resumed
+    }
+    return { cluster, opens, first, set, write, watch, move, flood, resume }
+  }
+
+  const intervalsOf = (cursor: string): number => cursor.split('.').length - 1
+
+  test('its newest cursor stays valid after a merge, although only the keys of one half change', async () => {
+    const { move, flood, resume } = await begin()
+    await move('split', 'm')
+    await move('merge', 'm')
+    await flood('a')
+    expect(await resume()).toMatchObject({ error: undefined, seen: [{ key: 'n' }] })
+  })
+
+  test('its cursor follows a shard in which only other keys change', async () => {
+    const { cluster, write, move, flood, resume } = await begin('x')
+    await move('split', 'm')
+    await flood('z')
+    await cluster.run(10_000)
+    await write('z')
+    await write('a')
+    expect(await resume()).toMatchObject({ error: undefined, seen: [{ key: 'n' }] })
+  })
+
+  test('it joins its parts after merges under load, and gets each change once and in the order of its key', async () => {
+    const { cluster, opens, first, set, move } = await begin()
+    const written: typeof first.seen = []
+    let isOver = false
+    const load = async (): Promise<void> => {
+      for (let at = 0; !isOver; at++) {
+        written.push(await set('ahnz'.charAt(at % 4)))
+        await new Promise<void>((resolve) => cluster.queue.at(cluster.queue.now() + 3, resolve))
+      }
+    }
+    const loaded = load()
+    for (const type of ['split', 'merge'] as const) for (const key of ['g', 'm', 't']) await move(type, key)
+    isOver = true
+    await during(cluster, loaded)
+    await cluster.run(500)
+    const byKey = (changes: typeof written) => changes.toSorted((one, other) => one.key.localeCompare(other.key))
+    expect(byKey(first.seen)).toEqual(byKey(written))
+    expect(intervalsOf(first.cursor)).toBe(1)
+    expect(opens.mock.lastCall?.[2]).toMatchObject({ from: '', until: '' })
+  })
+
+  test('if it resumes from a cursor with two intervals in one shard, it joins them', async () => {
+    const { cluster, write, watch } = await begin()
+    const written = [await write('n'), await write('a'), await write('n')]
+    const [older, newer] = written.map(({ revision }) => revision.toString(36))
+    const resumed = watch({ from: `w2.:${newer}.m:${older}` })
+    await cluster.run(500)
+    const last = await write('a')
+    await cluster.run(500)
+    expect(resumed.seen).toEqual([written[2], last])
+    expect(intervalsOf(resumed.cursor)).toBe(1)
+  })
+
+  test('it does not join a part that is behind with one that is up to date', async () => {
+    const { cluster, write, watch } = await begin()
+    const start = (await write('a')).revision.toString(36)
+    const written = []
+    for (let left = 20; left > 0; left--) written.push(await write('a', 100_000))
+    const resumed = watch({ from: `w2.:${start}.m:${start}` })
+    await cluster.run(1000)
+    expect(resumed.seen).toEqual(written)
+  })
+
+  test('its parts share the room for untaken changes after a split', async () => {
+    const { opens, move } = await begin()
+    const whole = opens.mock.lastCall?.[2].creditBytes ?? 0
+    await move('split', 'm')
+    expect(opens.mock.lastCall?.[2].creditBytes).toBe(whole / 2)
+  })
+
+  test('if the new shard of its keys has too many watches, it waits until the shard accepts it', async () => {
+    const { cluster, opens, first, write, move } = await begin()
+    opens.mockRestore()
+    const open = Reflect.get(Watches.prototype, 'open')
+    const refusing = vi.spyOn(Watches.prototype, 'open').mockImplementation(function (this: Watches, ...call) {
+      const [source, id, { from }] = call
+      if (from === 'm') source.reply(id, REPLY.refused, refusal('OVERLOADED', 'too many watches'))
+      else open.apply(this, call)
+    })
+    onTestFinished(() => refusing.mockRestore())
+    await move('split', 'm')
+    const written = await write('n')
+    expect(first.seen).toEqual([])
+    refusing.mockRestore()
+    await cluster.run(5000)
+    expect(first).toMatchObject({ error: undefined, seen: [written] })
   })
 })
 

@@ -19,20 +19,22 @@ export interface Chunk {
   readonly from: ShardWatch
   readonly changes: readonly MapChange[]
   readonly bytes: number
-  /** For a chunk without changes: the revision from which the shard goes on with keys that it has taken over. */
-  readonly through?: number
+  /** For a chunk without changes: the revision up to which earlier chunks have all changes of the part. */
+  through?: number
 }
 
 export interface ShardWatchHandler {
   /** Called each time the watch is opened. It then reports all changes after its position. */
   opened(from: ShardWatch): void
   changed(chunk: Chunk): void
+  /** Called when the shard has reported the watch's position, without changes. */
+  progressed(from: ShardWatch): void
   /** Called when the watch has ended, because the cluster has dropped its next changes. */
   compacted(from: ShardWatch): void
   /** Called when the shard has given away some of the keys. Returns whether other watches take the place of this one. */
   moved(from: ShardWatch): boolean
-  /** Called when the watch has ended before it was open, because there are too many watches. */
-  refused(refusal: TroupeError): void
+  /** Called when the shard has too many watches. The watch tries again, unless this function ends it. */
+  refused(from: ShardWatch, refusal: TroupeError): void
 }
 
 export class ShardWatch implements StreamHandler {
@@ -69,6 +71,11 @@ export class ShardWatch implements StreamHandler {
     return this.#through ?? 0
   }
 
+  /** Whether the shard has accepted the watch. Before that, its position may be a revision of another shard. */
+  get wasOpen(): boolean {
+    return this.#wasOpen
+  }
+
   begin(): void {
     this.#stream.begin()
   }
@@ -96,20 +103,19 @@ export class ShardWatch implements StreamHandler {
     if (type === 'standing') {
       this.#wasOpen = true
       this.#handler.opened(this)
-    }
+    } else if (changes.length === 0) this.#handler.progressed(this)
     if (changes.length === 0) return
     this.#untaken += changes.length
     this.#handler.changed({ from: this, changes: decodeChanges(changes), bytes: changes.length })
   }
 
-  /**
-   * Handles the end of the watch in this shard. A new watch that an overload has refused ends; one that was open before
-   * is opened again.
-   */
   lost(refusal?: TroupeError): void {
-    if (this.#wasOpen || !isTroupeError(refusal, 'OVERLOADED')) return
-    this.end()
-    this.#handler.refused(refusal)
+    if (isTroupeError(refusal, 'OVERLOADED')) this.#handler.refused(this, refusal)
+  }
+
+  /** Asks the shard for the watch's position. The shard answers if the watch is up to date. */
+  askProgress(): void {
+    this.#stream.answer()
   }
 
   /** Gives the node credit for a chunk that the consumer has taken. */

@@ -9,6 +9,7 @@ import type { Change, WatchOptions } from '../../contract.ts'
 import type { BackoffPorts } from '../route/backoff.ts'
 import type { Router } from '../route/router.ts'
 import type { Subscriber } from '../route/router-options.ts'
+import { align, joinOf } from './join.ts'
 import { RangeSpread } from './range-spread.ts'
 import { type Chunk, ShardWatch, type ShardWatchHandler } from './shard-watch.ts'
 import { HashSpread, type Spread, type WatchedRange, type WatchPart } from './spread.ts'
@@ -51,13 +52,15 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
   readonly #options: ResumingOptions
   readonly #aborted = (): void => this.#fail(this.#options.signal?.reason)
   readonly #waiting: Waiting[] = []
+  /** The watches of the parts, in the order of `Spread.parts`. */
   #shards: readonly ShardWatch[] = []
   /** The shards whose part of the watch was not open yet. */
   readonly #missing = new Set<ShardWatch>()
-  /** The parts that have taken the place of another one, and were not open yet. */
+  /** The parts that have taken the place of others, and were not open yet. */
   readonly #moved = new WeakSet<ShardWatch>()
   #spread: Spread | undefined
-  #roomBytes = 0
+  /** The shards of hashed keys. */
+  #hashShards: readonly number[] = []
   #chunks: Chunk[] = []
   /** How many changes of the first chunk the consumer has taken. */
   #taken = 0
@@ -88,24 +91,24 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
   opened(from: ShardWatch): void {
     const hasMoved = this.#moved.delete(from)
     // The old shard does not know the changes of the keys any more, so later cursors must be those of the new one.
-    if (hasMoved) this.#chunks.push({ from, changes: [], bytes: 0, through: from.through })
-    if (!this.#missing.delete(from)) {
-      this.#options.onResumed?.()
-      return
-    }
-    this.#spread?.advance(from.part, from.through)
-    const { onStanding } = this.#options
-    if (this.#missing.size === 0 && onStanding !== undefined) {
-      Promise.resolve()
-        .then(onStanding)
-        .catch((error: unknown) => this.#fail(error))
-    }
-    this.#serve()
+    if (hasMoved) this.#queueProgress(from)
+    if (this.#missing.delete(from)) this.#stood(from)
+    else this.#options.onResumed?.()
+    align(this.#shards, from)
   }
 
   changed(chunk: Chunk): void {
     this.#chunks.push(chunk)
+    align(this.#shards, chunk.from)
     this.#serve()
+  }
+
+  progressed(from: ShardWatch): void {
+    // A cursor of hashed keys must not pass changes of other keys: it has one revision for all keys of a shard.
+    if (!isRanged(this.#selection.map)) return
+    this.#queueProgress(from)
+    const join = joinOf(this.#shards, from)
+    if (join !== undefined) this.#replace(join.old, [join.part])
   }
 
   compacted(from: ShardWatch): void {
@@ -125,17 +128,13 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
   moved(from: ShardWatch): boolean {
     const parts = this.#spread?.divide(from.part, from.position)
     if (parts === undefined) return false
-    from.end()
-    const next = parts.map((part) => this.#watchOf(part))
-    this.#shards = [...this.#shards.filter((shardWatch) => shardWatch !== from), ...next]
-    if (this.#missing.delete(from)) for (const shardWatch of next) this.#missing.add(shardWatch)
-    for (const shardWatch of next) this.#moved.add(shardWatch)
-    for (const shardWatch of next) shardWatch.begin()
+    this.#replace([from], parts)
     return true
   }
 
-  refused(refusal: TroupeError): void {
-    this.#fail(refusal)
+  /** Ends a watch that is still beginning. One that has begun waits until the shard accepts its part. */
+  refused(from: ShardWatch, refusal: TroupeError): void {
+    if (this.#missing.has(from)) this.#fail(refusal)
   }
 
   driverClosed(error: TroupeError): void {
@@ -177,18 +176,51 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
   #beginParts(shards: readonly number[]): void {
     const { from } = this.#options
     const ranges = (): readonly RangeOwner[] => this.#router.lanes.ranges
-    const isInOrder = isRanged(this.#selection.map)
-    this.#spread = isInOrder
+    this.#spread = isRanged(this.#selection.map)
       ? new RangeSpread(ranges, this.#selection, from)
       : new HashSpread(shards, this.#selection, from)
-    this.#roomBytes = Math.max(LEAST_ROOM_BYTES, Math.floor(ROOM_BYTES / (isInOrder ? ranges() : shards).length))
+    this.#hashShards = shards
     this.#shards = this.#spread.parts.map((part) => this.#watchOf(part))
     for (const shardWatch of this.#shards) this.#missing.add(shardWatch)
     for (const shardWatch of this.#shards) shardWatch.begin()
   }
 
   #watchOf(part: WatchPart): ShardWatch {
-    return new ShardWatch(part, this.#roomBytes, this.#router, { ports: this.#ports, handler: this })
+    const shards = isRanged(part.map) ? this.#router.lanes.ranges : this.#hashShards
+    const roomBytes = Math.max(LEAST_ROOM_BYTES, Math.floor(ROOM_BYTES / shards.length))
+    return new ShardWatch(part, roomBytes, this.#router, { ports: this.#ports, handler: this })
+  }
+
+  /** Handles a part that is open for the first time. */
+  #stood(from: ShardWatch): void {
+    this.#spread?.advance(from.part, from.through)
+    const { onStanding } = this.#options
+    if (this.#missing.size === 0 && onStanding !== undefined) {
+      Promise.resolve()
+        .then(onStanding)
+        .catch((error: unknown) => this.#fail(error))
+    }
+    this.#serve()
+  }
+
+  /** Lets the cursor reach a part's position once the consumer has taken the part's changes. */
+  #queueProgress(from: ShardWatch): void {
+    const last = this.#chunks.findLast((chunk) => chunk.from === from)
+    if (last?.through === undefined) this.#chunks.push({ from, changes: [], bytes: 0, through: from.through })
+    else last.through = from.through
+  }
+
+  /** Ends adjacent parts, and begins others with the same keys. The old parts' changes stay ahead in the queue. */
+  #replace(old: readonly ShardWatch[], parts: readonly WatchPart[]): void {
+    const next = parts.map((part) => this.#watchOf(part))
+    const at = this.#shards.findIndex((shardWatch) => old.includes(shardWatch))
+    this.#shards = this.#shards.toSpliced(at, old.length, ...next)
+    for (const from of old) {
+      from.end()
+      if (this.#missing.delete(from)) for (const shardWatch of next) this.#missing.add(shardWatch)
+    }
+    for (const shardWatch of next) this.#moved.add(shardWatch)
+    for (const shardWatch of next) shardWatch.begin()
   }
 
   /** Resolves waiting calls, as far as there are changes. */
