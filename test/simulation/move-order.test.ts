@@ -189,7 +189,7 @@ test('a write that ends while it waits for an earlier one has no effect, and hol
   const calls = [
     map.set('z', 1, { signal: abort.signal }),
     map.set('z', 2, { signal: abort.signal }),
-    map.set('z', 3),
+    map.delete('z'),
     map.set('z', 4, { timeout: 1 }),
     map.set('z', 5),
   ].map((call) => call.catch((error: unknown) => error))

@@ -2,16 +2,13 @@
 
 import { boundsOf } from '../../../base/key-interval.ts'
 import { compareKeys } from '../../../base/key-order.ts'
-import { DEFAULT_TIMEOUT_MS } from '../../../base/time.ts'
 import { COMMAND, type Page, type ScanQuery } from '../../../command/command.ts'
 import { partsOf } from '../../../sharding/ranges.ts'
 import type { CallOptions, KeyRange, ScanOptions } from '../../contract.ts'
-import { askForChange } from '../nodes.ts'
-import { Backoff } from '../route/backoff.ts'
 import { type Bodies, commandVerb } from '../route/body.ts'
-import { noRangeShardError } from '../route/failure.ts'
-import { Moved, Operation, READY } from '../route/operation.ts'
+import { Moved, Operation, RANGES_READY, READY } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
+import { FirstRange } from './first-range.ts'
 import { despiteMoves } from './moving.ts'
 import { readPage } from './page.ts'
 import type { Pages } from './paged.ts'
@@ -23,25 +20,20 @@ const CLEAR = commandVerb(COMMAND.clear)
 
 export class RangedMaps {
   readonly #router: Router
+  readonly #firstRange: FirstRange
 
   constructor(router: Router) {
     this.#router = router
+    this.#firstRange = new FirstRange(router)
   }
 
   /** Resolves once the cluster has range shards. The first call on a ranged map of a cluster creates the first one. */
   async whenReady(options: CallOptions): Promise<void> {
-    await this.#router.whenReady(options)
-    const { clock } = this.#router.options
-    const deadline = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
-    while (this.#router.lanes.ranges.length === 0) {
-      if (clock.now() >= deadline) throw noRangeShardError()
-      await askForChange(this.#router, { type: 'ranges' }, options)
-      await this.#pause()
-    }
+    await this.submit(new Operation(RANGES_READY, {}), options)
   }
 
   /**
-   * Submits an operation with a key, and asks for the first range shard if there is none. The operation waits for that
+   * Submits an operation, and asks for the first range shard if there is none. The operation waits for that
    * shard in the router, so that later ones do not overtake it.
    *
    * @param written the keys that the operation changes, from `orderedKey`
@@ -50,8 +42,7 @@ export class RangedMaps {
     operation.ordered = written
     const answer = this.#router.submit(operation, options)
     const isAdmitted = operation.number > 0
-    if (isAdmitted && this.#router.lanes.ranges.length === 0)
-      this.whenReady(options).catch((error: unknown) => this.#router.withdraw(operation, error))
+    if (isAdmitted && this.#router.lanes.ranges.length === 0) this.#firstRange.askFor(operation, answer)
     return answer
   }
 
@@ -131,10 +122,6 @@ export class RangedMaps {
     const operation = new Operation(READY, {})
     operation.ordered = this.#router.order.keysOf(map)
     return this.#router.submit(operation, options)
-  }
-
-  #pause(): Promise<void> {
-    return new Promise((resolve) => new Backoff(this.#router.options).retry(resolve))
   }
 }
 

@@ -17,6 +17,7 @@ import { localAnswer } from './local.ts'
 export const SET: Verb<Written> = {
   operation: OPERATION.command,
   isWrite: true,
+  isSet: true,
   encode(writer: ByteWriter, operation: Operation<Written>): void {
     encodeHead(writer, COMMAND.set, operation)
     encodeSet(writer, operation)

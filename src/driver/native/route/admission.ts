@@ -2,7 +2,7 @@
 
 import { Aborts } from '../../../base/aborts.ts'
 import { badArgument } from '../../../base/argument.ts'
-import { DEFAULT_TIMEOUT_MS, type TimePorts } from '../../../base/time.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis, type TimePorts } from '../../../base/time.ts'
 import type { TracedOptions } from '../../contract/call.ts'
 import { Deadlines } from './deadlines.ts'
 import { abortError, overloadedError } from './failure.ts'
@@ -46,13 +46,18 @@ export class Admission {
     if (this.#count >= OPERATIONS_LIMIT) throw overloadedError(`${OPERATIONS_LIMIT} calls`)
     if (this.#bytes + operation.bytes > BYTES_LIMIT)
       throw overloadedError(`${BYTES_LIMIT / 2 ** 20} MiB in all calls together`)
+    this.add(operation, timeout)
+    operation.signal = signal
+    operation.trace = trace
+    if (signal !== undefined) this.#aborts.add(operation, signal)
+  }
+
+  /** Adds an operation regardless of the limits. */
+  add(operation: Operation<unknown>, timeout: Millis): void {
     this.#count++
     this.#bytes += operation.bytes
     operation.number = ++this.#admitted
     this.#deadlines.add(operation, timeout)
-    operation.signal = signal
-    operation.trace = trace
-    if (signal !== undefined) this.#aborts.add(operation, signal)
   }
 
   ended(operation: Operation<unknown>): void {

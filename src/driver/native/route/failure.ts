@@ -4,7 +4,7 @@ import { ByteReader } from '../../../base/bytes.ts'
 import { ERROR_CODES, type ErrorCode, isTroupeError, TroupeError } from '../../../base/error.ts'
 import { isRanged } from '../../../base/ranged-name.ts'
 import { closed } from '../../refused.ts'
-import type { Operation } from './operation.ts'
+import { type Operation, RANGES_READY } from './operation.ts'
 
 export interface Reach {
   readonly isConnected: boolean
@@ -12,11 +12,12 @@ export interface Reach {
   readonly lastFailure: unknown
 }
 
-export function timeoutError(operation: Operation<unknown>, reach: Reach): unknown {
+export function timeoutError(call: Operation<unknown>, reach: Reach): unknown {
+  const operation = call.batch ?? call
   if (operation.mayHaveHappened) {
-    return unknownOutcome(operation, `no answer within ${operation.timeout} ms`, undefined)
+    return unknownOutcome(operation, `no answer within ${call.timeout} ms`, undefined)
   }
-  const when = `within ${operation.timeout} ms`
+  const when = `within ${call.timeout} ms`
   if (operation.delay !== undefined) {
     return new TroupeError('TIMEOUT', `${nameOf(operation)} gave no answer ${when}: ${operation.delay}`, {
       details: { shard: operation.shard },
@@ -32,7 +33,7 @@ export function timeoutError(operation: Operation<unknown>, reach: Reach): unkno
   if (operation.isLeaderless) {
     return new TroupeError(
       'NO_QUORUM',
-      `${nameOf(operation)} has had no leader for ${operation.timeout} ms, because too few of its nodes can be reached: start missing nodes, or repair the network`,
+      `${nameOf(operation)} has had no leader for ${call.timeout} ms, because too few of its nodes can be reached: start missing nodes, or repair the network`,
       { details: { shard: operation.shard } },
     )
   }
@@ -46,14 +47,11 @@ export function timeoutError(operation: Operation<unknown>, reach: Reach): unkno
       },
     )
   }
-  if (operation.shard < 0 && isRanged(operation.map)) return noRangeShardError()
+  if (operation.shard < 0 && (isRanged(operation.map) || operation.verb === RANGES_READY))
+    return new TroupeError('TIMEOUT', 'the cluster has not created its first range shard yet: try again')
   return new TroupeError('TIMEOUT', `${nameOf(operation)} gave no answer ${when}: try again, or allow more time`, {
     details: { shard: operation.shard },
   })
-}
-
-export function noRangeShardError(): TroupeError {
-  return new TroupeError('TIMEOUT', 'the cluster has not created its first range shard yet: try again')
 }
 
 /** The error of an operation whose signal has aborted. */
@@ -84,9 +82,10 @@ export function unknownOutcome(
   remedy: string = ASK,
 ): TroupeError {
   const { isSentOnce = false } = operation.verb
+  const { id, shard } = operation.batch ?? operation
   const advice = isSentOnce ? 'read the key to find out' : remedy
   return new TroupeError('OUTCOME_UNKNOWN', `${why}: the write may have happened, or may still happen; ${advice}`, {
-    details: isSentOnce ? {} : { operationId: operation.id, shard: operation.shard },
+    details: isSentOnce ? {} : { operationId: id, shard },
     cause,
   })
 }

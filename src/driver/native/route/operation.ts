@@ -21,6 +21,8 @@ export interface Verb<Answer> {
   readonly isWrite: boolean
   /** Whether a write must not be sent again, because no node would notice the second copy. */
   readonly isSentOnce?: true
+  /** Whether the write is a `set` of the operation's value, which can be a part of a `Batch`. */
+  readonly isSet?: true
   /** Whether the operation releases something, such as a lease: it is then sent even while the driver closes. */
   readonly isRelease?: true
   /** Whether any node can answer the operation, which then belongs to no shard. */
@@ -133,10 +135,12 @@ export class Operation<Answer> {
   readonly maxAge: Millis
   /** The shard of the operation. For an operation with a key, {@link NO_SHARD} until the topology is known. */
   shard: number
-  /** Whether the caller has named the shard, so that only the caller can choose another one. */
-  readonly isBound: boolean
+  /** Whether the caller relies on the shard, so that only the caller can choose another one. */
+  isBound: boolean
   /** The keys whose earlier writes must end before the operation is sent, each once; see `WriteOrder`. */
   ordered: readonly string[] | undefined
+  /** The transaction that is sent in the place of this write; see `Batch`. */
+  batch: Operation<unknown> | undefined
   receipt: Receipt = NO_RECEIPT
   /** The session of a write; undefined until the write is sent for the first time. */
   source: Session | undefined
@@ -195,7 +199,8 @@ export class Operation<Answer> {
 
   /** Whether a copy of this write was sent, and may have had its effect. */
   get mayHaveHappened(): boolean {
-    return this.verb.isWrite && (this.isExposed || this.link !== undefined)
+    const { isExposed, link } = this.batch ?? this
+    return this.verb.isWrite && (isExposed || link !== undefined)
   }
 
   /** The id by which a caller can ask for an unknown outcome; see `operation-id.ts`. */
@@ -216,6 +221,9 @@ export const READY: Verb<readonly number[]> = {
   encode(): void {},
   decode: () => [],
 }
+
+/** Like {@link READY}, but also waits for the first range shard. */
+export const RANGES_READY: Verb<readonly number[]> = { ...READY }
 
 /** Ignores the answer to the request that is under way. */
 export function detach(operation: Operation<unknown>): void {

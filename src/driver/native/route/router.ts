@@ -16,7 +16,7 @@ import type { Lane } from './lane.ts'
 import { Lanes } from './lanes.ts'
 import type { Link, LinkHandler } from './link.ts'
 import { Links } from './links.ts'
-import { detach, inOrder, Operation, READY, SendAgain, takeAll, wait } from './operation.ts'
+import { detach, inOrder, Operation, RANGES_READY, READY, SendAgain, takeAll, wait } from './operation.ts'
 import { OperationMeters } from './operation-meters.ts'
 import type { RouterOptions, Subscriber } from './router-options.ts'
 import { Sessions } from './sessions.ts'
@@ -59,16 +59,21 @@ export class Router implements LinkHandler {
     this.sessions = new Sessions(options)
     this.meters = options.meters && new OperationMeters(options.meters, options.clock)
     this.invariants = options.meters && new Invariants(options.meters, options.log)
-    this.order = new WriteOrder(options.scheduler, (operation) => this.#place(operation))
+    this.order = new WriteOrder(options, {
+      admit: (transaction) => this.#admission.add(transaction, Number.POSITIVE_INFINITY),
+      send: (operation) => this.#place(operation),
+      settle: (operation, answer) => this.#settle(operation, answer),
+      reject: (operation, error) => this.reject(operation, error),
+    })
     this.#replacing = new Backoff(options)
     this.#links = new Links({ ...options, handler: this })
     this.#admission = new Admission({
       ...options,
       late: (operation) => {
         this.#links.tryAnother()
-        this.#reject(operation, timeoutError(operation, this.#links))
+        this.reject(operation, timeoutError(operation, this.#links))
       },
-      aborted: (operation, error) => this.#reject(operation, error),
+      aborted: (operation, error) => this.reject(operation, error),
     })
     this.#dial()
   }
@@ -167,7 +172,7 @@ export class Router implements LinkHandler {
     const { clock, scheduler } = this.options
     this.#isClosed = true
     for (const operation of this.#admission.operations()) {
-      if (operation.verb.isRelease !== true) this.#reject(operation, closeError(operation, this.options.failed?.reason))
+      if (operation.verb.isRelease !== true) this.reject(operation, closeError(operation, this.options.failed?.reason))
     }
     for (const subscriber of this.subscribers) subscriber.driverClosed(this.closedError)
     const timer = scheduler.at(clock.now() + CLOSE_TIMEOUT_MS, () => this.#shut())
@@ -176,7 +181,7 @@ export class Router implements LinkHandler {
       timer.cancel()
       this.#isShut = true
       for (const operation of this.#admission.operations())
-        this.#reject(operation, closeError(operation, this.options.failed?.reason))
+        this.reject(operation, closeError(operation, this.options.failed?.reason))
       this.#admission.stop()
       this.#replacing.cancel()
       for (const lane of this.lanes.all) {
@@ -218,7 +223,7 @@ export class Router implements LinkHandler {
     if (refusal === undefined) operation.isExposed = true
     operation.delay = refusal?.message
     const isFinal = refusal !== undefined && !operation.mayHaveHappened && operation.verb.fresh === undefined
-    if (isFinal && !this.#links.concernsOneNode(refusal)) this.#reject(operation, refusal)
+    if (isFinal && !this.#links.concernsOneNode(refusal)) this.reject(operation, refusal)
     else this.#park(operation, this.lanes.of(operation))
   }
 
@@ -252,7 +257,7 @@ export class Router implements LinkHandler {
     this.#topology = undefined
     for (const lane of this.lanes.toShards) lane.reset()
     for (const operation of this.#admission.operations()) {
-      if (operation.verb.isWrite && operation.isExposed) this.#reject(operation, replacedCluster(operation))
+      if (operation.verb.isWrite && operation.isExposed) this.reject(operation, replacedCluster(operation))
     }
   }
 
@@ -276,7 +281,7 @@ export class Router implements LinkHandler {
     for (const lane of this.lanes.all) if (lane.link === link) lane.link = undefined
     for (const operation of operations) {
       if (operation.verb.isSentOnce !== true) this.#park(operation, this.lanes.of(operation))
-      else this.#reject(operation, unknownOutcome(operation, 'the connection was lost', undefined))
+      else this.reject(operation, unknownOutcome(operation, 'the connection was lost', undefined))
     }
     this.#dial()
   }
@@ -293,11 +298,6 @@ export class Router implements LinkHandler {
     if (operation.ordered === undefined || !this.order.holds(operation, operation.ordered)) this.#place(operation)
   }
 
-  /** Rejects an operation that still waits for the first range shard. */
-  withdraw(operation: Operation<unknown>, error: unknown): void {
-    if (operation.shard === NO_SHARD && !operation.isDone) this.#reject(operation, error)
-  }
-
   /** Finds the shard of a new operation, and sends it there. */
   #place(operation: Operation<unknown>): void {
     if (operation.verb.isForAnyNode === true) {
@@ -309,15 +309,16 @@ export class Router implements LinkHandler {
       wait(operation, this.#waiting)
       return
     }
-    if (operation.verb === READY) {
-      this.#settle(operation, this.shards)
+    if (operation.verb === READY || operation.verb === RANGES_READY) {
+      if (operation.verb === READY || this.lanes.ranges.length > 0) this.#settle(operation, this.shards)
+      else wait(operation, this.#waiting)
       return
     }
     if (!operation.isBound) operation.shard = this.shardOf(operation.map, operation.key)
     const lane = this.lanes.at(operation.shard)
     if (lane === undefined) {
       if (operation.shard === NO_SHARD) wait(operation, this.#waiting)
-      else this.#reject(operation, badArgument('the shard', 'a shard of this cluster', operation.shard))
+      else this.reject(operation, badArgument('the shard', 'a shard of this cluster', operation.shard))
       return
     }
     operation.receipt = lane.receipt
@@ -408,10 +409,8 @@ export class Router implements LinkHandler {
     if (operation.source !== undefined) operation.source.isRetired = true
     this.sessions.forgotten(lane, error.restart)
     if (operation.isExposed) {
-      this.#reject(
-        operation,
-        unknownOutcome(operation, 'the connection was lost for long', undefined, 'read the data to find out'),
-      )
+      const why = 'the connection was lost for long'
+      this.reject(operation, unknownOutcome(operation, why, undefined, 'read the data to find out'))
       return
     }
     operation.source = undefined
@@ -425,7 +424,7 @@ export class Router implements LinkHandler {
   #replace(operation: Operation<unknown>, moved: SendAgain): void {
     this.meters?.redirected(operation)
     if (operation.isBound) {
-      this.#reject(operation, moved)
+      this.reject(operation, moved)
       return
     }
     operation.delay = 'its keys are moving to another shard'
@@ -439,8 +438,9 @@ export class Router implements LinkHandler {
     operation.resolve(answer)
   }
 
-  /** Ends an operation without an answer. */
-  #reject(operation: Operation<unknown>, error: unknown): void {
+  /** Ends an operation without an answer, unless it has ended. */
+  reject(operation: Operation<unknown>, error: unknown): void {
+    if (operation.isDone) return
     // The sequence of the write stays unacknowledged, so that the shard keeps the reply for a caller who asks for the
     // outcome.
     this.#finish(operation, operation.mayHaveHappened)

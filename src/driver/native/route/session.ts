@@ -18,6 +18,8 @@ export class Session {
   #last: number
   #lowest: number
   readonly #settled = new Set<number>()
+  /** The lowest sequence that must never be settled; 0 for none. */
+  #kept = 0
   /** Whether the shard has answered a command of this session, so that the session exists there. */
   #isKnown = false
   /** Whether the shard has dropped this session, so that new writes need another one. */
@@ -60,8 +62,15 @@ export class Session {
     this.#isKnown = true
   }
 
+  /** Lets the shard keep the reply to a write that goes on, because a caller may ask for its outcome. */
+  keep(sequence: number): void {
+    this.hasUnknownOutcome = true
+    if (this.#kept === 0 || sequence < this.#kept) this.#kept = sequence
+  }
+
   /** Settles a sequence number: its write will not be sent again, and nobody will ask for the outcome. */
   settle(sequence: number): void {
+    if (sequence === this.#kept) return
     if (sequence !== this.#lowest) {
       this.#settled.add(sequence)
       return
