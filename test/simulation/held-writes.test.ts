@@ -48,7 +48,10 @@ async function idOf(call: Promise<unknown>): Promise<string> {
 
 test.each(['quorum', 'leader', 'all'] as const)('a key takes 1,000 sets a second with the ack %s', async (ack) => {
   await begin()
-  expect(await load(1000, (at) => map.set('z', at, { ack, timeout: 500 }))).toEqual(['ok'])
+  // Each branch selects one overload of `set`.
+  const set = (at: number): Promise<unknown> =>
+    ack === 'leader' ? map.set('z', at, { ack, timeout: 500 }) : map.set('z', at, { ack, timeout: 500 })
+  expect(await load(1000, set)).toEqual(['ok'])
   expect((await scene.settled(map.get('z')))?.value).toBe(999)
 })
 
@@ -146,7 +149,7 @@ test.each(['at once', 'after the move'])(
     const calls: Promise<boolean>[] = []
     const hasHappened = async ({ code, details }: TroupeError): Promise<boolean> => {
       if (when !== 'at once') await over
-      return code === 'OUTCOME_UNKNOWN' && (await troupe.outcome(`${details?.operationId}`)) === 'committed'
+      return code === 'OUTCOME_UNKNOWN' && (await troupe.outcome(String(details?.operationId))) === 'committed'
     }
     while (!isOver) {
       const abort = new AbortController()
