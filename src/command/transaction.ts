@@ -1,7 +1,8 @@
 /** Transactions: several commands of one client that a shard executes together, all or none. */
 
-import { type ByteReader, type ByteWriter, malformed } from '../base/bytes.ts'
-import { COMMAND } from './command.ts'
+import { ByteReader, type ByteWriter, malformed } from '../base/bytes.ts'
+import { isTroupeError } from '../base/error.ts'
+import { COMMAND, COMMAND_HEAD_BYTES } from './command.ts'
 
 export const PARTS_LIMIT = 1024
 
@@ -48,6 +49,23 @@ export function emitPart(target: number, { kind, encode }: Part): Part {
       writer.u8(kind)
       encode(writer)
     },
+  }
+}
+
+/**
+ * Calls `visit` with the kind of a command and the offset of its body, or with those of each part of a transaction. Skips
+ * the rest of a malformed transaction, which the state machine refuses.
+ */
+export function forEachBody(command: Uint8Array, visit: (kind: number | undefined, at: number) => void): void {
+  if (command[0] !== COMMAND.transaction) {
+    visit(command[0], COMMAND_HEAD_BYTES)
+    return
+  }
+  try {
+    const reader = new ByteReader(command, COMMAND_HEAD_BYTES)
+    forEachPart(reader, command.length, (kind) => visit(kind, reader.at))
+  } catch (error) {
+    if (!isTroupeError(error, 'DATA_DAMAGED')) throw error
   }
 }
 

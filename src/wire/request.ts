@@ -65,7 +65,7 @@ export const OPERATION = {
   watch: 4,
   /**
    * Gives credit to a stream (a watch, consumer or subscription): the stream's id (u32), and its additional credit
-   * (u32).
+   * (u32). A watch that is up to date answers a credit of 0 with its position.
    */
   credit: 5,
   /** Ends a stream: its id (u32). */

@@ -60,6 +60,17 @@ test.each([
   expect(obstacles()).toMatchObject([{ obstacle }])
 })
 
+test('a key that one program sets each millisecond is reported as hot', async () => {
+  await begin({ periodMs: 500 })
+  const calls: Promise<unknown>[] = []
+  for (let at = 0; at < 2500; at++) {
+    calls.push(map.set('hot', 'value'))
+    await scene.pass(1)
+  }
+  await scene.settled(Promise.all(calls))
+  expect(obstacles()).toMatchObject([{ obstacle: 'hot-key' }])
+})
+
 test('a large shard is split in halves, which stay apart although they are idle', async () => {
   await begin({ largeBytes: 1_000_000, idleMs: 1000 })
   await scene.settled(Promise.all(Array.from({ length: 100 }, (_, at) => map.set(`k${100 + at}`, 'x'.repeat(12_000)))))

@@ -88,6 +88,15 @@ test.each(['hash', 'hash-range'] as const)(
   },
 )
 
+test('`troupe top` counts each of the writes to one key that a program sends together', async () => {
+  await begin({ shards: 4, delayMs: 5 })
+  const carts = await divided('range')
+  keepWriting(carts, 40, () => 'acme/1')
+  keepWriting(carts, 2, () => 'bolt/1')
+  await scene.pass(100)
+  expect(firstOf(await printed('top'), 'KEY OF')).toBe('"bolt/1"')
+})
+
 test.each(['hash', 'hash-range', 'range', 'directory'] as const)(
   '`troupe where` prints the shard that answers for a key, its leader and its replicas: %s',
   async (sharding) => {

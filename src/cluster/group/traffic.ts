@@ -5,7 +5,8 @@ import { isTroupeError } from '../../base/error.ts'
 import { hashNumber } from '../../base/hash.ts'
 import { comparePoints, type KeyPoint, pointOf } from '../../base/key-interval.ts'
 import { KEY_LIMIT_BYTES } from '../../base/limit.ts'
-import { COMMAND, COMMAND_HEAD_BYTES, QUERY, readCondition } from '../../command/command.ts'
+import { COMMAND, QUERY, readCondition } from '../../command/command.ts'
+import { forEachBody } from '../../command/transaction.ts'
 
 const SAMPLED_KEYS = 128
 
@@ -22,13 +23,15 @@ export class Traffic {
   #points: KeyPoint[] = []
   #periods = 0
 
+  /** Counts each change as a call, because a driver sends the `set`s of a busy key as one transaction. */
   command(bytes: Uint8Array): void {
-    const kind = bytes[0]
-    if (kind === COMMAND.set || kind === COMMAND.delete || kind === COMMAND.splice) this.#note(bytes, true)
+    forEachBody(bytes, (kind, at) => {
+      if (kind === COMMAND.set || kind === COMMAND.delete || kind === COMMAND.splice) this.#note(bytes, at, true)
+    })
   }
 
   query(bytes: Uint8Array): void {
-    if (bytes[0] === QUERY.get || bytes[0] === QUERY.scan) this.#note(bytes, false)
+    if (bytes[0] === QUERY.get || bytes[0] === QUERY.scan) this.#note(bytes, 1, false)
   }
 
   /** Ends the period. */
@@ -40,11 +43,11 @@ export class Traffic {
     return calls
   }
 
-  #note(bytes: Uint8Array, isCommand: boolean): void {
+  #note(bytes: Uint8Array, at: number, isCommand: boolean): void {
     const count = ++this.#count
     const place = count <= SAMPLED_KEYS ? count - 1 : hashNumber(count, this.#periods) % count
     if (place >= SAMPLED_KEYS) return
-    const reader = new ByteReader(bytes, isCommand ? COMMAND_HEAD_BYTES : 1)
+    const reader = new ByteReader(bytes, at)
     try {
       if (isCommand) readCondition(reader)
       this.#points[Math.min(place, this.#points.length)] = pointOf(

@@ -5,6 +5,7 @@ import { isTroupeError } from '../../base/error.ts'
 import type { Clock, Millis } from '../../base/time.ts'
 import { COMMAND, COMMAND_HEAD_BYTES, QUERY } from '../../command/command.ts'
 import { QUEUE_COMMAND } from '../../command/queue.ts'
+import { forEachBody } from '../../command/transaction.ts'
 import type { BusyKey } from '../../telemetry/node/facts.ts'
 import { isCommand } from '../../wire/command.ts'
 import { OPERATION, type Request } from '../../wire/request.ts'
@@ -91,8 +92,13 @@ export class Activity {
       this.#redrives.set(place, [...times, now].slice(-MOST_ROUNDS))
   }
 
-  #count(request: Request): void {
-    const place = placeOf(request)
+  /** Counts each part of a transaction as a call, because a driver sends the `set`s of a busy key as one. */
+  #count({ operation, bytes }: Request): void {
+    if (isCommand(operation)) forEachBody(bytes, (kind, at) => this.#countAt(placeOfCommand(kind, bytes, at)))
+    else if (operation === OPERATION.query && bytes[0] === QUERY.get) this.#countAt(placeAt('map', bytes, 1))
+  }
+
+  #countAt(place: string | undefined): void {
     if (place === undefined) return
     for (const sample of this.#samples) {
       sample.calls++
@@ -102,14 +108,10 @@ export class Activity {
   }
 }
 
-/** Returns the kind, name and key of a call that concerns one key. */
-function placeOf({ operation, bytes }: Request): string | undefined {
-  const kind = bytes[0]
-  if (operation === OPERATION.query) return kind === QUERY.get ? placeAt('map', bytes, 1) : undefined
-  if (!isCommand(operation)) return undefined
-  if (kind === COMMAND.set || kind === COMMAND.delete)
-    return placeAt('map', bytes, COMMAND_HEAD_BYTES + CONDITION_BYTES)
-  return kind === QUEUE_COMMAND.send ? placeAt('queue', bytes, COMMAND_HEAD_BYTES) : undefined
+/** Returns the kind, name and key of a command that concerns one key. */
+function placeOfCommand(kind: number | undefined, bytes: Uint8Array, at: number): string | undefined {
+  if (kind === COMMAND.set || kind === COMMAND.delete) return placeAt('map', bytes, at + CONDITION_BYTES)
+  return kind === QUEUE_COMMAND.send ? placeAt('queue', bytes, at) : undefined
 }
 
 function placeAt(kind: BusyKey['kind'], bytes: Uint8Array, at: number): string | undefined {
