@@ -15,8 +15,8 @@ export const FRAME = {
   /** How many bytes (u32) of requests and replies the sender has handled since its last frame of this type. */
   handled: 20,
   /**
-   * Whether the sender is ready to lead groups (bit 0 of a u8), has caught up since its start (bit 1), and has eventually
-   * consistent maps that it has not handed over (bit 2).
+   * Whether the sender is ready to lead groups (bit 0 of a u8), has caught up since its start (bit 1), has eventually
+   * consistent maps that it has not handed over (bit 2), leads the meta group (bit 3), and knows range shards (bit 4).
    */
   readiness: 21,
   /** Items about programs: `[to u32, item blob] …`; see `wire/program.ts`. */
