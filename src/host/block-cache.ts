@@ -6,7 +6,7 @@ import { SLAB_BYTES } from '../records/spare-slabs.ts'
 /** The cache has room for one of so many blocks on the disk. That holds a region of a shard with a third of all blocks. */
 const PART = 32
 const MOST_BLOCKS = 320
-/** For each byte of a value in the cache, and of another value, so many bytes of whole blocks may be read. */
+/** Each byte that a reader asks for earns so many bytes of reads of whole blocks. A byte from the cache earns more. */
 const [CREDIT_OF_HIT, CREDIT_OF_MISS] = [4, 1]
 const SEEN_BITS = 12
 const NO_BLOCK: BlockId = -1
@@ -31,7 +31,7 @@ export class BlockCache {
   /** A hash table of recent reads, without chains: each place has a block, and the number of its last read. */
   readonly #seen = new Float64Array(2 << SEEN_BITS).fill(NO_BLOCK)
   #reads = 0
-  /** The memory of the last block that was deleted. */
+  /** The memory of the last block that has left the cache, for the next one. */
   #spare: CachedBlock | undefined
   #stored = 0
   /** How many bytes of whole blocks may be read now. */

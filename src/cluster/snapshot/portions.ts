@@ -39,7 +39,7 @@ export class Portions {
 
   /**
    * @param bytes how much of the snapshot is written
-   * @param logged the size of the node's log, or 0 for the first portion
+   * @param logged the size of the node's log. The first portion may pass 0; the second then counts the node as busy.
    */
   begin(bytes: number, logged: number): void {
     const now = this.#clock.now()
