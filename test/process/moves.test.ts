@@ -131,7 +131,7 @@ test(
     stage.measure('increments', counters.sum)
     stage.measureRate('incrementsPerSecond', counters.sum / seconds, INCREMENTS_PER_SECOND)
     stage.measure('longestPauseWithKillMs', Math.max(...pauses.killed))
-    stage.measure('p99PauseMs', p99Of(pauses.quiet), 500)
-    stage.measure('p99PauseOfAllMovesMs', p99Of([...pauses.quiet, ...pauses.killed]))
+    stage.measure('p99PauseMs', p99Of([...pauses.quiet, ...pauses.killed]), 500)
+    stage.measure('p99PauseWithoutKillMs', p99Of(pauses.quiet))
   }),
 )

@@ -113,6 +113,12 @@ export class Members {
     return this.#groupChanges.review(shardMap) || isPlanning || isDividing || isCut
   }
 
+  /** Whether the entries that a group has just executed call for a review at once. */
+  hasNextStep(group: Group): boolean {
+    const ranges = this.#ports.groups.shardMap?.ranges
+    return ranges !== undefined && ranges.moves.length > 0 && this.#rangeChanges.hasNextStep(group, ranges)
+  }
+
   /** Asks the leader to raise the number of replicas to that of this node's settings. Nothing lowers it again. */
   #askForCopies(meta: Group): void {
     const { copies, self } = this.#ports

@@ -68,6 +68,8 @@ const NOBODY = { reply: (): void => undefined }
 export class RangeChanges {
   readonly #ports: RangeChangesPorts
   readonly #balancer: Balancer | undefined
+  /** The term and the last taken move of each shard, when `hasNextStep` last saw it. */
+  readonly #seen = new WeakMap<ShardReplica, { readonly term: number; readonly taken: number }>()
 
   constructor(ports: RangeChangesPorts) {
     this.#ports = ports
@@ -86,6 +88,24 @@ export class RangeChanges {
       if (replica !== undefined) isChanging = this.#lead(replica, ranges) || isChanging
     }
     return isChanging
+  }
+
+  /**
+   * Whether a shard of a move has just got this leader, or has just taken the keys. Callers wait for the next step then,
+   * so it should not wait for the regular review.
+   */
+  hasNextStep(group: Group, { moves }: Ranges): boolean {
+    const { term } = group.core
+    for (const shard of moves.flatMap((move) => [move.source, move.shard])) {
+      const replica = group.shard(shard)
+      if (replica?.isActive !== true) continue
+      const { taken } = replica.machine.view.intervals
+      const seen = this.#seen.get(replica)
+      if (seen?.term === term && seen.taken === taken) continue
+      this.#seen.set(replica, { term, taken })
+      return true
+    }
+    return false
   }
 
   /** Handles the request of an operator, or of a program that needs the first range shard. */

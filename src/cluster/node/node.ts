@@ -2,7 +2,7 @@
 
 import type { TroupeError } from '../../base/error.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../base/identity.ts'
-import type { Millis, Timer } from '../../base/time.ts'
+import type { Millis } from '../../base/time.ts'
 import type { MemberProgress } from '../../command/member.ts'
 import { Host } from '../../host/host.ts'
 import type { RaftEvent, RaftMessage, RaftOutput, RaftRequest, RaftWrite } from '../../protocol/raft/message.ts'
@@ -29,6 +29,7 @@ import type { NodeView } from './node-view.ts'
 import type { NodePorts } from './ports.ts'
 import { Readiness } from './readiness.ts'
 import { NodeRecovery } from './recovery.ts'
+import { ReviewTimer } from './review-timer.ts'
 import { Router } from './router.ts'
 import type { NodeSettings } from './settings.ts'
 import { statusOf } from './status.ts'
@@ -54,9 +55,8 @@ export class ClusterNode {
   readonly #announcer: Announcer
   readonly #recovery: NodeRecovery
   readonly #generations = new Map<string, number>()
-  #isUnsettled = true
+  readonly #reviews: ReviewTimer
   #isTopologyStale = false
-  #reviewTimer: Timer | undefined
   #isStopped = false
   /** Whether this node has ever had all data that it should have. Replicas that it gets later do not change this. */
   #hasArrived = false
@@ -65,6 +65,7 @@ export class ClusterNode {
   constructor(ports: NodePorts, settings: NodeSettings) {
     this.settings = settings
     this.#ports = ports
+    this.#reviews = new ReviewTimer(ports, () => this.#review())
     this.#liveness = new NodeLiveness(ports, () => this.#transport, settings)
     this.#transport = new Transport(ports.network, this.#liveness, settings, {
       introduced: (from, introduction) => this.#introductions.received(from, introduction),
@@ -199,7 +200,7 @@ export class ClusterNode {
     this.#comparisons.stop()
     this.#leaderless.stop()
     for (const group of this.#groups.all.values()) group.stop()
-    this.#reviewTimer?.cancel()
+    this.#reviews.cancel()
     this.#liveness.stop()
     this.#exchange.close()
     this.#router.close()
@@ -221,6 +222,7 @@ export class ClusterNode {
         sendSnapshot: (group, to, term) => this.#exchange.send(group.id, to, term),
         leadershipChanged: changed,
         applied: (group) => {
+          if (this.#members.hasNextStep(group)) this.#reviews.after(0)
           if (group.id !== META_GROUP) return
           this.#groups.reviewMeta()
           this.#leaderless.decided()
@@ -238,7 +240,7 @@ export class ClusterNode {
           this.#introductions.remember({ shardMap, level: agreed }, () => this.#introductions.renew())
           if (members.version > this.#introductions.charter.members.version) this.#introductions.follow(members)
           // The review stops a removed node, and elects the leaders of new groups once the others have begun them, too.
-          this.#reviewAt(this.#ports.clock.now() + UNSETTLED_REVIEW_MS)
+          this.#reviews.soon()
         },
         commonLevel: (lost) => this.#introductions.commonLevel(lost),
         failed: ({ id }, error) => this.#ports.observe({ type: 'failed', group: id, error }),
@@ -342,7 +344,7 @@ export class ClusterNode {
   /** Lets the cluster take in a new node at once, and not only with the next regular review. */
   #met(candidate: Member): void {
     this.#members.met(candidate)
-    this.#reviewAt(this.#ports.clock.now())
+    this.#reviews.after(0)
   }
 
   #connected(node: NodeId, generation: number): void {
@@ -418,7 +420,6 @@ export class ClusterNode {
   }
 
   #review(): void {
-    if (this.#isStopped) return
     this.#guard(() => {
       if (this.#introductions.hasLeft && !this.#groups.hasLeft) this.#followed(this.#introductions.charter.members)
       const reviewed = this.#groups.takeReviewed()
@@ -429,15 +430,10 @@ export class ClusterNode {
       this.#recovery.review(reviewed)
       if (this.#ports.memory?.isFull === true) for (const group of this.#groups.all.values()) group.dropOutdatedCopies()
       const changing = [this.#reviewLeaders(reviewed), this.#members.review(), this.#leaderless.review()]
-      this.#isUnsettled = changing.includes(true)
       this.#announcer.repeat(this.#ports.clock.now())
+      if (changing.includes(true)) this.#reviews.soon()
+      else this.#reviews.after(this.#snapshotter.reviewMs)
     })
-    this.#reviewAt(this.#ports.clock.now() + (this.#isUnsettled ? UNSETTLED_REVIEW_MS : this.#snapshotter.reviewMs))
-  }
-
-  #reviewAt(at: Millis): void {
-    this.#reviewTimer?.cancel()
-    this.#reviewTimer = this.#ports.scheduler.at(at, () => this.#review())
   }
 
   /** Reviews which node should lead each group. Returns true if this must be done again soon. */
@@ -499,5 +495,3 @@ export class ClusterNode {
 
 /** The pause before replies are offered again to a channel that had no room. */
 const ROOM_MS: Millis = 5
-/** The pause between reviews of leaderships while the cluster forms or a leadership is about to move. */
-const UNSETTLED_REVIEW_MS: Millis = 100

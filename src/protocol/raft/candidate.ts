@@ -17,9 +17,12 @@ export function startPreVote(replica: Replica): void {
   replica.changeRole('pre-candidate', undefined)
   replica.awaitCampaign()
   replica.preVotes = new Map([[replica.self, true]])
-  const request: RaftMessage = { type: 'pre-vote', term: replica.term + 1, last: replica.log.last }
-  for (const voter of replica.otherVoters) replica.outbox.send(voter, request)
+  for (const voter of replica.otherVoters) replica.outbox.send(voter, preVoteOf(replica))
   countPreVotes(replica)
+}
+
+export function preVoteOf({ term, log }: Replica): RaftMessage {
+  return { type: 'pre-vote', term: term + 1, last: log.last }
 }
 
 /** Starts an election in a new term. `transfer` says that the present leader asked for it. */

@@ -2,6 +2,7 @@
 
 import { hashText } from '../../base/hash.ts'
 import type { NodeId } from '../../base/identity.ts'
+import { preVoteOf } from './candidate.ts'
 import type { PreVote, Vote } from './message.ts'
 import type { Replica } from './replica.ts'
 
@@ -23,6 +24,8 @@ export function onPreVote(replica: Replica, from: NodeId, message: PreVote): voi
   }
   const term = granted ? message.term : replica.term
   replica.outbox.send(from, { type: 'pre-vote-reply', term, granted })
+  // The rival may have refused this replica before it noticed the loss of the leader. Now it would agree.
+  if (!yields && replica.preVotes.get(from) !== true) replica.outbox.send(from, preVoteOf(replica))
   // The sender may not know this leader, and gets a heartbeat. If its term is later, its reply deposes this leader.
   const peer = granted ? undefined : replica.leadership?.peer(from)
   if (peer !== undefined) peer.heartbeatDue = peer.connected = true

@@ -10,7 +10,7 @@ import { NO_SHARD, REPLY, type Reply } from '../../../wire/request.ts'
 import { isOtherCluster, type ShardOwner, type Topology } from '../../../wire/topology.ts'
 import type { CallOptions } from '../../contract.ts'
 import { Admission } from './admission.ts'
-import { Backoff } from './backoff.ts'
+import { Backoff, MOVE_GROWTH } from './backoff.ts'
 import { closedError, closeError, readRefusal, replacedCluster, timeoutError, unknownOutcome } from './failure.ts'
 import type { Lane } from './lane.ts'
 import { Lanes } from './lanes.ts'
@@ -65,7 +65,7 @@ export class Router implements LinkHandler {
       settle: (operation, answer) => this.#settle(operation, answer),
       reject: (operation, error) => this.reject(operation, error),
     })
-    this.#replacing = new Backoff(options)
+    this.#replacing = new Backoff(options, MOVE_GROWTH)
     this.#links = new Links({ ...options, handler: this })
     this.#admission = new Admission({
       ...options,

@@ -26,20 +26,34 @@ function survivors(): readonly Raft[] {
   )
 }
 
-test('if two replicas become candidates at the same time, they do not divide the votes, however slow their messages are', () => {
-  const replicas = survivors()
-  for (const raft of replicas) raft.submit({ type: 'campaign' }, 100)
-  // In each round, all messages cross each other.
-  for (let round = 1; round <= 4; round++) {
+/** Delivers the messages of both replicas. In each round, all messages cross each other. */
+function exchange(replicas: readonly Raft[], from: number, rounds: number): void {
+  for (let now = from + 1; now <= from + rounds; now++) {
     const sent = replicas.flatMap((raft, at) => {
       const ready = raft.takeReady()
       if (ready !== undefined && ready.writes.length > 0) raft.persisted(raft.written)
-      return [...(ready?.messages ?? []), ...(ready?.messagesAfterPersist ?? [])].map((one) => ({ ...one, from: at }))
+      return [...(ready?.messages ?? []), ...(ready?.messagesAfterPersist ?? [])].map((one) => ({ ...one, at }))
     })
-    for (const { to, from, message } of sent) {
-      const target = replicas[nodes.indexOf(to)]
-      target?.receive(nodes[from] ?? nodes[0], message, 100 + round)
-    }
+    for (const { to, at, message } of sent) replicas[nodes.indexOf(to)]?.receive(nodes[at] ?? nodes[0], message, now)
   }
+}
+
+test('if two replicas become candidates at the same time, they do not divide the votes, however slow their messages are', () => {
+  const replicas = survivors()
+  for (const raft of replicas) raft.submit({ type: 'campaign' }, 100)
+  exchange(replicas, 100, 4)
   expect(replicas.map(({ role }) => role).toSorted()).toEqual(['follower', 'leader'])
 })
+
+test.for([0, 1])(
+  'if the first request of replica %i has failed, the request of its rival ends the election',
+  (early) => {
+    const replicas = survivors()
+    replicas[early]?.submit({ type: 'campaign' }, 100)
+    // The other replica has not noticed the loss of the leader yet, so this request gets no vote.
+    replicas[early]?.takeReady()
+    replicas[1 - early]?.submit({ type: 'campaign' }, 110)
+    exchange(replicas, 110, 6)
+    expect(replicas.map(({ role }) => role).toSorted()).toEqual(['follower', 'leader'])
+  },
+)
