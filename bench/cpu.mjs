@@ -18,14 +18,15 @@ export function cpuSeconds(pids) {
 }
 
 /**
- * Waits until these processes have finished earlier work, such as deleting messages. Gives up after ten seconds.
+ * Waits until these processes have finished earlier work, such as deleting messages. Gives up after forty tries.
  * @param {readonly number[]} pids
+ * @param {number} seconds how long the processes must be idle
  */
-export async function idle(pids) {
+export async function idle(pids, seconds = 0.25) {
   for (let left = 40; left > 0; left--) {
     const before = cpuSeconds(pids)
-    await sleep(250)
-    if (!(cpuSeconds(pids) - before > 0.02)) return
+    await sleep(1000 * seconds)
+    if (!(cpuSeconds(pids) - before > 0.08 * seconds)) return
   }
 }
 

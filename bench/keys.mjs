@@ -19,6 +19,8 @@ const ROUNDS = 5
 const WARMING_CALLS = 200_000
 /** The bench first makes this many reads per key, so that the operating system caches the files of cold values. */
 const CACHING_READS = 1 / 4
+/** Nodes begin snapshots after a lull of five seconds. These must not slow down the turns of the other cluster. */
+const LULL_SECONDS = 12
 const PATIENCE_MS = 600_000
 
 /** @type {typeof import('../src/index.ts')} */
@@ -34,6 +36,7 @@ export async function printKeys(site, { keys, seconds, json }) {
   process.env.TROUPE_MEMORY_MB ??= '1000'
   const many = await filled(site, 'many', keys)
   const few = await filled(site, 'few', FEW)
+  await idle(site.pids, LULL_SECONDS)
   const rows = []
   let firstReads = 0
   for (const call of /** @type {const} */ (['write', 'read'])) {
@@ -46,17 +49,20 @@ export async function printKeys(site, { keys, seconds, json }) {
   if (!json) for (const table of [rows, nodes]) console.table(table)
   if (!json) console.log(`The first reads, before those of the table: ${firstReads} a second.`)
   const restartSeconds = await restartOfLast(site, many)
-  if (!json)
-    console.log(
-      `A killed node answered after ${restartSeconds.answers} s, and was current after ${restartSeconds.current} s.`,
-    )
-  const sustained = await overwrite(many, keys)
+  if (!json) console.log(`After a lull, ${describeStart(restartSeconds)}.`)
+  const sustained = { ...(await overwrite(many, keys)), restartSeconds: await restartOfLast(site, many) }
   await Promise.all([few.troupe.close(), many.troupe.close()])
   if (json) console.log(JSON.stringify({ keys, rows, firstReads, nodes, restartSeconds, sustained }))
   else {
     console.log(`${keys} more writes without a pause: ${sustained.rate} a second, ${sustained.failed} failed attempts.`)
     console.table(sustained.nodes)
+    console.log(`Right after these writes, ${describeStart(sustained.restartSeconds)}.`)
   }
+}
+
+/** @param {{ answers: number, current: number }} seconds */
+function describeStart({ answers, current }) {
+  return `a killed node answered after ${answers} s, and was current after ${current} s`
 }
 
 /** @param {number[]} pids */

@@ -9,7 +9,12 @@ export function hashBytes(bytes: Uint8Array, seed = 0): number {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   let hash = seed | 0
   const words = bytes.length & ~3
-  for (let at = 0; at < words; at += 4) hash = mix(hash, view.getInt32(at, true))
+  let next = 0
+  for (; next + 16 <= words; next += 16) {
+    hash = mix(mix(hash, view.getInt32(next, true)), view.getInt32(next + 4, true))
+    hash = mix(mix(hash, view.getInt32(next + 8, true)), view.getInt32(next + 12, true))
+  }
+  for (; next < words; next += 4) hash = mix(hash, view.getInt32(next, true))
   let tail = 0
   for (let at = bytes.length - 1; at >= words; at--) tail = (tail << 8) | view.getUint8(at)
   if (bytes.length > words) hash ^= scramble(tail)
@@ -71,7 +76,8 @@ export function hashNumber(number: number, seed: number): number {
 
 function mix(hash: number, word: number): number {
   const mixed = hash ^ scramble(word)
-  return (Math.imul((mixed << 13) | (mixed >>> 19), 5) + 0xe6546b64) | 0
+  // Without the inner `| 0`, V8 adds floating-point numbers, which takes half as long again.
+  return (Math.imul((mixed << 13) | (mixed >>> 19), 5) + (0xe6546b64 | 0)) | 0
 }
 
 function scramble(word: number): number {

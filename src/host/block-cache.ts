@@ -58,6 +58,10 @@ export class BlockCache {
     if (this.#cached.size > this.#capacity) this.#evictOldest()
   }
 
+  has(block: BlockId): boolean {
+    return this.#cached.has(block)
+  }
+
   /** Returns a block for a read of so many bytes, if it is in the cache. */
   get(block: BlockId, bytes: number): CachedBlock | undefined {
     const cached = this.#cached.get(block)

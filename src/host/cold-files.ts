@@ -4,13 +4,17 @@ import { required } from '../base/assert.ts'
 import { BytePool } from '../base/byte-pool.ts'
 import { ByteWriter, wordAt } from '../base/bytes.ts'
 import { TroupeError } from '../base/error.ts'
+import type { Clock } from '../base/time.ts'
+import { xxHash32 } from '../base/xxhash.ts'
 import type { BlockId, BlockShape, ColdStore } from '../records/cold-store.ts'
 import type { Address } from '../records/slab.ts'
 import { SLAB_BYTES, SpareSlabs } from '../records/spare-slabs.ts'
 import { ValueArena } from '../records/value-arena.ts'
 import { BlockCache, type CachedBlock } from './block-cache.ts'
 import { catchDiskError } from './catch-disk-error.ts'
+import { viewOf } from './log/format.ts'
 import type { Disk, DiskFile } from './port.ts'
+import { Preloads } from './preloads.ts'
 
 const NAME = /^cold-\d+$/
 /** Neighbouring slots of up to this size together are a *part* of their block: they are read and checked at once. */
@@ -42,10 +46,12 @@ export class ColdFiles implements ColdStore {
   /** The part in `#buffer`. Its other slots are often read next. */
   #last: Part | undefined
   readonly #cache = new BlockCache(MOST_PARTS)
+  readonly #preloads: Preloads
 
   /** An empty store. Deletes the files of the previous process. */
-  constructor(disk: Disk) {
+  constructor(disk: Disk, clock: Pick<Clock, 'now'>) {
     this.#disk = disk
+    this.#preloads = new Preloads(clock)
     for (const name of disk.list()) if (NAME.test(name)) disk.remove(name)
   }
 
@@ -66,10 +72,8 @@ export class ColdFiles implements ColdStore {
 
   get(block: BlockId, slot: number, shape: BlockShape, into?: Uint8Array): Uint8Array {
     const { slotBytes } = shape
-    const perPart = slotsOfPart(slotBytes)
-    const number = Math.floor(slot / perPart)
-    const from = number * perPart * slotBytes
-    const part = { block, number, from, until: Math.min(shape.slots, (number + 1) * perPart) * slotBytes }
+    const part = partOf(block, slot, shape)
+    const { from } = part
     const cached = this.#cached(block, shape)
     if (cached === undefined && slotBytes > PART_BYTES) return this.#checked(part, this.#read(block, from, part.until))
     const source = cached === undefined ? this.#buffered(part) : this.#inCache(part, cached)
@@ -77,6 +81,17 @@ export class ColdFiles implements ColdStore {
     const bytes = into !== undefined && slotBytes <= into.length ? into : this.#pool.take(slotBytes)
     bytes.set(source.subarray(start, start + slotBytes))
     return bytes
+  }
+
+  get isSlow(): boolean {
+    return this.#preloads.isSlow
+  }
+
+  preload(block: BlockId, slot: number, shape: BlockShape, done: () => void): boolean {
+    if (this.#cache.has(block)) return false
+    const { file, blockBytes } = this.#fileOf(block)
+    const { from, until } = partOf(block, slot, shape)
+    return this.#preloads.add(file, placeOf(block) * blockBytes + from, until - from, done)
   }
 
   delete(block: BlockId): void {
@@ -137,22 +152,23 @@ export class ColdFiles implements ColdStore {
   }
 
   #checked({ block, number, from }: Part, bytes: Uint8Array): Uint8Array {
-    if (this.#disk.crc32(bytes) !== this.#checksumOf(block, number)) throw this.#damaged(block, from)
+    if (xxHash32(viewOf(bytes), 0, bytes.length) !== this.#checksumOf(block, number)) throw this.#damaged(block, from)
     return bytes
   }
 
   /** Reads some bytes of a block, without checking them. */
   #read(block: BlockId, from: number, until: number, into?: Uint8Array): Uint8Array {
     const { file, blockBytes } = this.#fileOf(block)
-    const bytes = file.read(placeOf(block) * blockBytes + from, until - from, into)
+    const bytes = this.#preloads.read(file, placeOf(block) * blockBytes + from, until - from, into)
     if (bytes.length < until - from) throw this.#damaged(block, from)
     return bytes
   }
 
   #keepChecksums(bytes: Uint8Array, shape: BlockShape): Address {
     const partBytes = slotsOfPart(shape.slotBytes) * shape.slotBytes
-    for (let part = 0; part < partsOf(shape); part++)
-      this.#writer.u32(this.#disk.crc32(bytes.subarray(part * partBytes, (part + 1) * partBytes)))
+    const view = viewOf(bytes)
+    for (let from = 0; from < bytes.length; from += partBytes)
+      this.#writer.u32(xxHash32(view, from, Math.min(from + partBytes, bytes.length)))
     return this.#checksums.put(this.#writer.lend())
   }
 
@@ -196,6 +212,17 @@ interface Part {
   readonly until: number
 }
 
+function partOf(block: BlockId, slot: number, { slots, slotBytes }: BlockShape): Part {
+  const perPart = slotsOfPart(slotBytes)
+  const number = Math.floor(slot / perPart)
+  return {
+    block,
+    number,
+    from: number * perPart * slotBytes,
+    until: Math.min(slots, (number + 1) * perPart) * slotBytes,
+  }
+}
+
 function placeOf(block: BlockId): number {
   return Math.floor(block / CLASSES)
 }
@@ -212,8 +239,4 @@ function classOf(length: number): number {
 
 function slotsOfPart(slotBytes: number): number {
   return Math.max(1, Math.floor(PART_BYTES / slotBytes))
-}
-
-function partsOf({ slots, slotBytes }: BlockShape): number {
-  return Math.ceil(slots / slotsOfPart(slotBytes))
 }

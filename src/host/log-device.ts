@@ -131,6 +131,11 @@ export interface StoredSnapshot {
    * @param into a buffer with room for the result, which the snapshot may use instead of a new one
    */
   read(offset: number, length: number, into?: Uint8Array): Uint8Array
+  /**
+   * Brings a part of the body into memory while the caller's thread goes on, so that `read` need not wait for the disk.
+   * Call it again only after `done`.
+   */
+  fetch?(offset: number, length: number, done: () => void): void
   close(): void
 }
 

@@ -47,6 +47,11 @@ export interface DiskFile {
    */
   read(position: number, length: number, into?: Uint8Array): Uint8Array
   /**
+   * Reads into a buffer while the caller's thread goes on. Calls `done` in a later turn of the event loop, even if the
+   * file was closed meanwhile. It may read fewer bytes than fit, and none after an error: `read` reports errors.
+   */
+  fetch(position: number, into: Uint8Array, done: (bytes: number) => void): void
+  /**
    * Buffers a write at this position. `read` sees it at once. Until `sync` confirms, any part of it may reach the disk,
    * at any time and in any order. The caller may reuse the bytes.
    */

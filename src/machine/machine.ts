@@ -26,6 +26,13 @@ export interface Machine {
    */
   query(query: Uint8Array, answer?: ByteWriter): Uint8Array
   /**
+   * Lets another thread wait for the disk, if this query would have to. Calls `done` once `query` would be quick.
+   * Returns false, and never calls `done`, if the caller should ask at once.
+   */
+  preload(query: Uint8Array, done: () => void): boolean
+  /** Whether `preload` can return true at present. */
+  readonly isDiskSlow: boolean
+  /**
    * Whether this command is a write of a key that nothing would refuse, if it were executed next, at this time and level.
    * False in case of doubt.
    */

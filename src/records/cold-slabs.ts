@@ -96,6 +96,12 @@ export class ColdSlabs {
     return bytes
   }
 
+  /** See `ColdStore.preload`. */
+  preload(address: Address, done: () => void): boolean {
+    const row = this.#rowAt(address)
+    return this.#store.preload(this.#blockOf(row), slotOf(address), this.#shapeOf(row), done)
+  }
+
   /** Whether so many of the first bytes of a value are in memory. */
   hasHead(address: Address, length: number): boolean {
     const row = rowOf(address)

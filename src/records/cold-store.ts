@@ -26,6 +26,13 @@ export interface ColdStore {
    * @param into a buffer that the store may use instead, if the slot fits into it
    */
   get(block: BlockId, slot: number, shape: BlockShape, into?: Uint8Array): Uint8Array
+  /** Whether recent reads have waited for the disk, so that a `preload` pays off. */
+  readonly isSlow: boolean
+  /**
+   * Lets another thread wait for the disk, and calls `done` once a `get` of this slot would be quick. Returns false, and
+   * never calls `done`, if the caller should read at once instead.
+   */
+  preload(block: BlockId, slot: number, shape: BlockShape, done: () => void): boolean
   /** Deletes a block, whose place can then be used again. */
   delete(block: BlockId): void
 }

@@ -159,6 +159,11 @@ export class ValueArena {
     return slab.bytes
   }
 
+  /** See `ColdStore.preload`. Returns false for a value in memory. */
+  preload(address: Address, done: () => void): boolean {
+    return this.#slabAt(address) === undefined && this.#coldSlabs().preload(address, done)
+  }
+
   /** Like `bytesAt`, as a `DataView`. The value must be in memory. */
   dataViewAt(address: Address): DataView {
     const slab = required(this.#slabAt(address), 'the slab of a value in memory')

@@ -43,7 +43,7 @@ export const COLD_CANARIES = [
   {
     name: 'serve a damaged value from the disk',
     file: 'host/cold-files.js',
-    find: 'this.#disk.crc32(bytes) !== this.#checksumOf(block, number)',
+    find: 'xxHash32(viewOf(bytes), 0, bytes.length) !== this.#checksumOf(block, number)',
     replace: 'false',
     suite: FILES,
   },

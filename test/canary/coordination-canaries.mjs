@@ -119,7 +119,7 @@ export const COORDINATION_CANARIES = [
   },
   {
     name: 'execute what another shard sent twice',
-    file: 'machine/shard/shard.js',
+    file: 'machine/shard/foreign.js',
     find: 'if (sequence !== next || outbox.exceedsLimit(source)) {',
     replace: 'if (sequence > next || outbox.exceedsLimit(source)) {',
     suite: 'test/unit/machine/shard/outbox.test.ts',

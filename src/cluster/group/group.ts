@@ -51,6 +51,8 @@ export interface GroupPorts extends TimePorts {
   fatal(error: unknown): void
 }
 
+type LocalQuery = Pick<Request, 'id' | 'shard'> & { readonly ageLimit: Millis; readonly query: Uint8Array }
+
 /** A replica as it was read from disk. Its `machine` has executed nothing yet. */
 export interface GroupReplica {
   readonly core: Raft
@@ -279,10 +281,14 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
    * Answers a query from this replica's state, unless that is older than `ageLimit`. Call this only for a replica
    * without failure.
    */
-  localQuery(
-    source: Source,
-    request: Pick<Request, 'id' | 'shard'> & { readonly ageLimit: Millis; readonly query: Uint8Array },
-  ): void {
+  localQuery(source: Source, request: LocalQuery): void {
+    const shard = this.shard(request.shard)
+    const answer = (): void => this.#answerLocally(source, request)
+    const waits = shard?.machine.isDiskSlow === true
+    if (!(waits && this.#preloads(shard, { source, id: request.id, bytes: request.query }, answer))) answer()
+  }
+
+  #answerLocally(source: Source, request: LocalQuery): void {
     if (this.#execution.isRestoring) {
       source.reply(request.id, REPLY.refused, LOADING)
       return
@@ -448,7 +454,29 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   }
 
   #answerReads(): void {
-    this.#reads.release(this.applied.index, (read: Read) => this.shard(read.shard)?.answers.answer(read))
+    this.#reads.release(this.applied.index, (read: Read) => {
+      const shard = this.shard(read.shard)
+      const waits = shard?.machine.isDiskSlow === true && read.operation === OPERATION.query
+      if (!(waits && this.#preloads(shard, read, () => shard.answers.answer(read)))) shard?.answers.answer(read)
+    })
+  }
+
+  /**
+   * Calls `answer` once the disk has brought the value of a query. The state can only become newer meanwhile. Returns false
+   * if the query need not wait.
+   */
+  #preloads(
+    { machine }: ShardReplica,
+    { source, id, bytes }: Omit<Read, 'operation' | 'shard'>,
+    answer: () => void,
+  ): boolean {
+    return machine.preload(bytes, () =>
+      this.contain(() => {
+        if (this.failure === undefined) answer()
+        else source.reply(id, REPLY.notLeader, leaderHint(undefined))
+        this.#touch()
+      }),
+    )
   }
 
   #sendEntries(output: Extract<RaftOutput, { type: 'send-entries' }>): void {

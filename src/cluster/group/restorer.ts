@@ -57,7 +57,9 @@ export class Restorer {
       this.#at += chunk.length
     }
     if (this.#at < bytes) {
-      this.#ports.defer(() => this.#step())
+      const next = (): void => this.#ports.defer(() => this.#step())
+      if (this.#snapshot.fetch === undefined) next()
+      else this.#snapshot.fetch(this.#at, TURN_BYTES, next)
       return
     }
     if (!this.#load(() => this.#restoration.finish())) return

@@ -12,6 +12,7 @@ import type { LogIndex } from '../../protocol/core.ts'
 import { encodeConfiguration } from '../../protocol/raft/configuration.ts'
 import type { Group } from '../group/group.ts'
 import { Drains } from './drains.ts'
+import { Lull } from './lull.ts'
 import { Portions } from './portions.ts'
 import { Scrubber } from './scrubber.ts'
 
@@ -31,7 +32,7 @@ export interface CompactionLimits {
   /**
    * How many bytes of log, for all groups together, a node may have to execute when it starts; each group has an equal
    * share. A group whose snapshot is larger than its share waits until as many bytes of log have come, so that at most
-   * twice as much is written to snapshots as to the log. So does a group whose log consists mostly of messages that still
+   * twice as much is written to snapshots as to the log, except in a lull. So does a group whose log consists mostly of messages that still
    * wait. Default 128 MiB. Fewer bytes: a faster start, more writing.
    */
   readonly bytesBetween: number
@@ -62,6 +63,11 @@ export const DEFAULT_COMPACTION: CompactionLimits = {
  * than many small entries take to execute, is written less often.
  */
 const BYTES_OF_ENTRY = 4096
+
+/** In a lull, a group takes a snapshot once its log has this part of the last one's size. That shortens the next start. */
+const LULL_PART = 1 / 4
+/** In a lull, the log grows by at most this part of `bytesBetween` in a second: by default, 256 KiB. */
+const LULL_GROWTH = 1 / 512
 
 /** How long the log waits for a lagging peer: for at most this many times `entriesBetween` entries. */
 const KEPT_SNAPSHOTS = 4
@@ -97,6 +103,9 @@ export class Snapshotter {
   readonly #damaged = new WeakSet<Group>()
   readonly #scrubber: Scrubber
   readonly #drains: Drains<Group>
+  readonly #lull: Lull<Group>
+  /** How many bytes the snapshots have removed from the log. */
+  #forgottenBytes = 0
   #active: Group | undefined
   #isStopped = false
 
@@ -105,6 +114,7 @@ export class Snapshotter {
     this.#limits = limits
     this.#scrubber = new Scrubber(ports)
     this.#drains = new Drains(ports.clock, this.reviewMs)
+    this.#lull = new Lull(ports.clock, limits.bytesBetween * LULL_GROWTH)
   }
 
   /**
@@ -122,14 +132,28 @@ export class Snapshotter {
     for (const group of pinning) this.#candidates.add(group)
     for (const group of this.#candidates) {
       this.#candidates.delete(group)
-      if (group.failure !== undefined || group.isStopped) continue
+      if (!isRunning(group)) continue
       const { index } = this.#newest(group)
       const isPinning = pinning.includes(group)
       const isDamaged = this.#damaged.has(group)
       if (isPinning && !isDamaged && index > group.core.first.index) this.#forget(group, index)
-      else if (!isPinning && !isDamaged && !this.#isDue(group, share)) continue
+      else if (!isPinning && !isDamaged && !this.#isDue(group, share)) this.#offer(group, share)
       else if (this.#take(group, isPinning ? 0 : share, groups)) return
     }
+    this.#useLull(groups, share)
+  }
+
+  #useLull(groups: ReadonlyMap<GroupId, Group>, share: number): void {
+    const group = this.#lull.next(() => logBytesOf(groups) + this.#forgottenBytes)
+    if (group === undefined || !isRunning(group) || !this.#isDue(group, share, LULL_PART)) return
+    // A node that starts has few writes, but no time to spare.
+    if ([...groups.values()].every(({ isLoaded }) => isLoaded)) this.#take(group, share, groups)
+    else this.#lull.add(group)
+  }
+
+  /** Lets a group that needs no snapshot yet take one in the next lull, if its log is long enough. */
+  #offer(group: Group, share: number): void {
+    if (this.#newest(group).bytes > share && this.#isDue(group, share, LULL_PART)) this.#lull.add(group)
   }
 
   /**
@@ -158,7 +182,6 @@ export class Snapshotter {
    */
   #pinning(groups: ReadonlyMap<GroupId, Group>, share: number): readonly Group[] {
     const { log } = this.#ports
-    const isRunning = (group: Group): boolean => group.failure === undefined && !group.isStopped
     const pinning = log
       .groupsToCompact()
       .flatMap((id) => groups.get(id) ?? [])
@@ -172,12 +195,14 @@ export class Snapshotter {
   /**
    * Whether the group needs a snapshot. While a backlog grows, a snapshot would only copy its messages from the log. So
    * the group waits until the backlog is at most half of what it has on disk, and is no longer being worked off.
+   *
+   * @param part how much log is enough, as a part of the last snapshot's size
    */
-  #isDue(group: Group, share: number): boolean {
+  #isDue(group: Group, share: number, part = 1): boolean {
     const { core, applied, machine } = group
     const taken = this.#newest(group)
     const logged = core.bytes(taken.index, applied.index)
-    const isLarge = logged >= Math.max(share, taken.bytes) && taken.bytes + logged >= 2 * machine.backlogBytes
+    const isLarge = logged >= Math.max(share, part * taken.bytes) && taken.bytes + logged >= 2 * machine.backlogBytes
     const entries = Math.max(this.#limits.entriesBetween, taken.bytes / BYTES_OF_ENTRY)
     const isDraining = this.#drains.isDraining(group)
     return (isLarge && !isDraining) || applied.index - taken.index >= entries
@@ -294,10 +319,15 @@ export class Snapshotter {
     const index = Math.min(compactTo, group.core.commit)
     const term = group.core.termAt(index)
     if (term === undefined || index <= group.core.first.index) return
+    this.#forgottenBytes += group.core.bytes(0, index)
     group.submit({ type: 'compact', upTo: { index, term } })
     this.#ports.log.compact(group.id, group.core.first)
     this.#ports.shortened()
   }
+}
+
+function isRunning({ failure, isStopped }: Group): boolean {
+  return failure === undefined && !isStopped
 }
 
 function logBytesOf(groups: ReadonlyMap<GroupId, Group>): number {

@@ -1,6 +1,6 @@
 /** Stores snapshots on disk, in one file for each group. A new snapshot is written under another name, then renamed. */
 
-import { assert, required } from '../../base/assert.ts'
+import { required } from '../../base/assert.ts'
 import { isTroupeError, type TroupeError } from '../../base/error.ts'
 import type { GroupId } from '../../base/identity.ts'
 import type { LogIndex } from '../../protocol/core.ts'
@@ -16,6 +16,7 @@ import type {
   StoredSnapshot,
 } from '../log-device.ts'
 import type { Disk, DiskFile, Done } from '../port.ts'
+import { SnapshotBody } from './body.ts'
 import {
   BLOCK_BYTES,
   BLOCK_STRIDE,
@@ -203,57 +204,17 @@ function openSnapshot(disk: Disk, { group, index, name }: Named, file: DiskFile)
   if (bytes === undefined || found === undefined || !isItsOwn) throw damagedSnapshot(name, 0)
   if (file.size !== fileBytes(bytes.length, found.bodyBytes))
     throw damagedSnapshot(name, Math.min(file.size, bytes.length))
-  const block = blockReader(disk, { name, file, headerBytes: bytes.length })
+  const body = new SnapshotBody(disk, { name, file, headerBytes: bytes.length })
   return {
     header: found.header,
     bytes: found.bodyBytes,
     read(offset, length, into) {
       const most = Math.max(0, Math.min(length, found.bodyBytes - offset))
-      return readBody(block, offset, into?.subarray(0, most) ?? new Uint8Array(most))
+      return body.read(offset, into?.subarray(0, most) ?? new Uint8Array(most))
     },
+    fetch: (offset, length, done) => body.fetch(offset, length, done),
     close: () => file.close(),
   }
-}
-
-interface Body {
-  readonly name: string
-  readonly file: DiskFile
-  readonly headerBytes: number
-}
-
-/** Returns a block, which is valid until the next call. */
-type ReadBlock = (number: number) => Uint8Array
-
-/**
- * Reads a snapshot file. Keeps the last block in memory, because callers read the body in parts that are smaller than a
- * block or span two.
- */
-function blockReader(disk: Disk, { name, file, headerBytes }: Body): ReadBlock {
-  let kept: { readonly number: number; readonly bytes: Uint8Array } | undefined
-  let buffer: Uint8Array | undefined
-  return (number) => {
-    if (kept?.number === number) return kept.bytes
-    kept = undefined
-    buffer ??= new Uint8Array(Math.min(file.size, BLOCK_STRIDE))
-    const at = headerBytes + number * BLOCK_STRIDE
-    const stored = file.read(at, BLOCK_STRIDE, buffer)
-    const bytes = stored.subarray(4)
-    const view = new DataView(stored.buffer, stored.byteOffset, stored.length)
-    if (stored.length < 4 || view.getUint32(0, true) !== disk.crc32(bytes, number)) throw damagedSnapshot(name, at)
-    kept = { number, bytes }
-    return bytes
-  }
-}
-
-function readBody(block: ReadBlock, offset: number, body: Uint8Array): Uint8Array {
-  for (let at = 0; at < body.length; ) {
-    const within = (offset + at) % BLOCK_BYTES
-    const part = block(Math.floor((offset + at) / BLOCK_BYTES)).subarray(within, within + body.length - at)
-    assert(part.length > 0, 'a snapshot has as many blocks as its file size says')
-    body.set(part, at)
-    at += part.length
-  }
-  return body
 }
 
 interface Draft {

@@ -276,6 +276,13 @@ export class KeyValue {
     return true
   }
 
+  /** Prepares a `get` query; see `ColdStore.preload`. */
+  preload(reader: ByteReader, done: () => void): boolean {
+    const { table } = this.#readMap(reader)
+    readKey(reader, this.#key, this.#hash)
+    return table?.preload(this.#key, done) ?? false
+  }
+
   /** Answers a `scan` query. Returns false if its body is malformed. */
   scan(reader: ByteReader, reply: ByteWriter): boolean {
     const { table = new Memtable(this.#hash) } = this.#readMap(reader)

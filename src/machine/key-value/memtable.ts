@@ -136,6 +136,12 @@ export class Memtable {
     return record
   }
 
+  /** Prepares a `read` of this key; see `ColdStore.preload`. */
+  preload(key: Key, done: () => void): boolean {
+    const record = this.#table.guess(key.hash)
+    return record !== NONE && this.#values.preload(this.#records.address(record), done)
+  }
+
   revisionOf(record: RecordNumber): number {
     return this.#records.revision(record)
   }

@@ -32,7 +32,7 @@ import type { LeaderView } from '../table/leader-view.ts'
 import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
 import { MemoryPieces, type Piece, type PieceStore, PinnedPieces } from '../table/pieces.ts'
 import { TABLE, type Table, type Task, tableOf } from '../table/table.ts'
-import { laneNameOf } from './outbox.ts'
+import { runCarried, runRelayed } from './foreign.ts'
 import { ShardRestore } from './restore.ts'
 import { NOT_RESTORED, type RestoreState } from './restore-state.ts'
 import { Sessions } from './sessions.ts'
@@ -179,6 +179,19 @@ export class Shard implements Machine {
       this.#failWith(error)
     }
     return new Uint8Array(this.#encodeReply())
+  }
+
+  get isDiskSlow(): boolean {
+    return this.#cold?.isSlow === true
+  }
+
+  preload(query: Uint8Array, done: () => void): boolean {
+    try {
+      return query[0] === QUERY.get && this.#keyValue.preload(new ByteReader(query, 1), done)
+    } catch (error) {
+      this.#failWith(error)
+      return false
+    }
   }
 
   willRun(command: Uint8Array, time: LeaderMicros, level: Level): boolean {
@@ -350,8 +363,9 @@ export class Shard implements Machine {
     else if (kind === COMMAND.resolve) this.#resolve(reader, end)
     else if (kind === COMMAND.endSession && this.#task.level >= CORRECTED_LEVEL) this.#endSession(reader, end)
     else if (kind === COMMAND.refuse) this.#fail(STATUS.fenced)
-    else if (kind === COMMAND.carry && this.#task.level >= CORRECTED_LEVEL) this.#carry(reader, end)
-    else if (kind === COMMAND.relay) this.#relay(reader, end)
+    else if (kind === COMMAND.carry && this.#task.level >= CORRECTED_LEVEL)
+      runCarried(this.#taskOf(kind, reader, end), this.#tables.outbox, this.#runForeign)
+    else if (kind === COMMAND.relay) runRelayed(this.#taskOf(kind, reader, end), this.#tables.outbox, this.#runForeign)
     else if (kind === COMMAND.restore && this.#task.level >= CORRECTED_LEVEL) this.#restorePart(reader, end)
     else this.#tables.outbox.run(this.#taskOf(kind, reader, end))
   }
@@ -382,55 +396,11 @@ export class Shard implements Machine {
     return kind === COMMAND.set || kind === COMMAND.delete
   }
 
-  /** Executes a command from the outbox of a shard whose log entries are below level 3; see `OutboxTable`. */
-  #relay(reader: ByteReader, end: number): void {
-    const { outbox } = this.#tables
-    const shard = reader.u32()
-    const sequence = reader.u53()
-    const kind = reader.u8()
-    const source = { shard, name: laneNameOf(kind, reader) }
-    this.#task.source = shard
-    const next = outbox.nextOf(source)
-    if (sequence !== next || outbox.exceedsLimit(source)) {
-      this.#outcome.status = sequence < next ? STATUS.duplicate : STATUS.conflict
-      this.#outcome.revision = next
-      return
-    }
-    this.#runRelayed(kind, reader, end)
-    if (this.#outcome.status === STATUS.full) return
-    outbox.admit(source)
-    this.#outcome.status = STATUS.ok
-    this.#outcome.revision = sequence
-  }
-
-  /** Executes a command from the outbox of another shard; see `Inbox`. */
-  #carry(reader: ByteReader, end: number): void {
-    const { inbox } = this.#tables.outbox
-    const shard = reader.u32()
-    inbox.settle(shard, reader.u53())
-    const sequence = reader.u53()
-    const previous = reader.u53()
-    const kind = reader.u8()
-    const source = { shard, name: laneNameOf(kind, reader) }
-    this.#task.source = shard
-    if (!inbox.isNext(source, { sequence, previous })) {
-      const last = inbox.lastOf(source)
-      this.#outcome.status = sequence <= last ? STATUS.duplicate : STATUS.conflict
-      this.#outcome.revision = last
-      return
-    }
-    this.#runRelayed(kind, reader, end)
-    if (this.#outcome.status === STATUS.full) return
-    inbox.admit(source, sequence)
-    this.#outcome.status = STATUS.ok
-    this.#outcome.revision = sequence
-  }
-
   /**
    * Runs a command from another shard. Any result counts as executed, even `malformed`, so that the next command does
    * not wait.
    */
-  #runRelayed(kind: number, reader: ByteReader, end: number): void {
+  readonly #runForeign = (kind: number, reader: ByteReader, end: number): void => {
     try {
       if (tableOf(kind) === TABLE.machine) this.#fail(STATUS.unsupported)
       else this.#run(kind, reader, end)

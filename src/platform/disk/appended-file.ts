@@ -45,6 +45,10 @@ export class AppendedFile implements DiskFile {
     return this.#ports.file.read(position, length, into)
   }
 
+  fetch(position: number, into: Uint8Array, done: (bytes: number) => void): void {
+    this.#ports.file.fetch(position, into, done)
+  }
+
   write(position: number, bytes: Uint8Array): void {
     assert(position === this.#end, `${this.#ports.name} must be written from front to back`)
     const isQuick = this.#ports.syncs.isQuick(bytes.length)

@@ -24,6 +24,7 @@ import { AppendedFile } from './appended-file.ts'
 import { allocatePages, DirectFile } from './direct-file.ts'
 import { type Abandoned, DirectoryLock, isLockFile } from './directory-lock.ts'
 import { directoryUnusable, diskFailed } from './disk-error.ts'
+import { Fetches } from './fetches.ts'
 import { makeDirectory } from './make-directory.ts'
 import { removeFile } from './remove-file.ts'
 import { type SyncPlace, Syncs } from './syncs.ts'
@@ -64,6 +65,7 @@ export class DirectoryDisk implements Disk {
   readonly #directory: string
   readonly #lock: DirectoryLock
   readonly #syncs: Syncs
+  readonly #fetches = new Fetches()
   /** The number of files that are being prepared. */
   #preparing = 0
   /** The memory for direct writes, allocated when first needed: pages that appended files fill, and zeros. */
@@ -96,7 +98,7 @@ export class DirectoryDisk implements Disk {
   open(name: string, createBytes?: number): DiskFile {
     return this.#attempt(name, () => {
       const descriptor = openSync(this.#path(name), createBytes === undefined ? 'r+' : 'w+', 0o600)
-      const file = new DirectoryFile({ name, syncs: this.#syncs, lock: this.#lock }, descriptor)
+      const file = new DirectoryFile({ name, syncs: this.#syncs, fetches: this.#fetches, lock: this.#lock }, descriptor)
       if (createBytes === undefined) return file
       try {
         for (let at = 0; at < createBytes; at += ZEROS.length) file.write(at, ZEROS.subarray(0, createBytes - at))
@@ -209,6 +211,7 @@ export class DirectoryDisk implements Disk {
 interface FilePorts {
   readonly name: string
   readonly syncs: Syncs
+  readonly fetches: Fetches
   readonly lock: Pick<DirectoryLock, 'check'>
 }
 
@@ -216,16 +219,19 @@ class DirectoryFile implements DiskFile {
   readonly #name: string
   readonly #descriptor: number
   readonly #syncs: Syncs
+  readonly #fetches: Fetches
   readonly #lock: Pick<DirectoryLock, 'check'>
   #size: number
   #unsyncedBytes = 0
-  #syncsUnderWay = 0
+  /** The syncs and fetches that have not ended yet. */
+  #underWay = 0
   #isClosed = false
 
-  constructor({ name, syncs, lock }: FilePorts, descriptor: number) {
+  constructor({ name, syncs, fetches, lock }: FilePorts, descriptor: number) {
     this.#name = name
     this.#descriptor = descriptor
     this.#syncs = syncs
+    this.#fetches = fetches
     this.#lock = lock
     this.#size = fstatSync(descriptor).size
   }
@@ -247,6 +253,16 @@ class DirectoryFile implements DiskFile {
     return bytes
   }
 
+  fetch(position: number, into: Uint8Array, done: (bytes: number) => void): void {
+    assert(!this.#isClosed, 'a file is fetched while it is open')
+    this.#underWay++
+    const fetched = (bytes: number): void => {
+      this.#ended()
+      done(bytes)
+    }
+    this.#fetches.add({ descriptor: this.#descriptor, position, into, done: fetched })
+  }
+
   write(position: number, bytes: Uint8Array): void {
     this.#attempt(() => {
       this.#lock.check()
@@ -262,10 +278,9 @@ class DirectoryFile implements DiskFile {
     assert(!this.#isClosed, `${this.#name} is open`)
     const bytes = this.#unsyncedBytes
     this.#unsyncedBytes = 0
-    this.#syncsUnderWay++
+    this.#underWay++
     this.#syncs.sync(this.#descriptor, bytes, (error) => {
-      this.#syncsUnderWay--
-      if (this.#isClosed) this.#closeWhenIdle()
+      this.#ended()
       done(error && diskFailed(this.#name, error))
     })
   }
@@ -284,9 +299,14 @@ class DirectoryFile implements DiskFile {
     this.#closeWhenIdle()
   }
 
-  /** Closes the file unless a thread still syncs it: otherwise another file could get the same descriptor meanwhile. */
+  #ended(): void {
+    this.#underWay--
+    if (this.#isClosed) this.#closeWhenIdle()
+  }
+
+  /** Closes the file unless a thread still uses it: otherwise another file could get the same descriptor meanwhile. */
   #closeWhenIdle(): void {
-    if (this.#syncsUnderWay === 0) this.#attempt(() => closeSync(this.#descriptor))
+    if (this.#underWay === 0) this.#attempt(() => closeSync(this.#descriptor))
   }
 
   #attempt(action: () => void): void {

@@ -20,6 +20,7 @@ import { MemorySnapshots } from '../../host/snapshot/memory-snapshots.ts'
 import { SnapshotFiles } from '../../host/snapshot/snapshot-files.ts'
 import { toPromise } from '../../host/to-promise.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
+import { RealClock } from '../system/clock.ts'
 import { randomSeed } from '../system/random.ts'
 import { watchLock } from './directory-lock.ts'
 import { type DirectoryDisk, openDirectory } from './disk.ts'
@@ -139,7 +140,7 @@ async function diskStorage(
   const start = newStart()
   const identity = { ...(await claimDirectory(disk, { cluster: settings.cluster, node }, start)), directory }
   const snapshots = new SnapshotFiles(disk)
-  const cold = new ColdFiles(disk)
+  const cold = new ColdFiles(disk, new RealClock())
   const log = await openLog({
     disk,
     durability: settings.durability === 'os' ? 'os' : 'disk',

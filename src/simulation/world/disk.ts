@@ -188,6 +188,16 @@ class VirtualFile implements DiskFile {
     return into.subarray(0, read.length)
   }
 
+  fetch(position: number, into: Uint8Array, done: (bytes: number) => void): void {
+    assert(this.#isOpen, `${this.#name} is open`)
+    let read: Uint8Array = new Uint8Array(0)
+    const start = (): (() => void) => {
+      read = this.#inode.read(position, into.length).slice()
+      return () => into.set(read)
+    }
+    this.#access.later('read', () => done(read.length), start)
+  }
+
   write(position: number, bytes: Uint8Array): void {
     this.#begin('write')
     this.#access.reserve(Math.max(0, position + bytes.length - this.size))

@@ -6,7 +6,7 @@
 import { TroupeError } from '../../base/error.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { SeededRandom } from '../../base/random.ts'
-import type { Millis } from '../../base/time.ts'
+import type { Clock, Millis } from '../../base/time.ts'
 import { acceptLoss, type CharterStore, replaceDamagedCharter } from '../../cluster/node/charter.ts'
 import { ColdFiles } from '../../host/cold-files.ts'
 import { CharterFile } from '../../host/directory/charter-file.ts'
@@ -43,6 +43,12 @@ function lengthOf(disk: VirtualDisk, name: string): number {
   return bytes.findLastIndex((byte) => byte !== 0) + 1
 }
 
+/** A clock by which each read of cold data seems to take a millisecond, so that the node preloads values. */
+function slowReads(): Pick<Clock, 'now'> {
+  let now: Millis = 0
+  return { now: () => ++now }
+}
+
 /** The disk of one node, through all its restarts. */
 export class Storage {
   readonly #scenario: Scenario
@@ -76,7 +82,7 @@ export class Storage {
     const salt = 1 + this.#random.below(2 ** 32)
     const { generation, starts } = await claimDirectory(disk, { cluster: CLUSTER, node }, salt)
     const snapshots = new SnapshotFiles(disk)
-    const cold = new ColdFiles(disk)
+    const cold = new ColdFiles(disk, salt % 2 === 0 ? computer : slowReads())
     const check = (groups: Iterable<GroupStart>): readonly LostState[] => snapshots.check(groups)
     const accept = (loss: Loss): Promise<void> => acceptLoss(charter, loss)
     const log = await openLog({

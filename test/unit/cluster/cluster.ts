@@ -18,6 +18,7 @@ import type { SnapshotStore } from '../../../src/host/log-device.ts'
 import { MemoryPieceStores } from '../../../src/host/piece-files.ts'
 import type { Network, NoteFile } from '../../../src/host/port.ts'
 import { DEFAULT_LIMITS, DEFAULT_TIMING } from '../../../src/protocol/raft/config.ts'
+import type { ColdStore } from '../../../src/records/cold-store.ts'
 import { connectChannels, type SimulatedChannel } from '../../../src/simulation/world/client-channel.ts'
 import { Computer } from '../../../src/simulation/world/computer.ts'
 import { EventQueue } from '../../../src/simulation/world/event-queue.ts'
@@ -43,6 +44,8 @@ interface ClusterOptions {
   readonly compaction?: CompactionLimits
   /** The memory budget of each node. */
   readonly memory?: MemoryBudget
+  /** The store for the data that leaves the memory of a node. */
+  readonly cold?: ColdStore
   readonly charter?: (node: string) => CharterStore
   /** The entries that the log of each node had before the node started. */
   readonly recovered?: MemoryLog['recovered']
@@ -125,6 +128,7 @@ export class TestCluster {
         snapshots: snapshots(),
         pieces: new MemoryPieceStores(),
         ...(memory === undefined ? {} : { memory }),
+        cold: this.#options.cold,
         charter: charter?.(name) ?? NO_CHARTER,
         ...(answer === undefined ? {} : { answer: answer(name) }),
         fatal: (error) => this.failures.push(error),

@@ -4,6 +4,8 @@ import { ColdFiles } from '../../../src/host/cold-files.ts'
 import type { BlockId } from '../../../src/records/cold-store.ts'
 import { VirtualDisk } from '../../../src/simulation/world/disk.ts'
 
+/** A clock by which reads take no time. */
+const STILL = { now: () => 0 }
 const SHAPE = { slots: 20, slotBytes: 240 }
 
 function block(content: number): Uint8Array {
@@ -21,7 +23,7 @@ function put(store: ColdFiles, content: number): BlockId {
 
 test('the store for data that has left the memory returns each value of a block, and reuses the room of deleted blocks', () => {
   const disk = new VirtualDisk({ random: new SeededRandom(1) })
-  const store = new ColdFiles(disk)
+  const store = new ColdFiles(disk, STILL)
   const ids = Array.from({ length: 50 }, (_, at) => put(store, at))
   const size = disk.bytes
   for (let round = 1; round < 50; round++) {
@@ -37,7 +39,7 @@ test('the store for data that has left the memory returns each value of a block,
 })
 
 test('the store for data that has left the memory reads a value into the buffer of its caller only if it fits', () => {
-  const store = new ColdFiles(new VirtualDisk({ random: new SeededRandom(1) }))
+  const store = new ColdFiles(new VirtualDisk({ random: new SeededRandom(1) }), STILL)
   const id = put(store, 1)
   const [enough, short] = [new Uint8Array(240), new Uint8Array(239)]
   expect(store.get(id, 3, SHAPE, enough)).toBe(enough)
@@ -47,7 +49,7 @@ test('the store for data that has left the memory reads a value into the buffer 
 
 test('the store for data that has left the memory never returns a damaged value', () => {
   const disk = new VirtualDisk({ random: new SeededRandom(1) })
-  const store = new ColdFiles(disk)
+  const store = new ColdFiles(disk, STILL)
   const id = put(store, 1)
   const [name = ''] = disk.list()
   disk.flip(name, 240 * 5 + 100)
@@ -57,7 +59,7 @@ test('the store for data that has left the memory never returns a damaged value'
 })
 
 test('a value that was read from the disk stays as it is, and is not mistaken for the next one in its place', () => {
-  const store = new ColdFiles(new VirtualDisk({ random: new SeededRandom(1) }))
+  const store = new ColdFiles(new VirtualDisk({ random: new SeededRandom(1) }), STILL)
   const id = put(store, 1)
   const first = store.get(id, 19, SHAPE)
   store.delete(id)
@@ -69,7 +71,7 @@ test('a value that was read from the disk stays as it is, and is not mistaken fo
 test('the values of a block that are read in order need two reads of the disk, and a new block in its place has its own', () => {
   const disk = new VirtualDisk({ random: new SeededRandom(1) })
   const open = vi.spyOn(disk, 'open')
-  const store = new ColdFiles(disk)
+  const store = new ColdFiles(disk, STILL)
   const id = put(store, 1)
   const read = vi.spyOn(open.mock.results[0]?.value, 'read')
   const values = () => Array.from({ length: SHAPE.slots }, (_, slot) => store.get(id, slot, SHAPE)[0])
@@ -83,7 +85,7 @@ test('the values of a block that are read in order need two reads of the disk, a
 test('a reader that goes back and forth between a few blocks reads each of them twice', () => {
   const disk = new VirtualDisk({ random: new SeededRandom(1) })
   const open = vi.spyOn(disk, 'open')
-  const store = new ColdFiles(disk)
+  const store = new ColdFiles(disk, STILL)
   const ids = Array.from({ length: 600 }, (_, at) => put(store, at % 200))
   const read = vi.spyOn(open.mock.results[0]?.value, 'read')
   for (let slot = 0; slot < SHAPE.slots; slot++) {
@@ -95,7 +97,7 @@ test('a reader that goes back and forth between a few blocks reads each of them 
 test('a reader that needs more blocks than the cache holds does not read whole blocks again and again', () => {
   const disk = new VirtualDisk({ random: new SeededRandom(1) })
   const open = vi.spyOn(disk, 'open')
-  const store = new ColdFiles(disk)
+  const store = new ColdFiles(disk, STILL)
   const shape = { slots: 256, slotBytes: 256 }
   const ids = Array.from({ length: 200 }, () => store.put(new Uint8Array(65_536), shape) ?? -1)
   const read = vi.spyOn(open.mock.results[0]?.value, 'read')
@@ -108,7 +110,7 @@ test('a reader that needs more blocks than the cache holds does not read whole b
 test('neighbouring values of a block that is too large for the cache share one read', () => {
   const disk = new VirtualDisk({ random: new SeededRandom(1) })
   const open = vi.spyOn(disk, 'open')
-  const store = new ColdFiles(disk)
+  const store = new ColdFiles(disk, STILL)
   const shape = { slots: 2048, slotBytes: 64 }
   const putFilled = (byte: number): BlockId => store.put(new Uint8Array(2048 * 64).fill(byte), shape) ?? -1
   const id = putFilled(1)
@@ -121,7 +123,7 @@ test('neighbouring values of a block that is too large for the cache share one r
 
 test('a damaged value is found although its block was read as a whole, into the memory of an intact one', () => {
   const disk = new VirtualDisk({ random: new SeededRandom(1) })
-  const store = new ColdFiles(disk)
+  const store = new ColdFiles(disk, STILL)
   const [damaged, intact] = [put(store, 1), put(store, 1)]
   disk.flip(disk.list()[0] ?? '', 240 * 19)
   for (let slot = 0; slot < SHAPE.slots; slot++) store.get(intact, slot, SHAPE)
@@ -133,7 +135,7 @@ test('a damaged value is found although its block was read as a whole, into the 
 test('on a full disk, the store for data that has left the memory refuses new blocks, returns the old ones, and goes on when there is room', () => {
   let capacity = 10_000
   const disk = new VirtualDisk({ random: new SeededRandom(1), capacity: () => capacity })
-  const store = new ColdFiles(disk)
+  const store = new ColdFiles(disk, STILL)
   const id = put(store, 1)
   expect([store.put(block(2), SHAPE), store.put(block(3), SHAPE)]).toEqual([expect.anything(), undefined])
   expect(store.get(id, 0, SHAPE)[0]).toBe(1)
@@ -143,12 +145,12 @@ test('on a full disk, the store for data that has left the memory refuses new bl
 
 test('a node that starts deletes the files with data that had left the memory of its last run, and no others', () => {
   const disk = new VirtualDisk({ random: new SeededRandom(1) })
-  put(new ColdFiles(disk), 1)
+  put(new ColdFiles(disk, STILL), 1)
   disk.open('other', 10)
   disk.kill()
   const next = disk.reopen()
   expect(next.list()).toHaveLength(2)
-  const store = new ColdFiles(next)
+  const store = new ColdFiles(next, STILL)
   expect(next.list()).toEqual(['other'])
   expect(store.get(put(store, 5), 1, SHAPE)[0]).toBe(6)
 })

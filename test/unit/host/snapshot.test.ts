@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { isTroupeError } from '../../../src/base/error.ts'
+import { isTroupeError, TroupeError } from '../../../src/base/error.ts'
 import { hashBytes } from '../../../src/base/hash.ts'
 import { SeededRandom } from '../../../src/base/random.ts'
 import { LOCAL_GROUP } from '../../../src/host/local-log.ts'
@@ -337,5 +337,53 @@ describe('a large snapshot', () => {
     writer.abandon()
     syncs[0]?.(undefined)
     expect([syncs.length, results, disk.list()]).toEqual([1, [], []])
+  })
+})
+
+describe('a snapshot that is fetched', () => {
+  const content = body(300_000)
+  const PART = 100_000
+
+  /** Fetches each part of the only snapshot on a disk before it reads that part. */
+  function loadFetched(disk: VirtualDisk): Uint8Array {
+    const found = new SnapshotFiles(disk).newest(group(1))
+    const loaded = new Uint8Array(content.length)
+    for (let at = 0; at < content.length; at += PART)
+      found?.fetch?.(at, PART, () => loaded.set(found.read(at, PART), at))
+    return loaded
+  }
+
+  test('has the same bytes, and needs no further read', () => {
+    const operations: string[] = []
+    const reads = (): number => operations.filter((operation) => operation === 'read').length
+    const disk = virtualDisk({ before: (operation) => void operations.push(operation) })
+    save(new SnapshotFiles(disk), 9, content)
+    new SnapshotFiles(disk).newest(group(1))
+    const ofHeaders = reads()
+    expect(digest(loadFetched(disk))).toBe(digest(content))
+    expect(reads()).toBe(2 * ofHeaders + content.length / PART)
+  })
+
+  test('reports a damaged block when that is read', () => {
+    const disk = virtualDisk()
+    save(new SnapshotFiles(disk), 9, content)
+    disk.flip(disk.list()[0] ?? '', 250_000)
+    expect(caught(() => loadFetched(disk))).toMatchObject({ code: 'DATA_DAMAGED' })
+  })
+
+  test('is read again if the fetch has failed', () => {
+    let fails = false
+    const before = (): void => {
+      if (!fails) return
+      fails = false
+      throw new TroupeError('DISK_FAILED', 'the read has failed')
+    }
+    const files = new SnapshotFiles(virtualDisk({ before }))
+    save(files, 9, content)
+    const found = files.newest(group(1))
+    found?.fetch?.(0, PART, () => {})
+    fails = true
+    found?.fetch?.(2 * PART, PART, () => {})
+    expect(digest(found?.read(0, content.length))).toBe(digest(content))
   })
 })

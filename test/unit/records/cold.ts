@@ -6,6 +6,7 @@ import { SpareSlabs } from '../../../src/records/spare-slabs.ts'
 export class MemoryCold implements ColdStore {
   readonly spare = new SpareSlabs()
   readonly blocks = new Map<BlockId, Uint8Array>()
+  isSlow = false
   isFull = false
   #last = 0
 
@@ -21,6 +22,10 @@ export class MemoryCold implements ColdStore {
     const target = into !== undefined && slotBytes <= into.length ? into : new Uint8Array(slotBytes)
     target.set(bytes.subarray(slot * slotBytes, (slot + 1) * slotBytes))
     return target
+  }
+
+  preload(_block: BlockId, _slot: number, _shape: BlockShape, _done: () => void): boolean {
+    return false
   }
 
   delete(block: BlockId): void {

@@ -64,12 +64,31 @@ test('a Raft group takes a snapshot once it has used up its share of the log, an
   expect(kept).toBeLessThan(SHARE * 3)
 })
 
-test('a node writes at most twice as many bytes to snapshots as to its log, however large the state is', async () => {
+test('a busy node writes at most twice as many bytes to snapshots as to its log, however large the state is', async () => {
   const snapshots = new CountedSnapshots()
   const cluster = new TestCluster(['n1'], 1, { snapshots: () => snapshots, compaction })
   await fill(cluster, 2000, (at) => `key ${at % 1000}`)
   expect(snapshots.newest(shard)?.bytes).toBeGreaterThan(1_000_000)
   expect(snapshots.bytes).toBeLessThan(2 * 2000 * value.length)
+})
+
+test('a large group takes a snapshot in a lull once its log has a quarter of its size, and not while writes go on', async () => {
+  const snapshots = new CountedSnapshots()
+  const cluster = new TestCluster(['n1'], 1, { snapshots: () => snapshots, compaction })
+  /** Overwrites keys until the group has just taken a snapshot, and returns the bytes of all snapshots so far. */
+  const untilSnapshot = async (): Promise<number> => {
+    for (const before = snapshots.bytes; snapshots.bytes === before; ) await fill(cluster, 50, (at) => `key ${at}`, 0)
+    await cluster.run(20_000)
+    return snapshots.bytes
+  }
+  await fill(cluster, 2000, (at) => `key ${at}`, 0)
+  const before = await untilSnapshot()
+  await fill(cluster, 300, (at) => `key ${at}`, 20_000)
+  await fill(cluster, 1200, (at) => `key ${at}`, 0)
+  expect(snapshots.bytes).toBe(before)
+  await cluster.run(20_000)
+  expect(snapshots.bytes).toBeGreaterThan(before + 2000 * value.length)
+  expect(keptBytes(cluster)).toBeLessThan(SHARE)
 })
 
 test('a group takes no snapshot while its log has mostly waiting messages, and takes one when they are gone', async () => {

@@ -277,3 +277,23 @@ describe('a data directory', () => {
     return JSON.stringify({ ...lock, ...changes })
   }
 })
+
+test('many fetches return the bytes of their own file, although it is closed and another one is opened meanwhile', async () => {
+  const one = opened()
+  one.open('other', 100).close()
+  const file = one.open('data', 0)
+  file.write(
+    0,
+    Uint8Array.from({ length: 100 }, (_, at) => at + 1),
+  )
+  const fetch = (at: number): Promise<number[]> =>
+    new Promise((resolve) => {
+      const into = new Uint8Array(2)
+      file.fetch(at, into, (bytes) => resolve([...into.subarray(0, bytes)]))
+    })
+  const fetched = Array.from({ length: 101 }, (_, at) => fetch(at))
+  file.close()
+  const other = one.open('other')
+  expect(await Promise.all(fetched)).toEqual([...Array.from({ length: 99 }, (_, at) => [at + 1, at + 2]), [100], []])
+  other.close()
+})

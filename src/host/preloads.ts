@@ -1,0 +1,68 @@
+/** Lets other threads wait for cold values while the operating system does not have most of them in its cache. */
+
+import type { Clock, Millis } from '../base/time.ts'
+import type { DiskFile } from './port.ts'
+
+/** A preload costs about this much processor time, so a faster read stays in the node's thread. */
+const CHEAP_MS: Millis = 0.02
+/** A read from the operating system's cache copies at least so many bytes in a millisecond. */
+const BYTES_OF_MS = 1_000_000
+/** One read counts with at most this delay, because the process may have been descheduled during it. */
+const LONGEST_MS: Millis = 1
+/** Preloads begin once reads have taken this much longer than cheap ones. Twice as much is remembered. */
+const SLOW_MS: Millis = 2
+/** One of so many reads is not preloaded, and shows whether reads are still slow. */
+const SAMPLE_EVERY = 32
+/** Further reads wait in the node's thread, which slows their senders down. */
+const MOST_UNDER_WAY = 4096
+
+/**
+ * A *preload* reads bytes in another thread and drops them. The operating system has them in its cache then, so the
+ * node's own read is quick. That read checks them as usual, so no preload can cause a wrong answer.
+ */
+export class Preloads {
+  readonly #clock: Pick<Clock, 'now'>
+  /** How much longer than cheap ones the recent reads have taken together. */
+  #delayMs: Millis = 0
+  #asked = 0
+  #underWay = 0
+  /** Whether the present reads follow a preload, and so say nothing about the cache. */
+  #isFollowing = false
+  /** Takes the bytes of all preloads. */
+  #scratch = new Uint8Array(0)
+
+  constructor(clock: Pick<Clock, 'now'>) {
+    this.#clock = clock
+  }
+
+  get isSlow(): boolean {
+    return this.#delayMs > SLOW_MS
+  }
+
+  /** Reads in the node's thread, and notes how long that takes. */
+  read(file: Pick<DiskFile, 'read'>, position: number, length: number, into?: Uint8Array): Uint8Array {
+    if (this.#isFollowing) return file.read(position, length, into)
+    const begun = this.#clock.now()
+    const bytes = file.read(position, length, into)
+    const delayMs = Math.min(LONGEST_MS, this.#clock.now() - begun - length / BYTES_OF_MS) - CHEAP_MS
+    this.#delayMs = Math.min(Math.max(0, this.#delayMs + Math.max(delayMs, -CHEAP_MS)), 2 * SLOW_MS)
+    return bytes
+  }
+
+  /** Begins a preload, and calls `done` after it. Returns false if the caller should read at once instead. */
+  add(file: Pick<DiskFile, 'fetch'>, position: number, length: number, done: () => void): boolean {
+    if (++this.#asked % SAMPLE_EVERY === 0 || this.#underWay === MOST_UNDER_WAY) return false
+    if (this.#scratch.length < length) this.#scratch = new Uint8Array(2 * length)
+    this.#underWay++
+    file.fetch(position, this.#scratch.subarray(0, length), () => {
+      this.#underWay--
+      this.#isFollowing = true
+      try {
+        done()
+      } finally {
+        this.#isFollowing = false
+      }
+    })
+    return true
+  }
+}
