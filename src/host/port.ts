@@ -47,8 +47,8 @@ export interface DiskFile {
    */
   read(position: number, length: number, into?: Uint8Array): Uint8Array
   /**
-   * Reads into a buffer while the caller's thread goes on. Calls `done` in a later turn of the event loop, even if the
-   * file was closed meanwhile. It may read fewer bytes than fit, and none after an error: `read` reports errors.
+   * Reads into a buffer while the caller's thread goes on. Calls `done` in a later turn of the event loop, or never if the
+   * file is closed before. It may read fewer bytes than fit, and none after an error: `read` reports errors.
    */
   fetch(position: number, into: Uint8Array, done: (bytes: number) => void): void
   /**

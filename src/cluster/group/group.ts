@@ -15,6 +15,7 @@ import { OPERATION, REPLY, type Request } from '../../wire/request.ts'
 import { readLeases } from '../duty/leases.ts'
 import { LOADING, leaderHint, refusal, staleMessage } from '../stream/refusal.ts'
 import type { ReplyTarget, Source } from '../stream/source.ts'
+import { ColdReads } from './cold-reads.ts'
 import { Containment } from './containment.ts'
 import { Execution, type NodeMeters } from './execution.ts'
 import type { Question } from './piece-repair.ts'
@@ -67,6 +68,10 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   /** By the shard's number. */
   readonly #shards: ReadonlyMap<number, ShardReplica>
   readonly #reads = new Reads()
+  readonly #coldReads = new ColdReads((task) => {
+    this.contain(task)
+    this.#touch()
+  })
   readonly #containment: Containment
   readonly #execution: Execution
   readonly #standstill: Standstill
@@ -149,6 +154,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
 
   stop(): void {
     this.#isStopped = true
+    this.#coldReads.abandon()
     this.#containment.stop()
     this.#execution.cancel()
   }
@@ -284,8 +290,9 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   localQuery(source: Source, request: LocalQuery): void {
     const shard = this.shard(request.shard)
     const answer = (): void => this.#answerLocally(source, request)
-    const waits = shard?.machine.isDiskSlow === true
-    if (!(waits && this.#preloads(shard, { source, id: request.id, bytes: request.query }, answer))) answer()
+    const mayWait = shard !== undefined && this.#mayPreload(shard)
+    if (mayWait && this.#coldReads.add(shard.machine, { source, id: request.id, bytes: request.query }, answer)) return
+    answer()
   }
 
   #answerLocally(source: Source, request: LocalQuery): void {
@@ -428,6 +435,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   #abandon(): void {
     this.#execution.cancel()
     this.#reads.abandon()
+    this.#coldReads.abandon()
     this.#stepDown()
   }
 
@@ -456,27 +464,15 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   #answerReads(): void {
     this.#reads.release(this.applied.index, (read: Read) => {
       const shard = this.shard(read.shard)
-      const waits = shard?.machine.isDiskSlow === true && read.operation === OPERATION.query
-      if (!(waits && this.#preloads(shard, read, () => shard.answers.answer(read)))) shard?.answers.answer(read)
+      if (shard === undefined) return
+      const mayWait = this.#mayPreload(shard) && read.operation === OPERATION.query
+      if (mayWait && this.#coldReads.add(shard.machine, read, () => shard.answers.answer(read))) return
+      shard.answers.answer(read)
     })
   }
 
-  /**
-   * Calls `answer` once the disk has brought the value of a query. The state can only become newer meanwhile. Returns false
-   * if the query need not wait.
-   */
-  #preloads(
-    { machine }: ShardReplica,
-    { source, id, bytes }: Omit<Read, 'operation' | 'shard'>,
-    answer: () => void,
-  ): boolean {
-    return machine.preload(bytes, () =>
-      this.contain(() => {
-        if (this.failure === undefined) answer()
-        else source.reply(id, REPLY.notLeader, leaderHint(undefined))
-        this.#touch()
-      }),
-    )
+  #mayPreload({ machine }: ShardReplica): boolean {
+    return machine.isDiskSlow && !this.#isStopped
   }
 
   #sendEntries(output: Extract<RaftOutput, { type: 'send-entries' }>): void {

@@ -116,7 +116,9 @@ export class Members {
   /** Whether the entries that a group has just executed call for a review at once. */
   hasNextStep(group: Group): boolean {
     const ranges = this.#ports.groups.shardMap?.ranges
-    return ranges !== undefined && ranges.moves.length > 0 && this.#rangeChanges.hasNextStep(group, ranges)
+    return (
+      ranges !== undefined && ranges.moves.length > 0 && group.isLeader && this.#rangeChanges.hasNextStep(group, ranges)
+    )
   }
 
   /** Asks the leader to raise the number of replicas to that of this node's settings. Nothing lowers it again. */

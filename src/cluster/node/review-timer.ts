@@ -9,17 +9,23 @@ export class ReviewTimer {
   readonly #ports: TimePorts
   readonly #review: () => void
   #timer: Timer | undefined
+  #isUrgent = false
 
   constructor(ports: TimePorts, review: () => void) {
     this.#ports = ports
     this.#review = review
   }
 
-  /** Plans the next review. This replaces the one that was planned before. */
+  /** Plans the next review. This replaces the one that was planned before, unless that had no pause. */
   after(pause: Millis): void {
+    if (this.#isUrgent) return
     const { clock, scheduler } = this.#ports
     this.cancel()
-    this.#timer = scheduler.at(clock.now() + pause, this.#review)
+    this.#isUrgent = pause === 0
+    this.#timer = scheduler.at(clock.now() + pause, () => {
+      this.#isUrgent = false
+      this.#review()
+    })
   }
 
   soon(): void {

@@ -1,15 +1,16 @@
-/** Notices when a node has few writes, so that it can take snapshots that are not due yet without slowing anybody down. */
+/** Notices when a node has few writes, so that it can take snapshots that are not due yet. */
 
+import type { GroupId } from '../../base/identity.ts'
 import type { Clock, Millis } from '../../base/time.ts'
 
 /** The log must have grown slowly for so long. */
 const LULL_MS: Millis = 5000
 
-export class Lull<Group> {
+export class Lull {
   readonly #clock: Clock
   readonly #bytesOfSecond: number
   /** The groups that wait for a lull. */
-  readonly #waiting = new Set<Group>()
+  readonly #waiting = new Set<GroupId>()
   /** The beginning of the present measurement; undefined while no group waits. */
   #since: { readonly at: Millis; readonly logBytes: number } | undefined
   #isOn = false
@@ -21,7 +22,7 @@ export class Lull<Group> {
   }
 
   /** Lets a group wait for a lull. */
-  add(group: Group): void {
+  add(group: GroupId): void {
     this.#waiting.add(group)
   }
 
@@ -30,7 +31,7 @@ export class Lull<Group> {
    *
    * @param loggedBytes returns how many bytes the node has logged so far
    */
-  next(loggedBytes: () => number): Group | undefined {
+  next(loggedBytes: () => number): GroupId | undefined {
     const [group] = this.#waiting
     if (group === undefined) {
       this.#since = undefined

@@ -32,8 +32,9 @@ export interface CompactionLimits {
   /**
    * How many bytes of log, for all groups together, a node may have to execute when it starts; each group has an equal
    * share. A group whose snapshot is larger than its share waits until as many bytes of log have come, so that at most
-   * twice as much is written to snapshots as to the log, except in a lull. So does a group whose log consists mostly of messages that still
-   * wait. Default 128 MiB. Fewer bytes: a faster start, more writing.
+   * twice as much is written to snapshots as to the log. So does a group whose log consists mostly of messages that still
+   * wait. In a lull, a large group takes its snapshot earlier.
+   * Default 128 MiB. Fewer bytes: a faster start, more writing.
    */
   readonly bytesBetween: number
   /**
@@ -103,7 +104,7 @@ export class Snapshotter {
   readonly #damaged = new WeakSet<Group>()
   readonly #scrubber: Scrubber
   readonly #drains: Drains<Group>
-  readonly #lull: Lull<Group>
+  readonly #lull: Lull
   /** How many bytes the snapshots have removed from the log. */
   #forgottenBytes = 0
   #active: Group | undefined
@@ -144,16 +145,17 @@ export class Snapshotter {
   }
 
   #useLull(groups: ReadonlyMap<GroupId, Group>, share: number): void {
-    const group = this.#lull.next(() => logBytesOf(groups) + this.#forgottenBytes)
+    const id = this.#lull.next(() => logBytesOf(groups) + this.#forgottenBytes)
+    const group = id === undefined ? undefined : groups.get(id)
     if (group === undefined || !isRunning(group) || !this.#isDue(group, share, LULL_PART)) return
     // A node that starts has few writes, but no time to spare.
     if ([...groups.values()].every(({ isLoaded }) => isLoaded)) this.#take(group, share, groups)
-    else this.#lull.add(group)
+    else this.#lull.add(group.id)
   }
 
   /** Lets a group that needs no snapshot yet take one in the next lull, if its log is long enough. */
   #offer(group: Group, share: number): void {
-    if (this.#newest(group).bytes > share && this.#isDue(group, share, LULL_PART)) this.#lull.add(group)
+    if (this.#newest(group).bytes > share && this.#isDue(group, share, LULL_PART)) this.#lull.add(group.id)
   }
 
   /**

@@ -22,9 +22,6 @@ import {
 import { SegmentFiles, type StartedSegment } from './segment-files.ts'
 import { segmentName, segmentNumbers } from './segments.ts'
 
-/** With so many segments, another thread reads the next one meanwhile. That takes memory for a second segment. */
-const LONG_SEGMENTS = 8
-
 /** The end of a write that a crash interrupted. The write was never confirmed, so nobody relies on it. */
 export interface TornTail extends Place {
   readonly bytes: number
@@ -95,14 +92,9 @@ async function readLog(
   begun: readonly StartedSegment[],
   { cacheBytes, yieldTurn }: RecoveryOptions,
 ): Promise<FoundLog> {
-  const recovery = new Recovery(files.checksum, cacheBytes)
-  const fetches = yieldTurn !== undefined && begun.length >= LONG_SEGMENTS
+  const recovery = new Recovery(files, cacheBytes)
   for (const [at, segment] of begun.entries()) {
-    const next = begun[at + 1]
-    const bytes = files.read(segment.number)
-    const fetched = fetches && next !== undefined ? files.fetch(next.number) : undefined
-    if (!recovery.readSegment(segment, bytes, next)) break
-    if (fetched !== undefined) await fetched
+    if (!recovery.readSegment(segment, begun[at + 1])) break
     await yieldTurn?.((at + 1) / begun.length)
   }
   return recovery.finish()
@@ -132,6 +124,7 @@ function missingEnd({ segments, sequence, end }: FoundLog, noted: LogEnd): Troup
 }
 
 class Recovery {
+  readonly #files: SegmentFiles
   readonly #checksum: Checksum
   readonly #cacheBytes: number
   #replay: Replay
@@ -148,14 +141,16 @@ class Recovery {
   /** The place where the last segment stopped being readable. */
   #end: Place | undefined = undefined
 
-  constructor(checksum: Checksum, cacheBytes: number) {
-    this.#checksum = checksum
+  constructor(files: SegmentFiles, cacheBytes: number) {
+    this.#files = files
+    this.#checksum = files.checksum
     this.#cacheBytes = cacheBytes
     this.#replay = new Replay(cacheBytes)
   }
 
   /** Reads one segment. Returns false when the log ends in it. */
-  readSegment(begun: StartedSegment, segment: SegmentBytes, next: StartedSegment | undefined): boolean {
+  readSegment(begun: StartedSegment, next: StartedSegment | undefined): boolean {
+    const segment = this.#files.read(begun.number)
     if (begun.header.segmentFirst !== this.#sequence + 1) this.#startOver(begun)
     this.#segments.push(begun.number)
     const until = next?.header.segmentFirst ?? Number.POSITIVE_INFINITY

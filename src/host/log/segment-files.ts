@@ -26,9 +26,7 @@ export class SegmentFiles {
   /** The segments whose files were shortened, and their former sizes. */
   readonly cut: { number: number; bytes: number }[] = []
   loss: TroupeError | undefined
-  #memory: Uint8Array = new Uint8Array(0)
-  /** A second buffer, and the whole segment in it if a fetch has succeeded. */
-  #ahead: { readonly memory: Uint8Array; readonly number?: number } = { memory: new Uint8Array(0) }
+  #memory = new Uint8Array(0)
 
   // Whether the file `reach` exists. An operator removes it to start with what is left of the log: see `WITHOUT_COPY`.
   readonly #isNoted: boolean
@@ -79,32 +77,11 @@ export class SegmentFiles {
     const file = this.#disk.open(name)
     try {
       const bytes = Math.min(length, file.size)
-      if (this.#ahead.number === number) {
-        const { memory } = this.#ahead
-        this.#ahead = { memory: this.#memory }
-        this.#memory = memory
-        return { number, name, salts, size: file.size, bytes: memory.subarray(0, bytes) }
-      }
       if (this.#memory.length < bytes) this.#memory = new Uint8Array(bytes)
       return { number, name, salts, size: file.size, bytes: file.read(0, bytes, this.#memory) }
     } finally {
       file.close()
     }
-  }
-
-  /** Reads a segment for a later `read` while this thread goes on. Call it again only after it has resolved. */
-  fetch(number: number): Promise<void> {
-    const file = this.#disk.open(segmentName(number))
-    const { size } = file
-    const memory = this.#ahead.memory.length < size ? new Uint8Array(size) : this.#ahead.memory
-    this.#ahead = { memory }
-    return new Promise((resolve) => {
-      file.fetch(0, memory.subarray(0, size), (bytes) => {
-        if (bytes === size) this.#ahead = { memory, number }
-        resolve()
-      })
-      file.close()
-    })
   }
 
   #started(number: number): StartedSegment | undefined {

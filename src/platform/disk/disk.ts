@@ -258,9 +258,9 @@ class DirectoryFile implements DiskFile {
     this.#underWay++
     const fetched = (bytes: number): void => {
       this.#ended()
-      done(bytes)
+      if (!this.#isClosed) done(bytes)
     }
-    this.#fetches.add({ descriptor: this.#descriptor, position, into, done: fetched })
+    this.#fetches.add(this.#descriptor, { position, into, done: fetched })
   }
 
   write(position: number, bytes: Uint8Array): void {
@@ -296,6 +296,7 @@ class DirectoryFile implements DiskFile {
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
+    this.#underWay -= this.#fetches.cancel(this.#descriptor)
     this.#closeWhenIdle()
   }
 

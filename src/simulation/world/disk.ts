@@ -195,7 +195,10 @@ class VirtualFile implements DiskFile {
       read = this.#inode.read(position, into.length).slice()
       return () => into.set(read)
     }
-    this.#access.later('read', () => done(read.length), start)
+    const ended = (): void => {
+      if (this.#isOpen) done(read.length)
+    }
+    this.#access.later('read', (error) => (error === undefined ? ended() : this.#access.defer(ended)), start)
   }
 
   write(position: number, bytes: Uint8Array): void {
@@ -300,6 +303,12 @@ class Access {
     time.standStill(millis)
     if (millis > SLOW_MS) this.#slowUntil = time.clock.now() + SLOW_FOR * millis
     return true
+  }
+
+  /** Runs a task in a later turn of the event loop, or at once on a disk without time. */
+  defer(task: () => void): void {
+    if (this.#options.time === undefined) task()
+    else this.#options.time.scheduler.defer(task)
   }
 
   /** Starts an operation at once, and calls the function that `start` returned when it ends. */

@@ -73,3 +73,10 @@ test.for(['linearizable', 'local'] as const)(
     expect(answers).toEqual(['cold0 fails'])
   },
 )
+
+test('a replica that is stopped refuses the local reads that wait for the disk, so that the program asks again', async () => {
+  const { cluster, group, answers } = await waitingRead('local')
+  group.stop()
+  await cluster.run(1000)
+  expect(answers).toEqual(['cold0 1'])
+})

@@ -278,22 +278,35 @@ describe('a data directory', () => {
   }
 })
 
-test('many fetches return the bytes of their own file, although it is closed and another one is opened meanwhile', async () => {
-  const one = opened()
-  one.open('other', 100).close()
-  const file = one.open('data', 0)
+/** Opens a new file whose bytes count from 1 to 100. */
+function counting(one: DirectoryDisk, name: string): DiskFile {
+  const file = one.open(name, 0)
   file.write(
     0,
     Uint8Array.from({ length: 100 }, (_, at) => at + 1),
   )
-  const fetch = (at: number): Promise<number[]> =>
-    new Promise((resolve) => {
-      const into = new Uint8Array(2)
-      file.fetch(at, into, (bytes) => resolve([...into.subarray(0, bytes)]))
-    })
-  const fetched = Array.from({ length: 101 }, (_, at) => fetch(at))
+  return file
+}
+
+function fetched(file: DiskFile, at: number): Promise<number[]> {
+  const into = new Uint8Array(2)
+  return new Promise((resolve) => file.fetch(at, into, (bytes) => resolve([...into.subarray(0, bytes)])))
+}
+
+test('many fetches at once return their bytes, and fewer at the end of the file', async () => {
+  const file = counting(opened(), 'data')
+  const all = await Promise.all(Array.from({ length: 101 }, (_, at) => fetched(file, at)))
+  expect(all).toEqual([...Array.from({ length: 99 }, (_, at) => [at + 1, at + 2]), [100], []])
   file.close()
-  const other = one.open('other')
-  expect(await Promise.all(fetched)).toEqual([...Array.from({ length: 99 }, (_, at) => [at + 1, at + 2]), [100], []])
+})
+
+test('the fetches of a file that is closed are never called back, and those of other files go on', async () => {
+  const one = opened()
+  const [closed, other] = [counting(one, 'closed'), counting(one, 'other')]
+  let calls = 0
+  for (let count = 0; count < 100; count++) closed.fetch(0, new Uint8Array(1), () => calls++)
+  const last = fetched(other, 5)
+  closed.close()
+  expect([await last, calls]).toEqual([[6, 7], 0])
   other.close()
 })
