@@ -4,7 +4,6 @@ import { required } from '../base/assert.ts'
 import { BytePool } from '../base/byte-pool.ts'
 import { ByteWriter, wordAt } from '../base/bytes.ts'
 import { TroupeError } from '../base/error.ts'
-import type { Clock } from '../base/time.ts'
 import { xxHash32 } from '../base/xxhash.ts'
 import type { BlockId, BlockShape, ColdStore } from '../records/cold-store.ts'
 import type { Address } from '../records/slab.ts'
@@ -14,7 +13,7 @@ import { BlockCache, type CachedBlock } from './block-cache.ts'
 import { catchDiskError } from './catch-disk-error.ts'
 import { viewOf } from './log/format.ts'
 import type { Disk, DiskFile } from './port.ts'
-import { Preloads } from './preloads.ts'
+import { type PreloadPorts, Preloads } from './preloads.ts'
 
 const NAME = /^cold-\d+$/
 /** Neighbouring slots of up to this size together are a *part* of their block: they are read and checked at once. */
@@ -49,9 +48,9 @@ export class ColdFiles implements ColdStore {
   readonly #preloads: Preloads
 
   /** An empty store. Deletes the files of the previous process. */
-  constructor(disk: Disk, clock: Pick<Clock, 'now'>) {
+  constructor(disk: Disk, time: PreloadPorts) {
     this.#disk = disk
-    this.#preloads = new Preloads(clock)
+    this.#preloads = new Preloads(time)
     for (const name of disk.list()) if (NAME.test(name)) disk.remove(name)
   }
 
@@ -81,6 +80,10 @@ export class ColdFiles implements ColdStore {
     const bytes = into !== undefined && slotBytes <= into.length ? into : this.#pool.take(slotBytes)
     bytes.set(source.subarray(start, start + slotBytes))
     return bytes
+  }
+
+  get hasWaitedLong(): boolean {
+    return this.#preloads.hasWaitedLong
   }
 
   get isSlow(): boolean {

@@ -1,6 +1,6 @@
 /** Lets other threads wait for cold values while the operating system does not have most of them in its cache. */
 
-import type { Clock, Millis } from '../base/time.ts'
+import type { Clock, Millis, Scheduler } from '../base/time.ts'
 import type { DiskFile } from './port.ts'
 
 /** A preload costs about this much processor time, so a faster read stays in the node's thread. */
@@ -11,19 +11,28 @@ const BYTES_OF_MS = 1_000_000
 const LONGEST_MS: Millis = 1
 /** Preloads begin once reads have taken this much longer than cheap ones. Twice as much is remembered. */
 const SLOW_MS: Millis = 2
+/** How long the reads of one turn of the event loop may wait for the disk. The node serves nobody meanwhile. */
+const PATIENCE_MS: Millis = 10
 /** One of so many reads is not preloaded, and shows whether reads are still slow. */
 const SAMPLE_EVERY = 32
 /** Further reads wait in the node's thread, which slows their senders down. */
 const MOST_UNDER_WAY = 4096
+
+export interface PreloadPorts {
+  readonly clock: Pick<Clock, 'now'>
+  readonly scheduler: Pick<Scheduler, 'defer'>
+}
 
 /**
  * A *preload* reads bytes in another thread and drops them. The operating system has them in its cache then, so the
  * node's own read is quick. That read checks them as usual, so no preload can cause a wrong answer.
  */
 export class Preloads {
-  readonly #clock: Pick<Clock, 'now'>
+  readonly #ports: PreloadPorts
   /** How much longer than cheap ones the recent reads have taken together. */
   #delayMs: Millis = 0
+  /** The same for the reads of this turn of the event loop. */
+  #turnMs: Millis = 0
   #asked = 0
   #underWay = 0
   /** Whether the present reads follow a preload, and so say nothing about the cache. */
@@ -31,8 +40,12 @@ export class Preloads {
   /** Takes the bytes of all preloads. */
   #scratch = new Uint8Array(0)
 
-  constructor(clock: Pick<Clock, 'now'>) {
-    this.#clock = clock
+  constructor(ports: PreloadPorts) {
+    this.#ports = ports
+  }
+
+  get hasWaitedLong(): boolean {
+    return this.#turnMs > PATIENCE_MS
   }
 
   get isSlow(): boolean {
@@ -42,11 +55,22 @@ export class Preloads {
   /** Reads in the node's thread, and notes how long that takes. */
   read(file: Pick<DiskFile, 'read'>, position: number, length: number, into?: Uint8Array): Uint8Array {
     if (this.#isFollowing) return file.read(position, length, into)
-    const begun = this.#clock.now()
+    const { clock } = this.#ports
+    const begun = clock.now()
     const bytes = file.read(position, length, into)
-    const delayMs = Math.min(LONGEST_MS, this.#clock.now() - begun - length / BYTES_OF_MS) - CHEAP_MS
-    this.#delayMs = Math.min(Math.max(0, this.#delayMs + Math.max(delayMs, -CHEAP_MS)), 2 * SLOW_MS)
+    this.#note(Math.max(0, clock.now() - begun - length / BYTES_OF_MS) - CHEAP_MS)
     return bytes
+  }
+
+  #note(delayMs: Millis): void {
+    this.#delayMs = Math.min(Math.max(0, this.#delayMs + Math.min(delayMs, LONGEST_MS)), 2 * SLOW_MS)
+    if (delayMs <= 0) return
+    if (this.#turnMs === 0) this.#ports.scheduler.defer(this.#endTurn)
+    this.#turnMs += delayMs
+  }
+
+  readonly #endTurn = (): void => {
+    this.#turnMs = 0
   }
 
   /** Begins a preload, and calls `done` after it. Returns false if the caller should read at once instead. */

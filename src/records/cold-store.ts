@@ -26,6 +26,11 @@ export interface ColdStore {
    * @param into a buffer that the store may use instead, if the slot fits into it
    */
   get(block: BlockId, slot: number, shape: BlockShape, into?: Uint8Array): Uint8Array
+  /**
+   * Whether reads have waited so long in this turn of the event loop that a reader of many values should pause. Only
+   * answers may depend on this, and no replicated state.
+   */
+  readonly hasWaitedLong: boolean
   /** Whether recent reads have waited for the disk, so that a `preload` pays off. */
   readonly isSlow: boolean
   /**

@@ -18,12 +18,11 @@ import type { Announcement, Task } from '../table/table.ts'
 import type { ChangeLog, NewChange } from './changes.ts'
 import { FEWEST_KEYS, LookAhead } from './look-ahead.ts'
 import { type LoadedRecord, Memtable, type Range } from './memtable.ts'
+import { answerScan, MOST_PAGE_ENTRIES } from './scan.ts'
 
 const NO_BYTES: Uint8Array = new Uint8Array(0)
 const ENCODER = new TextEncoder()
 const DECODER = new TextDecoder('utf-8', { ignoreBOM: true })
-const MOST_PAGE_ENTRIES = 10_000
-const MOST_PAGE_BYTES = 1024 * 1024
 /** The most keys whose deletions watches get one by one when a map is cleared. */
 const ANNOUNCED_KEYS = 1000
 /**
@@ -286,32 +285,12 @@ export class KeyValue {
   /** Answers a `scan` query. Returns false if its body is malformed. */
   scan(reader: ByteReader, reply: ByteWriter): boolean {
     const { table = new Memtable(this.#hash) } = this.#readMap(reader)
-    const range = { from: readSpan(reader), until: readSpan(reader) }
-    const reverse = reader.u8()
-    const limit = Math.max(1, Math.min(reader.u32(), MOST_PAGE_ENTRIES))
-    const byteLimit = Math.min(reader.u32(), MOST_PAGE_BYTES)
-    if (reader.remaining > 0 || reverse > 1) return false
-    const records: RecordNumber[] = []
-    let bytes = 0
-    let next: RecordNumber = NONE
-    table.scan(range, reverse === 1, (record) => {
-      bytes += table.lengthOf(record)
-      const isFull = records.length >= limit || (bytes > byteLimit && records.length > 0)
-      if (isFull) next = reverse === 1 ? (records.at(-1) ?? NONE) : record
-      else records.push(record)
-      return !isFull
-    })
-    reply.u8(STATUS.ok)
-    reply.u53(this.#revision)
-    reply.u8(next === NONE ? 0 : 1)
-    reply.blob(next === NONE ? NO_BYTES : table.keyOf(next))
-    reply.u32(records.length)
-    for (const record of records) {
-      table.writeKey(record, reply)
-      reply.u53(table.revisionOf(record))
-      reply.blob(table.valueOf(record))
-    }
-    return true
+    return answerScan({ table, revision: this.#revision, cold: this.#cold }, reader, reply)
+  }
+
+  /** See `ColdStore.hasWaitedLong`. */
+  get hasWaitedLong(): boolean {
+    return this.#cold?.hasWaitedLong === true
   }
 
   /** Answers a `maps` query, without counting the keys that another shard owns. Returns false if its body is malformed. */
@@ -459,8 +438,4 @@ function revisionIn({ table }: NamedMap, key: Key): number {
 function valueIn({ table }: NamedMap, key: Key): Uint8Array {
   const record = table?.find(key) ?? NONE
   return table === undefined || record === NONE ? NO_BYTES : table.valueOf(record)
-}
-
-function readSpan(reader: ByteReader): Span {
-  return { bytes: reader.bytes, start: reader.skipText(KEY_LIMIT_BYTES), end: reader.at }
 }

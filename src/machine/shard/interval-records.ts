@@ -36,7 +36,7 @@ export class IntervalRecords {
       if (start !== undefined && compareKeys(map, start.map) < 0) continue
       const range = commonRange(map, interval)
       const rest = start?.map === map ? { from: spanOf(ENCODER.encode(start.key)) } : {}
-      const next = range && copyRecords(writer, { map, table }, { ...range, ...rest })
+      const next = range && copyRecords(writer, { map, table }, { ...range, ...rest }, () => this.#isFull(writer))
       if (next !== undefined) return { records: writer.take(0), next: { map, key: next } }
     }
     return { records: writer.take(0), next: undefined }
@@ -47,15 +47,20 @@ export class IntervalRecords {
     const tables = new Map(this.keyValue.maps())
     let count = 0
     for (const { map, key } of keys) {
-      if (writer.length >= PORTION_BYTES) break
+      if (this.#isFull(writer)) break
       const before = writer.length
       const table = tables.get(map)
-      if (table !== undefined) copyRecords(writer, { map, table }, rangeOf(key, `${key}\0`))
+      if (table !== undefined) copyRecords(writer, { map, table }, rangeOf(key, `${key}\0`), () => false)
       if (writer.length === before)
         writeRecord(writer, { map, key: ENCODER.encode(key) }, { revision: 0, value: NOTHING })
       count++
     }
     return { records: writer.take(0), count }
+  }
+
+  /** Whether a portion has enough records, or has waited long enough for the disk. */
+  #isFull({ length }: ByteWriter): boolean {
+    return length >= PORTION_BYTES || (length > 0 && this.keyValue.hasWaitedLong)
   }
 
   /** Reads no key and no value, which may be on the disk: a revision stands for one value of one key. */
@@ -130,11 +135,12 @@ function copyRecords(
   writer: ByteWriter,
   { map, table }: { readonly map: string; readonly table: Memtable },
   range: { readonly from: Span; readonly until: Span },
+  isFull: () => boolean,
 ): string | undefined {
   let next: string | undefined
   table.scan(range, false, (record) => {
     const key = table.keyOf(record)
-    if (writer.length >= PORTION_BYTES) next = DECODER.decode(key)
+    if (isFull()) next = DECODER.decode(key)
     else writeRecord(writer, { map, key }, { revision: table.revisionOf(record), value: table.valueOf(record) })
     return next === undefined
   })

@@ -140,7 +140,7 @@ async function diskStorage(
   const start = newStart()
   const identity = { ...(await claimDirectory(disk, { cluster: settings.cluster, node }, start)), directory }
   const snapshots = new SnapshotFiles(disk)
-  const cold = new ColdFiles(disk, new RealClock())
+  const cold = new ColdFiles(disk, { clock: new RealClock(), scheduler: { defer: (task) => void setImmediate(task) } })
   const log = await openLog({
     disk,
     durability: settings.durability === 'os' ? 'os' : 'disk',

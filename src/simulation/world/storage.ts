@@ -43,7 +43,7 @@ function lengthOf(disk: VirtualDisk, name: string): number {
   return bytes.findLastIndex((byte) => byte !== 0) + 1
 }
 
-/** A clock by which each read of cold data seems to take a millisecond, so that the node preloads values. */
+/** A clock by which each read of cold data seems to take a millisecond, so that the node preloads values and shortens pages. */
 function slowReads(): Pick<Clock, 'now'> {
   let now: Millis = 0
   return { now: () => ++now }
@@ -82,7 +82,7 @@ export class Storage {
     const salt = 1 + this.#random.below(2 ** 32)
     const { generation, starts } = await claimDirectory(disk, { cluster: CLUSTER, node }, salt)
     const snapshots = new SnapshotFiles(disk)
-    const cold = new ColdFiles(disk, salt % 2 === 0 ? computer : slowReads())
+    const cold = new ColdFiles(disk, { clock: salt % 2 === 0 ? computer : slowReads(), scheduler: computer })
     const check = (groups: Iterable<GroupStart>): readonly LostState[] => snapshots.check(groups)
     const accept = (loss: Loss): Promise<void> => acceptLoss(charter, loss)
     const log = await openLog({

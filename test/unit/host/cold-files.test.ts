@@ -4,8 +4,8 @@ import { ColdFiles } from '../../../src/host/cold-files.ts'
 import type { BlockId } from '../../../src/records/cold-store.ts'
 import { VirtualDisk } from '../../../src/simulation/world/disk.ts'
 
-/** A clock by which reads take no time. */
-const STILL = { now: () => 0 }
+/** Reads take no time. */
+const STILL = { clock: { now: () => 0 }, scheduler: { defer() {} } }
 const SHAPE = { slots: 20, slotBytes: 240 }
 
 function block(content: number): Uint8Array {

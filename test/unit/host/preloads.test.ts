@@ -13,12 +13,13 @@ function scene() {
     },
     fetch: (_, into, done) => void fetches.push(() => done(into.length)),
   }
-  const preloads = new Preloads({ now: () => now })
+  const deferred: (() => void)[] = []
+  const preloads = new Preloads({ clock: { now: () => now }, scheduler: { defer: (task) => void deferred.push(task) } })
   const read = (count: number, ms: number, length = 1000): void => {
     readMs = ms
     for (let left = count; left > 0; left--) preloads.read(file, 0, length)
   }
-  return { preloads, fetches, read, add: (done = () => {}) => preloads.add(file, 0, 1000, done) }
+  return { preloads, fetches, deferred, read, add: (done = () => {}) => preloads.add(file, 0, 1000, done) }
 }
 
 test('reads count as slow after a few have waited for the disk, and no longer after many from the cache', () => {
@@ -55,4 +56,15 @@ test('a few reads are not preloaded, and no more than 4,096 preloads wait', () =
   expect(fetches).toHaveLength(4096)
   fetches[0]?.()
   expect([add(), add()].filter(Boolean)).toHaveLength(1)
+})
+
+test('reads have waited long after 10 ms in one turn of the event loop, and not in the next turn', () => {
+  const { preloads, deferred, read } = scene()
+  read(100_000, 0.003)
+  read(9, 1)
+  expect(preloads.hasWaitedLong).toBe(false)
+  read(2, 1)
+  expect([preloads.hasWaitedLong, deferred.length]).toEqual([true, 1])
+  deferred[0]?.()
+  expect(preloads.hasWaitedLong).toBe(false)
 })

@@ -8,7 +8,13 @@ export class MemoryCold implements ColdStore {
   readonly blocks = new Map<BlockId, Uint8Array>()
   isSlow = false
   isFull = false
+  /** After how many more reads the store has waited long. */
+  patience = Number.POSITIVE_INFINITY
   #last = 0
+
+  get hasWaitedLong(): boolean {
+    return this.patience <= 0
+  }
 
   put(bytes: Uint8Array): BlockId | undefined {
     if (this.isFull) return undefined
@@ -19,6 +25,7 @@ export class MemoryCold implements ColdStore {
   get(block: BlockId, slot: number, { slotBytes }: BlockShape, into?: Uint8Array): Uint8Array {
     const bytes = this.blocks.get(block)
     if (bytes === undefined) throw new Error(`there is no block ${block}`)
+    this.patience--
     const target = into !== undefined && slotBytes <= into.length ? into : new Uint8Array(slotBytes)
     target.set(bytes.subarray(slot * slotBytes, (slot + 1) * slotBytes))
     return target
