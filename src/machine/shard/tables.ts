@@ -126,12 +126,13 @@ export class Tables implements LeaderView {
    * Moves records of topics, values and messages to the cold store, until about `bytes` have left the memory. Returns how many have; see
    * `ValueArena.chill`.
    *
-   * @param withKeys whether keys and the rows of messages leave the memory too, if that is not enough
+   * @param withKeys whether keys, the rows of messages and the newest records of topics leave the memory too, if that is not enough
    */
   chill(bytes: number, withKeys: boolean): number {
     let moved = 0
     // Old records are read least, so they go first.
-    for (const log of this.topics.logs()) if (this.#cold && moved < bytes) moved += log.chill(bytes - moved, this.#cold)
+    for (const log of this.topics.logs())
+      if (this.#cold && moved < bytes) moved += log.chill(bytes - moved, this.#cold, withKeys)
     if (moved < bytes) moved += this.#keyValue.chill(bytes - moved, withKeys)
     return moved < bytes ? moved + this.queues.chill(bytes - moved, withKeys) : moved
   }

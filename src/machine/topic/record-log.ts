@@ -186,11 +186,13 @@ export class RecordLog implements RecordStore {
 
   /**
    * Moves segments to the cold store, the oldest first, until about `bytes` have left the memory. Returns how many have.
-   * The last segment stays, because new records go there.
+   *
+   * @param withLast whether the last segment may leave too. The next record loads it again.
    */
-  chill(bytes: number, store: ColdStore): number {
+  chill(bytes: number, store: ColdStore, withLast = false): number {
+    const count = this.#segments.length - (withLast ? 0 : 1)
     let moved = 0
-    for (let at = 0; at < this.#segments.length - 1 && moved < bytes; at++) moved += this.#segment(at).chill(store)
+    for (let at = 0; at < count && moved < bytes; at++) moved += this.#segment(at).chill(store)
     if (moved > 0) this.#store = store
     return moved
   }

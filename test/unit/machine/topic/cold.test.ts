@@ -2,8 +2,11 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { ByteWriter } from '../../../../src/base/bytes.ts'
 import { hashBytes } from '../../../../src/base/hash.ts'
+import { encodePublish, encodeTopicConfigure, TOPIC_COMMAND } from '../../../../src/command/topic.ts'
+import { SHARD_LIMITS, Shard } from '../../../../src/machine/shard/shard.ts'
 import { Partition } from '../../../../src/machine/topic/partition.ts'
 import { MemoryCold } from '../../records/cold.ts'
+import { apply, command } from '../operations.ts'
 
 const RULES = { partitions: 1, keepMs: Number.POSITIVE_INFINITY, keepBytes: 3_000_000, keepCount: 10_000 }
 
@@ -39,7 +42,7 @@ test('a partition whose segments move to the cold store behaves like one in memo
       if (what === 'publish')
         for (let left = 6; left > 0; left--, time++)
           for (const one of both) publish(one, time, `${(number + left) % 9}`)
-      else if (what === 'chill') moved += both[1].log.chill(number * 100_000, store)
+      else if (what === 'chill') moved += both[1].log.chill(number * 100_000, store, number % 2 === 0)
       else if (what === 'drop') for (const one of both) one.dropBefore(one.log.first + number)
       else if (what === 'read')
         same(({ log }) => [hashBytes(log.read(log.first + number, 99_000).records), log.offsetAt(number)])
@@ -69,4 +72,25 @@ test('a reader of a cold partition loads only a few segments at a time', () => {
   expect(moved).toBeGreaterThan(5_000_000)
   for (let offset = 0; offset < 100; ) offset = log.read(offset, 1).next
   expect(log.chill(Number.POSITIVE_INFINITY, store)).toBeLessThan(moved / 5)
+})
+
+test('the newest records of many small topics leave the memory if nothing else can', () => {
+  const shard = new Shard(SHARD_LIMITS, undefined, undefined, new MemoryCold())
+  const payload = new Uint8Array(10_000)
+  for (let at = 0; at < 100; at++) {
+    const topic = `room${at}`
+    const rules = { ...RULES, keepMs: 3_600_000, compact: false }
+    apply(
+      shard,
+      1,
+      command(TOPIC_COMMAND.configure, (writer) => encodeTopicConfigure(writer, topic, rules)),
+      command(TOPIC_COMMAND.publish, (writer) =>
+        encodePublish(writer, { topic, partition: 0, key: '', headers: {}, payload }),
+      ),
+    )
+  }
+  const before = shard.digest()
+  expect(shard.chill(Number.POSITIVE_INFINITY)).toBe(0)
+  expect(shard.chill(Number.POSITIVE_INFINITY, true)).toBeGreaterThan(100 * 10_000)
+  expect(shard.digest()).toBe(before)
 })
