@@ -136,15 +136,14 @@ function loops({ nodes }: Observation): readonly Found[] {
   return nodes.flatMap(({ node, facts }) => {
     if (facts === undefined) return []
     const { engineDelayMs, engineLoad, memoryBytes, memoryLimitBytes } = facts
+    const { isMemoryShort = memoryBytes >= memoryLimitBytes * MOST_MEMORY } = facts
     const late = `the engine of ${node} was blocked for ${Math.round(engineDelayMs)} ms, and is ${percent(engineLoad)} busy.`
     const full = `${node} uses ${percent(memoryBytes / memoryLimitBytes)} of its memory, and soon refuses writes.`
     return [
       ...(engineDelayMs < SLOW_LOOP_MS
         ? []
         : [warning('ENGINE_BUSY', `${late} Give its machine more processor time.`)]),
-      ...(memoryBytes < memoryLimitBytes * MOST_MEMORY
-        ? []
-        : [warning('MEMORY_NEARLY_FULL', `${full} Delete data, or raise \`memoryMb\`.`)]),
+      ...(isMemoryShort ? [warning('MEMORY_NEARLY_FULL', `${full} Delete data, or raise the option \`memory\`.`)] : []),
     ]
   })
 }

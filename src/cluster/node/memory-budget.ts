@@ -64,10 +64,15 @@ export class MemoryBudget {
     return this.#isFull || this.#hasOutgrown
   }
 
+  /** Whether the memory is full or nearly so, although everything has moved to the disk that can. */
+  get isShort(): boolean {
+    return this.isFull || this.#used > this.#most - this.limitBytes * NO_MOVES
+  }
+
   /** Whether a leader must refuse a command. It refuses the keys of a move first, to keep room for other writes. */
   refuses(command: Uint8Array): boolean {
     if (this.isFull) return needsMemory(command)
-    return command[0] === INTERVAL_COMMAND.load && this.#used > this.#most - this.limitBytes * NO_MOVES
+    return command[0] === INTERVAL_COMMAND.load && this.isShort
   }
 
   /** How many bytes should leave the memory for the disk. */

@@ -152,7 +152,7 @@ export class InlineEngine implements Engine {
     const answer = nodeAnswers({
       ...identity,
       dataDir: settings.dataDir,
-      memoryLimitBytes: this.#memory.budget.limitBytes,
+      memory: this.#memory.budget,
       log: events,
       events: this.#events,
       loop: this.#loop,

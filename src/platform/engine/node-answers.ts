@@ -4,6 +4,7 @@ import { statfs } from 'node:fs/promises'
 import { badArgument } from '../../base/argument.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import type { AnswerQuestion, Measured } from '../../cluster/node/inspection.ts'
+import type { MemoryBudget } from '../../cluster/node/memory-budget.ts'
 import type { Log } from '../../telemetry/log/log.ts'
 import type { LogStore } from '../../telemetry/log/store.ts'
 import type { DiskFacts, NodeAnswers, NodeFacts, NodeQuestion } from '../../telemetry/node/facts.ts'
@@ -20,7 +21,7 @@ export interface AnswerPorts {
   readonly node: string
   readonly cluster: string
   readonly dataDir: string | undefined
-  readonly memoryLimitBytes: number
+  readonly memory: Pick<MemoryBudget, 'limitBytes' | 'isShort'>
   readonly log: Log
   readonly events: LogStore
   readonly loop: Pick<LoopWatch, 'load' | 'delayMs'>
@@ -85,7 +86,7 @@ function split(
 }
 
 async function factsOf(
-  { node, dataDir, memoryLimitBytes, loop, credentials, measure }: AnswerPorts,
+  { node, dataDir, memory, loop, credentials, measure }: AnswerPorts,
   { sampleMs }: Extract<NodeQuestion, { readonly type: 'facts' }>,
   about: { readonly version: string; readonly startedAt: WallMillis },
 ): Promise<NodeFacts> {
@@ -100,7 +101,8 @@ async function factsOf(
     engineLoad: loop.load,
     engineDelayMs: loop.delayMs,
     memoryBytes: process.memoryUsage.rss(),
-    memoryLimitBytes,
+    memoryLimitBytes: memory.limitBytes,
+    isMemoryShort: memory.isShort,
     dataDir,
     ...(disk === undefined ? {} : { disk }),
     ...(certificates.length === 0 ? {} : { certificates }),

@@ -24,6 +24,11 @@ export interface NodeFacts {
   readonly memoryBytes: number
   /** The limit of the node's memory. Near this limit, the node refuses writes. */
   readonly memoryLimitBytes: number
+  /**
+   * Whether the node refuses writes for lack of memory, or is about to. `memoryBytes` does not tell, because a process keeps
+   * freed memory for new data. Absent if the node has an older version.
+   */
+  readonly isMemoryShort?: boolean
   /** The directory with the node's data; undefined if the node keeps its data in memory. */
   readonly dataDir: string | undefined
   /** The state of the node's disk; absent without a data directory. */

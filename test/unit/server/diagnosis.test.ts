@@ -35,6 +35,13 @@ test('`troupe doctor` lists a full disk before mere warnings, and each message h
   ])
 })
 
+test('`troupe doctor` warns of memory if the node says that it is short, and not if the process only keeps freed memory', () => {
+  const codesWith = (facts: Parameters<typeof report>[1]) =>
+    codesOf(observed([report('n1', facts), report('n2'), report('n3')]))
+  expect(codesWith({ memoryBytes: 9e8, isMemoryShort: false })).toEqual([])
+  expect(codesWith({ memoryBytes: 7e8, isMemoryShort: true })).toEqual(['MEMORY_NEARLY_FULL'])
+})
+
 test('if one of three clocks is wrong, `troupe doctor` names it, unless the node took as long to answer as its clock differs', () => {
   const nodes = [report('n1', {}, 900), report('n2', {}, 905), report('n3', {}, -100)]
   expect(diagnose(observed(nodes))).toEqual([
