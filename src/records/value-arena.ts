@@ -5,19 +5,9 @@ import { longLivedBuffer } from '../base/long-lived-buffer.ts'
 import { commonLength, copySpan, type Span } from '../base/span.ts'
 import { ColdSlabs } from './cold-slabs.ts'
 import type { BlockShape, ColdStore } from './cold-store.ts'
+import { Regions } from './regions.ts'
 import { classOf, LARGEST_SLOT_BYTES, SLOT_BYTES, stageOf } from './size-classes.ts'
-import {
-  type Address,
-  isEmpty,
-  isFull,
-  isLarge,
-  REGIONS,
-  SLOT_BITS,
-  SLOT_MASK,
-  type Slab,
-  slotOf,
-  touchValues,
-} from './slab.ts'
+import { type Address, isEmpty, isFull, isLarge, SLOT_BITS, SLOT_MASK, type Slab, slotOf, touchValues } from './slab.ts'
 import { SlotSet } from './slot-set.ts'
 import { SLAB_BYTES } from './spare-slabs.ts'
 
@@ -38,31 +28,12 @@ const LEAST_COLD_BYTES = 2048
 /** Longer heads leave the memory with their values. */
 const LONGEST_HEAD_BYTES = 64
 
-/** A region keeps a slab in memory, so a size class has one region for so many slabs on the disk. */
-const SLABS_OF_REGION = 32
-/** With so many slabs in memory, an arena has room for those of its regions. */
-const ROOMY_SLABS: number = 4 * REGIONS
-
-/** The slabs in memory whose slots have one size. */
-interface SizeClass {
-  readonly number: number
-  /** For each region, its slabs with a free slot. */
-  readonly open: Slab[][]
-  /** How many neighbouring regions share their slabs: a power of two. */
-  sharing: number
-  /** How large the next slab will be. */
-  nextBytes: number
-}
-
 /**
  * A slab allocator (Bonwick 1994): values of about the same size reuse freed slots, and an empty slab is released. A
  * slot is larger than its value by at most an eighth, or 15 bytes.
  *
  * With a cold store, the arena can move slabs to the disk. Their values keep their addresses, and are read from there
  * one by one. A slab returns to memory when new values need its free slots.
- *
- * Values of different regions go to different slabs. So a reader that follows the order of keys needs only few slabs at
- * a time, in whatever order the values were written.
  */
 export class ValueArena {
   readonly #store: ColdStore | undefined
@@ -74,14 +45,14 @@ export class ValueArena {
   readonly #large: (Slab | undefined)[] = []
   /** The numbers of deleted large values, for new ones. */
   readonly #vacantLarge: number[] = []
-  readonly #classes: (SizeClass | undefined)[] = []
+  readonly #regions = new Regions()
+  /** For each size class, how large its next slab will be. */
+  readonly #nextBytes = new Map<number, number>()
   #size = 0
   /** The slabs that can move to the cold store, in the order in which a search visits them. */
   readonly #warm = new Set<Slab>()
   /** The slabs on the disk, from the first move on. */
   #cold: ColdSlabs | undefined
-  /** Whether memory is so short that all regions share their slabs. */
-  #isCramped = false
 
   constructor(store?: ColdStore, firstSlabBytes: number = FIRST_SLAB_BYTES) {
     this.#store = store
@@ -129,12 +100,12 @@ export class ValueArena {
    *
    * @param headBytes the length of the value's *head*: its first bytes, which are read more often than the rest, and leave
    * the memory last
-   * @param region below `REGIONS`
+   * @param region below `REGIONS`; see `Regions`
    */
   allocate(length: number, headBytes = 0, region = 0): Address {
     const slab = length > LARGEST_SLOT_BYTES ? this.#addLarge(length) : this.#slabFor(length, region)
     const slot = slab.free.take() ?? slab.used++
-    if (isFull(slab)) this.#openOf(slab)?.pop()
+    if (isFull(slab)) this.#regions.openOf(slab)?.pop()
     if (headBytes > slab.headBytes && headBytes <= LONGEST_HEAD_BYTES) slab.headBytes = headBytes
     return slab.address + slot
   }
@@ -226,7 +197,7 @@ export class ValueArena {
       if (this.#coldSlabs().free(address)) this.#vacate(address)
       return
     }
-    const open = this.#openOf(slab)
+    const open = this.#regions.openOf(slab)
     if (isFull(slab)) open?.push(slab)
     slab.free.add(slotOf(address))
     // Keep the last slab of a size class, so that a value that comes and goes does not allocate each time.
@@ -244,7 +215,7 @@ export class ValueArena {
     this.#moveUntil(before - bytes)
     if (withHeads) this.#cold?.dropHeads(this.size - (before - bytes))
     if (withHeads && this.size > before - bytes) {
-      this.#cramp()
+      this.#regions.cramp()
       this.#moveUntil(before - bytes)
       this.#cold?.dropHeads(this.size - (before - bytes))
     }
@@ -256,32 +227,20 @@ export class ValueArena {
     this.#cold?.discard()
     this.#slabs.length = 0
     this.#large.length = 0
-    this.#classes.length = 0
+    this.#regions.clear()
     this.#warm.clear()
   }
 
   #moveUntil(size: number): void {
     for (const slab of this.#warm) {
       if (this.size <= size) break
-      if (this.#isFilling(slab) || (!slab.isRecent && this.#move(slab))) continue
+      if (this.#regions.isFilling(slab) || (!slab.isRecent && this.#move(slab))) continue
       // The slab has its next turn after all others. A full disk may still have room for those of another size.
       this.#warm.delete(slab)
       this.#warm.add(slab)
       if (!slab.isRecent) break
       slab.isRecent = false
     }
-  }
-
-  #cramp(): void {
-    this.#isCramped = true
-    for (const sizeClass of this.#classes) if (sizeClass !== undefined) sizeClass.sharing = REGIONS
-  }
-
-  /** Whether a slab takes the next values of one of several regions. On the disk, it would have to return soon. */
-  #isFilling(slab: Slab): boolean {
-    if (this.#openOf(slab)?.at(-1) !== slab || isEmpty(slab)) return false
-    const { sharing, open } = this.#classFor(slab.slotBytes)
-    return open.length > 1 && sharing < REGIONS && slab.region % sharing === 0
   }
 
   /** Moves a slab to the cold store. Returns false if the store does not take it. */
@@ -314,38 +273,40 @@ export class ValueArena {
     this.#size -= slab.bytes.length
     this.#warm.delete(slab)
     this.#place(slab.address, undefined)
-    const open = this.#openOf(slab)
+    const open = this.#regions.openOf(slab)
     if (open !== undefined && !isFull(slab)) open.splice(open.indexOf(slab), 1)
   }
 
-  /** Returns a slab with a free slot, which is the last one of its `open` list. */
-  #slabFor(length: number, wanted: number): Slab {
-    const sizeClass = this.#classFor(length)
-    const region = wanted & -sizeClass.sharing
-    while (sizeClass.open.length <= region) sizeClass.open.push([])
-    const open = required(sizeClass.open[region], 'the slabs of a region')
-    if (open.length === 0) open.push(this.#addSlab(sizeClass, region))
-    return required(open[open.length - 1], 'a slab with a free slot')
+  /** Returns a slab with a free slot, which is the last one of its list in `Regions`. */
+  #slabFor(length: number, region: number): Slab {
+    return this.#regions.slabFor(length, region) ?? this.#addSlab(length, region)
   }
 
   /** Returns a sparse slab to memory, or makes a new one. */
-  #addSlab(sizeClass: SizeClass, region: number): Slab {
-    const slotBytes = SLOT_BYTES[sizeClass.number] ?? 0
-    const sparse = this.#cold?.chooseSparse(sizeClass.number, region, sizeClass.sharing)
-    if (this.#warm.size > ROOMY_SLABS) this.#isCramped = false
-    const wanted = this.#isCramped ? 0 : (this.#cold?.countOf(sizeClass.number) ?? 0) / SLABS_OF_REGION
-    sizeClass.sharing = Math.max(1, REGIONS >> (31 - Math.clz32(wanted | 1)))
-    if (sparse !== undefined) {
-      const slab = this.#newSlab(sparse, { slots: this.#coldSlabs().slotsOf(sparse), slotBytes }, region)
-      this.#coldSlabs().takeBack(slab)
-      return slab
-    }
-    const bytes = sizeClass.nextBytes
+  #addSlab(length: number, region: number): Slab {
+    const sizeClass = classOf(length)
+    const slotBytes = SLOT_BYTES[sizeClass] ?? 0
+    const { first, count } = this.#regions.rangeOf(length, region)
+    const sparse = this.#cold?.chooseSparse(sizeClass, first, count)
+    this.#regions.adapt(length, this.#cold?.countOf(sizeClass) ?? 0, this.#warm.size)
+    const slots = sparse === undefined ? this.#nextSlots(sizeClass, slotBytes) : this.#coldSlabs().slotsOf(sparse)
+    const slab = this.#newSlab(sparse ?? this.#nextAddress(), { slots, slotBytes }, first)
+    if (sparse !== undefined) this.#coldSlabs().takeBack(slab)
+    this.#regions.openOf(slab)?.push(slab)
+    return slab
+  }
+
+  #nextSlots(sizeClass: number, slotBytes: number): number {
+    const bytes = this.#nextBytes.get(sizeClass) ?? Math.max(slotBytes, this.#firstSlabBytes)
     const most = this.#slabs.length < MANY_SLABS ? SLAB_BYTES : Math.min(slotBytes << SLOT_BITS, LARGEST_SLAB_BYTES)
-    sizeClass.nextBytes = Math.min(2 * bytes, most)
+    this.#nextBytes.set(sizeClass, Math.min(2 * bytes, most))
+    return Math.floor(bytes / slotBytes)
+  }
+
+  #nextAddress(): Address {
     const number = this.#vacant.pop() ?? this.#slabs.length
     assert(number < SLABS_LIMIT, 'an arena has fewer slabs than there are numbers for them')
-    return this.#newSlab(number << SLOT_BITS, { slots: Math.floor(bytes / slotBytes), slotBytes }, region)
+    return number << SLOT_BITS
   }
 
   #addLarge(length: number): Slab {
@@ -377,23 +338,6 @@ export class ValueArena {
   #buffer(length: number): Uint8Array {
     const isUsual = length <= SLAB_BYTES && length > SLAB_BYTES - SLAB_BYTES / 8
     return isUsual && this.#store !== undefined ? this.#store.spare.take().subarray(0, length) : longLivedBuffer(length)
-  }
-
-  #classFor(length: number): SizeClass {
-    const number = classOf(length)
-    while (this.#classes.length <= number) this.#classes.push(undefined)
-    this.#classes[number] ??= {
-      number,
-      open: [],
-      sharing: REGIONS,
-      nextBytes: Math.max(SLOT_BYTES[number] ?? 0, this.#firstSlabBytes),
-    }
-    return this.#classes[number]
-  }
-
-  /** Returns the list that has a slab while it has a free slot. Undefined for a large value. */
-  #openOf({ slotBytes, region }: Slab): Slab[] | undefined {
-    return slotBytes > LARGEST_SLOT_BYTES ? undefined : this.#classFor(slotBytes).open[region]
   }
 
   #hasColdHead(address: Address, length: number): boolean {

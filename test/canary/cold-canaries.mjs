@@ -77,9 +77,9 @@ export const COLD_CANARIES = [
   },
   {
     name: 'mix the values of all regions in each slab',
-    file: 'records/value-arena.js',
-    find: 'const region = wanted & -sizeClass.sharing;',
-    replace: 'const region = 0;',
+    file: 'records/regions.js',
+    find: 'coldSlabs / SLABS_OF_REGION',
+    replace: '0',
     suite: 'test/unit/machine/key-value/chill.test.ts',
   },
   {
