@@ -30,6 +30,7 @@ const MOST_PASSED: number = 4 * REGIONS
 /** The slabs on the disk whose slots have one size. */
 interface ColdClass {
   count: number
+  bytes: number
   /** The slabs that became *sparse*: at most half full. Some have left the disk since. */
   readonly sparse: Address[]
 }
@@ -159,6 +160,10 @@ export class ColdSlabs {
     return this.#classes.get(sizeClass)?.count ?? 0
   }
 
+  bytesOf(sizeClass: number): number {
+    return this.#classes.get(sizeClass)?.bytes ?? 0
+  }
+
   slotsOf(address: Address): number {
     return this.#word(rowOf(address), FIELD.slots)
   }
@@ -223,7 +228,11 @@ export class ColdSlabs {
   }
 
   #count(row: number, change: number): void {
-    if (this.#word(row, FIELD.slotBytes) <= LARGEST_SLOT_BYTES) this.#classAt(row).count += change
+    const { slots, slotBytes } = this.#shapeOf(row)
+    if (slotBytes > LARGEST_SLOT_BYTES) return
+    const sizeClass = this.#classAt(row)
+    sizeClass.count += change
+    sizeClass.bytes += change * slots * slotBytes
   }
 
   #isSparse(row: number): boolean {
@@ -233,7 +242,7 @@ export class ColdSlabs {
 
   #classAt(row: number): ColdClass {
     const number = classOf(this.#word(row, FIELD.slotBytes))
-    const found = this.#classes.get(number) ?? { count: 0, sparse: [] }
+    const found = this.#classes.get(number) ?? { count: 0, bytes: 0, sparse: [] }
     this.#classes.set(number, found)
     return found
   }

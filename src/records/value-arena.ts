@@ -12,8 +12,8 @@ import { SlotSet } from './slot-set.ts'
 import { SLAB_BYTES } from './spare-slabs.ts'
 
 /**
- * The size of the first slab (a buffer for many values) of a size class. Each is twice as large as the one before, up to
- * `SLAB_BYTES`.
+ * The size of the first slab (a buffer for many values) of a size class. A further one is larger by the size of all slabs
+ * that the class has, up to `SLAB_BYTES`.
  */
 const FIRST_SLAB_BYTES = 4096
 /** The same for the notes about slabs on the disk, which must take less memory than a small arena gives up. */
@@ -46,8 +46,8 @@ export class ValueArena {
   /** The numbers of deleted large values, for new ones. */
   readonly #vacantLarge: number[] = []
   readonly #regions = new Regions()
-  /** For each size class, how large its next slab will be. */
-  readonly #nextBytes = new Map<number, number>()
+  /** For each size class, the size of its slabs in memory. */
+  readonly #classBytes = new Map<number, number>()
   #size = 0
   /** The slabs that can move to the cold store, in the order in which a search visits them. */
   readonly #warm = new Set<Slab>()
@@ -270,7 +270,7 @@ export class ValueArena {
 
   /** Notes that a slab is no longer in memory. */
   #forget(slab: Slab): void {
-    this.#size -= slab.bytes.length
+    this.#count(slab, -1)
     this.#warm.delete(slab)
     this.#place(slab.address, undefined)
     const open = this.#regions.openOf(slab)
@@ -297,10 +297,9 @@ export class ValueArena {
   }
 
   #nextSlots(sizeClass: number, slotBytes: number): number {
-    const bytes = this.#nextBytes.get(sizeClass) ?? Math.max(slotBytes, this.#firstSlabBytes)
+    const present = (this.#classBytes.get(sizeClass) ?? 0) + (this.#cold?.bytesOf(sizeClass) ?? 0)
     const most = this.#slabs.length < MANY_SLABS ? SLAB_BYTES : Math.min(slotBytes << SLOT_BITS, LARGEST_SLAB_BYTES)
-    this.#nextBytes.set(sizeClass, Math.min(2 * bytes, most))
-    return Math.floor(bytes / slotBytes)
+    return Math.floor(Math.min(present + Math.max(slotBytes, this.#firstSlabBytes), most) / slotBytes)
   }
 
   #nextAddress(): Address {
@@ -328,10 +327,17 @@ export class ValueArena {
       used: 0,
       free,
     }
-    this.#size += bytes.length
+    this.#count(slab, 1)
     if (this.#store !== undefined && bytes.length >= LEAST_COLD_BYTES) this.#warm.add(slab)
     this.#place(address, slab)
     return slab
+  }
+
+  #count({ bytes, slotBytes }: Slab, change: number): void {
+    this.#size += change * bytes.length
+    if (slotBytes > LARGEST_SLOT_BYTES) return
+    const sizeClass = classOf(slotBytes)
+    this.#classBytes.set(sizeClass, (this.#classBytes.get(sizeClass) ?? 0) + change * bytes.length)
   }
 
   /** Returns a buffer for a slab. One that has about the usual size can be reused. */

@@ -94,3 +94,14 @@ test('the slabs that take new values of a large map leave the memory last, after
   table.chill(Number.POSITIVE_INFINITY, true)
   expect(table.valueBytes).toBe(0)
 })
+
+test('a small map whose key is written between moves to the disk keeps small slabs', () => {
+  const cold = new MemoryCold()
+  const table = new Memtable(HASH, undefined, cold)
+  for (let revision = 1; revision <= 10; revision++) {
+    table.set(keyOf(Buffer.from('key'), HASH), spanOf(new Uint8Array(100)), revision)
+    expect(table.valueBytes).toBeLessThanOrEqual(4096)
+    table.chill(Number.POSITIVE_INFINITY)
+  }
+  expect([...cold.blocks.values()].map(({ length }) => length <= 4096)).toEqual([true])
+})
