@@ -23,9 +23,14 @@ const FIELD = { block: 0, slots: 2, slotBytes: 3, values: 4, note: 5, headBytes:
 const ROW_WORDS = 10
 const NO_HEADS = -1
 const NO_BYTES: Uint8Array = new Uint8Array(0)
-const NO_ADDRESS = Number.NaN
+const NOT_LOADED: Loaded = { address: Number.NaN, bytes: NO_BYTES }
 /** How many sparse slabs of other regions a search passes before it takes one of them. */
 const MOST_PASSED: number = 4 * REGIONS
+
+interface Loaded {
+  readonly address: Address
+  readonly bytes: Uint8Array
+}
 
 /** The slabs on the disk whose slots have one size. */
 interface ColdClass {
@@ -54,13 +59,18 @@ export class ColdSlabs {
   readonly #heads: PackedHeads = { bytes: NO_BYTES, start: 0, headBytes: 0, sharedBytes: 0 }
   readonly #shape = { slots: 0, slotBytes: 0 }
   /** The last value that was read into memory of its own. Its key and its content are often read one after the other. */
-  #loaded: { readonly address: Address; readonly bytes: Uint8Array } = { address: NO_ADDRESS, bytes: NO_BYTES }
+  #loaded = NOT_LOADED
   /** The memory of all heads. */
-  size = 0
+  #headsBytes = 0
 
   constructor(store: ColdStore, notes: NoteArena) {
     this.#store = store
     this.#notes = notes
+  }
+
+  /** The memory of all heads, and of the last value that was read. */
+  get size(): number {
+    return this.#headsBytes + this.#loaded.bytes.length
   }
 
   /** Copies a slab with at least one value to the disk. Returns false if the store does not take it. */
@@ -95,6 +105,11 @@ export class ColdSlabs {
     const bytes = this.#store.get(this.#blockOf(row), slotOf(address), this.#shapeOf(row), into)
     if (into === undefined) this.#loaded = { address: address | 0, bytes }
     return bytes
+  }
+
+  /** Forgets the last value that was read. */
+  unload(): void {
+    this.#loaded = NOT_LOADED
   }
 
   /** See `ColdStore.preload`. */
@@ -184,8 +199,8 @@ export class ColdSlabs {
 
   /** Removes heads of at least so many bytes from the memory, or all of them. */
   dropHeads(bytes: number): void {
-    const left = Math.max(0, this.size - bytes)
-    for (; this.size > left; this.#hand = (this.#hand + ROW_WORDS) % this.#words.length) {
+    const left = Math.max(0, this.#headsBytes - bytes)
+    for (; this.#headsBytes > left; this.#hand = (this.#hand + ROW_WORDS) % this.#words.length) {
       if (this.#headsBytesOf(this.#hand) > 0) this.#dropHeadsBeside(this.#word(this.#hand, FIELD.note))
     }
   }
@@ -220,7 +235,7 @@ export class ColdSlabs {
   }
 
   #delete(row: number): void {
-    this.#loaded = { address: NO_ADDRESS, bytes: this.#loaded.bytes }
+    this.unload()
     this.#store.delete(this.#blockOf(row))
     this.#freeNote(row)
     this.#count(row, -1)
@@ -249,13 +264,13 @@ export class ColdSlabs {
 
   /** Allocates the note of a row, and returns its bits. */
   #addNote(row: number): Uint8Array {
-    this.size += this.#headsBytesOf(row)
+    this.#headsBytes += this.#headsBytesOf(row)
     this.#words[row + FIELD.note] = this.#notes.allocate(this.#bitsBytesOf(row) + this.#headsBytesOf(row))
     return this.#bitsOf(row)
   }
 
   #freeNote(row: number): void {
-    this.size -= this.#headsBytesOf(row)
+    this.#headsBytes -= this.#headsBytesOf(row)
     this.#notes.free(this.#word(row, FIELD.note))
   }
 

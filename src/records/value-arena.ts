@@ -212,6 +212,7 @@ export class ValueArena {
    */
   chill(bytes: number, withHeads = false): number {
     const before = this.size
+    this.#cold?.unload()
     this.#moveUntil(before - bytes)
     if (withHeads) this.#cold?.dropHeads(this.size - (before - bytes))
     if (withHeads && this.size > before - bytes) {

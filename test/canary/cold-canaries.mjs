@@ -19,7 +19,7 @@ export const COLD_CANARIES = [
   {
     name: 'forget that the last value read from the disk was replaced',
     file: 'records/cold-slabs.js',
-    find: 'this.#loaded = { address: NO_ADDRESS, bytes: this.#loaded.bytes };',
+    find: 'this.unload();',
     replace: '',
     suite: ARENA,
   },

@@ -177,6 +177,17 @@ describe('ValueArena', () => {
     expect(arena.size).toBe(0)
   })
 
+  test('the last value that was read from the disk counts as memory, until it is freed or memory is needed', () => {
+    const arena = new ValueArena(new MemoryCold())
+    const address = arena.put(new Uint8Array(100_000))
+    arena.chill(Number.POSITIVE_INFINITY)
+    arena.view(address, 100_000)
+    expect([arena.size, arena.chill(1), arena.size]).toEqual([100_000, 100_000, 0])
+    arena.view(address, 100_000)
+    arena.free(address)
+    expect(arena.size).toBe(0)
+  })
+
   test('a value for which the disk has no room does not keep others in memory', () => {
     const cold = new MemoryCold()
     const put = cold.put.bind(cold)
