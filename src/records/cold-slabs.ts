@@ -1,6 +1,6 @@
 /** Keeps track of the slabs of one `ValueArena` that are on the disk. */
 
-import { assert } from '../base/assert.ts'
+import { assert, required } from '../base/assert.ts'
 import type { Span } from '../base/span.ts'
 import type { BlockShape, ColdStore } from './cold-store.ts'
 import { beginsWith, HeadReader, type PackedHeads, packedBytes, packHeads, sharedBytesOf, touchHead } from './heads.ts'
@@ -52,6 +52,8 @@ export class ColdSlabs {
   #words = new Int32Array(0)
   #doubles = new Float64Array(0)
   readonly #classes = new Map<number, ColdClass>()
+  /** For each buffer of notes, the row whose heads were last put into each slot. Some heads have left since. */
+  readonly #owners = new Map<number, number[]>()
   /** The row at which the next search for heads to drop begins. */
   #hand = 0
   readonly #reader = new HeadReader()
@@ -92,7 +94,7 @@ export class ColdSlabs {
     words[row + FIELD.region] = slab.region
     const bits = this.#addNote(row).fill(0)
     for (let slot = 0; slot < used; slot++) if (!free.has(slot)) bits[slot >> 3] = (bits[slot >> 3] ?? 0) | bitOf(slot)
-    if (sharedBytes !== NO_HEADS) packHeads(slab, this.#headsOf(row))
+    if (sharedBytes !== NO_HEADS) this.#addHeads(row, slab)
     this.#count(row, 1)
     if (this.#isSparse(row)) this.#classAt(row).sparse.push(slab.address)
     return true
@@ -207,8 +209,11 @@ export class ColdSlabs {
 
   /** Removes all heads in the buffer of a note, because only a whole buffer can be freed. */
   #dropHeadsBeside(note: Address): void {
-    for (let row = 0; row < this.#words.length; row += ROW_WORDS) {
-      if (rowOf(this.#word(row, FIELD.note)) !== rowOf(note) || this.#headsBytesOf(row) === 0) continue
+    const buffer = rowOf(note)
+    const owners = required(this.#owners.get(buffer), 'the rows that have heads in a buffer')
+    this.#owners.delete(buffer)
+    for (const row of owners) {
+      if (rowOf(this.#word(row, FIELD.note)) !== buffer || this.#headsBytesOf(row) === 0) continue
       const bits = this.#bitsOf(row).slice()
       this.#freeNote(row)
       this.#words[row + FIELD.sharedBytes] = NO_HEADS
@@ -267,6 +272,15 @@ export class ColdSlabs {
     this.#headsBytes += this.#headsBytesOf(row)
     this.#words[row + FIELD.note] = this.#notes.allocate(this.#bitsBytesOf(row) + this.#headsBytesOf(row))
     return this.#bitsOf(row)
+  }
+
+  #addHeads(row: number, slab: Slab): void {
+    packHeads(slab, this.#headsOf(row))
+    const note = this.#word(row, FIELD.note)
+    const owners = this.#owners.get(rowOf(note)) ?? []
+    while (owners.length < slotOf(note)) owners.push(row)
+    owners[slotOf(note)] = row
+    this.#owners.set(rowOf(note), owners)
   }
 
   #freeNote(row: number): void {

@@ -1,5 +1,5 @@
 import fc from 'fast-check'
-import { describe, expect, test, vi } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { spanOf } from '../../../src/base/span.ts'
 import type { Address } from '../../../src/records/slab.ts'
 import { ValueArena } from '../../../src/records/value-arena.ts'
@@ -16,6 +16,21 @@ const step = fc.record({
   which: fc.nat(),
   length,
 })
+
+/** Counts the reads of all `Int32Array`s that are made from now on, until the test ends. */
+function countReads(): { reads: number } {
+  const counter = { reads: 0 }
+  const get = (words: Int32Array, name: string | symbol): unknown => {
+    counter.reads++
+    const found: unknown = Reflect.get(words, name)
+    return typeof found === 'function' ? found.bind(words) : found
+  }
+  const set = (words: Int32Array, name: string | symbol, word: number): boolean => Reflect.set(words, name, word)
+  const construct = (type: Int32ArrayConstructor, [size]: [number]) => new Proxy(new type(size), { get, set })
+  vi.stubGlobal('Int32Array', new Proxy(Int32Array, { construct }))
+  onTestFinished(() => void vi.unstubAllGlobals())
+  return counter
+}
 
 describe('ValueArena', () => {
   test('a value arena keeps each value unchanged until it is freed', () => {
@@ -186,6 +201,20 @@ describe('ValueArena', () => {
     arena.view(address, 100_000)
     arena.free(address)
     expect(arena.size).toBe(0)
+  })
+
+  test('the work to remove the heads of a slab from the memory does not grow with the number of slabs', () => {
+    const counter = countReads()
+    const readsPerValue = (count: number): number => {
+      const arena = new ValueArena(new MemoryCold())
+      const rest = spanOf(new Uint8Array(64))
+      for (let at = 0; at < count; at++) arena.putWithHead(spanOf(new Uint8Array(64).fill(at)), rest)
+      arena.chill(Number.POSITIVE_INFINITY)
+      counter.reads = 0
+      while (arena.size > 0) arena.chill(1, true)
+      return counter.reads / count
+    }
+    expect(readsPerValue(80_000)).toBeLessThan(1.5 * readsPerValue(20_000))
   })
 
   test('a value for which the disk has no room does not keep others in memory', () => {
