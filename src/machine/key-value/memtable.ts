@@ -218,7 +218,7 @@ export class Memtable {
     this.#report(record)
     this.#size--
     this.bytes -= this.lengthOf(record)
-    if (this.#frozen.length === 0) {
+    if (this.#frozen.length === 0 || !(this.#isNeededByFrozen(record) || this.#hasOlderVersion(record))) {
       this.#remove(record)
       return
     }
@@ -352,6 +352,10 @@ export class Memtable {
     return this.#records.revision(record) <= this.#frozenRevision && this.#records.valueLength(record) !== ABSENT
   }
 
+  #hasOlderVersion(record: RecordNumber): boolean {
+    return this.#frozen.some((generation) => generation.versionBefore(record) !== undefined)
+  }
+
   /** Passes the current key and value of a record on to the newest frozen generation. */
   #preserve(record: RecordNumber): void {
     this.#frozen.at(-1)?.preserve(record, {
@@ -364,10 +368,13 @@ export class Memtable {
 
   /** Cleans up after a frozen generation was released. */
   #thaw(): void {
+    for (const record of this.#deleted) {
+      if (this.#hasOlderVersion(record)) continue
+      this.#deleted.delete(record)
+      this.#remove(record)
+    }
     if (this.#frozen.length > 0) return
     this.#frozenRevision = NOT_FROZEN
-    for (const record of this.#deleted) this.#remove(record)
-    this.#deleted.clear()
     if (this.#isDiscarded) this.#values.discard()
   }
 }

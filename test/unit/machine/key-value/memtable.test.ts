@@ -158,6 +158,25 @@ describe('a memtable', () => {
     )
   })
 
+  test.each([
+    ['one frozen copy stays', false],
+    ['frozen copies overlap', true],
+  ])('keys that come and go leave nothing behind while %s', (_, overlaps) => {
+    const table = new Memtable(HASH)
+    let generation = table.freeze(0)
+    for (let revision = 1; revision < 2000; revision += 2) {
+      const key = keyOf(bytesOf(`key-${revision}`), HASH)
+      table.set(key, spanOf(bytesOf('')), revision)
+      if (overlaps) {
+        const older = generation
+        generation = table.freeze(revision)
+        older.release()
+      }
+      table.delete(table.find(key), revision + 1)
+    }
+    expect(table.valueBytes).toBe(4096)
+  })
+
   test('a frozen copy of a memtable can be read while thousands of keys are added and removed', () => {
     const table = new Memtable(HASH)
     const name = (number: number) => `key-${String(number).padStart(5, '0')}`
