@@ -163,6 +163,6 @@ export class FrozenMemtable {
   /** The key at its current address, which the index uses. */
   #keyOf(record: RecordNumber): Span {
     const { records, values } = this.#content
-    return spanOf(values.view(records.address(record), records.keyLength(record)))
+    return values.head(records.address(record), records.keyLength(record), spanOf(NO_BYTES))
   }
 }

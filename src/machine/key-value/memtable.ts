@@ -148,7 +148,8 @@ export class Memtable {
 
   /** Returns the key of a record, as a view that is valid until the next write. */
   keyOf(record: RecordNumber): Uint8Array {
-    return this.#values.view(this.#records.address(record), this.#records.keyLength(record))
+    const { bytes, start, end } = this.#keyOf(record)
+    return bytes.subarray(start, end)
   }
 
   /** Writes the key of a record like `ByteWriter.blob`, without a view of it. */

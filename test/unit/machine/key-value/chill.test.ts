@@ -105,3 +105,20 @@ test('a small map whose key is written between moves to the disk keeps small sla
   }
   expect([...cold.blocks.values()].map(({ length }) => length <= 4096)).toEqual([true])
 })
+
+test('a key that is in memory needs no read of its value from the disk, also when a frozen copy finds its place again', () => {
+  const cold = new MemoryCold()
+  const table = new Memtable(HASH, undefined, cold)
+  const named = (name: string) => keyOf(Buffer.from(name), HASH)
+  for (const name of ['a', 'b']) table.set(named(name), spanOf(new Uint8Array(100_000)), 1)
+  table.chill(Number.POSITIVE_INFINITY)
+  const get = vi.spyOn(cold, 'get')
+  expect([...table.keyOf(table.find(named('b')))]).toEqual([...Buffer.from('b')])
+  expect(get).not.toHaveBeenCalled()
+  const next = table.freeze(1).cursor()
+  next()
+  table.set(named('c'), spanOf(new Uint8Array(0)), 2)
+  table.scan({ from: named('c'), until: named('') }, false, () => false)
+  next()
+  expect(get).toHaveBeenCalledTimes(2)
+})
