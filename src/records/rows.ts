@@ -144,6 +144,7 @@ export class Rows {
     const pages = this.#pages
     const store = this.#store
     let moved = 0
+    let hasRoom = true
     if (store === undefined || !this.isLong) return 0
     for (let visits = 0; visits < 2 * pages.length && moved < bytes; visits++) {
       this.#hand = (this.#hand + 1) % pages.length
@@ -152,8 +153,12 @@ export class Rows {
       page.isRecent = false
       page.writableWords = 0
       if (isWanted || page.isCold) continue
-      page.block ??= store.put(new Uint8Array(page.words.buffer), PAGE)
-      if (page.block === undefined) break
+      if (hasRoom) page.block ??= store.put(new Uint8Array(page.words.buffer), PAGE)
+      if (page.block === undefined) {
+        // Pages that still have their block can leave without room on the disk.
+        hasRoom = false
+        continue
+      }
       this.#freeMemory(page)
       moved += SLAB_BYTES
     }

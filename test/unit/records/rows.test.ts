@@ -60,6 +60,21 @@ test('a page that was only read leaves the memory again without a write to the d
   expect(rows.word(10_000, 0)).toBe(8)
 })
 
+test('unchanged pages leave the memory while the disk is full, even if changed pages lie between them', () => {
+  const cold = new MemoryCold()
+  const rows = new Rows(ROW_WORDS, cold)
+  const firsts = Array.from({ length: 6 }, (_, page) => page * 2048)
+  for (const row of firsts) rows.setWord(row, 0, 1)
+  rows.chill(Number.POSITIVE_INFINITY)
+  cold.isFull = true
+  for (const [page, row] of firsts.entries()) {
+    if (page % 2 === 0) rows.word(row, 0)
+    else rows.setWord(row, 0, 2)
+  }
+  expect(rows.chill(Number.POSITIVE_INFINITY)).toBe(3 * SLAB_BYTES)
+  expect(firsts.map((row) => rows.word(row, 0))).toEqual([1, 2, 1, 2, 1, 2])
+})
+
 test('the fields of a record share its words, and do not change each other', () => {
   const fields = fc.record({
     revision: fc.maxSafeNat(),
