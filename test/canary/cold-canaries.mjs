@@ -19,7 +19,7 @@ export const COLD_CANARIES = [
   {
     name: 'forget that the last value read from the disk was replaced',
     file: 'records/cold-slabs.js',
-    find: 'this.unload();',
+    find: 'this.#loaded = NOT_LOADED;',
     replace: '',
     suite: ARENA,
   },
