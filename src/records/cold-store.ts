@@ -27,8 +27,8 @@ export interface ColdStore {
    */
   get(block: BlockId, slot: number, shape: BlockShape, into?: Uint8Array): Uint8Array
   /**
-   * Whether reads have waited so long in this turn of the event loop that a reader of many values should pause. Only
-   * answers may depend on this, and no replicated state.
+   * Whether reads have waited so long in this turn of the event loop that a reader of many values should pause. No
+   * replicated state may depend on this.
    */
   readonly hasWaitedLong: boolean
   /** Whether recent reads have waited for the disk, so that a `preload` pays off. */

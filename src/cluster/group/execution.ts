@@ -164,15 +164,20 @@ export class Execution {
 
   readonly #executeSome = (): void => {
     const { id, log, containment, clock, meters } = this.#ports
+    const { machine } = this.#first
     if (this.#applied.index < this.#committed) {
       const last = Math.min(this.#committed, this.#applied.index + APPLY_ENTRIES)
       const range = { from: this.#applied.index + 1, until: last + 1, bytes: APPLY_BYTES }
       const entries = log.entries(id, range)
       this.#begunAt = clock.now()
-      if (entries.length > 1 && this.#ports.shards.size === 1) this.#first.machine.expect(entries)
+      if (entries.length > 1 && this.#ports.shards.size === 1) machine.expect(entries)
       for (const entry of entries) {
         this.#apply(entry)
         if (containment.reason !== undefined) return
+        if (!machine.hasWaitedLong) continue
+        // The payloads of the other entries are valid only in this turn.
+        machine.expect([])
+        break
       }
       meters?.executed(clock.now() - this.#begunAt)
       this.#ports.executed()

@@ -185,6 +185,10 @@ export class Shard implements Machine {
     return this.#cold?.isSlow === true
   }
 
+  get hasWaitedLong(): boolean {
+    return this.#keyValue.hasWaitedLong
+  }
+
   preload(query: Uint8Array, done: () => void): boolean {
     try {
       return query[0] === QUERY.get && this.#keyValue.preload(new ByteReader(query, 1), done)

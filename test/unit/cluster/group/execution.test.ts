@@ -1,4 +1,6 @@
 import { expect, test } from 'vitest'
+import type { GroupId } from '../../../../src/base/identity.ts'
+import { MemoryCold } from '../../records/cold.ts'
 import { TestCluster } from '../cluster.ts'
 
 test.each([
@@ -23,4 +25,25 @@ test.each([
   expect(most.entries).toBeGreaterThan(50)
   expect(most.entries).toBeLessThanOrEqual(256)
   expect(most.bytes).toBeLessThanOrEqual(256 * 1024)
+})
+
+test('a follower whose node has waited long for its disk executes one entry in each turn, and all of them in the end', async () => {
+  const cold = new MemoryCold()
+  cold.patience = 0
+  const cluster = new TestCluster(['n1', 'n2', 'n3'], 1, { cold })
+  const { maps } = cluster.application(true)
+  await cluster.run(3000)
+  const follower = cluster.nodes
+    .map(({ groups }) => groups.get(1 as GroupId))
+    .find((group) => group?.isLeader === false)
+  if (follower === undefined) throw new Error('the group has a follower')
+  for (let at = 0; follower.core.commit - follower.applied.index < 3; at++) {
+    void maps.set('map', `key ${at}`, new Uint8Array(1), {})
+    await cluster.run(1)
+  }
+  const before = follower.applied.index
+  follower.execute()
+  expect(follower.applied.index).toBe(before + 1)
+  await cluster.run(1000)
+  expect(follower.applied.index).toBe(follower.core.last.index)
 })
