@@ -46,7 +46,7 @@ export function withSplit(map: ShardMap, point: KeyPoint, room: Room, isAutomati
     return withNewShard(map, { from, until: shards[at + 1]?.from }, room, isAutomatic ? { isAutomatic } : {})
   // A shard with several intervals can give a whole one away.
   if (isAutomatic && at > 0 && shards.some((other) => other !== source && other.shard === source.shard))
-    return withNewShard(map, { from, until: shards[at + 1]?.from }, room, {})
+    return withNewShard(map, { from, until: shards[at + 1]?.from }, room, { isAutomatic })
   if (isAutomatic || source.isAutomatic !== true || isMoving(ranges, source)) return
   return { ...map, epoch: map.epoch + 1, ranges: { ...ranges, shards: shards.with(at, bare(source)) } }
 }
@@ -55,13 +55,20 @@ export function withSplit(map: ShardMap, point: KeyPoint, room: Room, isAutomati
  * Returns a shard map in which the interval that begins at a point is to join the one before it. Undefined if no interval
  * begins there, while one of the two shards takes part in another move, and if one of them has a placed tenant.
  */
-export function withMerge(map: ShardMap, point: KeyPoint): ShardMap | undefined {
+export function withMerge(map: ShardMap, point: KeyPoint, isAutomatic = false): ShardMap | undefined {
   const { ranges = NO_RANGES } = map
   const { left, right, until } = borderAt(map, point) ?? {}
   if (left === undefined || right === undefined) return
   if ([left, right].some((range) => range.home !== undefined || isMoving(ranges, range))) return
   const epoch = map.epoch + 1
-  const move = { ...bare(left), from: right.from, until, source: right.shard, number: epoch }
+  const move = {
+    ...bare(left),
+    ...(isAutomatic ? { isAutomatic } : {}),
+    from: right.from,
+    until,
+    source: right.shard,
+    number: epoch,
+  }
   return { ...map, epoch, ranges: { ...ranges, moves: [...ranges.moves, move] } }
 }
 
@@ -84,7 +91,9 @@ export function withTaken(map: ShardMap, number: number): ShardMap | undefined {
   const move = moveOf(ranges, number)
   if (move === undefined) return
   const { source, number: _, ...owner } = move
-  const shards = withOwner(ranges.shards, owner)
+  // The cluster may remove only the borders that it has made.
+  const isNewBorder = borderAt(map, move.from) === undefined
+  const shards = withOwner(ranges.shards, isNewBorder ? owner : { ...bare(owner), until: owner.until })
   const isEmpty = shards.every(({ shard }) => shard !== source)
   const emptied = ranges.shards.filter(({ shard }) => isEmpty && shard === source)
   const spares = [...ranges.spares, ...emptied.map((range) => ({ ...bare(range), from: FIRST_POINT }))]

@@ -37,6 +37,8 @@ export interface Move extends RangeShard {
   /** The end of the interval; undefined for the end of all keys. */
   readonly until: KeyPoint | undefined
   readonly source: ShardId
+  /** Whether the cluster has begun the move by itself, and so may give it up. */
+  readonly isAutomatic?: boolean | undefined
 }
 
 /**

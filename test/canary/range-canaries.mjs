@@ -164,4 +164,18 @@ export const RANGE_CANARIES = [
     replace: 'false',
     suite: 'test/unit/cluster/full-moves.test.ts',
   },
+  {
+    name: 'give up the move of an operator for lack of memory',
+    file: 'cluster/member/range-changes.js',
+    find: 'oldest.isAutomatic !== true || ',
+    replace: '',
+    suite: 'test/unit/cluster/full-moves.test.ts',
+  },
+  {
+    name: 'begin a move again at once that did not fit into the memory',
+    file: 'cluster/member/range-changes.js',
+    find: 'this.#balancer?.noteGivenUp(oldest.source);',
+    replace: '',
+    suite: 'test/unit/cluster/full-moves.test.ts',
+  },
 ]

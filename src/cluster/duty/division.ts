@@ -40,6 +40,8 @@ const AGAIN_MS: Millis = 50
 /** The pause after a copy that did not fit into the target's memory. It doubles each time. */
 const FIRST_REST_MS: Millis = 5000
 const LONGEST_REST_MS: Millis = 60_000
+/** After so many copies that did not fit, the cluster may give the move up. */
+const UNFIT_COPIES = 4
 /** Attempts of one term have numbers below this distance, so that each later leader has higher ones. */
 const ATTEMPTS = 2 ** 24
 
@@ -55,6 +57,8 @@ export interface MoveOrders {
   isPaused(): boolean
   isCancelled(): boolean
   report(outcome: MoveOutcome): void
+  /** Called for each copy that does not fit, once several have not. The move goes on until it is cancelled. */
+  unfit(): void
   /** Called when a cancelled move is rolled back. */
   kept(): void
 }
@@ -95,8 +99,8 @@ export class Division {
   /** The number of the request whose answer is awaited. */
   #request = 0
   #patienceMs = LEAST_PATIENCE_MS
-  /** The last pause for lack of memory in this move, and its end. */
-  #rest: { readonly ms: Millis; readonly until: Millis } | undefined
+  /** How many copies of this move did not fit into the memory, and when the pause after the last one ends. */
+  #rest: { readonly copies: number; readonly until: Millis } | undefined
   #timer: Timer | undefined
 
   constructor(ports: DivisionPorts) {
@@ -277,9 +281,11 @@ export class Division {
    * part, so that callers do not suffer while the move waits for room.
    */
   #backOff(): void {
-    if (this.#rest === undefined) this.#orders.report('no-memory')
-    const ms = this.#rest === undefined ? FIRST_REST_MS : Math.min(2 * this.#rest.ms, LONGEST_REST_MS)
-    this.#rest = { ms, until: this.#ports.clock.now() + ms }
+    const copies = (this.#rest?.copies ?? 0) + 1
+    if (copies === 1) this.#orders.report('no-memory')
+    if (copies >= UNFIT_COPIES) this.#orders.unfit()
+    const ms = Math.min(FIRST_REST_MS * 2 ** (copies - 1), LONGEST_REST_MS)
+    this.#rest = { copies, until: this.#ports.clock.now() + ms }
     this.#receive()
   }
 

@@ -36,7 +36,10 @@ export const BALANCE_LIMITS: BalanceLimits = {
   largeBytes: 256 * 2 ** 20,
 }
 
-/** How long after a warning the next one may follow, and how long a large shard without a fit point is left alone. */
+/**
+ * How long after a warning the next one may follow. A shard is also left alone for so long if it is large and has no fit
+ * point, or if its keys did not fit into the memory of another leader.
+ */
 const AGAIN_MS: Millis = 600_000
 
 /** A range shard is busy or large, but a split would not help. */
@@ -72,6 +75,8 @@ export class Balancer {
   readonly #watched = new WeakMap<Traffic, Watched>()
   /** On the leader of the meta group: the last report of each idle shard. */
   readonly #idle = new Map<number, { readonly size: number; readonly at: Millis }>()
+  /** On the leader of the meta group: when it last gave up a move out of each shard. */
+  readonly #givenUpAt = new Map<number, Millis>()
 
   constructor(ports: BalancerPorts) {
     this.#ports = ports
@@ -103,6 +108,16 @@ export class Balancer {
       this.#ports.report({ type: 'idle', shard: replica.shard, size: bytes })
   }
 
+  /** Notes that a move out of a shard was given up for lack of memory. */
+  noteGivenUp(shard: number): void {
+    this.#givenUpAt.set(shard, this.#ports.now())
+  }
+
+  /** Whether the cluster may begin a move out of a shard. */
+  mayMove(shard: number): boolean {
+    return this.#ports.now() - (this.#givenUpAt.get(shard) ?? Number.NEGATIVE_INFINITY) >= AGAIN_MS
+  }
+
   /** Notes that a shard is idle. Returns a shard map that merges two idle shards; undefined if there are none. */
   noteIdle({ shard, size }: RangeReport & { readonly type: 'idle' }, shardMap: ShardMap): ShardMap | undefined {
     const { periodMs, largeBytes } = this.#ports.limits
@@ -116,7 +131,7 @@ export class Balancer {
     for (const [at, right] of shards.entries()) {
       const left = shards[at - 1]?.shard
       if (right.isAutomatic !== true || sizeOf(left) + sizeOf(right.shard) >= largeBytes / 2) continue
-      const next = withMerge(shardMap, right.from)
+      const next = this.mayMove(right.shard) ? withMerge(shardMap, right.from, true) : undefined
       if (next === undefined) continue
       // The sizes of both shards change.
       this.#idle.delete(left ?? right.shard)

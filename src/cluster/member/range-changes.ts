@@ -25,19 +25,19 @@ import { encodeShardMap, type ShardMap } from '../../sharding/shard-map.ts'
 import type { MoveOutcome } from '../duty/division.ts'
 import type { Group } from '../group/group.ts'
 import type { Groups } from '../group/groups.ts'
-import { proposeFinishedMove, proposeShardMap } from '../group/meta.ts'
+import { appliedMoveRules, proposeFinishedMove, proposeMoveRules, proposeShardMap } from '../group/meta.ts'
 import type { ShardReplica } from '../group/shard-replica.ts'
 import { type BalanceLimits, Balancer, type UnsplitEvent } from './balancer.ts'
 import { refusePaused } from './moves.ts'
 import type { MemberRequest, RangeReport } from './request.ts'
 import { placeTenant } from './tenant-changes.ts'
 
-/** A move of keys from one shard to another has ended, or begins again because its copy was wrong. */
+/** A move of keys from one shard to another has ended, begins again, or is given up for lack of memory. */
 export interface MovedEvent {
   readonly type: 'keys-moved'
   readonly from: number
   readonly to: number
-  readonly outcome: MoveOutcome
+  readonly outcome: MoveOutcome | 'given-up'
 }
 
 export interface RangeChangesPorts {
@@ -135,7 +135,7 @@ export class RangeChanges {
     if (!isDone && !isMoving && cancelled > (request.cancelled ?? cancelled))
       throw new TroupeError(
         'CONFLICT',
-        `somebody has cancelled the ${request.type}: see \`troupe plan\`, and try again`,
+        `the ${request.type}, or a move that it waited for, was cancelled: see \`troupe plan\` and \`troupe log\`, and try again`,
       )
     this.#propose(meta, shardMap, isMerge ? withMerge(shardMap, point) : withSplit(shardMap, point, this.#room()))
     return { isDone, replicas: 0, cancelled }
@@ -143,6 +143,10 @@ export class RangeChanges {
 
   /** Handles the report of a shard's leader. */
   reported(report: RangeReport, { meta, shardMap }: Leading): void {
+    if (report.type === 'unfit') {
+      this.#giveUp(report.move, { meta, shardMap })
+      return
+    }
     const next = this.#after(report, shardMap)
     if (next !== undefined && lackOfRoom(shardMap, next) === undefined) proposeShardMap(meta, next)
     if (report.type !== 'taken') return
@@ -153,13 +157,26 @@ export class RangeChanges {
     proposeFinishedMove(meta, { number: move.number, at, shard: move.source, to: move.shard, ...certificate })
   }
 
+  /**
+   * Cancels a move that does not fit, if the cluster has begun it. Cancelling a move also cancels all older ones, but the
+   * cluster begins a move only when there is no other.
+   */
+  #giveUp(number: number, { meta, shardMap }: Leading): void {
+    const oldest = shardMap.ranges?.moves[0]
+    const rules = appliedMoveRules(meta)
+    if (oldest?.number !== number || oldest.isAutomatic !== true || number <= rules.cancelled) return
+    proposeMoveRules(meta, { ...rules, cancelled: number })
+    this.#balancer?.noteGivenUp(oldest.source)
+    this.#ports.observe({ type: 'keys-moved', from: oldest.source, to: oldest.shard, outcome: 'given-up' })
+  }
+
   /** Proposes a shard map that moves data. */
   #propose(meta: Group, present: ShardMap, next: ShardMap | undefined): void {
     if (next !== undefined) refusePaused(this.#ports.groups.pace.rules)
     propose(meta, present, next)
   }
 
-  #after(report: RangeReport, shardMap: ShardMap): ShardMap | undefined {
+  #after(report: Exclude<RangeReport, { readonly type: 'unfit' }>, shardMap: ShardMap): ShardMap | undefined {
     if (report.type === 'taken') return withTaken(shardMap, report.move)
     if (report.type === 'kept') return withoutMove(shardMap, report.move)
     const { shards, moves } = shardMap.ranges ?? NO_RANGES
@@ -167,7 +184,8 @@ export class RangeChanges {
     if (report.type === 'idle') return this.#balancer?.noteIdle(report, shardMap)
     const point = { map: report.map, key: report.key }
     const owner = shards[indexOfPoint(shards, point)]
-    const mayDivide = this.#balancer !== undefined && owner?.shard === report.shard && isStorable(point)
+    const mayDivide =
+      this.#balancer?.mayMove(report.shard) === true && owner?.shard === report.shard && isStorable(point)
     return mayDivide ? withSplit(shardMap, point, this.#room(), true) : undefined
   }
 
@@ -213,6 +231,7 @@ export class RangeChanges {
       pace,
       isPaused: () => pace.rules.isPaused,
       isCancelled,
+      unfit: () => this.#tell({ type: 'unfit', move: number }),
       kept: () => this.#tell({ type: 'kept', move: number }),
       report: (outcome) => this.#ports.observe({ type: 'keys-moved', from: shard, to: move.shard, outcome }),
     })

@@ -29,6 +29,8 @@ export type RangeReport =
   | { readonly type: 'taken'; readonly move: number; readonly tally?: Tally | undefined }
   /** The shard keeps the interval of the move with this number, which the other shard can never take any more. */
   | { readonly type: 'kept'; readonly move: number }
+  /** Several copies for the move with this number did not fit into the memory of the other shard's leader. */
+  | { readonly type: 'unfit'; readonly move: number }
   /** The shard is busy or large, and should be split at this key. */
   | { readonly type: 'divide'; readonly shard: number; readonly map: string; readonly key: string }
   /** The shard has had few calls for minutes. */
@@ -100,7 +102,7 @@ function readRangeReport({
   const { keys, digest }: Partial<Record<keyof Tally, unknown>> = Object(tally)
   if (type === 'taken' && isNumber(move))
     return { type, move, tally: isNumber(keys) && isNumber(digest) ? { keys, digest } : undefined }
-  if (type === 'kept' && isNumber(move)) return { type, move }
+  if ((type === 'kept' || type === 'unfit') && isNumber(move)) return { type, move }
   if (type === 'idle' && isNumber(shard) && isNumber(size)) return { type, shard, size }
   const isDivision = type === 'divide' && isNumber(shard) && typeof map === 'string' && typeof key === 'string'
   return isDivision ? { type, shard, map, key } : undefined
@@ -128,7 +130,7 @@ function readMoves({ type, ...fields }: Readonly<Record<string, unknown>>): Memb
 
 /** Whether a request is the report of a range shard's leader. */
 export function isRangeReport(request: MemberRequest): request is RangeReport {
-  return ['taken', 'kept', 'divide', 'idle'].includes(request.type)
+  return ['taken', 'kept', 'unfit', 'divide', 'idle'].includes(request.type)
 }
 
 /** Whether a request asks to remove a node. Only the node itself can answer its own application once that is done. */

@@ -36,6 +36,10 @@ export function reportOfRange(event: MovedEvent | UnsplitEvent): LogReport {
     const message = `the keys of shard ${from} do not fit into the memory of the node that leads shard ${to}. Shard ${from} keeps them, and tries again. Delete data, give all nodes more memory, or run \`troupe plan --cancel\``
     return { level: 'warn', module, code: 'MOVE_WAITS', message }
   }
+  if (outcome === 'given-up') {
+    const message = `the cluster rolls back its move from shard ${from} to shard ${to}, because the keys still do not fit into the memory of the node that leads shard ${to}. It may try again in ten minutes. Delete data, or give all nodes more memory`
+    return { level: 'warn', module, code: 'MOVE_GIVEN_UP', message }
+  }
   const message = `shard ${to} has taken ${outcome.keys} keys from shard ${from}. Both have counted as many, with the digest ${digestText(outcome)}`
   // Without a logger, a higher level would make each routine move a warning of the application's process.
   return { level: 'debug', module, code: 'KEYS_MOVED', message }

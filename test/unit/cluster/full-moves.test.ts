@@ -1,4 +1,8 @@
 import { expect, test } from 'vitest'
+import { required } from '../../../src/base/assert.ts'
+import { META_GROUP } from '../../../src/base/identity.ts'
+import { appliedShardMap } from '../../../src/cluster/group/meta.ts'
+import { BALANCE_LIMITS, type BalanceLimits } from '../../../src/cluster/member/balancer.ts'
 import { MemoryBudget } from '../../../src/cluster/node/memory-budget.ts'
 import { MemorySnapshots } from '../../../src/host/snapshot/memory-snapshots.ts'
 import { TestCluster } from './cluster.ts'
@@ -19,9 +23,13 @@ class Budget extends MemoryBudget {
 }
 
 /** Starts three nodes with 2 MB in one range shard. */
-async function begin(limitBytes = Number.POSITIVE_INFINITY) {
+async function begin(limitBytes = Number.POSITIVE_INFINITY, balance?: BalanceLimits) {
   const memory = new Budget(limitBytes)
-  const cluster = new TestCluster(['n1', 'n2', 'n3'], 1, { memory, snapshots: () => new MemorySnapshots() })
+  const cluster = new TestCluster(['n1', 'n2', 'n3'], 1, {
+    memory,
+    snapshots: () => new MemorySnapshots(),
+    settings: { balance },
+  })
   await cluster.run(1000)
   const { maps, nodes } = cluster.application(true)
   const done = async <Result>(call: Promise<Result>): Promise<Result> => {
@@ -40,7 +48,8 @@ async function begin(limitBytes = Number.POSITIVE_INFINITY) {
     )[0]
   const split = async () => (await done(nodes.change({ type: 'split', map: MAP, key: 'm' }, {}))).isDone
   const outcomes = () => cluster.events.flatMap((event) => (event.type === 'keys-moved' ? [event.outcome] : []))
-  return { memory, cluster, maps, nodes, done, intervalsOf, split, outcomes }
+  const ranges = () => appliedShardMap(required(cluster.nodes[0]?.groups.get(META_GROUP), 'the meta group'))?.ranges
+  return { memory, cluster, maps, nodes, done, intervalsOf, split, outcomes, ranges }
 }
 
 test('a move copies nothing to a node near its memory limit, says so once, and ends when there is room', async () => {
@@ -80,6 +89,41 @@ test('a shard serves its sealed keys again if the memory does not suffice for th
   await cluster.run(10_000)
   expect([wasSealed, outcomes()]).toEqual([true, ['no-memory']])
   expect((await done(maps.get(MAP, 'x0', {}))).value).toEqual(Uint8Array.of(7))
+})
+
+test('a split by the cluster that never fits is rolled back, and begins again only after ten minutes', async () => {
+  const scene = await begin(undefined, { ...BALANCE_LIMITS, largeBytes: 1_500_000 })
+  const { memory, cluster, intervalsOf, outcomes, ranges } = scene
+  memory.isFullNow = () => (intervalsOf(TARGET)?.bytes ?? 0) > 0
+  await cluster.run(60_000)
+  expect(outcomes()).toEqual(['no-memory', 'given-up'])
+  expect([ranges()?.moves, intervalsOf(TARGET)?.bytes]).toEqual([[], 0])
+  memory.isFullNow = () => false
+  await cluster.run(540_000)
+  expect(ranges()?.shards).toHaveLength(1)
+  await cluster.run(130_000)
+  expect(ranges()?.shards).toHaveLength(2)
+})
+
+test('a merge by the cluster that never fits is rolled back, and does not begin again at once', async () => {
+  const limits = { ...BALANCE_LIMITS, largeBytes: 1_500_000, idleMs: 1000 }
+  const { memory, cluster, maps, done, outcomes, ranges } = await begin(undefined, limits)
+  await cluster.run(20_000)
+  for (const key of KEYS.slice(0, -1)) await done(maps.delete(MAP, key, {}))
+  memory.isFullNow = () => true
+  await cluster.run(150_000)
+  expect(outcomes()).toMatchObject([{ keys: expect.any(Number) }, 'no-memory', 'given-up'])
+  expect([ranges()?.shards.length, ranges()?.moves]).toEqual([2, []])
+})
+
+test('a split by an operator waits for memory as long as it takes', async () => {
+  const { memory, cluster, split, outcomes } = await begin(undefined, BALANCE_LIMITS)
+  memory.isFullNow = () => true
+  await split()
+  await cluster.run(150_000)
+  memory.isFullNow = () => false
+  await cluster.run(65_000)
+  expect(outcomes()).toMatchObject(['no-memory', { keys: KEYS.length }])
 })
 
 /** Splits while the nodes use so many bytes besides the copy. Returns whether they were ever full. */

@@ -28,6 +28,20 @@ function splitAt(map: ShardMap, key: string): ShardMap {
 }
 
 describe('ranges', () => {
+  test('a border stays that of the operator when the cluster gives the whole interval to another shard', () => {
+    const three = splitAt(splitAt(withFirstRange(hashed, room) as ShardMap, 'f'), 'm')
+    const [first, second, third] = (three.ranges?.shards ?? []) as [RangeShard, RangeShard, RangeShard]
+    const shards = [first, second, { ...first, from: third.from }]
+    const moving = withSplit(
+      { ...three, ranges: { shards, moves: [], spares: [] } },
+      third.from,
+      room,
+      true,
+    ) as ShardMap
+    expect(moving.ranges?.moves).toMatchObject([{ isAutomatic: true }])
+    expect(withTaken(moving, moving.epoch)?.ranges?.shards[2]).not.toHaveProperty('isAutomatic')
+  })
+
   test('the first range shard has all keys, and a group of its own on three nodes', () => {
     const map = withFirstRange(hashed, room) as ShardMap
     expect(map.ranges?.shards).toEqual([{ from: FIRST_POINT, shard: 4, group: 5, first: nodes }])
