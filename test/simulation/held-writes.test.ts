@@ -176,20 +176,35 @@ test('closing ends the sets that were sent together with unknown outcomes', asyn
   expect(await Promise.all(calls)).toEqual(['OUTCOME_UNKNOWN', 'OUTCOME_UNKNOWN'])
 })
 
-test('many held writes end as quickly at the front of their queue as behind another write', async () => {
-  await begin()
-  const timeToAbort = async (isBehind: boolean): Promise<number> => {
-    const abort = new AbortController()
-    const calls = isBehind ? [endOf(map.set('z', 0))] : []
-    for (let at = 0; at < 60_000; at++) calls.push(endOf(map.set('z', at, { signal: abort.signal })))
-    const before = process.cpuUsage()
-    abort.abort()
-    const { user, system } = process.cpuUsage(before)
-    await scene.settled(Promise.all(calls))
-    return user + system
+/** Counts the iterators of sets that a task creates. Each new one first skips the places of all deleted items. */
+function iteratorsOf(task: () => void): number {
+  const { values } = Set.prototype
+  const replace = (by: typeof values): unknown =>
+    Object.assign(Set.prototype, { values: by, keys: by, [Symbol.iterator]: by })
+  let count = 0
+  replace(function (this: Set<unknown>) {
+    count++
+    return values.call(this)
+  })
+  try {
+    task()
+  } finally {
+    replace(values)
   }
-  const behind = await timeToAbort(true)
-  expect((await timeToAbort(false)) / behind).toBeLessThan(3)
+  return count
+}
+
+test('held writes that end at the front of their queue do not each search it from its beginning', async () => {
+  await begin()
+  const workToAbort = async (count: number): Promise<number> => {
+    const abort = new AbortController()
+    const calls = Array.from({ length: count }, (_, at) => endOf(map.set('z', at, { signal: abort.signal })))
+    const work = iteratorsOf(() => abort.abort())
+    await scene.settled(Promise.all(calls))
+    return work
+  }
+  const few = await workToAbort(10)
+  expect(await workToAbort(1000)).toBeLessThanOrEqual(few)
 })
 
 test('calls that wait for the first range shard share their requests for it', async () => {
