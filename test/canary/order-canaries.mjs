@@ -24,4 +24,25 @@ export const ORDER_CANARIES = [
     replace: '',
     suite: ORDER,
   },
+  {
+    name: 'search the held writes of a key from the beginning for each one that ends',
+    file: 'driver/native/route/line.js',
+    find: 'this.#cursor.next()',
+    replace: 'this.#items.values().next()',
+    suite: 'test/simulation/held-writes.test.ts',
+  },
+  {
+    name: 'send an aborted set in a new session, in which its id is wrong',
+    file: 'driver/native/route/batch.js',
+    find: ' || losesId',
+    replace: '',
+    suite: 'test/unit/cluster/batches.test.ts',
+  },
+  {
+    name: 'strand a batch whose first set ends while its shard has no leader',
+    file: 'driver/native/route/router.js',
+    find: 'if (operation.members !== undefined)',
+    replace: 'if (false)',
+    suite: 'test/unit/cluster/batches.test.ts',
+  },
 ]

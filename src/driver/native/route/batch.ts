@@ -55,6 +55,7 @@ export class Batch {
     const failed = (error: unknown): void => this.#failed(transaction, error)
     transaction.resolve = answered
     transaction.reject = failed
+    transaction.members = this.#waiting
     this.#parts = new Set(this.#waiting)
     for (const member of this.#parts) member.batch = transaction
     this.#ports.admit(transaction)

@@ -122,10 +122,12 @@ export class Lane {
   /**
    * Whether a write must not be sent again, because its timeout is near and the shard has no leader. A node would
    * refuse the write. If that refusal came after the timeout, the outcome would be unknown although no node has
-   * executed it.
+   * executed it. A batch is too late only until its urgent members have ended, so it is tried again after a pause.
    */
-  isTooLate({ verb, isExposed, deadline }: Operation<unknown>, now: Millis): boolean {
-    return this.owner.leader === '' && verb.isWrite && !isExposed && deadline - now < LONGEST_PAUSE_MS
+  isTooLate(operation: Operation<unknown>, now: Millis): boolean {
+    if (this.owner.leader !== '' || operation.isExposed) return false
+    const { members = [operation] } = operation
+    return [...members].some(({ verb, deadline }) => verb.isWrite && deadline - now < LONGEST_PAUSE_MS)
   }
 
   /** Gives a write its session and sequence, in a new session if needed. */

@@ -141,6 +141,8 @@ export class Operation<Answer> {
   ordered: readonly string[] | undefined
   /** The transaction that is sent in the place of this write; see `Batch`. */
   batch: Operation<unknown> | undefined
+  /** For such a transaction, the writes whose callers wait for it. They have the timeouts. */
+  members: ReadonlySet<Operation<unknown>> | undefined
   receipt: Receipt = NO_RECEIPT
   /** The session of a write; undefined until the write is sent for the first time. */
   source: Session | undefined

@@ -354,12 +354,12 @@ export class Router implements LinkHandler {
   #unpark(lane: Lane): void {
     lane.pause?.cancel()
     lane.pause = undefined
-    const now = this.options.clock.now()
     for (const operation of takeAll(lane.parked)) {
       operation.hops = 0
-      if (lane.isTooLate(operation, now)) wait(operation, lane.parked)
+      if (lane.isTooLate(operation, this.options.clock.now())) wait(operation, lane.parked)
       else this.#dispatch(operation, lane)
     }
+    for (const operation of lane.parked) if (operation.members !== undefined) this.#park(operation, lane)
   }
 
   /** Handles the reply of a node that does not lead the shard, and may name the leader. */
