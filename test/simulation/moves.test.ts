@@ -212,7 +212,9 @@ test('a split or merge that is cancelled at any moment, with or without a crash,
   const counts = troupe.map(defineMap<number>('zz-counts', { sharding: 'range' }))
   const outcomes = new Set<string>()
   let [added, isSplit] = [0, false]
-  for (let round = 0; round < Number(process.env.CANCELS ?? 18); round++) {
+  const rounds = Number(process.env.CANCELS ?? 18)
+  // The moments are random, so further rounds may be needed to see each outcome.
+  for (let round = 0; round < (outcomes.size < 4 ? 4 * rounds : rounds); round++) {
     const moved = (isSplit ? troupe.mergeMap(events, 'k1030') : troupe.splitMap(events, 'k1030')).catch(() => {})
     const adding = (async (): Promise<void> => {
       for (let left = 20; left > 0; left--, added++)
