@@ -34,7 +34,9 @@ export const TOP_COMMAND: Command = {
     ['troupe top | cat', 'one page of plain text'],
   ],
   notes: [
-    `The busiest shards and keys and the fullest queues come first. ENTRIES/S counts log entries: one has all writes of a moment.
+    `The busiest shards and keys and the fullest queues come first. A shard ranks by the higher of its two rates.
+CALLS/S counts linearizable gets, sets, deletes and sent messages, in a sample of 0.1 s.
+ENTRIES/S counts log entries: one has all writes of a moment.
 GROWTH/S is by how much a queue becomes longer.`,
   ],
   run: (line, terminal) =>
@@ -103,7 +105,7 @@ function page(before: Look, now: Look, width: number): readonly string[] {
     '',
     ...nodeLines(status, nodes, width),
     '',
-    ...shardLines(status.groups, rates, width),
+    ...shardLines(status.groups, rates, nodes, width),
     '',
     ...keyLines(nodes, width),
     ...queueLines(before.queues ?? [], queues, { seconds, width }),
@@ -156,17 +158,23 @@ function ratesOf(
 function shardLines(
   groups: readonly GroupStatus[],
   rates: ReadonlyMap<GroupStatus['shard'], number>,
+  nodes: readonly NodeReport[],
   width: number,
 ): readonly string[] {
   const rateOf = ({ shard }: GroupStatus): number => rates.get(shard) ?? 0
-  const busiest = groups.toSorted((one, other) => rateOf(other) - rateOf(one)).slice(0, SHOWN_SHARDS)
+  const callsOf = ({ shard }: GroupStatus): number =>
+    nodes.reduce((sum, { facts }) => sum + (facts?.shardRates?.[shard] ?? 0), 0)
+  // The sample misses rare calls, and those of topics and locks. The log has them.
+  const loadOf = (group: GroupStatus): number => Math.max(callsOf(group), rateOf(group))
+  const busiest = groups.toSorted((one, other) => loadOf(other) - loadOf(one)).slice(0, SHOWN_SHARDS)
   const rows = busiest.map((group) => [
     String(group.shard),
     group.leader ?? '(none)',
+    rateText(callsOf(group)),
     rateText(rateOf(group)),
     group.replicas.join(' '),
   ])
-  return fittedColumns([['SHARD', 'LEADER', 'ENTRIES/S', 'REPLICAS'], ...rows], width)
+  return fittedColumns([['SHARD', 'LEADER', 'CALLS/S', 'ENTRIES/S', 'REPLICAS'], ...rows], width)
 }
 
 function keyLines(nodes: readonly NodeReport[], width: number): readonly string[] {

@@ -88,6 +88,22 @@ test.each(['hash', 'hash-range'] as const)(
   },
 )
 
+test.each(['reads', 'writes'])('`troupe top` puts a shard with many %s and few log entries first', async (kind) => {
+  await begin({ shards: 4 })
+  const carts = await divided('range')
+  const { troupe: program, computer } = scene.application()
+  const map = program.map(carts)
+  const { receipt } = await scene.settled(map.set('flux/1', 1))
+  const burst = (): void => {
+    for (let at = 0; at < 50; at++) (kind === 'reads' ? map.get('flux/1') : map.set(`flux/${at}`, 1)).catch(() => {})
+    computer.at(computer.now() + 50, burst)
+  }
+  burst()
+  keepWriting(carts, 10, () => 'acme/1')
+  await scene.pass(100)
+  expect(firstOf(await printed('top'), 'SHARD LEADER')).toBe(String(receipt.shard))
+})
+
 test('`troupe top` counts each of the writes to one key that a program sends together', async () => {
   await begin({ shards: 4, delayMs: 5 })
   const carts = await divided('range')

@@ -6,7 +6,7 @@ import type { Clock, Millis } from '../../base/time.ts'
 import { COMMAND, COMMAND_HEAD_BYTES, QUERY } from '../../command/command.ts'
 import { QUEUE_COMMAND } from '../../command/queue.ts'
 import { forEachBody } from '../../command/transaction.ts'
-import type { BusyKey } from '../../telemetry/node/facts.ts'
+import type { BusyKey, NodeFacts } from '../../telemetry/node/facts.ts'
 import { isCommand } from '../../wire/command.ts'
 import { OPERATION, type Request } from '../../wire/request.ts'
 
@@ -24,6 +24,7 @@ const CONDITION_BYTES = 9
 
 interface Sample {
   readonly keys: Map<string, number>
+  readonly shards: Map<number, number>
   calls: number
 }
 
@@ -45,17 +46,21 @@ export class Activity {
     if (this.#samples.size > 0) this.#count(request)
   }
 
-  /** Counts the calls of each key from now on. The result ends the sample. */
-  sample(): () => readonly BusyKey[] {
-    const sample: Sample = { keys: new Map(), calls: 0 }
+  /** Counts the calls of each key and shard from now on. The result ends the sample. */
+  sample(): () => Pick<NodeFacts, 'busyKeys' | 'shardRates'> {
+    const began = this.#clock.now()
+    const sample: Sample = { keys: new Map(), shards: new Map(), calls: 0 }
     this.#samples.add(sample)
     return () => {
       this.#samples.delete(sample)
       const busiest = [...sample.keys].sort(([, one], [, other]) => other - one).slice(0, SHOWN_KEYS)
-      return busiest.map(([place, calls]) => {
+      const busyKeys = busiest.map(([place, calls]): BusyKey => {
         const [kind, name = '', ...key] = place.split('\0')
         return { kind: kind === 'map' ? 'map' : 'queue', name, key: key.join('\0'), calls, allCalls: sample.calls }
       })
+      const seconds = Math.max(1, this.#clock.now() - began) / 1000
+      const rates = Array.from(sample.shards, ([shard, calls]) => [shard, calls / seconds] as const)
+      return { busyKeys, shardRates: Object.fromEntries(rates) }
     }
   }
 
@@ -93,15 +98,17 @@ export class Activity {
   }
 
   /** Counts each part of a transaction as a call, because a driver sends the `set`s of a busy key as one. */
-  #count({ operation, bytes }: Request): void {
-    if (isCommand(operation)) forEachBody(bytes, (kind, at) => this.#countAt(placeOfCommand(kind, bytes, at)))
-    else if (operation === OPERATION.query && bytes[0] === QUERY.get) this.#countAt(placeAt('map', bytes, 1))
+  #count({ operation, bytes, shard }: Request): void {
+    if (isCommand(operation)) forEachBody(bytes, (kind, at) => this.#countAt(shard, placeOfCommand(kind, bytes, at)))
+    else if (operation === OPERATION.query && bytes[0] === QUERY.get) this.#countAt(shard, placeAt('map', bytes, 1))
   }
 
-  #countAt(place: string | undefined): void {
+  #countAt(shard: number, place: string | undefined): void {
     if (place === undefined) return
     for (const sample of this.#samples) {
       sample.calls++
+      const ofShard = sample.shards.get(shard) ?? 0
+      if (ofShard > 0 || sample.shards.size < MOST_PLACES) sample.shards.set(shard, ofShard + 1)
       const calls = sample.keys.get(place) ?? 0
       if (calls > 0 || sample.keys.size < MOST_KEYS) sample.keys.set(place, calls + 1)
     }

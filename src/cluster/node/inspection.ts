@@ -18,7 +18,7 @@ const NOTHING = new TextEncoder().encode('null')
 const UNSUPPORTED = refusal('UNSUPPORTED', 'the node gives no information about itself: ask about another one')
 
 /** The facts that the node measures by itself; those of its process come from the platform. */
-export type Measured = Pick<NodeFacts, 'roundTrips' | 'busyKeys' | 'redrives'>
+export type Measured = Pick<NodeFacts, 'roundTrips' | 'busyKeys' | 'shardRates' | 'redrives'>
 
 /**
  * Answers a question about the node on which it runs, with anything that JSON can express. It may throw an error, or
@@ -84,7 +84,7 @@ export class Inspection {
   /** Measures round trips to the other nodes, and for `sampleMs` the calls of keys. */
   measure(sampleMs: Millis, done: (measured: Measured) => void): void {
     const { clock, scheduler, self } = this.#ports
-    const finish = sampleMs > 0 ? this.activity.sample() : () => []
+    const finish = sampleMs > 0 ? this.activity.sample() : () => ({ busyKeys: [] })
     const roundTrips: Record<string, Millis | undefined> = {}
     const peers = this.#ports.members().filter((node) => node !== self)
     let missing = peers.filter((node) => this.#ports.isReachable(node)).length
@@ -94,7 +94,7 @@ export class Inspection {
       if (hasEnded) return
       hasEnded = true
       timer.cancel()
-      done({ roundTrips, busyKeys: finish(), redrives: this.activity.redrives })
+      done({ roundTrips, ...finish(), redrives: this.activity.redrives })
     }
     const began = clock.now()
     const timer = scheduler.at(began + Math.max(PATIENCE_MS, sampleMs), end)

@@ -35,6 +35,8 @@ export interface NodeFacts {
   readonly disk?: DiskFacts
   /** The keys with the most calls during the sample, the busiest first. Empty without a sample. */
   readonly busyKeys: readonly BusyKey[]
+  /** The calls of keys a second during the sample, by shard. Absent without a sample, and on a node of an older version. */
+  readonly shardRates?: Readonly<Record<string, number>>
   /** How often somebody sent back the dead letters of a queue in the last ten minutes. */
   readonly redrives: Readonly<Record<string, number>>
   /** The certificates of the node and of its authorities. Absent without TLS, and on a node of an older version. */
