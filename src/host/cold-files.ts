@@ -82,8 +82,8 @@ export class ColdFiles implements ColdStore {
     return bytes
   }
 
-  get hasWaitedLong(): boolean {
-    return this.#preloads.hasWaitedLong
+  get overdueMs(): number {
+    return this.#preloads.overdueMs
   }
 
   get isSlow(): boolean {

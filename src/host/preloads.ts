@@ -44,8 +44,8 @@ export class Preloads {
     this.#ports = ports
   }
 
-  get hasWaitedLong(): boolean {
-    return this.#turnMs > PATIENCE_MS
+  get overdueMs(): Millis {
+    return Math.max(0, this.#turnMs - PATIENCE_MS)
   }
 
   get isSlow(): boolean {
@@ -54,7 +54,6 @@ export class Preloads {
 
   /** Reads in the node's thread, and notes how long that takes. */
   read(file: Pick<DiskFile, 'read'>, position: number, length: number, into?: Uint8Array): Uint8Array {
-    if (this.#isFollowing) return file.read(position, length, into)
     const { clock } = this.#ports
     const begun = clock.now()
     const bytes = file.read(position, length, into)
@@ -63,7 +62,8 @@ export class Preloads {
   }
 
   #note(delayMs: Millis): void {
-    this.#delayMs = Math.min(Math.max(0, this.#delayMs + Math.min(delayMs, LONGEST_MS)), 2 * SLOW_MS)
+    if (!this.#isFollowing)
+      this.#delayMs = Math.min(Math.max(0, this.#delayMs + Math.min(delayMs, LONGEST_MS)), 2 * SLOW_MS)
     if (delayMs <= 0) return
     if (this.#turnMs === 0) this.#ports.scheduler.defer(this.#endTurn)
     this.#turnMs += delayMs

@@ -32,8 +32,8 @@ export interface Machine {
   preload(query: Uint8Array, done: () => void): boolean
   /** Whether `preload` can return true at present. */
   readonly isDiskSlow: boolean
-  /** Whether the node has waited so long for cold data that it should serve others before the next entry. */
-  readonly hasWaitedLong: boolean
+  /** Grows when an entry makes the node wait too long for cold data: see `ColdStore.overdueMs`. */
+  readonly overdueMs: number
   /**
    * Whether this command is a write of a key that nothing would refuse, if it were executed next, at this time and level.
    * False in case of doubt.

@@ -27,10 +27,10 @@ export interface ColdStore {
    */
   get(block: BlockId, slot: number, shape: BlockShape, into?: Uint8Array): Uint8Array
   /**
-   * Whether reads have waited so long in this turn of the event loop that a reader of many values should pause. No
-   * replicated state may depend on this.
+   * How much too long the reads of this turn of the event loop have waited. A reader of many values pauses once it has
+   * increased this number. No replicated state may depend on it.
    */
-  readonly hasWaitedLong: boolean
+  readonly overdueMs: number
   /** Whether recent reads have waited for the disk, so that a `preload` pays off. */
   readonly isSlow: boolean
   /**

@@ -28,8 +28,8 @@ import type { ReplyTarget } from '../stream/source.ts'
 import type { ShardSender } from './outbox-relay.ts'
 
 /**
- * The part is sealed when at most this many changed keys are left to copy. One more is allowed after each step, so that
- * the copy ends however fast the keys change.
+ * The part is sealed when at most this many changed keys are left to copy. One more is allowed after each portion of
+ * changed keys, so that the copy ends however fast the keys change.
  */
 const FEW_KEYS = 64
 /** How long to wait for an answer before a command is repeated. Slow answers lengthen the wait. */
@@ -66,6 +66,8 @@ export interface MoveOrders {
 interface Attempt {
   readonly number: number
   step: number
+  /** How many changed keys may be left when the part is sealed. */
+  fewKeys: number
   /** The changes up to this revision are copied, or in `changed`. */
   seen: number
   /** The keys that have changed since they were copied, by map and key. */
@@ -193,7 +195,7 @@ export class Division {
       this.stepDown()
       return
     }
-    this.#attempt = { number, step: 0, seen: machine.revision, changed: new Map() }
+    this.#attempt = { number, step: 0, fewKeys: FEW_KEYS, seen: machine.revision, changed: new Map() }
     this.#copyFrom()
   }
 
@@ -216,7 +218,7 @@ export class Division {
     const { sealed } = this.#ports.machine.view.intervals
     // Once the part is sealed, its callers wait, so the move ends in any case.
     if (sealed === undefined && this.#isHeld(this.#orders.isPaused(), () => this.#catchUp())) return
-    if (sealed === undefined && attempt.changed.size <= FEW_KEYS + attempt.step) {
+    if (sealed === undefined && attempt.changed.size <= attempt.fewKeys) {
       this.#propose(sealCommand(this.#handover), (status) => {
         if (status === STATUS.conflict) this.stepDown()
         else this.#catchUp()
@@ -227,6 +229,7 @@ export class Division {
       this.#sendSessions(this.#ports.machine.sessions())
       return
     }
+    attempt.fewKeys++
     const keys = [...attempt.changed.values()]
     const { records, count } = this.#ports.machine.view.intervals.readKeys(keys)
     for (const { map, key } of keys.slice(0, count)) attempt.changed.delete(`${map}\0${key}`)

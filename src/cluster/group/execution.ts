@@ -56,7 +56,7 @@ export interface ExecutionPorts extends Pick<TimePorts, 'clock'> {
 const APPLY_BYTES = 256 * 1024
 /** The same limit in entries, because small entries take much longer than their size suggests. */
 const APPLY_ENTRIES = 512
-/** A follower gathers at most about a quarter of such a portion, so that one portion makes it current for a local read. */
+/** A follower gathers at most about a quarter of such a portion, so that one portion normally makes it current for a local read. */
 const [LAZY_BYTES, LAZY_ENTRIES] = [APPLY_BYTES / 4, APPLY_ENTRIES / 4]
 
 export class Execution {
@@ -171,10 +171,11 @@ export class Execution {
       const entries = log.entries(id, range)
       this.#begunAt = clock.now()
       if (entries.length > 1 && this.#ports.shards.size === 1) machine.expect(entries)
+      const { overdueMs } = machine
       for (const entry of entries) {
         this.#apply(entry)
         if (containment.reason !== undefined) return
-        if (!machine.hasWaitedLong) continue
+        if (machine.overdueMs <= overdueMs) continue
         // The payloads of the other entries are valid only in this turn.
         machine.expect([])
         break

@@ -288,9 +288,9 @@ export class KeyValue {
     return answerScan({ table, revision: this.#revision, cold: this.#cold }, reader, reply)
   }
 
-  /** See `ColdStore.hasWaitedLong`. */
-  get hasWaitedLong(): boolean {
-    return this.#cold?.hasWaitedLong === true
+  /** See `ColdStore.overdueMs`. */
+  get overdueMs(): number {
+    return this.#cold?.overdueMs ?? 0
   }
 
   /** Answers a `maps` query, without counting the keys that another shard owns. Returns false if its body is malformed. */

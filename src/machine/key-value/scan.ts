@@ -66,9 +66,10 @@ function writePage(
   reply.u8(next === undefined ? 0 : 1)
   reply.blob(next === undefined ? NO_BYTES : table.keyOf(next))
   reply.u32(count)
+  const overdueMs = cold?.overdueMs ?? 0
   let written = 0
   for (const record of records) {
-    if (written === count || (written > 0 && cold?.hasWaitedLong === true)) break
+    if (written === count || (cold?.overdueMs ?? 0) > overdueMs) break
     table.writeKey(record, reply)
     reply.u53(table.revisionOf(record))
     reply.blob(table.valueOf(record))

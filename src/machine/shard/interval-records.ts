@@ -32,11 +32,12 @@ export class IntervalRecords {
 
   read(interval: KeyInterval, start?: MapKey): ReturnType<IntervalView['read']> {
     const writer = new ByteWriter()
+    const isFull = this.#watchPortion(writer)
     for (const [map, table] of this.keyValue.maps()) {
       if (start !== undefined && compareKeys(map, start.map) < 0) continue
       const range = commonRange(map, interval)
       const rest = start?.map === map ? { from: spanOf(ENCODER.encode(start.key)) } : {}
-      const next = range && copyRecords(writer, { map, table }, { ...range, ...rest }, () => this.#isFull(writer))
+      const next = range && copyRecords(writer, { map, table }, { ...range, ...rest }, isFull)
       if (next !== undefined) return { records: writer.take(0), next: { map, key: next } }
     }
     return { records: writer.take(0), next: undefined }
@@ -44,10 +45,11 @@ export class IntervalRecords {
 
   readKeys(keys: readonly MapKey[]): ReturnType<IntervalView['readKeys']> {
     const writer = new ByteWriter()
+    const isFull = this.#watchPortion(writer)
     const tables = new Map(this.keyValue.maps())
     let count = 0
     for (const { map, key } of keys) {
-      if (this.#isFull(writer)) break
+      if (isFull()) break
       const before = writer.length
       const table = tables.get(map)
       if (table !== undefined) copyRecords(writer, { map, table }, rangeOf(key, `${key}\0`), () => false)
@@ -58,9 +60,10 @@ export class IntervalRecords {
     return { records: writer.take(0), count }
   }
 
-  /** Whether a portion has enough records, or has waited long enough for the disk. */
-  #isFull({ length }: ByteWriter): boolean {
-    return length >= PORTION_BYTES || (length > 0 && this.keyValue.hasWaitedLong)
+  /** Returns a function that tells whether a portion has enough records, or has waited long enough for the disk. */
+  #watchPortion(writer: ByteWriter): () => boolean {
+    const { overdueMs } = this.keyValue
+    return () => writer.length >= PORTION_BYTES || (writer.length > 0 && this.keyValue.overdueMs > overdueMs)
   }
 
   /** Reads no key and no value, which may be on the disk: a revision stands for one value of one key. */

@@ -185,8 +185,8 @@ export class Shard implements Machine {
     return this.#cold?.isSlow === true
   }
 
-  get hasWaitedLong(): boolean {
-    return this.#keyValue.hasWaitedLong
+  get overdueMs(): number {
+    return this.#keyValue.overdueMs
   }
 
   preload(query: Uint8Array, done: () => void): boolean {

@@ -18,6 +18,7 @@ import type { LeaderView } from '../table/leader-view.ts'
 import type { MachineLimits } from '../table/limits.ts'
 import type { PieceStore } from '../table/pieces.ts'
 import { type Renewal, type ShardServices, type Table, tableOf } from '../table/table.ts'
+import type { RecordLog } from '../topic/record-log.ts'
 import { TopicTable } from '../topic/topic.ts'
 import { IntervalTable } from './intervals.ts'
 import { OutboxTable } from './outbox.ts'
@@ -129,12 +130,19 @@ export class Tables implements LeaderView {
    * @param withKeys whether keys, the rows of messages and the newest records of topics leave the memory too, if that is not enough
    */
   chill(bytes: number, withKeys: boolean): number {
+    const cold = this.#cold
     let moved = 0
+    const chillLogs = (chill: (log: RecordLog, store: ColdStore) => number): void => {
+      for (const log of this.topics.logs()) if (cold !== undefined && moved < bytes) moved += chill(log, cold)
+    }
     // Old records are read least, so they go first.
-    for (const log of this.topics.logs())
-      if (this.#cold && moved < bytes) moved += log.chill(bytes - moved, this.#cold, withKeys)
+    chillLogs((log, store) => log.chill(bytes - moved, store))
+    if (withKeys) chillLogs((log, store) => log.chillLast(store))
     if (moved < bytes) moved += this.#keyValue.chill(bytes - moved, withKeys)
-    return moved < bytes ? moved + this.queues.chill(bytes - moved, withKeys) : moved
+    if (moved < bytes) moved += this.queues.chill(bytes - moved, withKeys)
+    // This second search also takes the last segments of busy partitions.
+    if (withKeys) chillLogs((log, store) => log.chillLast(store))
+    return moved
   }
 
   /** Deletes everything from the cold store, with the maps. The tables must not be used any more. */

@@ -30,6 +30,8 @@ export interface VisitedRecord {
 export class RecordLog implements RecordStore {
   #segments: Segment[] = []
   #next = 0
+  /** The next offset at the last `chillLast`. */
+  #nextAtSearch = 0
   #bytes = 0
   #count = 0
   #lastTime: LeaderMicros = 0
@@ -186,13 +188,22 @@ export class RecordLog implements RecordStore {
 
   /**
    * Moves segments to the cold store, the oldest first, until about `bytes` have left the memory. Returns how many have.
-   *
-   * @param withLast whether the last segment may leave too. The next record loads it again.
+   * The last segment stays, because new records go there.
    */
-  chill(bytes: number, store: ColdStore, withLast = false): number {
-    const count = this.#segments.length - (withLast ? 0 : 1)
+  chill(bytes: number, store: ColdStore): number {
     let moved = 0
-    for (let at = 0; at < count && moved < bytes; at++) moved += this.#segment(at).chill(store)
+    for (let at = 0; at < this.#segments.length - 1 && moved < bytes; at++) moved += this.#segment(at).chill(store)
+    if (moved > 0) this.#store = store
+    return moved
+  }
+
+  /**
+   * Moves the last segment to the cold store, unless it has got a record since the last call: the next record loads it
+   * again. Returns how many bytes have left the memory.
+   */
+  chillLast(store: ColdStore): number {
+    const moved = this.#next === this.#nextAtSearch ? (this.#segments.at(-1)?.chill(store) ?? 0) : 0
+    this.#nextAtSearch = this.#next
     if (moved > 0) this.#store = store
     return moved
   }

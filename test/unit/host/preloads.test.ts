@@ -58,13 +58,20 @@ test('a few reads are not preloaded, and no more than 4,096 preloads wait', () =
   expect([add(), add()].filter(Boolean)).toHaveLength(1)
 })
 
-test('reads have waited long after 10 ms in one turn of the event loop, and not in the next turn', () => {
+test('reads are overdue after 10 ms in one turn of the event loop, and not in the next turn', () => {
   const { preloads, deferred, read } = scene()
   read(100_000, 0.003)
   read(9, 1)
-  expect(preloads.hasWaitedLong).toBe(false)
+  expect(preloads.overdueMs).toBe(0)
   read(2, 1)
-  expect([preloads.hasWaitedLong, deferred.length]).toEqual([true, 1])
+  expect([preloads.overdueMs > 0, deferred.length]).toEqual([true, 1])
   deferred[0]?.()
-  expect(preloads.hasWaitedLong).toBe(false)
+  expect(preloads.overdueMs).toBe(0)
+})
+
+test('slow reads that follow a preload count towards the turn', () => {
+  const { preloads, fetches, read, add } = scene()
+  add(() => read(20, 1))
+  fetches[0]?.()
+  expect(preloads.overdueMs).toBeGreaterThan(0)
 })

@@ -8,12 +8,12 @@ export class MemoryCold implements ColdStore {
   readonly blocks = new Map<BlockId, Uint8Array>()
   isSlow = false
   isFull = false
-  /** After how many more reads the store has waited long. */
+  /** How many more reads the store makes before it is overdue. */
   patience = Number.POSITIVE_INFINITY
   #last = 0
 
-  get hasWaitedLong(): boolean {
-    return this.patience <= 0
+  get overdueMs(): number {
+    return Math.max(0, -this.patience)
   }
 
   put(bytes: Uint8Array): BlockId | undefined {

@@ -27,23 +27,32 @@ test.each([
   expect(most.bytes).toBeLessThanOrEqual(256 * 1024)
 })
 
-test('a follower whose node has waited long for its disk executes one entry in each turn, and all of them in the end', async () => {
-  const cold = new MemoryCold()
-  cold.patience = 0
-  const cluster = new TestCluster(['n1', 'n2', 'n3'], 1, { cold })
-  const { maps } = cluster.application(true)
-  await cluster.run(3000)
-  const follower = cluster.nodes
-    .map(({ groups }) => groups.get(1 as GroupId))
-    .find((group) => group?.isLeader === false)
-  if (follower === undefined) throw new Error('the group has a follower')
-  for (let at = 0; follower.core.commit - follower.applied.index < 3; at++) {
-    void maps.set('map', `key ${at}`, new Uint8Array(1), {})
-    await cluster.run(1)
-  }
-  const before = follower.applied.index
-  follower.execute()
-  expect(follower.applied.index).toBe(before + 1)
-  await cluster.run(1000)
-  expect(follower.applied.index).toBe(follower.core.last.index)
-})
+test.for([
+  { keys: 'on the disk', chilledBytes: Number.POSITIVE_INFINITY, executed: 1 },
+  { keys: 'in memory', chilledBytes: 0, executed: 3 },
+])(
+  'once its node has waited long for the disk, a follower executes $executed of 3 entries with keys $keys',
+  async ({ chilledBytes, executed }) => {
+    const cold = new MemoryCold()
+    const cluster = new TestCluster(['n1', 'n2', 'n3'], 1, { cold })
+    const { maps } = cluster.application(true)
+    const set = (at: number): void => void maps.set('map', `key ${at}`.padEnd(100), new Uint8Array(100), {})
+    for (let at = 0; at < 200; at++) set(at)
+    await cluster.run(3000)
+    const follower = cluster.nodes
+      .map(({ groups }) => groups.get(1 as GroupId))
+      .find((group) => group?.isLeader === false)
+    if (follower === undefined) throw new Error('the group has a follower')
+    follower.machine.chill(chilledBytes)
+    cold.patience = -1
+    const before = follower.applied.index
+    for (let at = 0; follower.core.commit < before + 3; at++) {
+      set(at)
+      await cluster.run(2)
+    }
+    follower.execute()
+    expect(follower.applied.index - before).toBe(executed)
+    await cluster.run(1000)
+    expect(follower.applied.index).toBe(follower.core.last.index)
+  },
+)

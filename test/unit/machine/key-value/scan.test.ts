@@ -9,13 +9,13 @@ import { apply, command } from '../operations.ts'
 
 const KEYS = Array.from({ length: 300 }, (_, at) => `k${1000 + at}`)
 
-function coldShard() {
+function coldShard(chilledBytes = Number.POSITIVE_INFINITY) {
   const cold = new MemoryCold()
   const shard = new Shard(SHARD_LIMITS, undefined, undefined, cold)
   const set = (key: string): Uint8Array =>
     command(COMMAND.set, (writer) => encodeSet(writer, { map: 'm', key, value: Buffer.from(key.repeat(50)) }))
   apply(shard, 1, ...KEYS.map(set))
-  shard.chill(Number.POSITIVE_INFINITY)
+  shard.chill(chilledBytes)
   return { cold, shard }
 }
 
@@ -35,13 +35,21 @@ test.for([
       const query = new ByteWriter()
       encodeScan(query, { map: 'm', ...bounds, reverse, limit: 1000, byteLimit: 1_000_000 })
       const { entries, next } = decodePage(shard.query(query.take()))
-      expect(entries.length).toBeLessThanOrEqual(Math.max(1, patience))
+      expect(entries.length).toBeLessThanOrEqual(patience + 1)
       for (const { value } of entries) found.push(Buffer.from(value).toString())
       bounds = next === undefined ? undefined : { ...bounds, [reverse ? 'until' : 'from']: next }
     }
     expect(found).toEqual((reverse ? KEYS.toReversed() : KEYS).map((key) => key.repeat(50)))
   },
 )
+
+test('a scan of values in memory has a whole page, however long other reads have waited for the disk', () => {
+  const { cold, shard } = coldShard(0)
+  cold.patience = -100
+  const query = new ByteWriter()
+  encodeScan(query, { map: 'm', from: '', until: '', reverse: false, limit: 1000, byteLimit: 1_000_000 })
+  expect(decodePage(shard.query(query.take())).entries).toHaveLength(KEYS.length)
+})
 
 test('a move that waits for the disk copies the same records in smaller portions', () => {
   const { cold, shard } = coldShard()
@@ -51,7 +59,7 @@ test('a move that waits for the disk copies the same records in smaller portions
   const portions: Uint8Array[] = []
   let start: MapKey | undefined
   do {
-    cold.patience = 10
+    cold.patience = 9
     const { records, next } = intervals.read(all, start)
     portions.push(records)
     start = next
@@ -63,7 +71,7 @@ test('a move that waits for the disk copies the same records in smaller portions
 test('a move that has waited long for the disk still copies one changed key, and does not take it for a deleted one', () => {
   const { cold, shard } = coldShard()
   const keys = KEYS.map((key) => ({ map: 'm', key }))
-  const first = shard.view.intervals.readKeys(keys.slice(0, 1))
+  const first = coldShard().shard.view.intervals.readKeys(keys.slice(0, 1))
   cold.patience = 0
   expect(shard.view.intervals.readKeys(keys)).toEqual(first)
 })

@@ -42,7 +42,9 @@ test('a partition whose segments move to the cold store behaves like one in memo
       if (what === 'publish')
         for (let left = 6; left > 0; left--, time++)
           for (const one of both) publish(one, time, `${(number + left) % 9}`)
-      else if (what === 'chill') moved += both[1].log.chill(number * 100_000, store, number % 2 === 0)
+      else if (what === 'chill')
+        moved +=
+          both[1].log.chill(number * 100_000, store) + both[1].log.chillLast(store) + both[1].log.chillLast(store)
       else if (what === 'drop') for (const one of both) one.dropBefore(one.log.first + number)
       else if (what === 'read')
         same(({ log }) => [hashBytes(log.read(log.first + number, 99_000).records), log.offsetAt(number)])
@@ -72,6 +74,16 @@ test('a reader of a cold partition loads only a few segments at a time', () => {
   expect(moved).toBeGreaterThan(5_000_000)
   for (let offset = 0; offset < 100; ) offset = log.read(offset, 1).next
   expect(log.chill(Number.POSITIVE_INFINITY, store)).toBeLessThan(moved / 5)
+})
+
+test('the last segment of a partition leaves the memory only if it has got no record since the last search', () => {
+  const store = new MemoryCold()
+  const partition = new Partition({ ...RULES, compact: false })
+  const moved = [1, 2, undefined].map((time) => {
+    if (time !== undefined) publish(partition, time, 'key')
+    return partition.log.chillLast(store) > 0
+  })
+  expect(moved).toEqual([false, false, true])
 })
 
 test('the newest records of many small topics leave the memory if nothing else can', () => {
