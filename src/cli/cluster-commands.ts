@@ -11,6 +11,7 @@ import { CLIENT_FLAGS, callOptions, clientOptions, withClient } from './client-c
 import type { Command, Terminal } from './command.ts'
 import type { CommandLine } from './command-line.ts'
 import { EXIT } from './failure.ts'
+import { fullMapName } from './map-name.ts'
 import { PLAN_COMMAND } from './plan-command.ts'
 import { RANGE_COMMANDS } from './range-commands.ts'
 import { sidesOf, sidesTable } from './sides.ts'
@@ -168,12 +169,15 @@ const where: Command = {
   ],
   notes: [
     'The key need not exist, because its shard follows from its name.',
-    "Write the name of a map as 'troupe maps' shows it, such as events@+range for a map that is sharded by ranges.",
+    "A sharded map without keys needs its full name, such as events@+range: see 'troupe maps --help'.",
   ],
   run: (line, terminal) => {
-    if (line.text('map') === undefined)
-      throw line.wrong("'where' needs --map MAP: the shard of a key depends on its map")
-    return withStatus(line, terminal, (found) => printPlace(found, line, terminal))
+    const name = line.text('map')
+    if (name === undefined) throw line.wrong("'where' needs --map MAP: the shard of a key depends on its map")
+    return withClient(line, terminal, async (client) => {
+      const map = await fullMapName(client, line, terminal, { name, isChanged: false })
+      return printPlace(await client.status(callOptions(line)), map, line, terminal)
+    })
   },
 }
 
@@ -255,8 +259,7 @@ function groupTable(groups: readonly GroupStatus[]): string {
   return columns([['GROUP', 'SHARD', 'LEADER', 'TERM', 'APPLIED/COMMITTED/LAST', 'REPLICAS'], ...rows])
 }
 
-async function printPlace(found: ClusterStatus, line: CommandLine, terminal: Terminal): Promise<number> {
-  const map = line.text('map') ?? ''
+async function printPlace(found: ClusterStatus, map: string, line: CommandLine, terminal: Terminal): Promise<number> {
   const key = line.parameter(0)
   const full = new Namespace(clientOptions(line, terminal).namespace ?? '').full(map)
   const group = isRanged(map)

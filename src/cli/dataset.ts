@@ -13,12 +13,12 @@ export const KIND_FLAG: Flags = {
   kind: { value: 'KIND', help: `how programs define the map: ${MAP_KINDS.join(', ')}; default: strong` },
 }
 
-/** Opens the map that the first parameter names, of the kind that `--kind` names. */
-export function mapNamed(client: Client, line: CommandLine): KindMap {
+/** Opens the map with this full name, of the kind that `--kind` names. */
+export function mapNamed(client: Client, line: CommandLine, name: string): KindMap {
   const given = line.text('kind') ?? 'strong'
   const kind = MAP_KINDS.find((name) => name === given)
   if (kind === undefined) throw line.wrong(`--kind must be ${MAP_KINDS.join(', ')}, got ${given}`)
-  const place = placeOf(line.parameter(0))
+  const place = placeOf(name)
   if (kind !== 'strong' && place.placement !== undefined) throw line.wrong(`only strong maps have a placement`)
   return mapOfKind(openerOf(client), kind, place)
 }

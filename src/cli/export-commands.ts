@@ -9,6 +9,7 @@ import type { Command, Terminal } from './command.ts'
 import type { CommandLine, Flags } from './command-line.ts'
 import { KIND_FLAG, knownTopic, mapNamed } from './dataset.ts'
 import { EXIT } from './failure.ts'
+import { fullMapName } from './map-name.ts'
 import { withQueue } from './queue-commands.ts'
 import { notCarried, recordLine } from './record-line.ts'
 
@@ -46,7 +47,8 @@ const exportMap: Command = {
     const prefix = line.text('prefix')
     const options = { ...callOptions(line), ...(prefix === undefined ? {} : { prefix }) }
     return withClient(line, terminal, async (client) => {
-      for await (const entry of mapNamed(client, line).scan(options)) {
+      const name = await fullMapName(client, line, terminal, { name: line.parameter(0), isChanged: false })
+      for await (const entry of mapNamed(client, line, name).scan(options)) {
         const { key } = entry
         await printRecord(line, terminal, `the key '${key}'`, () => recordLine({ key, value: entry.value }))
       }

@@ -8,6 +8,7 @@ import { existingQueue, KIND_FLAG, mapNamed } from './dataset.ts'
 import { VALUES_NOTE } from './export-commands.ts'
 import { EXIT } from './failure.ts'
 import { ENCODING_FLAG } from './input.ts'
+import { fullMapName } from './map-name.ts'
 import { type Field, type RecordLine, readRecordLine } from './record-line.ts'
 import { sendLines } from './send-lines.ts'
 import { json } from './text.ts'
@@ -29,7 +30,8 @@ const importMap: Command = {
   notes: ['A key that exists gets the new value. The other keys of the map stay.', LINES_NOTE, VALUES_NOTE],
   run: (line, terminal) =>
     importLines(line, terminal, ['key', 'value'], async (client) => {
-      const map = mapNamed(client, line)
+      const name = await fullMapName(client, line, terminal, { name: line.parameter(0), isChanged: true })
+      const map = mapNamed(client, line, name)
       return ({ value, options }) => map.set(options.key ?? '', value, callOptions(line))
     }),
 }

@@ -3,13 +3,14 @@
 import type { MapChange, MapEntry, TroupeMap, Versioned } from '../data/map.ts'
 import { defineMap } from '../data/map.ts'
 import { hasCrdtValue } from '../data/map-kind.ts'
-import { placeOf } from '../data/name.ts'
+import { checkName, placeOf } from '../data/name.ts'
 import type { Written } from '../driver/contract.ts'
 import { CLIENT_FLAGS, CREDENTIAL_FLAGS, callOptions, withClient } from './client-command.ts'
 import type { Client, Command, Terminal } from './command.ts'
 import type { CommandLine, Flags } from './command-line.ts'
 import { KIND_FLAG, mapNamed } from './dataset.ts'
 import { EXIT } from './failure.ts'
+import { fullMapName } from './map-name.ts'
 import { columns, json, row, show } from './text.ts'
 import { givenValue, VALUE_FLAGS } from './value.ts'
 
@@ -37,7 +38,12 @@ const list: Command = {
     ...CLIENT_FLAGS,
   },
   examples: [['troupe maps', 'one line per map']],
-  notes: ['A map exists while it has keys.'],
+  notes: [
+    'A map exists while it has keys.',
+    `The full name of a map with \`sharding\` has a suffix, as in events@+range. Commands that only read also accept the
+short name events, unless a map with keys has that name. Commands that write or delete refuse a short name. To write to
+an empty map that is sharded by hash beside events@+range, call it events@+hash.`,
+  ],
   run: (line, terminal) =>
     withClient(line, terminal, async (client) => {
       const found = await client.maps(callOptions(line))
@@ -63,7 +69,7 @@ const get: Command = {
     ['troupe map get users ann --json', 'with its revision and receipt'],
   ],
   notes: [SHOWN_AS, 'If the key has no value, the exit code is 1, and with --json the revision is 0.'],
-  run: (line, terminal) => withMap(line, terminal, (map) => getValue(map, line, terminal)),
+  run: withMap('read', getValue),
 }
 
 const set: Command = {
@@ -84,7 +90,7 @@ const set: Command = {
     ['troupe map set numbers zero -- -1', 'a value that begins with -'],
   ],
   notes: ['Prints the revision when a majority has the value on disk (or as the durability of the cluster says).'],
-  run: (line, terminal) => withMap(line, terminal, (map) => setValue(map, line, terminal)),
+  run: withMap('change', setValue),
 }
 
 const remove: Command = {
@@ -97,7 +103,7 @@ const remove: Command = {
     ['troupe map delete users ann --if-revision 1700000000000000', 'only if it has not changed since'],
   ],
   notes: ['Deleting an absent key is no error. With --json, "existed" is false then.'],
-  run: (line, terminal) => withMap(line, terminal, (map) => deleteKey(map, line, terminal)),
+  run: withMap('change', deleteKey),
 }
 
 const clear: Command = {
@@ -107,13 +113,12 @@ const clear: Command = {
   flags: { yes: { help: 'confirm the deletion (required)' }, ...CLIENT_FLAGS },
   examples: [['troupe map clear users --yes', 'however many keys it has']],
   notes: ['Prints the number of deleted keys. Keys that are written at the same time may stay.'],
-  run: (line, terminal) =>
-    withMap(line, terminal, async (map) => {
-      if (!line.has('yes')) throw line.wrong(`'map clear' cannot be undone: confirm it with --yes`)
-      const keys = await map.clear(callOptions(line))
-      await terminal.print(line.has('json') ? json({ map: map.name, keys }) : `deleted ${keys} keys`)
-      return EXIT.done
-    }),
+  run: withMap('change', async (map, line, terminal) => {
+    if (!line.has('yes')) throw line.wrong(`'map clear' cannot be undone: confirm it with --yes`)
+    const keys = await map.clear(callOptions(line))
+    await terminal.print(line.has('json') ? json({ map: map.name, keys }) : `deleted ${keys} keys`)
+    return EXIT.done
+  }),
 }
 
 const scan: Command = {
@@ -137,7 +142,7 @@ const scan: Command = {
     ['troupe map scan users --json | jq .key', 'one JSON document per line'],
   ],
   notes: [SHOWN_AS],
-  run: (line, terminal) => withMap(line, terminal, (map) => scanMap(map, line, terminal)),
+  run: withMap('read', scanMap),
 }
 
 const watch: Command = {
@@ -160,22 +165,29 @@ const watch: Command = {
     ['troupe map watch users --from 1700000000000000', 'all changes since this revision'],
   ],
   notes: ['When a node is lost, the watch continues on another node and misses no change.'],
-  run: (line, terminal) => withMap(line, terminal, (map) => watchMap(map, line, terminal)),
+  run: withMap('read', watchMap),
 }
 
 export const MAP_COMMANDS: readonly Command[] = [list, get, set, remove, clear, scan, watch]
 
 type AnyMap = TroupeMap<unknown>
 
-function withMap(line: CommandLine, terminal: Terminal, use: (map: AnyMap) => Promise<number>): Promise<number> {
-  const { name, ...place } = placeOf(line.parameter(0))
-  const definition = defineMap(name, place)
-  const hasKind = line.has('kind')
-  return withClient(line, terminal, (client: Client) => {
-    if (!hasKind) return use(client.map(definition))
-    // Such a map refuses the options that it does not have.
-    return use(Object.assign(mapNamed(client, line), { name }) as AnyMap)
-  })
+/** Runs a command on the map that its first parameter names. */
+function withMap(
+  access: 'read' | 'change',
+  use: (map: AnyMap, line: CommandLine, terminal: Terminal) => Promise<number>,
+): Command['run'] {
+  return (line, terminal) => {
+    const given = { name: line.parameter(0), isChanged: access === 'change' }
+    checkName('the name of a map', placeOf(given.name).name)
+    return withClient(line, terminal, async (client: Client) => {
+      const full = await fullMapName(client, line, terminal, given)
+      const { name, ...place } = placeOf(full)
+      if (!line.has('kind')) return use(client.map(defineMap(name, place)), line, terminal)
+      // Such a map refuses the options that it does not have.
+      return use(Object.assign(mapNamed(client, line, full), { name }) as AnyMap, line, terminal)
+    })
+  }
 }
 
 async function getValue(map: AnyMap, line: CommandLine, terminal: Terminal): Promise<number> {

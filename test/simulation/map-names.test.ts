@@ -1,0 +1,72 @@
+/** Runs the commands that name a sharded map, or change its shards, on a simulated cluster. */
+
+import { afterEach, beforeEach, expect, test } from 'vitest'
+import { defineMap, type Troupe, TroupeError } from '../../src/index.ts'
+import { FakeTerminal } from '../unit/cli/fake-terminal.ts'
+import { Scene } from './scene.ts'
+
+const events = defineMap<number>('events', { sharding: 'range' })
+let scene: Scene
+let troupe: Troupe
+let terminal: FakeTerminal
+
+beforeEach(async () => {
+  scene = await Scene.begin({ shards: 4 })
+  troupe = scene.application().troupe
+  terminal = new FakeTerminal()
+  terminal.replaced = {
+    map: troupe.map.bind(troupe),
+    maps: (options) => troupe.maps(options),
+    status: (options) => troupe.status(options),
+    splitMap: (map, key, options) => troupe.splitMap(map, key, options),
+    mergeMap: (map, key, options) => troupe.mergeMap(map, key, options),
+    resizeMap: (map, shards, options) => troupe.resizeMap(map, shards, options),
+    placeTenant: (tenant, options) => troupe.placeTenant(tenant, options),
+  }
+  await scene.settled(troupe.map(events).set('a', 1))
+})
+afterEach(() => scene.close())
+
+async function printed(line: string): Promise<string> {
+  expect([await scene.settled(terminal.run(line)), terminal.errors]).toEqual([0, []])
+  return terminal.out.join('\n')
+}
+
+async function refusal(line: string): Promise<string> {
+  expect(await scene.settled(terminal.run(line))).not.toBe(0)
+  return terminal.errors.join('\n')
+}
+
+test.each(['export map MAP', 'map scan MAP', 'map get MAP a --json', 'where a --map MAP'])(
+  '`troupe %s` accepts the short name of a sharded map',
+  async (line) => {
+    expect(await printed(line.replace('MAP', 'events'))).toBe(await printed(line.replace('MAP', 'events@+range')))
+  },
+)
+
+test.each(['map set events b 2', 'map delete events a', 'map clear events --yes', 'import map events'])(
+  '`troupe %s` refuses the short name of a sharded map, and gives its full name',
+  async (line) => {
+    terminal.stdin = '{"key":"b","value":2}\n'
+    expect(await refusal(line)).toContain('events@+range')
+    expect(await scene.settled(troupe.maps())).toMatchObject([{ name: 'events@+range', keys: 1 }])
+  },
+)
+
+test('a command refuses the short name of two sharded maps, and a misspelt sharding', async () => {
+  await scene.settled(troupe.map(defineMap('events', { sharding: 'hash-range' })).set('a', 1))
+  expect(await refusal('map scan events')).toContain('events@+hash-range or events@+range')
+  expect(await refusal('where a --map events@+Range')).toContain("did you mean '+range'?")
+})
+
+test('`@+hash` creates a map beside a sharded one, and the short name then means the new map', async () => {
+  await printed('map set events@+hash b 2')
+  await printed('map set events c 3')
+  expect(await printed('map scan events')).toBe('b\t2\nc\t3')
+})
+
+test('a command takes a name as it is, and warns, while the cluster cannot list its maps', async () => {
+  terminal.replaced.maps = () => Promise.reject(new TroupeError('NO_QUORUM', 'a shard has no leader'))
+  expect(await scene.settled(terminal.run('map set users ann 1'))).toBe(0)
+  expect(terminal.errors).toEqual([expect.stringContaining('cannot list the maps')])
+})
