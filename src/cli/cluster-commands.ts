@@ -5,13 +5,12 @@ import { comparePoints, indexOfPoint, type KeyPoint, pointOf } from '../base/key
 import { isDirectory, isHashRanged, isRanged } from '../base/ranged-name.ts'
 import { tenantOf } from '../base/tenant.ts'
 import type { ClusterStatus, GroupStatus } from '../driver/contract.ts'
-import { Namespace } from '../driver/namespace.ts'
 import { HashSharding } from '../sharding/hash.ts'
 import { CLIENT_FLAGS, callOptions, clientOptions, withClient } from './client-command.ts'
 import type { Command, Terminal } from './command.ts'
 import type { CommandLine } from './command-line.ts'
 import { EXIT } from './failure.ts'
-import { fullMapName } from './map-name.ts'
+import { fullMapName, storedMapName } from './map-name.ts'
 import { PLAN_COMMAND } from './plan-command.ts'
 import { RANGE_COMMANDS } from './range-commands.ts'
 import { sidesOf, sidesTable } from './sides.ts'
@@ -261,10 +260,10 @@ function groupTable(groups: readonly GroupStatus[]): string {
 
 async function printPlace(found: ClusterStatus, map: string, line: CommandLine, terminal: Terminal): Promise<number> {
   const key = line.parameter(0)
-  const full = new Namespace(clientOptions(line, terminal).namespace ?? '').full(map)
+  const full = storedMapName(map, line, terminal)
   const group = isRanged(map)
     ? rangeOf(found, pointOf(full, isHashRanged(map) ? storedKey(key) : key))
-    : hashedPlace(found, map, key)
+    : hashedPlace(found, full, key)
   const shard = group?.shard ?? 0
   const leader = found.members.find((member) => member.node === group?.leader)
   const place = {

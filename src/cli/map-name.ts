@@ -4,7 +4,8 @@ import { unknownName } from '../base/argument.ts'
 import { isTroupeError } from '../base/error.ts'
 import { DIRECTORY_PLACEMENT, HASH_RANGE_PLACEMENT, isRanged, RANGE_PLACEMENT } from '../base/ranged-name.ts'
 import { placeOf } from '../data/name.ts'
-import { callOptions } from './client-command.ts'
+import { ALL_NAMESPACES, Namespace } from '../driver/namespace.ts'
+import { callOptions, clientOptions } from './client-command.ts'
 import type { Client, Terminal } from './command.ts'
 import type { CommandLine } from './command-line.ts'
 
@@ -41,6 +42,12 @@ export async function fullMapName(
   throw line.wrong(
     `the map ${name} has no keys: write ${sharded.join(' or ')} if you mean that map, or ${name}@${HASH_PLACEMENT} for the empty one`,
   )
+}
+
+/** Returns the name that the cluster stores for a map, which begins with the namespace. */
+export function storedMapName(map: string, line: CommandLine, terminal: Terminal): string {
+  const { namespace = '' } = clientOptions(line, terminal)
+  return namespace === ALL_NAMESPACES ? map : new Namespace(namespace).full(map)
 }
 
 /** Lists the maps with keys. Returns none if the cluster has no sharded maps, or cannot list them now. */

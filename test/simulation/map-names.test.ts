@@ -70,3 +70,17 @@ test('a command takes a name as it is, and warns, while the cluster cannot list 
   expect(await scene.settled(terminal.run('map set users ann 1'))).toBe(0)
   expect(terminal.errors).toEqual([expect.stringContaining('cannot list the maps')])
 })
+
+test.each(['hash', 'range'] as const)(
+  '`troupe where` finds the shard of a key in a namespace, also by the full name of its map: %s',
+  async (sharding) => {
+    const { name } = defineMap('orders', { sharding })
+    const orders = { ...events, name: `shop~${name}` }
+    if (sharding === 'range') await scene.settled(troupe.splitMap(orders, 'c'))
+    for (const key of 'abcdef') {
+      const { shard } = (await scene.settled(troupe.map(orders).set(key, 1))).receipt
+      for (const flags of [`${name} --namespace shop`, `shop~${name} --namespace *`])
+        expect(JSON.parse(await printed(`where ${key} --json --map ${flags}`))).toMatchObject({ shard })
+    }
+  },
+)
