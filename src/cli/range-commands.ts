@@ -1,18 +1,26 @@
 /** `troupe split`, `merge` and `resize`: change the shards of a map that is sharded by ranges. */
 
+import { comparePoints, type KeyPoint, pointOf } from '../base/key-interval.ts'
 import { isHashRanged, isRanged } from '../base/ranged-name.ts'
-import { defineMap } from '../data/map.ts'
-import { placeOf } from '../data/name.ts'
+import { outsideTenants } from '../base/tenant.ts'
+import { checkName, placeOf } from '../data/name.ts'
+import type { ClusterStatus } from '../driver/contract.ts'
 import type { OrderedMap } from '../runtime/members.ts'
 import type { Troupe } from '../runtime/troupe.ts'
 import { CLIENT_FLAGS, callOptions, withClient } from './client-command.ts'
 import type { Command, Terminal } from './command.ts'
 import type { CommandLine } from './command-line.ts'
 import { EXIT } from './failure.ts'
+import { storedMapName } from './map-name.ts'
+import { json } from './text.ts'
 
-const FLAGS = {
-  map: { value: 'MAP', help: "a map with `sharding: 'range'` (required), such as events" },
+const MOVE_FLAGS = {
   ...CLIENT_FLAGS,
+  timeout: { value: 'DURATION', help: 'wait no longer than this for the keys to move; default: no limit' },
+}
+const FLAGS = {
+  map: { value: 'MAP', help: "a map with `sharding: 'range'` or `'directory'` (required), such as events" },
+  ...MOVE_FLAGS,
 }
 
 const split: Command = {
@@ -24,16 +32,9 @@ const split: Command = {
   notes: [
     `Programs go on reading and writing meanwhile. If the command is interrupted, the split goes on; 'troupe status' shows
 the new shard.`,
+    "The keys of a tenant stay together: with `sharding: 'directory'`, a split at acme/m cuts all such maps at acme/.",
   ],
-  run: (line, terminal) => {
-    const map = mapOf('split', line)
-    return withClient(line, terminal, async (client) => {
-      await checkMap(client, map, line, terminal)
-      await client.splitMap(map, line.parameter(0), callOptions(line))
-      await terminal.print(`a new shard has the keys of ${line.text('map')} from ${line.parameter(0)} on`)
-      return EXIT.done
-    })
-  },
+  run: (line, terminal) => changeBorder('split', line, terminal),
 }
 
 const merge: Command = {
@@ -43,34 +44,25 @@ const merge: Command = {
   flags: FLAGS,
   examples: [['troupe merge 2026-07 --map events', "undoes 'troupe split 2026-07 --map events'"]],
   notes: ["Programs go on reading and writing meanwhile. 'troupe where' says at which key a shard begins."],
-  run: (line, terminal) => {
-    const map = mapOf('merge', line)
-    return withClient(line, terminal, async (client) => {
-      await checkMap(client, map, line, terminal)
-      await client.mergeMap(map, line.parameter(0), callOptions(line))
-      await terminal.print(`no shard of ${line.text('map')} begins at ${line.parameter(0)}`)
-      return EXIT.done
-    })
-  },
+  run: (line, terminal) => changeBorder('merge', line, terminal),
 }
 
 const resize: Command = {
   name: 'resize',
   summary: "change the number of shards of a map with `sharding: 'hash-range'`",
   parameters: ['MAP'],
-  flags: { shards: { value: 'COUNT', help: 'the new number of shards (required), from 1 to 256' }, ...CLIENT_FLAGS },
+  flags: { shards: { value: 'COUNT', help: 'the new number of shards (required), from 1 to 256' }, ...MOVE_FLAGS },
   examples: [['troupe resize users --shards 32', 'each shard has an equal part of the keys']],
   notes: ['Programs go on reading and writing meanwhile. If the command is interrupted, run it again.'],
   run: (line, terminal) => {
     const [given, shards] = [line.parameter(0), line.count('shards', 1)]
     if (shards === undefined) throw line.wrong("'resize' needs --shards COUNT")
-    const map: OrderedMap = given.includes('@')
-      ? { kind: 'map', name: given }
-      : defineMap(given, { sharding: 'hash-range' })
+    checkName('the name of a map', placeOf(given).name)
     return withClient(line, terminal, async (client) => {
-      await checkMap(client, map, line, terminal)
+      const map = await findMap(client, { given, sharding: 'hash-range' }, line, terminal)
       await client.resizeMap(map, shards, callOptions(line))
-      await terminal.print(`${map.name} has ${shards} ${shards === 1 ? 'shard' : 'shards'}`)
+      const text = `${map.name} has ${shards} ${shards === 1 ? 'shard' : 'shards'}`
+      await terminal.print(line.has('json') ? json({ map: map.name, shards }) : text)
       return EXIT.done
     })
   },
@@ -78,27 +70,73 @@ const resize: Command = {
 
 export const RANGE_COMMANDS: readonly Command[] = [split, merge, resize]
 
-function mapOf(command: string, line: CommandLine): OrderedMap {
-  const given = line.text('map')
-  if (given === undefined) throw line.wrong(`'${command}' needs --map MAP: a shard can have keys of several maps`)
-  const map = defineMap(isRanged(given) ? placeOf(given).name : given, { sharding: 'range' })
-  return isRanged(given) ? { kind: 'map', name: given } : map
+/** The result of a split or a merge, as `--json` prints it. */
+interface Border {
+  readonly map: string
+  /** The key at the border. In a directory, it is the beginning of the given key's tenant. */
+  readonly key: string
+  /** False if the border was there before a split, or was not there before a merge. */
+  readonly isChanged: boolean
 }
 
-/** Refuses a map without keys if one of another kind has its name. Otherwise an empty map may be divided in advance. */
-async function checkMap(
+function changeBorder(command: 'split' | 'merge', line: CommandLine, terminal: Terminal): Promise<number> {
+  const [given, key] = [line.text('map'), line.parameter(0)]
+  if (given === undefined) throw line.wrong(`'${command}' needs --map MAP: a shard can have keys of several maps`)
+  checkName('the name of a map', placeOf(given).name)
+  return withClient(line, terminal, async (client) => {
+    const map = await findMap(client, { given, sharding: 'range' }, line, terminal)
+    if (isHashRanged(map.name))
+      throw line.wrong(`${map.name} is sharded by ranges of hashes: use 'troupe resize ${placeOf(map.name).name}'`)
+    const point = outsideTenants(pointOf(storedMapName(map.name, line, terminal), key))
+    const hadBorder = hasBorder(await client.status(callOptions(line)), point)
+    await client[`${command}Map`](map, key, callOptions(line))
+    const border = { map: map.name, key: point.key, isChanged: hadBorder === (command === 'merge') }
+    await terminal.print(line.has('json') ? json(border) : borderText(command, border))
+    return EXIT.done
+  })
+}
+
+function hasBorder({ groups }: ClusterStatus, point: KeyPoint): boolean {
+  const borders = groups.flatMap(({ from, further = [] }) => (from === undefined ? [] : [from, ...further]))
+  return borders.some((border) => comparePoints(border, point) === 0)
+}
+
+function borderText(command: 'split' | 'merge', { map, key, isChanged }: Border): string {
+  if (command === 'split')
+    return isChanged
+      ? `a new shard has the keys of ${map} from ${key} on`
+      : `a shard of ${map} begins at ${key} already`
+  return isChanged
+    ? `merged the shard of ${map} that began at ${key} with the shard before it`
+    : `nothing was merged, because no shard of ${map} begins at ${key}: 'troupe where' says where a shard begins`
+}
+
+/**
+ * Finds the map with keys that a full or short name means. Refuses a map without keys if one of another kind has its
+ * name. Otherwise an empty map may be divided in advance.
+ */
+async function findMap(
   client: Pick<Troupe, 'maps'>,
-  { name }: OrderedMap,
+  { given, sharding }: { readonly given: string; readonly sharding: 'range' | 'hash-range' },
   line: CommandLine,
   terminal: Terminal,
-): Promise<void> {
-  const maps = await client.maps(callOptions(line))
-  if (maps.some((map) => map.name === name)) return
-  const short = placeOf(name).name
-  const other = maps.find((map) => placeOf(map.name).name === short)
-  if (other === undefined) return terminal.print(`${name} has no keys yet; 'troupe maps' lists the maps that have some`)
-  const sharding = isHashRanged(name) ? 'hash-range' : 'range'
+): Promise<OrderedMap> {
+  const { name: short, placement } = placeOf(given)
+  if (placement !== undefined && !isRanged(given))
+    throw line.wrong(`the map must have a name such as ${short} or ${short}@+${sharding}, got '${given}'`)
+  const name = placement === undefined ? `${short}@+${sharding}` : given
+  const names = (await client.maps(callOptions(line))).map((map) => map.name)
+  if (names.includes(name)) return { kind: 'map', name }
+  const [other, another] = names.filter((each) => placeOf(each).name === short)
+  if (other === undefined) {
+    const note = `${name} has no keys yet; 'troupe maps' lists the maps that have some`
+    if (line.has('json')) terminal.printError(note)
+    else await terminal.print(note)
+    return { kind: 'map', name }
+  }
+  if (sharding === 'range' && placement === undefined && another === undefined && isRanged(other))
+    return { kind: 'map', name: other }
   throw line.wrong(
-    `${name} has no keys, and ${other.name} is sharded in another way: copy it to a map with \`sharding: '${sharding}'\``,
+    `${name} has no keys, and ${other} is sharded in another way: correct the name, or copy the keys to ${name}`,
   )
 }

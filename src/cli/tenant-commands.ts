@@ -30,7 +30,8 @@ tenant returns when a node of this name joins.`,
       const on = line.text('on')
       if ((on === undefined) !== line.has('anywhere')) throw line.wrong("'place' needs either --on NODE or --anywhere")
       await client.placeTenant(tenant, { ...callOptions(line), ...(on === undefined ? {} : { on }) })
-      await terminal.print(on === undefined ? `${tenant} can be on any node` : `${on} leads ${tenant}`)
+      const text = on === undefined ? `${tenant} can be on any node` : `${on} leads ${tenant}`
+      await terminal.print(line.has('json') ? json({ tenant, node: on ?? null }) : text)
       return EXIT.done
     }),
 }

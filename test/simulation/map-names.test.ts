@@ -84,3 +84,37 @@ test.each(['hash', 'range'] as const)(
     }
   },
 )
+
+test.each([
+  ['split m --map events', { map: 'events@+range', key: 'm', isChanged: true }],
+  ['merge m --map events', { map: 'events@+range', key: 'm', isChanged: false }],
+  ['resize visits --shards 2', { map: 'visits@+hash-range', shards: 2 }],
+  ['place acme --on n2', { tenant: 'acme', node: 'n2' }],
+  ['place acme --anywhere', { tenant: 'acme', node: null }],
+])('`troupe %s --json` prints one JSON document', async (line, document) => {
+  expect(await scene.settled(terminal.run(`${line} --json`))).toBe(0)
+  expect(JSON.parse(terminal.out.join('\n'))).toEqual(document)
+})
+
+test('`troupe split` and `troupe merge` say whether they have changed a shard', async () => {
+  expect(await printed('split m --map events')).toBe('a new shard has the keys of events@+range from m on')
+  expect(await printed('split m --map events')).toBe('a shard of events@+range begins at m already')
+  expect(await printed('merge M --map events')).toContain('nothing was merged')
+  expect(await printed('merge m --map events')).toContain('merged the shard')
+})
+
+test('`troupe split` says that it cuts a directory where the tenant of the key begins', async () => {
+  await scene.settled(troupe.map(defineMap('carts', { sharding: 'directory' })).set('acme/a', 1))
+  expect(await printed('split acme/m --map carts')).toBe('a new shard has the keys of carts@+directory from acme/ on')
+  expect(await printed('merge acme/z --map carts@+directory')).toContain('that began at acme/ ')
+})
+
+test.each(['split', 'merge', 'resize'])('the help of `troupe %s` says that it waits without a limit', async (name) => {
+  expect(await printed(`${name} --help`)).toMatch(/--timeout .*default: no limit/)
+})
+
+test('`troupe split` names the right command for a map that is sharded by ranges of hashes', async () => {
+  await scene.settled(troupe.map(defineMap('visits', { sharding: 'hash-range' })).set('a', 1))
+  for (const map of ['visits', 'visits@+hash-range'])
+    expect(await refusal(`split m --map ${map}`)).toContain("'troupe resize visits'")
+})
