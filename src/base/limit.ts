@@ -22,3 +22,5 @@ export const COMMAND_LIMIT_BYTES: number = 8 * 1024 * 1024
 export const VALUE_LIMIT_DEPTH = 128
 /** The most nodes of a cluster when it first starts. */
 export const MEMBERS_LIMIT = 64
+/** The most reads and changes of a transaction together. */
+export const TRANSACTION_LIMIT = 1023

@@ -1,6 +1,5 @@
 /** Turns an error into a command's exit code and a message with a remedy. */
 
-import type { ErrorCode } from '../base/error.ts'
 import { ERROR_CODES, isTroupeError, type TroupeError } from '../base/error.ts'
 import { exitCodeOf } from '../platform/engine/engine.ts'
 import { UsageError } from './command-line.ts'
@@ -13,6 +12,8 @@ export const EXIT = { done: 0, failed: 1, usage: 2 } as const
 const USAGE_CODES = ['INVALID_ARGUMENT', 'ADDRESS_INVALID', 'INSECURE'] as const
 /** The error codes after which a command has the same exit code as a node. */
 const NODE_CODES = ['DISK_FAILED', 'DATA_DAMAGED', 'INTERNAL'] as const
+/** The commands that move keys between shards. */
+const MOVING_COMMANDS: ReadonlySet<string | undefined> = new Set(['split', 'merge', 'resize', 'place'])
 
 export interface Failure {
   readonly exitCode: number
@@ -50,7 +51,7 @@ function factsOf(error: unknown, command: string | undefined): Facts {
   }
   if (isTroupeError(error)) {
     const { code, message, details } = error
-    return { exitCode: exitOf(error), code, message, remedy: remedyOf(code, command), details }
+    return { exitCode: exitOf(error), code, message, remedy: remedyOf(error, command), details }
   }
   const message = error instanceof Error ? (error.stack ?? error.message) : String(error)
   return { exitCode: exitCodeOf(error), code: 'INTERNAL', message, remedy: ERROR_CODES.INTERNAL.meaning }
@@ -61,8 +62,16 @@ function exitOf(error: TroupeError): number {
   return isTroupeError(error, ...NODE_CODES) ? exitCodeOf(error) : EXIT.failed
 }
 
-function remedyOf(code: ErrorCode, command: string | undefined): string {
-  if (code === 'INVALID_ARGUMENT') return seeHelp(command)
+/** Whether the general remedy of the code is about other things than this error, such as revisions or queues. */
+function isMisleading({ code, details }: TroupeError, command: string | undefined): boolean {
+  if (code === 'CONFLICT') return details.revision === undefined
+  if (code === 'FULL' || code === 'TOO_LARGE') return MOVING_COMMANDS.has(command)
+  return code === 'NOT_FOUND'
+}
+
+function remedyOf(error: TroupeError, command: string | undefined): string {
+  const { code } = error
+  if (code === 'INVALID_ARGUMENT' || isMisleading(error, command)) return seeHelp(command)
   if (code === 'UNREACHABLE') {
     return `Start a cluster with 'troupe dev', or set --connect or TROUPE_CONNECT to the addresses of its nodes.`
   }

@@ -2,9 +2,11 @@
 
 import { ByteReader, type ByteWriter, malformed } from '../base/bytes.ts'
 import { isTroupeError } from '../base/error.ts'
+import { TRANSACTION_LIMIT } from '../base/limit.ts'
 import { COMMAND, COMMAND_HEAD_BYTES } from './command.ts'
 
-export const PARTS_LIMIT = 1024
+/** One part is left for a fence or an acknowledgement. */
+export const PARTS_LIMIT: number = TRANSACTION_LIMIT + 1
 
 /**
  * The body of a transaction: `[count u16]`, then for each part `[length u32, kind u8, body]`. The machine checks all

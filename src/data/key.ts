@@ -5,7 +5,7 @@ import { TroupeError } from '../base/error.ts'
 import { SLOT_BYTES } from '../base/hash-range.ts'
 import { KEY_LIMIT_BYTES } from '../base/limit.ts'
 import { isDirectory, isHashRanged } from '../base/ranged-name.ts'
-import { tenantOf } from '../base/tenant.ts'
+import { isTenant, tenantOf } from '../base/tenant.ts'
 
 const LAST_CODE_POINT = 0x10ffff
 
@@ -22,6 +22,14 @@ export function checkKeyOf(map: string, key: string): void {
     throw badArgument('key', "a tenant, a slash and any text, such as 'acme/cart-1'", key, {
       remedy: `'${map}' finds the shard of a key by its tenant`,
     })
+}
+
+export function checkTenant(tenant: string): void {
+  checkBound('tenant', tenant)
+  if (isTenant(tenant)) return
+  const owner = tenantOf(tenant)
+  const hint = owner === undefined ? {} : { remedy: `the keys of '${tenant}' belong to the tenant '${owner}'` }
+  throw badArgument('tenant', "the beginning of a key up to the first slash, such as 'acme'", tenant, hint)
 }
 
 /** Refuses the value undefined, which a reader could not tell from an absent key. */

@@ -1,9 +1,10 @@
 /** Transactions of applications: reads and changes of keys in one shard, of which all happen or none. */
 
-import { badArgument, checkFunction } from '../base/argument.ts'
+import { badArgument, checkFunction, invalidArgument } from '../base/argument.ts'
 import { isTroupeError, TroupeError } from '../base/error.ts'
+import { TRANSACTION_LIMIT } from '../base/limit.ts'
 import { directoryName, isDirectory } from '../base/ranged-name.ts'
-import { intervalOfTenant, isTenant, tenantOf } from '../base/tenant.ts'
+import { intervalOfTenant, tenantOf } from '../base/tenant.ts'
 import type { Millis } from '../base/time.ts'
 import {
   CALL_OPTIONS,
@@ -14,7 +15,7 @@ import {
   NO_OPTIONS,
   plainFence,
 } from '../data/call.ts'
-import { checkKey } from '../data/key.ts'
+import { checkKey, checkTenant } from '../data/key.ts'
 import type { MapDefinition } from '../data/map.ts'
 import { type HandleParts, MapHandle } from '../data/map-handle.ts'
 import { checkDefinition, checkName } from '../data/name.ts'
@@ -85,8 +86,7 @@ export async function transactForTenant<Result>(
   }: { readonly tenant: string; readonly use: (transaction: TenantTransaction) => Result | Promise<Result> },
   options: CallOptions,
 ): Promise<Result> {
-  checkKey(tenant)
-  if (!isTenant(tenant)) throw badArgument('tenant', 'the beginning of a key up to the first slash', tenant)
+  checkTenant(tenant)
   checkFunction('use', use)
   checkCall('troupe.tenantTransaction', options, CALL_OPTIONS)
   const checkEntry: EntryCheck = (map, key) => {
@@ -204,6 +204,7 @@ class TransactionRun implements Transaction {
     const changed = new Set(effects.flatMap((effect) => ('map' in effect ? [`${effect.map}\0${effect.key}`] : [])))
     const expected = [...this.#reads].flatMap(([name, read]) => (changed.has(name) ? [] : [read]))
     const all = [...expected, ...effects.map((effect) => this.#conditional(effect))]
+    if (all.length > TRANSACTION_LIMIT) throw tooMany(expected.length, effects.length)
     const { place, fence } = this.#target
     try {
       await this.#parts.driver.transactions.commit(place, all, { ...this.#left(), ...plainFence(fence) })
@@ -249,6 +250,12 @@ class TransactionRun implements Transaction {
     if (!this.#isOver) return this.#effects
     throw new TroupeError('CLOSED', 'this transaction is over: await all its calls before the function returns')
   }
+}
+
+function tooMany(reads: number, changes: number): TroupeError {
+  return invalidArgument(
+    `a transaction may have at most ${TRANSACTION_LIMIT} reads and changes together, got ${reads} and ${changes}: divide it, or read some keys outside it`,
+  )
 }
 
 function outOfTime(conflict: unknown): TroupeError {

@@ -114,10 +114,11 @@ export async function changeRanges(
   options: CallOptions,
 ): Promise<void> {
   checkCall(`troupe.${type}Map`, options, CALL_OPTIONS)
-  const { name } = map
+  const name = map?.name
+  const rule = "a map that is defined with `sharding: 'range'`"
+  if (typeof name !== 'string') throw badArgument('map', rule, map, { remedy: 'pass the result of `defineMap`' })
   const remedy = isHashRanged(name) ? { remedy: 'change its shards with `troupe.resizeMap`' } : undefined
-  if (!isRanged(name) || remedy !== undefined)
-    throw badArgument('map', "a map that is defined with `sharding: 'range'`", name, remedy)
+  if (!isRanged(name) || remedy !== undefined) throw badArgument('map', rule, name, remedy)
   checkKey(key)
   await moveKeys(parts, { type, map: name, key }, options, deadlineOf(parts, options))
 }

@@ -1,11 +1,11 @@
 /** Places tenants on nodes, and lists where they are. */
 
-import { badArgument, refuseUnknownOptions } from '../base/argument.ts'
+import { refuseUnknownOptions } from '../base/argument.ts'
 import { TroupeError } from '../base/error.ts'
 import { compareKeys } from '../base/key-order.ts'
-import { isTenant, tenantOf } from '../base/tenant.ts'
+import { tenantOf } from '../base/tenant.ts'
 import { CALL_OPTIONS, checkCall } from '../data/call.ts'
-import { checkKey } from '../data/key.ts'
+import { checkTenant } from '../data/key.ts'
 import { pause, retryOutages } from '../data/waiting.ts'
 import type { CallOptions, ClusterStatus } from '../driver/contract.ts'
 import { ASK_MS, checkNode, type MemberParts } from './members.ts'
@@ -52,14 +52,6 @@ export async function placeTenant(parts: MemberParts, tenant: string, options: P
         )
       await pause(parts, ASK_MS, options.signal)
     }
-  })
-}
-
-function checkTenant(tenant: string): void {
-  checkKey(tenant)
-  if (isTenant(tenant)) return
-  throw badArgument('tenant', 'the beginning of a key up to the first slash', tenant, {
-    remedy: `the keys of '${tenant}' belong to the tenant '${tenantOf(tenant) ?? ''}'`,
   })
 }
 

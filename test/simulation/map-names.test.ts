@@ -118,3 +118,21 @@ test('`troupe split` names the right command for a map that is sharded by ranges
   for (const map of ['visits', 'visits@+hash-range'])
     expect(await refusal(`split m --map ${map}`)).toContain("'troupe resize visits'")
 })
+
+test('the errors of a move have no advice about the HTTP API or about revisions', async () => {
+  expect(await refusal('place acme --on N1')).toMatch(/NOT_FOUND.*\n {2}See 'troupe place --help'\.$/)
+  await scene.settled(troupe.changeMoves({ action: 'pause' }))
+  expect(await refusal('split m --map events')).toMatch(/CONFLICT.*\n {2}See 'troupe split --help'\.$/)
+  expect(await refusal(`split ${'x'.repeat(4097)} --map events`)).toMatch(/TOO_LARGE.*\n {2}See 'troupe split/)
+})
+
+test.each(['events', undefined, {}])('`splitMap` and `mergeMap` refuse %j instead of a definition', async (map) => {
+  const error = { code: 'INVALID_ARGUMENT', message: expect.stringContaining('`map` must be') }
+  await expect(troupe.splitMap(map as never, 'm')).rejects.toMatchObject(error)
+  await expect(troupe.mergeMap(map as never, 'm')).rejects.toMatchObject(error)
+})
+
+test('the error for an empty tenant names the tenant', async () => {
+  await expect(troupe.placeTenant('', { on: 'n1' })).rejects.toThrow('`tenant` must be')
+  await expect(troupe.tenantTransaction('', () => 1)).rejects.toThrow('`tenant` must be')
+})

@@ -60,3 +60,14 @@ test('the transaction of a tenant refuses other tenants and other maps, and chan
   await expect(run(({ get }) => get(defineMap('plain'), 'acme/a'))).rejects.toThrow("sharding: 'directory'")
   expect(await scene.count(accounts)).toBe(0)
 })
+
+test('the keys that a transaction only reads count towards its limit, and the error says so', async () => {
+  const { troupe } = scene.application()
+  const run = (reads: number): Promise<void> =>
+    troupe.tenantTransaction('acme', async ({ get, set }) => {
+      await Promise.all(Array.from({ length: reads }, (_, at) => get(accounts, `acme/${at}`)))
+      set(accounts, 'acme/sum', reads)
+    })
+  await scene.settled(run(1022))
+  await expect(scene.settled(run(1023))).rejects.toThrow('at most 1023 reads and changes together, got 1023 and 1')
+})
