@@ -1,6 +1,12 @@
 /** `troupe plan`: lists the moves of data in a cluster, and pauses, limits and cancels them. */
 
-import { MOVE_ACTIONS, type MoveChange, type MovePlan, type PlannedMove } from '../command/moves.ts'
+import {
+  LEAST_BYTES_PER_SECOND,
+  MOVE_ACTIONS,
+  type MoveChange,
+  type MovePlan,
+  type PlannedMove,
+} from '../command/moves.ts'
 import { CLIENT_FLAGS, callOptions, withClient } from './client-command.ts'
 import type { Command } from './command.ts'
 import type { CommandLine } from './command-line.ts'
@@ -9,7 +15,7 @@ import { columns, elapsed, json, size } from './text.ts'
 
 /** How many of the finished moves the text shows. */
 const MOST_FINISHED = 5
-const UNITS: Readonly<Record<string, number>> = { kb: 2 ** 10, mb: 2 ** 20, gb: 2 ** 30 }
+const LEAST_RATE = `${LEAST_BYTES_PER_SECOND / 1024}KiB`
 
 export const PLAN_COMMAND: Command = {
   name: 'plan',
@@ -23,7 +29,7 @@ export const PLAN_COMMAND: Command = {
     cancel: { help: 'roll the unfinished moves back, and pause' },
     rate: {
       value: 'SIZE',
-      help: 'let each node send this much a second for moves, such as 20MB, or none for no limit',
+      help: `let each node send this much a second for moves, such as 20MB; at least ${LEAST_RATE}, or none for no limit`,
     },
     concurrency: { value: 'COUNT', help: 'begin only so many moves at a time, or none for no limit' },
     ...CLIENT_FLAGS,
@@ -69,8 +75,12 @@ function changeOf(line: CommandLine): MoveChange | undefined {
 function rateOf(line: CommandLine): number | undefined {
   const given = line.text('rate')
   if (given === undefined) return undefined
-  const [, count, unit = ''] = /^(\d+(?:\.\d+)?) ?([kmg])i?b(?:\/s)?$/i.exec(given.trim()) ?? []
-  const bytes = Math.round(Number(count) * (UNITS[`${unit.toLowerCase()}b`] ?? Number.NaN))
+  const [, count, unit = '', binary] = /^(\d+(?:\.\d+)?) ?([kmg])(i)?b(?:\/s)?$/i.exec(given.trim()) ?? []
+  const bytes = Math.round(
+    Number(count) * (binary === undefined ? 1000 : 1024) ** ('kmg'.indexOf(unit.toLowerCase()) + 1),
+  )
+  if (bytes < LEAST_BYTES_PER_SECOND)
+    throw line.wrong(`--rate must be at least ${LEAST_RATE} (${size(LEAST_BYTES_PER_SECOND)}), got '${given}'`)
   if (Number.isSafeInteger(bytes)) return bytes
   throw line.wrong(`--rate must be a size with a unit, such as 500kB or 20MB, or none, got '${given}'`)
 }

@@ -33,8 +33,9 @@ test('`troupe plan` shows the moves, the pause and the certificates, and changes
 })
 
 test.each([
-  ['--rate 20MB --resume', { bytesPerSecond: 20 * 2 ** 20, action: 'resume' }],
+  ['--rate 20MB --resume', { bytesPerSecond: 20_000_000, action: 'resume' }],
   ['--rate 1.5mib/s', { bytesPerSecond: 1.5 * 2 ** 20 }],
+  ['--rate 64KiB', { bytesPerSecond: 65_536 }],
   ['--rate None --concurrency 2', { bytesPerSecond: Number.POSITIVE_INFINITY, concurrency: 2 }],
 ])('`troupe plan %s` changes the moves', async (flags, change) => {
   const { terminal, changes } = planning()
@@ -50,6 +51,12 @@ test.each(['--rate 20', '--pause --resume', '--add n4 --cancel', '--concurrency 
     expect(changes).toEqual([])
   },
 )
+
+test('`troupe plan` names the flag and its minimum when it refuses a low rate', async () => {
+  const { terminal } = planning()
+  expect(await terminal.run('plan --rate 10kB')).toBe(2)
+  expect(terminal.errors[0]).toContain("--rate must be at least 64KiB (66 kB), got '10kB'")
+})
 
 test('`troupe where` finds the range shard of a map in its namespace', async () => {
   const terminal = new FakeTerminal()
