@@ -47,7 +47,7 @@ async function runInVirtualTime(promise: Case, isDirect: boolean): Promise<unkno
         split: () => undefined,
         sizes: () => [],
         dataDir: undefined,
-        memoryLimitBytes: 1,
+        memory: { limitBytes: 1, isShort: false },
         log: new Log({ wallTime: () => 0 }),
         events: new LogStore(() => 0),
         credentials: () => ({ certificates: undefined, formerSecret: undefined }),

@@ -178,7 +178,7 @@ test('closing ends the sets that were sent together with unknown outcomes', asyn
 
 /** Counts the iterators of sets that a task creates. Each new one first skips the places of all deleted items. */
 function iteratorsOf(task: () => void): number {
-  const { values } = Set.prototype
+  const values: (this: Set<unknown>) => SetIterator<unknown> = Reflect.get(Set.prototype, 'values')
   const replace = (by: typeof values): unknown =>
     Object.assign(Set.prototype, { values: by, keys: by, [Symbol.iterator]: by })
   let count = 0

@@ -53,7 +53,8 @@ class Run {
     }
     if (random.below(5) === 0) this.freeze()
     this.cold.isFull = random.below(8) === 0
-    expect(this.table.chill(random.below(1 + 2 * this.table.valueBytes), random.below(4) === 0)).not.toBeLessThan(0)
+    const moved = this.table.chill(random.below(1 + 2 * this.table.valueBytes), random.below(4) === 0)
+    if (moved < 0) throw new Error(`moving data to the disk has taken ${-moved} more bytes of memory`)
     this.readers = this.readers.filter((read) => read())
   }
 
@@ -102,7 +103,7 @@ test.each(Array.from({ length: Number(process.env.SEEDS ?? 5) }, (_, seed) => se
     const run = new Run(seed)
     for (let round = 0; round < ROUNDS; round++) run.round()
     run.freeze()
-    for (const name of [...run.model.keys()]) run.delete(name)
+    for (const name of run.model.keys()) run.delete(name)
     while (run.readers.length > 0) run.readers = run.readers.filter((read) => read())
     expect([run.table.size, run.table.bytes, run.cold.blocks.size]).toEqual([0, 0, 0])
     run.table.chill(Number.POSITIVE_INFINITY)

@@ -95,7 +95,7 @@ test('the newest records of many small topics leave the memory if nothing else c
     apply(
       shard,
       1,
-      command(TOPIC_COMMAND.configure, (writer) => encodeTopicConfigure(writer, topic, rules)),
+      command(TOPIC_COMMAND.topicConfigure, (writer) => encodeTopicConfigure(writer, topic, rules)),
       command(TOPIC_COMMAND.publish, (writer) =>
         encodePublish(writer, { topic, partition: 0, key: '', headers: {}, payload }),
       ),
