@@ -36,7 +36,7 @@ interface Loaded {
 interface ColdClass {
   count: number
   bytes: number
-  /** The slabs that became *sparse*: at most half full. Some have left the disk since. */
+  /** The slabs that became *sparse*: at most two thirds full. Some have left the disk since. */
   readonly sparse: Address[]
 }
 
@@ -150,7 +150,7 @@ export class ColdSlabs {
     const at = this.#notes.startOf(note) + (slot >> 3)
     bytes[at] = (bytes[at] ?? 0) & ~bitOf(slot)
     this.#words[row + FIELD.values] = values
-    if (values === this.#word(row, FIELD.slots) >> 1) this.#classAt(row).sparse.push(address - slot)
+    if (values === sparseValuesOf(this.#word(row, FIELD.slots))) this.#classAt(row).sparse.push(address - slot)
     return false
   }
 
@@ -257,7 +257,7 @@ export class ColdSlabs {
 
   #isSparse(row: number): boolean {
     const slots = this.#word(row, FIELD.slots)
-    return slots > 0 && 2 * this.#word(row, FIELD.values) <= slots
+    return slots > 0 && this.#word(row, FIELD.values) <= sparseValuesOf(slots)
   }
 
   #classAt(row: number): ColdClass {
@@ -348,6 +348,11 @@ export class ColdSlabs {
 /** Returns where the row of a slab begins. The rows of slabs and of large values alternate. */
 function rowOf(address: Address): number {
   return ROW_WORDS * (isLarge(address) ? 2 * ~address + 1 : 2 * (address >>> SLOT_BITS))
+}
+
+/** The most values of a sparse slab. Free slots take memory for their heads, so a half would be too little. */
+function sparseValuesOf(slots: number): number {
+  return ((2 * slots) / 3) | 0
 }
 
 function bitOf(slot: number): number {

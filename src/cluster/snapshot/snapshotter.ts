@@ -67,6 +67,11 @@ const BYTES_OF_ENTRY = 4096
 
 /** In a lull, a group takes a snapshot once its log has this part of the last one's size. That shortens the next start. */
 const LULL_PART = 1 / 4
+/**
+ * The snapshot after one in a lull needs only this part of the usual log. All groups have begun anew together, and their
+ * logs grow further while they wait for their turns.
+ */
+const AFTER_LULL_PART = 1 / 2
 /** In a lull, the log grows by at most this part of `bytesBetween` in a second: by default, 256 KiB. */
 const LULL_GROWTH = 1 / 512
 
@@ -92,6 +97,8 @@ const CHUNK_BYTES = 65_536
 interface Taken {
   readonly index: LogIndex
   readonly bytes: number
+  /** Whether it was taken in a lull. */
+  readonly isEarly?: boolean
 }
 
 export class Snapshotter {
@@ -147,15 +154,15 @@ export class Snapshotter {
   #useLull(groups: ReadonlyMap<GroupId, Group>, share: number): void {
     const id = this.#lull.next(() => logBytesOf(groups) + this.#forgottenBytes)
     const group = id === undefined ? undefined : groups.get(id)
-    if (group === undefined || !isRunning(group) || !this.#isDue(group, share, LULL_PART)) return
+    if (group === undefined || !isRunning(group) || !this.#isDue(group, share, true)) return
     // A node that starts has few writes, but no time to spare.
-    if ([...groups.values()].every(({ isLoaded }) => isLoaded)) this.#take(group, share, groups)
+    if ([...groups.values()].every(({ isLoaded }) => isLoaded)) this.#take(group, share, groups, true)
     else this.#lull.add(group.id)
   }
 
   /** Lets a group that needs no snapshot yet take one in the next lull, if its log is long enough. */
   #offer(group: Group, share: number): void {
-    if (this.#newest(group).bytes > share && this.#isDue(group, share, LULL_PART)) this.#lull.add(group.id)
+    if (this.#newest(group).bytes > share && this.#isDue(group, share, true)) this.#lull.add(group.id)
   }
 
   /**
@@ -197,15 +204,16 @@ export class Snapshotter {
   /**
    * Whether the group needs a snapshot. While a backlog grows, a snapshot would only copy its messages from the log. So
    * the group waits until the backlog is at most half of what it has on disk, and is no longer being worked off.
-   *
-   * @param part how much log is enough, as a part of the last snapshot's size
    */
-  #isDue(group: Group, share: number, part = 1): boolean {
+  #isDue(group: Group, share: number, isLull = false): boolean {
     const { core, applied, machine } = group
     const taken = this.#newest(group)
     const logged = core.bytes(taken.index, applied.index)
-    const isLarge = logged >= Math.max(share, part * taken.bytes) && taken.bytes + logged >= 2 * machine.backlogBytes
-    const entries = Math.max(this.#limits.entriesBetween, taken.bytes / BYTES_OF_ENTRY)
+    const part = taken.isEarly === true ? AFTER_LULL_PART : 1
+    const isLarge =
+      logged >= Math.max(share, (isLull ? LULL_PART : part) * taken.bytes) &&
+      taken.bytes + logged >= 2 * machine.backlogBytes
+    const entries = part * Math.max(this.#limits.entriesBetween, taken.bytes / BYTES_OF_ENTRY)
     const isDraining = this.#drains.isDraining(group)
     return (isLarge && !isDraining) || applied.index - taken.index >= entries
   }
@@ -245,7 +253,7 @@ export class Snapshotter {
    *
    * @param share bytes of log that the group may have
    */
-  #take(group: Group, share: number, groups: ReadonlyMap<GroupId, Group>): boolean {
+  #take(group: Group, share: number, groups: ReadonlyMap<GroupId, Group>, isEarly = false): boolean {
     const next = (): void => this.review(groups, [])
     const { log, snapshots, guard } = this.#ports
     const position = group.applied
@@ -273,7 +281,7 @@ export class Snapshotter {
       if (this.#isStopped) return
       if (error !== undefined) throw error
       if (hasLeft()) return
-      this.#taken.set(group, { index: position.index, bytes })
+      this.#taken.set(group, { index: position.index, bytes, isEarly })
       const needed = this.#firstNeeded(group, Math.max(share, bytes + pieceBytesOf(group)))
       // The new snapshot replaces a damaged log completely.
       this.#forget(group, this.#damaged.delete(group) ? position.index : Math.min(compactTo, needed))

@@ -84,11 +84,15 @@ test('a large group takes a snapshot in a lull once its log has a quarter of its
   await fill(cluster, 2000, (at) => `key ${at}`, 0)
   const before = await untilSnapshot()
   await fill(cluster, 300, (at) => `key ${at}`, 20_000)
-  await fill(cluster, 1200, (at) => `key ${at}`, 0)
+  await fill(cluster, 500, (at) => `key ${at}`, 0)
   expect(snapshots.bytes).toBe(before)
   await cluster.run(20_000)
   expect(snapshots.bytes).toBeGreaterThan(before + 2000 * value.length)
   expect(keptBytes(cluster)).toBeLessThan(SHARE)
+  // The next snapshot needs only half the usual log.
+  const early = snapshots.bytes
+  await fill(cluster, 1300, (at) => `key ${at}`, 0)
+  expect(snapshots.bytes).toBeGreaterThan(early)
 })
 
 test('a group takes no snapshot while its log has mostly waiting messages, and takes one when they are gone', async () => {
