@@ -65,7 +65,8 @@ test('a change of the limits for keys does not make a queue sort its waiting mes
   }
   // Code that runs only the first time must not count.
   await costBeside(100)
-  const growth = (await costBeside(10_000)) / (await costBeside(100))
+  const growth = (await costBeside(10_000)) - (await costBeside(100))
   counter.stop()
-  expect(growth).toBeLessThan(1.5)
+  // Such small counts vary with the functions that V8 has optimized. One pass over the messages would add 9,900.
+  expect(growth).toBeLessThan(5000)
 })
