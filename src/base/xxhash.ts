@@ -1,3 +1,5 @@
+/** A fast checksum for data that never leaves the node. */
+
 const PRIME_1: number = 0x9e3779b1 | 0
 const PRIME_2: number = 0x85ebca77 | 0
 const PRIME_3: number = 0xc2b2ae3d | 0
@@ -34,7 +36,7 @@ export function xxHash32(view: DataView, start: number, end: number): number {
   return (hash ^ (hash >>> 16)) >>> 0
 }
 
-/** The primes are literals here, because V8 would load a constant of the module for each word. */
+/** The literals are `PRIME_2` and `PRIME_1`. */
 function round(lane: number, word: number): number {
   return Math.imul(rotate((lane + Math.imul(word, 0x85ebca77)) | 0, 13), 0x9e3779b1)
 }

@@ -1,4 +1,4 @@
-/** Lets other threads wait for cold values while the operating system does not have most of them in its cache. */
+/** Measures how long reads of cold values wait for the disk, and lets other threads do the waiting while that is long. */
 
 import type { Clock, Millis, Scheduler } from '../base/time.ts'
 import type { DiskFile } from './port.ts'
