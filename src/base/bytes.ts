@@ -22,6 +22,10 @@ function tooLong(what: 'text' | 'blob', length: number, limit: number): TroupeEr
   return malformed(`a ${what} must have at most ${limit} bytes, got ${length}`)
 }
 
+export function viewOf(bytes: Uint8Array): DataView {
+  return new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
+}
+
 export function equalBytes(one: Uint8Array, other: Uint8Array): boolean {
   if (one.length !== other.length) return false
   for (let at = 0; at < one.length; at++) if (one[at] !== other[at]) return false

@@ -4,6 +4,7 @@ import type { ByteWriter } from '../base/bytes.ts'
 import type { LeaderMicros } from '../command/batch.ts'
 import type { Selection } from '../command/change.ts'
 import type { Level } from '../command/level.ts'
+import type { KeepBlock } from '../records/cold-store.ts'
 import type { LeaderView } from './table/leader-view.ts'
 import type { Piece } from './table/pieces.ts'
 
@@ -17,8 +18,6 @@ export interface Machine {
    * executed.
    */
   apply(entry: Uint8Array, reply: ReplySink): void
-  /** Announces the entries that are executed next, so that their keys can be prefetched together. */
-  expect(entries: readonly { readonly payload: Uint8Array }[]): void
   /**
    * Answers a query about the current state, without changing it. A malformed query gets a reply and does not throw.
    *
@@ -59,8 +58,10 @@ export interface Machine {
   /**
    * Begins to restore a state that `freeze` wrote, optionally followed by the bytes of its pieces (see `encodePiece`).
    * Apply no entry before `finish`.
+   *
+   * @param isImage whether the state comes from `FrozenState.image`. The cold store must still have its blocks.
    */
-  beginRestore(): Restoration
+  beginRestore(isImage?: boolean): Restoration
   /**
    * Moves values and messages that nobody has used lately from memory to the disk, until about `bytes` have left the
    * memory. Returns how many have. The state stays the same.
@@ -70,6 +71,8 @@ export interface Machine {
   chill(bytes: number, withKeys?: boolean): number
   /** The size of all messages of queues and all records of topics. A snapshot has at least so many bytes. */
   readonly backlogBytes: number
+  /** The size of the keys and values of maps in the cold store. An image spares the next start from loading them. */
+  readonly coldMapBytes: number
   /** Deletes everything that is not in memory. The machine must not be used any more. */
   discard(): void
   /** A hash of the whole state (walks all of it): equal on all replicas at the same index. */
@@ -92,7 +95,7 @@ export interface Machine {
 /** The state of a group: one shard or several, whose snapshots form one. */
 export type GroupMachine = Pick<
   Machine,
-  'freeze' | 'beginRestore' | 'backlogBytes' | 'chill' | 'discard' | 'digest' | 'pieces' | 'readPiece'
+  'freeze' | 'beginRestore' | 'backlogBytes' | 'coldMapBytes' | 'chill' | 'discard' | 'digest' | 'pieces' | 'readPiece'
 >
 
 /** Reads a snapshot beside the current state. Throws `DATA_DAMAGED` for an invalid one. */
@@ -110,6 +113,13 @@ export interface FrozenState {
    * @param buffer takes each part that fits, until the next one. New buffers would cause garbage collections.
    */
   chunks(buffer?: Uint8Array): Iterable<Uint8Array>
+  /**
+   * Like `chunks`, but the parts only refer to the keys and values of maps in the cold store. Each part is valid until
+   * the next one.
+   *
+   * @param keep is called with each block to which the image refers
+   */
+  image(keep: KeepBlock): Iterable<Uint8Array>
   release(): void
 }
 

@@ -2,8 +2,9 @@
 
 import { assert, required } from '../base/assert.ts'
 import type { Span } from '../base/span.ts'
-import type { BlockShape, ColdStore } from './cold-store.ts'
+import type { BlockId, BlockShape, ColdStore } from './cold-store.ts'
 import { beginsWith, HeadReader, type PackedHeads, packedBytes, packHeads, sharedBytesOf, touchHead } from './heads.ts'
+import { bitsBytesOf, hasBit, type SavedSlab, setBit, type UsedSlots } from './saved-slab.ts'
 import { classOf, LARGEST_SLOT_BYTES, stageOf } from './size-classes.ts'
 import { type Address, isLarge, REGIONS, SLOT_BITS, type Slab, slotOf } from './slab.ts'
 
@@ -22,6 +23,8 @@ export interface NoteArena {
 const FIELD = { block: 0, slots: 2, slotBytes: 3, values: 4, note: 5, headBytes: 6, sharedBytes: 7, region: 8 } as const
 const ROW_WORDS = 10
 const NO_HEADS = -1
+/** Nearly all slabs have heads while at most one of so many has none. */
+const FEW_HEADLESS = 32
 const NO_BYTES: Uint8Array = new Uint8Array(0)
 const NOT_LOADED: Loaded = { address: Number.NaN, bytes: NO_BYTES }
 /** How many sparse slabs of other regions a search passes before it takes one of them. */
@@ -64,6 +67,10 @@ export class ColdSlabs {
   #loaded = NOT_LOADED
   /** The memory of all heads. */
   #headsBytes = 0
+  #slabs = 0
+  #storedBytes = 0
+  /** How many of the slabs have no heads in memory. */
+  #headless = 0
 
   constructor(store: ColdStore, notes: NoteArena) {
     this.#store = store
@@ -75,29 +82,68 @@ export class ColdSlabs {
     return this.#headsBytes + this.#loaded.bytes.length
   }
 
+  /** The size of all slabs. */
+  get storedBytes(): number {
+    return this.#storedBytes
+  }
+
+  /** Whether nearly all slabs have their heads in memory. */
+  get hasHeads(): boolean {
+    return this.#headless * FEW_HEADLESS <= this.#slabs
+  }
+
   /** Copies a slab with at least one value to the disk. Returns false if the store does not take it. */
   add(slab: Slab): boolean {
-    const { slots, slotBytes, headBytes, used, free } = slab
+    const { address, slots, slotBytes, region, headBytes, used, free } = slab
     const block = this.#store.put(slab.bytes, slab)
     if (block === undefined) return false
-    const row = rowOf(slab.address)
-    if (row >= this.#words.length) this.#grow(2 * (row + ROW_WORDS))
     const shared = sharedBytesOf(slab)
     const sharedBytes = headBytes === 0 || 2 * (headBytes - shared) > slotBytes ? NO_HEADS : shared
+    const row = this.#addRow({ address, slots, slotBytes, region, headBytes, sharedBytes }, block, used - free.size)
+    const bits = this.#bitsOf(row).fill(0)
+    for (let slot = 0; slot < used; slot++) if (!free.has(slot)) setBit(bits, slot)
+    if (sharedBytes !== NO_HEADS) packHeads(slab, this.#headsOf(row))
+    return true
+  }
+
+  /** Describes a slab for an image. The result is valid until the next change. */
+  save({ address, bits }: UsedSlots): SavedSlab {
+    const row = this.#rowAt(address)
+    const { slots, slotBytes } = this.#shapeOf(row)
+    const { bytes: notes, start, headBytes, sharedBytes } = this.#headsOf(row)
+    const bytes = notes.subarray(start, start + this.#headsBytesOf(row))
+    const region = this.#word(row, FIELD.region)
+    return { address, slots, slotBytes, region, headBytes, sharedBytes, block: this.#blockOf(row), bits, bytes }
+  }
+
+  /** Adds a slab of an image, whose block is still in the store. */
+  load(saved: SavedSlab, block: BlockId): void {
+    let values = 0
+    for (let slot = 0; slot < saved.slots; slot++) if (hasBit(saved.bits, slot)) values++
+    this.#store.hold(block)
+    const row = this.#addRow(saved, block, values)
+    this.#bitsOf(row).set(saved.bits)
+    const { bytes, start } = this.#headsOf(row)
+    bytes.set(saved.bytes, start)
+  }
+
+  /** Adds the row of a slab. The caller fills its note. */
+  #addRow(slab: Omit<SavedSlab, 'block' | 'bits' | 'bytes'>, block: BlockId, values: number): number {
+    const row = rowOf(slab.address)
+    if (row >= this.#words.length) this.#grow(2 * (row + ROW_WORDS))
     const words = this.#words
     this.#doubles[(row + FIELD.block) / 2] = block
-    words[row + FIELD.slots] = slots
-    words[row + FIELD.slotBytes] = slotBytes
-    words[row + FIELD.values] = used - free.size
-    words[row + FIELD.headBytes] = headBytes
-    words[row + FIELD.sharedBytes] = sharedBytes
+    words[row + FIELD.slots] = slab.slots
+    words[row + FIELD.slotBytes] = slab.slotBytes
+    words[row + FIELD.values] = values
+    words[row + FIELD.headBytes] = slab.headBytes
+    words[row + FIELD.sharedBytes] = slab.sharedBytes
     words[row + FIELD.region] = slab.region
-    const bits = this.#addNote(row).fill(0)
-    for (let slot = 0; slot < used; slot++) if (!free.has(slot)) bits[slot >> 3] = (bits[slot >> 3] ?? 0) | bitOf(slot)
-    if (sharedBytes !== NO_HEADS) this.#addHeads(row, slab)
+    this.#addNote(row)
+    if (slab.sharedBytes !== NO_HEADS) this.#addOwner(row)
     this.#count(row, 1)
     if (this.#isSparse(row)) this.#classAt(row).sparse.push(slab.address)
-    return true
+    return row
   }
 
   /** Reads a value, to the beginning of `into` if that is given and long enough. */
@@ -148,7 +194,7 @@ export class ColdSlabs {
     const note = this.#word(row, FIELD.note)
     const bytes = this.#notes.bytesAt(note)
     const at = this.#notes.startOf(note) + (slot >> 3)
-    bytes[at] = (bytes[at] ?? 0) & ~bitOf(slot)
+    bytes[at] = (bytes[at] ?? 0) & ~(1 << (slot & 7))
     this.#words[row + FIELD.values] = values
     if (values === sparseValuesOf(this.#word(row, FIELD.slots))) this.#classAt(row).sparse.push(address - slot)
     return false
@@ -191,7 +237,7 @@ export class ColdSlabs {
     const row = this.#rowAt(address)
     const bits = this.#bitsOf(row)
     for (let slot = 0; slot < slots; slot++) {
-      if (((bits[slot >> 3] ?? 0) & bitOf(slot)) === 0) slab.free.add(slot)
+      if (!hasBit(bits, slot)) slab.free.add(slot)
       else slab.bytes.set(this.read(address + slot, stageOf(slotBytes)), slot * slotBytes)
     }
     slab.used = slots
@@ -249,6 +295,7 @@ export class ColdSlabs {
 
   #count(row: number, change: number): void {
     const { slots, slotBytes } = this.#shapeOf(row)
+    this.#storedBytes += change * slots * slotBytes
     if (slotBytes > LARGEST_SLOT_BYTES) return
     const sizeClass = this.#classAt(row)
     sizeClass.count += change
@@ -269,13 +316,12 @@ export class ColdSlabs {
 
   /** Allocates the note of a row, and returns its bits. */
   #addNote(row: number): Uint8Array {
-    this.#headsBytes += this.#headsBytesOf(row)
+    this.#countNote(row, 1)
     this.#words[row + FIELD.note] = this.#notes.allocate(this.#bitsBytesOf(row) + this.#headsBytesOf(row))
     return this.#bitsOf(row)
   }
 
-  #addHeads(row: number, slab: Slab): void {
-    packHeads(slab, this.#headsOf(row))
+  #addOwner(row: number): void {
     const note = this.#word(row, FIELD.note)
     const owners = this.#owners.get(rowOf(note)) ?? []
     while (owners.length < slotOf(note)) owners.push(row)
@@ -284,8 +330,14 @@ export class ColdSlabs {
   }
 
   #freeNote(row: number): void {
-    this.#headsBytes -= this.#headsBytesOf(row)
+    this.#countNote(row, -1)
     this.#notes.free(this.#word(row, FIELD.note))
+  }
+
+  #countNote(row: number, change: number): void {
+    this.#slabs += change
+    this.#headsBytes += change * this.#headsBytesOf(row)
+    if (this.#word(row, FIELD.sharedBytes) === NO_HEADS) this.#headless += change
   }
 
   #noteOf(address: Address): Address {
@@ -299,7 +351,7 @@ export class ColdSlabs {
   }
 
   #bitsBytesOf(row: number): number {
-    return (this.#word(row, FIELD.slots) + 7) >> 3
+    return bitsBytesOf(this.#word(row, FIELD.slots))
   }
 
   #headsBytesOf(row: number): number {
@@ -353,8 +405,4 @@ function rowOf(address: Address): number {
 /** The most values of a sparse slab. Free slots take memory for their heads, so a half would be too little. */
 function sparseValuesOf(slots: number): number {
   return ((2 * slots) / 3) | 0
-}
-
-function bitOf(slot: number): number {
-  return 1 << (slot & 7)
 }

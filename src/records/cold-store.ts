@@ -11,6 +11,9 @@ export interface BlockShape {
   readonly slotBytes: number
 }
 
+/** Keeps a block for an image that refers to it. */
+export type KeepBlock = (block: BlockId, shape: BlockShape) => void
+
 /**
  * Keeps blocks on the disk of a node. Nothing in it has to survive the process: the log and the snapshots have
  * everything, too.
@@ -38,6 +41,8 @@ export interface ColdStore {
    * never calls `done`, if the caller should read at once instead.
    */
   preload(block: BlockId, slot: number, shape: BlockShape, done: () => void): boolean
-  /** Deletes a block, whose place can then be used again. */
+  /** Adds a holder to a block. The caller of `put` is the first one. */
+  hold(block: BlockId): void
+  /** Removes a holder of a block. After the last one, the place of the block can be used again. */
   delete(block: BlockId): void
 }

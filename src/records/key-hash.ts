@@ -25,6 +25,10 @@ export class KeyHash {
     this.#high = high
   }
 
+  get secret(): HashSecret {
+    return { low: this.#low, high: this.#high }
+  }
+
   /** @param view a view of the bytes, through which words are read faster */
   of({ bytes, start, end }: Span, view?: DataView): number {
     // Without `| 0`, V8 keeps the state as floating-point numbers, which takes twice as long.

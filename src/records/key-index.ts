@@ -18,6 +18,14 @@ export interface IndexPosition {
   slot: number
 }
 
+/** The records of a leaf, as an image has them; see `Leaf`. */
+export interface SavedLeaf {
+  readonly low: Uint8Array
+  readonly skip: number
+  /** The mark and the number of each record. */
+  readonly words: Int32Array
+}
+
 /**
  * The index has sorted leaves below a sorted root: two binary searches find a key, and a change moves only one short
  * array.
@@ -114,6 +122,37 @@ export class KeyIndex {
       position.slot = this.#leaf(position.leaf).count
     }
     return this.#leaf(position.leaf).record(--position.slot)
+  }
+
+  /**
+   * Yields the leaves in order, as views. The index may change in between. A record that stays in the index is yielded
+   * once.
+   */
+  *leaves(): Generator<SavedLeaf> {
+    for (let low: Uint8Array | undefined = new Uint8Array(0); low !== undefined; ) {
+      const { leaf: at, slot } = this.seek(spanOf(low))
+      const leaf = this.#leaf(at)
+      const saved: SavedLeaf = { low, skip: leaf.skip, words: leaf.wordsFrom(slot) }
+      low = this.#leaves[at + 1]?.low
+      yield saved
+    }
+  }
+
+  /** Adds the next leaf to a new index. Leaves may lack some of their records, and empty ones must be left out. */
+  load({ low, skip, words }: SavedLeaf): void {
+    if (this.#size > 0) {
+      this.#leaves.push(new Leaf(low))
+      this.#root.insert(this.#leaves.length - 1, this.#leaves)
+    }
+    const leaf = this.#leaf(this.#leaves.length - 1)
+    leaf.skip = skip
+    leaf.fill(words)
+    this.#size += leaf.count
+  }
+
+  /** Call this after the last `load`, when all keys can be read: leaves have taken the ranges of omitted ones. */
+  finishLoading(): void {
+    for (let at = 0; at < this.#leaves.length; at++) this.#refit(at)
   }
 
   /** Inserts all waiting records into their leaves. */
@@ -225,7 +264,8 @@ export class KeyIndex {
     const low = first.bytes.slice(first.start, first.start + commonLength(before, first) + 1)
     const right = new Leaf(low)
     right.skip = left.skip
-    right.take(left, middle)
+    right.fill(left.wordsFrom(middle))
+    left.count = middle
     this.#leaves.splice(at + 1, 0, right)
     this.#root.insert(at + 1, this.#leaves)
     this.#refit(at)
@@ -303,11 +343,14 @@ class Leaf {
     this.count--
   }
 
-  /** Takes over all records of another leaf from a slot on. */
-  take(other: Leaf, from: number): void {
-    this.#words.set(other.#words.subarray(2 * from, 2 * other.count))
-    this.count = other.count - from
-    other.count = from
+  wordsFrom(slot: number): Int32Array {
+    return this.#words.subarray(2 * slot, 2 * this.count)
+  }
+
+  /** Gives an empty leaf these marks and records. */
+  fill(words: Int32Array): void {
+    this.#words.set(words)
+    this.count = words.length / 2
   }
 }
 

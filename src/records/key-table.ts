@@ -8,6 +8,7 @@ const FEWEST_SLOTS = 8
 const MOST_SLOTS = 8192
 /** How many bits the hashes of a segment share at most. Such a segment is not split further. */
 const DEEPEST = 20
+const HASHES: number = 2 ** 32
 
 /**
  * A hash table by extendible hashing (Fagin et al. 1979): the first bits of a hash choose a segment, and its last bits
@@ -74,6 +75,23 @@ export class KeyTable<Sought extends Key = Key> {
 
   remove(hash: number, record: RecordNumber): void {
     this.#segment(hash).remove(hash, record)
+  }
+
+  /**
+   * Yields the slots of each segment, as a view; see `Segment`. The table may change in between. A record that stays in
+   * the table is yielded once.
+   */
+  *segments(): Generator<Int32Array> {
+    for (let hash = 0; hash < HASHES; ) {
+      const { slots, depth } = this.#segment(hash)
+      hash += HASHES / 2 ** depth
+      yield new Int32Array(slots.buffer)
+    }
+  }
+
+  /** Adds records, each after its hash. */
+  load(pairs: Int32Array): void {
+    for (let at = 0; at < pairs.length; at += 2) this.add((pairs[at] ?? 0) >>> 0, pairs[at + 1] ?? NONE)
   }
 
   #segment(hash: number): Segment {

@@ -20,7 +20,7 @@ export const ABSENT = -1
  * - `lengths`: the lowest 5 bits of the key's length, and the value's length.
  */
 const FIELD = { low: 0, high: 1, address: 2, lengths: 3 } as const
-const RECORD_WORDS = 4
+export const RECORD_WORDS = 4
 const WORD = 2 ** 32
 const REPORTED: number = 1 << 21
 const REVISION_MASK: number = REPORTED - 1
@@ -29,6 +29,27 @@ const KEY_LOW_BITS = 5
 const KEY_LOW_MASK: number = (1 << KEY_LOW_BITS) - 1
 const KEY_BYTES_LIMIT: number = 2 ** 15
 const VALUE_BYTES_LIMIT: number = 2 ** 27 - 1
+
+/** The fields of a record at one time, with the address of its key and value. */
+export interface Version {
+  readonly revision: number
+  readonly address: Address
+  readonly keyLength: number
+  readonly valueLength: number
+}
+
+/** Writes the words of a record that is not reported. Words that are all 0 stand for an absent value. */
+export function packRecord(
+  { revision, address, keyLength, valueLength }: Version,
+  words: Int32Array,
+  at: number,
+): void {
+  const high = Math.floor(revision / WORD)
+  words[at + FIELD.low] = revision - high * WORD
+  words[at + FIELD.high] = ((keyLength >>> KEY_LOW_BITS) << KEY_SHIFT) | high
+  words[at + FIELD.address] = address
+  words[at + FIELD.lengths] = (keyLength & KEY_LOW_MASK) | ((valueLength - ABSENT) << KEY_LOW_BITS)
+}
 
 export class RecordStore {
   readonly #rows: Rows
@@ -41,13 +62,31 @@ export class RecordStore {
     this.#rows = new Rows(RECORD_WORDS, cold)
   }
 
+  /** All records have lower numbers. */
+  get count(): number {
+    return this.#used
+  }
+
   /** Returns a new record, whose fields the caller must set. */
   add(): RecordNumber {
     return this.#vacant.pop() ?? this.#used++
   }
 
+  /** Removes a record. Its value counts as absent. */
   remove(record: RecordNumber): void {
+    this.#rows.setWord(record, FIELD.lengths, 0)
     this.#vacant.push(record)
+  }
+
+  /** Adds the next records of an image, from the words of `packRecord`. Those without a value count as removed. */
+  load(packed: Int32Array): void {
+    for (let from = 0; from < packed.length; from += RECORD_WORDS) {
+      const record = this.#used++
+      const { words } = this.#rows.writable(record)
+      const at = this.#rows.startOf(record)
+      for (let field = 0; field < RECORD_WORDS; field++) words[at + field] = packed[from + field] ?? 0
+      if (packed[from + FIELD.lengths] === 0) this.#vacant.push(record)
+    }
   }
 
   /** Loads these records into the processor's cache; see `Prefetch`. */

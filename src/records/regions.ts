@@ -38,9 +38,7 @@ export class Regions {
   /** Returns the slab that takes the next value of this length and region. Undefined if no slab has a free slot. */
   slabFor(length: number, wanted: number): Slab | undefined {
     const sizeClass = this.#classFor(length)
-    const region = wanted & -sizeClass.sharing
-    while (sizeClass.open.length <= region) sizeClass.open.push([])
-    const open = required(sizeClass.open[region], 'the slabs of a region')
+    const open = openIn(sizeClass, wanted & -sizeClass.sharing)
     return open.length === 0 ? undefined : open[open.length - 1]
   }
 
@@ -52,7 +50,7 @@ export class Regions {
 
   /** Returns the list that has a slab while it has a free slot. Undefined for a large value. */
   openOf({ slotBytes, region }: Slab): Slab[] | undefined {
-    return slotBytes > LARGEST_SLOT_BYTES ? undefined : this.#classFor(slotBytes).open[region]
+    return slotBytes > LARGEST_SLOT_BYTES ? undefined : openIn(this.#classFor(slotBytes), region)
   }
 
   /** Whether a slab takes the next values of one of several regions. On the disk, it would have to return soon. */
@@ -91,4 +89,9 @@ export class Regions {
     this.#classes[number] ??= { open: [], sharing: REGIONS }
     return this.#classes[number]
   }
+}
+
+function openIn({ open }: SizeClass, region: number): Slab[] {
+  while (open.length <= region) open.push([])
+  return required(open[region], 'the slabs of a region')
 }

@@ -1,5 +1,7 @@
 /** The sizes of the slots in which a `ValueArena` keeps values. Values of one *size class* share slabs. */
 
+import type { Span } from '../base/span.ts'
+
 const GRAIN_BYTES = 16
 /** The size of the largest slot in a slab. A larger value has a buffer of its own. */
 export const LARGEST_SLOT_BYTES = 16_384
@@ -21,6 +23,11 @@ export function classOf(length: number): number {
  */
 export function stageOf(length: number): Uint8Array | undefined {
   return length > LARGEST_SLOT_BYTES ? undefined : STAGES[classOf(length)]
+}
+
+/** Whether two parts of a value need no stage, because they follow each other and are aligned like a slot. */
+export function isStaged(head: Span, rest: Span): boolean {
+  return head.end === rest.start && head.bytes === rest.bytes && ((head.bytes.byteOffset + head.start) & 7) === 0
 }
 
 function makeStages(): readonly Uint8Array[] {

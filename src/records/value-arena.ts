@@ -6,7 +6,8 @@ import { commonLength, copySpan, type Span } from '../base/span.ts'
 import { ColdSlabs } from './cold-slabs.ts'
 import type { BlockShape, ColdStore } from './cold-store.ts'
 import { Regions } from './regions.ts'
-import { classOf, LARGEST_SLOT_BYTES, SLOT_BYTES, stageOf } from './size-classes.ts'
+import { hasBit, type SavedSlab, type UsedSlots } from './saved-slab.ts'
+import { classOf, isStaged, LARGEST_SLOT_BYTES, SLOT_BYTES, stageOf } from './size-classes.ts'
 import { type Address, isEmpty, isFull, isLarge, SLOT_BITS, SLOT_MASK, type Slab, slotOf, touchValues } from './slab.ts'
 import { SlotSet } from './slot-set.ts'
 import { SLAB_BYTES } from './spare-slabs.ts'
@@ -64,9 +65,19 @@ export class ValueArena {
     return this.#size + (this.#cold?.size ?? 0)
   }
 
+  /** The size of the slabs on the disk. */
+  get coldBytes(): number {
+    return this.#cold?.storedBytes ?? 0
+  }
+
   /** Whether values have ever moved to the disk. Regions do not matter before. */
   get hasChilled(): boolean {
     return this.#cold !== undefined
+  }
+
+  /** Whether the heads of nearly all values are in memory. */
+  get hasHeads(): boolean {
+    return this.#cold?.hasHeads !== false
   }
 
   put(value: Uint8Array): Address {
@@ -80,8 +91,12 @@ export class ValueArena {
     const headBytes = head.end - head.start
     const length = headBytes + rest.end - rest.start
     const address = this.allocate(length, headBytes, region)
-    const stage = stageOf(length)
     const bytes = this.bytesAt(address)
+    if (isStaged(head, rest)) {
+      bytes.set(head.bytes.subarray(head.start, rest.end), this.startOf(address))
+      return address
+    }
+    const stage = stageOf(length)
     copySpan(head, stage ?? bytes, 0)
     copySpan(rest, stage ?? bytes, headBytes)
     if (stage !== undefined) bytes.set(stage, this.startOf(address))
@@ -223,6 +238,38 @@ export class ValueArena {
     return before - this.size
   }
 
+  /** The number of slots in the slab of a value. */
+  slotsOf(address: Address): number {
+    return this.#slabAt(address)?.slots ?? this.#coldSlabs().slotsOf(address)
+  }
+
+  /** Describes a slab for an image that has these of its values. The result is valid until the next change. */
+  save(used: UsedSlots): SavedSlab {
+    const slab = this.#slabAt(used.address)
+    if (slab === undefined) return this.#coldSlabs().save(used)
+    const { address, slots, slotBytes, region, headBytes, bytes } = slab
+    return { address, slots, slotBytes, region, headBytes, sharedBytes: 0, block: undefined, bits: used.bits, bytes }
+  }
+
+  /** Adds the next slab of an image to a new arena; see `SlotCollector.sorted`. */
+  load(saved: SavedSlab): void {
+    const { address, block, bits } = saved
+    const slabs = isLarge(address) ? this.#large : this.#slabs
+    const vacant = isLarge(address) ? this.#vacantLarge : this.#vacant
+    while (slabs.length < (isLarge(address) ? ~address : address >>> SLOT_BITS)) vacant.push(slabs.push(undefined) - 1)
+    if (block !== undefined) {
+      this.#place(address, undefined)
+      this.#beginCold().load(saved, block)
+      return
+    }
+    const slab = this.#newSlab(address, saved, saved.region)
+    slab.bytes.set(saved.bytes)
+    slab.headBytes = saved.headBytes
+    slab.used = slab.slots
+    for (let slot = 0; slot < slab.slots; slot++) if (!hasBit(bits, slot)) slab.free.add(slot)
+    if (!isFull(slab)) this.#regions.openOf(slab)?.push(slab)
+  }
+
   /** Deletes all values from the cold store. The arena must not be used any more. */
   discard(): void {
     this.#cold?.discard()
@@ -250,11 +297,9 @@ export class ValueArena {
       this.#release(slab)
       return true
     }
-    const store = required(this.#store, 'the store of a warm slab')
-    this.#cold ??= new ColdSlabs(store, new ValueArena(undefined, FIRST_NOTES_BYTES))
-    if (!this.#cold.add(slab)) return false
+    if (!this.#beginCold().add(slab)) return false
     this.#forget(slab)
-    store.spare.keep(slab.bytes)
+    this.#store?.spare.keep(slab.bytes)
     return true
   }
 
@@ -349,6 +394,11 @@ export class ValueArena {
 
   #hasColdHead(address: Address, length: number): boolean {
     return this.#slabAt(address) === undefined && this.#coldSlabs().hasHead(address, length)
+  }
+
+  #beginCold(): ColdSlabs {
+    this.#cold ??= new ColdSlabs(required(this.#store, 'a cold store'), new ValueArena(undefined, FIRST_NOTES_BYTES))
+    return this.#cold
   }
 
   #coldSlabs(): ColdSlabs {

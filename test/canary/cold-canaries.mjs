@@ -5,7 +5,7 @@ const MEMTABLE = 'test/unit/machine/key-value/memtable.test.ts'
 const SNAPSHOT = 'test/unit/machine/shard/snapshot.test.ts'
 const ROWS = 'test/unit/records/rows.test.ts'
 const QUEUE = 'test/unit/machine/queue/cold.test.ts'
-const FILES = 'test/unit/host/cold-files.test.ts'
+const FILES = 'test/unit/host/cold/cold-files.test.ts'
 
 /** @type {import('../../scripts/canary.mjs').Canary[]} */
 export const COLD_CANARIES = [
@@ -42,21 +42,21 @@ export const COLD_CANARIES = [
   },
   {
     name: 'serve a damaged value from the disk',
-    file: 'host/cold-files.js',
+    file: 'host/cold/cold-files.js',
     find: 'xxHash32(viewOf(bytes), 0, bytes.length) !== this.#checksumOf(block, number)',
     replace: 'false',
     suite: FILES,
   },
   {
     name: 'trust a block in the cache because the block before it was intact',
-    file: 'host/block-cache.js',
+    file: 'host/cold/block-cache.js',
     find: 'cached.checked.fill(0);',
     replace: '',
     suite: FILES,
   },
   {
     name: 'return the last value read from the disk after its block was replaced',
-    file: 'host/cold-files.js',
+    file: 'host/cold/cold-files.js',
     find: 'this.#cache.deleted(block);',
     replace: '',
     suite: FILES,
@@ -91,14 +91,14 @@ export const COLD_CANARIES = [
   },
   {
     name: 'trust the files with cold data of the previous process',
-    file: 'host/cold-files.js',
+    file: 'host/cold/cold-files.js',
     find: 'if (NAME.test(name))\n                disk.remove(name);',
     replace: ';',
     suite: FILES,
   },
   {
     name: 'never reuse the room of deleted cold data',
-    file: 'host/cold-files.js',
+    file: 'host/cold/cold-files.js',
     find: 'const place = file.vacant.at(-1) ?? file.places;',
     replace: 'const place = file.places;',
     suite: FILES,

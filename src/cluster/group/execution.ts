@@ -5,6 +5,8 @@ import { isTroupeError } from '../../base/error.ts'
 import type { GroupId } from '../../base/identity.ts'
 import type { Millis, TimePorts } from '../../base/time.ts'
 import { readNamed } from '../../command/batch.ts'
+import { catchDiskError } from '../../host/catch-disk-error.ts'
+import type { ImageFiles } from '../../host/cold/image-files.ts'
 import type { LogDevice, StoredSnapshot } from '../../host/log-device.ts'
 import type { ShardSet } from '../../machine/shard/shard-set.ts'
 import type { LogIndex, LogPosition } from '../../protocol/core.ts'
@@ -13,7 +15,7 @@ import type { Entry, RaftMessage } from '../../protocol/raft/message.ts'
 import type { Raft } from '../../protocol/raft/raft.ts'
 import { REPLY } from '../../wire/request.ts'
 import { NO_BYTES } from '../stream/refusal.ts'
-import type { Containment } from './containment.ts'
+import { type Containment, reasonOf } from './containment.ts'
 import { replyTo, replyToAll } from './proposals.ts'
 import { Restorer } from './restorer.ts'
 import type { ShardReplica } from './shard-replica.ts'
@@ -40,6 +42,7 @@ export interface ExecutionPorts extends Pick<TimePorts, 'clock'> {
   /** By the shard's number. */
   readonly shards: ReadonlyMap<number, ShardReplica>
   readonly log: LogDevice
+  readonly images: ImageFiles | undefined
   readonly containment: Containment
   snapshot(): StoredSnapshot | undefined
   executed(): void
@@ -141,18 +144,45 @@ export class Execution {
     if (this.#mayExecute) this.#ports.containment.run(this.#executeSome)
   }
 
+  /** Loads the group's image, or its snapshot if it has no image that can be read. */
+  start(): void {
+    const { id, images, machine, containment } = this.#ports
+    const failed = (error: unknown): void => {
+      images?.discard(id, reasonOf(error))
+      this.restore()
+    }
+    let image: StoredSnapshot | undefined
+    const error = catchDiskError(() => {
+      image = images?.open(id)
+    })
+    if (error !== undefined) failed(error)
+    else if (image === undefined) this.restore()
+    else {
+      this.#restorer = new Restorer(image, machine.beginRestore(true), {
+        defer: (task) => containment.defer(task),
+        restored: (position) => this.#restored(position),
+        unreadable: failed,
+        failed,
+      })
+    }
+  }
+
   /**
    * Loads the newest snapshot. It may be newer than the one that was installed, because snapshots hold only committed
    * entries.
    */
   restore(): void {
     this.cancel()
-    const { machine, containment } = this.#ports
+    const { id, images, machine, containment } = this.#ports
+    images?.remove(id)
     const snapshot = this.#ports.snapshot()
     if (snapshot === undefined) return
-    this.#restorer = new Restorer(snapshot, machine, {
+    this.#restorer = new Restorer(snapshot, machine.beginRestore(), {
       defer: (task) => containment.defer(task),
       restored: (position) => this.#restored(position),
+      unreadable: (error) => {
+        throw error
+      },
       failed: (error) => containment.fail('its snapshot cannot be read', error),
     })
   }
@@ -170,15 +200,11 @@ export class Execution {
       const range = { from: this.#applied.index + 1, until: last + 1, bytes: APPLY_BYTES }
       const entries = log.entries(id, range)
       this.#begunAt = clock.now()
-      if (entries.length > 1 && this.#ports.shards.size === 1) machine.expect(entries)
       const { overdueMs } = machine
       for (const entry of entries) {
         this.#apply(entry)
         if (containment.reason !== undefined) return
-        if (machine.overdueMs <= overdueMs) continue
-        // The payloads of the other entries are valid only in this turn.
-        machine.expect([])
-        break
+        if (machine.overdueMs > overdueMs) break
       }
       meters?.executed(clock.now() - this.#begunAt)
       this.#ports.executed()

@@ -4,6 +4,7 @@ import { TroupeError } from '../../base/error.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../base/identity.ts'
 import type { Millis, TimePorts } from '../../base/time.ts'
 import type { Level } from '../../command/level.ts'
+import type { ImageFiles } from '../../host/cold/image-files.ts'
 import type { Hosted } from '../../host/host.ts'
 import type { LogDevice, StoredSnapshot } from '../../host/log-device.ts'
 import type { Machine } from '../../machine/machine.ts'
@@ -27,6 +28,7 @@ export interface GroupPorts extends TimePorts {
   readonly self: NodeId
   readonly liveness: Liveness
   readonly log: LogDevice
+  readonly images?: ImageFiles | undefined
   /** Sends a command to the leader of a shard, on whichever node that is. */
   sendToLeader(shard: number, command: Uint8Array, target: ReplyTarget, id: number): void
   /** The level that the members have agreed on. */
@@ -113,6 +115,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
       ...replica,
       shards: this.#shards,
       log: ports.log,
+      images: ports.images,
       containment: this.#containment,
       snapshot: () => ports.snapshot(id),
       executed: () => {
@@ -122,7 +125,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
       restored: () => this.#advanced(),
       touch: () => this.#touch(),
     })
-    this.#execution.restore()
+    this.#execution.start()
   }
 
   #serve(shard: number, machine: Machine, isNamed: boolean): ShardReplica {

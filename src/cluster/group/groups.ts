@@ -39,7 +39,7 @@ import { newRelief, type Relieve } from './relief.ts'
 
 type RaftHost = Host<RaftMessage, RaftRequest, RaftOutput, RaftWrite, RaftEvent>
 
-interface Resources extends Pick<GroupPorts, 'clock' | 'scheduler' | 'liveness' | 'log' | 'meters'> {
+interface Resources extends Pick<GroupPorts, 'clock' | 'scheduler' | 'liveness' | 'log' | 'images' | 'meters'> {
   readonly random: Random
   readonly snapshots: SnapshotStore
   readonly pieces: PieceStores
@@ -319,6 +319,7 @@ export class Groups {
     this.#emptied.set(id, { ...EMPTY, term: core.term, vote: core.vote })
     this.#host.remove(group)
     this.#resources.log.stage(id, { type: 'snapshot', position: ORIGIN, chain: 0 })
+    this.#resources.images?.remove(id)
     this.#resources.snapshots.remove(id)
     this.#resources.pieces.of(id).retain(new Set())
   }

@@ -1,10 +1,12 @@
 /**
- * Loads a snapshot into a machine, a little in each turn of the event loop, so that a large one does not block the
- * node.
+ * Loads a snapshot or an image into a machine, a little in each turn of the event loop, so that a large one does not
+ * block the node.
  */
 
+import type { TroupeError } from '../../base/error.ts'
+import { catchDiskError } from '../../host/catch-disk-error.ts'
 import type { StoredSnapshot } from '../../host/log-device.ts'
-import type { GroupMachine, Restoration } from '../../machine/machine.ts'
+import type { Restoration } from '../../machine/machine.ts'
 import type { LogPosition } from '../../protocol/core.ts'
 
 export interface RestorerPorts {
@@ -12,6 +14,8 @@ export interface RestorerPorts {
   defer(task: () => void): void
   /** Called when the machine has the state of the snapshot. */
   restored(position: LogPosition): void
+  /** Called when the disk cannot read the snapshot, or has damaged it. */
+  unreadable(error: TroupeError): void
   /** Called when the machine cannot read the snapshot, although its bytes are undamaged. */
   failed(error: unknown): void
 }
@@ -32,10 +36,10 @@ export class Restorer {
   #isOver = false
 
   /** Starts to load a snapshot, and closes its file at the end. */
-  constructor(snapshot: StoredSnapshot, machine: GroupMachine, ports: RestorerPorts) {
+  constructor(snapshot: StoredSnapshot, restoration: Restoration, ports: RestorerPorts) {
     this.#snapshot = snapshot
     this.#buffer = new Uint8Array(Math.min(snapshot.bytes, READ_BYTES))
-    this.#restoration = machine.beginRestore()
+    this.#restoration = restoration
     this.#ports = ports
     ports.defer(() => this.#step())
   }
@@ -52,8 +56,8 @@ export class Restorer {
     const { bytes, header } = this.#snapshot
     const end = Math.min(bytes, this.#at + TURN_BYTES)
     while (this.#at < end) {
-      const chunk = this.#snapshot.read(this.#at, Math.min(READ_BYTES, end - this.#at), this.#buffer)
-      if (!this.#load(() => this.#restoration.push(chunk))) return
+      const chunk = this.#read(Math.min(READ_BYTES, end - this.#at))
+      if (chunk === undefined || !this.#load(() => this.#restoration.push(chunk))) return
       this.#at += chunk.length
     }
     if (this.#at < bytes) {
@@ -65,6 +69,15 @@ export class Restorer {
     if (!this.#load(() => this.#restoration.finish())) return
     this.cancel()
     this.#ports.restored(header.position)
+  }
+
+  #read(length: number): Uint8Array | undefined {
+    let chunk: Uint8Array | undefined
+    const error = catchDiskError(() => {
+      chunk = this.#snapshot.read(this.#at, length, this.#buffer)
+    })
+    if (error !== undefined) this.#ports.unreadable(error)
+    return chunk
   }
 
   #load(part: () => void): boolean {

@@ -3,15 +3,18 @@
  * snapshot covers can be deleted.
  */
 
-import { isTroupeError, type TroupeError } from '../../base/error.ts'
+import type { TroupeError } from '../../base/error.ts'
 import type { GroupId } from '../../base/identity.ts'
 import type { Millis, TimePorts } from '../../base/time.ts'
+import type { ImageFiles } from '../../host/cold/image-files.ts'
 import type { LogDevice, SnapshotStore } from '../../host/log-device.ts'
 import type { PieceStores } from '../../host/piece-files.ts'
 import type { LogIndex } from '../../protocol/core.ts'
 import { encodeConfiguration } from '../../protocol/raft/configuration.ts'
 import type { Group } from '../group/group.ts'
 import { Drains } from './drains.ts'
+import { isRunning, logBytesOf, writable } from './groups.ts'
+import { Imager } from './imager.ts'
 import { Lull } from './lull.ts'
 import { Portions } from './portions.ts'
 import { Scrubber } from './scrubber.ts'
@@ -19,6 +22,7 @@ import { Scrubber } from './scrubber.ts'
 export interface SnapshotterPorts extends TimePorts {
   readonly log: LogDevice
   readonly snapshots: SnapshotStore
+  readonly images?: ImageFiles | undefined
   readonly pieces: PieceStores
   /** Runs a task, and stops the node if the task throws. Work in later turns of the event loop needs this. */
   readonly guard: (task: () => void) => void
@@ -112,6 +116,7 @@ export class Snapshotter {
   readonly #scrubber: Scrubber
   readonly #drains: Drains<Group>
   readonly #lull: Lull
+  readonly #imager: Imager | undefined
   /** How many bytes the snapshots have removed from the log. */
   #forgottenBytes = 0
   #active: Group | undefined
@@ -123,6 +128,8 @@ export class Snapshotter {
     this.#scrubber = new Scrubber(ports)
     this.#drains = new Drains(ports.clock, this.reviewMs)
     this.#lull = new Lull(ports.clock, limits.bytesBetween * LULL_GROWTH)
+    const { images } = ports
+    this.#imager = images && new Imager({ ...ports, images, snapshotOf: (group) => this.#newest(group) })
   }
 
   /**
@@ -131,11 +138,15 @@ export class Snapshotter {
    * @param reviewed those of the groups to which something has happened since the last review
    */
   review(groups: ReadonlyMap<GroupId, Group>, reviewed: Iterable<Group> = groups.values()): void {
-    for (const group of [...reviewed, ...this.#drains.ended()]) this.#candidates.add(group)
+    const share = this.#limits.bytesBetween / groups.size
+    for (const group of [...reviewed, ...this.#drains.ended()]) {
+      this.#candidates.add(group)
+      this.#imager?.add(group)
+    }
     this.#ports.log.review?.(this.#ports.clock.now())
+    this.#imager?.review(groups, share)
     if (this.#active !== undefined || this.#isStopped) return
     this.#scrubber.review(groups.keys())
-    const share = this.#limits.bytesBetween / groups.size
     const pinning = this.#pinning(groups, share)
     for (const group of pinning) this.#candidates.add(group)
     for (const group of this.#candidates) {
@@ -182,6 +193,7 @@ export class Snapshotter {
   stop(): void {
     this.#isStopped = true
     this.#scrubber.stop()
+    this.#imager?.stop()
   }
 
   /**
@@ -282,6 +294,7 @@ export class Snapshotter {
       if (error !== undefined) throw error
       if (hasLeft()) return
       this.#taken.set(group, { index: position.index, bytes, isEarly })
+      this.#imager?.add(group)
       const needed = this.#firstNeeded(group, Math.max(share, bytes + pieceBytesOf(group)))
       // The new snapshot replaces a damaged log completely.
       this.#forget(group, this.#damaged.delete(group) ? position.index : Math.min(compactTo, needed))
@@ -336,16 +349,6 @@ export class Snapshotter {
   }
 }
 
-function isRunning({ failure, isStopped }: Group): boolean {
-  return failure === undefined && !isStopped
-}
-
-function logBytesOf(groups: ReadonlyMap<GroupId, Group>): number {
-  let bytes = 0
-  for (const { core } of groups.values()) bytes += core.bytes(0, core.last.index)
-  return bytes
-}
-
 /** The size of the large payloads of a group, which a peer gets after the snapshot. */
 function pieceBytesOf({ machine }: Group): number {
   let bytes = 0
@@ -358,18 +361,4 @@ function firstWithin({ core, applied }: Group, bytes: number): LogIndex {
   let index = core.first.index
   while (core.bytes(index, applied.index) > bytes) index++
   return index
-}
-
-/**
- * Writes the state of a machine by this function. Returns undefined if the function fails, because such a failure stops
- * only this group.
- */
-function writable<Part>(group: Group, write: () => Part): Part | undefined {
-  try {
-    return write()
-  } catch (error) {
-    if (isTroupeError(error)) throw error
-    group.fail('its snapshot cannot be written', error)
-    return undefined
-  }
 }

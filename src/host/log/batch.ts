@@ -1,5 +1,6 @@
 /** A batch collects the records of the next commit in one buffer, which is written to disk with a single write. */
 
+import { viewOf } from '../../base/bytes.ts'
 import {
   BATCH_HEADER,
   type BatchHeader,
@@ -10,7 +11,6 @@ import {
   type Seal,
   sealRecord,
   toSectors,
-  viewOf,
   writeBatchHeader,
   writeRecordHead,
 } from './format.ts'

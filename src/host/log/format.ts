@@ -5,7 +5,7 @@
  * damages a sector with confirmed bytes. All numbers are little-endian.
  */
 
-import { putU53, u53At, wordAt } from '../../base/bytes.ts'
+import { putU53, u53At, viewOf, wordAt } from '../../base/bytes.ts'
 import { hashNumber } from '../../base/hash.ts'
 import type { EntryKind } from '../../protocol/raft/message.ts'
 
@@ -72,10 +72,6 @@ export interface RecordHead {
 
 export function toSectors(bytes: number): number {
   return Math.ceil(bytes / SECTOR) * SECTOR
-}
-
-export function viewOf(bytes: Uint8Array): DataView {
-  return new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
 }
 
 export function writeBatchHeader(

@@ -1,5 +1,6 @@
 /** Reads batches from one segment and checks that they are complete. */
 
+import { viewOf } from '../../base/bytes.ts'
 import { TroupeError } from '../../base/error.ts'
 import {
   BATCH_HEADER,
@@ -16,7 +17,6 @@ import {
   SECTOR,
   segmentNamedAt,
   toSectors,
-  viewOf,
 } from './format.ts'
 
 export interface SegmentBytes {

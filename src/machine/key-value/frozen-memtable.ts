@@ -1,18 +1,10 @@
 import { assert } from '../../base/assert.ts'
 import { type Span, spanOf } from '../../base/span.ts'
 import type { KeyIndex } from '../../records/key-index.ts'
+import type { KeyTable } from '../../records/key-table.ts'
 import { MOST_PREFETCHED, type Prefetch } from '../../records/prefetch.ts'
-import { ABSENT, NONE, type RecordNumber, type RecordStore } from '../../records/record-store.ts'
-import type { Address } from '../../records/slab.ts'
+import { ABSENT, NONE, type RecordNumber, type RecordStore, type Version } from '../../records/record-store.ts'
 import type { ValueArena } from '../../records/value-arena.ts'
-
-/** A record at the time when a generation was frozen, with the address of its key and value. */
-export interface Version {
-  readonly revision: number
-  readonly address: Address
-  readonly keyLength: number
-  readonly valueLength: number
-}
 
 const NO_BYTES: Uint8Array = new Uint8Array(0)
 /** A cursor reads records of up to this size from the disk into one buffer. New buffers would cause garbage collections. */
@@ -24,6 +16,7 @@ const MISSING: Version = { revision: 0, address: 0, keyLength: 0, valueLength: A
 /** The parts of a memtable that its frozen generations share. */
 export interface MemtableContent {
   readonly records: RecordStore
+  readonly table: KeyTable
   readonly index: KeyIndex
   readonly values: ValueArena
   readonly prefetch: Prefetch
@@ -44,8 +37,8 @@ export interface FrozenRecord {
  */
 export class FrozenMemtable {
   readonly revision: number
+  readonly content: MemtableContent
   readonly #generations: FrozenMemtable[]
-  readonly #content: MemtableContent
   readonly #released: () => void
   readonly #before: Map<RecordNumber, Version> = new Map()
   #isReleased = false
@@ -54,7 +47,7 @@ export class FrozenMemtable {
   constructor(generations: FrozenMemtable[], content: MemtableContent, revision: number, released: () => void) {
     this.revision = revision
     this.#generations = generations
-    this.#content = content
+    this.content = content
     this.#released = released
   }
 
@@ -79,7 +72,7 @@ export class FrozenMemtable {
    * the next record, in the same object, and undefined at the end. The memtable may change between the calls.
    */
   cursor(): () => FrozenRecord | undefined {
-    const { index, prefetch } = this.#content
+    const { index, prefetch } = this.content
     const found = { key: spanOf(NO_BYTES), value: spanOf(NO_BYTES), revision: 0 }
     const buffer = new Uint8Array(BUFFER_BYTES)
     let position = index.seek(found.key)
@@ -127,13 +120,13 @@ export class FrozenMemtable {
 
   #free({ address, valueLength }: Version): void {
     if (valueLength === ABSENT) return
-    this.#content.values.free(address)
+    this.content.values.free(address)
   }
 
   /** Reads a record into `found`. Returns false if the record was absent in this generation. */
   #read(record: RecordNumber, found: FrozenRecord, buffer: Uint8Array): boolean {
-    const { values } = this.#content
-    const { revision, address, keyLength, valueLength } = this.#versionOf(record)
+    const { values } = this.content
+    const { revision, address, keyLength, valueLength } = this.versionOf(record)
     if (valueLength === ABSENT || revision > this.revision) return false
     const { key, value } = found
     key.bytes = values.pass(address, buffer)
@@ -146,12 +139,13 @@ export class FrozenMemtable {
     return true
   }
 
-  #versionOf(record: RecordNumber): Version {
+  /** The version of a record in this generation, unless it is absent or has a later revision. */
+  versionOf(record: RecordNumber): Version {
     for (let at = this.#generations.indexOf(this); at < this.#generations.length; at++) {
       const version = this.#generations[at]?.versionBefore(record)
       if (version !== undefined) return version
     }
-    const { records } = this.#content
+    const { records } = this.content
     return {
       revision: records.revision(record),
       address: records.address(record),
@@ -162,7 +156,7 @@ export class FrozenMemtable {
 
   /** The key at its current address, which the index uses. */
   #keyOf(record: RecordNumber): Span {
-    const { records, values } = this.#content
+    const { records, values } = this.content
     return values.head(records.address(record), records.keyLength(record), spanOf(NO_BYTES))
   }
 }

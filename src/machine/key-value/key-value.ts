@@ -12,11 +12,10 @@ import { COMMAND, expectEnd, type Outcome, readCondition, STATUS } from '../../c
 import { splicedLength, writeSpliced } from '../../command/splice.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import { emptyKey, type Key, keyOf, readKey } from '../../records/key.ts'
-import type { KeyHash } from '../../records/key-hash.ts'
+import { type HashSecret, KeyHash } from '../../records/key-hash.ts'
 import { NONE, type RecordNumber } from '../../records/record-store.ts'
 import type { Announcement, Task } from '../table/table.ts'
 import type { ChangeLog, NewChange } from './changes.ts'
-import { FEWEST_KEYS, LookAhead } from './look-ahead.ts'
 import { type LoadedRecord, Memtable, type Range } from './memtable.ts'
 import { answerScan, MOST_PAGE_ENTRIES } from './scan.ts'
 
@@ -44,7 +43,8 @@ export class KeyValue {
   /** The sorted names of the maps, from the first time on that somebody lists them. */
   #sorted: SortedNames | undefined
   readonly #changes: ChangeLog
-  readonly #hash: KeyHash
+  /** An image brings its own hash function. */
+  #hash: KeyHash
   readonly #cold: ColdStore | undefined
   /** How many bytes the next maps have to move to the cold store. Negative after a map has moved more than its share. */
   #due = 0
@@ -71,6 +71,17 @@ export class KeyValue {
 
   get revision(): number {
     return this.#revision
+  }
+
+  get secret(): HashSecret {
+    return this.#hash.secret
+  }
+
+  /** The size of the keys and values in the cold store. */
+  get coldBytes(): number {
+    let bytes = 0
+    for (const { table } of this.#maps.values()) bytes += table?.coldBytes ?? 0
+    return bytes
   }
 
   get hasKeys(): boolean {
@@ -108,12 +119,6 @@ export class KeyValue {
     return maps.map((map) => [map.name, this.#tableOf(map)])
   }
 
-  /** Returns a reader that prefetches the keys of log entries, if the map of the previous command is large. */
-  lookAhead(entries: readonly { readonly payload: Uint8Array }[]): LookAhead | undefined {
-    const { encoded, table } = this.#last
-    return table !== undefined && table.size >= FEWEST_KEYS ? new LookAhead(entries, encoded, table) : undefined
-  }
-
   set(reader: ByteReader, end: number, time: LeaderMicros, outcome: Outcome): void {
     const demanded = this.#condition(reader)
     const map = this.#readMap(reader)
@@ -127,7 +132,8 @@ export class KeyValue {
     }
     outcome.status = STATUS.ok
     outcome.revision = this.revise(time)
-    this.#tableOf(map).set(this.#key, this.#value, outcome.revision)
+    if (demanded < 0) this.#tableOf(map).setLazily(this.#key, this.#value, outcome.revision)
+    else this.#tableOf(map).set(this.#key, this.#value, outcome.revision)
     this.#note(COMMAND.set, map.name, { bytes: reader.bytes, start, end })
   }
 
@@ -333,6 +339,14 @@ export class KeyValue {
   append(map: string, records: readonly LoadedRecord[]): void {
     if (map !== this.#last.name) this.#last = this.#named(map)
     this.#tableOf(this.#last).append(records)
+  }
+
+  /** Loads a frame of an image. These come before all records; see `machine/shard/image.ts`. */
+  loadImage(frame: ByteReader): void {
+    const map = this.#readMap(frame)
+    const secret = { low: frame.u32(), high: frame.u32() }
+    if (this.#maps.size === 0) this.#hash = new KeyHash(secret)
+    this.#tableOf(map).loadImage(frame)
   }
 
   load(map: string, key: Span, revision: number, value: Uint8Array): void {

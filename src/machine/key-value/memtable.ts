@@ -1,7 +1,7 @@
 /** A memtable is an ordered map from keys to values in memory. It can be frozen while writes go on. */
 
 import { assert } from '../../base/assert.ts'
-import type { ByteWriter } from '../../base/bytes.ts'
+import type { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import { copySpan, isEqualSpan, type Span } from '../../base/span.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import type { Key } from '../../records/key.ts'
@@ -12,13 +12,18 @@ import { MOST_PREFETCHED, Prefetch } from '../../records/prefetch.ts'
 import { ABSENT, NONE, type RecordNumber, RecordStore } from '../../records/record-store.ts'
 import { REGIONS } from '../../records/slab.ts'
 import { ValueArena } from '../../records/value-arena.ts'
-import { FrozenMemtable } from './frozen-memtable.ts'
+import { FrozenMemtable, type MemtableContent } from './frozen-memtable.ts'
+import { ImageReader } from './image.ts'
+import { WriteBuffer } from './write-buffer.ts'
 
 /**
  * Lower than all revisions. It is not -1, because V8 discards the optimized code of a class when a field that had a small
  * integer gets a large number.
  */
 const NOT_FROZEN = Number.NEGATIVE_INFINITY
+
+/** From this number of keys on, a table buffers its writes. A smaller one stays in the processor's cache. */
+export const FEWEST_BUFFERED = 50_000
 
 /** Takes each small record that `read` loads from the disk. */
 const READ_BUFFER: Uint8Array = new Uint8Array(1024)
@@ -43,6 +48,7 @@ export interface LoadedRecord {
  * - `records` has the fields of each key, in rows.
  * - `values` has the bytes: for each record its key, directly followed by its value.
  * - `table` finds single keys. `index` serves scans, and changes only when a key is added or removed.
+ * - `buffer` has the newest writes of a large table. Each method that finds records executes them first.
  *
  * Values are copied, because a view would keep the whole log entry, and the network's buffer around it, in memory.
  */
@@ -52,6 +58,11 @@ export class Memtable {
   readonly #records: RecordStore
   readonly #values: ValueArena
   #prefetch: Prefetch | undefined
+  #buffer: WriteBuffer | undefined
+  /** Reads the image that the table is loading. */
+  #image: ImageReader | undefined
+  /** How many records call `keyChanged` at their next change. */
+  #reported = 0
   readonly #table: KeyTable = new KeyTable((record, key) => this.#hasKey(record, key))
   readonly #index: KeyIndex = new KeyIndex((record) => this.#keyOf(record))
   /** Deleted records that keep their place in the index while a frozen generation needs them. */
@@ -61,8 +72,7 @@ export class Memtable {
   /** The revision of the newest frozen generation. */
   #frozenRevision: number = NOT_FROZEN
   #size = 0
-  /** The size of all present keys and their values. */
-  bytes = 0
+  #bytes = 0
   #isDiscarded = false
   // The span of each key that is read. One object is reused.
   readonly #key: Span = { bytes: new Uint8Array(0), start: 0, end: 0 }
@@ -82,12 +92,24 @@ export class Memtable {
   }
 
   get size(): number {
+    this.#drain()
     return this.#size
+  }
+
+  /** The size of all present keys and their values. */
+  get bytes(): number {
+    this.#drain()
+    return this.#bytes
   }
 
   /** The memory for keys and values in bytes, including those of frozen generations. */
   get valueBytes(): number {
     return this.#values.size
+  }
+
+  /** The size of the keys and values in the cold store. */
+  get coldBytes(): number {
+    return this.#values.coldBytes
   }
 
   /** Moves keys and values to the cold store; see `ValueArena.chill`. */
@@ -100,21 +122,13 @@ export class Memtable {
    */
   discard(): void {
     this.#isDiscarded = true
+    this.#buffer = undefined
     if (this.#frozen.length === 0) this.#values.discard()
-  }
-
-  /** Announces a write of a key, for `loadExpected`. A discarded table ignores this. */
-  expect(key: Span): void {
-    if (!this.#isDiscarded) this.#prefetcher().add(this.#hash.of(key))
-  }
-
-  /** Loads the records of the announced keys into the processor's cache. */
-  loadExpected(): void {
-    this.#prefetch?.load()
   }
 
   /** Finds the record of a present key; {@link NONE} when the key is absent. */
   find(key: Key): RecordNumber {
+    this.#drain()
     const record = this.#table.find(key)
     return record === NONE || this.#records.valueLength(record) === ABSENT ? NONE : record
   }
@@ -124,6 +138,7 @@ export class Memtable {
    * the key that lies before the value, so a record on the disk needs no other access to the memory.
    */
   read(key: Key, value: Span): RecordNumber {
+    this.#drain()
     let record = this.#table.guess(key.hash)
     if (record !== NONE && !isEqualSpan(this.#load(record, value), key)) {
       record = this.#table.find(key)
@@ -138,6 +153,7 @@ export class Memtable {
 
   /** Prepares a `read` of this key; see `ColdStore.preload`. */
   preload(key: Key, done: () => void): boolean {
+    this.#drain()
     const record = this.#table.guess(key.hash)
     return record !== NONE && this.#values.preload(this.#records.address(record), done)
   }
@@ -172,6 +188,7 @@ export class Memtable {
 
   /** Makes the next write or delete of the record call `keyChanged`. */
   reportNextChange(record: RecordNumber): void {
+    if (!this.#records.isReported(record)) this.#reported++
     this.#records.setReported(record, true)
   }
 
@@ -180,12 +197,34 @@ export class Memtable {
    * shard or from a backup.
    */
   set(key: Key, value: Span, revision: number): void {
+    this.#drain()
+    this.#set(key, value, revision)
+  }
+
+  /**
+   * Like `set`, but faster for a large table whose next call is probably another such write. No caller can tell the
+   * difference.
+   */
+  setLazily(key: Key, value: Span, revision: number): void {
+    // `keyChanged` must be called at once, and a whole buffer must not wait for the disk.
+    if (this.#size >= FEWEST_BUFFERED && this.#reported === 0 && this.#values.hasHeads) {
+      this.#buffer ??= new WriteBuffer()
+      if (this.#buffer.add(key, value, revision)) return
+    }
+    this.set(key, value, revision)
+  }
+
+  #drain(): void {
+    if (this.#buffer?.isEmpty === false) this.#buffer.drain(this.#prefetcher(), this.#set)
+  }
+
+  readonly #set = (key: Key, value: Span, revision: number): void => {
     const found = this.#table.find(key)
     const record = found === NONE ? this.#create(key) : found
     const isOld = revision <= this.#frozenRevision
     if (isOld && (found === NONE || !this.#isNeededByFrozen(found))) this.#frozen.at(-1)?.omit(record)
     const isNew = found === NONE || this.#records.valueLength(found) === ABSENT
-    this.bytes += value.end - value.start + (isNew ? key.end - key.start : -this.#records.valueLength(found))
+    this.#bytes += value.end - value.start + (isNew ? key.end - key.start : -this.#records.valueLength(found))
     if (found === NONE) this.#write(record, key, value)
     else this.#overwrite(record, key, value)
     this.#records.setRevision(record, revision)
@@ -205,7 +244,7 @@ export class Memtable {
     prefetch?.loadSlots()
     for (const { key, value, revision } of records) {
       const record = this.#create(key)
-      this.bytes += key.end - key.start + value.end - value.start
+      this.#bytes += key.end - key.start + value.end - value.start
       this.#records.setValue(record, this.#values.putWithHead(key, value), value.end - value.start)
       this.#records.setRevision(record, revision)
       this.#table.add(key.hash, record)
@@ -213,12 +252,22 @@ export class Memtable {
     }
   }
 
+  /** Loads the next part of an image into a new table, whose hash function must be that of the image. */
+  loadImage(part: ByteReader): void {
+    this.#image ??= new ImageReader(this.#content())
+    const totals = this.#image.load(part)
+    if (totals === undefined) return
+    this.#image = undefined
+    this.#size = totals.size
+    this.#bytes = totals.bytes
+  }
+
   /** Deletes a record, whose key must exist. */
   delete(record: RecordNumber, revision: number): void {
     assert(this.#records.valueLength(record) !== ABSENT, 'a record to delete is present')
     this.#report(record)
     this.#size--
-    this.bytes -= this.lengthOf(record)
+    this.#bytes -= this.lengthOf(record)
     if (this.#frozen.length === 0 || !(this.#isNeededByFrozen(record) || this.#hasOlderVersion(record))) {
       this.#remove(record)
       return
@@ -230,6 +279,7 @@ export class Memtable {
 
   /** Calls `visit` with each present record in the order of keys, until it returns false. `visit` must not write. */
   scan(range: Range, reverse: boolean, visit: (record: RecordNumber) => boolean): void {
+    this.#drain()
     if (reverse) this.#scanBack(range, visit)
     else this.#scanForth(range, visit)
   }
@@ -239,11 +289,16 @@ export class Memtable {
    * the result after use.
    */
   freeze(revision: number): FrozenMemtable {
-    const content = { records: this.#records, index: this.#index, values: this.#values, prefetch: this.#prefetcher() }
-    const frozen = new FrozenMemtable(this.#frozen, content, revision, () => this.#thaw())
+    this.#drain()
+    const frozen = new FrozenMemtable(this.#frozen, this.#content(), revision, () => this.#thaw())
     this.#frozen.push(frozen)
     this.#frozenRevision = revision
     return frozen
+  }
+
+  #content(): MemtableContent {
+    const prefetch = this.#prefetcher()
+    return { records: this.#records, table: this.#table, index: this.#index, values: this.#values, prefetch }
   }
 
   #prefetcher(): Prefetch {
@@ -301,6 +356,7 @@ export class Memtable {
   #report(record: RecordNumber): void {
     if (!this.#records.isReported(record)) return
     this.#records.setReported(record, false)
+    this.#reported--
     this.#keyChanged(this.keyOf(record))
   }
 

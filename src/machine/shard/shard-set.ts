@@ -27,22 +27,24 @@ export class ShardSet implements GroupMachine {
 
   freeze(): FrozenState {
     const parts = Array.from(this.shards, ([shard, machine]) => ({ shard, state: machine.freeze() }))
+    function* joined(encode: (state: FrozenState) => Iterable<Uint8Array>): Generator<Uint8Array> {
+      for (const [at, { shard, state }] of parts.entries()) {
+        if (at > 0) yield encodeName(shard)
+        yield* encode(state)
+      }
+    }
     return {
-      *chunks(buffer) {
-        for (const [at, { shard, state }] of parts.entries()) {
-          if (at > 0) yield encodeName(shard)
-          yield* state.chunks(buffer)
-        }
-      },
+      chunks: (buffer) => joined((state) => state.chunks(buffer)),
+      image: (keep) => joined((state) => state.image(keep)),
       release() {
         for (const { state } of parts) state.release()
       },
     }
   }
 
-  beginRestore(): Restoration {
-    if (this.shards.size === 1) return this.#first.beginRestore()
-    const parts = new Map(Array.from(this.shards, ([shard, machine]) => [shard, machine.beginRestore()]))
+  beginRestore(isImage = false): Restoration {
+    if (this.shards.size === 1) return this.#first.beginRestore(isImage)
+    const parts = new Map(Array.from(this.shards, ([shard, machine]) => [shard, machine.beginRestore(isImage)]))
     const frames = new FrameReader(FRAME_LIMIT_BYTES)
     let [part] = parts.values()
     const take = (frame: Uint8Array): void => {
@@ -65,6 +67,12 @@ export class ShardSet implements GroupMachine {
   get backlogBytes(): number {
     let bytes = 0
     for (const machine of this.shards.values()) bytes += machine.backlogBytes
+    return bytes
+  }
+
+  get coldMapBytes(): number {
+    let bytes = 0
+    for (const machine of this.shards.values()) bytes += machine.coldMapBytes
     return bytes
   }
 

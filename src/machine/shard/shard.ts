@@ -26,13 +26,13 @@ import type { ColdStore } from '../../records/cold-store.ts'
 import { KeyHash } from '../../records/key-hash.ts'
 import { ChangeLog } from '../key-value/changes.ts'
 import { KeyValue } from '../key-value/key-value.ts'
-import type { LookAhead } from '../key-value/look-ahead.ts'
 import type { FrozenState, Machine, ReplySink, Restoration } from '../machine.ts'
 import type { LeaderView } from '../table/leader-view.ts'
 import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
 import { MemoryPieces, type Piece, type PieceStore, PinnedPieces } from '../table/pieces.ts'
 import { TABLE, type Table, type Task, tableOf } from '../table/table.ts'
 import { runCarried, runRelayed } from './foreign.ts'
+import { encodeImage } from './image.ts'
 import { ShardRestore } from './restore.ts'
 import { NOT_RESTORED, type RestoreState } from './restore-state.ts'
 import { Sessions } from './sessions.ts'
@@ -62,7 +62,6 @@ export class Shard implements Machine {
   #tables: Tables
   /** The tables of a snapshot that is being loaded. */
   #loading: Tables | undefined
-  #ahead: LookAhead | undefined
   /** The latest time of any batch: a leader whose clock is behind does not turn it back. */
   #time: LeaderMicros = 0
   /** The highest level of an executed entry; 1 until an entry of level 3 or higher was executed. */
@@ -134,10 +133,6 @@ export class Shard implements Machine {
     return this.#keyValue.revision
   }
 
-  expect(entries: readonly { readonly payload: Uint8Array }[]): void {
-    this.#ahead = this.#keyValue.lookAhead(entries)
-  }
-
   apply(entry: Uint8Array, reply: ReplySink): void {
     const batch = new BatchReader(entry)
     expectLevel('an entry of the log is', batch.level, this.#limits.level)
@@ -148,9 +143,7 @@ export class Shard implements Machine {
     this.#time = Math.max(this.#time, batch.time)
     this.#task.time = this.#time
     if (this.#time >= this.dueAt) this.#tables.advance(this.#time, level)
-    if (batch.count > 1) this.#ahead ??= this.#keyValue.lookAhead([{ payload: entry }])
     while (batch.next()) {
-      if (this.#ahead?.advance() === false) this.#ahead = undefined
       this.#execute(batch)
       reply(batch.position, this.#encodeReply())
     }
@@ -212,9 +205,11 @@ export class Shard implements Machine {
     const beginning = encodeBeginning(header, this.#sessions)
     const maps = this.#keyValue.maps().map(([name, table]) => ({ name, table: table.freeze(revision) }))
     const tables = this.#tables.all.map((table) => ({ type: table.type, table: table.freeze() }))
+    const { secret } = this.#keyValue
     const unpin = this.#pieces.pin()
     return {
       chunks: (buffer) => encodeSnapshot(beginning, { maps, tables }, buffer),
+      image: (keep) => encodeImage({ beginning, maps, tables, secret }, keep),
       release() {
         unpin()
         for (const { table } of tables) table.release()
@@ -229,7 +224,7 @@ export class Shard implements Machine {
     restoration.finish()
   }
 
-  beginRestore(): Restoration {
+  beginRestore(isImage = false): Restoration {
     this.#loading?.discard()
     const keyValue = new KeyValue(this.changes, this.#hash, this.#cold)
     const sessions = new Sessions(this.#limits)
@@ -249,6 +244,7 @@ export class Shard implements Machine {
       session: (session) => sessions.load(session),
       expired: (id, touched) => sessions.loadExpired(id, touched),
       records: (map, records) => keyValue.append(map, records),
+      image: isImage ? (frame) => keyValue.loadImage(frame) : undefined,
       section: (type, section) => tables.load(type, section),
       piece: (upload, offset, bytes) => {
         const piece = tables.queues.findPiece(upload, offset)
@@ -275,6 +271,10 @@ export class Shard implements Machine {
 
   get backlogBytes(): number {
     return this.#tables.queues.bytes + this.#tables.topics.bytes
+  }
+
+  get coldMapBytes(): number {
+    return this.#keyValue.coldBytes
   }
 
   chill(bytes: number, withKeys = false): number {

@@ -51,6 +51,8 @@ export const SNAPSHOT_FRAME = {
   piece: 7,
   /** The number (u32) of another shard of the group, whose snapshot follows; see `ShardSet`. */
   shard: 8,
+  /** A part of a map's image. These frames come first, and only in the image of a shard. */
+  image: 9,
 } as const
 const FRAME = SNAPSHOT_FRAME
 
@@ -77,6 +79,8 @@ export interface SnapshotSink {
   section(type: number, section: ByteReader): void
   /** Called for each piece of a large payload. It may be newer than the state, if a later entry has added it. */
   piece(upload: number, offset: number, bytes: Uint8Array): void
+  /** Called for each frame of the images of maps, which is valid during the call. Default: such frames are refused. */
+  readonly image?: ((frame: ByteReader) => void) | undefined
 }
 
 export interface FrozenSections {
@@ -337,8 +341,11 @@ export class SnapshotReader {
   }
 
   push(chunk: Uint8Array): void {
-    // The sink may keep views of all but records.
-    this.#frames.push(chunk, (frame) => this.#parser.frame(frame[0] === FRAME.records ? frame : new Uint8Array(frame)))
+    this.#frames.push(chunk, (frame) => {
+      // The sink may keep views of all other frames.
+      const isLent = frame[0] === FRAME.records || frame[0] === FRAME.image
+      this.#parser.frame(isLent ? frame : new Uint8Array(frame))
+    })
   }
 
   /** Checks that the snapshot is complete. Call this after the last chunk. */
@@ -398,6 +405,10 @@ class SnapshotParser {
   frame(frame: Uint8Array): void {
     const reader = new ByteReader(frame)
     const kind = reader.u8()
+    if (kind === FRAME.image && this.#kind === 0 && this.#sink.image !== undefined) {
+      this.#sink.image(reader)
+      return
+    }
     if (kind === FRAME.piece && this.#kind === FRAME.end) {
       this.#readPiece(reader)
       return

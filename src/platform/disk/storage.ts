@@ -3,10 +3,10 @@
 import { randomBytes } from 'node:crypto'
 import { setImmediate, setTimeout } from 'node:timers'
 import { crc32 } from 'node:zlib'
-import type { TroupeError } from '../../base/error.ts'
+import { isTroupeError, type TroupeError } from '../../base/error.ts'
 import type { NodeId } from '../../base/identity.ts'
 import { acceptLoss, type CharterStore, replaceDamagedCharter } from '../../cluster/node/charter.ts'
-import { ColdFiles } from '../../host/cold-files.ts'
+import { ImageFiles } from '../../host/cold/image-files.ts'
 import { describeLoss } from '../../host/describe-loss.ts'
 import { CharterFile } from '../../host/directory/charter-file.ts'
 import { claimDirectory, nameFile, readIdentity, saltsOf } from '../../host/directory/data-directory.ts'
@@ -43,7 +43,10 @@ export interface StorageSettings {
   /** Shared memory whose first number becomes the part of the log that has been read, from 0 to 1. */
   readonly loaded?: Float64Array | undefined
   /** Tells operators about something that is not an error. */
-  readonly notice?: (message: string, code: 'TORN_TAIL' | 'DIRECTORY_IN_USE' | 'DATA_DAMAGED') => void
+  readonly notice?: (
+    message: string,
+    code: 'TORN_TAIL' | 'DIRECTORY_IN_USE' | 'DATA_DAMAGED' | 'IMAGE_DISCARDED',
+  ) => void
 }
 
 export interface NodeIdentity {
@@ -63,6 +66,7 @@ export interface Storage {
   readonly pieces: PieceStores
   /** Undefined without a data directory. */
   readonly cold: ColdStore | undefined
+  readonly images: ImageFiles | undefined
   readonly charter: CharterStore
   /**
    * Sets the function that is called when another process has taken over the data directory while this one was
@@ -112,6 +116,7 @@ function memoryStorage({ cluster, node }: StorageSettings): Storage {
     snapshots,
     pieces: new MemoryPieceStores(),
     cold: undefined,
+    images: undefined,
     charter: { read: () => undefined, replace: (_, done) => done(undefined) },
     onLost: () => {},
     close: async () => log.close(),
@@ -140,7 +145,7 @@ async function diskStorage(
   const start = newStart()
   const identity = { ...(await claimDirectory(disk, { cluster: settings.cluster, node }, start)), directory }
   const snapshots = new SnapshotFiles(disk)
-  const cold = new ColdFiles(disk, { clock: new RealClock(), scheduler: { defer: (task) => void setImmediate(task) } })
+  const images = openImages(disk, settings)
   const log = await openLog({
     disk,
     durability: settings.durability === 'os' ? 'os' : 'disk',
@@ -164,16 +169,34 @@ async function diskStorage(
           'write, which was never acknowledged',
         'TORN_TAIL',
       ),
+  }).catch((error: unknown) => {
+    // A full disk may have no other room for the log.
+    if (isTroupeError(error, 'DISK_FAILED')) images.clear()
+    images.close()
+    throw error
   })
   snapshots.follow(log)
+  await images.check(log, snapshots)
   const pieces = new PieceFiles(disk, log, settings.pieceUsed)
   const close = (): Promise<void> =>
     new Promise((resolve) => {
       pieces.close()
-      cold.close()
+      images.close()
       log.close(() => disk.close(resolve))
     })
-  return { identity, log, snapshots, pieces, cold, charter, close, onLost: (listener) => disk.onLost(listener) }
+  const onLost: Storage['onLost'] = (listener) => disk.onLost(listener)
+  return { identity, log, snapshots, pieces, cold: images.cold, images, charter, close, onLost }
+}
+
+function openImages(disk: Disk, { notice }: StorageSettings): ImageFiles {
+  const time = { clock: new RealClock(), scheduler: { defer: (task: () => void) => void setImmediate(task) } }
+  return new ImageFiles(disk, time, (group, reason) =>
+    notice?.(
+      `the node cannot use its image of group ${group}: ${reason}. Nothing is lost: the node loads the snapshot and ` +
+        'the log instead, which takes longer.',
+      'IMAGE_DISCARDED',
+    ),
+  )
 }
 
 /**

@@ -142,7 +142,7 @@ export class InlineEngine implements Engine {
     this.#loaded = settings.loaded
     ;({ node: this.node, cluster: this.cluster } = storage.identity)
     this.address = network.address ?? ''
-    const { log, snapshots, pieces, cold, charter, identity } = storage
+    const { log, identity } = storage
     this.meters = settings.meters ?? allocateMeters()
     const meters = new Meters(this.meters)
     const measuredNetwork = new MeteredNetwork(network, meters, clock)
@@ -162,6 +162,7 @@ export class InlineEngine implements Engine {
       measure: (sampleMs, done) => this.#node.measure(sampleMs, done),
     })
     const ports = {
+      ...storage,
       answer,
       memory: this.#memory.budget,
       clock,
@@ -170,10 +171,6 @@ export class InlineEngine implements Engine {
       network: splitNetwork,
       log: new MeteredLog(log, meters, clock),
       meters: engineMeters,
-      snapshots,
-      pieces,
-      cold,
-      charter,
     }
     events.node = this.node
     events.attach((event) => this.#events.add(event))

@@ -8,7 +8,7 @@ import type { NodeId } from '../../base/identity.ts'
 import type { SeededRandom } from '../../base/random.ts'
 import type { Clock, Millis } from '../../base/time.ts'
 import { acceptLoss, type CharterStore, replaceDamagedCharter } from '../../cluster/node/charter.ts'
-import { ColdFiles } from '../../host/cold-files.ts'
+import { ImageFiles } from '../../host/cold/image-files.ts'
 import { CharterFile } from '../../host/directory/charter-file.ts'
 import { claimDirectory } from '../../host/directory/data-directory.ts'
 import { openLog } from '../../host/log/write-ahead-log.ts'
@@ -32,6 +32,7 @@ export interface OpenStorage {
   readonly snapshots: SnapshotStore
   readonly pieces: PieceStores
   readonly cold: ColdStore
+  readonly images: ImageFiles
   readonly charter: CharterStore
 }
 
@@ -82,7 +83,8 @@ export class Storage {
     const salt = 1 + this.#random.below(2 ** 32)
     const { generation, starts } = await claimDirectory(disk, { cluster: CLUSTER, node }, salt)
     const snapshots = new SnapshotFiles(disk)
-    const cold = new ColdFiles(disk, { clock: salt % 2 === 0 ? computer : slowReads(), scheduler: computer })
+    const time = { clock: salt % 2 === 0 ? computer : slowReads(), scheduler: computer }
+    const images = new ImageFiles(disk, time, () => this.#coverage.reached('image-discarded'))
     const check = (groups: Iterable<GroupStart>): readonly LostState[] => snapshots.check(groups)
     const accept = (loss: Loss): Promise<void> => acceptLoss(charter, loss)
     const log = await openLog({
@@ -96,8 +98,10 @@ export class Storage {
       limitBytes: logBytes,
     })
     snapshots.follow(log)
+    await images.check(log, snapshots)
+    for (const group of log.recovered.keys()) if (images.find(group)) this.#coverage.reached('image-loaded')
     const pieces = new PieceFiles(disk, log)
-    return { generation, starts, log: new WatchedLog(log), snapshots, pieces, cold, charter }
+    return { generation, starts, log: new WatchedLog(log), snapshots, pieces, cold: images.cold, images, charter }
   }
 
   /** The bytes of all files together. */

@@ -11,6 +11,8 @@ export class MemoryCold implements ColdStore {
   /** How many more reads the store makes before it is overdue. */
   patience = Number.POSITIVE_INFINITY
   #last = 0
+  /** How many holders each block has beside the first. */
+  readonly #others = new Map<BlockId, number>()
 
   get overdueMs(): number {
     return Math.max(0, -this.patience)
@@ -35,7 +37,14 @@ export class MemoryCold implements ColdStore {
     return false
   }
 
+  hold(block: BlockId): void {
+    if (!this.blocks.has(block)) throw new Error(`there is no block ${block}`)
+    this.#others.set(block, (this.#others.get(block) ?? 0) + 1)
+  }
+
   delete(block: BlockId): void {
-    if (!this.blocks.delete(block)) throw new Error(`there is no block ${block}`)
+    const others = this.#others.get(block) ?? 0
+    if (others > 0) this.#others.set(block, others - 1)
+    else if (!this.blocks.delete(block)) throw new Error(`there is no block ${block}`)
   }
 }

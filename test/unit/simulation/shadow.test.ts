@@ -28,7 +28,7 @@ test("the simulation's second copy of a state machine finds a snapshot that lack
 
 test("the simulation's second copy of a state machine finds a snapshot that cannot be loaded", () => {
   const broken = reports((machine) => {
-    machine.freeze = () => ({ chunks: () => [new Uint8Array(50).fill(7)], release() {} })
+    machine.freeze = () => ({ chunks: () => [new Uint8Array(50).fill(7)], image: () => [], release() {} })
   })
   expect(broken[0]).toContain('a replica stored a state that cannot be loaded')
 })

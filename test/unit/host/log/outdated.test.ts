@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest'
+import { viewOf } from '../../../../src/base/bytes.ts'
 import { crc32 } from '../../../../src/base/crc.ts'
-import { BATCH_HEADER, SECTOR, viewOf, writeBatchHeader } from '../../../../src/host/log/format.ts'
+import { BATCH_HEADER, SECTOR, writeBatchHeader } from '../../../../src/host/log/format.ts'
 import type { VirtualDisk } from '../../../../src/simulation/world/disk.ts'
 import { append, commit, contents, entry, group, open, virtualDisk } from './scene.ts'
 

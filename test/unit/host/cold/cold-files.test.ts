@@ -1,8 +1,8 @@
 import { expect, test, vi } from 'vitest'
-import { SeededRandom } from '../../../src/base/random.ts'
-import { ColdFiles } from '../../../src/host/cold-files.ts'
-import type { BlockId } from '../../../src/records/cold-store.ts'
-import { VirtualDisk } from '../../../src/simulation/world/disk.ts'
+import { SeededRandom } from '../../../../src/base/random.ts'
+import { ColdFiles } from '../../../../src/host/cold/cold-files.ts'
+import type { BlockId } from '../../../../src/records/cold-store.ts'
+import { VirtualDisk } from '../../../../src/simulation/world/disk.ts'
 
 /** Reads take no time. */
 const STILL = { clock: { now: () => 0 }, scheduler: { defer() {} } }

@@ -1,7 +1,7 @@
 /** Measures how long reads of cold values wait for the disk, and lets other threads do the waiting while that is long. */
 
-import type { Clock, Millis, Scheduler } from '../base/time.ts'
-import type { DiskFile } from './port.ts'
+import type { Clock, Millis, Scheduler } from '../../base/time.ts'
+import type { DiskFile } from '../port.ts'
 
 /** A preload costs about this much processor time, so a faster read stays in the node's thread. */
 const CHEAP_MS: Millis = 0.02

@@ -1,35 +1,41 @@
-/** Keeps what does not fit into memory in files that the next start deletes. */
+/** Keeps what does not fit into memory in files. The next start deletes them, except for the blocks of images. */
 
-import { required } from '../base/assert.ts'
-import { BytePool } from '../base/byte-pool.ts'
-import { ByteWriter, wordAt } from '../base/bytes.ts'
-import { TroupeError } from '../base/error.ts'
-import { xxHash32 } from '../base/xxhash.ts'
-import type { BlockId, BlockShape, ColdStore } from '../records/cold-store.ts'
-import type { Address } from '../records/slab.ts'
-import { SLAB_BYTES, SpareSlabs } from '../records/spare-slabs.ts'
-import { ValueArena } from '../records/value-arena.ts'
+import { assert, required } from '../../base/assert.ts'
+import { BytePool } from '../../base/byte-pool.ts'
+import { ByteWriter, malformed, viewOf, wordAt } from '../../base/bytes.ts'
+import { TroupeError } from '../../base/error.ts'
+import { xxHash32 } from '../../base/xxhash.ts'
+import type { BlockId, BlockShape, ColdStore } from '../../records/cold-store.ts'
+import type { Address } from '../../records/slab.ts'
+import { SLAB_BYTES, SpareSlabs } from '../../records/spare-slabs.ts'
+import { ValueArena } from '../../records/value-arena.ts'
+import { catchDiskError } from '../catch-disk-error.ts'
+import type { Disk, DiskFile } from '../port.ts'
 import { BlockCache, type CachedBlock } from './block-cache.ts'
-import { catchDiskError } from './catch-disk-error.ts'
-import { viewOf } from './log/format.ts'
-import type { Disk, DiskFile } from './port.ts'
+import { findDamaged } from './block-check.ts'
+import {
+  blockAt,
+  CHECKSUM_BYTES,
+  checksumsBytesOf,
+  type KeptBlock,
+  PART_BYTES,
+  type Part,
+  partOf,
+  placeOf,
+  roomOf,
+  sizeClassFor,
+  sizeClassOf,
+  writeChecksums,
+} from './blocks.ts'
 import { type PreloadPorts, Preloads } from './preloads.ts'
 
 const NAME = /^cold-\d+$/
-/** Neighbouring slots of up to this size together are a *part* of their block: they are read and checked at once. */
-const PART_BYTES = 1024
 /** A part is more than half as long as it may be, unless it is the last of its block. */
 const MOST_PARTS: number = (2 * SLAB_BYTES) / PART_BYTES
-/** The smallest room for a block. The room of each class is about an eighth larger than that of the one before. */
-const LEAST_BYTES = 4096
-const STEPS = 8
-/** A block's number is that of its place in its file, times this, plus its class. */
-const CLASSES = 128
-const CHECKSUM_BYTES = 4
 
 /**
  * A file for each size of blocks, in which a new block takes the place of a deleted one. So the files stay about as large
- * as the most data that was cold at one time. They are never synced, and mean nothing after the end of the process.
+ * as the most data that was cold at one time. They are never synced.
  *
  * The checksums stay in memory, so that neither damaged nor misplaced nor outdated bytes are returned.
  */
@@ -46,27 +52,66 @@ export class ColdFiles implements ColdStore {
   #last: Part | undefined
   readonly #cache = new BlockCache(MOST_PARTS)
   readonly #preloads: Preloads
+  readonly #refused: () => void
 
-  /** An empty store. Deletes the files of the previous process. */
-  constructor(disk: Disk, time: PreloadPorts) {
+  /**
+   * An empty store.
+   *
+   * @param refused called when the disk has refused a block
+   */
+  constructor(disk: Disk, time: PreloadPorts, refused: () => void = () => {}) {
     this.#disk = disk
     this.#preloads = new Preloads(time)
-    for (const name of disk.list()) if (NAME.test(name)) disk.remove(name)
+    this.#refused = refused
+  }
+
+  /**
+   * Takes over blocks of the previous process, all or none, without reading them. The caller holds them. Throws if a file is
+   * missing, or if a place is taken.
+   */
+  adopt(blocks: readonly KeptBlock[]): void {
+    for (const { block } of blocks) {
+      const { holders } = this.#files[sizeClassOf(block)] ?? this.#open(sizeClassOf(block))
+      if ((holders[placeOf(block)] ?? 0) > 0) throw malformed('two images have a block at the same place')
+    }
+    for (const { block, checksums } of blocks) this.#occupy(this.#fileOf(block), placeOf(block), checksums)
+  }
+
+  /** Deletes what the previous process has left, except for adopted blocks. Call this before the first `put`. */
+  deleteOthers(): void {
+    const names = this.#files.map((file) => file?.name)
+    for (const name of this.#disk.list()) if (NAME.test(name) && !names.includes(name)) this.#disk.remove(name)
+    for (const { file, holders, vacant, blockBytes } of this.#files.flatMap((file) => file ?? [])) {
+      for (let place = holders.length - 1; place >= 0; place--) if (holders[place] === 0) vacant.push(place)
+      if (file.size > holders.length * blockBytes) file.truncate(holders.length * blockBytes)
+    }
+  }
+
+  /** Reads adopted blocks, and returns those that differ from their checksums. */
+  findDamaged(blocks: readonly KeptBlock[]): Promise<ReadonlySet<BlockId>> {
+    return findDamaged(blocks, (block) => this.#fileOf(block).file)
+  }
+
+  /** Returns what a later process needs to adopt a block. It is valid until the next change. */
+  describe(block: BlockId, { slots, slotBytes }: BlockShape): KeptBlock {
+    const checksums = this.#checksums.view(this.#checksumsAt(block), checksumsBytesOf({ slots, slotBytes }))
+    return { block, slots, slotBytes, checksums }
   }
 
   put(bytes: Uint8Array, shape: BlockShape): BlockId | undefined {
-    const size = classOf(bytes.length)
+    const size = sizeClassFor(bytes.length)
     let block: BlockId | undefined
     const error = catchDiskError(() => {
-      const file = this.#files[size] ?? this.#create(size)
-      const place = file.vacant.at(-1) ?? file.places
+      const file = this.#files[size] ?? this.#open(size, 0)
+      const place = file.vacant.at(-1) ?? file.holders.length
       file.file.write(place * file.blockBytes, bytes)
-      file.checksums[place] = this.#keepChecksums(bytes, shape)
-      if (file.vacant.pop() === undefined) file.places++
-      block = place * CLASSES + size
-      this.#cache.added()
+      file.vacant.pop()
+      writeChecksums(this.#writer, bytes, shape)
+      this.#occupy(file, place, this.#writer.lend())
+      block = blockAt(place, size)
     })
-    return error === undefined ? block : undefined
+    if (error !== undefined) this.#refused()
+    return block
   }
 
   get(block: BlockId, slot: number, shape: BlockShape, into?: Uint8Array): Uint8Array {
@@ -97,17 +142,20 @@ export class ColdFiles implements ColdStore {
     return this.#preloads.add(file, placeOf(block) * blockBytes + from, until - from, done)
   }
 
+  hold(block: BlockId): void {
+    this.#addHolders(block, 1)
+  }
+
   delete(block: BlockId): void {
+    if (this.#addHolders(block, -1) > 0) return
     const file = this.#fileOf(block)
-    const place = placeOf(block)
     this.#cache.deleted(block)
     this.#last = undefined
-    this.#checksums.free(required(file.checksums[place], 'the checksums of a block'))
-    file.checksums[place] = undefined
-    file.vacant.push(place)
-    if (file.vacant.length < file.places) return
+    this.#checksums.free(this.#checksumsAt(block))
+    file.checksums[placeOf(block)] = undefined
+    if (file.vacant.push(placeOf(block)) < file.holders.length) return
     file.vacant.length = 0
-    file.places = 0
+    file.holders.length = 0
     // A disk that cannot shorten a file keeps it as it is, for new blocks.
     catchDiskError(() => file.file.truncate(0))
   }
@@ -116,18 +164,28 @@ export class ColdFiles implements ColdStore {
     for (const file of this.#files) file?.file.close()
   }
 
-  #create(size: number): ColdFile {
+  /** @param createBytes see `Disk.open` */
+  #open(size: number, createBytes?: number): ColdFile {
     const name = `cold-${size}`
-    const file = {
-      name,
-      file: this.#disk.open(name, 0),
-      blockBytes: bytesOf(size),
-      places: 0,
-      vacant: [],
-      checksums: [],
-    }
-    this.#files[size] = file
-    return file
+    const file = this.#disk.open(name, createBytes)
+    this.#files[size] = { name, file, blockBytes: roomOf(size), holders: [], vacant: [], checksums: [] }
+    return this.#files[size]
+  }
+
+  #occupy(file: ColdFile, place: number, checksums: Uint8Array): void {
+    while (file.holders.length <= place) file.checksums[file.holders.push(0) - 1] = undefined
+    file.holders[place] = 1
+    file.checksums[place] = this.#checksums.put(checksums)
+    this.#cache.added()
+  }
+
+  /** Returns the new number of a block's holders. */
+  #addHolders(block: BlockId, change: number): number {
+    const { holders } = this.#fileOf(block)
+    const before = holders[placeOf(block)] ?? 0
+    assert(before > 0, 'a cold block is there')
+    holders[placeOf(block)] = before + change
+    return before + change
   }
 
   /** Returns a block from the cache, if it is there or should be. */
@@ -167,21 +225,17 @@ export class ColdFiles implements ColdStore {
     return bytes
   }
 
-  #keepChecksums(bytes: Uint8Array, shape: BlockShape): Address {
-    const partBytes = slotsOfPart(shape.slotBytes) * shape.slotBytes
-    const view = viewOf(bytes)
-    for (let from = 0; from < bytes.length; from += partBytes)
-      this.#writer.u32(xxHash32(view, from, Math.min(from + partBytes, bytes.length)))
-    return this.#checksums.put(this.#writer.lend())
+  #checksumsAt(block: BlockId): Address {
+    return required(this.#fileOf(block).checksums[placeOf(block)], 'the checksums of a block')
   }
 
   #checksumOf(block: BlockId, part: number): number {
-    const address = required(this.#fileOf(block).checksums[placeOf(block)], 'the checksums of a block')
+    const address = this.#checksumsAt(block)
     return wordAt(this.#checksums.bytesAt(address), this.#checksums.startOf(address) + part * CHECKSUM_BYTES) >>> 0
   }
 
   #fileOf(block: BlockId): ColdFile {
-    return required(this.#files[block % CLASSES], 'the file of a cold block')
+    return required(this.#files[sizeClassOf(block)], 'the file of a cold block')
   }
 
   #damaged(block: BlockId, at: number): TroupeError {
@@ -199,47 +253,10 @@ export class ColdFiles implements ColdStore {
 interface ColdFile {
   readonly name: string
   readonly file: DiskFile
-  /** How many places the file has, also those of deleted blocks. */
-  places: number
+  /** For each place, how many holders its block has; 0 for a vacant place. */
+  readonly holders: number[]
   readonly vacant: number[]
   readonly blockBytes: number
   /** For each place, the address of the checksums of its block. */
   readonly checksums: (Address | undefined)[]
-}
-
-/** A part of a block: its number, and where its bytes begin and end in the block. */
-interface Part {
-  readonly block: BlockId
-  readonly number: number
-  readonly from: number
-  readonly until: number
-}
-
-function partOf(block: BlockId, slot: number, { slots, slotBytes }: BlockShape): Part {
-  const perPart = slotsOfPart(slotBytes)
-  const number = Math.floor(slot / perPart)
-  return {
-    block,
-    number,
-    from: number * perPart * slotBytes,
-    until: Math.min(slots, (number + 1) * perPart) * slotBytes,
-  }
-}
-
-function placeOf(block: BlockId): number {
-  return Math.floor(block / CLASSES)
-}
-
-function bytesOf(size: number): number {
-  return (LEAST_BYTES / STEPS) * (STEPS + (size % STEPS)) * 2 ** Math.floor(size / STEPS)
-}
-
-function classOf(length: number): number {
-  let size = 0
-  while (bytesOf(size) < length) size++
-  return size
-}
-
-function slotsOfPart(slotBytes: number): number {
-  return Math.max(1, Math.floor(PART_BYTES / slotBytes))
 }

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import type { DiskFile } from '../../../src/host/port.ts'
-import { Preloads } from '../../../src/host/preloads.ts'
+import { Preloads } from '../../../../src/host/cold/preloads.ts'
+import type { DiskFile } from '../../../../src/host/port.ts'
 
 /** A file whose reads take as long as the test says, and whose fetches end when the test says so. */
 function scene() {

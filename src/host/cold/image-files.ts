@@ -1,0 +1,152 @@
+/** Keeps an image for each group with much cold data: see docs/decisions/0051-images-shorten-the-start.md. */
+
+import { malformed } from '../../base/bytes.ts'
+import type { GroupId } from '../../base/identity.ts'
+import type { LogIndex } from '../../protocol/core.ts'
+import { catchDiskError } from '../catch-disk-error.ts'
+import type { LogDevice, SnapshotHeader, SnapshotStore, StoredSnapshot } from '../log-device.ts'
+import type { Disk } from '../port.ts'
+import { openSnapshot } from '../snapshot/file.ts'
+import type { KeptBlock } from './blocks.ts'
+import { ColdFiles } from './cold-files.ts'
+import { type Image, ImageDraft } from './image-draft.ts'
+import { IMAGE_PREFIX, imageName, parseImageName, readList } from './image-format.ts'
+import type { PreloadPorts } from './preloads.ts'
+
+/** Called when a node cannot use the image of a group, and loads its snapshot instead. */
+export type ReportDiscarded = (group: GroupId, reason: string) => void
+
+/**
+ * A start trusts no image. It uses one only if the log has the image's last entry, and if all its blocks match their
+ * checksums. So the cold files need no sync, and anybody may delete the images of a stopped node.
+ */
+export class ImageFiles {
+  readonly cold: ColdFiles
+  readonly #disk: Disk
+  readonly #discarded: ReportDiscarded
+  readonly #images = new Map<GroupId, Image>()
+  /** The blocks of the images of the previous process, until `check` has read them. */
+  readonly #unchecked = new Map<GroupId, readonly KeptBlock[]>()
+  readonly #drafts = new Map<GroupId, ImageDraft>()
+
+  /** Finds the images of the previous process, and deletes all cold data to which they do not refer. */
+  constructor(disk: Disk, time: PreloadPorts, discarded: ReportDiscarded = () => {}) {
+    this.#disk = disk
+    this.#discarded = discarded
+    this.cold = new ColdFiles(disk, time, () => this.clear())
+    const names = disk.list().filter((name) => name.startsWith(IMAGE_PREFIX))
+    const found = names.flatMap((name) => parseImageName(name) ?? []).sort((a, b) => b.index - a.index)
+    for (const { group, index } of found) {
+      const error = this.#images.has(group) ? undefined : catchDiskError(() => this.#adopt(group, index))
+      if (error !== undefined) discarded(group, 'its file is damaged or incomplete, or another version has written it')
+    }
+    const adopted = Array.from(this.#images.values(), nameOf)
+    for (const name of names) if (!adopted.includes(name)) disk.remove(name)
+    if (adopted.length < names.length) disk.syncDirectory()
+    this.cold.deleteOthers()
+  }
+
+  /** Deletes the images that are outdated or damaged. Call this once, before any is opened. */
+  async check(log: Pick<LogDevice, 'recovered' | 'chainAt'>, snapshots: Pick<SnapshotStore, 'newest'>): Promise<void> {
+    for (const { group, header } of this.#images.values()) {
+      const { index } = header.position
+      const snapshot = snapshots.newest(group)
+      snapshot?.close()
+      // An earlier state would delete pieces of large payloads that the snapshot needs.
+      const isNewest = snapshot !== undefined && snapshot.header.position.index <= index
+      if (!isNewest || !log.recovered.has(group) || log.chainAt(group, index) !== header.chain) this.remove(group)
+    }
+    const damaged = await this.cold.findDamaged([...this.#unchecked.values()].flat())
+    this.#unchecked.clear()
+    for (const { group, blocks } of this.#images.values()) {
+      if (blocks.some((block) => damaged.has(block)))
+        this.discard(group, 'the cold files are damaged, or a power failure has lost their last writes')
+    }
+  }
+
+  find(group: GroupId): Image | undefined {
+    return this.#images.get(group)
+  }
+
+  /** Opens the frames of a group's image. Their `read` throws once the image is deleted, because its blocks are gone. */
+  open(group: GroupId): StoredSnapshot | undefined {
+    const image = this.#images.get(group)
+    if (image === undefined) return
+    const file = openSnapshot(this.#disk, { group, index: image.header.position.index, name: nameOf(image) })
+    const read: StoredSnapshot['read'] = (offset, length, into) => {
+      if (this.#images.get(group) !== image) throw malformed('the image was deleted while it was loaded')
+      return file.read(offset, length, into)
+    }
+    return { ...file, bytes: image.bytes, read }
+  }
+
+  /** Begins an image that is newer than the group's present one, and replaces that when it is finished. */
+  begin(group: GroupId, header: SnapshotHeader): ImageDraft {
+    this.#drafts.get(group)?.abandon()
+    const draft = new ImageDraft({ disk: this.#disk, cold: this.cold }, { group, header }, (image) => {
+      const former = this.#images.get(group)
+      this.#drafts.delete(group)
+      this.#images.set(group, image)
+      // If the disk refuses, the next start deletes the older file.
+      if (former !== undefined) catchDiskError(() => this.#delete(former, 'later'))
+    })
+    this.#drafts.set(group, draft)
+    return draft
+  }
+
+  /** Deletes the image of a group durably, and abandons an unfinished one. */
+  remove(group: GroupId): void {
+    const image = this.#images.get(group)
+    this.#drafts.get(group)?.abandon()
+    this.#drafts.delete(group)
+    this.#unchecked.delete(group)
+    if (image === undefined) return
+    this.#images.delete(group)
+    this.#delete(image, 'now')
+    this.#disk.syncDirectory()
+  }
+
+  /** Deletes an image that cannot be used, and reports that. */
+  discard(group: GroupId, reason: string): void {
+    if (this.#images.has(group)) this.#discarded(group, reason)
+    this.remove(group)
+  }
+
+  /** Deletes all images, because the disk needs their room. */
+  clear(): void {
+    for (const group of [...this.#images.keys(), ...this.#drafts.keys()]) catchDiskError(() => this.remove(group))
+  }
+
+  close(): void {
+    for (const draft of this.#drafts.values()) draft.abandon()
+    this.cold.close()
+  }
+
+  #adopt(group: GroupId, index: LogIndex): void {
+    const file = openSnapshot(this.#disk, { group, index, name: imageName(group, index) })
+    try {
+      const { blocks, bytes } = readList(file)
+      const coldBytes = blocks.reduce((sum, { slots, slotBytes }) => sum + slots * slotBytes, 0)
+      this.cold.adopt(blocks)
+      this.#images.set(group, {
+        group,
+        header: file.header,
+        bytes,
+        blocks: blocks.map(({ block }) => block),
+        coldBytes,
+      })
+      this.#unchecked.set(group, blocks)
+    } finally {
+      file.close()
+    }
+  }
+
+  #delete(image: Image, freeing: 'now' | 'later'): void {
+    for (const block of image.blocks) this.cold.delete(block)
+    this.#disk.remove(nameOf(image), freeing)
+  }
+}
+
+function nameOf({ group, header }: Image): string {
+  return imageName(group, header.position.index)
+}

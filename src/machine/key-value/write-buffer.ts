@@ -1,0 +1,77 @@
+/** Gathers the writes of a large map, so that its table executes many of them at once. */
+
+import { copySpan, type Span } from '../../base/span.ts'
+import type { Key } from '../../records/key.ts'
+import { MOST_PREFETCHED, type Prefetch } from '../../records/prefetch.ts'
+
+/** Executing a full buffer takes about a millisecond. */
+const BUFFER_BYTES: number = 256 * 1024
+const MOST_WRITES = 1024
+/** A larger write costs more to copy than the buffer saves. */
+const LARGEST_BYTES = 2048
+/** Each key begins at a multiple of this, like a slot of a slab. V8 copies to shared memory faster then. */
+const ALIGNMENT = 8
+
+/** The words of a write. The key begins at `start`, and the value follows it. `revision` is a double. */
+const FIELD = { revision: 0, hash: 2, start: 3, keyEnd: 4, end: 5 } as const
+const WRITE_WORDS = 6
+
+/**
+ * The records of a large map are rarely in the processor's cache, and neither are the objects on the way to them. A
+ * thousand writes share these objects, and wait for their records together.
+ */
+export class WriteBuffer {
+  readonly #bytes = new Uint8Array(BUFFER_BYTES)
+  readonly #words = new Int32Array(MOST_WRITES * WRITE_WORDS)
+  readonly #doubles = new Float64Array(this.#words.buffer)
+  // These two objects are reused, to avoid allocations.
+  readonly #key: Key = { bytes: this.#bytes, start: 0, end: 0, hash: 0 }
+  readonly #value: Span = { bytes: this.#bytes, start: 0, end: 0 }
+  #count = 0
+  #used = 0
+
+  get isEmpty(): boolean {
+    return this.#count === 0
+  }
+
+  /** Copies a write. Returns false if it does not fit. */
+  add(key: Key, value: Span, revision: number): boolean {
+    const start = this.#used
+    const keyEnd = start + key.end - key.start
+    const end = keyEnd + value.end - value.start
+    if (end - start > LARGEST_BYTES || end > BUFFER_BYTES || this.#count === MOST_WRITES) return false
+    copySpan(key, this.#bytes, start)
+    copySpan(value, this.#bytes, keyEnd)
+    const words = this.#words
+    const at = this.#count++ * WRITE_WORDS
+    this.#doubles[(at + FIELD.revision) >> 1] = revision
+    words[at + FIELD.hash] = key.hash
+    words[at + FIELD.start] = start
+    words[at + FIELD.keyEnd] = keyEnd
+    words[at + FIELD.end] = end
+    this.#used = (end + ALIGNMENT - 1) & -ALIGNMENT
+    return true
+  }
+
+  /** Passes the writes on in their order, and forgets them. The arguments of `write` are valid during the call. */
+  drain(prefetch: Prefetch, write: (key: Key, value: Span, revision: number) => void): void {
+    const words = this.#words
+    const key = this.#key
+    const value = this.#value
+    const until = this.#count * WRITE_WORDS
+    this.#count = 0
+    this.#used = 0
+    for (let from = 0; from < until; from += MOST_PREFETCHED * WRITE_WORDS) {
+      const end = Math.min(until, from + MOST_PREFETCHED * WRITE_WORDS)
+      for (let at = from; at < end; at += WRITE_WORDS) prefetch.add(words[at + FIELD.hash] ?? 0)
+      prefetch.load()
+      for (let at = from; at < end; at += WRITE_WORDS) {
+        key.hash = (words[at + FIELD.hash] ?? 0) >>> 0
+        key.start = words[at + FIELD.start] ?? 0
+        key.end = value.start = words[at + FIELD.keyEnd] ?? 0
+        value.end = words[at + FIELD.end] ?? 0
+        write(key, value, this.#doubles[(at + FIELD.revision) >> 1] ?? 0)
+      }
+    }
+  }
+}
