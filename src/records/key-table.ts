@@ -66,8 +66,7 @@ export class KeyTable<Sought extends Key = Key> {
   add(hash: number, record: RecordNumber): void {
     let segment = this.#segment(hash)
     while (segment.isFull) {
-      if (segment.size < MOST_SLOTS || segment.depth >= DEEPEST) this.#replace(segment, segment.enlarged())
-      else this.#split(segment)
+      this.#grow(segment)
       segment = this.#segment(hash)
     }
     segment.add(hash, record)
@@ -78,20 +77,29 @@ export class KeyTable<Sought extends Key = Key> {
   }
 
   /**
-   * Yields the slots of each segment, as a view; see `Segment`. The table may change in between. A record that stays in
+   * Yields each segment, with a view of its slots; see `Segment`. The table may change in between. A record that stays in
    * the table is yielded once.
    */
-  *segments(): Generator<Int32Array> {
+  *segments(): Generator<{ readonly depth: number; readonly slots: Int32Array }> {
     for (let hash = 0; hash < HASHES; ) {
       const { slots, depth } = this.#segment(hash)
       hash += HASHES / 2 ** depth
-      yield new Int32Array(slots.buffer)
+      yield { depth, slots: new Int32Array(slots.buffer) }
     }
   }
 
-  /** Adds records, each after its hash. */
-  load(pairs: Int32Array): void {
+  /** Adds the records of a segment of this depth, each after its hash. */
+  load(depth: number, pairs: Int32Array): void {
+    if (pairs.length === 0) return
+    const first = (pairs[0] ?? 0) >>> 0
+    // The records are in the order of their slots. They would form long chains in a segment that has others too.
+    for (let segment = this.#segment(first); segment.depth < depth; segment = this.#segment(first)) this.#grow(segment)
     for (let at = 0; at < pairs.length; at += 2) this.add((pairs[at] ?? 0) >>> 0, pairs[at + 1] ?? NONE)
+  }
+
+  #grow(segment: Segment): void {
+    if (segment.size < MOST_SLOTS || segment.depth >= DEEPEST) this.#replace(segment, segment.enlarged())
+    else this.#split(segment)
   }
 
   #segment(hash: number): Segment {

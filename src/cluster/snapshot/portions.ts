@@ -11,7 +11,7 @@ const BUSY_MS: Millis = 50
 const PAUSE_MS: Millis = 2
 /** A busy node writes so many bytes for each new byte of its log, which is the most that snapshots need in the long run. */
 const BYTES_OF_LOGGED = 2
-/** A busy node also writes so many bytes in a millisecond. */
+/** A busy node writes at least so many bytes in a millisecond. */
 const BYTES_OF_MS = 8 * 1024
 
 /**
@@ -27,6 +27,8 @@ export class Portions {
   #until: Millis = 0
   #begunWith = 0
   #logged = 0
+  #byLog = 0
+  #byTime = 0
   #busyUntil: Millis = Number.NEGATIVE_INFINITY
   /** The size at which the snapshot has to pause. */
   #allowed = MOST_BYTES
@@ -44,12 +46,20 @@ export class Portions {
   begin(bytes: number, logged: number): void {
     const now = this.#clock.now()
     if (logged > this.#logged) this.#busyUntil = now + BUSY_MS
-    const earned = BYTES_OF_LOGGED * Math.max(0, logged - this.#logged) + BYTES_OF_MS * (now - this.#begunAt)
+    const earned = this.#earn(this.#logged === 0 ? 0 : Math.max(0, logged - this.#logged), now - this.#begunAt)
     this.#allowed = now < this.#busyUntil ? Math.min(this.#allowed + earned, bytes + MOST_BYTES) : bytes + MOST_BYTES
     this.#until = now + (now - this.#endedAt) / OTHERS_SHARE
     this.#begunAt = now
     this.#begunWith = bytes
     this.#logged = logged
+  }
+
+  /** Returns how many more bytes the snapshot may have: the log or the time has earned them, whichever is ahead. */
+  #earn(loggedBytes: number, passedMs: Millis): number {
+    const before = Math.max(this.#byLog, this.#byTime)
+    this.#byLog += BYTES_OF_LOGGED * loggedBytes
+    this.#byTime += BYTES_OF_MS * passedMs
+    return Math.max(this.#byLog, this.#byTime) - before
   }
 
   /** Whether the present portion has room for more. */

@@ -59,8 +59,9 @@ export class ImageWriter {
       writeSlab(writer, slab)
       yield
     }
-    for (const slots of table.segments()) {
+    for (const { depth, slots } of table.segments()) {
       writer.u8(PART.hashes)
+      writer.u8(depth)
       this.#writeWords(this.#presentPairs(slots, 1))
       yield
     }
@@ -143,7 +144,7 @@ export class ImageReader {
     const kind = reader.u8()
     if (kind === PART.records) records.load(this.#readWords(reader))
     else if (kind === PART.slab) values.load(readSlab(reader))
-    else if (kind === PART.hashes) table.load(this.#readWords(reader))
+    else if (kind === PART.hashes) table.load(reader.u8(), this.#readWords(reader))
     else if (kind === PART.leaf)
       index.load({ low: reader.blob().slice(), skip: reader.u32(), words: this.#readWords(reader) })
     else if (kind === PART.end) return this.#finish({ size: reader.u53(), bytes: reader.u53() })
