@@ -25,6 +25,7 @@ import { FAULTS as RAFT_FAULTS } from './fault/raft.mjs'
 import { FAULTS as STATE_FAULTS } from './fault/state.mjs'
 import { FAULTS as STREAMS_FAULTS } from './fault/streams.mjs'
 import { FAULTS as WORKERS_FAULTS } from './fault/workers.mjs'
+import { IMAGE_CANARIES } from './image-canaries.mjs'
 import { LARGE_CANARIES } from './large-canaries.mjs'
 import { LIFETIME_CANARIES } from './lifetime-canaries.mjs'
 import { MEMBERS_CANARIES } from './members-canaries.mjs'
@@ -44,6 +45,7 @@ export const CANARIES = [
   ...ACTOR_CANARIES,
   ...BACKUP_CANARIES,
   ...COLD_CANARIES,
+  ...IMAGE_CANARIES,
   ...CONSENSUS_CANARIES,
   ...MEMBERS_CANARIES,
   ...DAMAGE_CANARIES,
