@@ -18,11 +18,12 @@ export interface NoteArena {
 
 /**
  * The words of a slab's row. `block` is a double, and `values` counts the slots in use. The slab's `note` has a bit for
- * each slot in use, and then the packed heads unless `sharedBytes` is `NO_HEADS`. Rows of other slabs have no `slots`.
+ * each slot in use, and then the packed heads unless `sharedBytes` is negative. Rows of other slabs have no `slots`.
  */
 const FIELD = { block: 0, slots: 2, slotBytes: 3, values: 4, note: 5, headBytes: 6, sharedBytes: 7, region: 8 } as const
 const ROW_WORDS = 10
-const NO_HEADS = -1
+/** The `sharedBytes` of a slab whose heads are too long to keep, and of one whose heads had to leave the memory. */
+const [NO_HEADS, DROPPED_HEADS] = [-1, -2]
 /** Nearly all slabs have heads while at most one of so many has none. */
 const FEW_HEADLESS = 32
 const NO_BYTES: Uint8Array = new Uint8Array(0)
@@ -102,7 +103,7 @@ export class ColdSlabs {
     const row = this.#addRow({ address, slots, slotBytes, region, headBytes, sharedBytes }, block, used - free.size)
     const bits = this.#bitsOf(row).fill(0)
     for (let slot = 0; slot < used; slot++) if (!free.has(slot)) setBit(bits, slot)
-    if (sharedBytes !== NO_HEADS) packHeads(slab, this.#headsOf(row))
+    if (sharedBytes >= 0) packHeads(slab, this.#headsOf(row))
     return true
   }
 
@@ -140,7 +141,7 @@ export class ColdSlabs {
     words[row + FIELD.sharedBytes] = slab.sharedBytes
     words[row + FIELD.region] = slab.region
     this.#addNote(row)
-    if (slab.sharedBytes !== NO_HEADS) this.#addOwner(row)
+    if (slab.sharedBytes >= 0) this.#addOwner(row)
     this.#count(row, 1)
     if (this.#isSparse(row)) this.#classAt(row).sparse.push(slab.address)
     return row
@@ -169,7 +170,12 @@ export class ColdSlabs {
   /** Whether so many of the first bytes of a value are in memory. */
   hasHead(address: Address, length: number): boolean {
     const row = rowOf(address)
-    return this.#word(row, FIELD.sharedBytes) !== NO_HEADS && length <= this.#word(row, FIELD.headBytes)
+    return this.#word(row, FIELD.sharedBytes) >= 0 && length <= this.#word(row, FIELD.headBytes)
+  }
+
+  /** Whether the slab of a value had its heads in memory until `dropHeads`. */
+  hasLostHeads(address: Address): boolean {
+    return this.#word(rowOf(address), FIELD.sharedBytes) === DROPPED_HEADS
   }
 
   /** Points the span to the head of a value; see `hasHead`. */
@@ -231,10 +237,15 @@ export class ColdSlabs {
     return this.#word(rowOf(address), FIELD.slots)
   }
 
-  /** Fills a new slab with the values of the one at its address, which leaves the disk. */
-  takeBack(slab: Slab): void {
+  /**
+   * Returns the slab of a value to memory, and deletes it from the disk.
+   *
+   * @param create makes an empty slab
+   */
+  takeBack(value: Address, create: (address: Address, shape: BlockShape, region: number) => Slab): Slab {
+    const row = this.#rowAt(value)
+    const slab = create((value | 0) - slotOf(value), this.#shapeOf(row), this.#word(row, FIELD.region))
     const { address, slots, slotBytes } = slab
-    const row = this.#rowAt(address)
     const bits = this.#bitsOf(row)
     for (let slot = 0; slot < slots; slot++) {
       if (!hasBit(bits, slot)) slab.free.add(slot)
@@ -243,6 +254,7 @@ export class ColdSlabs {
     slab.used = slots
     slab.headBytes = this.#word(row, FIELD.headBytes)
     this.#delete(row)
+    return slab
   }
 
   /** Removes heads of at least so many bytes from the memory, or all of them. */
@@ -262,7 +274,7 @@ export class ColdSlabs {
       if (rowOf(this.#word(row, FIELD.note)) !== buffer || this.#headsBytesOf(row) === 0) continue
       const bits = this.#bitsOf(row).slice()
       this.#freeNote(row)
-      this.#words[row + FIELD.sharedBytes] = NO_HEADS
+      this.#words[row + FIELD.sharedBytes] = DROPPED_HEADS
       this.#addNote(row).set(bits)
     }
   }
@@ -337,7 +349,7 @@ export class ColdSlabs {
   #countNote(row: number, change: number): void {
     this.#slabs += change
     this.#headsBytes += change * this.#headsBytesOf(row)
-    if (this.#word(row, FIELD.sharedBytes) === NO_HEADS) this.#headless += change
+    if (this.#word(row, FIELD.sharedBytes) < 0) this.#headless += change
   }
 
   #noteOf(address: Address): Address {
@@ -356,7 +368,7 @@ export class ColdSlabs {
 
   #headsBytesOf(row: number): number {
     const heads = { headBytes: this.#word(row, FIELD.headBytes), sharedBytes: this.#word(row, FIELD.sharedBytes) }
-    return heads.sharedBytes === NO_HEADS ? 0 : packedBytes(this.#word(row, FIELD.slots), heads)
+    return heads.sharedBytes < 0 ? 0 : packedBytes(this.#word(row, FIELD.slots), heads)
   }
 
   #headsOf(row: number): PackedHeads {

@@ -5,7 +5,7 @@ import { longLivedBuffer } from '../base/long-lived-buffer.ts'
 import { commonLength, copySpan, type Span } from '../base/span.ts'
 import { ColdSlabs } from './cold-slabs.ts'
 import type { BlockShape, ColdStore } from './cold-store.ts'
-import { Regions } from './regions.ts'
+import { Regions, ROOMY_SLABS } from './regions.ts'
 import { hasBit, type SavedSlab, type UsedSlots } from './saved-slab.ts'
 import { classOf, isStaged, LARGEST_SLOT_BYTES, SLOT_BYTES, stageOf } from './size-classes.ts'
 import { type Address, isEmpty, isFull, isLarge, SLOT_BITS, SLOT_MASK, type Slab, slotOf, touchValues } from './slab.ts'
@@ -196,6 +196,7 @@ export class ValueArena {
   beginsWith(address: Address, head: Span): boolean {
     const length = head.end - head.start
     if (this.#hasColdHead(address, length)) return this.#coldSlabs().beginsWith(address, head)
+    if (this.#slabAt(address) === undefined) this.#regainHeads(address)
     const start = this.startOf(address)
     return commonLength({ bytes: this.bytesAt(address), start, end: start + length }, head) === length
   }
@@ -335,11 +336,20 @@ export class ValueArena {
     const { first, count } = this.#regions.rangeOf(length, region)
     const sparse = this.#cold?.chooseSparse(sizeClass, first, count)
     this.#regions.adapt(length, this.#cold?.countOf(sizeClass) ?? 0, this.#warm.size)
-    const slots = sparse === undefined ? this.#nextSlots(sizeClass, slotBytes) : this.#coldSlabs().slotsOf(sparse)
-    const slab = this.#newSlab(sparse ?? this.#nextAddress(), { slots, slotBytes }, first)
-    if (sparse !== undefined) this.#coldSlabs().takeBack(slab)
+    const slab =
+      sparse === undefined
+        ? this.#newSlab(this.#nextAddress(), { slots: this.#nextSlots(sizeClass, slotBytes), slotBytes }, first)
+        : this.#coldSlabs().takeBack(sparse, (address, shape) => this.#newSlab(address, shape, first))
     this.#regions.openOf(slab)?.push(slab)
     return slab
+  }
+
+  /** Returns a slab whose heads were dropped to memory, if there is room again. It keeps them when it leaves next time. */
+  #regainHeads(address: Address): void {
+    const cold = this.#coldSlabs()
+    if (this.#warm.size <= ROOMY_SLABS || isLarge(address) || !cold.hasLostHeads(address)) return
+    const slab = cold.takeBack(address, (first, shape, region) => this.#newSlab(first, shape, region))
+    if (!isFull(slab)) this.#regions.openOf(slab)?.push(slab)
   }
 
   #nextSlots(sizeClass: number, slotBytes: number): number {

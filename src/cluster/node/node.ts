@@ -16,7 +16,7 @@ import type { MemberRequest } from '../member/request.ts'
 import { Comparisons } from '../snapshot/comparison.ts'
 import { SnapshotExchange } from '../snapshot/exchange.ts'
 import { snapshotPace } from '../snapshot/pace.ts'
-import { Snapshotter } from '../snapshot/snapshotter.ts'
+import { Snapshotter, type SnapshotterPorts } from '../snapshot/snapshotter.ts'
 import { Announcer, readAnnouncement } from './announcement.ts'
 import type { Charter } from './charter.ts'
 import { groupLeaders, Health } from './health.ts'
@@ -100,8 +100,7 @@ export class ClusterNode {
       paceOf: (group, to) => snapshotPace(this.#groups.pace, this.#groups.get(group), to),
       submit: (group, request) => this.#groups.get(group)?.submit(request),
     })
-    const shortened = (): void => this.#leaderless.reviewStores()
-    this.#snapshotter = new Snapshotter({ ...ports, guard, damaged, shortened }, settings.compaction)
+    this.#snapshotter = this.#newSnapshotter({ ...ports, guard, damaged })
     this.#groups = this.#newGroups()
     const own = { ...ports, self: settings.node, transport: this.#transport, groups: this.#groups }
     this.#comparisons = new Comparisons({ ...own, peers: this.#introductions }, settings.compaction?.compareMs)
@@ -205,6 +204,12 @@ export class ClusterNode {
     this.#exchange.close()
     this.#router.close()
     this.#ports.network.close()
+  }
+
+  #newSnapshotter(ports: Omit<SnapshotterPorts, 'shortened' | 'isComplete'>): Snapshotter {
+    const shortened = (): void => this.#leaderless.reviewStores()
+    const isComplete = (): boolean => this.#readiness.areReady(this.#groups.members, this.settings.node)
+    return new Snapshotter({ ...ports, shortened, isComplete }, this.settings.compaction)
   }
 
   #newGroups(): Groups {

@@ -51,6 +51,11 @@ export class Readiness {
     return ((this.#peers.get(peer) ?? 0) & READY) !== 0
   }
 
+  /** Whether all members but this node are ready. */
+  areReady(members: readonly NodeId[], self: NodeId): boolean {
+    return members.every((member) => member === self || this.isReady(member))
+  }
+
   get ready(): readonly NodeId[] {
     return [...this.#peers.keys()].filter((peer) => this.isReady(peer))
   }

@@ -30,6 +30,8 @@ export interface SnapshotterPorts extends TimePorts {
   damaged(group: GroupId, error: TroupeError): void
   /** Called when the log of a group became shorter: now the node's own stores may be what keeps old segments. */
   shortened(): void
+  /** Whether all other members are connected, and have loaded their data. */
+  isComplete(): boolean
 }
 
 export interface CompactionLimits {
@@ -166,8 +168,9 @@ export class Snapshotter {
     const id = this.#lull.next(() => logBytesOf(groups) + this.#forgottenBytes)
     const group = id === undefined ? undefined : groups.get(id)
     if (group === undefined || !isRunning(group) || !this.#isDue(group, share, true)) return
-    // A node that starts has few writes, but no time to spare.
-    if ([...groups.values()].every(({ isLoaded }) => isLoaded)) this.#take(group, share, groups, true)
+    // A node that starts has few writes, but no time to spare. A member that is away will need the log.
+    const isCalm = [...groups.values()].every(({ isLoaded }) => isLoaded) && this.#ports.isComplete()
+    if (isCalm) this.#take(group, share, groups, true)
     else this.#lull.add(group.id)
   }
 

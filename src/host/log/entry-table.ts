@@ -1,19 +1,21 @@
-/** The index of one group's entries in memory, stored in one array rather than as an object for each entry. */
+/** The index of one group's entries in memory, stored as rows of numbers rather than as an object for each entry. */
 
 import { assert } from '../../base/assert.ts'
+import { RowQueue } from '../../base/row-queue.ts'
 import type { LogIndex, Term } from '../../protocol/core.ts'
+import { Terms } from '../../protocol/raft/terms.ts'
+import { CachedPayloads } from './cached-payloads.ts'
 import type { PayloadSlab } from './payload-slab.ts'
 import type { Usage } from './usage.ts'
 
-const FEWEST_ROWS = 16
-/** A table doubles up to this many rows. Then it grows by this many or by a quarter, whichever is more, to save memory. */
-const DOUBLED_ROWS = 4096
 /**
- * The position of each field in the row of an entry, in words. The fields lie together because they are used together,
- * which saves cache lines. The term takes two words. `start` is the payload's offset in its slab.
+ * The words in the row of an entry. A node with much data has a million entries, so rows are short. `shape` has the
+ * entry's kind in its lowest bits, and its size above them.
  */
-const FIELD = { term: 0, size: 2, chain: 3, segment: 4, offset: 5, kind: 6, start: 7 } as const
-const ROW_WORDS = 8
+const FIELD = { shape: 0, chain: 1, segment: 2, offset: 3 } as const
+const ROW_WORDS = 4
+const KIND_BITS = 2
+const SIZE_LIMIT: number = 2 ** (32 - KIND_BITS)
 
 /**
  * Consecutive entries from `first` on. Entries are added at the end and removed at both ends.
@@ -26,13 +28,9 @@ export class EntryTable {
   /** The size of the payloads of all entries, in memory or not. */
   bytes = 0
   readonly #usage: Usage
-  /** The row of the entry `first`. */
-  #head = 0
-  #words = new Uint32Array(FEWEST_ROWS * ROW_WORDS)
-  /** A view of the memory of `#words`, for terms. */
-  #doubles = new Float64Array(this.#words.buffer)
-  /** For each row, the slab in which the payload is cached; undefined for payloads that are not in memory. */
-  #slabs: (PayloadSlab | undefined)[] = []
+  readonly #rows = new RowQueue(ROW_WORDS)
+  readonly #terms = new Terms()
+  readonly #cached = new CachedPayloads()
 
   constructor(first: LogIndex, usage: Usage) {
     this.#usage = usage
@@ -41,21 +39,16 @@ export class EntryTable {
   }
 
   append(term: Term, kind: number, chain: number, size: number): void {
-    const row = this.#head + this.last + 1 - this.first
-    if (row * ROW_WORDS === this.#words.length) {
-      this.#makeRoom()
-      this.append(term, kind, chain, size)
-      return
-    }
+    assert(kind < 1 << KIND_BITS && size < SIZE_LIMIT, 'the kind and the size of an entry fit into its row')
+    const rows = this.#rows
+    const row = rows.push()
     this.last++
     this.bytes += size
-    this.#doubles[(row * ROW_WORDS + FIELD.term) / 2] = term
-    this.#set(row, FIELD.size, size)
-    this.#set(row, FIELD.chain, chain)
-    this.#set(row, FIELD.segment, 0)
-    this.#set(row, FIELD.offset, 0)
-    this.#set(row, FIELD.kind, kind)
-    this.#slabs[row] = undefined
+    this.#terms.append(this.last, term)
+    rows.set(row, FIELD.shape, (size << KIND_BITS) | kind)
+    rows.set(row, FIELD.chain, chain)
+    rows.set(row, FIELD.segment, 0)
+    rows.set(row, FIELD.offset, 0)
   }
 
   has(index: LogIndex): boolean {
@@ -63,36 +56,37 @@ export class EntryTable {
   }
 
   term(index: LogIndex): Term {
-    return this.#doubles[(this.#row(index) * ROW_WORDS + FIELD.term) / 2] ?? 0
+    assert(this.has(index), 'the requested entry is in the log')
+    return this.#terms.at(index)
   }
 
   size(index: LogIndex): number {
-    return this.#get(this.#row(index), FIELD.size)
+    return this.#rows.get(this.#row(index), FIELD.shape) >>> KIND_BITS
   }
 
   chain(index: LogIndex): number {
-    return this.#get(this.#row(index), FIELD.chain)
+    return this.#rows.get(this.#row(index), FIELD.chain)
   }
 
   kind(index: LogIndex): number {
-    return this.#get(this.#row(index), FIELD.kind)
+    return this.#rows.get(this.#row(index), FIELD.shape) & ((1 << KIND_BITS) - 1)
   }
 
   /** The segment that contains the entry; 0 before the entry was written. */
   segment(index: LogIndex): number {
-    return this.#get(this.#row(index), FIELD.segment)
+    return this.#rows.get(this.#row(index), FIELD.segment)
   }
 
   offset(index: LogIndex): number {
-    return this.#get(this.#row(index), FIELD.offset)
+    return this.#rows.get(this.#row(index), FIELD.offset)
   }
 
   place(index: LogIndex, segment: number, offset: number): void {
     const row = this.#row(index)
-    this.#usage.entryRemoved(this.#get(row, FIELD.segment))
+    this.#usage.entryRemoved(this.#rows.get(row, FIELD.segment))
     this.#usage.entryPlaced(segment)
-    this.#set(row, FIELD.segment, segment)
-    this.#set(row, FIELD.offset, offset)
+    this.#rows.set(row, FIELD.segment, segment)
+    this.#rows.set(row, FIELD.offset, offset)
   }
 
   /**
@@ -100,43 +94,35 @@ export class EntryTable {
    * memory.
    */
   payload(index: LogIndex): Uint8Array | undefined {
-    const row = this.#row(index)
-    return this.#slabs[row]?.view(this.#get(row, FIELD.start), this.#get(row, FIELD.size))
+    return this.#cached.view(index, this.size(index))
   }
 
   isCached(index: LogIndex): boolean {
-    return this.#slabs[this.#row(index)] !== undefined
+    return this.#cached.has(index)
   }
 
+  /** Copies the payload of the last entry to a slab. */
   cachePayload(index: LogIndex, slab: PayloadSlab, payload: Uint8Array): void {
-    const row = this.#row(index)
-    assert(
-      this.#slabs[row] === undefined && payload.length === this.#get(row, FIELD.size),
-      'a payload is cached once and whole',
-    )
-    this.#set(row, FIELD.start, slab.put(payload))
-    this.#slabs[row] = slab
+    assert(index === this.last && payload.length === this.size(index), 'the last payload is cached whole')
+    this.#cached.add(index, slab, payload)
     this.#usage.payloadCached(payload.length)
   }
 
   evictPayload(index: LogIndex): void {
-    const row = this.#row(index)
-    const slab = this.#slabs[row]
-    if (slab === undefined) return
-    slab.drop()
-    this.#slabs[row] = undefined
-    this.#usage.payloadEvicted(this.#get(row, FIELD.size))
+    if (this.#cached.delete(index)) this.#usage.payloadEvicted(this.size(index))
   }
 
   pop(): void {
     this.#remove(this.last)
     this.last--
+    this.#rows.pop(1)
   }
 
   shift(): void {
     this.#remove(this.first)
     this.first++
-    this.#head++
+    this.#rows.shift(1)
+    this.#terms.forgetBefore(this.first)
   }
 
   #remove(index: LogIndex): void {
@@ -147,26 +133,6 @@ export class EntryTable {
 
   #row(index: LogIndex): number {
     assert(this.has(index), 'the requested entry is in the log')
-    return this.#head + index - this.first
-  }
-
-  #get(row: number, field: number): number {
-    return this.#words[row * ROW_WORDS + field] ?? 0
-  }
-
-  #set(row: number, field: number, value: number): void {
-    this.#words[row * ROW_WORDS + field] = value
-  }
-
-  /** Moves the rows to the front of a new array that is larger by a factor, so that appending takes constant time. */
-  #makeRoom(): void {
-    const kept = this.#words.subarray(this.#head * ROW_WORDS)
-    const rows = kept.length / ROW_WORDS
-    const room = Math.max(FEWEST_ROWS, Math.min(rows, DOUBLED_ROWS), rows >>> 2)
-    this.#words = new Uint32Array((rows + room) * ROW_WORDS)
-    this.#words.set(kept)
-    this.#doubles = new Float64Array(this.#words.buffer)
-    this.#slabs = this.#slabs.slice(this.#head)
-    this.#head = 0
+    return index - this.first
   }
 }

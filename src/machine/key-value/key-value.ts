@@ -346,7 +346,9 @@ export class KeyValue {
     const map = this.#readMap(frame)
     const secret = { low: frame.u32(), high: frame.u32() }
     if (this.#maps.size === 0) this.#hash = new KeyHash(secret)
-    this.#tableOf(map).loadImage(frame)
+    const table = this.#tableOf(map)
+    // Only `#emptied` may have an empty table.
+    if (table.loadImage(frame) && table.size === 0) this.#drop(map)
   }
 
   load(map: string, key: Span, revision: number, value: Uint8Array): void {

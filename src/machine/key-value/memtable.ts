@@ -252,14 +252,15 @@ export class Memtable {
     }
   }
 
-  /** Loads the next part of an image into a new table, whose hash function must be that of the image. */
-  loadImage(part: ByteReader): void {
+  /** Loads the next part of an image into a new table with the image's hash function. Returns true after the last. */
+  loadImage(part: ByteReader): boolean {
     this.#image ??= new ImageReader(this.#content())
     const totals = this.#image.load(part)
-    if (totals === undefined) return
+    if (totals === undefined) return false
     this.#image = undefined
     this.#size = totals.size
     this.#bytes = totals.bytes
+    return true
   }
 
   /** Deletes a record, whose key must exist. */

@@ -1,5 +1,6 @@
 /** Gathers the writes of a large map, so that its table executes many of them at once. */
 
+import { assert } from '../../base/assert.ts'
 import { copySpan, type Span } from '../../base/span.ts'
 import type { Key } from '../../records/key.ts'
 import { MOST_PREFETCHED, type Prefetch } from '../../records/prefetch.ts'
@@ -29,6 +30,8 @@ export class WriteBuffer {
   readonly #value: Span = { bytes: this.#bytes, start: 0, end: 0 }
   #count = 0
   #used = 0
+  /** Stays true if a write throws. A failed read does not stop the group, so each later call must throw too. */
+  #isDraining = false
 
   get isEmpty(): boolean {
     return this.#count === 0
@@ -40,6 +43,7 @@ export class WriteBuffer {
     const keyEnd = start + key.end - key.start
     const end = keyEnd + value.end - value.start
     if (end - start > LARGEST_BYTES || end > BUFFER_BYTES || this.#count === MOST_WRITES) return false
+    if (this.#isDraining) return false
     copySpan(key, this.#bytes, start)
     copySpan(value, this.#bytes, keyEnd)
     const words = this.#words
@@ -59,8 +63,8 @@ export class WriteBuffer {
     const key = this.#key
     const value = this.#value
     const until = this.#count * WRITE_WORDS
-    this.#count = 0
-    this.#used = 0
+    assert(!this.#isDraining, 'no buffered write has failed')
+    this.#isDraining = true
     for (let from = 0; from < until; from += MOST_PREFETCHED * WRITE_WORDS) {
       const end = Math.min(until, from + MOST_PREFETCHED * WRITE_WORDS)
       for (let at = from; at < end; at += WRITE_WORDS) prefetch.add(words[at + FIELD.hash] ?? 0)
@@ -73,5 +77,8 @@ export class WriteBuffer {
         write(key, value, this.#doubles[(at + FIELD.revision) >> 1] ?? 0)
       }
     }
+    this.#count = 0
+    this.#used = 0
+    this.#isDraining = false
   }
 }

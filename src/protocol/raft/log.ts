@@ -1,13 +1,16 @@
 /** The log as Raft needs it: the term and size of each entry after the snapshot. The host keeps the payloads. */
 
-import { assert, required } from '../../base/assert.ts'
+import { assert } from '../../base/assert.ts'
+import { RowQueue } from '../../base/row-queue.ts'
 import type { LogIndex, LogPosition, Term } from '../core.ts'
+import { Terms } from './terms.ts'
 
-const SMALLEST_RING = 64
+/** The words of a total size. */
+const [LOW, HIGH] = [0, 1]
+const WORD: number = 2 ** 32
 
 /**
- * Two ring buffers of numbers, indexed by log index. The snapshot's last position has a slot too, so the entry before
- * the first one needs no special case.
+ * The snapshot's last position has a term and a row too, so the entry before the first one needs no special case.
  *
  * Invariant: snapshotIndex <= lastIndex.
  * Invariant: terms never decrease.
@@ -15,11 +18,11 @@ const SMALLEST_RING = 64
 export class RaftLog {
   #snapshotIndex: LogIndex
   #lastIndex: LogIndex
-  #terms = new Float64Array(SMALLEST_RING)
+  #terms = new Terms()
   /**
    * For each entry, the total size of all entries up to it since the log was opened. A difference is a range's size.
    */
-  #ends = new Float64Array(SMALLEST_RING)
+  #ends = new RowQueue(2)
 
   constructor(snapshot: LogPosition, entries: readonly { readonly term: Term; readonly size: number }[]) {
     this.#snapshotIndex = snapshot.index
@@ -66,9 +69,11 @@ export class RaftLog {
     return last.term > this.lastTerm || (last.term === this.lastTerm && last.index >= this.#lastIndex)
   }
 
-  /** Returns the size of the entries in (after, upTo]. */
+  /** Returns the size of the entries in (after, upTo], as far as the log has them. */
   bytes(after: LogIndex, upTo: LogIndex): number {
-    return upTo <= after ? 0 : this.#end(upTo) - this.#end(Math.max(after, this.#snapshotIndex))
+    const from = Math.max(after, this.#snapshotIndex)
+    const until = Math.min(upTo, this.#lastIndex)
+    return until <= from ? 0 : this.#end(until) - this.#end(from)
   }
 
   /** Returns the end (exclusive) of the longest range from `from` that fits into `bytes`, but at least one entry. */
@@ -96,7 +101,6 @@ export class RaftLog {
 
   append(term: Term, size: number): void {
     assert(term >= this.lastTerm, 'terms in a log never decrease')
-    if (this.#lastIndex - this.#snapshotIndex + 2 > this.#terms.length) this.#resize(this.#terms.length * 2)
     const end = this.#end(this.#lastIndex) + size
     this.#lastIndex++
     this.#put(this.#lastIndex, term, end)
@@ -104,22 +108,24 @@ export class RaftLog {
 
   truncate(lastKept: LogIndex): void {
     assert(lastKept >= this.#snapshotIndex && lastKept <= this.#lastIndex, 'only entries of the log are truncated')
+    this.#ends.pop(this.#lastIndex - lastKept)
     this.#lastIndex = lastKept
   }
 
   /** Deletes the entries up to and including `index`. */
   compact(index: LogIndex): void {
     assert(index >= this.#snapshotIndex && index <= this.#lastIndex, 'only entries of the log are compacted')
+    this.#ends.shift(index - this.#snapshotIndex)
+    this.#terms.forgetBefore(index)
     this.#snapshotIndex = index
-    const capacity = this.#terms.length
-    if (capacity > SMALLEST_RING && (this.#lastIndex - index + 1) * 8 < capacity) this.#resize(capacity / 4)
   }
 
   /** Replaces the log by an installed snapshot. */
   reset(snapshot: LogPosition): void {
     this.#snapshotIndex = snapshot.index
     this.#lastIndex = snapshot.index
-    this.#resize(SMALLEST_RING)
+    this.#terms = new Terms()
+    this.#ends = new RowQueue(2)
     this.#put(snapshot.index, snapshot.term, 0)
   }
 
@@ -146,26 +152,18 @@ export class RaftLog {
   }
 
   #term(index: LogIndex): Term {
-    return required(this.#terms[index % this.#terms.length], 'the slot of an entry')
+    return this.#terms.at(index)
   }
 
   #end(index: LogIndex): number {
-    return required(this.#ends[index % this.#ends.length], 'the slot of an entry')
+    const row = index - this.#snapshotIndex
+    return this.#ends.get(row, HIGH) * WORD + this.#ends.get(row, LOW)
   }
 
   #put(index: LogIndex, term: Term, end: number): void {
-    this.#terms[index % this.#terms.length] = term
-    this.#ends[index % this.#ends.length] = end
-  }
-
-  #resize(capacity: number): void {
-    const terms = new Float64Array(capacity)
-    const ends = new Float64Array(capacity)
-    for (let index = this.#snapshotIndex; index <= this.#lastIndex; index++) {
-      terms[index % capacity] = this.#term(index)
-      ends[index % capacity] = this.#end(index)
-    }
-    this.#terms = terms
-    this.#ends = ends
+    const row = this.#ends.push()
+    this.#terms.append(index, term)
+    this.#ends.set(row, LOW, end)
+    this.#ends.set(row, HIGH, end / WORD)
   }
 }

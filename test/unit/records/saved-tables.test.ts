@@ -20,7 +20,7 @@ test('a walk over the segments of a hash table finds each record once, while seg
   add(staying)
   const found: number[] = []
   let segments = 0
-  for (const slots of table.segments()) {
+  for (const { slots } of table.segments()) {
     for (let at = 1; at < slots.length; at += 2) found.push((slots[at] ?? 0) - 1)
     if (segments++ < 3) add(15_000)
   }

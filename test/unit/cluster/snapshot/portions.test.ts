@@ -37,7 +37,8 @@ function durationWith(loggedPerMs: number): number {
   return endedAt
 }
 
-test('a busy node writes a snapshot at twice the rate of its log and 8 MiB a second, and an idle node without a pause', () => {
-  expect(durationWith(20_000)).toBeCloseTo(100e6 / (2 * 20_000 + 8192), -2)
+test('a busy node writes a snapshot at twice the rate of its log or at least 8 MiB a second, and an idle node without a pause', () => {
+  expect(durationWith(20_000)).toBeCloseTo(100e6 / (2 * 20_000), -2)
+  expect(durationWith(1000)).toBeCloseTo(100e6 / 8192, -3)
   expect(durationWith(0)).toBeLessThan(100)
 })

@@ -95,6 +95,19 @@ test('a large group takes a snapshot in a lull once its log has a quarter of its
   expect(snapshots.bytes).toBeGreaterThan(early)
 })
 
+test.each([
+  { isAway: false, what: 'takes its snapshot in a lull if all members are there' },
+  { isAway: true, what: 'takes no snapshot in a lull while a member is away, because that member will need the log' },
+])('a large group $what', async ({ isAway }) => {
+  const cluster = new TestCluster(['n1', 'n2', 'n3'], 1, { snapshots: () => new MemorySnapshots(), compaction })
+  await fill(cluster, 400, (at) => `key ${at}`, 20_000)
+  if (isAway) cluster.crash('n3')
+  await cluster.run(5000)
+  const before = groupOf(cluster)?.core.first.index
+  await fill(cluster, 120, (at) => `key ${at}`, 20_000)
+  expect(groupOf(cluster)?.core.first.index === before).toBe(isAway)
+})
+
 test('a group takes no snapshot while its log has mostly waiting messages, and takes one when they are gone', async () => {
   const snapshots = new CountedSnapshots()
   const cluster = new TestCluster(['n1'], 1, { snapshots: () => snapshots, compaction })
@@ -230,6 +243,7 @@ function portsOf(log: Partial<LogDevice>, snapshots: SnapshotStore, steps: (() =
     scheduler: { at: () => ({ cancel() {} }), defer: (task) => void steps.push(task) },
     damaged: () => {},
     shortened: () => {},
+    isComplete: () => true,
     log: { chainAt: () => 1, ...log } as LogDevice,
     snapshots,
     pieces: new MemoryPieceStores(),

@@ -122,3 +122,29 @@ test('a key that is in memory needs no read of its value from the disk, also whe
   next()
   expect(get).toHaveBeenCalledTimes(2)
 })
+
+test('keys that had to leave the memory return once there is room again, so that writes stop reading the disk', () => {
+  const cold = new MemoryCold()
+  const table = new Memtable(HASH, undefined, cold)
+  const value = spanOf(new Uint8Array(1000))
+  let revision = 0
+  const keyAt = (at: number) => keyOf(Buffer.from(`key-${at}`), HASH)
+  const write = (from: number, until: number): void => {
+    for (let at = from; at < until; at++) table.set(keyAt(at), value, ++revision)
+  }
+  /** Finds each of the first keys. Returns how many values that has read from the disk. */
+  const readsOfFinding = (): number => {
+    cold.patience = 0
+    for (let at = 0; at < 2000; at++) table.find(keyAt(at))
+    return 0 - cold.patience
+  }
+  write(0, 2000)
+  table.chill(Number.POSITIVE_INFINITY, true)
+  expect([readsOfFinding(), table.valueBytes < 10_000]).toEqual([2000, true])
+
+  // These values stay in memory, which shows that there is room.
+  write(2000, 7000)
+  readsOfFinding()
+  table.chill(Number.POSITIVE_INFINITY)
+  expect([readsOfFinding(), table.coldBytes > 6_000_000]).toEqual([0, true])
+})

@@ -134,3 +134,11 @@ describe('RaftLog', () => {
     expect(() => log.append(3, 1)).toThrow(AssertionError)
   })
 })
+
+test('a log knows the size of ranges beyond 4 GiB, and counts only the entries that it has', () => {
+  const entries = Array.from({ length: 6 }, (_, at) => ({ term: 1 + at, size: 2 ** 30 + 1 }))
+  const log = new RaftLog({ index: 10, term: 1 }, entries)
+  expect(log.bytes(0, 100)).toBe(6 * (2 ** 30 + 1))
+  log.compact(12)
+  expect([log.bytes(0, 11), log.bytes(13, 16), log.termAt(12), log.termAt(14)]).toEqual([0, 3 * (2 ** 30 + 1), 2, 4])
+})
