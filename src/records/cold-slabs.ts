@@ -10,7 +10,9 @@ import { type Address, isLarge, REGIONS, SLOT_BITS, type Slab, slotOf } from './
 
 /** Memory for the notes about slabs. */
 export interface NoteArena {
+  readonly size: number
   allocate(length: number): Address
+  put(note: Uint8Array): Address
   bytesAt(address: Address): Uint8Array
   startOf(address: Address): number
   free(address: Address): void
@@ -26,6 +28,8 @@ const ROW_WORDS = 10
 const [NO_HEADS, DROPPED_HEADS] = [-1, -2]
 /** Nearly all slabs have heads while at most one of so many has none. */
 const FEW_HEADLESS = 32
+/** Fewer holes among the notes are not worth a compaction. */
+const LEAST_HOLES_BYTES: number = 256 * 1024
 const NO_BYTES: Uint8Array = new Uint8Array(0)
 const NOT_LOADED: Loaded = { address: Number.NaN, bytes: NO_BYTES }
 /** How many sparse slabs of other regions a search passes before it takes one of them. */
@@ -52,7 +56,10 @@ interface ColdClass {
  */
 export class ColdSlabs {
   readonly #store: ColdStore
-  readonly #notes: NoteArena
+  readonly #newNotes: () => NoteArena
+  #notes: NoteArena
+  /** The memory of the notes that heads did not use after the last `compact`. */
+  #slackBytes = 0
   #words = new Int32Array(0)
   #doubles = new Float64Array(0)
   readonly #classes = new Map<number, ColdClass>()
@@ -73,9 +80,10 @@ export class ColdSlabs {
   /** How many of the slabs have no heads in memory. */
   #headless = 0
 
-  constructor(store: ColdStore, notes: NoteArena) {
+  constructor(store: ColdStore, newNotes: () => NoteArena) {
     this.#store = store
-    this.#notes = notes
+    this.#newNotes = newNotes
+    this.#notes = newNotes()
   }
 
   /** The memory of all heads, and of the last value that was read. */
@@ -255,6 +263,26 @@ export class ColdSlabs {
     slab.headBytes = this.#word(row, FIELD.headBytes)
     this.#delete(row)
     return slab
+  }
+
+  /**
+   * Copies all notes to new memory if their holes have grown by an eighth of it. Overwritten keys share shorter prefixes,
+   * so their notes do not fit into the holes that the first ones leave.
+   */
+  compact(): void {
+    const old = this.#notes
+    if (old.size - this.#headsBytes - this.#slackBytes < Math.max(LEAST_HOLES_BYTES, old.size / 8)) return
+    this.#notes = this.#newNotes()
+    this.#owners.clear()
+    for (let row = 0; row < this.#words.length; row += ROW_WORDS) {
+      if (this.#word(row, FIELD.slots) === 0) continue
+      const note = this.#word(row, FIELD.note)
+      const start = old.startOf(note)
+      const end = start + this.#bitsBytesOf(row) + this.#headsBytesOf(row)
+      this.#words[row + FIELD.note] = this.#notes.put(old.bytesAt(note).subarray(start, end))
+      if (this.#headsBytesOf(row) > 0) this.#addOwner(row)
+    }
+    this.#slackBytes = this.#notes.size - this.#headsBytes
   }
 
   /** Removes heads of at least so many bytes from the memory, or all of them. */

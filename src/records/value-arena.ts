@@ -229,6 +229,7 @@ export class ValueArena {
   chill(bytes: number, withHeads = false): number {
     const before = this.size
     this.#cold?.unload()
+    this.#cold?.compact()
     this.#moveUntil(before - bytes)
     if (withHeads) this.#cold?.dropHeads(this.size - (before - bytes))
     if (withHeads && this.size > before - bytes) {
@@ -407,7 +408,7 @@ export class ValueArena {
   }
 
   #beginCold(): ColdSlabs {
-    this.#cold ??= new ColdSlabs(required(this.#store, 'a cold store'), new ValueArena(undefined, FIRST_NOTES_BYTES))
+    this.#cold ??= new ColdSlabs(required(this.#store, 'a cold store'), newNotes)
     return this.#cold
   }
 
@@ -424,4 +425,8 @@ export class ValueArena {
     if (isLarge(address)) this.#large[~address] = slab
     else this.#slabs[address >>> SLOT_BITS] = slab
   }
+}
+
+function newNotes(): ValueArena {
+  return new ValueArena(undefined, FIRST_NOTES_BYTES)
 }
