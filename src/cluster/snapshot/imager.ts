@@ -32,6 +32,8 @@ export class Imager {
   readonly #candidates = new Set<Group>()
   /** The index and the size of the last image that each group began, even if the disk has refused it. */
   readonly #attempts = new WeakMap<Group, { readonly index: LogIndex; readonly draft: Pick<ImageDraft, 'bytes'> }>()
+  /** Each review also looks at one of these groups, because the data of an idle group can leave the memory, too. */
+  #inTurn: Iterator<Group, undefined> | undefined
   #draft: ImageDraft | undefined
   #isStopped = false
 
@@ -51,6 +53,9 @@ export class Imager {
    */
   review(groups: ReadonlyMap<GroupId, Group>, share: number): void {
     if (this.#draft?.isOver === false || this.#isStopped) return
+    const { value: idle } = this.#inTurn?.next() ?? {}
+    if (idle === undefined) this.#inTurn = groups.values()
+    else this.add(idle)
     for (const group of this.#candidates) {
       this.#candidates.delete(group)
       if (!isRunning(group) || !group.isLoaded) continue

@@ -29,7 +29,7 @@ import {
 } from './blocks.ts'
 import { type PreloadPorts, Preloads } from './preloads.ts'
 
-const NAME = /^cold-\d+$/
+export const COLD_NAME: RegExp = /^cold-\d+$/
 /** A part is more than half as long as it may be, unless it is the last of its block. */
 const MOST_PARTS: number = (2 * SLAB_BYTES) / PART_BYTES
 
@@ -80,7 +80,7 @@ export class ColdFiles implements ColdStore {
   /** Deletes what the previous process has left, except for adopted blocks. Call this before the first `put`. */
   deleteOthers(): void {
     const names = this.#files.map((file) => file?.name)
-    for (const name of this.#disk.list()) if (NAME.test(name) && !names.includes(name)) this.#disk.remove(name)
+    for (const name of this.#disk.list()) if (COLD_NAME.test(name) && !names.includes(name)) this.#disk.remove(name)
     for (const { file, holders, vacant, blockBytes } of this.#files.flatMap((file) => file ?? [])) {
       for (let place = holders.length - 1; place >= 0; place--) if (holders[place] === 0) vacant.push(place)
       if (file.size > holders.length * blockBytes) file.truncate(holders.length * blockBytes)

@@ -28,7 +28,8 @@ export class ImageDraft {
   readonly #cold: ColdFiles
   readonly #finished: (image: Image) => void
   readonly #image: { -readonly [Field in keyof Image]: Image[Field] } & { readonly blocks: BlockId[] }
-  readonly #list = new ByteWriter()
+  /** The checksums of all blocks. It is emptied at the end, because callers keep drafts that are over. */
+  #list = new ByteWriter()
   /** Undefined once the draft is over. */
   #file: FileWriter | undefined
 
@@ -73,6 +74,7 @@ export class ImageDraft {
   finish(done: () => void): void {
     this.#attempt((file) => {
       file.write(endList(this.#list))
+      this.#list = new ByteWriter()
       file.finish((error) => (error === undefined ? done() : this.abandon()))
     })
   }
@@ -81,6 +83,7 @@ export class ImageDraft {
     const file = this.#file
     if (file === undefined) return
     this.#file = undefined
+    this.#list = new ByteWriter()
     for (const block of this.#image.blocks) this.#cold.delete(block)
     catchDiskError(() => file.abandon())
     // The writer leaves its file behind if its last sync has failed.

@@ -1,6 +1,7 @@
 /** Keeps an image for each group with much cold data: see docs/decisions/0051-images-shorten-the-start.md. */
 
 import { malformed } from '../../base/bytes.ts'
+import { isTroupeError } from '../../base/error.ts'
 import type { GroupId } from '../../base/identity.ts'
 import type { LogIndex } from '../../protocol/core.ts'
 import { catchDiskError } from '../catch-disk-error.ts'
@@ -8,7 +9,7 @@ import type { LogDevice, SnapshotHeader, SnapshotStore, StoredSnapshot } from '.
 import type { Disk } from '../port.ts'
 import { openSnapshot } from '../snapshot/file.ts'
 import type { KeptBlock } from './blocks.ts'
-import { ColdFiles } from './cold-files.ts'
+import { COLD_NAME, ColdFiles } from './cold-files.ts'
 import { type Image, ImageDraft } from './image-draft.ts'
 import { IMAGE_PREFIX, imageName, parseImageName, readList } from './image-format.ts'
 import type { PreloadPorts } from './preloads.ts'
@@ -38,7 +39,7 @@ export class ImageFiles {
     const found = names.flatMap((name) => parseImageName(name) ?? []).sort((a, b) => b.index - a.index)
     for (const { group, index } of found) {
       const error = this.#images.has(group) ? undefined : catchDiskError(() => this.#adopt(group, index))
-      if (error !== undefined) discarded(group, 'its file is damaged or incomplete, or another version has written it')
+      if (error !== undefined) discarded(group, 'a file is damaged or missing, or another version has written it')
     }
     const adopted = Array.from(this.#images.values(), nameOf)
     for (const name of names) if (!adopted.includes(name)) disk.remove(name)
@@ -145,6 +146,20 @@ export class ImageFiles {
     for (const block of image.blocks) this.cold.delete(block)
     this.#disk.remove(nameOf(image), freeing)
   }
+}
+
+/**
+ * Deletes all images and cold files if a start has failed because of the disk, which may have no other room for the log.
+ * Returns whether it has deleted any, so that another start may succeed.
+ */
+export function makeRoomAfter(error: unknown, disk: Disk): boolean {
+  if (!isTroupeError(error, 'DISK_FAILED')) return false
+  let names: readonly string[] = []
+  const refusal = catchDiskError(() => {
+    names = disk.list().filter((name) => name.startsWith(IMAGE_PREFIX) || COLD_NAME.test(name))
+    for (const name of names) disk.remove(name)
+  })
+  return refusal === undefined && names.length > 0
 }
 
 function nameOf({ group, header }: Image): string {

@@ -3,16 +3,16 @@
 import { randomBytes } from 'node:crypto'
 import { setImmediate, setTimeout } from 'node:timers'
 import { crc32 } from 'node:zlib'
-import { isTroupeError, type TroupeError } from '../../base/error.ts'
+import type { TroupeError } from '../../base/error.ts'
 import type { NodeId } from '../../base/identity.ts'
 import { acceptLoss, type CharterStore, replaceDamagedCharter } from '../../cluster/node/charter.ts'
-import { ImageFiles } from '../../host/cold/image-files.ts'
+import { ImageFiles, makeRoomAfter } from '../../host/cold/image-files.ts'
 import { describeLoss } from '../../host/describe-loss.ts'
 import { CharterFile } from '../../host/directory/charter-file.ts'
 import { claimDirectory, nameFile, readIdentity, saltsOf } from '../../host/directory/data-directory.ts'
 import type { ReportRepair } from '../../host/doubled-file.ts'
 import { MemoryLog } from '../../host/log/memory-log.ts'
-import { openLog } from '../../host/log/write-ahead-log.ts'
+import { type LogOptions, openLog } from '../../host/log/write-ahead-log.ts'
 import type { LogDevice, SnapshotStore } from '../../host/log-device.ts'
 import { MemoryPieceStores, PieceFiles, type PieceStores } from '../../host/piece-files.ts'
 import type { Disk } from '../../host/port.ts'
@@ -96,7 +96,9 @@ export async function openStorage(settings: StorageSettings): Promise<Storage> {
   try {
     return await diskStorage(disk, { ...settings, isSeized: abandoned !== undefined })
   } catch (error) {
+    const hasRoom = makeRoomAfter(error, disk)
     await new Promise<void>((resolve) => disk.close(resolve))
+    if (hasRoom) return openStorage(settings)
     throw error
   }
 }
@@ -146,37 +148,18 @@ async function diskStorage(
   const identity = { ...(await claimDirectory(disk, { cluster: settings.cluster, node }, start)), directory }
   const snapshots = new SnapshotFiles(disk)
   const images = openImages(disk, settings)
-  const log = await openLog({
-    disk,
-    durability: settings.durability === 'os' ? 'os' : 'disk',
-    isSeized: settings.isSeized,
-    accept: async (loss) => {
-      await acceptLoss(charter, loss)
-      const remedy =
-        loss.groups?.length === 0 ? 'Check the disk.' : 'The other members send them again. Check the disk.'
-      settings.notice?.(`${describeLoss(loss)}. ${remedy}`, 'DATA_DAMAGED')
-    },
-    salt: start,
-    salts: saltsOf(identity),
-    check: (groups) => snapshots.check(groups),
-    yieldTurn: (part) => {
-      settings.loaded?.set([part])
-      return new Promise((resolve) => setImmediate(resolve))
-    },
-    dropped: ({ file, offset, bytes }) =>
-      settings.notice?.(
-        `dropped ${bytes} bytes at the end of the log file ${file}, from byte ${offset}: a crash interrupted this ` +
-          'write, which was never acknowledged',
-        'TORN_TAIL',
-      ),
-  }).catch((error: unknown) => {
-    // A full disk may have no other room for the log.
-    if (isTroupeError(error, 'DISK_FAILED')) images.clear()
+  let log: LogDevice | undefined
+  try {
+    const check: LogOptions['check'] = (groups) => snapshots.check(groups)
+    const options = { disk, isSeized: settings.isSeized, salt: start, salts: saltsOf(identity), check }
+    log = await openLog({ ...options, ...logOptionsOf(settings, charter) })
+    snapshots.follow(log)
+    await images.check(log, snapshots)
+  } catch (error) {
     images.close()
+    await new Promise<void>((resolve) => (log === undefined ? resolve() : log.close(resolve)))
     throw error
-  })
-  snapshots.follow(log)
-  await images.check(log, snapshots)
+  }
   const pieces = new PieceFiles(disk, log, settings.pieceUsed)
   const close = (): Promise<void> =>
     new Promise((resolve) => {
@@ -186,6 +169,31 @@ async function diskStorage(
     })
   const onLost: Storage['onLost'] = (listener) => disk.onLost(listener)
   return { identity, log, snapshots, pieces, cold: images.cold, images, charter, close, onLost }
+}
+
+function logOptionsOf(
+  { durability, notice, loaded }: StorageSettings,
+  charter: CharterStore,
+): Pick<LogOptions, 'durability' | 'accept' | 'yieldTurn' | 'dropped'> {
+  return {
+    durability: durability === 'os' ? 'os' : 'disk',
+    accept: async (loss) => {
+      await acceptLoss(charter, loss)
+      const remedy =
+        loss.groups?.length === 0 ? 'Check the disk.' : 'The other members send them again. Check the disk.'
+      notice?.(`${describeLoss(loss)}. ${remedy}`, 'DATA_DAMAGED')
+    },
+    yieldTurn: (part) => {
+      loaded?.set([part])
+      return new Promise((resolve) => setImmediate(resolve))
+    },
+    dropped: ({ file, offset, bytes }) =>
+      notice?.(
+        `dropped ${bytes} bytes at the end of the log file ${file}, from byte ${offset}: a crash interrupted this ` +
+          'write, which was never acknowledged',
+        'TORN_TAIL',
+      ),
+  }
 }
 
 function openImages(disk: Disk, { notice }: StorageSettings): ImageFiles {

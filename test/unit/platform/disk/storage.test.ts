@@ -1,9 +1,11 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
+import { TroupeError } from '../../../../src/base/error.ts'
 import type { NodeId } from '../../../../src/base/identity.ts'
 import { defineMap } from '../../../../src/data/map.ts'
+import { DirectoryDisk } from '../../../../src/platform/disk/disk.ts'
 import { openStorage, type StorageSettings } from '../../../../src/platform/disk/storage.ts'
 import { open } from '../../../../src/platform/open.ts'
 
@@ -11,7 +13,10 @@ let dataDir = ''
 beforeEach(() => {
   dataDir = mkdtempSync(join(tmpdir(), 'troupe-storage-'))
 })
-afterEach(() => rmSync(dataDir, { recursive: true }))
+afterEach(() => {
+  vi.restoreAllMocks()
+  rmSync(dataDir, { recursive: true })
+})
 
 const settings = (more: Partial<StorageSettings> = {}): StorageSettings => ({
   dataDir,
@@ -35,6 +40,19 @@ describe('a data directory', () => {
     await second.close()
     const starts = [...first.identity.starts, second.identity.starts[1]]
     expect(second.identity).toEqual({ ...first.identity, generation: 2, starts })
+  })
+
+  test('a node starts on a full disk if its cold files and images have the room that it needs, and fails otherwise', async () => {
+    await (await openStorage(settings())).close()
+    for (const name of ['cold-0', 'image-1-1']) writeFileSync(join(dataDir, name), 'x')
+    const full = (): never => {
+      throw new TroupeError('DISK_FAILED', 'the disk has no room')
+    }
+    const rename = vi.spyOn(DirectoryDisk.prototype, 'rename').mockImplementationOnce(full)
+    await (await openStorage(settings())).close()
+    writeFileSync(join(dataDir, 'cold-0'), 'x')
+    rename.mockImplementation(full)
+    await expect(openStorage(settings())).rejects.toMatchObject({ code: 'DISK_FAILED' })
   })
 
   test('a node without a configured name takes the name in its data directory', async () => {
