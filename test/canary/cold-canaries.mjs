@@ -6,6 +6,8 @@ const SNAPSHOT = 'test/unit/machine/shard/snapshot.test.ts'
 const ROWS = 'test/unit/records/rows.test.ts'
 const QUEUE = 'test/unit/machine/queue/cold.test.ts'
 const FILES = 'test/unit/host/cold/cold-files.test.ts'
+const IMAGE_FILES = 'test/unit/host/cold/image-files.test.ts'
+const IMAGES = 'test/simulation/images.test.ts'
 
 /** @type {import('../../scripts/canary.mjs').Canary[]} */
 export const COLD_CANARIES = [
@@ -92,15 +94,15 @@ export const COLD_CANARIES = [
   {
     name: 'trust the files with cold data of the previous process',
     file: 'host/cold/cold-files.js',
-    find: 'if (NAME.test(name))\n                disk.remove(name);',
-    replace: ';',
+    find: 'COLD_NAME.test(name) && !names.includes(name)',
+    replace: 'false',
     suite: FILES,
   },
   {
     name: 'never reuse the room of deleted cold data',
     file: 'host/cold/cold-files.js',
-    find: 'const place = file.vacant.at(-1) ?? file.places;',
-    replace: 'const place = file.places;',
+    find: 'const place = file.vacant.at(-1) ?? file.holders.length;',
+    replace: 'const place = file.holders.length;',
     suite: FILES,
   },
   {
@@ -137,5 +139,61 @@ export const COLD_CANARIES = [
     find: 'this.#size === 0 && this.rows.isLong',
     replace: 'false',
     suite: QUEUE,
+  },
+  {
+    name: 'start from an image whose last entry the log has lost',
+    file: 'host/cold/image-files.js',
+    find: ' || log.chainAt(group, index) !== header.chain',
+    replace: '',
+    suite: IMAGE_FILES,
+  },
+  {
+    name: 'start from an image that is older than the snapshot',
+    file: 'host/cold/image-files.js',
+    find: ' && snapshot.header.position.index <= index',
+    replace: '',
+    suite: IMAGE_FILES,
+  },
+  {
+    name: 'start from an image whose cold blocks are damaged',
+    file: 'host/cold/image-files.js',
+    find: 'blocks.some((block) => damaged.has(block))',
+    replace: 'false',
+    suite: IMAGE_FILES,
+  },
+  {
+    name: 'go on loading an image whose blocks a full disk has taken',
+    file: 'host/cold/image-files.js',
+    find: 'this.#images.get(group) !== image',
+    replace: 'false',
+    suite: IMAGE_FILES,
+  },
+  {
+    name: 'keep the blocks of an image that was abandoned',
+    file: 'host/cold/image-draft.js',
+    find: 'this.#cold.delete(block);',
+    replace: ';',
+    suite: IMAGE_FILES,
+  },
+  {
+    name: 'give up a replica whose image is damaged in the middle',
+    file: 'cluster/group/execution.js',
+    find: 'unreadable: failed,',
+    replace: 'unreadable: (error) => { throw error; },',
+    suite: IMAGES,
+  },
+  {
+    name: 'finish an image before its large payloads are on the disk',
+    file: 'cluster/snapshot/imager.js',
+    find: 'pieces.sync(group.id, (error) => guard(() => finish(error)));',
+    replace: 'finish(undefined);',
+    suite: IMAGES,
+  },
+  {
+    name: 'keep the image of a map that was cleared',
+    file: 'cluster/snapshot/imager.js',
+    find: ' && 2 * group.machine.coldMapBytes >= image.coldBytes',
+    replace: '',
+    suite: IMAGES,
   },
 ]

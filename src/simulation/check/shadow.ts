@@ -43,9 +43,9 @@ export class Shadow {
       this.#follow(entry, replies)
     }
     machine.query = (question) => this.#attempt(`to answer query ${question[0]}`, () => query(question))
-    machine.beginRestore = () => {
+    machine.beginRestore = (isImage) => {
       this.#twin = undefined
-      return beginRestore()
+      return beginRestore(isImage)
     }
   }
 

@@ -128,6 +128,11 @@ export class VirtualDisk implements Disk {
     this.#device.crash(this.#options.random, torn === 'unreadable')
   }
 
+  /** Makes the content of the chosen files durable, as the operating system does by itself after a while. */
+  writeBack(isChosen: (name: string) => boolean): void {
+    for (const [name, inode] of this.#device.names) if (isChosen(name)) inode.startSync()()
+  }
+
   /** The bytes of all files together. */
   get bytes(): number {
     return this.#device.bytes

@@ -80,8 +80,8 @@ export const EXILE_FAULT = 'exile'
  * - `'restart'`: a node hands over its leaderships, stops, and starts again, as in a rolling deployment.
  * - `'broken-replica'`: a replica stops with an error, as after a bug in Troupe. Its node goes on.
  * - `'replacement'`: one of at least three nodes loses its disk, and a new node takes its place.
- * - `'damaged-disk'`: while one of at least three nodes is down, its disk damages a bit or a sector of the log or of a
- *   snapshot.
+ * - `'damaged-disk'`: while one of at least three nodes is down, its disk damages a bit or a sector of the log, a
+ *   snapshot, an image or a cold file.
  * - `'transfer'`: an operator lets other nodes lead in the place of a node.
  * - `'resize'`: a new node joins the cluster, or an operator removes a member that no program uses as its only node.
  * - `'twin'`: a second process runs beside one of at least three nodes, on a copy of its disk from before its last start.
@@ -167,7 +167,8 @@ export function drawScenario(seed: number, choice: ScenarioChoice, random: Seede
   const faults = choice.faults ?? drawn
   const network = drawNetwork(random)
   const clockRates = Array.from({ length: 16 }, () => (faults.includes('clock') ? 0.95 + random.next() / 10 : 1))
-  const segmentBytes = pick(random, [16, 64, 256]) * 1024
+  const drawnBytes = pick(random, [16, 64, 256]) * 1024
+  const segmentBytes = hasImages(seed) ? 16 * 1024 : drawnBytes
   const scenario: Scenario = {
     seed,
     nodes: choice.nodes ?? nodes,
@@ -182,7 +183,7 @@ export function drawScenario(seed: number, choice: ScenarioChoice, random: Seede
     syncMs: [0.1, pick(random, [0.2, 1, 5, 20])],
     clockRates,
     segmentBytes,
-    logBytes: segmentBytes * pick(random, [2, 4, 64]),
+    logBytes: segmentBytes * Math.min(pick(random, [2, 4, 64]), hasImages(seed) ? 2 : 64),
     appendBytes: pick(random, [1, 1000, DEFAULT_LIMITS.appendBytes]),
     workload: {
       keys: 1 + random.below(5),
@@ -210,6 +211,11 @@ export function groupsOf({ seed, shards }: Scenario): number {
 /** How often the nodes move data from memory to their disks. Only every third seed has nodes with little memory. */
 export function reliefMsOf({ seed }: Scenario): Millis | undefined {
   return seed % 3 === 1 ? 20 + 100 * (seed % 7) : undefined
+}
+
+/** Half of the seeds with little memory have the shortest log, because only a group with a snapshot gets an image. */
+function hasImages(seed: number): boolean {
+  return seed % 6 === 1
 }
 
 /**

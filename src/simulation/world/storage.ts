@@ -8,7 +8,8 @@ import type { NodeId } from '../../base/identity.ts'
 import type { SeededRandom } from '../../base/random.ts'
 import type { Clock, Millis } from '../../base/time.ts'
 import { acceptLoss, type CharterStore, replaceDamagedCharter } from '../../cluster/node/charter.ts'
-import { ImageFiles } from '../../host/cold/image-files.ts'
+import { COLD_NAME } from '../../host/cold/cold-files.ts'
+import { ImageFiles, makeRoomAfter } from '../../host/cold/image-files.ts'
 import { CharterFile } from '../../host/directory/charter-file.ts'
 import { claimDirectory } from '../../host/directory/data-directory.ts'
 import { openLog } from '../../host/log/write-ahead-log.ts'
@@ -63,6 +64,7 @@ export class Storage {
   /** The kind of operation that fails next. Direct writes have no sync, so they need `'write'`. */
   #refused: 'sync' | 'write' | undefined
   #refusals = 0
+  #crashes = 0
 
   constructor(scenario: Scenario, random: SeededRandom, coverage: Coverage) {
     this.#scenario = scenario
@@ -76,8 +78,18 @@ export class Storage {
    * @param step called before every operation on the disk
    */
   async open(node: NodeId, computer: Computer, step: () => void): Promise<OpenStorage> {
-    const { segmentBytes, logBytes } = this.#scenario
     const disk = this.#reopen(computer, step)
+    try {
+      return await this.#start(node, computer, disk)
+    } catch (error) {
+      if (!makeRoomAfter(error, disk)) throw error
+      disk.kill()
+      return this.open(node, computer, step)
+    }
+  }
+
+  async #start(node: NodeId, computer: Computer, disk: VirtualDisk): Promise<OpenStorage> {
+    const { segmentBytes, logBytes } = this.#scenario
     const charter = new CharterFile(disk)
     await replaceDamagedCharter(charter, this.#scenario.nodes > 1)
     const salt = 1 + this.#random.below(2 ** 32)
@@ -159,10 +171,20 @@ export class Storage {
     this.#disk = disk
   }
 
-  /** Cuts the power of the disk. With `'unreadable'`, the disk cannot read torn pages until `mend`. */
+  /**
+   * Cuts the power of the disk. With `'unreadable'`, the disk cannot read torn pages until `mend`. Before every second
+   * crash, the operating system has written the cold files, which nobody syncs. Otherwise hardly any image would survive.
+   */
   crash(torn?: 'readable' | 'unreadable'): void {
+    if (++this.#crashes % 2 === 1) this.#disk?.writeBack((name) => COLD_NAME.test(name))
     this.#disk?.crash(torn)
     this.#refused = undefined
+  }
+
+  /** Makes all files of a running node durable, so that a `crash` now is like the end of its process alone. */
+  writeBack(): void {
+    this.#disk?.writeBack(() => true)
+    this.#disk?.syncDirectory()
   }
 
   get files(): readonly string[] {

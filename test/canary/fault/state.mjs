@@ -110,7 +110,7 @@ export const FAULTS = [
   },
   {
     name: 'a state that cannot be written to a snapshot ends the node',
-    file: 'cluster/snapshot/snapshotter.js',
+    file: 'cluster/snapshot/groups.js',
     find: "group.fail('its snapshot cannot be written', error);",
     replace: 'throw error;',
     suite: 'test/unit/cluster/snapshot/snapshotter.test.ts',
