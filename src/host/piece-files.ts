@@ -77,6 +77,8 @@ class GroupPieces implements PieceStore {
   #deletions = 0
   /** The uploads whose pieces were written since the last sync. */
   #dirty = new Set<number>()
+  /** The uploads that the last sync has not finished. A snapshot and an image may ask for a sync at the same time. */
+  #syncing = new Set<number>()
 
   constructor(group: GroupId, files: OpenFiles, log: Durability, used: () => void) {
     this.#group = group
@@ -133,7 +135,8 @@ class GroupPieces implements PieceStore {
   }
 
   sync(done: Done): void {
-    const dirty = this.#dirty
+    const dirty = new Set([...this.#syncing, ...this.#dirty])
+    this.#syncing = dirty
     this.#dirty = new Set()
     const next = (): void => {
       const [upload] = dirty
@@ -141,9 +144,12 @@ class GroupPieces implements PieceStore {
         done(undefined)
         return
       }
-      dirty.delete(upload)
-      if (this.#uploads.has(upload)) this.#files.sync(this.#name(upload), (error) => (error ? done(error) : next()))
-      else next()
+      const synced = (): void => {
+        dirty.delete(upload)
+        next()
+      }
+      if (this.#uploads.has(upload)) this.#files.sync(this.#name(upload), (error) => (error ? done(error) : synced()))
+      else synced()
     }
     next()
   }

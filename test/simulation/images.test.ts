@@ -272,6 +272,22 @@ test('a node whose disk is full gives up its image and its cold files, and start
   await expectData()
 })
 
+test('a node that has stopped because its image left no room for a snapshot goes on after its next start', async () => {
+  await beginWarm()
+  await scene.settled(Promise.all(Array.from({ length: 1500 }, () => troupe.queue(queue).send('m'.repeat(50)))))
+  await write(400)
+  await scene.pass(3000)
+  chill()
+  await scene.pass(5000)
+  scene.cluster.fillDisk(ALONE, 875_000)
+  for (let round = 0; round < 100 && scene.cluster.isRunning(ALONE); round++) {
+    const writes = Array.from({ length: 20 }, () => troupe.map(texts).set('k0', 'x'.repeat(1000), { timeout: 500 }))
+    await Promise.all([Promise.allSettled(writes), scene.pass(1000)])
+  }
+  expect(await start(ALONE)).toEqual(['snapshot'])
+  expect(scene.cluster.isRunning(ALONE)).toBe(true)
+})
+
 test('a follower that starts from its image and is too far behind gets a snapshot, and deletes the image', async () => {
   await begin({ nodes: 3 })
   const [node] = scene.followers as [NodeId]

@@ -17,7 +17,7 @@ export interface ScrubberPorts extends TimePorts {
   damaged(group: GroupId, error: TroupeError): void
 }
 
-/** How long after a start the first pass begins, because the start has just read everything. */
+/** How long after a start the first pass begins, because the start has just read the log, and the snapshots or images. */
 const FIRST_MS: Millis = 3_600_000
 const EVERY_MS: Millis = 24 * 3_600_000
 /** How many bytes are read between two reviews, which are a second apart, and how many of them in one turn. */

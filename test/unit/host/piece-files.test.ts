@@ -34,6 +34,24 @@ describe('piece files', () => {
     }
   })
 
+  test('a sync that begins during another one does not end before the pieces of both are on the disk', () => {
+    const ends: (() => void)[] = []
+    const scheduler = { at: (_: number, end: () => void) => ({ cancel() {}, id: ends.push(end) }), defer() {} }
+    const time = { clock: { now: () => 0, wallTime: () => 0 }, scheduler, syncMillis: () => 1 }
+    const disk = new VirtualDisk({ random: new SeededRandom(1), time })
+    const files = new PieceFiles(disk, DURABLE)
+    for (const upload of [7, 8]) files.of(group(1)).put(upload, 0, content(5000))
+    let isSynced = false
+    files.sync(group(1), () => {})
+    files.sync(group(1), () => {
+      isSynced = true
+    })
+    while (!isSynced) ends.shift()?.()
+    disk.crash()
+    const store = new PieceFiles(disk.reopen(), DURABLE).of(group(1))
+    for (const upload of [7, 8]) expect(store.get(pieceOf(upload, 0, content(5000)))).toEqual(content(5000))
+  })
+
   test('a damaged or missing piece of a payload is reported as missing', () => {
     const disk = diskOf()
     const store = new PieceFiles(disk, DURABLE).of(group(1))
