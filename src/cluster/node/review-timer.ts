@@ -34,5 +34,6 @@ export class ReviewTimer {
 
   cancel(): void {
     this.#timer?.cancel()
+    this.#isUrgent = false
   }
 }

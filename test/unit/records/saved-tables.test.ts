@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { required } from '../../../src/base/assert.ts'
 import { SeededRandom } from '../../../src/base/random.ts'
 import { type Span, spanOf } from '../../../src/base/span.ts'
 import { KeyIndex } from '../../../src/records/key-index.ts'
@@ -35,7 +36,7 @@ test.each([0, 1])(
     const staying = 3000
     const nameOf = (record: number): string => `${record >> 10}/orders/${100_000 + record}`
     const keys: Span[] = numbers(staying).map((record) => spanOf(Buffer.from(nameOf(record))))
-    const keyOf = (record: number): Span => keys[record] ?? expect.fail()
+    const keyOf = (record: number): Span => required(keys[record], 'a key')
     const [index, copy] = [new KeyIndex(keyOf), new KeyIndex(keyOf)]
     const addRun = (prefix: string): number[] =>
       numbers(1200).map((at) => {
@@ -60,7 +61,7 @@ test.each([0, 1])(
 
 test('a walk over the leaves of an index repeats no record when the next leaf vanishes', () => {
   const keys = numbers(1500).map((record) => spanOf(Buffer.from(`${10_000 + record}`)))
-  const keyOf = (record: number): Span => keys[record] ?? expect.fail()
+  const keyOf = (record: number): Span => required(keys[record], 'a key')
   const index = new KeyIndex(keyOf)
   for (const record of keys.keys()) index.insert(record)
   const isStaying = (record: number): boolean => record < 512 || record >= 1024

@@ -143,10 +143,10 @@ class Run {
         expect.fail(`the key ${name} has a wrong record`)
       bytes += name.length + value.length
     }
-    expect([table.size, records.length, table.bytes]).toEqual([model.size, model.size, bytes])
-    expect(this.#names.find((name) => !model.has(name) && table.find(keyOf(Buffer.from(name), HASH)) !== NONE)).toBe(
-      undefined,
-    )
+    if (table.size !== model.size || records.length !== model.size || table.bytes !== bytes)
+      expect.fail('the table has other totals than the model')
+    const extra = this.#names.find((name) => !model.has(name) && table.find(keyOf(Buffer.from(name), HASH)) !== NONE)
+    if (extra !== undefined) expect.fail(`the deleted key ${extra} is found`)
   }
 
   #chill(table: Memtable): void {

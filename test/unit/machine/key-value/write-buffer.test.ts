@@ -29,7 +29,7 @@ function keyNamed(name: string): Key {
 class Observed {
   readonly cold = new MemoryCold()
   readonly seen: unknown[] = []
-  readonly table = new Memtable(HASH, (key) => this.seen.push(`changed ${key}`), this.cold)
+  readonly table = new Memtable(HASH, (key) => this.seen.push(`changed ${key.join()}`), this.cold)
   readonly frozen: FrozenMemtable[] = []
   revision = 2 ** 50
 
@@ -39,7 +39,7 @@ class Observed {
 
   describe(record: number): string {
     const { table } = this
-    return record === NONE ? 'none' : `${table.revisionOf(record)} ${Buffer.from(table.valueOf(record))}`
+    return record === NONE ? 'none' : `${table.revisionOf(record)} ${Buffer.from(table.valueOf(record)).toString()}`
   }
 
   /** Reads the hot keys of the oldest generation, and releases it. */
@@ -83,7 +83,7 @@ function observe(seed: number, isLazy: boolean): unknown[] {
   const random = new SeededRandom(seed)
   const observed = new Observed()
   const { table, seen } = observed
-  if (!isLazy) table.setLazily = table.set
+  if (!isLazy) table.setLazily = table.set.bind(table)
   // The caller reuses its memory after each write, and its keys are not always aligned.
   const memory = Buffer.alloc(4000)
   for (let round = 0; round < 20 * CALLS.length; round++) {
@@ -140,8 +140,8 @@ test('after a read has failed to execute the buffered writes, the table does not
     throw new RangeError('Array buffer allocation failed')
   })
   expect(() => table.find(keyNamed('k0'))).toThrow(RangeError)
-  expect(() => table.freeze(2 + count)).toThrow()
-  expect(() => table.setLazily(keyNamed('k0'), NOTHING, 3 + count)).toThrow()
+  expect(() => table.freeze(2 + count)).toThrow('no buffered write has failed')
+  expect(() => table.setLazily(keyNamed('k0'), NOTHING, 3 + count)).toThrow('no buffered write has failed')
 })
 
 function randomCommand(random: SeededRandom): Uint8Array {

@@ -129,12 +129,11 @@ class Twins {
     }
     frozen.release()
     this.group.discard()
-    expect(blocks.length).toBeGreaterThan(0)
-    expect(new Set(this.cold.blocks.keys())).toEqual(new Set(blocks))
+    expectOnly(this.cold, blocks)
     this.group = newSet(this.#shards, this.cold, 2 + this.#random.below(1000))
     this.#load(Buffer.concat(frames))
     for (const block of blocks) this.cold.delete(block)
-    expect(this.group.digest()).toBe(digest)
+    if (this.group.digest() !== digest) throw new Error('the image has another state than the snapshot')
     for (const repeat of log) repeat(this.group)
   }
 
@@ -253,3 +252,9 @@ test('the bytes of an image change only together with IMAGE_LAYOUT', () => {
     'The bytes of images have changed. If a node could misread an older image, raise IMAGE_LAYOUT. Then update this test',
   ).toEqual({ layout: 1, hash: '54b211e9bc7c76a2' })
 })
+
+/** Checks that the store has these blocks and no others, and that there are some. */
+function expectOnly(cold: MemoryCold, blocks: readonly BlockId[]): void {
+  expect(blocks.length).toBeGreaterThan(0)
+  expect(new Set(cold.blocks.keys())).toEqual(new Set(blocks))
+}
