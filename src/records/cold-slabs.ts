@@ -16,6 +16,7 @@ export interface NoteArena {
   bytesAt(address: Address): Uint8Array
   startOf(address: Address): number
   free(address: Address): void
+  recycle(): void
 }
 
 /**
@@ -282,6 +283,7 @@ export class ColdSlabs {
       this.#words[row + FIELD.note] = this.#notes.put(old.bytesAt(note).subarray(start, end))
       if (this.#headsBytesOf(row) > 0) this.#addOwner(row)
     }
+    old.recycle()
     this.#slackBytes = this.#notes.size - this.#headsBytes
   }
 

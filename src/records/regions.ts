@@ -6,7 +6,7 @@ import { isEmpty, REGIONS, type Slab } from './slab.ts'
 
 /** A region keeps a slab in memory, so a size class has one region for so many slabs on the disk. */
 const SLABS_OF_REGION = 32
-/** With so many slabs in memory, an arena has room for those of its regions, and for heads. */
+/** With so many slabs in memory, an arena counts as having room for those of its regions, and for heads. */
 export const ROOMY_SLABS: number = 4 * REGIONS
 
 /** The slabs in memory whose slots have one size. */

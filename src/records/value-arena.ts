@@ -10,7 +10,7 @@ import { hasBit, type SavedSlab, type UsedSlots } from './saved-slab.ts'
 import { classOf, isStaged, LARGEST_SLOT_BYTES, SLOT_BYTES, stageOf } from './size-classes.ts'
 import { type Address, isEmpty, isFull, isLarge, SLOT_BITS, SLOT_MASK, type Slab, slotOf, touchValues } from './slab.ts'
 import { SlotSet } from './slot-set.ts'
-import { SLAB_BYTES } from './spare-slabs.ts'
+import { SLAB_BYTES, type SpareSlabs } from './spare-slabs.ts'
 
 /**
  * The size of the first slab (a buffer for many values) of a size class. A further one is larger by the size of all slabs
@@ -28,16 +28,19 @@ const SLABS_LIMIT: number = 2 ** (31 - SLOT_BITS)
 const LEAST_COLD_BYTES = 2048
 /** Longer heads leave the memory with their values. */
 const LONGEST_HEAD_BYTES = 64
+/** For each slab that writes fill, so many may return to memory for their heads. This bounds the growth of the memory. */
+const REGAINED_SLABS = 4
 
 /**
  * A slab allocator (Bonwick 1994): values of about the same size reuse freed slots, and an empty slab is released. A
  * slot is larger than its value by at most an eighth, or 15 bytes.
  *
  * With a cold store, the arena can move slabs to the disk. Their values keep their addresses, and are read from there
- * one by one. A slab returns to memory when new values need its free slots.
+ * one by one. A slab returns to memory when new values need its free slots, or writes need its dropped heads.
  */
 export class ValueArena {
   readonly #store: ColdStore | undefined
+  readonly #spare: SpareSlabs | undefined
   readonly #firstSlabBytes: number
   /** The slabs in memory, by their numbers. */
   readonly #slabs: (Slab | undefined)[] = []
@@ -54,9 +57,13 @@ export class ValueArena {
   readonly #warm = new Set<Slab>()
   /** The slabs on the disk, from the first move on. */
   #cold: ColdSlabs | undefined
+  /** How many slabs may return to memory now; see `#regainHeads`. */
+  #regainable = 0
 
-  constructor(store?: ColdStore, firstSlabBytes: number = FIRST_SLAB_BYTES) {
+  /** @param spare has the memory for new slabs. Default: that of the store. */
+  constructor(store?: ColdStore, firstSlabBytes: number = FIRST_SLAB_BYTES, spare?: SpareSlabs) {
     this.#store = store
+    this.#spare = spare ?? store?.spare
     this.#firstSlabBytes = firstSlabBytes
   }
 
@@ -281,6 +288,12 @@ export class ValueArena {
     this.#warm.clear()
   }
 
+  /** Like `discard`, and lets new slabs of other arenas have the memory. Nobody may have a view of a value any more. */
+  recycle(): void {
+    for (const slab of this.#slabs) if (slab !== undefined) this.#spare?.keep(slab.bytes)
+    this.discard()
+  }
+
   #moveUntil(size: number): void {
     for (const slab of this.#warm) {
       if (this.size <= size) break
@@ -301,7 +314,7 @@ export class ValueArena {
     }
     if (!this.#beginCold().add(slab)) return false
     this.#forget(slab)
-    this.#store?.spare.keep(slab.bytes)
+    this.#spare?.keep(slab.bytes)
     return true
   }
 
@@ -336,6 +349,7 @@ export class ValueArena {
     const slotBytes = SLOT_BYTES[sizeClass] ?? 0
     const { first, count } = this.#regions.rangeOf(length, region)
     const sparse = this.#cold?.chooseSparse(sizeClass, first, count)
+    this.#regainable = this.#warm.size > ROOMY_SLABS ? REGAINED_SLABS : 0
     this.#regions.adapt(length, this.#cold?.countOf(sizeClass) ?? 0, this.#warm.size)
     const slab =
       sparse === undefined
@@ -345,10 +359,14 @@ export class ValueArena {
     return slab
   }
 
-  /** Returns a slab whose heads were dropped to memory, if there is room again. It keeps them when it leaves next time. */
+  /**
+   * Returns a slab whose heads were dropped to memory, if many others may stay there: values leave before heads do. The
+   * slab keeps its heads when it leaves again.
+   */
   #regainHeads(address: Address): void {
     const cold = this.#coldSlabs()
-    if (this.#warm.size <= ROOMY_SLABS || isLarge(address) || !cold.hasLostHeads(address)) return
+    if (this.#regainable === 0 || isLarge(address) || !cold.hasLostHeads(address)) return
+    this.#regainable--
     const slab = cold.takeBack(address, (first, shape, region) => this.#newSlab(first, shape, region))
     if (!isFull(slab)) this.#regions.openOf(slab)?.push(slab)
   }
@@ -400,7 +418,7 @@ export class ValueArena {
   /** Returns a buffer for a slab. One that has about the usual size can be reused. */
   #buffer(length: number): Uint8Array {
     const isUsual = length <= SLAB_BYTES && length > SLAB_BYTES - SLAB_BYTES / 8
-    return isUsual && this.#store !== undefined ? this.#store.spare.take().subarray(0, length) : longLivedBuffer(length)
+    return isUsual && this.#spare !== undefined ? this.#spare.take().subarray(0, length) : longLivedBuffer(length)
   }
 
   #hasColdHead(address: Address, length: number): boolean {
@@ -408,7 +426,8 @@ export class ValueArena {
   }
 
   #beginCold(): ColdSlabs {
-    this.#cold ??= new ColdSlabs(required(this.#store, 'a cold store'), newNotes)
+    const store = required(this.#store, 'a cold store')
+    this.#cold ??= new ColdSlabs(store, () => new ValueArena(undefined, FIRST_NOTES_BYTES, store.spare))
     return this.#cold
   }
 
@@ -425,8 +444,4 @@ export class ValueArena {
     if (isLarge(address)) this.#large[~address] = slab
     else this.#slabs[address >>> SLOT_BITS] = slab
   }
-}
-
-function newNotes(): ValueArena {
-  return new ValueArena(undefined, FIRST_NOTES_BYTES)
 }

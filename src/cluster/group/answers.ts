@@ -79,8 +79,8 @@ export class Answers {
 }
 
 /**
- * Refuses a request that threw an error. The request has changed no state, so the group goes on. Rethrows a
- * `TroupeError`.
+ * Refuses a request that threw an error. The request has changed no state, so the group goes on. If it has failed to
+ * execute buffered writes, their table throws at each later use. Rethrows a `TroupeError`.
  */
 export function refuseFailed(source: ReplyTarget, id: number, error: unknown): void {
   if (isTroupeError(error)) throw error

@@ -1,6 +1,6 @@
 /** A node: it hosts a replica of each group that the shard map assigns to it, and serves applications. */
 
-import { isTroupeError, type TroupeError } from '../../base/error.ts'
+import type { TroupeError } from '../../base/error.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../base/identity.ts'
 import type { Millis } from '../../base/time.ts'
 import type { MemberProgress } from '../../command/member.ts'
@@ -494,8 +494,7 @@ export class ClusterNode {
   #fail(error: unknown): void {
     if (this.#isStopped) return
     this.stop()
-    // The next start may need their room, or it would stop at the same snapshot again.
-    if (isTroupeError(error, 'DISK_FAILED')) this.#ports.images?.clear()
+    this.#ports.images?.clearAfter(error)
     this.#ports.fatal(error)
   }
 }

@@ -59,7 +59,11 @@ export class Portions {
     const before = Math.max(this.#byLog, this.#byTime)
     this.#byLog += BYTES_OF_LOGGED * loggedBytes
     this.#byTime += BYTES_OF_MS * passedMs
-    return Math.max(this.#byLog, this.#byTime) - before
+    const most = Math.max(this.#byLog, this.#byTime)
+    // A long lead would stop the snapshot after a burst of writes, until the time had caught up.
+    this.#byLog = Math.max(this.#byLog, most - MOST_BYTES)
+    this.#byTime = Math.max(this.#byTime, most - MOST_BYTES)
+    return most - before
   }
 
   /** Whether the present portion has room for more. */

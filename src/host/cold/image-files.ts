@@ -118,6 +118,11 @@ export class ImageFiles {
     for (const group of [...this.#images.keys(), ...this.#drafts.keys()]) catchDiskError(() => this.remove(group))
   }
 
+  /** Deletes all images if the disk has stopped the node. On a full disk, the next start would fail at the same snapshot. */
+  clearAfter(error: unknown): void {
+    if (isTroupeError(error, 'DISK_FAILED')) this.clear()
+  }
+
   close(): void {
     for (const draft of this.#drafts.values()) draft.abandon()
     this.cold.close()

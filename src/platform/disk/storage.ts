@@ -82,7 +82,12 @@ export interface Storage {
  * Rejects with `DIRECTORY_UNUSABLE`, `DIRECTORY_IN_USE`, `WRONG_CLUSTER`, `DATA_DAMAGED`, `VERSION_SKEW` or
  * `DISK_FAILED`, and then holds nothing open.
  */
-export async function openStorage(settings: StorageSettings): Promise<Storage> {
+export function openStorage(settings: StorageSettings): Promise<Storage> {
+  return attemptOpening(settings, false)
+}
+
+/** @param wasSeized whether an earlier attempt has taken the directory from a process that may only be suspended */
+async function attemptOpening(settings: StorageSettings, wasSeized: boolean): Promise<Storage> {
   const { dataDir, durability, ownsProcess = false } = settings
   if (dataDir === undefined || durability === 'memory') return memoryStorage(settings)
   const abandoned = await watchLock(dataDir, pause, (ms) =>
@@ -93,12 +98,13 @@ export async function openStorage(settings: StorageSettings): Promise<Storage> {
     ),
   )
   const disk = openDirectory(dataDir, { ownsProcess, abandoned })
+  const isSeized = wasSeized || abandoned !== undefined
   try {
-    return await diskStorage(disk, { ...settings, isSeized: abandoned !== undefined })
+    return await diskStorage(disk, { ...settings, isSeized })
   } catch (error) {
     const hasRoom = makeRoomAfter(error, disk)
     await new Promise<void>((resolve) => disk.close(resolve))
-    if (hasRoom) return openStorage(settings)
+    if (hasRoom) return attemptOpening(settings, isSeized)
     throw error
   }
 }

@@ -23,12 +23,13 @@ test.each([
 })
 
 /** How many milliseconds a snapshot of 100 MB takes while the log grows at this rate, if writing takes no time. */
-function durationWith(loggedPerMs: number): number {
+function durationWith(loggedPerMs: number, burstBytes = 0): number {
   const time = new EventQueue()
   const portions = new Portions({ clock: time, scheduler: time })
   let [bytes, endedAt] = [0, 0]
   const portion = (): void => {
-    for (portions.begin(bytes, loggedPerMs * (1 + time.now())); portions.goesOn(bytes); ) bytes += CHUNK_BYTES
+    const logged = loggedPerMs * (1 + time.now()) + (time.now() > 100 ? burstBytes : 0)
+    for (portions.begin(bytes, logged); portions.goesOn(bytes); ) bytes += CHUNK_BYTES
     endedAt = time.now()
     if (bytes < 100e6) portions.plan(bytes, portion)
   }
@@ -41,4 +42,8 @@ test('a busy node writes a snapshot at twice the rate of its log or at least 8 M
   expect(durationWith(20_000)).toBeCloseTo(100e6 / (2 * 20_000), -2)
   expect(durationWith(1000)).toBeCloseTo(100e6 / 8192, -3)
   expect(durationWith(0)).toBeLessThan(100)
+})
+
+test('a snapshot goes on at 8 MiB a second after a burst of writes', () => {
+  expect(durationWith(10, 200e6)).toBeCloseTo(100e6 / 8192, -3)
 })

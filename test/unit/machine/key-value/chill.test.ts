@@ -123,7 +123,7 @@ test('a key that is in memory needs no read of its value from the disk, also whe
   expect(get).toHaveBeenCalledTimes(2)
 })
 
-test('keys that had to leave the memory return once there is room again, so that writes stop reading the disk', () => {
+test('keys that had to leave the memory return little by little once many values may stay, so that writes stop reading the disk', () => {
   const cold = new MemoryCold()
   const table = new Memtable(HASH, undefined, cold)
   const value = spanOf(new Uint8Array(1000))
@@ -144,7 +144,13 @@ test('keys that had to leave the memory return once there is room again, so that
 
   // These values stay in memory, which shows that there is room.
   write(2000, 7000)
+  const before = table.valueBytes
   readsOfFinding()
+  expect(table.valueBytes - before).toBeLessThan(300_000)
+  for (let from = 7000; from < 8000; from += 50) {
+    write(from, from + 50)
+    readsOfFinding()
+  }
   table.chill(Number.POSITIVE_INFINITY)
   expect([readsOfFinding(), table.coldBytes > 6_000_000]).toEqual([0, true])
 })
