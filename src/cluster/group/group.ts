@@ -79,6 +79,8 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   readonly #standstill: Standstill
   /** Whether the regular reviews look at this replica next time. Nothing has happened to any other. */
   needsReview = true
+  /** How many reads clients have asked of this replica. */
+  readCount = 0
   #isStopped = false
   #wasCurrent = false
   /** The last number of a proposal or read. They share one sequence, because a refusal carries only the number. */
@@ -280,6 +282,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
    * confirmation, a deposed leader would extend a lease that the new leader has given to another client.
    */
   read(source: Source, { id, operation, shard, bytes }: Request): void {
+    this.readCount++
     if (operation === OPERATION.keepAlive) readLeases(bytes)
     if (this.#execution.isRestoring) source.reply(id, REPLY.refused, LOADING)
     else if (this.#reads.add({ source, id, operation, shard, bytes })) this.#touch()
@@ -291,6 +294,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
    * without failure.
    */
   localQuery(source: Source, request: LocalQuery): void {
+    this.readCount++
     const shard = this.shard(request.shard)
     const answer = (): void => this.#answerLocally(source, request)
     const mayWait = shard !== undefined && this.#mayPreload(shard)

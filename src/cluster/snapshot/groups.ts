@@ -14,6 +14,13 @@ export function logBytesOf(groups: ReadonlyMap<GroupId, Group>): number {
   return bytes
 }
 
+/** A number that grows while clients use the node: the bytes of its log, and one for each read. See `Portions`. */
+export function activityOf(groups: ReadonlyMap<GroupId, Group>): number {
+  let activity = logBytesOf(groups)
+  for (const { readCount } of groups.values()) activity += readCount
+  return activity
+}
+
 /**
  * Writes the state of a machine by this function. Returns undefined if the function fails, because such a failure stops
  * only this group.

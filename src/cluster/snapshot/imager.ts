@@ -11,7 +11,7 @@ import type { LogDevice } from '../../host/log-device.ts'
 import type { PieceStores } from '../../host/piece-files.ts'
 import type { LogIndex } from '../../protocol/core.ts'
 import type { Group } from '../group/group.ts'
-import { isRunning, logBytesOf, writable } from './groups.ts'
+import { activityOf, isRunning, writable } from './groups.ts'
 import { Portions } from './portions.ts'
 
 export interface ImagerPorts extends TimePorts {
@@ -105,7 +105,7 @@ export class Imager {
     }
     const step = (): void => {
       if (this.#isStopped) return
-      portions.begin(draft.bytes, draft.bytes === 0 ? 0 : logBytesOf(groups))
+      portions.begin(draft.bytes, draft.bytes === 0 ? 0 : activityOf(groups))
       while (portions.goesOn(draft.bytes)) {
         const frame = draft.isOver || !isRunning(group) ? undefined : writable(group, () => frames.next())
         if (frame === undefined || frame.done === true) {

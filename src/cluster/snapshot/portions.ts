@@ -6,7 +6,7 @@ const LEAST_BYTES = 32 * 1024
 const MOST_BYTES = 512 * 1024
 /** The other work of a busy node gets so many times as much time as the snapshot. */
 const OTHERS_SHARE = 4
-/** A node is busy for so long after its log has grown. */
+/** A node is busy for so long after its log has grown, or a client has read. */
 const BUSY_MS: Millis = 50
 const PAUSE_MS: Millis = 2
 /** A busy node writes so many bytes for each new byte of its log, which is the most that snapshots need in the long run. */
@@ -41,7 +41,8 @@ export class Portions {
 
   /**
    * @param bytes how much of the snapshot is written
-   * @param logged the size of the node's log. The first portion may pass 0; the second then counts the node as busy.
+   * @param logged the size of the node's log, in which each read counts as a byte. The first portion may pass 0; the
+   * second then counts the node as busy.
    */
   begin(bytes: number, logged: number): void {
     const now = this.#clock.now()

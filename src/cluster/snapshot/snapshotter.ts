@@ -13,7 +13,7 @@ import type { LogIndex } from '../../protocol/core.ts'
 import { encodeConfiguration } from '../../protocol/raft/configuration.ts'
 import type { Group } from '../group/group.ts'
 import { Drains } from './drains.ts'
-import { isRunning, logBytesOf, writable } from './groups.ts'
+import { activityOf, isRunning, logBytesOf, writable } from './groups.ts'
 import { Imager } from './imager.ts'
 import { Lull } from './lull.ts'
 import { Portions } from './portions.ts'
@@ -311,7 +311,7 @@ export class Snapshotter {
       if (this.#isStopped) return
       if (group.isStopped) abandon()
       if (hasLeft()) return
-      portions.begin(bytes, bytes === 0 ? 0 : logBytesOf(groups))
+      portions.begin(bytes, bytes === 0 ? 0 : activityOf(groups))
       while (portions.goesOn(bytes)) {
         const chunk = writable(group, () => chunks.next())
         if (chunk === undefined) {

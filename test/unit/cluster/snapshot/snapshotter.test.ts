@@ -320,7 +320,11 @@ test.each([
     await fill(cluster, 1000, (at) => `key ${at}`)
     const group = groupOf(cluster) as Group
     const steps: (() => void)[] = []
-    const other = { isStopped: true, core: { last: { index: 1 }, bytes: () => steps.length * otherBytes } }
+    const other = {
+      isStopped: true,
+      readCount: 0,
+      core: { last: { index: 1 }, bytes: () => steps.length * otherBytes },
+    }
     const ports = portsOf({ groupsToCompact: () => [], compact() {} }, new MemorySnapshots(), steps)
     const pause = vi.spyOn(ports.scheduler, 'at')
     const groups = new Map([group, other as unknown as Group].map((one, at) => [(1 + at) as GroupId, one]))
@@ -330,3 +334,28 @@ test.each([
     expect([isWritten, pause.mock.calls.length > 0]).toEqual(outcome === 'pauses' ? [false, true] : [true, false])
   },
 )
+
+test.each([
+  { reads: true, outcome: 'pauses while clients read' },
+  { reads: false, outcome: 'goes on without a pause on an idle node' },
+])('a large snapshot $outcome', async ({ reads }) => {
+  const cluster = new TestCluster(['n1'], 1, { snapshots: () => new MemorySnapshots(), compaction })
+  await fill(cluster, 3000, (at) => `key ${at}`)
+  const { maps } = cluster.application(true)
+  const steps: (() => void)[] = []
+  const ports = portsOf({ groupsToCompact: () => [], compact() {} }, new MemorySnapshots(), steps)
+  const time = { ...ports, clock: cluster.queue }
+  const pause = vi.spyOn(ports.scheduler, 'at')
+  const limits = { bytesBetween: 1, entriesBetween: 1, entriesKept: 0 }
+  new Snapshotter(time, limits).review(new Map([[shard, groupOf(cluster) as Group]]))
+  // The node counts as busy for a moment after the snapshot has begun.
+  steps.shift()?.()
+  pause.mockClear()
+  for (let turn = 0; turn < 2; turn++) {
+    await cluster.run(100)
+    if (reads) void maps.get('map', 'key 0', {})
+    await cluster.run(10)
+    steps.shift()?.()
+  }
+  expect(pause.mock.calls.length > 0).toBe(reads)
+})
