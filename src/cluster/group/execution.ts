@@ -15,7 +15,7 @@ import type { Entry, RaftMessage } from '../../protocol/raft/message.ts'
 import type { Raft } from '../../protocol/raft/raft.ts'
 import { REPLY } from '../../wire/request.ts'
 import { NO_BYTES } from '../stream/refusal.ts'
-import { type Containment, reasonOf } from './containment.ts'
+import type { Containment } from './containment.ts'
 import { replyTo, replyToAll } from './proposals.ts'
 import { Restorer } from './restorer.ts'
 import type { ShardReplica } from './shard-replica.ts'
@@ -147,15 +147,15 @@ export class Execution {
   /** Loads the group's image, or its snapshot if it has no image that can be read. */
   start(): void {
     const { id, images, machine, containment } = this.#ports
-    const failed = (error: unknown): void => {
-      images?.discard(id, reasonOf(error))
+    const failed = (): void => {
+      images?.discard(id, 'its file is damaged, or cannot be read')
       this.restore()
     }
     let image: StoredSnapshot | undefined
     const error = catchDiskError(() => {
       image = images?.open(id)
     })
-    if (error !== undefined) failed(error)
+    if (error !== undefined) failed()
     else if (image === undefined) this.restore()
     else {
       this.#restorer = new Restorer(image, machine.beginRestore(true), {
