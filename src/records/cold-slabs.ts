@@ -27,7 +27,7 @@ const FIELD = { block: 0, slots: 2, slotBytes: 3, values: 4, note: 5, headBytes:
 const ROW_WORDS = 10
 /** The `sharedBytes` of a slab whose heads are too long to keep, and of one whose heads had to leave the memory. */
 const [NO_HEADS, DROPPED_HEADS] = [-1, -2]
-/** Nearly all slabs have heads while at most one of so many has none. */
+/** `hasHeads` is true while at most one in this many slabs lacks its heads. */
 const FEW_HEADLESS = 32
 /** Fewer holes among the notes are not worth a compaction. */
 const LEAST_HOLES_BYTES: number = 256 * 1024
@@ -267,8 +267,8 @@ export class ColdSlabs {
   }
 
   /**
-   * Copies all notes to new memory if their holes have grown by an eighth of it. Overwritten keys share shorter prefixes,
-   * so their notes do not fit into the holes that the first ones leave.
+   * Copies all notes to a new arena once new holes take an eighth of the old one. Overwritten keys share shorter
+   * prefixes, so their notes are too large for these holes.
    */
   compact(): void {
     const old = this.#notes

@@ -18,7 +18,7 @@ export interface IndexPosition {
   slot: number
 }
 
-/** The records of a leaf, as an image has them; see `Leaf`. */
+/** An image stores each leaf in this form; see `Leaf`. */
 export interface SavedLeaf {
   readonly low: Uint8Array
   readonly skip: number

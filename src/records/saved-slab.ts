@@ -1,4 +1,4 @@
-/** The slabs of a `ValueArena` as an image has them: see `machine/key-value/image.ts`. */
+/** Describes the slabs of a `ValueArena` for an image: see `machine/key-value/image.ts`. */
 
 import type { BlockId, BlockShape } from './cold-store.ts'
 import { type Address, isLarge, slotOf } from './slab.ts'

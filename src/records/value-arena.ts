@@ -28,7 +28,7 @@ const SLABS_LIMIT: number = 2 ** (31 - SLOT_BITS)
 const LEAST_COLD_BYTES = 2048
 /** Longer heads leave the memory with their values. */
 const LONGEST_HEAD_BYTES = 64
-/** For each slab that writes fill, so many may return to memory for their heads. This bounds the growth of the memory. */
+/** Each new slab lets at most this many slabs without heads return to memory. This bounds the growth of the memory. */
 const REGAINED_SLABS = 4
 
 /**

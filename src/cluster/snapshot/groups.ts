@@ -1,4 +1,4 @@
-/** What the writers of snapshots and of images ask of the groups. */
+/** The snapshotter and the imager use these functions to measure groups, and to contain a failed write. */
 
 import { isTroupeError } from '../../base/error.ts'
 import type { GroupId } from '../../base/identity.ts'
@@ -14,7 +14,7 @@ export function logBytesOf(groups: ReadonlyMap<GroupId, Group>): number {
   return bytes
 }
 
-/** A number that grows while clients use the node: the bytes of its log, and one for each read. See `Portions`. */
+/** Returns the size of the node's log, plus one for each read. `Portions` counts a node as busy while this grows. */
 export function activityOf(groups: ReadonlyMap<GroupId, Group>): number {
   let activity = logBytesOf(groups)
   for (const { readCount } of groups.values()) activity += readCount

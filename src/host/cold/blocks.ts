@@ -1,4 +1,4 @@
-/** Where a block of cold data lies in its file, and how it is divided into parts with a checksum each. */
+/** Computes the offset of a cold block in its file, and the checksums of its parts. */
 
 import { type ByteWriter, viewOf } from '../../base/bytes.ts'
 import { xxHash32 } from '../../base/xxhash.ts'

@@ -19,7 +19,7 @@ export type ReportDiscarded = (group: GroupId, reason: string) => void
 
 /**
  * A start trusts no image. It uses one only if the log has the image's last entry, and if all its blocks match their
- * checksums. So the cold files need no sync, and anybody may delete the images of a stopped node.
+ * checksums. So the cold files need no sync.
  */
 export class ImageFiles {
   readonly cold: ColdFiles
@@ -118,7 +118,7 @@ export class ImageFiles {
     for (const group of [...this.#images.keys(), ...this.#drafts.keys()]) catchDiskError(() => this.remove(group))
   }
 
-  /** Deletes all images if the disk has stopped the node. On a full disk, the next start would fail at the same snapshot. */
+  /** Deletes all images after `DISK_FAILED`. On a full disk, the next start would otherwise fail at the same snapshot. */
   clearAfter(error: unknown): void {
     if (isTroupeError(error, 'DISK_FAILED')) this.clear()
   }

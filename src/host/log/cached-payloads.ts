@@ -1,4 +1,4 @@
-/** Where the payloads of a group's entries are in memory. Most entries of a long log need no room here. */
+/** Finds the cached payloads of a group's entries. Older entries take no memory here. */
 
 import { assert } from '../../base/assert.ts'
 import type { LogIndex } from '../../protocol/core.ts'

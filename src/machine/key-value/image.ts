@@ -1,5 +1,5 @@
 /**
- * The *image* of a memtable: its memory as it is, in which values on the disk are only references to the cold store.
+ * Writes and loads the *image* of a memtable: a copy of its memory. The image only refers to values in the cold store.
  * Loading an image hashes no key, and copies no such value. It is useful only to the node that has written it.
  */
 

@@ -22,7 +22,7 @@ import { WriteBuffer } from './write-buffer.ts'
  */
 const NOT_FROZEN = Number.NEGATIVE_INFINITY
 
-/** From this number of keys on, a table buffers its writes. A smaller one stays in the processor's cache. */
+/** From this number of keys on, a table buffers its writes. This is an estimate: only 625,000 keys were measured. */
 export const FEWEST_BUFFERED = 50_000
 
 /** Takes each small record that `read` loads from the disk. */

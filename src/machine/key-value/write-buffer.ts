@@ -18,8 +18,8 @@ const FIELD = { revision: 0, hash: 2, start: 3, keyEnd: 4, end: 5 } as const
 const WRITE_WORDS = 6
 
 /**
- * The records of a large map are rarely in the processor's cache, and neither are the objects on the way to them. A
- * thousand writes share these objects, and wait for their records together.
+ * The records of a large map are rarely in the processor's cache, and neither are the pages and segments that lead to
+ * them. A batch of writes loads these once, and its cache misses overlap.
  */
 export class WriteBuffer {
   readonly #bytes = new Uint8Array(BUFFER_BYTES)
