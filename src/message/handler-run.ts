@@ -4,6 +4,7 @@ import { checkDuration, invalidArgument } from '../base/argument.ts'
 import { isTroupeError, TroupeError } from '../base/error.ts'
 import { type Headers, PARENT_HEADER, REQUEST_HEADER } from '../base/headers.ts'
 import { PROGRESS_LIMIT_BYTES } from '../base/limit.ts'
+import type { Place } from '../base/linked-list.ts'
 import type { Millis } from '../base/time.ts'
 import { NO_OPTIONS } from '../data/call.ts'
 import { endOfCall, within } from '../data/waiting.ts'
@@ -42,6 +43,8 @@ export class HandlerRun implements HandlerContext {
   retryDelay: Millis | undefined
   /** The message, once it has been decoded and validated. */
   message: QueueMessage<unknown> | undefined
+  /** The place among the worker's running handlers. */
+  running: Place<HandlerRun> | undefined
   /** When the lease must be extended. */
   renewAt: Millis
   #leaseMs: Millis

@@ -9,8 +9,8 @@ import {
   refuseUnknownOptions,
 } from '../base/argument.ts'
 import { isTroupeError } from '../base/error.ts'
+import { LinkedList } from '../base/linked-list.ts'
 import { DEFAULT_DRAIN_MS, type Millis, type Timer } from '../base/time.ts'
-import { TurnoverSet } from '../base/turnover.ts'
 import { checkSignal, NO_OPTIONS } from '../data/call.ts'
 import { checkBound } from '../data/key.ts'
 import { isTransient, pause, waitAtMost } from '../data/waiting.ts'
@@ -64,11 +64,13 @@ export class QueueWorker<Value, Input> implements Worker {
   readonly #work: Work<Value>
   readonly #options: WorkOptions<Value>
   readonly #concurrency: number
+  /** The most messages in one call of the handler. */
+  readonly #size: number
   readonly #prefetch: number
   readonly #reader: MessageReader<Value, Input>
   #deliveries: PolledIterator<Delivery>
   #waiting: HandlerRun[] = []
-  readonly #running = new TurnoverSet<HandlerRun>()
+  readonly #running = new LinkedList<HandlerRun>()
   /** The number of handlers that run now. */
   #busy = 0
   /** The timer that ends the wait for a full batch. */
@@ -110,6 +112,7 @@ export class QueueWorker<Value, Input> implements Worker {
     this.#work = work
     this.#options = options
     this.#concurrency = concurrency
+    this.#size = batch?.size ?? 1
     this.#prefetch = prefetch
     this.#reader = new MessageReader(definition, parts, (error, delivered) => this.#reportFailure(error, delivered))
     this.#deliveries = this.#consume()
@@ -184,11 +187,6 @@ export class QueueWorker<Value, Input> implements Worker {
       [Symbol.asyncIterator]()
   }
 
-  /** The number of messages in one call of the handler. */
-  get #size(): number {
-    return this.#work.batch?.size ?? 1
-  }
-
   /** Reads the queue until the worker ends, also through outages and overload. */
   async #read(): Promise<void> {
     const { clock } = this.#parts
@@ -237,6 +235,11 @@ export class QueueWorker<Value, Input> implements Worker {
     }
     const run = new HandlerRun(this.#parts, this.#definition.name, delivered, this.#scheduleRenewal)
     this.#scheduleRenewal(run.renewAt)
+    const isNext = this.#waiting.length === 0 && this.#busy < this.#concurrency && this.#work.batch === undefined
+    if (isNext && isHeld(run)) {
+      this.#begin([run])
+      return
+    }
     this.#waiting.push(run)
     this.#start()
   }
@@ -245,8 +248,8 @@ export class QueueWorker<Value, Input> implements Worker {
     const { batch } = this.#work
     while (!this.#draining.signal.aborted && this.#busy < this.#concurrency) {
       if (batch !== undefined && !this.#gather(batch)) break
+      if (this.#waiting.length === 0) break
       const runs = this.#waiting.splice(0, this.#size)
-      if (runs.length === 0) break
       this.#begin(runs.every(isHeld) ? runs : runs.filter(isHeld))
     }
     this.#returnSurplus()
@@ -271,19 +274,19 @@ export class QueueWorker<Value, Input> implements Worker {
 
   /** Returns messages for which this worker has no handler, because another worker may be free. */
   #returnSurplus(): void {
-    if (this.#surplus !== undefined || this.#excess <= 0) return
+    if (this.#surplus !== undefined || this.#excess() <= 0) return
     // Do not count messages that this worker has lost while they waited for a handler.
     this.#waiting = this.#waiting.filter(isHeld)
-    if (this.#excess <= 0) return
+    if (this.#excess() <= 0) return
     const { clock, scheduler } = this.#parts
     this.#surplus = scheduler.at(clock.now() + SURPLUS_MS, () => {
       this.#surplus = undefined
-      const excess = Math.max(0, this.#excess)
+      const excess = Math.max(0, this.#excess())
       for (const { delivered } of this.#waiting.splice(this.#waiting.length - excess)) void this.#release(delivered)
     })
   }
 
-  get #excess(): number {
+  #excess(): number {
     const free = (this.#concurrency - this.#busy) * this.#size
     return this.#waiting.length - free - this.#prefetch
   }
@@ -297,7 +300,7 @@ export class QueueWorker<Value, Input> implements Worker {
       left -= 1
       if (left === 0) this.#handleTraced(runs)
     }
-    for (const run of runs) this.#running.add(run)
+    for (const run of runs) run.running = this.#running.add(run)
     for (const run of runs) run.begin(begun)
   }
 
@@ -321,7 +324,7 @@ export class QueueWorker<Value, Input> implements Worker {
   }
 
   #finish(runs: readonly HandlerRun[]): void {
-    for (const run of runs) this.#running.delete(run)
+    for (const run of runs) this.#running.remove(run.running)
     this.#busy -= 1
     this.#finished += runs.length
     if (this.#running.size === 0) this.#idle?.()

@@ -263,10 +263,12 @@ export function readExtendRequest(reader: ByteReader): ExtendRequest {
 }
 
 function readTokens(reader: ByteReader): readonly number[] {
-  const tokens: number[] = []
-  for (let left = reader.u16(); left > 0; left--) tokens.push(reader.u53())
-  if (tokens.length === 0)
+  const count = reader.u16()
+  if (count === 0)
     throw malformed('a request that settles messages or extends their leases must name at least one lease')
+  // Each acknowledgement has one token, and `push` would allocate room for seventeen.
+  const tokens = [reader.u53()]
+  while (tokens.length < count) tokens.push(reader.u53())
   return tokens
 }
 

@@ -1,7 +1,7 @@
 /** A stream of deliveries from a queue of this shard to one consumer, with its unsettled messages. */
 
 import { ByteWriter } from '../../base/bytes.ts'
-import type { HeapEntry } from '../../base/heap.ts'
+import type { Deadline } from '../../base/deadline-queue.ts'
 import type { Millis } from '../../base/time.ts'
 import type { ConsumerStatus } from '../../command/status.ts'
 import type { HeldMessage } from '../../machine/table/leader-view.ts'
@@ -34,8 +34,8 @@ export interface Lease {
   readonly bytes: number
   readonly since: Millis
   until: Millis
-  /** The lease's entry in the heap of deadlines; undefined while a command that ends the lease is under way. */
-  deadline: HeapEntry<Lease> | undefined
+  /** Undefined while a command that ends the lease is under way. */
+  deadline: Deadline<Lease> | undefined
   settlement: Settlement<Lease> | undefined
   /** Whether the message was removed, moved or replaced since, so that another consumer may hold it. */
   isRevoked: boolean

@@ -131,19 +131,11 @@ export class Deliveries {
       throw malformed(`a request that settles messages must contain a command, got ${command.length} bytes`)
     const head = this.#head
     readHead(new ByteReader(command), head)
-    const leases: Lease[] = []
-    for (const token of tokens) {
-      const lease = this.#leases.find(token)
-      const under = lease?.settlement
-      const isCopy = under !== undefined && under.session === head.session && under.sequence === head.sequence
-      if (lease === undefined || (under !== undefined && !(isCopy && head.session !== NO_SESSION))) {
-        const mayCome = lease === undefined && this.#claims.areOpen && this.#leases.isEarlier(token)
-        const copy = mayCome ? bytes.slice() : bytes
-        const waits = mayCome && this.#claims.wait({ source, id, again: () => this.settle(source, id, copy) })
-        if (!waits) this.#ports.propose(source, id, refuse(command))
-        return
-      }
-      leases.push(lease)
+    const leases = tokens.map(this.#leaseToSettle)
+    if (!leases.every((lease) => lease !== undefined)) {
+      const token = tokens[leases.indexOf(undefined)] ?? 0
+      if (!this.#awaitsClaim(source, id, bytes, token)) this.#ports.propose(source, id, refuse(command))
+      return
     }
     for (const lease of leases) this.#heard(lease.consumer)
     if (head.kind === QUEUE_COMMAND.progress) {
@@ -151,6 +143,22 @@ export class Deliveries {
       return
     }
     this.#end(new Settlement(leases, head, source, this.#settledBy), id, command)
+  }
+
+  /** Finds a lease that no command settles, except a copy of the one in `#head`. */
+  readonly #leaseToSettle = (token: number): Lease | undefined => {
+    const lease = this.#leases.find(token)
+    const under = lease?.settlement
+    if (under === undefined) return lease
+    const { session, sequence } = this.#head
+    return under.session === session && under.sequence === sequence && session !== NO_SESSION ? lease : undefined
+  }
+
+  /** Lets a settlement wait if a consumer may still claim the lease of an earlier leader. */
+  #awaitsClaim(source: Source, id: number, bytes: Uint8Array, token: number): boolean {
+    if (this.#leases.find(token) !== undefined || !this.#claims.areOpen || !this.#leases.isEarlier(token)) return false
+    const copy = bytes.slice()
+    return this.#claims.wait({ source, id, again: () => this.settle(source, id, copy) })
   }
 
   /** Extends all of the leases, or none if a token is stale. */

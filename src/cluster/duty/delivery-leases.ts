@@ -1,6 +1,6 @@
 /** The leases of a shard's deliveries, by token and by deadline. */
 
-import { Heap } from '../../base/heap.ts'
+import { DeadlineQueue } from '../../base/deadline-queue.ts'
 import type { Millis, TimePorts, Timer } from '../../base/time.ts'
 import { TurnoverMap } from '../../base/turnover.ts'
 import type { HeldMessage } from '../../machine/table/leader-view.ts'
@@ -23,7 +23,7 @@ export class DeliveryLeases {
   readonly #given = new TurnoverMap<number, Lease>()
   /** Leases of earlier leaders that consumers have claimed, by their tokens. */
   readonly #claimed = new Map<number, Lease>()
-  readonly #deadlines = new Heap<Lease>()
+  readonly #deadlines = new DeadlineQueue<Lease>()
   #count = 0
   #countTerm = 0
   #timer: Timer | undefined
@@ -73,8 +73,8 @@ export class DeliveryLeases {
   }
 
   setDeadline(lease: Lease, deadline: Millis): void {
-    if (lease.deadline === undefined) lease.deadline = this.#deadlines.add(lease, deadline)
-    else this.#deadlines.update(lease.deadline, deadline)
+    this.#deadlines.remove(lease.deadline)
+    lease.deadline = this.#deadlines.add(lease, deadline)
     this.arm()
   }
 
@@ -100,7 +100,7 @@ export class DeliveryLeases {
 
   /** Sets the timer for the next deadline. Call this after leases were given. */
   arm(): void {
-    const at = this.#deadlines.lowest
+    const at = this.#deadlines.earliest
     if (at >= this.#firesAt) return
     this.#timer?.cancel()
     this.#firesAt = at
@@ -138,7 +138,7 @@ export class DeliveryLeases {
   }
 
   #clearDeadline(lease: Lease): void {
-    if (lease.deadline !== undefined) this.#deadlines.remove(lease.deadline)
+    this.#deadlines.remove(lease.deadline)
     lease.deadline = undefined
   }
 
@@ -146,9 +146,7 @@ export class DeliveryLeases {
     const now = this.#ports.clock.now()
     this.#timer = undefined
     this.#firesAt = Number.POSITIVE_INFINITY
-    while (this.#deadlines.lowest <= now) {
-      const lease = this.#deadlines.take()
-      if (lease === undefined) break
+    for (let lease = this.#deadlines.takeDue(now); lease !== undefined; lease = this.#deadlines.takeDue(now)) {
       lease.deadline = undefined
       this.#expired(lease)
     }

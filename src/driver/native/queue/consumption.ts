@@ -1,6 +1,6 @@
 /** Consumes a queue from all shards, and moves credit to the nodes that have messages. */
 
-import { Heap } from '../../../base/heap.ts'
+import { DeadlineQueue } from '../../../base/deadline-queue.ts'
 import { randomId } from '../../../base/random.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
 import type { ConsumeOptions, Delivered } from '../../contract.ts'
@@ -42,7 +42,7 @@ export class Consumption implements FeedSource, ConsumptionHandler {
   readonly #queue: string
   readonly #options: ConsumeOptions
   readonly #parts: ConsumptionParts
-  readonly #deadlines = new Heap<DeliveredMessage>()
+  readonly #deadlines = new DeadlineQueue<DeliveredMessage>()
   #timer: Timer | undefined
   #firesAt: Millis = Number.POSITIVE_INFINITY
   readonly id: number
@@ -97,9 +97,9 @@ export class Consumption implements FeedSource, ConsumptionHandler {
 
   /** Sets the local deadline of a lease. The cluster's own deadline is a little earlier, and decides. */
   prolong(message: DeliveredMessage, until: Millis): void {
-    if (message.deadline === undefined) message.deadline = this.#deadlines.add(message, until)
-    else this.#deadlines.update(message.deadline, until)
-    this.#arm()
+    this.#deadlines.remove(message.deadline)
+    message.deadline = this.#deadlines.add(message, until)
+    this.#arm(until)
   }
 
   /** Handles a lease that the leader has ended early. */
@@ -124,7 +124,7 @@ export class Consumption implements FeedSource, ConsumptionHandler {
   }
 
   forget(message: DeliveredMessage): void {
-    if (message.deadline !== undefined) this.#deadlines.remove(message.deadline)
+    this.#deadlines.remove(message.deadline)
     message.deadline = undefined
   }
 
@@ -331,8 +331,7 @@ export class Consumption implements FeedSource, ConsumptionHandler {
     message.expire()
   }
 
-  #arm(): void {
-    const at = this.#deadlines.lowest
+  #arm(at: Millis): void {
     if (at >= this.#firesAt || this.#isEnded) return
     this.#timer?.cancel()
     this.#firesAt = at
@@ -342,12 +341,10 @@ export class Consumption implements FeedSource, ConsumptionHandler {
   #expire(): void {
     const now = this.#parts.ports.clock.now()
     this.#firesAt = Number.POSITIVE_INFINITY
-    while (this.#deadlines.lowest <= now) {
-      const message = this.#deadlines.take()
-      if (message === undefined) break
-      message.deadline = undefined
-      this.#expel(message)
+    for (let due = this.#deadlines.takeDue(now); due !== undefined; due = this.#deadlines.takeDue(now)) {
+      due.deadline = undefined
+      this.#expel(due)
     }
-    this.#arm()
+    this.#arm(this.#deadlines.earliest)
   }
 }

@@ -1,9 +1,10 @@
 /** A message that this process holds under a lease, with the ways to settle it. */
 
 import { badArgument } from '../../../base/argument.ts'
+import type { Deadline } from '../../../base/deadline-queue.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { decodeHeaders, type Headers } from '../../../base/headers.ts'
-import type { HeapEntry } from '../../../base/heap.ts'
+import type { Place } from '../../../base/linked-list.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import { COMMAND, decodeCommandReply } from '../../../command/command.ts'
 import { QUEUE_COMMAND } from '../../../command/queue.ts'
@@ -74,8 +75,11 @@ export class DeliveredMessage implements Delivered, Beginning, Begun {
   readonly #headers: Uint8Array
   #decoded: Headers | undefined
   readonly #time: number
-  /** The message's entry in the holder's heap of deadlines. */
-  deadline: HeapEntry<DeliveredMessage> | undefined
+  /** The end of the lease by this process's clock. */
+  deadline: Deadline<DeliveredMessage> | undefined
+  /** The message's places among the holder's messages, and in the notes. */
+  held: Place<DeliveredMessage> | undefined
+  noted: Place<Begun> | undefined
   /** Whether the handler has begun: an end without a settlement then costs an attempt. */
   get isBegun(): boolean {
     return this.begunAt !== undefined
@@ -150,7 +154,7 @@ export class DeliveredMessage implements Delivered, Beginning, Begun {
   /** Notes that the handler begins. A process that was suspended notices here that its leases are over. */
   noteBeginning(dirty: Set<BeginningReporter>, now: Millis): void {
     if (this.#state !== 'open') return
-    const left = (this.deadline?.priority ?? 0) - now
+    const left = (this.deadline?.at ?? 0) - now
     if (left <= 0) {
       this.expire()
       return

@@ -5,8 +5,8 @@
 
 import { ByteReader, ByteWriter } from '../../../base/bytes.ts'
 import { crc32 } from '../../../base/crc.ts'
+import { LinkedList, type Place } from '../../../base/linked-list.ts'
 import type { Millis, TimePorts, Timer } from '../../../base/time.ts'
-import { TurnoverSet } from '../../../base/turnover.ts'
 import type { NoteFile } from '../../../host/port.ts'
 
 /** A delivery whose handler has begun. */
@@ -17,6 +17,8 @@ export interface Begun {
   readonly number: number
   readonly token: number
   readonly attempt: number
+  /** The delivery's place in the notes, which set it. */
+  noted?: Place<Begun> | undefined
 }
 
 /**
@@ -30,7 +32,7 @@ const REWRITE_MS: Millis = 200
 export class Notes {
   readonly #file: NoteFile
   readonly #ports: TimePorts
-  readonly #begun = new TurnoverSet<Begun>()
+  readonly #begun = new LinkedList<Begun>()
   #added: Begun[] = []
   readonly #writer = new ByteWriter(1024)
   #round: number
@@ -50,11 +52,11 @@ export class Notes {
     const { round, begun } = readNotes(file.read())
     this.#round = round
     this.earlier = begun
-    for (const each of begun) this.#begun.add(each)
+    for (const each of begun) each.noted = this.#begun.add(each)
   }
 
   add(begun: Begun): void {
-    this.#begun.add(begun)
+    begun.noted ??= this.#begun.add(begun)
     this.#added.push(begun)
   }
 
@@ -68,7 +70,7 @@ export class Notes {
   }
 
   forget(begun: Begun): void {
-    if (!this.#begun.delete(begun) || this.#isClosed) return
+    if (!this.#begun.remove(begun.noted) || this.#isClosed) return
     const { clock, scheduler } = this.#ports
     this.#rewriteTimer ??= scheduler.at(clock.now() + REWRITE_MS, () => this.#rewrite())
   }
@@ -77,7 +79,7 @@ export class Notes {
   close(): void {
     if (this.#isClosed) return
     const earlier = new Set(this.earlier)
-    for (const begun of this.#begun) if (!earlier.has(begun)) this.#begun.delete(begun)
+    for (const begun of this.#begun) if (!earlier.has(begun)) this.#begun.remove(begun.noted)
     this.#rewrite()
     this.#isClosed = true
   }

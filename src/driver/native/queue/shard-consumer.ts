@@ -1,8 +1,8 @@
 /** Consumes the messages that a queue has in one shard. */
 
 import { ByteReader, type ByteWriter } from '../../../base/bytes.ts'
+import { LinkedList } from '../../../base/linked-list.ts'
 import type { Millis } from '../../../base/time.ts'
-import { TurnoverSet } from '../../../base/turnover.ts'
 import {
   RELEASE_ALL,
   readDelivery,
@@ -77,7 +77,7 @@ export class ShardConsumer implements StreamHandler, Holder, Member, BeginningRe
   readonly #parts: ConsumptionParts
   readonly #consumption: ConsumptionHandler
   readonly #stream: ShardStream
-  readonly #messages = new TurnoverSet<DeliveredMessage>()
+  readonly #messages = new LinkedList<DeliveredMessage>()
   /** The number of grants of credit that the node has not confirmed. */
   #granting = 0
   credit: number
@@ -178,7 +178,7 @@ export class ShardConsumer implements StreamHandler, Holder, Member, BeginningRe
         continue
       }
       const message = new DeliveredMessage(this, readDelivery(reader))
-      this.#messages.add(message)
+      message.held = this.#messages.add(message)
       this.allowance.unsettled++
       this.#consumption.delivered(message, now)
     }
@@ -241,7 +241,7 @@ export class ShardConsumer implements StreamHandler, Holder, Member, BeginningRe
   settled(message: DeliveredMessage): void {
     this.#consumption.forget(message)
     this.beginnings.notes?.forget(message)
-    if (this.#messages.delete(message)) this.allowance.unsettled--
+    if (this.#messages.remove(message.held)) this.allowance.unsettled--
     this.#consumption.settled(this)
   }
 
@@ -267,7 +267,7 @@ export class ShardConsumer implements StreamHandler, Holder, Member, BeginningRe
     this.#expect(-this.#granting)
     const lost = new Set([...this.#messages].filter(isMeant))
     for (const message of lost) {
-      this.#messages.delete(message)
+      this.#messages.remove(message.held)
       this.beginnings.notes?.forget(message)
     }
     this.allowance.unsettled -= lost.size
