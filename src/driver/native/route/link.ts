@@ -33,6 +33,13 @@ const FRAME_BYTES = 60 * 1024
  * the node and the application each have one to work on.
  */
 const HALF_FRAME_BYTES = 32 * 1024
+/**
+ * The same for an engine in this process, as a number of requests. A frame costs little there, and acknowledgements are
+ * too short to fill one.
+ */
+const HALF_FRAME_REQUESTS = 32
+/** The part of the recent concurrency that is left after a frame of replies. */
+const CONCURRENCY_DECAY = 7 / 8
 /** Pause before a frame is offered again that the channel had no room for. */
 const OFFER_AGAIN_MS: Millis = 5
 /** How often a link is checked while an answer is awaited. */
@@ -103,7 +110,7 @@ export class Link implements Carrier {
   readonly #streams = new Map<number, StreamSink>()
   /** The number of requests in the next frame. */
   #framed = 0
-  /** How many calls were under way when the last replies arrived. */
+  /** The most calls that were recently under way when replies arrived. */
   #concurrency = 0
   #isLeaving = false
   readonly #leave = (): void => {
@@ -305,7 +312,8 @@ export class Link implements Carrier {
     this.#complete(start)
     const { length } = this.#writer
     const isHalf = 2 * ++this.#framed >= this.#concurrency
-    if (length > (isHalf ? HALF_FRAME_BYTES : FRAME_BYTES)) this.#flush()
+    const hasMany = isHalf && this.#framed >= HALF_FRAME_REQUESTS && this.#ports.isInProcess === true
+    if (hasMany || length > (isHalf ? HALF_FRAME_BYTES : FRAME_BYTES)) this.#flush()
   }
 
   #complete(start: number): void {
@@ -379,7 +387,7 @@ export class Link implements Carrier {
       const type = reader.u8()
       if (type !== FRAME.replies) throw malformed(`an engine must send frames of type ${FRAME.replies}, got ${type}`)
       this.#ports.handler.received()
-      this.#concurrency = this.#operations.count
+      this.#concurrency = Math.max(this.#operations.count, Math.floor(this.#concurrency * CONCURRENCY_DECAY))
       while (reader.remaining > 0) this.#reply(readReply(reader))
     } catch (error) {
       // Close the connection, because the other side is no engine, or its version should have failed the handshake.

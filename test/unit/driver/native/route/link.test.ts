@@ -1,0 +1,56 @@
+import { expect, test } from 'vitest'
+import { ByteReader, ByteWriter } from '../../../../../src/base/bytes.ts'
+import { ASK } from '../../../../../src/driver/native/route/body.ts'
+import { Link, type LinkHandler } from '../../../../../src/driver/native/route/link.ts'
+import { detach, Operation } from '../../../../../src/driver/native/route/operation.ts'
+import { FRAME, OPERATION, REPLY, readRequest, writeReply } from '../../../../../src/wire/request.ts'
+import { VirtualTime } from '../world.ts'
+
+const IGNORED = (): void => {}
+const HANDLER: LinkHandler = {
+  received: IGNORED,
+  answered: detach,
+  notAnswered: IGNORED,
+  topology: IGNORED,
+  silent: IGNORED,
+  closed: IGNORED,
+}
+
+/** Makes so many short calls at once, twice. Returns how many of the second calls each frame has. */
+async function framesOf(calls: number, isInProcess: boolean): Promise<number[]> {
+  const time = new VirtualTime()
+  const frames: number[][] = []
+  let receive: (frame: Uint8Array) => void = IGNORED
+  const send = (frame: Uint8Array): boolean => {
+    const ids: number[] = []
+    for (const reader = new ByteReader(frame, 1); reader.remaining > 0; ) {
+      const { id, operation } = readRequest(reader)
+      if (operation === OPERATION.query) ids.push(id)
+    }
+    return frames.push(ids) > 0
+  }
+  const onFrame = (handler: typeof receive): void => {
+    receive = handler
+  }
+  const ports = { clock: time, scheduler: time, isInProcess, handler: HANDLER, others: () => [], patience: () => 1 }
+  const link = new Link('n1', { send, onFrame, onClose: IGNORED, close: IGNORED }, ports)
+  const callAll = async (): Promise<void> => {
+    for (let at = 0; at < calls; at++) link.send(new Operation(ASK, { shard: 0 }))
+    await time.settle()
+  }
+  await callAll()
+  const replies = new ByteWriter()
+  replies.u8(FRAME.replies)
+  for (const id of frames.splice(0).flat()) writeReply(replies, id, REPLY.answered, new Uint8Array(0))
+  receive(replies.take())
+  await callAll()
+  return frames.map(({ length }) => length)
+}
+
+test('a program sends many short calls to its own engine in two frames, so that both threads have work', async () => {
+  expect(await framesOf(256, true)).toEqual([128, 128])
+})
+
+test('a program sends few short calls, or those for another process, in one frame', async () => {
+  expect([await framesOf(20, true), await framesOf(256, false)]).toEqual([[20], [256]])
+})
