@@ -14,16 +14,13 @@ import { REGIONS } from '../../records/slab.ts'
 import { ValueArena } from '../../records/value-arena.ts'
 import { FrozenMemtable, type MemtableContent } from './frozen-memtable.ts'
 import { ImageReader } from './image.ts'
-import { WriteBuffer } from './write-buffer.ts'
+import { capacityFor, WriteBuffer } from './write-buffer.ts'
 
 /**
  * Lower than all revisions. It is not -1, because V8 discards the optimized code of a class when a field that had a small
  * integer gets a large number.
  */
 const NOT_FROZEN = Number.NEGATIVE_INFINITY
-
-/** From this number of keys on, a table buffers its writes. This is an estimate: only 625,000 keys were measured. */
-export const FEWEST_BUFFERED = 50_000
 
 /** Takes each small record that `read` loads from the disk. */
 const READ_BUFFER: Uint8Array = new Uint8Array(1024)
@@ -206,12 +203,18 @@ export class Memtable {
    * difference.
    */
   setLazily(key: Key, value: Span, revision: number): void {
+    const capacity = capacityFor(this.#size, this.#bytes)
     // `keyChanged` must be called at once, and a whole buffer must not wait for the disk.
-    if (this.#size >= FEWEST_BUFFERED && this.#reported === 0 && this.#values.hasHeads) {
-      this.#buffer ??= new WriteBuffer()
-      if (this.#buffer.add(key, value, revision)) return
-    }
-    this.set(key, value, revision)
+    const mayWait = capacity > 0 && this.#reported === 0 && this.#values.hasHeads
+    if (!mayWait || !this.#bufferOf(capacity).add(key, value, revision)) this.set(key, value, revision)
+  }
+
+  /** Returns a buffer with at least this capacity. */
+  #bufferOf(capacity: number): WriteBuffer {
+    if (this.#buffer !== undefined && this.#buffer.capacity >= capacity) return this.#buffer
+    this.#drain()
+    this.#buffer = new WriteBuffer(capacity)
+    return this.#buffer
   }
 
   #drain(): void {

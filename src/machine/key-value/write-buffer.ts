@@ -5,9 +5,8 @@ import { copySpan, type Span } from '../../base/span.ts'
 import type { Key } from '../../records/key.ts'
 import { MOST_PREFETCHED, type Prefetch } from '../../records/prefetch.ts'
 
-/** Executing a full buffer takes about a millisecond. */
-const BUFFER_BYTES: number = 256 * 1024
-const MOST_WRITES = 1024
+/** The room of a buffer for each of its writes. */
+const BYTES_OF_WRITE = 256
 /** A larger write costs more to copy than the buffer saves. */
 const LARGEST_BYTES = 2048
 /** Each key begins at a multiple of this, like a slot of a slab. V8 copies to shared memory faster then. */
@@ -17,21 +16,46 @@ const ALIGNMENT = 8
 const FIELD = { revision: 0, hash: 2, start: 3, keyEnd: 4, end: 5 } as const
 const WRITE_WORDS = 6
 
+/** From this number of keys on, a table has a large buffer. Executing it takes about a millisecond. */
+export const MANY_KEYS = 50_000
+const LARGE_CAPACITY = 1024
+/** A table with fewer keys has a small buffer once it outgrows the processor's cache. The buffer adds at most 3.5 %. */
+export const MANY_BYTES: number = 2 * 1024 * 1024
+const SMALL_CAPACITY = 256
+
+/** Returns how many writes a table of this size should gather; 0 for none. */
+export function capacityFor(keys: number, bytes: number): number {
+  if (keys >= MANY_KEYS) return LARGE_CAPACITY
+  return bytes >= MANY_BYTES ? SMALL_CAPACITY : 0
+}
+
 /**
  * The records of a large map are rarely in the processor's cache, and neither are the pages and segments that lead to
  * them. A batch of writes loads these once, and its cache misses overlap.
  */
 export class WriteBuffer {
-  readonly #bytes = new Uint8Array(BUFFER_BYTES)
-  readonly #words = new Int32Array(MOST_WRITES * WRITE_WORDS)
-  readonly #doubles = new Float64Array(this.#words.buffer)
+  /** The most writes of this buffer. */
+  readonly capacity: number
+  readonly #bytes: Uint8Array
+  readonly #words: Int32Array
+  readonly #doubles: Float64Array
   // These two objects are reused, to avoid allocations.
-  readonly #key: Key = { bytes: this.#bytes, start: 0, end: 0, hash: 0 }
-  readonly #value: Span = { bytes: this.#bytes, start: 0, end: 0 }
+  readonly #key: Key
+  readonly #value: Span
   #count = 0
   #used = 0
   /** Stays true if a write throws. A failed read does not stop the group, so each later call must throw too. */
   #isDraining = false
+
+  constructor(capacity: number) {
+    const bytes = new Uint8Array(capacity * BYTES_OF_WRITE)
+    this.capacity = capacity
+    this.#bytes = bytes
+    this.#words = new Int32Array(capacity * WRITE_WORDS)
+    this.#doubles = new Float64Array(this.#words.buffer)
+    this.#key = { bytes, start: 0, end: 0, hash: 0 }
+    this.#value = { bytes, start: 0, end: 0 }
+  }
 
   get isEmpty(): boolean {
     return this.#count === 0
@@ -42,7 +66,7 @@ export class WriteBuffer {
     const start = this.#used
     const keyEnd = start + key.end - key.start
     const end = keyEnd + value.end - value.start
-    if (end - start > LARGEST_BYTES || end > BUFFER_BYTES || this.#count === MOST_WRITES) return false
+    if (end - start > LARGEST_BYTES || end > this.#bytes.length || this.#count === this.capacity) return false
     if (this.#isDraining) return false
     copySpan(key, this.#bytes, start)
     copySpan(value, this.#bytes, keyEnd)

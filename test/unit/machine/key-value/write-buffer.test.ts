@@ -4,7 +4,8 @@ import { spanOf } from '../../../../src/base/span.ts'
 import { decodeMaps, encodeMaps } from '../../../../src/command/command.ts'
 import { LEVEL } from '../../../../src/command/level.ts'
 import type { FrozenMemtable } from '../../../../src/machine/key-value/frozen-memtable.ts'
-import { FEWEST_BUFFERED, Memtable } from '../../../../src/machine/key-value/memtable.ts'
+import { Memtable } from '../../../../src/machine/key-value/memtable.ts'
+import { MANY_BYTES, MANY_KEYS } from '../../../../src/machine/key-value/write-buffer.ts'
 import { Shard } from '../../../../src/machine/shard/shard.ts'
 import { type Key, keyOf } from '../../../../src/records/key.ts'
 import { KeyHash } from '../../../../src/records/key-hash.ts'
@@ -18,7 +19,7 @@ const NOTHING = spanOf(new Uint8Array(0))
 /** The tests change so many keys, which come before the others. */
 const HOT_KEYS = 600
 /** Enough other keys for a table to buffer its writes. */
-const BALLAST = Array.from({ length: FEWEST_BUFFERED }, (_, at) => `z${100_000 + at}`)
+const BALLAST = Array.from({ length: MANY_KEYS }, (_, at) => `z${100_000 + at}`)
 const BALLAST_RECORDS = BALLAST.map((name) => ({ key: keyNamed(name), revision: 1, value: NOTHING }))
 
 function keyNamed(name: string): Key {
@@ -129,6 +130,27 @@ test('a large table buffers its writes, except while it has a key to report or i
   expect(isBuffered()).toBe(true)
   table.chill(Number.POSITIVE_INFINITY, true)
   expect(isBuffered()).toBe(false)
+})
+
+test('a table with few keys buffers its writes once it has many bytes, and loses none when its buffer grows', () => {
+  const table = new Memtable(HASH)
+  const value = spanOf(new Uint8Array(100))
+  const isBuffered = (length: number): boolean => {
+    const { size, valueBytes } = table
+    // No other value has this length, so it takes new memory when it reaches the table.
+    table.setLazily(keyNamed('k0'), spanOf(new Uint8Array(length)), 2 * size + 1)
+    return table.valueBytes === valueBytes
+  }
+  const fill = (from: number, until: number): void => {
+    for (let at = from; at < until; at++) table.setLazily(keyNamed(`k${at}`), value, 2 * at + 2)
+  }
+  const keys = Math.ceil(MANY_BYTES / 100)
+  fill(0, keys / 2)
+  expect(isBuffered(500)).toBe(false)
+  fill(table.size, keys)
+  expect(isBuffered(1000)).toBe(true)
+  fill(keys, MANY_KEYS + 2000)
+  expect(table.size).toBe(MANY_KEYS + 2000)
 })
 
 test('after a read has failed to execute the buffered writes, the table does not go on without them', () => {
