@@ -1,12 +1,13 @@
 /** Measures one system in a process of its own. It receives cells to measure as messages, and answers with rows. */
 
-import { firstCalls } from './compare.mjs'
 import { repeat } from './inbox.mjs'
 
 /** How many times more than the estimate is filled in. */
 const ABUNDANCE = 3
-/** A warm-up takes at most so many times as long as a measurement. */
+/** A warm-up takes so many times as long as a measurement. */
 const WARMING = 4
+/** A warm-up ends after so many calls for each second of a measurement, because its messages take memory. */
+const WARMING_CALLS = 200_000
 
 const [system, connection] = process.argv.slice(2)
 /** @type {import('./system.d.ts').System} */
@@ -43,14 +44,14 @@ async function rowOf({ operation, batch = 1 }, cell) {
 }
 
 /**
- * Makes calls until servers and client have optimized their code. That takes many more calls than a slow system can make.
+ * Makes calls so that servers and client optimize their code. All systems get the same time for that.
  * @param {import('./system.d.ts').Run} run
  * @param {import('./system.d.ts').Cell} cell
  */
 async function warmUp(run, { inflight, seconds }) {
   const end = performance.now() + 1000 * WARMING * seconds
   const batch = run.batch ?? 1
-  for (let made = 0; made < firstCalls(seconds) && performance.now() < end; made += 8 * inflight) {
+  for (let made = 0; made < WARMING_CALLS * seconds && performance.now() < end; made += 8 * inflight) {
     await run.fill?.(8 * inflight)
     const work = async (/** @type {number} */ worker) => {
       for (let call = 0; call < 8; call++) await run.operation(worker, made / inflight + call)
