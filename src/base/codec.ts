@@ -78,6 +78,7 @@ export class ValueCodec {
   decode(bytes: Uint8Array): unknown {
     const format = bytes[0]
     if (format === undefined) throw malformed('an encoded value must have at least 1 byte, got none')
+    if (format === RAW && bytes.constructor === Uint8Array) return bytes.slice(1)
     const short = format === MESSAGE_PACK ? this.#short.decode(bytes) : NOT_SHORT
     if (short !== NOT_SHORT) return short
     const content = new Uint8Array(bytes.buffer, bytes.byteOffset + 1, bytes.length - 1)

@@ -49,6 +49,7 @@ export function outgoingMessage<Value, Input>(
   checkDefinition('queue', definition, 'queue')
   const { schema, name } = definition
   const { key, headers, delay, ttl, priority, deduplication } = envelopeOf(options)
+  if (schema === undefined) return { key, payload: codec.encode(value), headers, delay, ttl, priority, deduplication }
   // The code names each field, because on Node 20 an object that is built by spreading has a new shape each time, so
   // that every later access is slow.
   return whenValid({ schema, codec }, value, `the message for '${name}'`, (valid) => ({

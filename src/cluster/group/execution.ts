@@ -39,8 +39,7 @@ export interface ExecutionPorts extends Pick<TimePorts, 'clock'> {
   readonly id: GroupId
   readonly core: Raft
   readonly machine: ShardSet
-  /** By the shard's number. */
-  readonly shards: ReadonlyMap<number, ShardReplica>
+  readonly shards: readonly ShardReplica[]
   readonly log: LogDevice
   readonly images: ImageFiles | undefined
   readonly containment: Containment
@@ -84,7 +83,7 @@ export class Execution {
 
   constructor(ports: ExecutionPorts) {
     this.#ports = ports
-    this.#first = required([...ports.shards.values()][0], 'a shard')
+    this.#first = required(ports.shards[0], 'a shard')
   }
 
   get applied(): LogPosition {
@@ -101,7 +100,7 @@ export class Execution {
   }
 
   get isBehind(): boolean {
-    return this.#applied.index < this.#committed && this.#mayExecute
+    return this.#applied.index < this.#committed && this.#mayExecute()
   }
 
   get isFarBehind(): boolean {
@@ -110,7 +109,7 @@ export class Execution {
     return this.#committed - index >= LAZY_ENTRIES || this.#ports.core.bytes(index, this.#committed) >= LAZY_BYTES
   }
 
-  get #mayExecute(): boolean {
+  #mayExecute(): boolean {
     return !this.#isCatchingUp && !this.isRestoring && this.#ports.containment.reason === undefined
   }
 
@@ -141,7 +140,7 @@ export class Execution {
 
   /** Executes committed entries, in portions, so that a long log does not delay the node's heartbeats. */
   execute(): void {
-    if (this.#mayExecute) this.#ports.containment.run(this.#executeSome)
+    if (this.#mayExecute()) this.#ports.containment.run(this.#executeSome)
   }
 
   /** Loads the group's image, or its snapshot if it has no image that can be read. */
@@ -222,7 +221,7 @@ export class Execution {
     this.#restorer = undefined
     this.#applied = position
     this.commit(position.index)
-    for (const { watches, time, machine } of this.#ports.shards.values()) {
+    for (const { watches, time, machine } of this.#ports.shards) {
       watches.stepDown()
       time.observe(machine.time, false)
     }
@@ -234,12 +233,16 @@ export class Execution {
   #apply(entry: Entry): void {
     if (entry.kind === 'command') {
       const named = readNamed(entry.payload)
-      const { shards } = this.#ports
-      const shard = named === undefined ? this.#first : required(shards.get(named.shard), 'a shard of this group')
+      const shard = named === undefined ? this.#first : this.#shardOf(named.shard)
       if (!this.#execute(shard, entry, named?.batch ?? entry.payload)) return
     }
     this.#applied = { index: entry.index, term: entry.term }
     if (entry.index === this.#awaited) this.#reach()
+  }
+
+  #shardOf(number: number): ShardReplica {
+    const replica = this.#ports.shards.find(({ shard }) => shard === number)
+    return required(replica, 'a shard of this group')
   }
 
   /** Executes an entry. Returns false if it cannot be executed. */

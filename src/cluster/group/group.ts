@@ -67,8 +67,8 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   readonly core: Raft
   readonly machine: ShardSet
   readonly #ports: GroupPorts
-  /** By the shard's number. */
-  readonly #shards: ReadonlyMap<number, ShardReplica>
+  /** Most groups have one shard, so a search takes less time than a `Map`. */
+  readonly #shards: readonly ShardReplica[]
   readonly #reads = new Reads()
   readonly #coldReads = new ColdReads((task) => {
     this.contain(task)
@@ -109,7 +109,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
     const { clock } = ports
     this.#standstill = new Standstill({ clock, scheduler: this.#containment, touch: () => this.#touch() })
     const { shards } = replica.machine
-    this.#shards = new Map(Array.from(shards, ([shard, machine], at) => [shard, this.#serve(shard, machine, at > 0)]))
+    this.#shards = Array.from(shards, ([shard, machine], at) => this.#serve(shard, machine, at > 0))
     this.#execution = new Execution({
       id,
       clock: ports.clock,
@@ -121,7 +121,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
       containment: this.#containment,
       snapshot: () => ports.snapshot(id),
       executed: () => {
-        for (const { watches } of this.#shards.values()) watches.advance()
+        for (const { watches } of this.#shards) watches.advance()
         this.#advanced()
       },
       restored: () => this.#advanced(),
@@ -259,7 +259,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   submit(request: RaftRequest): void {
     if (this.#isStopped) return
     // Send the leader's time to a replica that returns: it could only extrapolate this time while it was disconnected.
-    if (request.type === 'reachable' && this.isLeader) for (const shard of this.#shards.values()) shard.tellTime()
+    if (request.type === 'reachable' && this.isLeader) for (const shard of this.#shards) shard.tellTime()
     this.core.submit(request, this.#ports.clock.now())
     this.#touch()
   }
@@ -269,7 +269,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
    * which it began.
    */
   shard(shard: number): ShardReplica | undefined {
-    return this.#shards.get(shard)
+    return this.#shards.find((replica) => replica.shard === shard)
   }
 
   command(shard: ShardReplica, source: Source, request: Request): void {
@@ -319,13 +319,13 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
 
   /** Deletes the copies for backups that can hold old values, because the node needs the memory. */
   dropOutdatedCopies(): void {
-    for (const { copies } of this.#shards.values()) copies.dropOutdated()
+    for (const { copies } of this.#shards) copies.dropOutdated()
   }
 
   /** Pauses deliveries until the given time. Returns whether consumers have unsettled messages. */
   pauseDeliveries(until: Millis): boolean {
     let hasUnsettled = false
-    for (const { duties } of this.#shards.values()) {
+    for (const { duties } of this.#shards) {
       duties.pause(until)
       hasUnsettled ||= duties.hasUnsettled
     }
@@ -338,7 +338,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
       for (const { id, payload } of this.#standstill.takeReleased())
         this.core.submit({ type: 'propose', id, payload }, now)
     }
-    for (const shard of this.#shards.values()) {
+    for (const shard of this.#shards) {
       shard.acks?.review()
       this.#propose(shard)
     }
@@ -364,14 +364,14 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
 
   persisted(upTo: Written): boolean {
     const hasNews = this.core.persisted(upTo)
-    for (const shard of this.#shards.values()) shard.synced(upTo.index)
+    for (const shard of this.#shards) shard.synced(upTo.index)
     return hasNews
   }
 
   perform(output: RaftOutput): void {
     switch (output.type) {
       case 'proposed':
-        for (const shard of this.#shards.values()) if (shard.placed(output.id, output.position)) break
+        for (const shard of this.#shards) if (shard.placed(output.id, output.position)) break
         break
       case 'refused':
         this.#refused(output)
@@ -454,18 +454,18 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   }
 
   #lead(): void {
-    for (const shard of this.#shards.values()) shard.lead(this.applied.index)
+    for (const shard of this.#shards) shard.lead(this.applied.index)
   }
 
   #refused(output: Extract<RaftOutput, { type: 'refused' }>): void {
     const reads = this.#reads.refused(output.id) ?? []
     for (const read of reads) read.source.reply(read.id, REPLY.notLeader, leaderHint(output.leader))
-    for (const shard of this.#shards.values()) shard.refused(output, () => this.applied.index)
+    for (const shard of this.#shards) shard.refused(output, () => this.applied.index)
   }
 
   #stepDown(): void {
     this.#standstill.abandon()
-    for (const shard of this.#shards.values()) shard.stepDown()
+    for (const shard of this.#shards) shard.stepDown()
   }
 
   #answerReads(): void {

@@ -73,7 +73,7 @@ export class Allowance {
   }
 
   hasRoomFor(member: Member): boolean {
-    return this.#hasRoom && (this.#waiting.size === 0 || this.#turn === member)
+    return this.#hasRoom() && (this.#waiting.size === 0 || this.#turn === member)
   }
 
   isWaiting(member: Member): boolean {
@@ -90,7 +90,7 @@ export class Allowance {
    * delivered together are also settled together.
    */
   offerRoom(): void {
-    while (this.#hasRoom && this.#waiting.size > 0) {
+    while (this.#hasRoom() && this.#waiting.size > 0) {
       const [next] = this.#waiting
       if (next === undefined) break
       this.#turn = next
@@ -99,13 +99,13 @@ export class Allowance {
     }
     this.#turn = undefined
     if (this.#waiting.size > 0) this.#tell()
-    else if (this.#hasRoom) {
+    else if (this.#hasRoom()) {
       this.#told?.tellNoneWaits()
       this.#told = undefined
     }
   }
 
-  get #hasRoom(): boolean {
+  #hasRoom(): boolean {
     return this.#unsettled < this.#credit && (this.#bytes < UNSETTLED_BYTES || this.#unsettled === 0)
   }
 

@@ -41,6 +41,8 @@ export class Followers {
   }
 
   take(): readonly TopicFollower[] {
+    // The leader asks after each entry, and `clear` allocates a new table.
+    if (this.#changed.size === 0) return []
     const changed = [...this.#changed]
     this.#changed.clear()
     return changed

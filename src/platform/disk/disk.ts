@@ -15,10 +15,10 @@ import {
   writeSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import { crc32 } from 'node:zlib'
 import { assert } from '../../base/assert.ts'
 import type { TroupeError } from '../../base/error.ts'
 import type { Disk, DiskFile, Done } from '../../host/port.ts'
+import { checksumOf } from '../system/checksum.ts'
 import { allocate } from './allocation.ts'
 import { AppendedFile } from './appended-file.ts'
 import { allocatePages, DirectFile } from './direct-file.ts'
@@ -166,7 +166,7 @@ export class DirectoryDisk implements Disk {
   }
 
   crc32(bytes: Uint8Array, seed?: number): number {
-    return crc32(bytes, seed)
+    return checksumOf(bytes, seed)
   }
 
   /**

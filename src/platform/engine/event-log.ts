@@ -28,8 +28,7 @@ export class EventLog {
   }
 
   add(event: NodeEvent): void {
-    // Leave out commits, which happen all the time, and other events of Raft unless somebody debugs it.
-    if (event.type === 'raft' && (event.event.type === 'committed' || !this.#log.isEnabled('raft', 'debug'))) return
+    if (event.type === 'raft' && !this.#log.isEnabled('raft', 'debug')) return
     if (this.#isNews(event)) this.#log.add(reportOf(event, this.#self))
   }
 

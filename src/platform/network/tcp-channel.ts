@@ -3,15 +3,14 @@
 import type { Socket } from 'node:net'
 import { setImmediate } from 'node:timers'
 import { TLSSocket } from 'node:tls'
-import { crc32 as nativeCrc32 } from 'node:zlib'
 import { assert } from '../../base/assert.ts'
 import { malformed, putWord, wordAt } from '../../base/bytes.ts'
-import { crc32 } from '../../base/crc.ts'
 import { TroupeError } from '../../base/error.ts'
 import { CHECKED_HEADER_BYTES, FRAME_HEADER_BYTES, FrameReader, writeFrameHeader } from '../../base/frame.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Channel } from '../../wire/channel.ts'
 import { FEATURE, Handshake, type Party } from '../../wire/handshake.ts'
+import { checksumOf } from '../system/checksum.ts'
 import type { InputObserver } from '../system/eager-scheduler.ts'
 import { systemCrypto } from '../system/random.ts'
 import type { BufferReclaimer } from './buffer-reclaimer.ts'
@@ -40,8 +39,6 @@ const FULL_CHUNK_BYTES = 32 * 1024
 
 /** The size of the CRC-32 before each frame, if both sides support it. */
 const CHECKSUM_BYTES = 4
-/** Frames up to this length get their checksum in JavaScript, which saves a native call. The length is an estimate. */
-const SHORT_BYTES = 96
 
 /** The speed below which a sender in the middle of a frame counts as stalled. */
 const SLOWEST_BYTES_PER_SECOND = 16 * 1024
@@ -338,10 +335,6 @@ export function connectChannel(address: string, options: ConnectOptions = {}): P
     }
     signal?.addEventListener('abort', abort, { once: true })
   })
-}
-
-function checksumOf(frame: Uint8Array): number {
-  return frame.length <= SHORT_BYTES ? crc32(frame) : nativeCrc32(frame)
 }
 
 function unreachable(address: string, error: TroupeError): TroupeError {

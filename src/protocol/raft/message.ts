@@ -240,5 +240,4 @@ export type RaftEvent =
   | { readonly type: 'recovered'; readonly term: Term; readonly index: LogIndex }
   /** The log has other members of the group now. */
   | ({ readonly type: 'reconfigured' } & Configuration)
-  | { readonly type: 'committed'; readonly index: LogIndex; readonly term: Term }
   | { readonly type: 'progress'; readonly peer: NodeId; readonly state: 'probe' | 'replicate' | 'snapshot' }

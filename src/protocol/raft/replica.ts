@@ -324,7 +324,6 @@ export class Replica {
     assert(index <= this.log.lastIndex, 'only entries of the log are committed')
     this.commit = index
     this.outbox.output({ type: 'commit', index })
-    this.outbox.event({ type: 'committed', index, term: this.log.termAt(index) ?? this.term })
   }
 
   refuse(id: number, reason: RefusalReason): void {

@@ -6,11 +6,17 @@ export class Terms {
   /** The index at which each term begins, ascending. */
   readonly #firsts: LogIndex[] = []
   readonly #terms: Term[] = []
+  /** The last items of both lists. Most calls need only these, and so save four loads from memory. */
+  #lastFirst: LogIndex = 0
+  #lastTerm: Term = 0
 
   /** Returns the term of an entry, which must be in the log. */
   at(index: LogIndex): Term {
+    return index >= this.#lastFirst ? this.#lastTerm : this.#search(index)
+  }
+
+  #search(index: LogIndex): Term {
     let high = this.#firsts.length - 1
-    if (index >= (this.#firsts[high] ?? 0)) return this.#terms[high] ?? 0
     let low = 0
     while (high - low > 1) {
       const middle = (low + high) >>> 1
@@ -22,15 +28,22 @@ export class Terms {
 
   /** Sets the term of an entry that is now the last one. */
   append(index: LogIndex, term: Term): void {
+    if (term !== this.#lastTerm || index <= this.#lastFirst || term === 0) this.#begin(index, term)
+  }
+
+  #begin(index: LogIndex, term: Term): void {
     const firsts = this.#firsts
     const terms = this.#terms
     while (firsts.length > 0 && (firsts[firsts.length - 1] ?? 0) >= index) {
       firsts.pop()
       terms.pop()
     }
-    if (terms.length > 0 && terms[terms.length - 1] === term) return
-    firsts.push(index)
-    terms.push(term)
+    if (terms.at(-1) !== term) {
+      firsts.push(index)
+      terms.push(term)
+    }
+    this.#lastFirst = firsts.at(-1) ?? index
+    this.#lastTerm = term
   }
 
   /** Forgets the terms that end before this entry. */
