@@ -187,8 +187,12 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
 
   /** Whether this replica has failed, and no other can take over. */
   get hasGivenUp(): boolean {
-    const isAlone = this.isDamaged && this.core.configuration.incoming.length === 1
-    return this.#containment.hasGivenUp || isAlone
+    return this.#containment.hasGivenUp || (this.isDamaged && this.isAlone)
+  }
+
+  /** Whether the group has only one voter. */
+  get isAlone(): boolean {
+    return this.core.configuration.incoming.length === 1
   }
 
   /** Whether the disk has damaged data that this replica needs, so that a new replica must take its place. */

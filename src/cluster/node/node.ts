@@ -249,7 +249,7 @@ export class ClusterNode {
         },
         commonLevel: (lost) => this.#introductions.commonLevel(lost),
         failed: ({ id }, error) => this.#ports.observe({ type: 'failed', group: id, error }),
-        damaged: ({ id }, error) => this.#ports.observe({ type: 'damaged', group: id, error }),
+        damaged: ({ id, isAlone }, error) => this.#ports.observe({ type: 'damaged', group: id, error, isAlone }),
         isOutdated: () => this.#introductions.charter.isOutdated,
         confirmedBefore: (id) => this.#introductions.charter.damaged.find(({ group }) => group === id)?.confirmed,
         observe: (group, event) => {

@@ -66,8 +66,11 @@ export type NodeEvent =
   | { readonly type: 'failed'; readonly group: GroupId; readonly error: TroupeError }
   /** The disk has damaged a snapshot of this node, which is written anew from memory. */
   | { readonly type: 'renewed'; readonly group: GroupId; readonly error: TroupeError }
-  /** The disk has damaged data that the replica of this group needs. It stops until another node leads the group. */
-  | { readonly type: 'damaged'; readonly group: GroupId; readonly error: TroupeError }
+  /**
+   * The disk has damaged data that the replica of this group needs. It stops until another node leads the group, which
+   * never happens if the replica is the only one.
+   */
+  | { readonly type: 'damaged'; readonly group: GroupId; readonly error: TroupeError; readonly isAlone: boolean }
   /** The replicas of this group have different states at an entry of the log, and no state has a majority. */
   | { readonly type: 'undecided'; readonly group: GroupId; readonly index: LogIndex }
   /** The other members have sent everything that the disk had damaged in the replica of this group. */

@@ -473,7 +473,7 @@ export class Router {
    */
   #isLoadingAlone(id: GroupId): boolean {
     const group = this.#ports.groups.get(id)
-    return group !== undefined && !group.isLoaded && group.core.configuration.incoming.length === 1
+    return group !== undefined && !group.isLoaded && group.isAlone
   }
 
   /** Closes the connection of a source that does not take its replies, which cannot be kept for ever. */

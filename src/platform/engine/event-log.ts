@@ -177,8 +177,10 @@ function reportOfGroup(
         return report('error', 'shard', 'DATA_DAMAGED', `${message} ${remedy}`)
       }
       const message = `the disk has damaged data of group ${event.group} (${String(file)}, byte ${String(offset)}).`
-      const remedy = 'This replica gets everything again from the leader of the group. Check the disk.'
-      return report('error', 'disk', 'DATA_DAMAGED', `${message} ${remedy}`)
+      const remedy = event.isAlone
+        ? 'No other node has this data, so its shards have stopped. Stop the node, and run `troupe repair` on its directory.'
+        : 'This replica gets everything again from the leader of the group.'
+      return report('error', 'disk', 'DATA_DAMAGED', `${message} ${remedy} Check the disk.`)
     }
     case 'mended': {
       const message = `the disk damaged a piece of a large payload, which was restored from node ${event.from}.`

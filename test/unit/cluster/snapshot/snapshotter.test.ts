@@ -189,6 +189,7 @@ test('a snapshot that proves to be damaged while it is loaded stops only its gro
   })
   await again.run(1000)
   expect(groupOf(again)?.failure?.message).toBe('the snapshot is damaged')
+  expect(again.events).toContainEqual(expect.objectContaining({ type: 'damaged', group: shard, isAlone: true }))
 })
 
 test('a snapshot that the state machine cannot read stops only its group', async () => {

@@ -58,3 +58,14 @@ test('the log reports only the first repair of a damaged payload, and only the f
   const malformed: NodeEvent = { type: 'malformed', node: b, error: new TroupeError('DATA_DAMAGED', 'a bad frame') }
   expect(codesOf([malformed, malformed, { ...malformed, node: a }])).toHaveLength(2)
 })
+
+test('the log promises a repair of damaged data only if another node has a copy', () => {
+  const lines: string[] = []
+  const log = new EventLog('a', new Log({ wallTime: () => 0 }, ({ message }) => lines.push(message)))
+  const error = new TroupeError('DATA_DAMAGED', 'damaged', { details: { file: 'snapshot', offset: 9 } })
+  for (const isAlone of [false, true]) log.add({ type: 'damaged', group: 1 as GroupId, error, isAlone })
+  expect(lines).toEqual([
+    expect.stringMatching(/byte 9\)\. This replica gets everything again from the leader/),
+    expect.stringMatching(/byte 9\)\. No other node has this data, .* run `troupe repair`/),
+  ])
+})
