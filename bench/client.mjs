@@ -44,7 +44,7 @@ async function rowOf({ operation, batch = 1 }, cell) {
 }
 
 /**
- * Makes calls so that servers and client optimize their code. All systems get the same time for that.
+ * Makes calls so that servers and client optimize their code. Only the fastest systems end before the time is over.
  * @param {import('./system.d.ts').Run} run
  * @param {import('./system.d.ts').Cell} cell
  */

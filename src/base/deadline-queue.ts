@@ -48,6 +48,7 @@ export class DeadlineQueue<Item> {
   #first(): Deadline<Item> | undefined {
     const listed = this.#ascending.first
     const other = this.#others.peek()
-    return other !== undefined && (listed === undefined || other.at < listed.at) ? other : listed
+    // Of two equal deadlines, the one in the heap is older.
+    return other !== undefined && (listed === undefined || other.at <= listed.at) ? other : listed
   }
 }

@@ -1,5 +1,5 @@
 /**
- * A set and a map for items that come and go quickly, such as the messages that a worker handles.
+ * A set and a map for items that come and go quickly, such as the calls that wait for their answers.
  *
  * V8 replaces the table of a `Set` or `Map` as items come and go, and links the old table to the new one. Once a table
  * is in the old generation, it keeps all later tables and their items alive until the next full garbage collection.

@@ -399,8 +399,8 @@ export class QueueWorker<Value, Input> implements Worker {
   }
 
   /**
-   * Settles all messages of a batch in one turn of the event loop, so that the acknowledgements are one entry in each
-   * shard's log.
+   * Settles all messages of a batch in one turn of the event loop, so that the acknowledgements share entries of the
+   * log.
    */
   async #handleTogether(runs: readonly HandlerRun[], handler: BatchHandler<Value>): Promise<void> {
     const received = new Map<QueueMessage<Value>, HandlerRun>()

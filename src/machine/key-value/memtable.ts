@@ -203,7 +203,7 @@ export class Memtable {
    * difference.
    */
   setLazily(key: Key, value: Span, revision: number): void {
-    const capacity = capacityFor(this.#size, this.#bytes)
+    const capacity = capacityFor(key.end - key.start + value.end - value.start, this.#size, this.#bytes)
     // `keyChanged` must be called at once, and a whole buffer must not wait for the disk.
     const mayWait = capacity > 0 && this.#reported === 0 && this.#values.hasHeads
     if (!mayWait || !this.#bufferOf(capacity).add(key, value, revision)) this.set(key, value, revision)
@@ -212,7 +212,7 @@ export class Memtable {
   /** Returns a buffer with at least this capacity. */
   #bufferOf(capacity: number): WriteBuffer {
     if (this.#buffer !== undefined && this.#buffer.capacity >= capacity) return this.#buffer
-    this.#drain()
+    assert(this.#buffer?.isEmpty !== false, 'a table grows only when its buffer is drained')
     this.#buffer = new WriteBuffer(capacity)
     return this.#buffer
   }

@@ -19,12 +19,13 @@ const WRITE_WORDS = 6
 /** From this number of keys on, a table has a large buffer. Executing it takes about a millisecond. */
 export const MANY_KEYS = 50_000
 const LARGE_CAPACITY = 1024
-/** A table with fewer keys has a small buffer once it outgrows the processor's cache. The buffer adds at most 3.5 %. */
+/** A table with fewer keys gets a small buffer, of 70 KiB, once it outgrows the processor's cache. */
 export const MANY_BYTES: number = 2 * 1024 * 1024
 const SMALL_CAPACITY = 256
 
-/** Returns how many writes a table of this size should gather; 0 for none. */
-export function capacityFor(keys: number, bytes: number): number {
+/** Returns how many writes of this length a table of this size should gather; 0 for none. */
+export function capacityFor(length: number, keys: number, bytes: number): number {
+  if (length > LARGEST_BYTES) return 0
   if (keys >= MANY_KEYS) return LARGE_CAPACITY
   return bytes >= MANY_BYTES ? SMALL_CAPACITY : 0
 }
@@ -66,7 +67,7 @@ export class WriteBuffer {
     const start = this.#used
     const keyEnd = start + key.end - key.start
     const end = keyEnd + value.end - value.start
-    if (end - start > LARGEST_BYTES || end > this.#bytes.length || this.#count === this.capacity) return false
+    if (end > this.#bytes.length || this.#count === this.capacity) return false
     if (this.#isDraining) return false
     copySpan(key, this.#bytes, start)
     copySpan(value, this.#bytes, keyEnd)

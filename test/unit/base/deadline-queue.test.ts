@@ -28,3 +28,12 @@ test.each([
   }
   expect(taken).toBeGreaterThan(1000)
 })
+
+test('equal deadlines leave in the order of their arrival', () => {
+  const queue = new DeadlineQueue<string>()
+  const long = queue.add('long', 99)
+  queue.add('first', 5)
+  queue.remove(long)
+  queue.add('second', 5)
+  expect([queue.takeDue(5), queue.takeDue(5)]).toEqual(['first', 'second'])
+})

@@ -1,3 +1,4 @@
+import { inspect } from 'node:util'
 import { expect, test } from 'vitest'
 import { LinkedList, type Place } from '../../../src/base/linked-list.ts'
 import { SeededRandom } from '../../../src/base/random.ts'
@@ -42,4 +43,10 @@ test('an iteration skips the items that are added or removed meanwhile', () => {
     [0, 2, 4],
     [10, 12, 14],
   ])
+})
+
+test('a logger that prints the place of an item prints no other item', () => {
+  const list = new LinkedList<string>()
+  const [, place] = ['before', 'mine', 'after'].map((item) => list.add(item))
+  expect(inspect(place, { depth: null }).match(/before|mine|after/g)).toEqual(['mine'])
 })

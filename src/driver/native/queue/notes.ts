@@ -17,7 +17,7 @@ export interface Begun {
   readonly number: number
   readonly token: number
   readonly attempt: number
-  /** The delivery's place in the notes, which set it. */
+  /** The delivery's place in the notes. Only `Notes` sets this. */
   noted?: Place<Begun> | undefined
 }
 
@@ -70,7 +70,9 @@ export class Notes {
   }
 
   forget(begun: Begun): void {
-    if (!this.#begun.remove(begun.noted) || this.#isClosed) return
+    const wasNoted = this.#begun.remove(begun.noted)
+    begun.noted = undefined
+    if (!wasNoted || this.#isClosed) return
     const { clock, scheduler } = this.#ports
     this.#rewriteTimer ??= scheduler.at(clock.now() + REWRITE_MS, () => this.#rewrite())
   }

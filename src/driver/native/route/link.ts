@@ -34,8 +34,8 @@ const FRAME_BYTES = 60 * 1024
  */
 const HALF_FRAME_BYTES = 32 * 1024
 /**
- * The same for an engine in this process, as a number of requests. A frame costs little there, and acknowledgements are
- * too short to fill one.
+ * For an engine in this process, a frame with half of the calls is also sent once it has this many requests. A frame
+ * costs little there, and acknowledgements are too short to fill one.
  */
 const HALF_FRAME_REQUESTS = 32
 /** The part of the recent concurrency that is left after a frame of replies. */
@@ -96,7 +96,7 @@ export interface LinkPorts extends TimePorts {
   patience(): number
 }
 
-/** Sends the requests of one turn of the event loop as one frame, at the end of the turn. */
+/** Sends the requests of one turn of the event loop at the end of the turn, or earlier if they fill a frame. */
 export class Link implements Carrier {
   readonly address: string
   /** The name of the node at the other end; `''` until its topology has arrived. */
@@ -312,8 +312,13 @@ export class Link implements Carrier {
     this.#complete(start)
     const { length } = this.#writer
     const isHalf = 2 * ++this.#framed >= this.#concurrency
-    const hasMany = isHalf && this.#framed >= HALF_FRAME_REQUESTS && this.#ports.isInProcess === true
-    if (hasMany || length > (isHalf ? HALF_FRAME_BYTES : FRAME_BYTES)) this.#flush()
+    if (length > (isHalf ? HALF_FRAME_BYTES : FRAME_BYTES) || (isHalf && this.#hasManyRequests())) this.#flush()
+  }
+
+  /** In a sudden burst, each frame must have as many requests as all earlier ones, so that the frames stay few. */
+  #hasManyRequests(): boolean {
+    const fewest = Math.max(HALF_FRAME_REQUESTS, this.#operations.count / 2)
+    return this.#framed >= fewest && this.#ports.isInProcess === true
   }
 
   #complete(start: number): void {

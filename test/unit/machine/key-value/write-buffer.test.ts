@@ -132,25 +132,22 @@ test('a large table buffers its writes, except while it has a key to report or i
   expect(isBuffered()).toBe(false)
 })
 
-test('a table with few keys buffers its writes once it has many bytes, and loses none when its buffer grows', () => {
+test('a table buffers few writes once it has many bytes, and more once it has many keys', () => {
   const table = new Memtable(HASH)
   const value = spanOf(new Uint8Array(100))
-  const isBuffered = (length: number): boolean => {
-    const { size, valueBytes } = table
+  let revision = 0
+  const waitingWith = (keys: number, length: number): number => {
+    for (let at = table.size; at < keys; at++) table.setLazily(keyNamed(`k${at}`), value, ++revision)
+    table.find(keyNamed('k0'))
+    const { valueBytes } = table
     // No other value has this length, so it takes new memory when it reaches the table.
-    table.setLazily(keyNamed('k0'), spanOf(new Uint8Array(length)), 2 * size + 1)
-    return table.valueBytes === valueBytes
-  }
-  const fill = (from: number, until: number): void => {
-    for (let at = from; at < until; at++) table.setLazily(keyNamed(`k${at}`), value, 2 * at + 2)
+    table.setLazily(keyNamed('k0'), spanOf(new Uint8Array(length)), ++revision)
+    let waiting = 0
+    for (; table.valueBytes === valueBytes; waiting++) table.setLazily(keyNamed('k1'), value, ++revision)
+    return waiting
   }
   const keys = Math.ceil(MANY_BYTES / 100)
-  fill(0, keys / 2)
-  expect(isBuffered(500)).toBe(false)
-  fill(table.size, keys)
-  expect(isBuffered(1000)).toBe(true)
-  fill(keys, MANY_KEYS + 2000)
-  expect(table.size).toBe(MANY_KEYS + 2000)
+  expect([waitingWith(keys / 2, 500), waitingWith(keys, 1000), waitingWith(MANY_KEYS, 1500)]).toEqual([0, 256, 1024])
 })
 
 test('after a read has failed to execute the buffered writes, the table does not go on without them', () => {

@@ -257,7 +257,11 @@ describe('a data directory', () => {
     const bytes = new TextEncoder().encode('123456789')
     expect(opened().crc32(bytes)).toBe(0xcbf43926)
     expect(crc32(bytes)).toBe(0xcbf43926)
-    expect(disk?.crc32(bytes, 77)).toBe(crc32(bytes, 77))
+    // The real disk computes the checksums of short and of long data in different ways.
+    for (const length of [0, 96, 97, 4096]) {
+      const data = Uint8Array.from({ length }, (_, at) => 7 * at)
+      expect(disk?.crc32(data, 77)).toBe(crc32(data, 77))
+    }
   })
 
   test('closing a data directory removes its lock', () => {

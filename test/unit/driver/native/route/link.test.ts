@@ -16,8 +16,8 @@ const HANDLER: LinkHandler = {
   closed: IGNORED,
 }
 
-/** Makes so many short calls at once, twice. Returns how many of the second calls each frame has. */
-async function framesOf(calls: number, isInProcess: boolean): Promise<number[]> {
+/** Makes bursts of so many short calls, each after the answers to the last. Returns the calls in each frame of the last burst. */
+async function framesOf(bursts: readonly number[], isInProcess = true): Promise<number[]> {
   const time = new VirtualTime()
   const frames: number[][] = []
   let receive: (frame: Uint8Array) => void = IGNORED
@@ -34,23 +34,29 @@ async function framesOf(calls: number, isInProcess: boolean): Promise<number[]> 
   }
   const ports = { clock: time, scheduler: time, isInProcess, handler: HANDLER, others: () => [], patience: () => 1 }
   const link = new Link('n1', { send, onFrame, onClose: IGNORED, close: IGNORED }, ports)
-  const callAll = async (): Promise<void> => {
+  for (const calls of bursts) {
+    const replies = new ByteWriter()
+    replies.u8(FRAME.replies)
+    for (const id of frames.splice(0).flat()) writeReply(replies, id, REPLY.answered, new Uint8Array(0))
+    receive(replies.take())
     for (let at = 0; at < calls; at++) link.send(new Operation(ASK, { shard: 0 }))
     await time.settle()
   }
-  await callAll()
-  const replies = new ByteWriter()
-  replies.u8(FRAME.replies)
-  for (const id of frames.splice(0).flat()) writeReply(replies, id, REPLY.answered, new Uint8Array(0))
-  receive(replies.take())
-  await callAll()
   return frames.map(({ length }) => length)
 }
 
 test('a program sends many short calls to its own engine in two frames, so that both threads have work', async () => {
-  expect(await framesOf(256, true)).toEqual([128, 128])
+  expect(await framesOf([256, 256])).toEqual([128, 128])
+})
+
+test('the frames stay large while some of the calls are with the application', async () => {
+  expect(await framesOf([256, 128, 128])).toEqual([112, 16])
+})
+
+test('the frames of a sudden burst double in size', async () => {
+  expect(await framesOf([1, 1000])).toEqual([32, 32, 64, 128, 256, 488])
 })
 
 test('a program sends few short calls, or those for another process, in one frame', async () => {
-  expect([await framesOf(20, true), await framesOf(256, false)]).toEqual([[20], [256]])
+  expect([await framesOf([20, 20]), await framesOf([256, 256], false)]).toEqual([[20], [256]])
 })
