@@ -1,5 +1,6 @@
 /** Numbers are little-endian. */
 
+import { copyBytes } from './copy-bytes.ts'
 import { TroupeError } from './error.ts'
 import { copySpan, type Span } from './span.ts'
 
@@ -83,7 +84,7 @@ export class ByteWriter {
   raw(bytes: Uint8Array): void {
     const { length } = bytes
     if (this.length + length > this.bytes.length) this.#grow(length)
-    if (length > SHORT_BYTES) this.bytes.set(bytes, this.length)
+    if (length > SHORT_BYTES) copyBytes(bytes, this.bytes, this.length)
     else for (let at = 0; at < length; at++) this.bytes[this.length + at] = bytes[at] ?? 0
     this.length += length
   }

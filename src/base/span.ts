@@ -1,5 +1,7 @@
 /** A span is a range of bytes in a larger buffer. Callers reuse one span object, to create no garbage. */
 
+import { copyBytes } from './copy-bytes.ts'
+
 export interface Span {
   bytes: Uint8Array
   start: number
@@ -41,6 +43,6 @@ export function isEqualSpan(a: Span, b: Span): boolean {
 }
 
 export function copySpan({ bytes, start, end }: Span, target: Uint8Array, at: number): void {
-  if (end - start > SHORT_BYTES) target.set(bytes.subarray(start, end), at)
+  if (end - start > SHORT_BYTES) copyBytes(bytes.subarray(start, end), target, at)
   else for (let from = start; from < end; from++) target[at + from - start] = bytes[from] ?? 0
 }

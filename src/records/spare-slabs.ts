@@ -4,6 +4,8 @@ import { longLivedBuffer } from '../base/long-lived-buffer.ts'
 export const SLAB_BYTES = 65_536
 /** How many slabs are kept: less memory than a node leaves free below its limit. */
 const MOST_SLABS = 512
+/** The same for slabs that have lost their last value. An emptied queue should not keep much memory. */
+const MOST_EMPTIED = 64
 
 /**
  * Slabs of `SLAB_BYTES` that all tables of a node share. Without them, a node that moves data to its disk would have the
@@ -26,5 +28,10 @@ export class SpareSlabs {
   /** Keeps the buffer of a slab that nobody may read any more, if it has the usual size and there is room. */
   keep({ buffer }: Uint8Array): void {
     if (buffer.byteLength === SLAB_BYTES && this.#slabs.length < MOST_SLABS) this.#slabs.push(buffer)
+  }
+
+  /** Like `keep`, for few slabs. A queue that fills and empties again and again then allocates nothing. */
+  keepEmptied(slab: Uint8Array): void {
+    if (this.#slabs.length < MOST_EMPTIED) this.keep(slab)
   }
 }

@@ -1,6 +1,7 @@
 /** Keeps many small values in a few large buffers, because allocating a buffer for each costs more than filling it. */
 
 import { assert, required } from '../base/assert.ts'
+import { copyBytes } from '../base/copy-bytes.ts'
 import { longLivedBuffer } from '../base/long-lived-buffer.ts'
 import { commonLength, copySpan, type Span } from '../base/span.ts'
 import { ColdSlabs } from './cold-slabs.ts'
@@ -114,7 +115,7 @@ export class ValueArena {
   write(address: Address, value: Uint8Array): void {
     const stage = stageOf(value.length)
     stage?.set(value)
-    this.bytesAt(address).set(stage ?? value, this.startOf(address))
+    copyBytes(stage ?? value, this.bytesAt(address), this.startOf(address))
   }
 
   /**
@@ -321,6 +322,7 @@ export class ValueArena {
   #release(slab: Slab): void {
     this.#forget(slab)
     this.#vacate(slab.address)
+    this.#spare?.keepEmptied(slab.bytes)
   }
 
   /** Lets a new slab have the number of the one at this address. */

@@ -50,8 +50,11 @@ export interface ShardPorts extends TimePorts {
   filled(shard: ShardReplica): void
 }
 
-/** The size of its commands at which a log entry is full, so that the next one begins. */
-const ENTRY_BYTES = 1024 * 1024
+/**
+ * The size of its commands at which a log entry is full, so that the next one begins. A much larger entry would need a
+ * new buffer, and leave the log's cache before the followers execute it.
+ */
+const ENTRY_BYTES = 64 * 1024
 
 export class ShardReplica {
   /** The shard's number. */

@@ -17,7 +17,7 @@ import {
 
 const FIRST_CAPACITY = 64 * 1024
 /** The size above which a buffer that a rare large batch has grown is replaced by a small one. */
-const LARGEST_KEPT = 1024 * 1024
+const LARGEST_KEPT = 4 * 1024 * 1024
 
 export class Batch {
   #bytes = new Uint8Array(FIRST_CAPACITY)

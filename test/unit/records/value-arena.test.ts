@@ -242,3 +242,20 @@ describe('ValueArena', () => {
     expect(inMemory()).toEqual([true, false, true, false])
   })
 })
+
+test('an arena that fills and empties again and again reuses its slabs, and keeps at most 4 MiB of them', () => {
+  const cold = new MemoryCold()
+  const arena = new ValueArena(cold)
+  /** Fills the arena, empties it, and returns the buffers that it has used. */
+  const cycle = (count: number): Set<ArrayBufferLike> => {
+    const addresses = Array.from({ length: count }, (_, at) => arena.put(new Uint8Array(8192).fill(at)))
+    expect(addresses.map((address) => arena.view(address, 8192)[8191])).toEqual(addresses.map((_, at) => at & 255))
+    const buffers = addresses.map((address) => arena.bytesAt(address).buffer)
+    for (const address of addresses) arena.free(address)
+    return new Set(buffers.filter(({ byteLength }) => byteLength === 65_536))
+  }
+  const first = cycle(256)
+  expect([...cycle(200)].filter((buffer) => !first.has(buffer))).toEqual([])
+  cycle(2000)
+  expect(cold.spare.size).toBe(4 * 2 ** 20)
+})

@@ -1,0 +1,38 @@
+/** Copies bytes quickly, also to and from [shared memory](./long-lived-buffer.ts). */
+
+const WORD_BYTES = 8
+/** Fewer bytes are copied at once, because the detour would cost as much as it saves. */
+const FEWEST_STAGED = 512
+const STAGE_BYTES = 16_384
+/** Ordinary memory for the detour. It holds nothing between two calls. */
+const STAGE = new Uint8Array(STAGE_BYTES + WORD_BYTES)
+
+/**
+ * Like `target.set(source, at)`, for ranges that do not overlap. V8 copies shared memory byte by byte unless both
+ * addresses are aligned alike. That is several times slower than a detour through memory that is aligned like the shared
+ * side.
+ */
+export function copyBytes(source: Uint8Array, target: Uint8Array, at: number): void {
+  if (source.length < FEWEST_STAGED) target.set(source, at)
+  else copyLong(source, target, at)
+}
+
+function copyLong(source: Uint8Array, target: Uint8Array, at: number): void {
+  const from = source.byteOffset % WORD_BYTES
+  const to = (target.byteOffset + at) % WORD_BYTES
+  const isFromShared = isShared(source)
+  if (from === to || isFromShared === isShared(target)) {
+    target.set(source, at)
+    return
+  }
+  const start = isFromShared ? from : to
+  for (let done = 0; done < source.length; done += STAGE_BYTES) {
+    const part = source.length <= STAGE_BYTES ? source : source.subarray(done, done + STAGE_BYTES)
+    STAGE.set(part, start)
+    target.set(STAGE.subarray(start, start + part.length), at + done)
+  }
+}
+
+function isShared({ buffer }: Uint8Array): boolean {
+  return !(buffer instanceof ArrayBuffer)
+}
