@@ -137,7 +137,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
       scheduler: this.#containment,
       shards: { shard, send: (to, command, target, id) => ports.sendToLeader(to, command, target, id) },
       isNamed,
-      isActive: () => this.isLeader && this.applied.term === this.core.term && !machine.isClosed,
+      isActive: () => this.#isActive() && !machine.isClosed,
       core: this.core,
       level: () => ports.level(),
       standstill: this.#standstill,
@@ -236,9 +236,17 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
     return Number.isFinite(this.#ports.liveness.lastHeard(node))
   }
 
-  /** Whether this replica has loaded its snapshot and executed nearly all committed entries, or has failed. */
+  /**
+   * Whether this replica has loaded its snapshot and executed nearly all committed entries, or has failed. For a leader,
+   * the entries of earlier terms suffice: a burst of its clients would delay any other leader, too.
+   */
   get isLoaded(): boolean {
-    return this.failure !== undefined || (this.#execution.isNearlyDone && !this.core.isRecovering)
+    return this.failure !== undefined || this.#isActive() || (this.#execution.isNearlyDone && !this.core.isRecovering)
+  }
+
+  /** Whether this replica leads, and has executed everything that was committed before. */
+  #isActive(): boolean {
+    return this.isLeader && this.applied.term === this.core.term
   }
 
   /** Whether this replica has failed, or has had all writes of its group at some time, executed or not. */
