@@ -2,6 +2,7 @@
 
 import { assert, required } from '../../base/assert.ts'
 import { ByteReader, ByteWriter, malformed } from '../../base/bytes.ts'
+import { copyBytes } from '../../base/copy-bytes.ts'
 import { HEADERS_LIMIT_BYTES } from '../../base/headers.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../base/limit.ts'
 import type { LeaderMicros } from '../../command/batch.ts'
@@ -82,7 +83,7 @@ export class RecordLog implements RecordStore {
     segment.written += length
     putNumber(segment.view, position, this.#next)
     putNumber(segment.view, position + 8, time)
-    segment.bytes.set(content, position + HEAD_BYTES)
+    copyBytes(content, segment.bytes, position + HEAD_BYTES)
     this.#bytes += length
     this.#count++
     this.#lastTime = time

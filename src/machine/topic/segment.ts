@@ -1,6 +1,7 @@
 /** A segment has consecutive records of a partition, in memory or in the cold store. */
 
 import { required } from '../../base/assert.ts'
+import { copyBytes } from '../../base/copy-bytes.ts'
 import { longLivedBuffer } from '../../base/long-lived-buffer.ts'
 import type { LeaderMicros } from '../../command/batch.ts'
 import type { BlockId, BlockShape, ColdStore } from '../../records/cold-store.ts'
@@ -157,7 +158,7 @@ export class Segment {
 
   copy(record: Uint8Array): void {
     const position = this.extend(record.length)
-    this.bytes.set(record, position)
+    copyBytes(record, this.bytes, position)
   }
 
   /**

@@ -164,7 +164,7 @@ export class Sender {
     }
     const shard = this.shardOf(queue, message)
     const isSpread = router.sessions.level >= CORRECTED_LEVEL && !this.#isSingle(queue)
-    encodeSend(bodies.begin(), sendCommand(queue, message, isSpread))
+    encodeSend(bodies.begin(message.payload.length), sendCommand(queue, message, isSpread))
     return router.submit(new Operation(this.#sendVerb, { map: queue.name, shard, value: bodies.end() }), options)
   }
 

@@ -28,11 +28,18 @@ export class Bodies {
   readonly #writer = new ByteWriter(BUFFER_BYTES)
   #start = 0
 
-  /** Begins the body of a command or query, which `end` completes. */
-  begin(): ByteWriter {
-    if (this.#writer.length > BUFFER_BYTES - LEAST_ROOM) this.#writer.take(BUFFER_BYTES)
-    this.#start = this.#writer.length
-    return this.#writer
+  /**
+   * Begins the body of a command or query, which `end` completes.
+   *
+   * @param payloadBytes the size of the body's payload, if that may be large
+   */
+  begin(payloadBytes = 0): ByteWriter {
+    const writer = this.#writer
+    const room = LEAST_ROOM + payloadBytes
+    // A buffer that a large body has grown is not used further, because a short body would keep all of it in memory.
+    if (writer.length + room > BUFFER_BYTES) writer.take(Math.max(BUFFER_BYTES, room))
+    this.#start = writer.length
+    return writer
   }
 
   end(): Uint8Array {
