@@ -8,8 +8,8 @@ const MOST_SLABS = 512
 const MOST_EMPTIED = 64
 
 /**
- * Slabs of `SLAB_BYTES` that all tables of a node share. Without them, a node that moves data to its disk would have the
- * memory only after the next garbage collection.
+ * Slabs of `SLAB_BYTES` that all tables of a node share. Without them, a node that moves data to its disk or empties
+ * a queue would have the memory only after the next garbage collection.
  */
 export class SpareSlabs {
   readonly #slabs: ArrayBufferLike[] = []

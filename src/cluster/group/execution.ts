@@ -60,6 +60,8 @@ const APPLY_BYTES = 256 * 1024
 const APPLY_ENTRIES = 512
 /** A follower gathers at most about a quarter of such a portion, so that one portion normally makes it current for a local read. */
 const [LAZY_BYTES, LAZY_ENTRIES] = [APPLY_BYTES / 4, APPLY_ENTRIES / 4]
+/** How long after its proposal a leader may execute an entry before it counts as too slow. */
+const TIMELY_MS: Millis = 3000
 
 export class Execution {
   readonly #ports: ExecutionPorts
@@ -77,6 +79,8 @@ export class Execution {
   #isCatchingUp = false
   /** When the present portion of entries began to be executed, by the monotonic clock. */
   #begunAt: Millis = 0
+  /** Whether this replica has executed the last one of its own proposals in time. */
+  isTimely = true
   /** The index of the entry after whose execution `#task` runs; -1 if there is no such task. */
   #awaited: LogIndex = -1
   #task: () => void = () => {}
@@ -250,7 +254,11 @@ export class Execution {
     const waiters = proposals.applied(entry)
     const { clock, meters } = this.#ports
     waiters?.stages?.committed(clock.now())
-    if (waiters !== undefined) meters?.replicated(shard, this.#begunAt - waiters.at, waiters.ids.length)
+    if (waiters !== undefined) {
+      const duration = this.#begunAt - waiters.at
+      this.isTimely = duration < TIMELY_MS
+      meters?.replicated(shard, duration, waiters.ids.length)
+    }
     try {
       machine.apply(batch, replyTo(waiters, watches))
       waiters?.stages?.executed(clock.now())

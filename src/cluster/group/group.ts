@@ -190,9 +190,10 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
     return this.#containment.hasGivenUp || (this.isDamaged && this.isAlone)
   }
 
-  /** Whether the group has only one voter. */
+  /** Whether this replica is the only voter of its group. */
   get isAlone(): boolean {
-    return this.core.configuration.incoming.length === 1
+    const { incoming, outgoing } = this.core.configuration
+    return [...incoming, ...outgoing].every((voter) => voter === this.#ports.self)
   }
 
   /** Whether the disk has damaged data that this replica needs, so that a new replica must take its place. */
@@ -237,11 +238,12 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   }
 
   /**
-   * Whether this replica has loaded its snapshot and executed nearly all committed entries, or has failed. For a leader,
-   * the entries of earlier terms suffice: a burst of its clients would delay any other leader, too.
+   * Whether this replica has loaded its snapshot and executed nearly all committed entries, or has failed. A leader may be
+   * behind for a moment, because a change of leader would delay its clients more than their burst does.
    */
   get isLoaded(): boolean {
-    return this.failure !== undefined || this.#isActive() || (this.#execution.isNearlyDone && !this.core.isRecovering)
+    if (this.failure !== undefined || (this.#isActive() && this.#execution.isTimely)) return true
+    return this.#execution.isNearlyDone && !this.core.isRecovering
   }
 
   /** Whether this replica leads, and has executed everything that was committed before. */

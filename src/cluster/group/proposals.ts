@@ -1,6 +1,6 @@
 /**
- * A leader's proposals: the commands of one turn of the event loop become one log entry. Each is answered once the
- * entry is applied.
+ * A leader's proposals: the commands of one turn of the event loop share a log entry, until that is full. Each is
+ * answered once its entry is applied.
  */
 
 import type { Clock, Millis } from '../../base/time.ts'
@@ -43,12 +43,12 @@ export class Proposals {
   #ids: number[] = []
   readonly #submitted = new Map<number, Waiters>()
   readonly #placed = new Map<LogIndex, Placed>()
-  /** The stages of the log entry with the commands of this turn of the event loop, if one of the commands is traced. */
+  /** The stages of the next log entry, if one of its commands is traced. */
   #stages: Stages | undefined
   /** Whether an entry with a traced command waits for the disk. */
   isTraced = false
 
-  /** The size of the commands that came in this turn of the event loop. */
+  /** The size of the commands of the next log entry. */
   get bytes(): number {
     return this.#writer.size
   }
@@ -74,7 +74,7 @@ export class Proposals {
     if (written !== undefined && this.#sources.at(-1) === target) this.#stages.keys.set(this.#ids.length - 1, written)
   }
 
-  /** Returns the entry of this turn of the event loop, which may be empty. Its outcome is reported under `number`. */
+  /** Returns the next log entry, which may be empty. Its outcome is reported under `number`. */
   take(number: number, time: { readonly micros: LeaderMicros; readonly at: Millis }, level: Level): Uint8Array {
     this.#submitted.set(number, { sources: this.#sources, ids: this.#ids, stages: this.#stages, at: time.at })
     this.#stages = undefined

@@ -51,8 +51,8 @@ export interface ShardPorts extends TimePorts {
 }
 
 /**
- * The size of its commands at which a log entry is full, so that the next one begins. A much larger entry would need a
- * new buffer, and leave the log's cache before the followers execute it.
+ * The size of its commands at which a log entry is full, so that the next one begins. For much larger entries, the writer
+ * could not reuse its buffer, and they would leave the log's cache before the followers execute them.
  */
 const ENTRY_BYTES = 64 * 1024
 
@@ -122,9 +122,14 @@ export class ShardReplica {
    * Adds a command to the next log entry. The reply is that of the state machine, or says why the command was refused.
    */
   add(target: ReplyTarget, id: number, command: Uint8Array): void {
+    this.#proposeIfFull()
     this.proposals.add(target, id, command)
-    if (this.proposals.bytes > ENTRY_BYTES) this.#ports.filled(this)
     this.#ports.touch()
+  }
+
+  /** A full entry waits for the next command, because a request for the trace of its last one may follow. */
+  #proposeIfFull(): void {
+    if (this.proposals.bytes > ENTRY_BYTES) this.#ports.filled(this)
   }
 
   /** Adds a client's command, unless the shard is being restored. */
@@ -137,6 +142,8 @@ export class ShardReplica {
   }
 
   #addWithAck(source: Source, { id, operation, bytes }: Request): void {
+    // An early answer must belong to the entry that gets the command.
+    this.#proposeIfFull()
     this.acks ??= new Acks(this.#ports.core)
     if (operation === OPERATION.commandOnLeader) {
       // After an early answer, the client would not learn of a refusal. So a command in doubt waits for its commit.

@@ -36,7 +36,7 @@ export class MemoryBudget {
   readonly limitBytes: number
   /** Set by a node that can move data to its disk. */
   relieve: Relieve | undefined
-  /** The memory of data that has moved to the disk, which new data uses first. It does not count as used. */
+  /** The memory of data that was deleted or has moved to the disk, which new data uses first. It does not count as used. */
   spare: { readonly size: number } = { size: 0 }
   /** The memory above which the node refuses writes. */
   readonly #most: number

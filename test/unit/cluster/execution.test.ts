@@ -47,22 +47,24 @@ test('before a follower answers a local read, it executes all entries that it kn
   expect(behind.map((group) => get(group, 'k'))).toEqual([Uint8Array.of(7), Uint8Array.of(7)])
 })
 
-test('a leader that is slow to execute a burst of large writes keeps its leadership', async () => {
+test.each([
+  ['keeps its shard if it executes them within two seconds', 16, 'leader'],
+  ['hands over its shard if it falls behind by many seconds', 24, 'follower'],
+])('a leader with a burst of large writes %s', async (_, writes, role) => {
   const cluster = new TestCluster(['n1', 'n2', 'n3'], 1)
   await cluster.run(8000)
   const groups = cluster.nodes.map((node) => required(node.groups.get(1 as GroupId), 'the shard'))
   const at = groups.findIndex(({ isLeader }) => isLeader)
   const { core, machine } = required(groups[at], 'a leader')
-  const { term } = core
   const shard = required(machine.shards.get(0), 'the shard')
   const apply = shard.apply.bind(shard)
   shard.apply = (entry, reply) => {
-    cluster.computers[at]?.standStill(100)
+    cluster.computers[at]?.standStill(role === 'leader' ? 100 : 300)
     apply(entry, reply)
   }
   const { maps } = cluster.application(true)
   let written = 0
-  for (let key = 0; key < 24; key++) void maps.set('m', `${key}`, new Uint8Array(600_000), {}).then(() => written++)
-  await cluster.run(4000)
-  expect([written, core.role, core.term]).toEqual([24, 'leader', term])
+  for (let key = 0; key < writes; key++) void maps.set('m', `${key}`, new Uint8Array(600_000), {}).then(() => written++)
+  await cluster.run(role === 'leader' ? 4000 : 9000)
+  expect([written, core.role]).toEqual([writes, role])
 })

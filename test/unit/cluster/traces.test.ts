@@ -16,11 +16,11 @@ const span: SpanRecord = {
   service: 'test',
 }
 
-async function set(cluster: TestCluster, driver: CompleteDriver, key: string): Promise<TracedCall> {
+async function set(cluster: TestCluster, driver: CompleteDriver, key: string, bytes = 8): Promise<TracedCall> {
   const trace: TracedCall = { context }
   const options: TracedOptions = { trace }
   let isDone = false
-  const done = driver.maps.set('users', key, new Uint8Array(8), options).then(() => {
+  const done = driver.maps.set('users', key, new Uint8Array(bytes), options).then(() => {
     isDone = true
   })
   while (!isDone) await cluster.run(1)
@@ -42,6 +42,13 @@ test('the trace of a write shows how long the leader took for each stage, also i
     expect(syncMs + replicateMs).toBeGreaterThan(6)
     expect(gatherMs + syncMs + replicateMs + executeMs).toBeLessThanOrEqual(total)
   }
+})
+
+test('a write that fills its log entry keeps its trace', async () => {
+  const cluster = new TestCluster(['n1'])
+  const driver = cluster.applicationAt('n1')
+  await cluster.run(2_000)
+  expect((await set(cluster, driver, 'large', 70_000)).stages?.executeMs).toBeGreaterThanOrEqual(0)
 })
 
 test('programs record spans only while some collector wants them, and every collector gets them', async () => {

@@ -28,7 +28,7 @@ export interface PieceSizes {
   readonly piece: number
 }
 
-/** All pieces that are under way fit together into one log entry and one slab of the log's payload cache. */
+/** All pieces that are under way fit together into one slab of the log's payload cache. */
 const SIZES: PieceSizes = { whole: VALUE_LIMIT_BYTES, piece: 120 * 1024 }
 
 /**

@@ -23,6 +23,8 @@ import { refusal } from './refusal.ts'
 const BUFFER_BYTES = 65_536
 /** `begin` replaces a buffer with less room than this. A body that does not fit makes the writer copy its buffer. */
 const LEAST_ROOM = 8192
+/** The usual room for the fields beside a payload, such as its key and headers. */
+const FIELD_BYTES = 1024
 
 export class Bodies {
   readonly #writer = new ByteWriter(BUFFER_BYTES)
@@ -35,7 +37,7 @@ export class Bodies {
    */
   begin(payloadBytes = 0): ByteWriter {
     const writer = this.#writer
-    const room = LEAST_ROOM + payloadBytes
+    const room = Math.max(LEAST_ROOM, payloadBytes + FIELD_BYTES)
     // A buffer that a large body has grown is not used further, because a short body would keep all of it in memory.
     if (writer.length + room > BUFFER_BYTES) writer.take(Math.max(BUFFER_BYTES, room))
     this.#start = writer.length
