@@ -4,14 +4,22 @@ import { Heap, type HeapEntry } from './heap.ts'
 import { LinkedList, type Place } from './linked-list.ts'
 import type { Millis } from './time.ts'
 
-/** An item's deadline: `add` returns it, and `remove` takes it. */
-export interface Deadline<Item> {
+/**
+ * An item's deadline: `add` returns it, and `remove` takes it. It is a class, because V8 may allocate the objects of a
+ * literal in the old generation. They would keep their items alive until a full garbage collection.
+ */
+export class Deadline<Item> {
   readonly item: Item
   readonly at: Millis
   /** The place of a deadline that came in order. */
-  place: Place<Deadline<Item>> | undefined
+  place: Place<Deadline<Item>> | undefined = undefined
   /** The entry of any other deadline. */
-  entry: HeapEntry<Deadline<Item>> | undefined
+  entry: HeapEntry<Deadline<Item>> | undefined = undefined
+
+  constructor(item: Item, at: Millis) {
+    this.item = item
+    this.at = at
+  }
 }
 
 /** A list has the deadlines that came in order, and a heap the others. */
@@ -25,7 +33,7 @@ export class DeadlineQueue<Item> {
   }
 
   add(item: Item, at: Millis): Deadline<Item> {
-    const deadline: Deadline<Item> = { item, at, place: undefined, entry: undefined }
+    const deadline = new Deadline(item, at)
     if (at >= (this.#ascending.last?.at ?? at)) deadline.place = this.#ascending.add(deadline)
     else deadline.entry = this.#others.add(deadline, at)
     return deadline

@@ -235,11 +235,6 @@ export class QueueWorker<Value, Input> implements Worker {
     }
     const run = new HandlerRun(this.#parts, this.#definition.name, delivered, this.#scheduleRenewal)
     this.#scheduleRenewal(run.renewAt)
-    const isNext = this.#waiting.length === 0 && this.#busy < this.#concurrency && this.#work.batch === undefined
-    if (isNext && isHeld(run)) {
-      this.#begin([run])
-      return
-    }
     this.#waiting.push(run)
     this.#start()
   }

@@ -12,10 +12,9 @@ test('a list keeps the order of its items while they come and go', () => {
     if (random.below(3) === 0) {
       model.add(places.length)
       places.push(list.add(places.length))
-    } else {
-      const item = places.length - 1 - random.below(8)
-      expect(list.remove(places[item])).toBe(model.delete(item))
     }
+    const item = places.length - 1 - random.below(16)
+    expect(list.remove(places[item])).toBe(model.delete(item))
     const items = [...model]
     expect([list.size, list.first, list.last]).toEqual([items.length, items[0], items.at(-1)])
   }
