@@ -36,6 +36,7 @@ const GROWING: ReadonlySet<number> = new Set([
   COMMAND.splice,
   COMMAND.emit,
   QUEUE_COMMAND.send,
+  QUEUE_COMMAND.sendAll,
   QUEUE_COMMAND.sendFlow,
   QUEUE_COMMAND.startFlow,
   QUEUE_COMMAND.upload,

@@ -43,6 +43,12 @@ export function encodeSend(writer: ByteWriter, command: SendCommand): void {
 
 /** Writes the fields of a `send` after the name of the queue. */
 export function encodeContent(writer: ByteWriter, command: Omit<SendCommand, 'queue'>): void {
+  encodeEnvelope(writer, command)
+  encodeBody(writer, command)
+}
+
+/** Writes the fields that the messages of a `sendAll` share, after the name of the queue. */
+export function encodeEnvelope(writer: ByteWriter, command: Omit<SendCommand, 'queue' | 'headers' | 'payload'>): void {
   writer.text(command.key)
   const flags = (command.isDueRelative ? 1 : 0) | (command.isExpiresRelative ? 2 : 0)
   writer.u8(command.isSpread === true ? flags | SPREAD : flags)
@@ -52,8 +58,29 @@ export function encodeContent(writer: ByteWriter, command: Omit<SendCommand, 'qu
   writer.text(command.deduplication)
   writer.u8(DEDUPLICATION_MODES.indexOf(command.mode))
   writer.u53(command.windowMs)
-  writeHeaders(writer, command.headers)
-  writer.blob(command.payload)
+}
+
+export function encodeBody(writer: ByteWriter, { headers, payload }: Pick<SendCommand, 'headers' | 'payload'>): void {
+  writeHeaders(writer, headers)
+  writer.blob(payload)
+}
+
+/** The bytes of an envelope between its key and its deduplication id, and after this id. */
+const [TIMES_BYTES, WINDOW_BYTES] = [18, 9]
+
+/** Counts the messages in the body of a `sendAll`, which ends with the reader's bytes. */
+export function countMessages(reader: ByteReader): number {
+  reader.skipText()
+  reader.skipText()
+  reader.raw(TIMES_BYTES)
+  reader.skipText()
+  reader.raw(WINDOW_BYTES)
+  let count = 0
+  for (; reader.remaining > 0; count++) {
+    reader.skipBlob()
+    reader.skipBlob()
+  }
+  return count
 }
 
 /** Writes the fields that a `sendFlow` has before those of a `send`. */

@@ -10,6 +10,10 @@ import type { QueueRules } from './rules.ts'
  *   with `duplicate` that of the earlier message. `full` if there is no room.
  * - `acknowledge` `[queue, id u53]`. `absent` if the message is gone; as a part `fenced`, so that the transaction
  *   fails.
+ * - `sendAll`: a `send` without a deduplication id, followed by `[headers blob, payload blob]` of further messages. They
+ *   get consecutive ids. Number: the last one. `full` unless all fit, whatever the queue's `overflow`.
+ * - `acknowledgeAll`: an `acknowledge`, followed by further ids. `fenced` if one message is gone. Both commands change all
+ *   messages or none, cannot be parts, and exist from level 3 on.
  * - `retry` `[queue, id u53, delayMs u53, error blob]` counts an attempt and delivers again after the delay, for which
  *   the key waits. After the last attempt the message dies with the reason `'attempts'`.
  * - `postpone` `[queue, id u53, delayMs u53, error blob]`: like `retry`, without counting an attempt. From level 3 on.
@@ -81,7 +85,12 @@ export const QUEUE_COMMAND = {
   postpone: 90,
   childLost: 91,
   forget: 92,
+  sendAll: 93,
+  acknowledgeAll: 94,
 } as const
+
+/** The most messages in a `sendAll` or an `acknowledgeAll`. */
+export const BUNDLE_LIMIT = 1024
 
 /**
  * Queries: `stats` `[queue]`, `peek` `[queue, what u8, after u53, limit u32]` (0 waiting, 1 delayed, 2 dead), `inspect`

@@ -5,6 +5,7 @@ import { isTroupeError } from '../../base/error.ts'
 import type { Clock, Millis } from '../../base/time.ts'
 import { COMMAND, COMMAND_HEAD_BYTES, QUERY } from '../../command/command.ts'
 import { QUEUE_COMMAND } from '../../command/queue.ts'
+import { countMessages } from '../../command/queue-encode.ts'
 import { forEachBody } from '../../command/transaction.ts'
 import type { BusyKey, NodeFacts } from '../../telemetry/node/facts.ts'
 import { isCommand } from '../../wire/command.ts'
@@ -97,20 +98,22 @@ export class Activity {
       this.#redrives.set(place, [...times, now].slice(-MOST_ROUNDS))
   }
 
-  /** Counts each part of a transaction as a call, because a driver sends the `set`s of a busy key as one. */
+  /** Counts each part of a transaction or bundle as a call, because a driver sends several calls as one command. */
   #count({ operation, bytes, shard }: Request): void {
-    if (isCommand(operation)) forEachBody(bytes, (kind, at) => this.#countAt(shard, placeOfCommand(kind, bytes, at)))
-    else if (operation === OPERATION.query && bytes[0] === QUERY.get) this.#countAt(shard, placeAt('map', bytes, 1))
+    if (operation === OPERATION.query && bytes[0] === QUERY.get) this.#countAt(shard, placeAt('map', bytes, 1), 1)
+    if (!isCommand(operation)) return
+    const calls = bytes[0] === QUEUE_COMMAND.sendAll ? (read(bytes, COMMAND_HEAD_BYTES, countMessages) ?? 0) : 1
+    forEachBody(bytes, (kind, at) => this.#countAt(shard, placeOfCommand(kind, bytes, at), calls))
   }
 
-  #countAt(shard: number, place: string | undefined): void {
+  #countAt(shard: number, place: string | undefined, calls: number): void {
     if (place === undefined) return
     for (const sample of this.#samples) {
-      sample.calls++
+      sample.calls += calls
       const ofShard = sample.shards.get(shard) ?? 0
-      if (ofShard > 0 || sample.shards.size < MOST_PLACES) sample.shards.set(shard, ofShard + 1)
-      const calls = sample.keys.get(place) ?? 0
-      if (calls > 0 || sample.keys.size < MOST_KEYS) sample.keys.set(place, calls + 1)
+      if (ofShard > 0 || sample.shards.size < MOST_PLACES) sample.shards.set(shard, ofShard + calls)
+      const ofKey = sample.keys.get(place) ?? 0
+      if (ofKey > 0 || sample.keys.size < MOST_KEYS) sample.keys.set(place, ofKey + calls)
     }
   }
 }
@@ -118,7 +121,7 @@ export class Activity {
 /** Returns the kind, name and key of a command that concerns one key. */
 function placeOfCommand(kind: number | undefined, bytes: Uint8Array, at: number): string | undefined {
   if (kind === COMMAND.set || kind === COMMAND.delete) return placeAt('map', bytes, at + CONDITION_BYTES)
-  return kind === QUEUE_COMMAND.send ? placeAt('queue', bytes, at) : undefined
+  return kind === QUEUE_COMMAND.send || kind === QUEUE_COMMAND.sendAll ? placeAt('queue', bytes, at) : undefined
 }
 
 function placeAt(kind: BusyKey['kind'], bytes: Uint8Array, at: number): string | undefined {
@@ -126,13 +129,14 @@ function placeAt(kind: BusyKey['kind'], bytes: Uint8Array, at: number): string |
   return texts === undefined ? undefined : [kind, ...texts].join('\0')
 }
 
-/**
- * Reads the names in a command. Undefined if the command is malformed, which the state machine will tell the program.
- */
 function readTexts(bytes: Uint8Array, at: number, count: number): readonly string[] | undefined {
-  const reader = new ByteReader(bytes, at)
+  return read(bytes, at, (reader) => Array.from({ length: count }, () => reader.text()))
+}
+
+/** Reads a part of a command. Undefined if the command is malformed, which the state machine will tell the program. */
+function read<Part>(bytes: Uint8Array, at: number, readPart: (reader: ByteReader) => Part): Part | undefined {
   try {
-    return Array.from({ length: count }, () => reader.text())
+    return readPart(new ByteReader(bytes, at))
   } catch (error) {
     if (isTroupeError(error, 'DATA_DAMAGED')) return undefined
     throw error

@@ -1,32 +1,24 @@
 /** Executes the commands of queues. Each command is read completely and checked before anything changes. */
 
 import { type ByteReader, malformed } from '../../base/bytes.ts'
-import { HEADERS_LIMIT_BYTES } from '../../base/headers.ts'
-import { CHILDREN_LIMIT, KEY_LIMIT_BYTES, PROGRESS_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../base/limit.ts'
+import { KEY_LIMIT_BYTES, PROGRESS_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../base/limit.ts'
 import type { LeaderMicros } from '../../command/batch.ts'
 import { expectEnd, STATUS } from '../../command/command.ts'
-import { DEATHS, DEDUPLICATION_MODES, QUEUE_COMMAND } from '../../command/queue.ts'
-import { decodeSettings, oneOf, SPREAD } from '../../command/queue-encode.ts'
+import { DEATHS, QUEUE_COMMAND } from '../../command/queue.ts'
+import { decodeSettings, oneOf } from '../../command/queue-encode.ts'
 import type { QueueRules } from '../../command/rules.ts'
+import { acknowledgeAll, sendAll } from './bundle.ts'
 import { executeArrival, executeLoss } from './child.ts'
 import { executeForget } from './dead-letter.ts'
 import type { CommandExecution, Execution } from './execution.ts'
-import { beginFlow, type Flow, flowNameOf, WAITING_FOR_CHILDREN } from './flow.ts'
+import { flowNameOf } from './flow.ts'
 import type { IdList } from './ids.ts'
-import { FLAG, type NewMessage } from './messages.ts'
-import { readPriority } from './snapshot.ts'
+import { FLAG } from './messages.ts'
+import { capped, type OutgoingMessage, readFlowHead, readMessage } from './read-message.ts'
 import type { QueueState } from './state.ts'
 
 const NEVER: number = Number.POSITIVE_INFINITY
 const DEATH_NAMES: readonly string[] = DEATHS
-
-export interface OutgoingMessage extends NewMessage {
-  readonly mode: (typeof DEDUPLICATION_MODES)[number]
-  /** How long the deduplication id is in use, in microseconds; 0: as long as the message exists. */
-  readonly window: number
-  /** Whether the sender does not know that all messages of the queue are in one shard. */
-  readonly isSpread?: boolean
-}
 
 /**
  * Executes a command of a queue. Returns whether the queue may have changed. Throws `malformed` before anything has
@@ -48,6 +40,8 @@ export function executeCommand(
     outcome.status = STATUS.full
     return false
   }
+  if (kind === QUEUE_COMMAND.sendAll) return sendAll(state, reader, execution)
+  if (kind === QUEUE_COMMAND.acknowledgeAll) return acknowledgeAll(state, reader, execution)
   if (kind === QUEUE_COMMAND.sendLarge) return sendLarge(state, reader, execution)
   if (kind === QUEUE_COMMAND.acknowledge) return acknowledge(state, reader, execution)
   if (ABOUT_MESSAGES.has(kind)) return executeOnMessage(kind, state, reader, execution)
@@ -176,47 +170,6 @@ function deduplicate(state: QueueState, message: OutgoingMessage, time: LeaderMi
 function openWindow(state: QueueState, message: OutgoingMessage, id: number, time: LeaderMicros): void {
   if (message.deduplication === '') return
   state.windows.open(message.deduplication, id, message.window === 0 ? NEVER : capped(time + message.window))
-}
-
-function readFlowHead(reader: ByteReader): Flow {
-  const name = reader.text(KEY_LIMIT_BYTES)
-  const children = reader.u16()
-  if (name === '') throw malformed('a flow must have a name')
-  if (children === 0 || children > CHILDREN_LIMIT)
-    throw malformed(`a flow must have 1 to ${CHILDREN_LIMIT} children, got ${children}`)
-  return beginFlow(name, children)
-}
-
-function readMessage(
-  reader: ByteReader,
-  time: LeaderMicros,
-  flow: Flow | undefined,
-  isCorrected: boolean,
-): OutgoingMessage {
-  const key = reader.text(KEY_LIMIT_BYTES)
-  const flags = reader.u8()
-  if (flags > (isCorrected ? 7 : 3)) throw malformed(`a message has flags that this version does not know: ${flags}`)
-  const priority = readPriority(reader)
-  const due = reader.u53()
-  const expires = reader.u53()
-  const deduplication = reader.text(KEY_LIMIT_BYTES)
-  const mode = oneOf(DEDUPLICATION_MODES, reader.u8())
-  const window = reader.u53() * 1000
-  const start = reader.at
-  reader.skipBlob(HEADERS_LIMIT_BYTES)
-  reader.skipBlob(VALUE_LIMIT_BYTES)
-  return {
-    key,
-    priority,
-    due: flow === undefined ? Math.max(time, (flags & 1) !== 0 ? capped(time + due) : due) : WAITING_FOR_CHILDREN,
-    expires: expires === 0 ? NEVER : (flags & 2) !== 0 ? capped(time + expires) : expires,
-    deduplication,
-    mode,
-    window,
-    body: reader.bytes.subarray(start, reader.at),
-    flow,
-    isSpread: (flags & SPREAD) !== 0,
-  }
 }
 
 const ABOUT_MESSAGES: ReadonlySet<number> = new Set([
@@ -438,8 +391,4 @@ function redrive(state: QueueState, limit: number, death: number, time: LeaderMi
   })
   for (const slot of slots) state.redrive(slot, time)
   return slots.length
-}
-
-function capped(time: LeaderMicros): LeaderMicros {
-  return Math.min(time, Number.MAX_SAFE_INTEGER)
 }

@@ -23,10 +23,11 @@ import {
 import { answerOverview, answerPiece, answerQuery, answerQueues } from './answer.ts'
 import { MemoryBodies } from './bodies.ts'
 import type { QueueContext } from './context.ts'
-import { executeCommand, type OutgoingMessage, purge, sendMessage } from './execute.ts'
+import { executeCommand, purge, sendMessage } from './execute.ts'
 import type { CommandExecution, Execution } from './execution.ts'
 import { findDeduplicated } from './firing.ts'
 import type { LeaderNotices } from './order.ts'
+import type { OutgoingMessage } from './read-message.ts'
 import { QueueRegistry } from './registry.ts'
 import { FrozenQueue, freezeUploads, frozenFacts, loadSection } from './snapshot.ts'
 import { QueueState } from './state.ts'
@@ -43,6 +44,7 @@ const ALL = 2
 const CLEANUPS: ReadonlySet<number> = new Set([QUEUE_COMMAND.purge, QUEUE_COMMAND.redrive])
 const SENDS: ReadonlySet<number> = new Set([
   QUEUE_COMMAND.send,
+  QUEUE_COMMAND.sendAll,
   QUEUE_COMMAND.sendFlow,
   QUEUE_COMMAND.startFlow,
   QUEUE_COMMAND.sendLarge,

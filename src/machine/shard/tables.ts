@@ -39,6 +39,8 @@ const LEVEL_3_KINDS: ReadonlySet<number> = new Set([
   QUEUE_COMMAND.discard,
   QUEUE_COMMAND.childLost,
   QUEUE_COMMAND.forget,
+  QUEUE_COMMAND.sendAll,
+  QUEUE_COMMAND.acknowledgeAll,
   TOPIC_COMMAND.groupKeep,
   TOPIC_COMMAND.groupDelete,
   LEASE_COMMAND.leaseRemaining,

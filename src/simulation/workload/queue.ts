@@ -162,14 +162,14 @@ function senderOf(name: string, shape: Shape, log: QueueLog): Program {
   return producer(name, { working: log.working, pauseMs: shape.pauseMs, make })
 }
 
-/** Sends a message, or several of one key without awaiting each of them. */
+/** Sends a message, or several without awaiting each of them: of one key, or without keys as a bundle. */
 async function sendSome(context: ProgramContext, number: number, shape: Shape, log: QueueLog): Promise<void> {
   const { random } = context
-  if (shape.queue.rules.order === 'none' || random.next() < 0.9) {
+  if (random.next() < 0.85) {
     await sendOne(context, String(number), shape, log)
     return
   }
-  const key = `key-${random.below(KEYS)}`
+  const key = shape.queue.rules.order === 'none' || random.next() < 0.3 ? '' : `key-${random.below(KEYS)}`
   const sends: Promise<void>[] = []
   let after: SendRecord | undefined
   for (let at = 0; at < 4; at++) {
@@ -177,7 +177,7 @@ async function sendSome(context: ProgramContext, number: number, shape: Shape, l
     const record = log.sent({ content, key, deduplication: '', delayMs: 0, after, invokedAt: context.now() })
     const plain = { headers: {}, delay: 0, ttl: Number.POSITIVE_INFINITY, priority: 0, deduplication: undefined }
     sends.push(send({ key, payload: TEXT.encode(content), ...plain }, record, { context, shape, log }))
-    after = record
+    if (key !== '') after = record
   }
   await Promise.all(sends)
 }
@@ -244,7 +244,7 @@ async function consumeSome(count: number, context: ProgramContext, shape: Shape,
   })
   const over = new AbortController()
   const abandoned: DeliveryRecord[] = []
-  const parts = { context, shape, log, over: over.signal, abandoned }
+  const parts = { context, shape, log, over: over.signal, abandoned, together: sharedPause(context) }
   let left = count
   try {
     for await (const message of deliveries) {
@@ -269,6 +269,20 @@ interface HandlerParts {
   /** Aborts when the consumption has ended, and all unsettled messages return to the queue. */
   readonly over: AbortSignal
   readonly abandoned: DeliveryRecord[]
+  together(): Promise<void>
+}
+
+/** Returns a pause that ends for all waiting handlers at once, so that their acknowledgements form a bundle. */
+function sharedPause({ random, sleep }: ProgramContext): () => Promise<void> {
+  let shared: Promise<void> | undefined
+  const pause = async (): Promise<void> => {
+    await sleep(random.below(50))
+    shared = undefined
+  }
+  return () => {
+    shared ??= pause()
+    return shared
+  }
 }
 
 async function handle(message: DeliveredMessage, record: DeliveryRecord, parts: HandlerParts): Promise<void> {
@@ -278,9 +292,9 @@ async function handle(message: DeliveredMessage, record: DeliveryRecord, parts: 
   const chance = closing.aborted ? 1 : random.next() / shape.unusualShare
   const isPoison = record.content.endsWith(POISON)
   const isHere = await fetchPayload(message, record, parts)
-  await sleep(random.below(50))
   if (chance < 0.1) await attempt(message.extend(2 * message.leaseMs, {}), 'FENCED')
   if (chance < 0.2) await sleep(random.below(2 * message.leaseMs))
+  await (random.next() < 0.5 ? parts.together() : sleep(random.below(50)))
   const abandons = !isPoison && chance > 0.2 && chance < 0.4
   if (over.aborted || abandons) {
     record.end = 'abandoned'

@@ -15,8 +15,9 @@ import { OPERATION } from '../../../wire/request.ts'
 import type { CallOptions, DeathReason, Delivered, Effect, LargePayload } from '../../contract.ts'
 import { messageId } from '../../message-id.ts'
 import { type Bodies, type Done, leaderVerb, settleVerb } from '../route/body.ts'
+import { type Bundling, bundleVerb } from '../route/bundle.ts'
 import type { Link } from '../route/link.ts'
-import { Operation, type Verb } from '../route/operation.ts'
+import { type Caller, Operation, type Verb } from '../route/operation.ts'
 import { refusal } from '../route/refusal.ts'
 import type { Router } from '../route/router.ts'
 import type { Beginning, BeginningReporter } from './beginnings.ts'
@@ -26,6 +27,12 @@ import type { Begun } from './notes.ts'
 
 const ACKNOWLEDGED: Measured = { kind: 'queue', operation: 'acknowledge' }
 const ACKNOWLEDGE = settleVerb(QUEUE_COMMAND.acknowledge, ACKNOWLEDGED)
+const ACKNOWLEDGEMENTS: Bundling<Done> = {
+  one: ACKNOWLEDGE,
+  all: bundleVerb(settleVerb(QUEUE_COMMAND.acknowledgeAll, ACKNOWLEDGED)),
+  encodeHead: (writer, queue) => writer.text(queue),
+  answerOf: (done) => done,
+}
 const RETRY = settleVerb(QUEUE_COMMAND.retry, { kind: 'queue', operation: 'retry' })
 const POSTPONE = settleVerb(QUEUE_COMMAND.postpone)
 const REJECT = settleVerb(QUEUE_COMMAND.reject, { kind: 'queue', operation: 'reject' })
@@ -167,7 +174,12 @@ export class DeliveredMessage implements Delivered, Beginning, Begun {
   }
 
   acknowledge(options: CallOptions): Promise<void> {
-    return this.#settle(ACKNOWLEDGE, this.#ownBody(), options)
+    const { router, queue, shard } = this.#holder
+    if (!router.bundler.takes(options)) return this.#settle(ACKNOWLEDGE, this.#ownBody(), options)
+    return this.#settleBy((caller) => {
+      router.bundler.begin(ACKNOWLEDGEMENTS, { queue, shard, timeout: options.timeout }, 0).u53(this.number)
+      router.bundler.add(caller)
+    })
   }
 
   retry(delay: Millis, error: Uint8Array, options: CallOptions): Promise<void> {
@@ -272,11 +284,19 @@ export class DeliveredMessage implements Delivered, Beginning, Begun {
   }
 
   #settle(verb: Verb<Done>, value: Uint8Array, options: CallOptions): Promise<void> {
-    if (this.#state !== 'open') return Promise.reject(this.#notHeld())
     const { router, shard, queue } = this.#holder
+    return this.#settleBy(({ token, resolve, reject }) => {
+      const operation = new Operation(verb, { map: queue, shard, value, token })
+      operation.resolve = resolve
+      operation.reject = reject
+      router.admit(operation, options)
+    })
+  }
+
+  #settleBy(send: (caller: Caller<Done>) => void): Promise<void> {
+    if (this.#state !== 'open') return Promise.reject(this.#notHeld())
     this.#state = 'settling'
     this.#holder.settling(this)
-    const operation = new Operation(verb, { map: queue, shard, value, token: this.token })
     // `router.submit` with `then` would cost a second promise for each message.
     return new Promise((resolve, reject) => {
       const settled = (): void => {
@@ -285,9 +305,7 @@ export class DeliveredMessage implements Delivered, Beginning, Begun {
         resolve()
       }
       const failed = (error: unknown): void => reject(this.#failed(error))
-      operation.resolve = settled
-      operation.reject = failed
-      router.admit(operation, options)
+      send({ token: this.token, resolve: settled, reject: failed })
     })
   }
 

@@ -1,7 +1,31 @@
 import { ByteReader, type ByteWriter } from '../../../base/bytes.ts'
-import { encodeContent, encodeLargeHead, type SendCommand, SPREAD } from '../../../command/queue-encode.ts'
+import {
+  encodeContent,
+  encodeEnvelope,
+  encodeLargeHead,
+  type SendCommand,
+  SPREAD,
+} from '../../../command/queue-encode.ts'
 import type { NamedQueue, OutgoingMessage } from '../../contract.ts'
+import { BUNDLED_BYTES } from '../route/bundle.ts'
 import type { LargeName } from './large.ts'
+import type { RuledQueue } from './rules.ts'
+
+/** A queue with a lower `limit` is often full. It would then get each bundle twice: whole, and message by message. */
+const LEAST_BUNDLED_LIMIT = 4096
+/** The fields of a message that has no options but headers. */
+const PLAIN: Omit<SendCommand, 'queue' | 'headers' | 'payload'> = {
+  key: '',
+  priority: 0,
+  due: 0,
+  isDueRelative: false,
+  expires: 0,
+  isExpiresRelative: false,
+  deduplication: '',
+  mode: 'drop',
+  windowMs: 0,
+  isSpread: true,
+}
 
 /** A large payload that its shard has already. */
 export interface StoredPayload extends LargeName {
@@ -42,6 +66,22 @@ export function sendCommand(queue: NamedQueue, message: OutgoingMessage, isSprea
     payload,
     isSpread,
   }
+}
+
+/** Whether a message can be a part of a bundle: it is small and plain, and its queue will probably have room. */
+export function mayBundle({ rules }: RuledQueue, message: OutgoingMessage): boolean {
+  const { key, delay, ttl, priority, deduplication, payload } = message
+  const isPlain =
+    key === '' && delay === 0 && ttl === Number.POSITIVE_INFINITY && priority === 0 && deduplication === undefined
+  return (
+    isPlain && payload.length <= BUNDLED_BYTES && rules.limit >= LEAST_BUNDLED_LIMIT && rules.overflow !== 'drop-oldest'
+  )
+}
+
+/** Writes the fields that a plain message has before its headers. */
+export function encodePlainHead(writer: ByteWriter, queue: string): void {
+  writer.text(queue)
+  encodeEnvelope(writer, PLAIN)
 }
 
 /** Returns the body of a `send` without the mark that its sender uses all shards; undefined if the body has no mark. */

@@ -4,19 +4,20 @@ import { DEFAULT_TIMEOUT_MS, type TimePorts } from '../../../base/time.ts'
 import { COMMAND, STATUS } from '../../../command/command.ts'
 import { CORRECTED_LEVEL } from '../../../command/level.ts'
 import { QUEUE_COMMAND } from '../../../command/queue.ts'
-import { encodeSend } from '../../../command/queue-encode.ts'
+import { encodeBody, encodeSend } from '../../../command/queue-encode.ts'
 import type { Part } from '../../../command/transaction.ts'
 import type { Measured } from '../../../telemetry/metric/call-meters.ts'
 import type { CallOptions, Fence, NamedQueue, OutgoingMessage, Sent } from '../../contract.ts'
 import { messageId } from '../../message-id.ts'
 import { Spread } from '../../spread.ts'
 import { type Bodies, commandVerb, type Done, ruledVerb } from '../route/body.ts'
+import { type BundleName, type Bundling, bundleVerb } from '../route/bundle.ts'
 import { fenceOf } from '../route/fence.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import { type FencedOptions, KeyOrder, type Sending } from './key-order.ts'
 import type { LargePayloads } from './large.ts'
-import { encodeLarge, type StoredPayload, sendCommand, unspread } from './outgoing.ts'
+import { encodeLarge, encodePlainHead, mayBundle, type StoredPayload, sendCommand, unspread } from './outgoing.ts'
 import type { QueueRuleBook, RuledQueue } from './rules.ts'
 
 interface SenderPorts extends TimePorts {
@@ -40,6 +41,7 @@ export class Sender {
   readonly #ports: SenderPorts
   readonly #sendVerb: Verb<Sent>
   readonly #sendLargeVerb: Verb<Sent>
+  readonly #bundling: Bundling<Sent>
   /** Chooses the shards of messages without a key. */
   readonly #spread: Spread
   readonly #keyOrder: KeyOrder
@@ -51,6 +53,16 @@ export class Sender {
     const unruled = (name: string): void => ports.rules.renew(name)
     this.#sendVerb = spreadingVerb(sendVerb(ruledVerb(QUEUE_COMMAND.send, SEND, unruled)), ports)
     this.#sendLargeVerb = sendVerb(ruledVerb(QUEUE_COMMAND.sendLarge, SEND, unruled))
+    this.#bundling = {
+      one: this.#sendVerb,
+      all: bundleVerb(ruledVerb(QUEUE_COMMAND.sendAll, SEND, unruled)),
+      encodeHead: encodePlainHead,
+      answerOf: ({ revision, shard, receipt }, later) => ({
+        id: messageId(shard, revision - later),
+        isDuplicate: false,
+        receipt,
+      }),
+    }
   }
 
   send(queue: NamedQueue, message: OutgoingMessage, options: FencedOptions): Promise<Sent> {
@@ -164,8 +176,16 @@ export class Sender {
     }
     const shard = this.shardOf(queue, message)
     const isSpread = router.sessions.level >= CORRECTED_LEVEL && !this.#isSingle(queue)
+    if (isSpread && mayBundle(queue, message) && router.bundler.takes(options))
+      return this.#bundle({ queue: queue.name, shard, timeout: options.timeout }, message)
     encodeSend(bodies.begin(message.payload.length), sendCommand(queue, message, isSpread))
     return router.submit(new Operation(this.#sendVerb, { map: queue.name, shard, value: bodies.end() }), options)
+  }
+
+  #bundle(name: BundleName, message: OutgoingMessage): Promise<Sent> {
+    const { bundler } = this.#ports.router
+    encodeBody(bundler.begin(this.#bundling, name, message.payload.length), message)
+    return new Promise((resolve, reject) => bundler.add({ token: 0, resolve, reject }))
   }
 
   async #submitFenced(

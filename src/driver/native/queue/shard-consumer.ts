@@ -127,6 +127,8 @@ export class ShardConsumer implements StreamHandler, Holder, Member, BeginningRe
   }
 
   end(): void {
+    // The leader would refuse acknowledgements that come after the end of the stream.
+    this.router.bundler.send()
     this.#stream.credit(RELEASE_ALL)
     this.#stream.end()
     this.#lose(() => true)

@@ -43,7 +43,7 @@ export class Admission {
   /** Admits an operation, or throws if it must not begin. */
   admit(operation: Operation<unknown>, { signal, timeout = DEFAULT_TIMEOUT_MS, trace }: TracedOptions): void {
     if (!(timeout >= 0)) throw badArgument('timeout', 'a number of milliseconds of at least 0', timeout)
-    if (this.#count >= OPERATIONS_LIMIT) throw overloadedError(`${OPERATIONS_LIMIT} calls`)
+    if (this.#count + operation.calls > OPERATIONS_LIMIT) throw overloadedError(`${OPERATIONS_LIMIT} calls`)
     if (this.#bytes + operation.bytes > BYTES_LIMIT)
       throw overloadedError(`${BYTES_LIMIT / 2 ** 20} MiB in all calls together`)
     this.add(operation, timeout)
@@ -54,7 +54,7 @@ export class Admission {
 
   /** Adds an operation regardless of the limits. */
   add(operation: Operation<unknown>, timeout: Millis): void {
-    this.#count++
+    this.#count += operation.calls
     this.#bytes += operation.bytes
     operation.number = ++this.#admitted
     this.#deadlines.add(operation, timeout)
@@ -63,7 +63,7 @@ export class Admission {
   ended(operation: Operation<unknown>): void {
     operation.isDone = true
     this.#deadlines.remove(operation)
-    this.#count--
+    this.#count -= operation.calls
     this.#bytes -= operation.bytes
     if (operation.signal !== undefined) this.#aborts.remove(operation, operation.signal)
   }

@@ -44,6 +44,11 @@ export class Bodies {
     return writer
   }
 
+  /** Whether the body that has begun can take another payload of this size. */
+  hasRoom(payloadBytes: number): boolean {
+    return this.#writer.length + payloadBytes + FIELD_BYTES <= BUFFER_BYTES
+  }
+
   end(): Uint8Array {
     return this.#writer.bytes.subarray(this.#start, this.#writer.length)
   }
@@ -104,16 +109,17 @@ export function ruledVerb(kind: number, measured: Measured, unruled: (name: stri
 }
 
 /**
- * Sends a command that the leader executes only while the lease with the operation's token is valid. A message that is
- * gone has no lease.
+ * Sends a command that the leader executes only while the leases with the operation's tokens are valid. A message that
+ * is gone has no lease.
  */
 export function settleVerb(kind: number, measured?: Measured): Verb<Done> {
   return {
     operation: OPERATION.settle,
     isWrite: true,
     encode(writer: ByteWriter, operation: Operation<Done>): void {
-      writer.u16(1)
-      writer.u53(operation.token)
+      writer.u16(operation.calls)
+      if (operation.callers === undefined) writer.u53(operation.token)
+      else for (const { token } of operation.callers) writer.u53(token)
       encodeHead(writer, kind, operation)
       writer.raw(operation.value)
     },

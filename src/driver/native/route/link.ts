@@ -55,6 +55,8 @@ const UNANSWERED_CHECKS = 120
 const TOPOLOGY_REQUEST = 0
 
 export interface LinkHandler {
+  /** Called before the requests of a turn of the event loop are sent, so that more can be added. */
+  leaving(): void
   /** Called when a frame of replies has arrived, which the next calls report. */
   received(): void
   /** Called with the answer to an operation. Throws `DATA_DAMAGED` if the bytes are not an answer. */
@@ -108,12 +110,13 @@ export class Link implements Carrier {
   readonly #writer = new ByteWriter(4096)
   readonly #operations = new RequestTable()
   readonly #streams = new Map<number, StreamSink>()
-  /** The number of requests in the next frame. */
+  /** The number of calls and other requests in the next frame. */
   #framed = 0
   /** The most calls that were recently under way when replies arrived. */
   #concurrency = 0
   #isLeaving = false
   readonly #leave = (): void => {
+    this.#ports.handler.leaving()
     this.#isLeaving = false
     this.#flush()
   }
@@ -158,7 +161,7 @@ export class Link implements Carrier {
   }
 
   get count(): number {
-    return this.#operations.count
+    return this.#operations.calls
   }
 
   /** Returns the operations under way, in the order of their calls. */
@@ -172,7 +175,7 @@ export class Link implements Carrier {
     if (this.#check === undefined) this.#checkLater()
     const start = this.#open(operation.requestId, operation.verb.operation, operation.shard)
     operation.verb.encode(this.#writer, operation)
-    if (operation.trace === undefined || !operation.verb.isWrite) this.#seal(start)
+    if (operation.trace === undefined || !operation.verb.isWrite) this.#seal(start, operation.calls)
     else {
       // The question must be in the same frame as the write.
       this.#complete(start)
@@ -308,16 +311,17 @@ export class Link implements Carrier {
     return start
   }
 
-  #seal(start: number): void {
+  #seal(start: number, calls = 1): void {
     this.#complete(start)
     const { length } = this.#writer
-    const isHalf = 2 * ++this.#framed >= this.#concurrency
+    this.#framed += calls
+    const isHalf = 2 * this.#framed >= this.#concurrency
     if (length > (isHalf ? HALF_FRAME_BYTES : FRAME_BYTES) || (isHalf && this.#hasManyRequests())) this.#flush()
   }
 
   /** In a sudden burst, each frame must have as many requests as all earlier ones, so that the frames stay few. */
   #hasManyRequests(): boolean {
-    const fewest = Math.max(HALF_FRAME_REQUESTS, this.#operations.count / 2)
+    const fewest = Math.max(HALF_FRAME_REQUESTS, this.#operations.calls / 2)
     return this.#framed >= fewest && this.#ports.isInProcess === true
   }
 
@@ -370,7 +374,7 @@ export class Link implements Carrier {
     this.#check = scheduler.at(clock.now() + CHECK_MS, () => {
       this.#check = undefined
       if (!this.#isOpen) return
-      const isBusy = this.#operations.count > 0
+      const isBusy = this.#operations.calls > 0
       if (isBusy) this.#unansweredChecks++
       this.#quietChecks = this.#isHeard ? 0 : this.#quietChecks + 1
       this.#isAsked &&= !this.#isHeard
@@ -392,7 +396,7 @@ export class Link implements Carrier {
       const type = reader.u8()
       if (type !== FRAME.replies) throw malformed(`an engine must send frames of type ${FRAME.replies}, got ${type}`)
       this.#ports.handler.received()
-      this.#concurrency = Math.max(this.#operations.count, Math.floor(this.#concurrency * CONCURRENCY_DECAY))
+      this.#concurrency = Math.max(this.#operations.calls, Math.floor(this.#concurrency * CONCURRENCY_DECAY))
       while (reader.remaining > 0) this.#reply(readReply(reader))
     } catch (error) {
       // Close the connection, because the other side is no engine, or its version should have failed the handshake.

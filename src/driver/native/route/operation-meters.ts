@@ -6,7 +6,7 @@ import { CallMeters } from '../../../telemetry/metric/call-meters.ts'
 import type { Family, Meters } from '../../../telemetry/metric/meters.ts'
 import { SLOW_MS } from '../../../telemetry/trace/slow.ts'
 import { OPERATION } from '../../../wire/request.ts'
-import type { Operation } from './operation.ts'
+import { type Operation, Unbundled } from './operation.ts'
 
 export class OperationMeters extends CallMeters {
   readonly #meters: Meters
@@ -34,7 +34,7 @@ export class OperationMeters extends CallMeters {
     const { measured, isSentOnce } = operation.verb
     if (measured === undefined) return
     const duration = this.#now - operation.startedAt
-    this.record(measured, operation.map, duration)
+    for (let left = operation.calls; left > 0; left--) this.record(measured, operation.map, duration)
     // Waiting for a lock is not slow.
     if (duration >= SLOW_MS && measured.kind !== 'lock') this.#tell(operation, undefined)
     // Check only writes to ordinary maps, because the check reads the value from a shard.
@@ -47,9 +47,11 @@ export class OperationMeters extends CallMeters {
 
   failed(operation: Operation<unknown>, error: unknown): void {
     const { measured } = operation.verb
-    if (measured === undefined) return
-    this.fail(measured, operation.map, this.#clock.now() - operation.startedAt, error)
-    if (operation.shard >= 0 && isTroupeError(error)) this.#errorsOf(error.code).of(`${operation.shard}`).add()
+    if (measured === undefined || error instanceof Unbundled) return
+    const duration = this.#clock.now() - operation.startedAt
+    for (let left = operation.calls; left > 0; left--) this.fail(measured, operation.map, duration, error)
+    if (operation.shard >= 0 && isTroupeError(error))
+      this.#errorsOf(error.code).of(`${operation.shard}`).add(operation.calls)
     this.#tell(operation, error)
   }
 

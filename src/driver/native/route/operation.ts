@@ -68,9 +68,20 @@ export class Moved extends SendAgain {
   }
 }
 
+/** Thrown by {@link Verb.decode} if the shard has refused a bundle, so that its calls must be sent one by one. */
+export class Unbundled {}
+
 /** TypeScript compares methods bivariantly, so operations with different types of answers can share a table. */
 interface Settler<Answer> {
   resolve(answer: Answer): void
+}
+
+/** A call in a bundle; see `Bundler`. */
+export interface Caller<Answer> {
+  /** The token of the lease on which the call relies; 0 for none. */
+  readonly token: number
+  readonly resolve: Settler<Answer>['resolve']
+  readonly reject: (error: unknown) => void
 }
 
 /** The link over which an operation was sent; see `Link`. */
@@ -106,6 +117,8 @@ export interface Asked {
   readonly maxAge?: Millis
   /** The shard, for an operation without a key. */
   readonly shard?: number
+  /** The calls of a bundle. */
+  readonly callers?: readonly Caller<unknown>[]
 }
 
 /** The receipt of answers that do not come from a shard. */
@@ -133,6 +146,7 @@ export class Operation<Answer> {
   readonly ifRevision: number | undefined
   readonly token: number
   readonly maxAge: Millis
+  readonly callers: readonly Caller<unknown>[] | undefined
   /** The shard of the operation. For an operation with a key, {@link NO_SHARD} until the topology is known. */
   shard: number
   /** Whether the caller relies on the shard, so that only the caller can choose another one. */
@@ -185,13 +199,24 @@ export class Operation<Answer> {
     this.key = asked.key ?? ''
     this.value = asked.value ?? NOTHING
     this.request = asked.request
-    this.bytes = OPERATION_BYTES + this.map.length + this.key.length * 3 + (this.request ?? this.value).length
+    this.callers = asked.callers
+    const names = this.map.length + this.key.length * 3
+    this.bytes = OPERATION_BYTES * this.calls + names + (this.request ?? this.value).length
     this.ifRevision = asked.ifRevision
     this.token = asked.token ?? 0
     this.maxAge = asked.maxAge ?? -1
     this.shard = asked.shard ?? NO_SHARD
     this.isBound = this.shard !== NO_SHARD
     this.session = 0 as SessionId
+  }
+
+  /** How many calls of the application the operation stands for. */
+  get calls(): number {
+    return this.callers === undefined ? 1 : this.callers.length
+  }
+
+  get isAdmitted(): boolean {
+    return this.number > 0
   }
 
   /** When the application made the call. */

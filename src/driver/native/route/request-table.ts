@@ -13,9 +13,11 @@ export class RequestTable {
   #slots: (Operation<unknown> | undefined)[] = emptySlots(FEWEST_SLOTS)
   #lastId = 0
   #count = 0
+  #calls = 0
 
-  get count(): number {
-    return this.#count
+  /** How many calls of the application the operations stand for. */
+  get calls(): number {
+    return this.#calls
   }
 
   /** The last request id that was given. */
@@ -36,6 +38,7 @@ export class RequestTable {
     operation.requestId = id
     this.#slots[id & (this.#slots.length - 1)] = operation
     this.#count++
+    this.#calls += operation.calls
     if (this.#count * 2 > this.#slots.length) this.#grow()
   }
 
@@ -45,7 +48,9 @@ export class RequestTable {
   }
 
   delete(id: number): void {
-    if (this.get(id) === undefined) return
+    const operation = this.get(id)
+    if (operation === undefined) return
+    this.#calls -= operation.calls
     this.#slots[id & (this.#slots.length - 1)] = undefined
     this.#count--
   }

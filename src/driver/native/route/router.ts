@@ -4,14 +4,16 @@ import { Aborts } from '../../../base/aborts.ts'
 import { badArgument } from '../../../base/argument.ts'
 import { ByteReader } from '../../../base/bytes.ts'
 import { isTroupeError, type TroupeError } from '../../../base/error.ts'
-import type { Millis } from '../../../base/time.ts'
+import { CORRECTED_LEVEL } from '../../../command/level.ts'
 import { Invariants } from '../../../telemetry/metric/invariants.ts'
 import { NO_SHARD, REPLY, type Reply } from '../../../wire/request.ts'
 import { isOtherCluster, type ShardOwner, type Topology } from '../../../wire/topology.ts'
 import type { CallOptions } from '../../contract.ts'
 import { Admission } from './admission.ts'
 import { Backoff, MOVE_GROWTH } from './backoff.ts'
-import { closedError, closeError, readRefusal, replacedCluster, timeoutError, unknownOutcome } from './failure.ts'
+import { Bundler } from './bundle.ts'
+import { Closing } from './closing.ts'
+import { closedError, readRefusal, replacedCluster, timeoutError, unknownOutcome } from './failure.ts'
 import type { Lane } from './lane.ts'
 import { Lanes } from './lanes.ts'
 import type { Link, LinkHandler } from './link.ts'
@@ -24,8 +26,6 @@ import { WriteOrder } from './write-order.ts'
 
 /** How often in a row a node may name another one as the leader before the operation pauses. */
 const HOPS_LIMIT = 3
-/** How long a closing driver waits until the cluster has confirmed the end of its leases. */
-const CLOSE_TIMEOUT_MS: Millis = 1000
 
 export class Router implements LinkHandler {
   readonly subscribers: Set<Subscriber> = new Set()
@@ -40,6 +40,7 @@ export class Router implements LinkHandler {
   readonly meters: OperationMeters | undefined
   readonly invariants: Invariants | undefined
   readonly order: WriteOrder
+  readonly bundler: Bundler
   readonly #admission: Admission
   readonly #links: Links
   readonly lanes: Lanes = new Lanes()
@@ -48,11 +49,7 @@ export class Router implements LinkHandler {
   /** The pause before operations whose shard is unknown are placed again. A move's new epoch resets it. */
   readonly #replacing: Backoff
   #topology: Topology | undefined
-  #isClosed = false
-  /** Whether the driver is closed for operations, so that none is sent any more. */
-  #isShut = false
-  #shut: () => void = () => {}
-  #closing: Promise<void> | undefined
+  readonly #closing: Closing
 
   constructor(options: RouterOptions) {
     this.options = options
@@ -65,6 +62,12 @@ export class Router implements LinkHandler {
       settle: (operation, answer) => this.#settle(operation, answer),
       reject: (operation, error) => this.reject(operation, error),
     })
+    this.bundler = new Bundler({
+      ...options,
+      isOn: () => this.sessions.level >= CORRECTED_LEVEL && !this.isClosed,
+      admit: (operation, call) => this.admit(operation, call),
+      linkTo: (shard) => this.lanes.at(shard)?.openLink ?? this.#links.any(),
+    })
     this.#replacing = new Backoff(options, MOVE_GROWTH)
     this.#links = new Links({ ...options, handler: this })
     this.#admission = new Admission({
@@ -74,6 +77,14 @@ export class Router implements LinkHandler {
         this.reject(operation, timeoutError(operation, this.#links))
       },
       aborted: (operation, error) => this.reject(operation, error),
+    })
+    this.#closing = new Closing({
+      ...options,
+      admission: this.#admission,
+      links: this.#links,
+      subscribers: this.subscribers,
+      reject: (operation, error) => this.reject(operation, error),
+      endLanes: () => this.#endLanes(),
     })
     this.#dial()
   }
@@ -105,7 +116,7 @@ export class Router implements LinkHandler {
   }
 
   get isClosed(): boolean {
-    return this.#isClosed
+    return this.#closing.hasBegun
   }
 
   submit<Answer>(operation: Operation<Answer>, options: CallOptions): Promise<Answer> {
@@ -153,6 +164,7 @@ export class Router implements LinkHandler {
 
   /** Resolves once the writes that are under way now have ended, with whatever outcome. */
   settled(): Promise<void> {
+    this.bundler.send()
     return this.#admission.settled()
   }
 
@@ -164,34 +176,20 @@ export class Router implements LinkHandler {
 
   /** Ends all operations that are under way. Only those that end leases have one second for their answers. */
   close(): Promise<void> {
-    this.#closing ??= new Promise((resolve) => this.#close(resolve))
-    return this.#closing
+    this.bundler.send()
+    return this.#closing.begin()
   }
 
-  #close(closed: () => void): void {
-    const { clock, scheduler } = this.options
-    this.#isClosed = true
-    for (const operation of this.#admission.operations()) {
-      if (operation.verb.isRelease !== true) this.reject(operation, closeError(operation, this.options.failed?.reason))
+  #endLanes(): void {
+    this.#replacing.cancel()
+    for (const lane of this.lanes.all) {
+      lane.pause?.cancel()
+      this.sessions.end(lane, lane.openLink ?? this.#links.any())
     }
-    for (const subscriber of this.subscribers) subscriber.driverClosed(this.closedError)
-    const timer = scheduler.at(clock.now() + CLOSE_TIMEOUT_MS, () => this.#shut())
-    this.#shut = () => {
-      this.#shut = () => {}
-      timer.cancel()
-      this.#isShut = true
-      for (const operation of this.#admission.operations())
-        this.reject(operation, closeError(operation, this.options.failed?.reason))
-      this.#admission.stop()
-      this.#replacing.cancel()
-      for (const lane of this.lanes.all) {
-        lane.pause?.cancel()
-        this.sessions.end(lane, lane.openLink ?? this.#links.any())
-      }
-      this.#links.close()
-      closed()
-    }
-    if (this.#admission.isEmpty || !this.#links.isConnected) this.#shut()
+  }
+
+  leaving(): void {
+    this.bundler.send()
   }
 
   received(): void {
@@ -277,7 +275,7 @@ export class Router implements LinkHandler {
   closed(link: Link, operations: readonly Operation<unknown>[]): void {
     this.#links.closed(link)
     this.collector = this.#links.findCollector()
-    if (this.#isShut) return
+    if (this.#closing.isShut) return
     for (const lane of this.lanes.all) if (lane.link === link) lane.link = undefined
     for (const operation of operations) {
       if (operation.verb.isSentOnce !== true) this.#park(operation, this.lanes.of(operation))
@@ -287,9 +285,10 @@ export class Router implements LinkHandler {
   }
 
   admit(operation: Operation<unknown>, options: CallOptions): void {
+    this.bundler.send()
     try {
       options.signal?.throwIfAborted()
-      if (this.#isShut || (this.#isClosed && operation.verb.isRelease !== true)) throw this.closedError
+      if (this.#closing.isShut || (this.isClosed && operation.verb.isRelease !== true)) throw this.closedError
       this.#admission.admit(operation, options)
     } catch (error) {
       operation.reject(error)
@@ -456,7 +455,7 @@ export class Router implements LinkHandler {
     if (operation.ordered !== undefined) this.order.ended(operation, operation.ordered)
     if (operation.source !== undefined && (isUnknown || operation.isExposed)) operation.source.hasUnknownOutcome = true
     if (!isUnknown) operation.source?.settle(operation.sequence)
-    if (this.#isClosed && this.#admission.isEmpty) this.#shut()
+    if (this.#admission.isEmpty) this.#closing.idle()
   }
 
   #adopt(topology: Topology): void {

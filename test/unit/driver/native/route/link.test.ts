@@ -8,6 +8,7 @@ import { VirtualTime } from '../world.ts'
 
 const IGNORED = (): void => {}
 const HANDLER: LinkHandler = {
+  leaving: IGNORED,
   received: IGNORED,
   answered: detach,
   notAnswered: IGNORED,

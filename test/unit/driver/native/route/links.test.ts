@@ -13,7 +13,7 @@ test('a client sends a request that any node can answer to a node that has answe
     scheduler: time,
     random: new SeededRandom(1),
     direct: false,
-    handler: {} as LinkHandler,
+    handler: { leaving: () => {} } as LinkHandler,
     connect: () => Promise.resolve(channel),
     seeds: ['n1:7400', 'n2:7400', 'n3:7400'],
   })

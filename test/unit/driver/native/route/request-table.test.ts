@@ -29,7 +29,7 @@ describe('a request table', () => {
           }
         }
         expect(wrong).toEqual([])
-        expect(table.count).toBe(model.size)
+        expect(table.calls).toBe(model.size)
         expect(new Set(table.all())).toEqual(new Set(model.values()))
       }),
       { numRuns: 30 },
@@ -49,6 +49,6 @@ describe('a request table', () => {
       table.delete(last)
     }
     expect(table.get(straggler.requestId)).toBe(straggler)
-    expect(table.count).toBe(1)
+    expect(table.calls).toBe(1)
   })
 })
