@@ -71,6 +71,8 @@ export interface Machine {
   chill(bytes: number, withKeys?: boolean): number
   /** The size of all messages of queues and all records of topics. A snapshot has at least so many bytes. */
   readonly backlogBytes: number
+  /** About the size of the keys and values of maps, in memory and in the cold store. */
+  readonly mapBytes: number
   /** The size of the keys and values of maps in the cold store. An image spares the next start from loading them. */
   readonly coldMapBytes: number
   /** Deletes everything that is not in memory. The machine must not be used any more. */
@@ -95,7 +97,16 @@ export interface Machine {
 /** The state of a group: one shard or several, whose snapshots form one. */
 export type GroupMachine = Pick<
   Machine,
-  'freeze' | 'beginRestore' | 'backlogBytes' | 'coldMapBytes' | 'chill' | 'discard' | 'digest' | 'pieces' | 'readPiece'
+  | 'freeze'
+  | 'beginRestore'
+  | 'backlogBytes'
+  | 'mapBytes'
+  | 'coldMapBytes'
+  | 'chill'
+  | 'discard'
+  | 'digest'
+  | 'pieces'
+  | 'readPiece'
 >
 
 /** Reads a snapshot beside the current state. Throws `DATA_DAMAGED` for an invalid one. */

@@ -9,8 +9,8 @@ const OTHERS_SHARE = 4
 /** A node is busy for so long after its log has grown, or a client has read. */
 const BUSY_MS: Millis = 50
 const PAUSE_MS: Millis = 2
-/** A busy node writes so many bytes for each new byte of its log, which is the most that snapshots need in the long run. */
-const BYTES_OF_LOGGED = 2
+/** A busy node writes a snapshot so many times as fast as it must to keep up with its log. */
+const HASTE = 2
 /** A busy node writes at least so many bytes in a millisecond. */
 const BYTES_OF_MS = 8 * 1024
 
@@ -22,6 +22,7 @@ const BYTES_OF_MS = 8 * 1024
 export class Portions {
   readonly #clock: Clock
   readonly #scheduler: Scheduler
+  readonly #bytesOfLogged: number
   #begunAt: Millis
   #endedAt: Millis
   #until: Millis = 0
@@ -33,7 +34,9 @@ export class Portions {
   /** The size at which the snapshot has to pause. */
   #allowed = MOST_BYTES
 
-  constructor({ clock, scheduler }: TimePorts) {
+  /** @param bytesOfLogged how many bytes of snapshots each byte of the log causes */
+  constructor({ clock, scheduler }: TimePorts, bytesOfLogged = 1) {
+    this.#bytesOfLogged = HASTE * bytesOfLogged
     this.#scheduler = scheduler
     this.#clock = clock
     this.#begunAt = this.#endedAt = clock.now()
@@ -58,7 +61,7 @@ export class Portions {
   /** Returns how many more bytes the snapshot may have: the log or the time has earned them, whichever is ahead. */
   #earn(loggedBytes: number, passedMs: Millis): number {
     const before = Math.max(this.#byLog, this.#byTime)
-    this.#byLog += BYTES_OF_LOGGED * loggedBytes
+    this.#byLog += this.#bytesOfLogged * loggedBytes
     this.#byTime += BYTES_OF_MS * passedMs
     const most = Math.max(this.#byLog, this.#byTime)
     // A long lead would stop the snapshot after a burst of writes, until the time had caught up.

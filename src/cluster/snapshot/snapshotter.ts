@@ -44,6 +44,11 @@ export interface CompactionLimits {
    */
   readonly bytesBetween: number
   /**
+   * How many times its share a busy group may log, as long as that is less than four times the size of its maps.
+   * Default 1, and 2 on a disk.
+   */
+  readonly stretch?: number
+  /**
    * After how many entries a group gets a snapshot, whatever their size. Default 65,536. A group whose snapshot exceeds
    * 256 MiB gets one after more entries, in proportion.
    */
@@ -61,6 +66,7 @@ export interface CompactionLimits {
 
 export const DEFAULT_COMPACTION: CompactionLimits = {
   bytesBetween: 128 * 1024 * 1024,
+  stretch: 2,
   entriesBetween: 65_536,
   entriesKept: 4096,
 }
@@ -70,6 +76,9 @@ export const DEFAULT_COMPACTION: CompactionLimits = {
  * than many small entries take to execute, is written less often.
  */
 const BYTES_OF_ENTRY = 4096
+
+/** A log should be so many times as large as the maps that its snapshot copies (Ongaro's thesis, section 5.1.2). */
+const EXPANSION = 4
 
 /** In a lull, a group takes a snapshot once its log has this part of the last one's size. That shortens the next start. */
 const LULL_PART = 1 / 4
@@ -176,7 +185,7 @@ export class Snapshotter {
 
   /** Lets a group that needs no snapshot yet take one in the next lull, if its log is long enough. */
   #offer(group: Group, share: number): void {
-    if (this.#newest(group).bytes > share && this.#isDue(group, share, true)) this.#lull.add(group.id)
+    if (this.#isDue(group, share, true)) this.#lull.add(group.id)
   }
 
   /**
@@ -227,7 +236,8 @@ export class Snapshotter {
     const part = taken.isEarly === true ? AFTER_LULL_PART : 1
     const isLarge =
       logged >= Math.max(share, (isLull ? LULL_PART : part) * taken.bytes) &&
-      taken.bytes + logged >= 2 * machine.backlogBytes
+      taken.bytes + logged >= 2 * machine.backlogBytes &&
+      (isLull || logged >= (this.#limits.stretch ?? 1) * share || logged >= EXPANSION * machine.mapBytes)
     const entries = part * Math.max(this.#limits.entriesBetween, taken.bytes / BYTES_OF_ENTRY)
     const isDraining = this.#drains.isDraining(group)
     return (isLarge && !isDraining) || applied.index - taken.index >= entries
@@ -245,6 +255,14 @@ export class Snapshotter {
     snapshot?.close()
     this.#taken.set(group, taken)
     return taken
+  }
+
+  /** About how many bytes a new snapshot has for each byte that the group has logged since the last one. */
+  #bytesOfLogged(group: Group): number {
+    const { core, applied, machine } = group
+    const taken = this.#newest(group)
+    const bytes = Math.max(taken.bytes, machine.mapBytes + machine.backlogBytes)
+    return Math.min(1, bytes / Math.max(1, core.bytes(taken.index, applied.index)))
   }
 
   /** The index up to which the limits allow the log to be deleted, after a snapshot of the applied entries. */
@@ -282,7 +300,7 @@ export class Snapshotter {
     const configuration = encodeConfiguration(group.core.configurationAt(position.index).configuration)
     const writer = snapshots.begin(group.id, { position, chain, configuration })
     const chunks = frozen.chunks(new Uint8Array(CHUNK_BYTES))[Symbol.iterator]()
-    const portions = new Portions(this.#ports)
+    const portions = new Portions(this.#ports, this.#bytesOfLogged(group))
     let bytes = 0
     // The log of a group that this node has left is empty, so nothing of it can be deleted.
     const hasLeft = (): boolean => {

@@ -77,6 +77,13 @@ export class KeyValue {
     return this.#hash.secret
   }
 
+  /** The size of all keys and values, without the newest writes that wait in buffers. */
+  get bytes(): number {
+    let bytes = 0
+    for (const { table } of this.#maps.values()) bytes += table?.storedBytes ?? 0
+    return bytes
+  }
+
   /** The size of the keys and values in the cold store. */
   get coldBytes(): number {
     let bytes = 0

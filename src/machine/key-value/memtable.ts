@@ -99,6 +99,11 @@ export class Memtable {
     return this.#bytes
   }
 
+  /** Like `bytes`, without executing the buffered writes, which can fail. */
+  get storedBytes(): number {
+    return this.#bytes
+  }
+
   /** The memory for keys and values in bytes, including those of frozen generations. */
   get valueBytes(): number {
     return this.#values.size

@@ -70,6 +70,12 @@ export class ShardSet implements GroupMachine {
     return bytes
   }
 
+  get mapBytes(): number {
+    let bytes = 0
+    for (const machine of this.shards.values()) bytes += machine.mapBytes
+    return bytes
+  }
+
   get coldMapBytes(): number {
     let bytes = 0
     for (const machine of this.shards.values()) bytes += machine.coldMapBytes

@@ -273,6 +273,10 @@ export class Shard implements Machine {
     return this.#tables.queues.bytes + this.#tables.topics.bytes
   }
 
+  get mapBytes(): number {
+    return this.#keyValue.bytes
+  }
+
   get coldMapBytes(): number {
     return this.#keyValue.coldBytes
   }

@@ -23,9 +23,9 @@ test.each([
 })
 
 /** How many milliseconds a snapshot of 100 MB takes while the log grows at this rate, if writing takes no time. */
-function durationWith(loggedPerMs: number, burstBytes = 0): number {
+function durationWith(loggedPerMs: number, burstBytes = 0, bytesOfLogged = 1): number {
   const time = new EventQueue()
-  const portions = new Portions({ clock: time, scheduler: time })
+  const portions = new Portions({ clock: time, scheduler: time }, bytesOfLogged)
   let [bytes, endedAt] = [0, 0]
   const portion = (): void => {
     const logged = loggedPerMs * (1 + time.now()) + (time.now() > 100 ? burstBytes : 0)
@@ -42,6 +42,10 @@ test('a busy node writes a snapshot at twice the rate of its log or at least 8 M
   expect(durationWith(20_000)).toBeCloseTo(100e6 / (2 * 20_000), -2)
   expect(durationWith(1000)).toBeCloseTo(100e6 / 8192, -3)
   expect(durationWith(0)).toBeLessThan(100)
+})
+
+test('a snapshot that is small beside its log is written more slowly, so that it takes less from the writes', () => {
+  expect(durationWith(40_000, 0, 1 / 4)).toBeCloseTo(100e6 / 20_000, -2)
 })
 
 test('a snapshot goes on at 8 MiB a second after a burst of writes', () => {

@@ -72,6 +72,29 @@ test('a busy node writes at most twice as many bytes to snapshots as to its log,
   expect(snapshots.bytes).toBeLessThan(2 * 2000 * value.length)
 })
 
+test.each([
+  { keys: 5, shares: 1, what: 'after its share of the log if its maps are small' },
+  { keys: 24, shares: 1.5, what: 'when its log is four times as large as its maps' },
+  { keys: 60, shares: 2, what: 'after twice its share at the latest' },
+])('a busy group takes a snapshot $what', async ({ keys, shares }) => {
+  const snapshots = new CountedSnapshots()
+  const stretched = { ...compaction, stretch: 2, reviewMs: 10 }
+  const cluster = new TestCluster(['n1'], 1, { snapshots: () => snapshots, compaction: stretched })
+  let writes = 0
+  for (; snapshots.bytes === 0; writes++) await fill(cluster, 1, () => `key ${writes % keys}`, 0)
+  // The log has about 1,080 bytes for each write.
+  expect((writes * 1080) / SHARE).toBeCloseTo(shares, 0.7)
+})
+
+test('a group that has logged more than its share takes a snapshot once its writes pause', async () => {
+  const snapshots = new CountedSnapshots()
+  const cluster = new TestCluster(['n1'], 1, { snapshots: () => snapshots, compaction: { ...compaction, stretch: 2 } })
+  await fill(cluster, 90, (at) => `key ${at % 50}`)
+  expect(snapshots.bytes).toBe(0)
+  await cluster.run(20_000)
+  expect(keptBytes(cluster)).toBeLessThan(SHARE)
+})
+
 test('a large group takes a snapshot in a lull once its log has a quarter of its size, and not while writes go on', async () => {
   const snapshots = new CountedSnapshots()
   const cluster = new TestCluster(['n1'], 1, { snapshots: () => snapshots, compaction })
