@@ -137,7 +137,7 @@ describe('Paxos registers in a cluster', () => {
       await scene.until(scene.now + 3_600_000, () => storing().length === 0)
       await scene.pass(10_000)
       expect(storing()).toEqual([])
-      for (const node of nodes) expect(scene.cluster.roster.site(node).storage.bytes).toBeLessThan(10 * LOG_BYTES)
+      for (const node of nodes) expect(scene.cluster.roster.site(node).storage.bytes).toBeLessThan(4 * LOG_BYTES)
       scene.cluster.crash('n1' as NodeId)
       expect(
         await scene.settled(

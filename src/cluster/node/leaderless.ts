@@ -64,9 +64,9 @@ export class Leaderless {
       const isDamaged = ports.introductions.charter.damaged.some((replica) => replica.group === group)
       return new LocalLog({ ...ports.node, ...ports }, { group, isVolatile, isDamaged, ...options })
     }
-    // Eventually consistent maps get as much log as all shards together.
+    // Eventually consistent maps get as much log as all shards together, and registers an eighth of that.
     const log = newLog(LOCAL_GROUP.eventual, { bytesBetween: compaction.bytesBetween })
-    const registers = newLog(LOCAL_GROUP.paxos)
+    const registers = newLog(LOCAL_GROUP.paxos, { bytesBetween: compaction.bytesBetween / 8 })
     this.#logs = [log, registers]
     this.#registerLog = registers
     this.#eventual = new EventualMaps({
