@@ -105,8 +105,8 @@ export interface TroupeQueue<Value, Input = Value> {
    */
   send(value: Input, options?: SendOptions): Promise<Sent>
   /**
-   * Sends any number of messages in order and with the same options. After a failure the call sends no further ones,
-   * but later messages may already be on their way. If none was sent, the call rejects with the first error, otherwise
+   * Sends any number of messages with the same options, and in order if they have a key. After a failure the call sends
+   * no further ones, but later messages may already be on their way. If none was sent, the call rejects with the first error, otherwise
    * with `OUTCOME_UNKNOWN`: `details.sent` then has the id of each sent message at the index of its value, and
    * `undefined` at the others. Send only the others again.
    */

@@ -1,4 +1,5 @@
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { Beginnings } from '../../src/driver/native/queue/beginnings.ts'
 import { defineQueue, type ReceivedMessage, type TroupeError } from '../../src/index.ts'
 import { Scene } from './scene.ts'
 
@@ -21,14 +22,60 @@ async function receiveAll(count: number) {
   return { scene, queue, receiver, messages, acknowledge, counts }
 }
 
-test('a message that was removed does not keep the others of its bundle from being acknowledged', async () => {
-  const { scene, queue, messages, acknowledge, counts } = await receiveAll(3)
-  const removed = queue.remove(messages[1]?.id ?? '')
-  // The removal must reach the driver first.
-  for (let step = 0; step < 20; step++) await Promise.resolve()
-  expect(await scene.settled(acknowledge())).toEqual([undefined, 'FENCED', undefined])
-  await scene.settled(removed)
-  expect(await counts()).toEqual({ waiting: 0, leased: 0 })
+test.each([
+  { ends: false, what: 'goes on' },
+  { ends: true, what: 'ends at once' },
+])(
+  'a message that was removed does not keep the others of its bundle from being acknowledged if their consumer $what',
+  async ({ ends }) => {
+    const { scene, queue, receiver, messages, acknowledge, counts } = await receiveAll(3)
+    const removed = queue.remove(messages[1]?.id ?? '')
+    // The removal must reach the driver first.
+    for (let step = 0; step < 20; step++) await Promise.resolve()
+    const acknowledged = acknowledge()
+    if (ends) void receiver.return?.()
+    expect(await scene.settled(acknowledged)).toEqual([undefined, 'FENCED', undefined])
+    await scene.settled(removed)
+    expect(await counts()).toEqual({ waiting: 0, leased: 0 })
+  },
+)
+
+test('a consumer that ends during a bundle gives its other messages back as soon as that is answered', async () => {
+  const { scene, queue, receiver, messages, counts } = await receiveAll(4)
+  await scene.settled(queue.sendAll([4, 5]))
+  const acknowledged = Promise.all(messages.slice(0, 2).map((message) => message.acknowledge()))
+  void receiver.return?.()
+  await scene.settled(acknowledged)
+  await scene.pass(50)
+  expect(await counts()).toEqual({ waiting: 4, leased: 0 })
+})
+
+test('a handler that ends its process does not take the acknowledgement of an earlier handler with it', async () => {
+  const scene = await Scene.begin()
+  onTestFinished(() => scene.close())
+  const definition = defineQueue<string>('jobs', { maxAttempts: 1 })
+  const sender = scene.application().troupe.queue(definition)
+  const { troupe, computer } = scene.application()
+  let finish = (): void => {}
+  const handle = ({ value }: { value: string }): Promise<void> => {
+    if (value === 'fatal') computer.powerOff()
+    return new Promise((resolve) => {
+      if (value === 'good') finish = resolve
+    })
+  }
+  troupe.queue(definition).work(handle, { concurrency: 2 })
+  await scene.settled(sender.send('good'))
+  await scene.pass(200)
+  // The first handler ends in the turn in which the second message arrives.
+  const { add } = Beginnings.prototype as { add: (this: Beginnings, ...call: Parameters<Beginnings['add']>) => void }
+  const spy = vi.spyOn(Beginnings.prototype, 'add').mockImplementation(function (this: Beginnings, ...call) {
+    finish()
+    add.apply(this, call)
+  })
+  onTestFinished(() => spy.mockRestore())
+  await scene.settled(sender.send('fatal'))
+  await scene.pass(60_000)
+  expect(await scene.settled(sender.stats())).toMatchObject({ waiting: 0, leased: 0, dead: 1 })
 })
 
 test('acknowledgements reach the leader before the end of their consumer', async () => {

@@ -84,6 +84,7 @@ export class ShardConsumer implements StreamHandler, Holder, Member, BeginningRe
   allowance: Allowance
   /** Whether the leader checks claims and wants to know which handlers begin. */
   #isHeard = false
+  #isEnded = false
   /** Whether messages were claimed, and the leader has not said yet that it checks claims. */
   #isClaiming = false
   /** Tokens of the messages whose handlers begin in this turn of the event loop. */
@@ -126,11 +127,14 @@ export class ShardConsumer implements StreamHandler, Holder, Member, BeginningRe
     if (this.#stream.credit(credit) && credit > 0) this.#expect(1)
   }
 
+  /** The leader would refuse acknowledgements after the end of the stream, so the stream waits for their bundles. */
   end(): void {
-    // The leader would refuse acknowledgements that come after the end of the stream.
-    this.router.bundler.send()
-    this.#stream.credit(RELEASE_ALL)
-    this.#stream.end()
+    this.#isEnded = true
+    this.router.bundler.afterBundles(this.shard, () => {
+      this.#stream.credit(RELEASE_ALL)
+      this.#stream.end()
+    })
+    this.grant(-this.credit)
     this.#lose(() => true)
   }
 
@@ -148,6 +152,7 @@ export class ShardConsumer implements StreamHandler, Holder, Member, BeginningRe
   }
 
   event(bytes: Uint8Array): void {
+    if (this.#isEnded) return
     const signal = readSignal(bytes)
     if (signal === 'claims-follow') {
       this.#isHeard = true
@@ -209,6 +214,8 @@ export class ShardConsumer implements StreamHandler, Holder, Member, BeginningRe
   }
 
   reportBeginnings(): Link | undefined {
+    // The next handler may end this process, so earlier acknowledgements must leave with the report.
+    this.router.bundler.send()
     const tokens = this.#beginnings
     const leaseMs = this.#renewed
     this.#beginnings = []

@@ -6,7 +6,7 @@ import { DEFAULT_TIMEOUT_MS, type Millis, type TimePorts } from '../../../base/t
 import type { TracedOptions } from '../../contract/call.ts'
 import { Deadlines } from './deadlines.ts'
 import { abortError, overloadedError } from './failure.ts'
-import type { Operation } from './operation.ts'
+import { afterAll, type Operation } from './operation.ts'
 
 const OPERATIONS_LIMIT = 65_536
 const BYTES_LIMIT = 64 * 1024 * 1024
@@ -70,25 +70,18 @@ export class Admission {
 
   /** Resolves once the writes that are under way now have ended, with whatever outcome. */
   async settled(): Promise<void> {
-    const writes = this.operations().filter(({ verb }) => verb.isWrite)
-    await Promise.all(writes.map(whenEnded))
+    const writes = this.#writes()
+    await new Promise<void>((resolve) => afterAll(writes, resolve))
+    // The calls of a refused bundle go on as new writes.
+    if (writes.some(({ callers }) => callers !== undefined))
+      await new Promise<void>((resolve) => afterAll(this.#writes(), resolve))
+  }
+
+  #writes(): readonly Operation<unknown>[] {
+    return this.operations().filter(({ verb }) => verb.isWrite)
   }
 
   stop(): void {
     this.#deadlines.stop()
   }
-}
-
-function whenEnded(operation: Operation<unknown>): Promise<void> {
-  const { resolve, reject } = operation
-  return new Promise((done) => {
-    operation.resolve = (answer) => {
-      resolve(answer)
-      done()
-    }
-    operation.reject = (error) => {
-      reject(error)
-      done()
-    }
-  })
 }

@@ -7,7 +7,7 @@ import { isSettled } from '../../../command/command.ts'
 import type { TracedOptions } from '../../contract/call.ts'
 import { Bodies, type Done } from './body.ts'
 import type { Link } from './link.ts'
-import { type Caller, Operation, SendAgain, Unbundled, type Verb } from './operation.ts'
+import { afterAll, type Caller, Operation, SendAgain, Unbundled, type Verb } from './operation.ts'
 
 /** A kind of call that can be a part of a bundle, such as the sending of a message. */
 export interface Bundling<Answer> {
@@ -25,6 +25,8 @@ export interface BundlerPorts extends TimePorts {
   /** Whether the driver is open, and the cluster can execute bundles. */
   isOn(): boolean
   admit(operation: Operation<unknown>, options: TracedOptions): void
+  /** Returns the operations that are under way. */
+  operations(): readonly Operation<unknown>[]
   /** The link that the next request for this shard will probably use. Each link calls `send` before its turn ends. */
   linkTo(shard: number): Pick<Link, 'flushSoon'> | undefined
 }
@@ -57,7 +59,7 @@ export function bundleVerb(verb: Verb<Done>): Verb<Done> {
   }
 }
 
-/** Only one bundle is open at a time, and the router sends it before any other call. So calls keep their order. */
+/** Only one bundle is open at a time, and the router sends it before the next operation, which so cannot overtake it. */
 export class Bundler {
   readonly #ports: BundlerPorts
   readonly #bodies = new Bodies()
@@ -75,7 +77,7 @@ export class Bundler {
   /** Begins a call. The caller writes its own fields, of about `bytes`, and then calls `add`. */
   begin<Answer>(bundling: Bundling<Answer>, name: BundleName, bytes: number): ByteWriter {
     const open = this.#open
-    if (open?.takes(bundling, name) === true && this.#bodies.hasRoom(bytes)) return open.writer
+    if (open?.takes(bundling, name) === true && this.#bodies.hasRoom(bytes)) return open.resume()
     this.send()
     const writer = this.#bodies.begin(bytes)
     this.#open = new Bundle<unknown>(bundling, name, writer)
@@ -91,15 +93,27 @@ export class Bundler {
 
   /** Sends the open bundle, if there is one. */
   send(): void {
-    const bundle = this.#open
-    if (bundle === undefined) return
-    this.#open = undefined
-    bundle.send(this.#bodies.end(), this.#ports)
+    // A caller that is refused at once may begin the next bundle.
+    for (let bundle = this.#open; bundle !== undefined; bundle = this.#open) {
+      this.#open = undefined
+      bundle.resume()
+      bundle.send(this.#bodies.end(), this.#ports)
+    }
+  }
+
+  /** Calls `task` once no call of the present bundles for this shard can be sent again one by one. */
+  afterBundles(shard: number, task: () => void): void {
+    this.send()
+    const operations = this.#ports.operations()
+    afterAll(
+      operations.filter((other) => other.callers !== undefined && other.shard === shard),
+      task,
+    )
   }
 }
 
 class Bundle<Answer> {
-  readonly writer: ByteWriter
+  readonly #writer: ByteWriter
   readonly #bundling: Bundling<Answer>
   readonly #name: BundleName
   readonly #callers: Caller<Answer>[] = []
@@ -108,7 +122,7 @@ class Bundle<Answer> {
   readonly #bounds: number[]
 
   constructor(bundling: Bundling<Answer>, name: BundleName, writer: ByteWriter) {
-    this.writer = writer
+    this.#writer = writer
     this.#bundling = bundling
     this.#name = name
     this.#start = writer.length
@@ -121,9 +135,15 @@ class Bundle<Answer> {
     return bundling === this.#bundling && shard === name.shard && queue === name.queue && timeout === name.timeout
   }
 
+  /** Returns the writer after the last call. Drops the fields of a call that threw an error while it wrote them. */
+  resume(): ByteWriter {
+    this.#writer.length = this.#start + (this.#bounds[this.#callers.length] ?? 0)
+    return this.#writer
+  }
+
   /** Returns the number of calls. */
   add(caller: Caller<Answer>): number {
-    this.#bounds.push(this.writer.length - this.#start)
+    this.#bounds.push(this.#writer.length - this.#start)
     return this.#callers.push(caller)
   }
 

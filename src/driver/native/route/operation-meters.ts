@@ -56,9 +56,9 @@ export class OperationMeters extends CallMeters {
   }
 
   /** Counts an operation that went to a node or shard that does not have its key any more. */
-  redirected({ shard }: Operation<unknown>): void {
+  redirected({ shard, calls }: Operation<unknown>): void {
     this.#redirects ??= this.#meters.family('troupe_shard_redirects_total', {})
-    if (shard >= 0) this.#redirects.of(`${shard}`).add()
+    if (shard >= 0) this.#redirects.of(`${shard}`).add(calls)
   }
 
   #errorsOf(code: string): Family {

@@ -258,6 +258,23 @@ export function detach(operation: Operation<unknown>): void {
   operation.link = undefined
 }
 
+/** Calls `task` as soon as all these operations have ended, and their callers were told. */
+export function afterAll(operations: readonly Operation<unknown>[], task: () => void): void {
+  let left = operations.length
+  if (left === 0) task()
+  for (const operation of operations) {
+    const { resolve, reject } = operation
+    operation.resolve = (answer) => {
+      resolve(answer)
+      if (--left === 0) task()
+    }
+    operation.reject = (error) => {
+      reject(error)
+      if (--left === 0) task()
+    }
+  }
+}
+
 /** Puts the operation into this queue. It must not be in another queue. */
 export function wait(operation: Operation<unknown>, queue: Set<Operation<unknown>>): void {
   queue.add(operation)

@@ -66,6 +66,7 @@ export class Router implements LinkHandler {
       ...options,
       isOn: () => this.sessions.level >= CORRECTED_LEVEL && !this.isClosed,
       admit: (operation, call) => this.admit(operation, call),
+      operations: () => this.#admission.operations(),
       linkTo: (shard) => this.lanes.at(shard)?.openLink ?? this.#links.any(),
     })
     this.#replacing = new Backoff(options, MOVE_GROWTH)

@@ -1,7 +1,6 @@
-import { expect, test } from 'vitest'
+import { assert, expect, test } from 'vitest'
 import type { TroupeError } from '../../../../../src/base/error.ts'
 import { Activity } from '../../../../../src/cluster/node/activity.ts'
-import { COMMAND_HEAD_BYTES } from '../../../../../src/command/command.ts'
 import { QUEUE_COMMAND } from '../../../../../src/command/queue.ts'
 import { defineQueue, type QueueOptions } from '../../../../../src/message/queue.ts'
 import { allocateMeters, readMeters } from '../../../../../src/telemetry/metric/memory.ts'
@@ -16,7 +15,8 @@ const { send, sendAll } = QUEUE_COMMAND
 async function prepare(options: QueueOptions = {}, { level }: WorldOptions = {}) {
   const world = new World({ shards: 1, ...(level === undefined ? {} : { level }) })
   const memory = allocateMeters()
-  const troupe = openWith(world.driver(undefined, new Meters(memory)))
+  const driver = world.driver(undefined, new Meters(memory))
+  const troupe = openWith(driver)
   const queue = troupe.queue(defineQueue<unknown>('q', options))
   await world.time.until(queue.send('first').then(({ id }) => queue.remove(id)))
   const kinds: number[] = []
@@ -37,7 +37,7 @@ async function prepare(options: QueueOptions = {}, { level }: WorldOptions = {})
     (await world.time.until(Promise.allSettled(calls))).map((end) =>
       end.status === 'fulfilled' ? undefined : (end.reason as TroupeError),
     )
-  return { world, memory, troupe, queue, kinds, engine, waiting, values, ended }
+  return { world, driver, memory, troupe, queue, kinds, engine, waiting, values, ended }
 }
 
 const upTo = (count: number): number[] => Array.from({ length: count }, (_, at) => at)
@@ -114,18 +114,59 @@ test.each([
   expect(await values()).toEqual(stored)
 })
 
-test('a driver keeps a bundle together while an earlier copy of it may still take effect', async () => {
-  const { world, queue, kinds, engine, values, ended } = await prepare()
-  let early: Uint8Array = new Uint8Array(COMMAND_HEAD_BYTES)
+test.each([
+  {
+    first: 'leader-lost',
+    after: [sendAll],
+    what: 'keeps a bundle together while an earlier copy of it may still take effect',
+  },
+  {
+    first: 'not-leader',
+    after: [send, send],
+    what: 'sends the calls of a bundle one by one if the leader does not know bundles',
+  },
+] as const)('a driver $what', async ({ first, after }) => {
+  const { queue, kinds, engine, values, ended } = await prepare()
   engine.conduct = ({ bytes }) => {
-    if (kinds.length === 1) early = bytes.slice()
     // A leader that does not know the cluster's level yet treats the command as unknown.
     if (kinds.length === 2) bytes[0] = sendAll + 2
-    return kinds.length === 1 ? 'leader-lost' : 'answer'
+    return kinds.length === 1 ? first : 'answer'
   }
   expect(await ended([queue.send(0), queue.send(1)])).toEqual([undefined, undefined])
-  world.execute(0, early)
+  expect(kinds.slice(2)).toEqual(after)
   expect(await values()).toEqual([0, 1])
+})
+
+test('the calls of a refused bundle have only the rest of their timeout', async () => {
+  const { world, queue, engine, ended } = await prepare({ limit: 4096 })
+  await ended(upTo(4095).map((at) => queue.send(at)))
+  const begun = world.time.now()
+  engine.conduct = ({ bytes }) =>
+    world.time.now() < begun + 200 ? 'not-leader' : bytes[0] === send ? 'ignore' : 'answer'
+  const errors = await ended(upTo(2).map((at) => queue.send(at, { timeout: 1000 })))
+  expect(errors.map((error) => error?.code)).toEqual(['OUTCOME_UNKNOWN', 'OUTCOME_UNKNOWN'])
+  expect(world.time.now() - begun).toBeLessThan(1100)
+})
+
+test('a bundle that begins without a connection ends with its timeout', async () => {
+  const { world, queue, ended } = await prepare()
+  const [engine] = world.engines
+  engine?.crash()
+  await world.time.settle()
+  const calls = upTo(2).map((at) => queue.send(at, { timeout: 100 }))
+  expect((await ended(calls)).map((error) => error?.code)).toEqual(['UNREACHABLE', 'UNREACHABLE'])
+})
+
+test('a message that cannot be encoded does not damage the others of its bundle', async () => {
+  const { queue, values, ended } = await prepare()
+  const failing = (): { headers: Record<string, string> } => {
+    let reads = 0
+    const get = (): string => (++reads === 3 ? assert.fail('the third read is that of the encoder') : 'x')
+    return { headers: Object.defineProperty({}, 'name', { get, enumerable: true }) }
+  }
+  const errors = await ended([queue.send(0), queue.send(1, failing()), queue.send(2), queue.send(3, failing())])
+  expect(errors.map((error) => error !== undefined)).toEqual([false, true, false, true])
+  expect(await values()).toEqual([0, 2])
 })
 
 test('the limit of calls under way counts each call of a bundle', async () => {
@@ -136,9 +177,17 @@ test('the limit of calls under way counts each call of a bundle', async () => {
   expect(errors.flatMap((error, at) => (error?.code === 'OVERLOADED' ? [at - 65_536] : []))).toEqual(upTo(5))
 })
 
-test('a Troupe that drains waits for the messages of an open bundle', async () => {
-  const { troupe, queue, ended } = await prepare()
-  expect(await ended([queue.send(0), queue.send(1), troupe.drain()])).toEqual([undefined, undefined, undefined])
+test('a Troupe that drains waits for the messages of an open bundle, also if the queue refuses that', async () => {
+  const { troupe, queue, ended } = await prepare({ limit: 4096 })
+  await ended(upTo(4095).map((at) => queue.send(at)))
+  const errors = await ended([queue.send(0), queue.send(1), troupe.drain().then(() => troupe.close())])
+  expect(errors.map((error) => error?.code)).toEqual([undefined, 'FULL', undefined])
+})
+
+test('a driver that closes treats the calls of its open bundle like other writes that are under way', async () => {
+  const { queue, driver, ended } = await prepare()
+  const errors = await ended([queue.send(0), queue.send(1), driver.close()])
+  expect(errors.map((error) => error?.code)).toEqual(['OUTCOME_UNKNOWN', 'OUTCOME_UNKNOWN', undefined])
 })
 
 test('a node counts each message of a bundle when it looks for busy queues', async () => {
