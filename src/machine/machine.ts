@@ -71,7 +71,7 @@ export interface Machine {
   chill(bytes: number, withKeys?: boolean): number
   /** The size of all messages of queues and all records of topics. A snapshot has at least so many bytes. */
   readonly backlogBytes: number
-  /** About the size of the keys and values of maps, in memory and in the cold store. */
+  /** About the size of the maps in a snapshot. */
   readonly mapBytes: number
   /** The size of the keys and values of maps in the cold store. An image spares the next start from loading them. */
   readonly coldMapBytes: number

@@ -39,7 +39,7 @@ export interface CompactionLimits {
    * How many bytes of log, for all groups together, a node may have to execute when it starts; each group has an equal
    * share. A group whose snapshot is larger than its share waits until as many bytes of log have come, so that at most
    * twice as much is written to snapshots as to the log. So does a group whose log consists mostly of messages that still
-   * wait. In a lull, a large group takes its snapshot earlier.
+   * wait; see also `stretch`. In a lull, a large group takes its snapshot earlier.
    * Default 128 MiB. Fewer bytes: a faster start, more writing.
    */
   readonly bytesBetween: number
@@ -237,7 +237,7 @@ export class Snapshotter {
     const isLarge =
       logged >= Math.max(share, (isLull ? LULL_PART : part) * taken.bytes) &&
       taken.bytes + logged >= 2 * machine.backlogBytes &&
-      (isLull || logged >= (this.#limits.stretch ?? 1) * share || logged >= EXPANSION * machine.mapBytes)
+      (isLull || logged >= part * Math.min((this.#limits.stretch ?? 1) * share, EXPANSION * machine.mapBytes))
     const entries = part * Math.max(this.#limits.entriesBetween, taken.bytes / BYTES_OF_ENTRY)
     const isDraining = this.#drains.isDraining(group)
     return (isLarge && !isDraining) || applied.index - taken.index >= entries
@@ -257,12 +257,15 @@ export class Snapshotter {
     return taken
   }
 
-  /** About how many bytes a new snapshot has for each byte that the group has logged since the last one. */
-  #bytesOfLogged(group: Group): number {
+  /** About how many bytes of snapshots each byte of the group's log causes. */
+  #paceOf(group: Group, groups: number): number {
     const { core, applied, machine } = group
+    const { bytesBetween, stretch = 1 } = this.#limits
     const taken = this.#newest(group)
     const bytes = Math.max(taken.bytes, machine.mapBytes + machine.backlogBytes)
-    return Math.min(1, bytes / Math.max(1, core.bytes(taken.index, applied.index)))
+    // After a backlog, the log is much longer than the next one will be.
+    const logged = Math.min(core.bytes(taken.index, applied.index), (stretch * bytesBetween) / groups)
+    return Math.min(1, bytes / Math.max(1, logged))
   }
 
   /** The index up to which the limits allow the log to be deleted, after a snapshot of the applied entries. */
@@ -300,7 +303,7 @@ export class Snapshotter {
     const configuration = encodeConfiguration(group.core.configurationAt(position.index).configuration)
     const writer = snapshots.begin(group.id, { position, chain, configuration })
     const chunks = frozen.chunks(new Uint8Array(CHUNK_BYTES))[Symbol.iterator]()
-    const portions = new Portions(this.#ports, this.#bytesOfLogged(group))
+    const portions = new Portions(this.#ports, this.#paceOf(group, groups.size))
     let bytes = 0
     // The log of a group that this node has left is empty, so nothing of it can be deleted.
     const hasLeft = (): boolean => {

@@ -77,10 +77,10 @@ export class KeyValue {
     return this.#hash.secret
   }
 
-  /** The size of all keys and values, without the newest writes that wait in buffers. */
-  get bytes(): number {
+  /** About the size of all maps in a snapshot. */
+  get savedBytes(): number {
     let bytes = 0
-    for (const { table } of this.#maps.values()) bytes += table?.storedBytes ?? 0
+    for (const { table } of this.#maps.values()) bytes += table?.savedBytes ?? 0
     return bytes
   }
 

@@ -22,6 +22,9 @@ import { capacityFor, WriteBuffer } from './write-buffer.ts'
  */
 const NOT_FROZEN = Number.NEGATIVE_INFINITY
 
+/** A snapshot has two lengths and a revision for each record. */
+const SAVED_FIELD_BYTES = 16
+
 /** Takes each small record that `read` loads from the disk. */
 const READ_BUFFER: Uint8Array = new Uint8Array(1024)
 
@@ -99,9 +102,9 @@ export class Memtable {
     return this.#bytes
   }
 
-  /** Like `bytes`, without executing the buffered writes, which can fail. */
-  get storedBytes(): number {
-    return this.#bytes
+  /** About the size of the table in a snapshot. Omits the buffered writes, because executing them can fail. */
+  get savedBytes(): number {
+    return this.#bytes + SAVED_FIELD_BYTES * this.#size
   }
 
   /** The memory for keys and values in bytes, including those of frozen generations. */

@@ -274,7 +274,7 @@ export class Shard implements Machine {
   }
 
   get mapBytes(): number {
-    return this.#keyValue.bytes
+    return this.#keyValue.savedBytes
   }
 
   get coldMapBytes(): number {

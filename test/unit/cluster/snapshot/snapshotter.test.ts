@@ -2,7 +2,8 @@ import { expect, test, vi } from 'vitest'
 import { TroupeError } from '../../../../src/base/error.ts'
 import type { GroupId, NodeId } from '../../../../src/base/identity.ts'
 import type { Group } from '../../../../src/cluster/group/group.ts'
-import { Snapshotter, type SnapshotterPorts } from '../../../../src/cluster/snapshot/snapshotter.ts'
+import { Portions } from '../../../../src/cluster/snapshot/portions.ts'
+import { DEFAULT_COMPACTION, Snapshotter, type SnapshotterPorts } from '../../../../src/cluster/snapshot/snapshotter.ts'
 import type { LogDevice, SnapshotStore } from '../../../../src/host/log-device.ts'
 import { MemoryPieceStores } from '../../../../src/host/piece-files.ts'
 import { MemorySnapshots } from '../../../../src/host/snapshot/memory-snapshots.ts'
@@ -10,9 +11,12 @@ import { EventQueue } from '../../../../src/simulation/world/event-queue.ts'
 import { TestCluster } from '../cluster.ts'
 import { RULES } from '../rules.ts'
 
+vi.mock('../../../../src/cluster/snapshot/portions.ts', { spy: true })
+
 const SHARE = 64 * 1024
 /** The shard gets half of `bytesBetween`, which is `SHARE`; the meta group gets the other half. */
 const compaction = { bytesBetween: 2 * SHARE, entriesBetween: Number.POSITIVE_INFINITY, entriesKept: 4096 }
+const stretched = { ...DEFAULT_COMPACTION, ...compaction, reviewMs: 10 }
 const value = new Uint8Array(1000).fill(7)
 const shard = 1 as GroupId
 const QUEUE = { name: 'jobs', rules: RULES }
@@ -78,7 +82,6 @@ test.each([
   { keys: 60, shares: 2, what: 'after twice its share at the latest' },
 ])('a busy group takes a snapshot $what', async ({ keys, shares }) => {
   const snapshots = new CountedSnapshots()
-  const stretched = { ...compaction, stretch: 2, reviewMs: 10 }
   const cluster = new TestCluster(['n1'], 1, { snapshots: () => snapshots, compaction: stretched })
   let writes = 0
   for (; snapshots.bytes === 0; writes++) await fill(cluster, 1, () => `key ${writes % keys}`, 0)
@@ -86,13 +89,31 @@ test.each([
   expect((writes * 1080) / SHARE).toBeCloseTo(shares, 0.7)
 })
 
-test('a group that has logged more than its share takes a snapshot once its writes pause', async () => {
+test('a group that has logged more than its share takes a snapshot once its writes pause, and the next one early', async () => {
   const snapshots = new CountedSnapshots()
-  const cluster = new TestCluster(['n1'], 1, { snapshots: () => snapshots, compaction: { ...compaction, stretch: 2 } })
+  const cluster = new TestCluster(['n1'], 1, { snapshots: () => snapshots, compaction: stretched })
   await fill(cluster, 90, (at) => `key ${at % 50}`)
   expect(snapshots.bytes).toBe(0)
   await cluster.run(20_000)
   expect(keptBytes(cluster)).toBeLessThan(SHARE)
+  const early = snapshots.bytes
+  await fill(cluster, 90, (at) => `key ${at % 50}`, 0)
+  expect(snapshots.bytes).toBeGreaterThan(early)
+})
+
+test.each([
+  { backlog: 0, what: 'after writes of maps' },
+  { backlog: 1000, what: 'after a long backlog' },
+])('a snapshot of half the size of the usual log is written at half the pace $what', async ({ backlog }) => {
+  const cluster = new TestCluster(['n1'], 1, { snapshots: () => new MemorySnapshots(), compaction: stretched })
+  const { queues, queueAdmin } = cluster.application(true)
+  const message = { key: 'a', payload: value, headers: {}, delay: 0, ttl: Number.POSITIVE_INFINITY, priority: 0 }
+  vi.mocked(Portions).mockClear()
+  for (let at = 0; at < backlog; at++) void queues.send(QUEUE, { ...message, deduplication: undefined }, {})
+  await fill(cluster, 130, (at) => `key ${at % 64}`, 0)
+  void queueAdmin.purge(QUEUE.name, 'all', {})
+  await cluster.run(2000)
+  expect(vi.mocked(Portions).mock.calls.map(([, pace]) => pace)).toEqual([expect.closeTo(0.5, 1)])
 })
 
 test('a large group takes a snapshot in a lull once its log has a quarter of its size, and not while writes go on', async () => {

@@ -20,7 +20,7 @@ async function prepare(options: QueueOptions = {}, { level }: WorldOptions = {})
   const queue = troupe.queue(defineQueue<unknown>('q', options))
   await world.time.until(queue.send('first').then(({ id }) => queue.remove(id)))
   const kinds: number[] = []
-  const engine = { conduct: (_: Request): Conduct => 'answer' }
+  const engine: { conduct: (request: Request) => Conduct } = { conduct: () => 'answer' }
   world.conduct = (_, request) => {
     if (request.operation !== OPERATION.command) return 'answer'
     kinds.push(request.bytes[0] ?? 0)
