@@ -43,7 +43,7 @@ export const LIFETIME_CANARIES = [
   },
   {
     name: 'let no message expire',
-    file: 'machine/queue/execute.js',
+    file: 'machine/queue/read-message.js',
     find: 'expires: expires === 0 ? NEVER :',
     replace: 'expires: expires >= 0 ? NEVER :',
     seeds: 30,
@@ -51,7 +51,7 @@ export const LIFETIME_CANARIES = [
   },
   {
     name: 'let a message expire before its time',
-    file: 'machine/queue/execute.js',
+    file: 'machine/queue/read-message.js',
     find: '(flags & 2) !== 0 ? capped(time + expires) :',
     replace: '(flags & 2) !== 0 ? capped(time + expires / 4) :',
     seeds: 50,

@@ -186,7 +186,7 @@ export const QUEUE_CANARIES = [
   },
   {
     name: 'deliver before the delay is over',
-    file: 'machine/queue/execute.js',
+    file: 'machine/queue/read-message.js',
     find: 'capped(time + due) : due)',
     replace: 'capped(time + due / 2) : due)',
     seeds: 30,

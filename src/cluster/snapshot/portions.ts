@@ -20,9 +20,10 @@ const BYTES_OF_MS = 8 * 1024
  * that the cost is spread evenly. An idle node has short turns, and writes small portions without a pause.
  */
 export class Portions {
+  /** How many bytes of snapshots each byte of the log causes. */
+  readonly bytesOfLogged: number
   readonly #clock: Clock
   readonly #scheduler: Scheduler
-  readonly #bytesOfLogged: number
   #begunAt: Millis
   #endedAt: Millis
   #until: Millis = 0
@@ -34,9 +35,8 @@ export class Portions {
   /** The size at which the snapshot has to pause. */
   #allowed = MOST_BYTES
 
-  /** @param bytesOfLogged how many bytes of snapshots each byte of the log causes */
   constructor({ clock, scheduler }: TimePorts, bytesOfLogged = 1) {
-    this.#bytesOfLogged = HASTE * bytesOfLogged
+    this.bytesOfLogged = bytesOfLogged
     this.#scheduler = scheduler
     this.#clock = clock
     this.#begunAt = this.#endedAt = clock.now()
@@ -61,7 +61,7 @@ export class Portions {
   /** Returns how many more bytes the snapshot may have: the log or the time has earned them, whichever is ahead. */
   #earn(loggedBytes: number, passedMs: Millis): number {
     const before = Math.max(this.#byLog, this.#byTime)
-    this.#byLog += this.#bytesOfLogged * loggedBytes
+    this.#byLog += HASTE * this.bytesOfLogged * loggedBytes
     this.#byTime += BYTES_OF_MS * passedMs
     const most = Math.max(this.#byLog, this.#byTime)
     // A long lead would stop the snapshot after a burst of writes, until the time had caught up.

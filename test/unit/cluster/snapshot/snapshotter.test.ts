@@ -1,4 +1,4 @@
-import { expect, test, vi } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { TroupeError } from '../../../../src/base/error.ts'
 import type { GroupId, NodeId } from '../../../../src/base/identity.ts'
 import type { Group } from '../../../../src/cluster/group/group.ts'
@@ -10,8 +10,6 @@ import { MemorySnapshots } from '../../../../src/host/snapshot/memory-snapshots.
 import { EventQueue } from '../../../../src/simulation/world/event-queue.ts'
 import { TestCluster } from '../cluster.ts'
 import { RULES } from '../rules.ts'
-
-vi.mock('../../../../src/cluster/snapshot/portions.ts', { spy: true })
 
 const SHARE = 64 * 1024
 /** The shard gets half of `bytesBetween`, which is `SHARE`; the meta group gets the other half. */
@@ -108,12 +106,14 @@ test.each([
   const cluster = new TestCluster(['n1'], 1, { snapshots: () => new MemorySnapshots(), compaction: stretched })
   const { queues, queueAdmin } = cluster.application(true)
   const message = { key: 'a', payload: value, headers: {}, delay: 0, ttl: Number.POSITIVE_INFINITY, priority: 0 }
-  vi.mocked(Portions).mockClear()
+  const begin = vi.spyOn(Portions.prototype, 'begin')
+  onTestFinished(() => begin.mockRestore())
   for (let at = 0; at < backlog; at++) void queues.send(QUEUE, { ...message, deduplication: undefined }, {})
   await fill(cluster, 130, (at) => `key ${at % 64}`, 0)
   void queueAdmin.purge(QUEUE.name, 'all', {})
   await cluster.run(2000)
-  expect(vi.mocked(Portions).mock.calls.map(([, pace]) => pace)).toEqual([expect.closeTo(0.5, 1)])
+  const paces = Array.from(new Set(begin.mock.contexts as Portions[]), ({ bytesOfLogged }) => bytesOfLogged)
+  expect(paces).toEqual([expect.closeTo(0.5, 1)])
 })
 
 test('a large group takes a snapshot in a lull once its log has a quarter of its size, and not while writes go on', async () => {
