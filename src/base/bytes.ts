@@ -213,7 +213,9 @@ export class ByteReader {
     const at = this.#advance(8)
     const high = wordAt(this.bytes, at + 4) >>> 0
     if (high > 0x1fffff) throw malformed(`an integer must be less than 2^53, and its upper half is ${high}`)
-    return high * HIGH + (wordAt(this.bytes, at) >>> 0)
+    const low = wordAt(this.bytes, at) >>> 0
+    // V8 would treat the sum as a double even if it is small, and so would each field and key that ever gets it.
+    return high === 0 ? low : high * HIGH + low
   }
 
   f64(): number {
