@@ -59,7 +59,7 @@ export function bundleVerb(verb: Verb<Done>): Verb<Done> {
   }
 }
 
-/** Only one bundle is open at a time, and the router sends it before the next operation, which so cannot overtake it. */
+/** Only one bundle is open at a time, and the router sends it before the next operation. So none overtakes it. */
 export class Bundler {
   readonly #ports: BundlerPorts
   readonly #bodies = new Bodies()
