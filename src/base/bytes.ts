@@ -214,7 +214,7 @@ export class ByteReader {
     const high = wordAt(this.bytes, at + 4) >>> 0
     if (high > 0x1fffff) throw malformed(`an integer must be less than 2^53, and its upper half is ${high}`)
     const low = wordAt(this.bytes, at) >>> 0
-    // V8 would treat the sum as a double even if it is small, and so would each field and key that ever gets it.
+    // V8 makes the sum a double even if it is small. Each field that stores it would then hold doubles for ever.
     return high === 0 ? low : high * HIGH + low
   }
 

@@ -39,8 +39,8 @@ export function acknowledgeAll(state: QueueState, reader: ByteReader, execution:
   const ids = [reader.u53()]
   while (reader.at < end) expectRoom(ids.push(reader.u53()))
   expectEnd(reader, end)
-  outcome.status = mode === 'run' ? STATUS.ok : STATUS.unsupported
-  for (const id of ids) if (mode === 'run' && state.findHeld(id) === -1) outcome.status = STATUS.fenced
+  if (mode !== 'run') outcome.status = STATUS.unsupported
+  else outcome.status = ids.some((id) => state.findHeld(id) === -1) ? STATUS.fenced : STATUS.ok
   if (outcome.status !== STATUS.ok) return false
   for (const id of ids) {
     // Find the message again, because its id may occur twice.

@@ -1,4 +1,4 @@
-/** Reads the message in a command that sends one. */
+/** Reads and checks the fields of a message, for all commands that send messages. */
 
 import { type ByteReader, malformed } from '../../base/bytes.ts'
 import { HEADERS_LIMIT_BYTES } from '../../base/headers.ts'
@@ -13,7 +13,7 @@ import { readPriority } from './snapshot.ts'
 const NEVER: number = Number.POSITIVE_INFINITY
 
 export interface OutgoingMessage extends NewMessage {
-  /** Changes while the messages of a bundle are stored. */
+  /** `sendAll` replaces this for each message of its bundle. */
   body: Uint8Array
   readonly mode: (typeof DEDUPLICATION_MODES)[number]
   /** How long the deduplication id is in use, in microseconds; 0: as long as the message exists. */

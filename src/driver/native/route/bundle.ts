@@ -31,19 +31,19 @@ export interface BundlerPorts extends TimePorts {
   linkTo(shard: number): Pick<Link, 'flushSoon'> | undefined
 }
 
-/** What all calls of a bundle have in common. */
+/** All calls of a bundle have this queue, shard and timeout. */
 export interface BundleName {
   readonly queue: string
   readonly shard: number
   readonly timeout: Millis | undefined
 }
 
-/** The size of a call's payload up to which a bundle saves enough. */
+/** A call with a larger payload is sent alone, because a bundle would save little. */
 export const BUNDLED_BYTES = 4096
 /** The most calls in a bundle. Larger ones would save little more, and keep a link from sending half of its calls early. */
 const BUNDLED_CALLS = 32
 
-/** Lets a command tell a refusal, after which its calls are sent one by one, from other failures. */
+/** Makes the verb throw `Unbundled` if the shard refuses the bundle. The driver then sends its calls one by one. */
 export function bundleVerb(verb: Verb<Done>): Verb<Done> {
   return {
     ...verb,
@@ -101,7 +101,7 @@ export class Bundler {
     }
   }
 
-  /** Calls `task` once no call of the present bundles for this shard can be sent again one by one. */
+  /** Calls `task` once the present bundles of this shard have ended. The driver has then resent the calls of refused ones. */
   afterBundles(shard: number, task: () => void): void {
     this.send()
     const operations = this.#ports.operations()

@@ -55,7 +55,7 @@ const UNANSWERED_CHECKS = 120
 const TOPOLOGY_REQUEST = 0
 
 export interface LinkHandler {
-  /** Called before the requests of a turn of the event loop are sent, so that more can be added. */
+  /** The link calls this before it sends the requests of a turn, so that the handler can add more. */
   leaving(): void
   /** Called when a frame of replies has arrived, which the next calls report. */
   received(): void
