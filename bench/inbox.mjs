@@ -11,7 +11,7 @@ const FILLERS = 512
 export class Inbox {
   /** @type {Settle[]} */
   #arrived = []
-  /** @type {{ resolve: (settle: Settle) => void, reject: (error: Error) => void }[]} */
+  /** @type {((settle: Settle) => void)[]} */
   #waiting = []
   /** @type {NodeJS.Timeout | undefined} */
   #silence
@@ -25,7 +25,7 @@ export class Inbox {
     this.#heard += 1
     const waiting = this.#waiting.shift()
     if (waiting === undefined) this.#arrived.push(settle)
-    else waiting.resolve(settle)
+    else waiting(settle)
   }
 
   /**
@@ -51,7 +51,7 @@ export class Inbox {
    * @param {Error} error
    */
   fail(error) {
-    for (const { reject } of this.#waiting.splice(0)) reject(error)
+    for (const waiting of this.#waiting.splice(0)) waiting(() => Promise.reject(error))
   }
 
   /** @param {() => Promise<unknown>} ending ends the source of the messages */
@@ -75,7 +75,7 @@ export class Inbox {
   #take() {
     if (this.#arrived.length > 0) return Promise.resolve(this.#arrived.shift())
     this.#listen()
-    return new Promise((resolve, reject) => this.#waiting.push({ resolve, reject }))
+    return new Promise((resolve) => this.#waiting.push(resolve))
   }
 }
 

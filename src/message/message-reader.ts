@@ -5,6 +5,7 @@
 
 import { isTroupeError } from '../base/error.ts'
 import type { Millis } from '../base/time.ts'
+import { youngCopy } from '../base/young-copy.ts'
 import { validate } from '../data/schema.ts'
 import { endOfCall, within } from '../data/waiting.ts'
 import type { Delivery } from '../driver/contract.ts'
@@ -74,7 +75,7 @@ export class MessageReader<Value, Input> {
   #messageOf(delivered: Delivery, value: Value): QueueMessage<Value> {
     const { id, key, headers, attempt, sentAt } = delivered
     if (this.#parts.misfits.size > 0) this.#parts.misfits.delete(this.#keyOf(delivered))
-    return { id, key, value, headers, attempt, sentAt }
+    return youngCopy({ id, key, value, headers, attempt, sentAt })
   }
 
   #wait(valid: Promise<Value>, { lost }: Delivery): Promise<Value> {

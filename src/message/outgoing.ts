@@ -14,6 +14,7 @@ import {
 } from '../base/argument.ts'
 import { TroupeError } from '../base/error.ts'
 import { encodeHeaders, HEADERS_LIMIT_BYTES, type Headers, LARGE_HEADER, PARENT_HEADER } from '../base/headers.ts'
+import { youngCopy } from '../base/young-copy.ts'
 import { CALL_OPTIONS } from '../data/call.ts'
 import { checkBound, isWellFormed, malformedText } from '../data/key.ts'
 import { checkDefinition } from '../data/name.ts'
@@ -48,19 +49,17 @@ export function outgoingMessage<Value, Input>(
 ): OutgoingMessage | Promise<OutgoingMessage> {
   checkDefinition('queue', definition, 'queue')
   const { schema, name } = definition
-  const { key, headers, delay, ttl, priority, deduplication } = envelopeOf(options)
-  if (schema === undefined) return { key, payload: codec.encode(value), headers, delay, ttl, priority, deduplication }
-  // The code names each field, because on Node 20 an object that is built by spreading has a new shape each time, so
-  // that every later access is slow.
-  return whenValid({ schema, codec }, value, `the message for '${name}'`, (valid) => ({
-    key,
-    payload: codec.encode(valid),
-    headers,
-    delay,
-    ttl,
-    priority,
-    deduplication,
-  }))
+  const envelope = envelopeOf(options)
+  if (schema === undefined) return messageOf(envelope, codec.encode(value))
+  return whenValid({ schema, codec }, value, `the message for '${name}'`, (valid) =>
+    messageOf(envelope, codec.encode(valid)),
+  )
+}
+
+/** Names each field, because on Node 20 a spread with further fields gives a new shape each time. */
+function messageOf(envelope: Omit<OutgoingMessage, 'payload'>, payload: Uint8Array): OutgoingMessage {
+  const { key, headers, delay, ttl, priority, deduplication } = envelope
+  return youngCopy({ key, payload, headers, delay, ttl, priority, deduplication })
 }
 
 export function checkHeaders(headers: Readonly<Record<string, string>>): void {

@@ -2,6 +2,7 @@
 
 import { isTroupeError } from '../base/error.ts'
 import type { Millis } from '../base/time.ts'
+import { youngCopy } from '../base/young-copy.ts'
 import { type StandardSchema, validate } from '../data/schema.ts'
 import { endOfCall, isPromise, pause, within } from '../data/waiting.ts'
 import type { ReadRecord, RecordBatch } from '../driver/contract.ts'
@@ -132,10 +133,10 @@ function present<Value>(records: readonly Read<Value>[]): readonly TopicRecord<V
 }
 
 /**
- * Makes the record that the application gets. Names each field, because spreading the object costs as much as all other
- * work on a record.
+ * Makes the record that the application gets. Names each field, because a spread with further fields costs as much as all
+ * other work on a record.
  */
 function recordOf<Value>(record: ReadRecord, value: Value): TopicRecord<Value> {
   const { topic, partition, offset, time, key, headers } = record
-  return { topic, partition, offset, time, key, value, headers }
+  return youngCopy({ topic, partition, offset, time, key, value, headers })
 }

@@ -11,6 +11,7 @@ import {
   refuseUnknownOptions,
 } from '../base/argument.ts'
 import { isTroupeError, TroupeError } from '../base/error.ts'
+import { youngCopy } from '../base/young-copy.ts'
 import { CALL_OPTIONS, checkCall, checkFence, checkSignal, fencedCallOf, NO_OPTIONS } from '../data/call.ts'
 import { checkBound } from '../data/key.ts'
 import { whenValid } from '../data/schema.ts'
@@ -193,7 +194,7 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
     checkHeaders(headers)
     const { schema, rules } = this.#definition
     const { codec, pool } = this.#parts
-    const record = (payload: Uint8Array): OutgoingRecord => ({ key, headers, payload })
+    const record = (payload: Uint8Array): OutgoingRecord => youngCopy({ key, headers, payload })
     // In a compacted topic, null deletes the key.
     if (rules.compact && value === null) return record(NOTHING)
     return whenValid({ schema, codec }, value, `the record for '${this.name}'`, (valid) =>

@@ -22,7 +22,8 @@ import type { Settlement } from './settlement.ts'
 const EVENT_BYTES = 64 * 1024
 const CREDIT_LIMIT = 65_535
 
-export interface Lease {
+/** The lease of a delivery. It is a class for the reason that `youngCopy` gives. */
+export class Lease {
   readonly token: number
   /** The consumer of the message. It is replaced when the same client returns over another connection. */
   consumer: Consumer
@@ -38,11 +39,24 @@ export interface Lease {
   deadline: Deadline<Lease> | undefined
   settlement: Settlement<Lease> | undefined
   /** Whether the message was removed, moved or replaced since, so that another consumer may hold it. */
-  isRevoked: boolean
+  isRevoked = false
   /** Whether the handler has begun; undefined if the consumer does not report that. */
   isBegun: boolean | undefined
   /** When the handler began. For a consumer that does not report that: when the consumer got the message. */
   begunAt: Millis | undefined
+
+  constructor(token: number, consumer: Consumer, message: HeldMessage, since: Millis) {
+    this.token = token
+    this.consumer = consumer
+    this.message = message.id
+    this.sentId = message.sentId
+    this.attempt = message.attempts + 1
+    this.bytes = message.body.length
+    this.since = since
+    this.until = since + message.leaseMs
+    this.isBegun = consumer.reportsStarts ? false : undefined
+    this.begunAt = consumer.reportsStarts ? undefined : since
+  }
 }
 
 export interface ConsumerSettings {

@@ -5,7 +5,7 @@ import type { Millis, TimePorts, Timer } from '../../base/time.ts'
 import { TurnoverMap } from '../../base/turnover.ts'
 import type { HeldMessage } from '../../machine/table/leader-view.ts'
 import type { Claim } from '../../wire/delivery.ts'
-import type { Consumer, Lease } from './consumer.ts'
+import { type Consumer, Lease } from './consumer.ts'
 import type { Settlement } from './settlement.ts'
 
 export interface DeliveryLeasePorts extends TimePorts {
@@ -108,21 +108,7 @@ export class DeliveryLeases {
   }
 
   #add(token: number, consumer: Consumer, message: HeldMessage, since: Millis): Lease {
-    const lease: Lease = {
-      token,
-      consumer,
-      message: message.id,
-      sentId: message.sentId,
-      attempt: message.attempts + 1,
-      bytes: message.body.length,
-      since,
-      until: since + message.leaseMs,
-      deadline: undefined,
-      settlement: undefined,
-      isRevoked: false,
-      isBegun: consumer.reportsStarts ? false : undefined,
-      begunAt: consumer.reportsStarts ? undefined : since,
-    }
+    const lease = new Lease(token, consumer, message, since)
     lease.deadline = this.#deadlines.add(lease, lease.until)
     return lease
   }

@@ -17,7 +17,7 @@ import { messageId } from '../../message-id.ts'
 import { type Bodies, type Done, leaderVerb, settleVerb } from '../route/body.ts'
 import { type Bundling, bundleVerb } from '../route/bundle.ts'
 import type { Link } from '../route/link.ts'
-import { type Caller, Operation, type Verb } from '../route/operation.ts'
+import { Caller, Operation, type Verb } from '../route/operation.ts'
 import { refusal } from '../route/refusal.ts'
 import type { Router } from '../route/router.ts'
 import type { Beginning, BeginningReporter } from './beginnings.ts'
@@ -305,7 +305,7 @@ export class DeliveredMessage implements Delivered, Beginning, Begun {
         resolve()
       }
       const failed = (error: unknown): void => reject(this.#failed(error))
-      send({ token: this.token, resolve: settled, reject: failed })
+      send(new Caller(this.token, settled, failed))
     })
   }
 

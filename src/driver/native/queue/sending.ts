@@ -10,10 +10,10 @@ import type { Measured } from '../../../telemetry/metric/call-meters.ts'
 import type { CallOptions, Fence, NamedQueue, OutgoingMessage, Sent } from '../../contract.ts'
 import { messageId } from '../../message-id.ts'
 import { Spread } from '../../spread.ts'
-import { type Bodies, commandVerb, type Done, ruledVerb } from '../route/body.ts'
+import { answeringVerb, type Bodies, commandVerb, type Done, ruledVerb } from '../route/body.ts'
 import { type BundleName, type Bundling, bundleVerb } from '../route/bundle.ts'
 import { fenceOf } from '../route/fence.ts'
-import { Operation, type Verb } from '../route/operation.ts'
+import { Caller, Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import { type FencedOptions, KeyOrder, type Sending } from './key-order.ts'
 import type { LargePayloads } from './large.ts'
@@ -51,8 +51,8 @@ export class Sender {
     this.#spread = new Spread(ports.scheduler)
     this.#keyOrder = new KeyOrder({ ...ports, aborts: ports.router.aborts })
     const unruled = (name: string): void => ports.rules.renew(name)
-    this.#sendVerb = spreadingVerb(sendVerb(ruledVerb(QUEUE_COMMAND.send, SEND, unruled)), ports)
-    this.#sendLargeVerb = sendVerb(ruledVerb(QUEUE_COMMAND.sendLarge, SEND, unruled))
+    this.#sendVerb = spreadingVerb(answeringVerb(ruledVerb(QUEUE_COMMAND.send, SEND, unruled), sentOf), ports)
+    this.#sendLargeVerb = answeringVerb(ruledVerb(QUEUE_COMMAND.sendLarge, SEND, unruled), sentOf)
     this.#bundling = {
       one: this.#sendVerb,
       all: bundleVerb(ruledVerb(QUEUE_COMMAND.sendAll, SEND, unruled)),
@@ -185,7 +185,7 @@ export class Sender {
   #bundle(name: BundleName, message: OutgoingMessage): Promise<Sent> {
     const { bundler } = this.#ports.router
     encodeBody(bundler.begin(this.#bundling, name, message.payload.length), message)
-    return new Promise((resolve, reject) => bundler.add({ token: 0, resolve, reject }))
+    return new Promise((resolve, reject) => bundler.add(new Caller(0, resolve, reject)))
   }
 
   async #submitFenced(
@@ -209,18 +209,6 @@ export class Sender {
 
   #isSingle({ name, rules }: RuledQueue): boolean {
     return rules.single || this.#ports.rules.isSingle(name)
-  }
-}
-
-function sendVerb(command: Verb<Done>): Verb<Sent> {
-  const { operation, isWrite, measured } = command
-  // Decode the answer here, without another object in between, because this code runs for each message.
-  return {
-    operation,
-    isWrite,
-    encode: (writer, asked) => command.encode(writer, asked as unknown as Operation<Done>),
-    decode: (bytes, asked) => sentOf(command.decode(bytes, asked as unknown as Operation<Done>)),
-    measured,
   }
 }
 

@@ -24,9 +24,9 @@ import { otherPlace } from '../../other-shard.ts'
 import { placedShards } from '../../placed-shards.ts'
 import { changePart, expectPart, revisionNumber, splicePart } from '../map/change.ts'
 import { RangedMaps } from '../map/ranged.ts'
-import { type Bodies, commandVerb, type Done } from '../route/body.ts'
+import { answeringVerb, type Bodies, commandVerb } from '../route/body.ts'
 import { fenceOf, tokenNumber } from '../route/fence.ts'
-import { Operation, type Verb } from '../route/operation.ts'
+import { Operation } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import { orderedKey } from '../route/write-order.ts'
 import type { EffectParts } from './effects.ts'
@@ -35,16 +35,7 @@ type FencedOptions = CallOptions & { readonly fence?: Fence }
 type SetEffect = Extract<TransactionEffect, { type: 'set' }>
 
 const TRANSACTION = commandVerb(COMMAND.transaction)
-/** Commits a transaction. Decodes the answer without a promise in between. */
-const WRITE: Verb<Written> = {
-  operation: TRANSACTION.operation,
-  isWrite: true,
-  encode: (writer, asked) => TRANSACTION.encode(writer, asked as unknown as Operation<Done>),
-  decode(bytes, asked) {
-    const { revision, receipt } = TRANSACTION.decode(bytes, asked as unknown as Operation<Done>)
-    return { revision: BigInt(revision), receipt }
-  },
-}
+const WRITE = answeringVerb(TRANSACTION, ({ revision, receipt }): Written => ({ revision: BigInt(revision), receipt }))
 
 export class NativeTransactions implements Transactions {
   readonly #router: Router

@@ -108,6 +108,21 @@ export function ruledVerb(kind: number, measured: Measured, unruled: (name: stri
   }
 }
 
+/** Makes the verb resolve with another answer, which saves the promise of a `then` for each call. */
+export function answeringVerb<Answer>(
+  command: Verb<Done>,
+  answerOf: (done: Done, asked: Pick<Operation<Answer>, 'map' | 'key'>) => Answer,
+): Verb<Answer> {
+  const { operation, isWrite, measured } = command
+  return {
+    operation,
+    isWrite,
+    encode: (writer, asked) => command.encode(writer, asked as unknown as Operation<Done>),
+    decode: (bytes, asked) => answerOf(command.decode(bytes, asked as unknown as Operation<Done>), asked),
+    measured,
+  }
+}
+
 /**
  * Sends a command that the leader executes only while the leases with the operation's tokens are valid. A message that
  * is gone has no lease.

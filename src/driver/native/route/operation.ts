@@ -76,12 +76,18 @@ interface Settler<Answer> {
   resolve(answer: Answer): void
 }
 
-/** A call in a bundle; see `Bundler`. */
-export interface Caller<Answer> {
+/** A call in a bundle; see `Bundler`. It is a class for the reason that `youngCopy` gives. */
+export class Caller<Answer> {
   /** The token of the lease on which the call relies; 0 for none. */
   readonly token: number
   readonly resolve: Settler<Answer>['resolve']
   readonly reject: (error: unknown) => void
+
+  constructor(token: number, resolve: (answer: Answer) => void, reject: (error: unknown) => void) {
+    this.token = token
+    this.resolve = resolve
+    this.reject = reject
+  }
 }
 
 /** The link over which an operation was sent; see `Link`. */
@@ -182,10 +188,10 @@ export class Operation<Answer> {
   /** The neighbours among the operations with the same timeout; see `Deadlines`. */
   previous: Operation<unknown> | undefined
   next: Operation<unknown> | undefined
-  timeout: Millis = 0
+  timeout: Millis
   deadline: Millis = 0
   /** When an operation without a deadline began. */
-  endlessSince: Millis = 0
+  endlessSince: Millis
 
   signal: AbortSignal | undefined
   /** The trace of the call; undefined unless the call is traced. */
@@ -208,6 +214,9 @@ export class Operation<Answer> {
     this.shard = asked.shard ?? NO_SHARD
     this.isBound = this.shard !== NO_SHARD
     this.session = 0 as SessionId
+    // With an initializer, V8 would box these numbers in all operations, once one operation has no deadline.
+    this.timeout = 0
+    this.endlessSince = 0
   }
 
   /** How many calls of the application the operation stands for. */

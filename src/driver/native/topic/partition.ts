@@ -10,7 +10,7 @@ import type { CallOptions, ReadRecord, RecordBatch } from '../../contract.ts'
 import type { BackoffPorts } from '../route/backoff.ts'
 import type { Router } from '../route/router.ts'
 import { ShardStream, type StreamHandler } from '../stream/shard-stream.ts'
-import { presentRecord } from './read.ts'
+import { PresentRecord } from './read.ts'
 
 /** Bytes of records that may wait for the consumer: for all partitions of a subscription, and for one of them. */
 const ROOM_BYTES = 8 * 1024 * 1024
@@ -182,7 +182,7 @@ export class PartitionReader implements StreamHandler {
       // The time of the following records is unknown, but later than that of the last one here.
       const { time } = following ?? last
       const ms = behind === 0 ? 0 : Math.max(0, this.#ports.clock.wallTime() - time / 1000)
-      const present = part.map((record) => presentRecord(record, this.topic, this.partition))
+      const present = part.map((record) => new PresentRecord(record, this.topic, this.partition))
       const batchEnd = {
         next: through,
         bytes: following === undefined ? bytes.length : 0,

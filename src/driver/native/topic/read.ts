@@ -1,7 +1,8 @@
 /** Reads records of a partition once, without a subscription. */
 
 import { ByteReader } from '../../../base/bytes.ts'
-import { decodeHeaders } from '../../../base/headers.ts'
+import { decodeHeaders, type Headers } from '../../../base/headers.ts'
+import type { WallMillis } from '../../../base/time.ts'
 import { ANSWER_HEAD_BYTES } from '../../../command/command.ts'
 import { decodeRecords, encodeFetch, TOPIC_QUERY, type TopicRecord } from '../../../command/topic.ts'
 import type { CallOptions, ReadRecord, RecordRange } from '../../contract.ts'
@@ -28,14 +29,29 @@ export async function readRecords(
     const reader = new ByteReader(answer, ANSWER_HEAD_BYTES)
     if (reader.u32() === 0) break
     const records = decodeRecords(reader.raw(reader.remaining))
-    for (const record of records) found.push(presentRecord(record, topic, partition))
+    for (const record of records) found.push(new PresentRecord(record, topic, partition))
     offset = (records.at(-1)?.offset ?? offset) + 1
   }
   return found.slice(0, limit)
 }
 
-export function presentRecord(record: TopicRecord, topic: string, partition: number): ReadRecord {
-  const { offset, time, key, headers, payload } = record
-  const number = BigInt(offset)
-  return { topic, partition, offset: number, time: time / 1000, key, headers: decodeHeaders(headers), payload }
+/** A record as the driver returns it. It is a class for the reason that `youngCopy` gives. */
+export class PresentRecord implements ReadRecord {
+  readonly topic: string
+  readonly partition: number
+  readonly offset: bigint
+  readonly time: WallMillis
+  readonly key: string
+  readonly headers: Headers
+  readonly payload: Uint8Array
+
+  constructor(record: TopicRecord, topic: string, partition: number) {
+    this.topic = topic
+    this.partition = partition
+    this.offset = BigInt(record.offset)
+    this.time = record.time / 1000
+    this.key = record.key
+    this.headers = decodeHeaders(record.headers)
+    this.payload = record.payload
+  }
 }

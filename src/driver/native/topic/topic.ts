@@ -1,6 +1,6 @@
 /** The topics of the native driver. The partitions of a topic and its groups are spread over the shards. */
 
-import { ByteReader, type ByteWriter } from '../../../base/bytes.ts'
+import { ByteReader } from '../../../base/bytes.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { ANSWER_HEAD_BYTES, COMMAND, decodeCommandReply } from '../../../command/command.ts'
 import {
@@ -20,6 +20,7 @@ import {
   type GroupState,
   MEMBERS,
   type PartitionOffsets,
+  type PublishCommand,
   TOPIC_COMMAND,
   TOPIC_QUERY,
   TOPIC_SETTINGS,
@@ -48,7 +49,7 @@ import { partitionOf } from '../../partition.ts'
 import { Spread } from '../../spread.ts'
 import { matchesPattern } from '../../topic-pattern.ts'
 import type { BackoffPorts } from '../route/backoff.ts'
-import { ASK, Bodies, commandVerb } from '../route/body.ts'
+import { ASK, answeringVerb, Bodies, commandVerb, type Done } from '../route/body.ts'
 import { fenceOf } from '../route/fence.ts'
 import { Operation } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
@@ -81,6 +82,10 @@ export class NativeTopics implements TopicFacet {
   readonly #rules: RuleBook
   /** Chooses the partitions of records without a key. */
   readonly #spread: Spread
+  /** The key of its operations is the partition. */
+  readonly #publishVerb = answeringVerb<Published>(PUBLISH_ALONE, (done, { map, key }) =>
+    this.#published(done, map, Number(key)),
+  )
 
   constructor(router: Router, ports: RulePorts) {
     this.#router = router
@@ -228,32 +233,32 @@ export class NativeTopics implements TopicFacet {
     }
   }
 
-  async #publish(
-    topic: NamedTopic,
-    record: OutgoingRecord,
+  #publish(
+    { name, rules }: NamedTopic,
+    { key, headers, payload }: OutgoingRecord,
     options: CallOptions & { readonly fence?: Fence },
   ): Promise<Published> {
-    const { name, rules } = topic
-    const { key, headers, payload } = record
     const partition = key === '' ? this.#spread.among(rules.partitions) : partitionOf(key, rules.partitions)
     const command = { topic: name, partition, key, headers, payload }
-    const encode = (writer: ByteWriter): void => encodePublish(writer, command)
-    const place = String(partition)
-    const { fence } = options
-    const shard = fence === undefined ? -1 : this.#router.shardOf(name, place)
-    const operation =
-      fence === undefined
-        ? new Operation(PUBLISH_ALONE, { map: name, key: place, value: this.#bodies.write(encode) })
-        : new Operation(TRANSACTION, {
-            map: name,
-            shard,
-            value: this.#bodies.transaction([
-              fenceOf(this.#router, fence, shard),
-              { kind: TOPIC_COMMAND.publish, encode },
-            ]),
-          })
-    const { status, revision, receipt } = await this.#router.submit(operation, options)
-    if (status === 'unruled') this.#rules.renew(name)
+    if (options.fence !== undefined) return this.#publishFenced(command, options.fence, options)
+    encodePublish(this.#bodies.begin(payload.length), command)
+    const asked = { map: name, key: String(partition), value: this.#bodies.end() }
+    return this.#router.submit(new Operation(this.#publishVerb, asked), options)
+  }
+
+  async #publishFenced(command: PublishCommand, fence: Fence, options: CallOptions): Promise<Published> {
+    const { topic, partition } = command
+    const shard = this.#router.shardOf(topic, String(partition))
+    const value = this.#bodies.transaction([
+      fenceOf(this.#router, fence, shard),
+      { kind: TOPIC_COMMAND.publish, encode: (writer) => encodePublish(writer, command) },
+    ])
+    const done = await this.#router.submit(new Operation(TRANSACTION, { map: topic, shard, value }), options)
+    return this.#published(done, topic, partition)
+  }
+
+  #published({ status, revision, receipt }: Done, topic: string, partition: number): Published {
+    if (status === 'unruled') this.#rules.renew(topic)
     return { partition, offset: BigInt(revision), receipt }
   }
 
