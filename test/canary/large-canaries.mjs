@@ -33,6 +33,13 @@ export const LARGE_CANARIES = [
     options: ['--workload', 'queue'],
   },
   {
+    name: 'send a snapshot without repairing its damaged pieces',
+    file: 'cluster/snapshot/exchange.js',
+    find: 'snapshot.takeMissing(sending.sent)',
+    replace: 'undefined',
+    suite: 'test/simulation/damage.test.ts',
+  },
+  {
     name: 'keep the pieces of a payload whose message is gone',
     file: 'machine/queue/uploads.js',
     find: 'this.#store.delete(id);',

@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
-import { defineQueue, fixedDelay } from '../../src/index.ts'
+import { defineMap, defineQueue, fixedDelay } from '../../src/index.ts'
 import { Scene } from './scene.ts'
 
 const films = defineQueue<Uint8Array>('films', { maxAttempts: 2, retry: fixedDelay(100) })
@@ -51,4 +51,23 @@ test('a message becomes a dead letter if its payload is damaged on all replicas'
   await sent()
   for (const node of scene.cluster.nodes) expect(scene.cluster.damage(node, isPiece)).toBe(1)
   expect(await worked()).toEqual({ received: [], dead: 1 })
+})
+
+test('a leader repairs a damaged payload before it sends it with a snapshot', async () => {
+  scene = await Scene.begin({ shards: 1, logBytes: 64 * 1024 })
+  const { leader, followers } = scene
+  const [late, other] = followers as [NodeId, NodeId]
+  scene.cluster.crash(late)
+  const { troupe } = scene.application()
+  await scene.settled(troupe.queue(films).send(FILM))
+  // Write so much that the log no longer has the payload.
+  const filler = troupe.map(defineMap<string>('filler'))
+  for (let write = 0; write < 500; write++) await scene.settled(filler.set('key', 'x'.repeat(500)))
+  expect(scene.cluster.damage(leader, isPiece)).toBe(1)
+  scene.cluster.restart(late)
+  await scene.pass(10_000)
+  expect(scene.cluster.status(leader)?.mendedPieces).toBe(1)
+  // Only the snapshot's copy stays whole.
+  for (const node of [leader, other]) expect(scene.cluster.damage(node, isPiece)).toBe(1)
+  expect(await worked()).toEqual({ received: [FILM], dead: 0 })
 })

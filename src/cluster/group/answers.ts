@@ -4,7 +4,10 @@ import { ByteWriter } from '../../base/bytes.ts'
 import { isTroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import { STATUS } from '../../command/command.ts'
+import { QUEUE_QUERY } from '../../command/queue.ts'
+import { encodePieceName } from '../../command/queue-encode.ts'
 import type { Machine } from '../../machine/machine.ts'
+import type { Piece } from '../../machine/table/pieces.ts'
 import { OPERATION, REPLY } from '../../wire/request.ts'
 import { readLeases } from '../duty/leases.ts'
 import { CLOSED_SHARD, refusal } from '../stream/refusal.ts'
@@ -54,6 +57,18 @@ export class Answers {
     } catch (error) {
       refuseFailed(source, id, error)
     }
+  }
+
+  /** Repairs a piece that this replica cannot read. Returns false, and never calls `done`, if the shard has no such piece. */
+  mend({ upload, offset }: Piece, done: () => void): boolean {
+    const writer = new ByteWriter()
+    writer.u8(QUEUE_QUERY.piece)
+    // A shard finds an upload without the name of its queue.
+    encodePieceName(writer, '', upload, offset)
+    const query = writer.copy()
+    const lost = this.#ports.machine.lostPiece(query)
+    if (lost !== undefined) this.#repair.mend(lost, query, done)
+    return lost !== undefined
   }
 
   #answer({ source, id, operation, bytes }: Read): void {

@@ -15,7 +15,7 @@ import { Members } from '../member/members.ts'
 import type { MemberRequest } from '../member/request.ts'
 import { Comparisons } from '../snapshot/comparison.ts'
 import { SnapshotExchange } from '../snapshot/exchange.ts'
-import { snapshotPace } from '../snapshot/pace.ts'
+import { replicaPorts } from '../snapshot/replica-ports.ts'
 import { Snapshotter, type SnapshotterPorts } from '../snapshot/snapshotter.ts'
 import { Announcer, readAnnouncement } from './announcement.ts'
 import type { Charter } from './charter.ts'
@@ -94,11 +94,8 @@ export class ClusterNode {
       guard,
       damaged,
       store: ports.snapshots,
-      machine: (id, index) => this.#groups.machineAt(id, index),
-      mayLead: (group, node, term) => this.#groups.get(group)?.core.mayLead(node, term) ?? false,
       sendFrame: (to, frame) => this.#transport.sendFrame(to, frame),
-      paceOf: (group, to) => snapshotPace(this.#groups.pace, this.#groups.get(group), to),
-      submit: (group, request) => this.#groups.get(group)?.submit(request),
+      ...replicaPorts(() => this.#groups),
     })
     this.#snapshotter = this.#newSnapshotter({ ...ports, guard, damaged })
     this.#groups = this.#newGroups()

@@ -7,6 +7,7 @@ import type { Millis } from '../../base/time.ts'
 import type { SnapshotStore, SnapshotWriter } from '../../host/log-device.ts'
 import type { GroupMachine, Restoration } from '../../machine/machine.ts'
 import { checkSnapshot } from '../../machine/shard/snapshot.ts'
+import type { Piece } from '../../machine/table/pieces.ts'
 import type { LogIndex, Term } from '../../protocol/core.ts'
 import type { CopyPace } from '../../protocol/raft/config.ts'
 import { decodeConfiguration } from '../../protocol/raft/configuration.ts'
@@ -33,6 +34,8 @@ export interface SnapshotExchangePorts {
   submit(group: GroupId, request: RaftRequest): void
   /** Called when this node's disk has damaged a snapshot. */
   damaged(group: GroupId, error: TroupeError): void
+  /** Tries to repair a piece of a large payload that this node cannot read. May call `done` at once. */
+  mend(group: GroupId, piece: Piece, done: () => void): void
   /** Runs a part of the work in a later turn of the event loop. An error there stops the node. */
   readonly guard: (task: () => void) => void
 }
@@ -59,6 +62,8 @@ interface Sending {
   unpaced: number
   /** Whether the next chunk waits for the limit. */
   isHeld: boolean
+  /** Whether the next chunk waits for the repair of a piece. */
+  isMending: boolean
 }
 
 interface Receiving {
@@ -121,6 +126,7 @@ export class SnapshotExchange {
       limit: this.#ports.paceOf(group, to),
       unpaced: 0,
       isHeld: false,
+      isMending: false,
     }
     this.#sending.set(key(group, to), sending)
     // Send one chunk first: the peer may have a part of the snapshot already, and its confirmation says how much.
@@ -163,7 +169,7 @@ export class SnapshotExchange {
     while (sending.sent < snapshot.bytes && sending.sent - sending.confirmed < window) {
       const isPaced = limit?.pace.isOpen !== false
       sending.isHeld = !isPaced && sending.unpaced >= (limit?.owed() ?? 0)
-      if (sending.isHeld) return
+      if (sending.isHeld || this.#awaitsRepair(sending)) return
       const length = this.#sendChunk(sending, sending.sent)
       if (isPaced) limit?.pace.spend(length)
       else sending.unpaced += length
@@ -172,6 +178,23 @@ export class SnapshotExchange {
       if (length === 0) return
       sending.sent += length
     }
+  }
+
+  /** Repairs the next piece if it is damaged. Otherwise the peer would lack it too, and each move could lose a copy. */
+  #awaitsRepair(sending: Sending): boolean {
+    if (sending.isMending) return true
+    const { group, to, snapshot } = sending
+    const piece = snapshot.takeMissing(sending.sent)
+    if (piece === undefined) return false
+    let hasWaited = false
+    sending.isMending = true
+    this.#ports.mend(group, piece, () => {
+      sending.isMending = false
+      if (hasWaited && this.#sending.get(key(group, to)) === sending)
+        this.#ports.guard(() => this.#fill(sending, CHUNK_BYTES))
+    })
+    hasWaited = sending.isMending
+    return hasWaited
   }
 
   /** Reads from a snapshot. Returns undefined if this node's disk has damaged it. The peer gets a new one later. */

@@ -15,6 +15,13 @@ interface Place {
 export interface SnapshotWithPieces extends StoredSnapshot {
   /** A hash of the pieces that are appended, to recognise the same content when a transfer continues. */
   readonly content: number
+  /** Returns the piece at this offset if the replica cannot read it. Returns each piece only once. */
+  takeMissing(offset: number): Piece | undefined
+}
+
+interface Loaded extends Place {
+  readonly frame: Uint8Array
+  readonly isMissing: boolean
 }
 
 /** Reads one piece at a time, when the transfer reaches it. */
@@ -27,11 +34,13 @@ export function withPieces(snapshot: StoredSnapshot, machine: GroupMachine): Sna
     length += pieceFrameBytes(piece)
     content = hashNumber(piece.crc, hashText(`${piece.upload} ${piece.offset} ${piece.length}`, content))
   }
-  let present: { readonly at: number; readonly frame: Uint8Array } | undefined
-  const frameAt = (offset: number): NonNullable<typeof present> => {
+  const reported = new Set<Piece>()
+  let present: Loaded | undefined
+  const frameAt = (offset: number): Loaded => {
     if (present !== undefined && offset >= present.at && offset < present.at + present.frame.length) return present
     const { piece, at } = placeOf(places, offset)
-    present = { at, frame: encodePiece(piece, machine.readPiece(piece)) }
+    const bytes = machine.readPiece(piece)
+    present = { piece, at, frame: encodePiece(piece, bytes), isMissing: bytes === undefined }
     return present
   }
   return {
@@ -44,6 +53,15 @@ export function withPieces(snapshot: StoredSnapshot, machine: GroupMachine): Sna
       if (within >= length) return new Uint8Array(0)
       const { at, frame } = frameAt(within)
       return frame.subarray(within - at, within - at + wanted)
+    },
+    takeMissing(offset) {
+      if (offset < snapshot.bytes) return undefined
+      const { piece, isMissing } = frameAt(offset - snapshot.bytes)
+      if (!isMissing || reported.has(piece)) return undefined
+      reported.add(piece)
+      // The next read looks again, because the piece may have been repaired by then.
+      present = undefined
+      return piece
     },
     close: () => snapshot.close(),
   }

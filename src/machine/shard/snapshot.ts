@@ -213,7 +213,7 @@ export function pieceFrameBytes({ length }: Piece): number {
  * Encodes a piece of a large payload as a frame that can follow a snapshot, for a receiver that lacks the entries
  * before it: `[isThere u8, upload u53, offset u53, crc u32, bytes]`. If the bytes are gone, `isThere` is 0 and zeros
  * stand in their place. Normally an entry after the snapshot has deleted this piece, and the receiver will execute that
- * entry too. If the sender's disk has damaged it, the receiver asks the other replicas once a consumer needs the piece.
+ * entry too. Otherwise the sender's disk has damaged it, and no replica that the sender reached had it.
  */
 export function encodePiece(piece: Piece, bytes: Uint8Array | undefined): Uint8Array {
   const frames = new FrameWriter(pieceFrameBytes(piece))

@@ -243,7 +243,7 @@ export class Invariants {
     }
     this.#checkApplied(id, group, before)
     if (before !== undefined) this.#cover(group, before)
-    // A snapshot comes without the pieces that its sender's disk has damaged.
+    // A snapshot comes without a damaged piece if its sender reaches no other replica that has the piece.
     const hasInstalled = before !== undefined && core.first.index > before.first && core.first.index > before.applied
     if (hasInstalled && core.leader !== undefined && this.#damaged.has(core.leader)) this.#damaged.add(id)
     this.#seen.set(group, seenOf(group))

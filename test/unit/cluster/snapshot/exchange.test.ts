@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest'
+import { assert, describe, expect, test } from 'vitest'
 import { TroupeError } from '../../../../src/base/error.ts'
 import type { GroupId, NodeId } from '../../../../src/base/identity.ts'
 import { SnapshotExchange } from '../../../../src/cluster/snapshot/exchange.ts'
@@ -7,6 +7,7 @@ import { encodePieceName } from '../../../../src/command/queue-encode.ts'
 import type { SnapshotStore } from '../../../../src/host/log-device.ts'
 import { MemorySnapshots } from '../../../../src/host/snapshot/memory-snapshots.ts'
 import { Shard } from '../../../../src/machine/shard/shard.ts'
+import { MemoryPieces, type Piece } from '../../../../src/machine/table/pieces.ts'
 import type { RaftRequest } from '../../../../src/protocol/raft/message.ts'
 import { apply, command } from '../../machine/operations.ts'
 import { QUEUE } from '../../machine/queue/operations.ts'
@@ -54,6 +55,8 @@ class Transfer {
 
   /** A node that may not lead any more, as the late peer knows. */
   deposed: NodeId | undefined
+  /** Repairs a piece that a sender cannot read. */
+  mend = (_: Piece, done: () => void): void => done()
   /** How many frames the network holds before it refuses more. */
   mostUnderWay = Number.POSITIVE_INFINITY
 
@@ -111,7 +114,10 @@ class Transfer {
       this.damaged++
     }
     const ports = { store, machine: () => machine, mayLead, sendFrame, submit, damaged, guard }
-    this.#exchanges.set(node, new SnapshotExchange({ ...ports, paceOf: () => undefined }))
+    this.#exchanges.set(
+      node,
+      new SnapshotExchange({ ...ports, paceOf: () => undefined, mend: (_, piece, done) => this.mend(piece, done) }),
+    )
   }
 }
 
@@ -251,5 +257,44 @@ describe('an interrupted transfer of a snapshot', () => {
     transfer.send(OTHER, 3)
     transfer.carry()
     expect(transfer.restored().digest()).toBe(two.digest())
+  })
+})
+
+describe('a snapshot whose sender cannot read a piece', () => {
+  /** Sends three payloads, and carries frames until the sender waits for the repair of the second one. */
+  function interrupted() {
+    const pieces = new MemoryPieces()
+    const shard = new Shard(undefined, undefined, pieces)
+    for (const number of [1, 2, 3]) upload(shard, number, 100_000)
+    pieces.delete(2)
+    const transfer = new Transfer(new Map([[LEADER, shard]]))
+    const repairs: { readonly piece: Piece; readonly done: () => void }[] = []
+    transfer.mend = (piece, done) => void repairs.push({ piece, done })
+    transfer.send(LEADER)
+    transfer.carry()
+    const [repair] = repairs
+    assert(repair !== undefined)
+    const received = (): boolean[] => {
+      const restored = transfer.restored()
+      return Array.from(restored.pieces(), (piece) => restored.readPiece(piece) !== undefined)
+    }
+    return { shard, transfer, repair, repairs, received }
+  }
+
+  test.each([true, false])('waits for one repair, and has the piece if that succeeds: %s', (succeeds) => {
+    const { shard, transfer, repair, repairs, received } = interrupted()
+    expect(transfer.installed).toEqual([])
+    if (succeeds) shard.repairPiece(repair.piece, new Uint8Array(100_000).fill(2))
+    repair.done()
+    transfer.carry()
+    expect(received()).toEqual([true, succeeds, true])
+    expect(repairs).toHaveLength(1)
+  })
+
+  test('does not continue after a repair if the peer was lost meanwhile', () => {
+    const { transfer, repair } = interrupted()
+    transfer.disconnect(LEADER)
+    repair.done()
+    expect(transfer.underWay).toBe(0)
   })
 })

@@ -2,6 +2,9 @@ import { assert, expect, test } from 'vitest'
 import type { TroupeError } from '../../../../../src/base/error.ts'
 import { Activity } from '../../../../../src/cluster/node/activity.ts'
 import { QUEUE_COMMAND } from '../../../../../src/command/queue.ts'
+import { commandVerb, type Done } from '../../../../../src/driver/native/route/body.ts'
+import { Bundler } from '../../../../../src/driver/native/route/bundle.ts'
+import { Caller } from '../../../../../src/driver/native/route/operation.ts'
 import { defineQueue, type QueueOptions } from '../../../../../src/message/queue.ts'
 import { allocateMeters, readMeters } from '../../../../../src/telemetry/metric/memory.ts'
 import { Meters } from '../../../../../src/telemetry/metric/meters.ts'
@@ -200,4 +203,39 @@ test('a node counts each message of a bundle when it looks for busy queues', asy
   }
   await ended(upTo(33).map((at) => queue.send(at)))
   expect(sampled().busyKeys).toEqual([{ kind: 'queue', name: 'q', key: '', calls: 33, allCalls: 33 }])
+})
+
+test('the metrics count a redirect for each call of a bundle', async () => {
+  const { queue, memory, kinds, engine, ended } = await prepare()
+  engine.conduct = () => (kinds.length === 1 ? 'not-leader' : 'answer')
+  await ended(upTo(5).map((at) => queue.send(at)))
+  expect(kinds).toEqual([sendAll, sendAll])
+  const redirects = [...readMeters(memory)].filter(({ metric }) => metric.name === 'troupe_shard_redirects_total')
+  expect(redirects.map(({ value }) => value)).toEqual([5])
+})
+
+test('the bundler does not lose a call that a refused caller makes at once', () => {
+  const { time } = new World({ shards: 1 })
+  const admitted: string[] = []
+  const bundler = new Bundler({
+    clock: time,
+    scheduler: time,
+    isOn: () => true,
+    operations: () => [],
+    linkTo: () => undefined,
+    admit(operation) {
+      admitted.push(operation.map)
+      operation.reject(new Error('refused'))
+    },
+  })
+  const verb = commandVerb(send)
+  const bundling = { one: verb, all: verb, encodeHead: () => {}, answerOf: (done: Done) => done }
+  const call = (queue: string, refused = () => {}): void => {
+    bundler.begin(bundling, { queue, shard: 0, timeout: undefined }, 1).u8(0)
+    bundler.add(new Caller(0, () => {}, refused))
+  }
+  call('first', () => call('re-entrant'))
+  call('next')
+  bundler.send()
+  expect(admitted).toEqual(['first', 're-entrant', 'next'])
 })
