@@ -3,13 +3,17 @@
 import { spawnSync } from 'node:child_process'
 import { find } from './built.mjs'
 import { measureAll, measureCell } from './cells.mjs'
+import { idle } from './cpu.mjs'
 import { CLIENT, startAll } from './systems.mjs'
 
 /** @typedef {import('./cells.mjs').Row} Row */
-/** @typedef {{ what: string, value: number, least?: number, most?: number }} Goal */
+/**
+ * `floor` is the same figure for the baseline, which shows what this machine allows. Only goals without a peer have it.
+ * @typedef {{ what: string, value: number, least?: number, most?: number, floor?: number }} Goal
+ */
 
 const MANY = 256
-const COLD_SECONDS = 2
+const COLD = { workload: 'map.set', inflight: MANY, seconds: 2, isCold: true }
 const PEERS = ['etcd', 'nats', 'rabbitmq']
 /** For each workload, how many times as fast as each other system Troupe should be. */
 const RATES = {
@@ -31,10 +35,18 @@ const EMBEDDED_RATES = { 'queue.send': { bullmq: 4 }, 'queue.receive+ack': { bul
 export async function printGoals(site, { seconds, rounds, json }) {
   const options = { seconds, rounds, json, cpu: true, pids: () => site.pids, inflights: [MANY] }
   if (!json) for (const server of ['etcd', 'nats-server', 'redis-server']) console.log(versionOf(server))
-  const [troupe] = await startAll(site, CLIENT, { systems: ['troupe'] })
-  if (troupe === undefined) return
-  const cold = await measureCell(troupe, { workload: 'map.set', inflight: MANY, seconds: COLD_SECONDS, isCold: true })
-  const clusters = [troupe, ...(await startAll(site, CLIENT, { systems: ['floor', ...PEERS] }))]
+  /** @type {import('./systems.mjs').Measured[]} */
+  const clusters = []
+  /** @type {Record<string, number>} */
+  const cold = {}
+  for (const name of ['troupe', 'floor']) {
+    await idle(site.pids)
+    const [started] = await startAll(site, CLIENT, { systems: [name] })
+    if (started === undefined) return
+    clusters.push(started)
+    cold[name] = (await measureCell(started, COLD)).opsPerSecond
+  }
+  clusters.push(...(await startAll(site, CLIENT, { systems: PEERS })))
   const rows = [
     ...(await measureAll(clusters, { ...options, workloads: ['map.set'], inflights: [MANY, 1] })),
     ...(await measureAll(clusters, { ...options, workloads: Object.keys(RATES).slice(1) })),
@@ -49,7 +61,7 @@ export async function printGoals(site, { seconds, rounds, json }) {
 
 /**
  * @param {Row[]} rows
- * @param {Pick<Row, 'opsPerSecond'>} cold the first seconds of writes after a start
+ * @param {Record<string, number>} cold for each system, its writes a second in the first seconds after its start
  * @returns {Goal[]} with the value NaN where a system is missing
  */
 export function goalsOf(rows, cold) {
@@ -70,22 +82,27 @@ export function goalsOf(rows, cold) {
     const best = others.length === 0 ? Number.NaN : Math.min(...others)
     return { what: `${workload}, p99 to the best peer's`, value: of('p99Ms', 'troupe', workload) / best, most: 1 }
   })
-  const warm = of('opsPerSecond', 'troupe', 'map.set')
+  /** @type {(figure: (system: string) => number) => Pick<Goal, 'value' | 'floor'>} */
+  const besideFloor = (figure) => ({ value: figure('troupe'), floor: figure('floor') })
+  const cpu = besideFloor((system) => of('serverCpuMicros', system, 'map.set'))
+  const start = besideFloor((system) => (cold[system] ?? Number.NaN) / of('opsPerSecond', system, 'map.set'))
+  const alone = besideFloor((system) => of('p50Ms', system, 'map.set', 1))
   return [
     ...rates('troupe', RATES),
     ...tails,
-    { what: 'map.set, µs of all servers', value: of('serverCpuMicros', 'troupe', 'map.set'), most: 30 },
-    { what: 'map.set, first two seconds to warm', value: cold.opsPerSecond / warm, least: 0.6 },
-    { what: 'map.set, one at a time, p50 ms', value: of('p50Ms', 'troupe', 'map.set', 1), most: 0.55 },
+    { what: 'map.set, µs of all servers', ...cpu, most: 30 },
+    { what: 'map.set, first two seconds to warm', ...start, least: 0.6 },
+    { what: 'map.set, one at a time, p50 ms', ...alone, most: 0.55 },
     ...rates('embedded', EMBEDDED_RATES),
   ]
 }
 
 /** @param {Goal} goal */
-export function judge({ what, value, least, most }) {
+export function judge({ what, value, least, most, floor }) {
   const isMet = least === undefined ? value <= Number(most) : value >= least
   const result = Number.isNaN(value) ? 'not measured' : isMet ? 'met' : 'missed'
-  return { what, measured: Number(value.toFixed(2)), goal: least === undefined ? `≤ ${most}` : `≥ ${least}`, result }
+  const goal = least === undefined ? `≤ ${most}` : `≥ ${least}`
+  return { what, measured: Number(value.toFixed(2)), goal, result, ...(floor && { floor: Number(floor.toFixed(2)) }) }
 }
 
 /** @param {string} server */
