@@ -42,7 +42,7 @@ export async function printGoals(site, { seconds, rounds, json }) {
   for (const name of ['troupe', 'floor']) {
     await idle(site.pids)
     const [started] = await startAll(site, CLIENT, { systems: [name] })
-    if (started === undefined) return
+    if (started === undefined) continue
     clusters.push(started)
     cold[name] = (await measureCell(started, COLD)).opsPerSecond
   }

@@ -95,7 +95,8 @@ class GroupPieces implements PieceStore {
   put(upload: number, offset: number, bytes: Uint8Array): number {
     this.#used()
     const hasFile = this.#uploads.has(upload) || this.#doomed.delete(upload)
-    const file = this.#files.open(this.#name(upload), !hasFile)
+    const name = this.#name(upload)
+    const file = this.#files.open(name, !hasFile || this.#files.isGone(name))
     this.#uploads.add(upload)
     this.#dirty.add(upload)
     file.write(offset, bytes)
@@ -176,6 +177,11 @@ class OpenFiles {
     const [oldest] = this.#open.keys()
     if (this.#open.size > OPEN_LIMIT && oldest !== undefined) this.#close(oldest)
     return file
+  }
+
+  /** Whether somebody else has deleted the file. Any other reason why it cannot be opened does not count. */
+  isGone(name: string): boolean {
+    return catchDiskError(() => this.open(name, false)) !== undefined && !this.disk.list().includes(name)
   }
 
   /** Syncs the whole file, including writes through an earlier file handle. */

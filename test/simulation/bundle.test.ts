@@ -50,32 +50,48 @@ test('a consumer that ends during a bundle gives its other messages back as soon
   expect(await counts()).toEqual({ waiting: 4, leased: 0 })
 })
 
-test('a handler that ends its process does not take the acknowledgement of an earlier handler with it', async () => {
-  const scene = await Scene.begin()
-  onTestFinished(() => scene.close())
-  const definition = defineQueue<string>('jobs', { maxAttempts: 1 })
-  const sender = scene.application().troupe.queue(definition)
-  const { troupe, computer } = scene.application()
-  let finish = (): void => {}
-  const handle = ({ value }: { value: string }): Promise<void> => {
-    if (value === 'fatal') computer.powerOff()
-    return new Promise((resolve) => {
-      if (value === 'good') finish = resolve
+test.each([1, 3])(
+  'a handler that ends its process does not take the acknowledgement of an earlier handler with it: %i shards',
+  async (shards) => {
+    const scene = await Scene.begin({ shards })
+    onTestFinished(() => scene.close())
+    const definition = defineQueue<string>('jobs', { maxAttempts: 1 })
+    const sender = scene.application().troupe.queue(definition)
+    const { troupe, computer } = scene.application()
+    let finish = (): void => {}
+    const handle = ({ value }: { value: string }): Promise<void> => {
+      if (value === 'fatal') computer.powerOff()
+      return new Promise((resolve) => {
+        if (value === 'good') finish = resolve
+      })
+    }
+    troupe.queue(definition).work(handle, { concurrency: 12 })
+    await scene.settled(sender.send('good', { key: 'a' }))
+    await scene.pass(200)
+    // The first handler ends in the turn in which the second message arrives.
+    const { add } = Beginnings.prototype as { add: (this: Beginnings, ...call: Parameters<Beginnings['add']>) => void }
+    const spy = vi.spyOn(Beginnings.prototype, 'add').mockImplementation(function (this: Beginnings, ...call) {
+      finish()
+      add.apply(this, call)
     })
-  }
-  troupe.queue(definition).work(handle, { concurrency: 2 })
-  await scene.settled(sender.send('good'))
-  await scene.pass(200)
-  // The first handler ends in the turn in which the second message arrives.
-  const { add } = Beginnings.prototype as { add: (this: Beginnings, ...call: Parameters<Beginnings['add']>) => void }
-  const spy = vi.spyOn(Beginnings.prototype, 'add').mockImplementation(function (this: Beginnings, ...call) {
-    finish()
-    add.apply(this, call)
-  })
-  onTestFinished(() => spy.mockRestore())
-  await scene.settled(sender.send('fatal'))
-  await scene.pass(60_000)
-  expect(await scene.settled(sender.stats())).toMatchObject({ waiting: 0, leased: 0, dead: 1 })
+    onTestFinished(() => spy.mockRestore())
+    await scene.settled(sender.send('fatal', { key: 'b1' }))
+    await scene.pass(60_000)
+    expect(await scene.settled(sender.stats())).toMatchObject({ waiting: 0, leased: 0, dead: 1 })
+  },
+)
+
+test('the end of a consumer does not wait for the bundles of others', async () => {
+  const scene = await Scene.begin({ syncMs: [5, 5] })
+  onTestFinished(() => scene.close())
+  const { troupe } = scene.application()
+  const [queue, other] = [troupe.queue(defineQueue('jobs')), troupe.queue(defineQueue('other'))]
+  const worker = queue.work(() => {})
+  await scene.settled(Promise.all([queue.send(0), other.send(0)]))
+  await scene.pass(500)
+  const bundled = Promise.all([other.send(1), other.send(2)])
+  await expect(scene.settled(worker.drain().then(() => queue.delete()))).resolves.toBe(0)
+  await scene.settled(bundled)
 })
 
 test('acknowledgements reach the leader before the end of their consumer', async () => {

@@ -53,16 +53,21 @@ test('a message becomes a dead letter if its payload is damaged on all replicas'
   expect(await worked()).toEqual({ received: [], dead: 1 })
 })
 
-test('a leader repairs a damaged payload before it sends it with a snapshot', async () => {
+/** Sends so many payloads while one follower is down, and writes until that follower needs a snapshot. */
+async function sentWithoutFollower(payloads: number) {
   scene = await Scene.begin({ shards: 1, logBytes: 64 * 1024 })
   const { leader, followers } = scene
   const [late, other] = followers as [NodeId, NodeId]
   scene.cluster.crash(late)
   const { troupe } = scene.application()
-  await scene.settled(troupe.queue(films).send(FILM))
-  // Write so much that the log no longer has the payload.
+  for (let sends = 0; sends < payloads; sends++) await scene.settled(troupe.queue(films).send(FILM))
   const filler = troupe.map(defineMap<string>('filler'))
   for (let write = 0; write < 500; write++) await scene.settled(filler.set('key', 'x'.repeat(500)))
+  return { leader, late, other, filler }
+}
+
+test('a leader repairs a damaged payload before it sends it with a snapshot', async () => {
+  const { leader, late, other } = await sentWithoutFollower(1)
   expect(scene.cluster.damage(leader, isPiece)).toBe(1)
   scene.cluster.restart(late)
   await scene.pass(10_000)
@@ -70,4 +75,14 @@ test('a leader repairs a damaged payload before it sends it with a snapshot', as
   // Only the snapshot's copy stays whole.
   for (const node of [leader, other]) expect(scene.cluster.damage(node, isPiece)).toBe(1)
   expect(await worked()).toEqual({ received: [FILM], dead: 0 })
+})
+
+test('a replica that hangs delays a snapshot with many damaged payloads only once', async () => {
+  const { leader, late, other, filler } = await sentWithoutFollower(30)
+  expect(scene.cluster.damage(leader, isPiece)).toBe(30)
+  scene.cluster.restart(late)
+  scene.cluster.pause(other)
+  const began = scene.now
+  await scene.settled(filler.set('key', 'needs the late follower', { timeout: 60_000 }))
+  expect(scene.now - began).toBeLessThan(4000)
 })

@@ -59,7 +59,7 @@ export class Answers {
     }
   }
 
-  /** Repairs a piece that this replica cannot read. Returns false, and never calls `done`, if the shard has no such piece. */
+  /** Repairs a piece for a snapshot. Returns false, and never calls `done`, if the shard has no such piece. */
   mend({ upload, offset }: Piece, done: () => void): boolean {
     const writer = new ByteWriter()
     writer.u8(QUEUE_QUERY.piece)
@@ -67,7 +67,7 @@ export class Answers {
     encodePieceName(writer, '', upload, offset)
     const query = writer.copy()
     const lost = this.#ports.machine.lostPiece(query)
-    if (lost !== undefined) this.#repair.mend(lost, query, done)
+    if (lost !== undefined) this.#repair.mend(lost, query, done, true)
     return lost !== undefined
   }
 

@@ -26,6 +26,8 @@ export interface PieceRepairPorts extends TimePorts {
 
 /** How long to wait for a peer's answer. Then the next peer is asked, because this one may hang. */
 const ANSWER_MS: Millis = 2000
+/** For how long a repair in a hurry leaves out a peer that has not answered. */
+const AVOID_MS: Millis = 30_000
 /** How many damaged pieces are repaired at a time. At this limit, reads find any other damaged piece absent. */
 const SEARCHES_LIMIT = 256
 
@@ -35,26 +37,42 @@ interface Search {
   /** The peers that were not asked for this piece yet. */
   readonly candidates: NodeId[]
   readonly waiting: (() => void)[]
+  isHurried: boolean
   asked: { readonly id: number; readonly node: NodeId; readonly timer: Timer } | undefined
 }
 
 export class PieceRepair implements ReplyTarget {
   readonly #ports: PieceRepairPorts
   readonly #searches = new Map<string, Search>()
+  /** When each peer last failed to answer in time. */
+  readonly #silentAt = new Map<NodeId, Millis>()
   #questions = 0
 
   constructor(ports: PieceRepairPorts) {
     this.#ports = ports
   }
 
-  /** Calls `done` when the piece that `query` asks for is repaired, or when no peer has it. */
-  mend(piece: Piece, query: Uint8Array, done: () => void): void {
+  /**
+   * Calls `done` when the piece that `query` asks for is repaired, or when no peer has it.
+   *
+   * @param isHurried whether to leave out peers that seem to hang, which would delay each piece of a snapshot
+   */
+  mend(piece: Piece, query: Uint8Array, done: () => void, isHurried = false): void {
     const key = keyOf(piece)
     const known = this.#searches.get(key)
-    if (known !== undefined) known.waiting.push(done)
-    else if (this.#searches.size >= SEARCHES_LIMIT) done()
+    if (known !== undefined) {
+      known.waiting.push(done)
+      known.isHurried &&= isHurried
+    } else if (this.#searches.size >= SEARCHES_LIMIT) done()
     else {
-      const search = { piece, query, candidates: [...this.#ports.peers()], waiting: [done], asked: undefined }
+      const search = {
+        piece,
+        query,
+        candidates: [...this.#ports.peers()],
+        waiting: [done],
+        isHurried,
+        asked: undefined,
+      }
       this.#searches.set(key, search)
       this.#askNext(search)
     }
@@ -83,15 +101,27 @@ export class PieceRepair implements ReplyTarget {
 
   #askNext(search: Search): void {
     const { clock, scheduler } = this.#ports
-    const node = search.candidates.shift()
+    const node = this.#takeCandidate(search)
     if (node === undefined) {
       this.#end(search)
       return
     }
     const id = ++this.#questions
-    const timer = scheduler.at(clock.now() + ANSWER_MS, () => this.#askNext(search))
+    const timer = scheduler.at(clock.now() + ANSWER_MS, () => {
+      this.#silentAt.set(node, clock.now())
+      this.#askNext(search)
+    })
     search.asked = { id, node, timer }
     this.#ports.ask(node, { query: search.query, target: this, id })
+  }
+
+  /** Prefers peers that have not been silent lately. */
+  #takeCandidate({ candidates, isHurried }: Search): NodeId | undefined {
+    const now = this.#ports.clock.now()
+    for (const [node, at] of this.#silentAt) if (now - at >= AVOID_MS) this.#silentAt.delete(node)
+    const at = candidates.findIndex((node) => !this.#silentAt.has(node))
+    if (at >= 0) return candidates.splice(at, 1)[0]
+    return isHurried ? undefined : candidates.shift()
   }
 
   #end(search: Search): void {

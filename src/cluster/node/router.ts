@@ -213,6 +213,8 @@ export class Router {
     }
     // Empty the list item by item, because setting the length of an array to 0 takes longer.
     while (this.#dirty.length > 0) this.#dirty.pop()
+    // A reply to this node itself may have caused its next request, for which a running turn schedules no other.
+    if (this.#forwards.hasUnsent && !this.#isPeerFull) this.flush()
   }
 
   #flush(source: Source): void {

@@ -52,6 +52,17 @@ describe('piece files', () => {
     for (const upload of [7, 8]) expect(store.get(pieceOf(upload, 0, content(5000)))).toEqual(content(5000))
   })
 
+  test('a piece can be stored again after somebody has deleted the file of its payload', () => {
+    const disk = diskOf()
+    const files = new PieceFiles(disk, DURABLE)
+    const store = files.of(group(1))
+    for (const offset of [0, 100]) store.put(7, offset, content(100))
+    files.close()
+    disk.remove('pieces-1-7')
+    store.put(7, 100, content(100))
+    expect([0, 100].map((offset) => store.get(pieceOf(7, offset, content(100))))).toEqual([undefined, content(100)])
+  })
+
   test('a damaged or missing piece of a payload is reported as missing', () => {
     const disk = diskOf()
     const store = new PieceFiles(disk, DURABLE).of(group(1))

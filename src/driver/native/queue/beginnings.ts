@@ -1,7 +1,6 @@
 /** Tells leaders which handlers begin, before they begin: a handler may end this process at once. */
 
 import type { Clock, Millis, Scheduler } from '../../../base/time.ts'
-import type { Link } from '../route/link.ts'
 import type { Notes } from './notes.ts'
 
 /** A message whose handler is about to begin. */
@@ -12,13 +11,15 @@ export interface Beginning {
 
 /** Reports to one leader which handlers begin. */
 export interface BeginningReporter {
-  /** Writes the report to the link of the shard's leader. Returns that link, or undefined if there is none. */
-  reportBeginnings(): Link | undefined
+  /** Writes the report to the link of the shard's leader. */
+  reportBeginnings(): void
 }
 
 interface BeginningPorts {
   readonly clock: Clock
   readonly scheduler: Pick<Scheduler, 'defer'>
+  /** Sends all requests that wait for the end of the turn. */
+  flush(): void
 }
 
 /**
@@ -57,9 +58,9 @@ export class Beginnings {
     const now = this.#ports.clock.now()
     const dirty = new Set<BeginningReporter>()
     for (const message of messages) message.noteBeginning(dirty, now)
-    const links = new Set<Link | undefined>()
-    for (const reporter of dirty) links.add(reporter.reportBeginnings())
-    for (const link of links) link?.flush()
+    for (const reporter of dirty) reporter.reportBeginnings()
+    // A handler may end this process, so the acknowledgements of earlier handlers must leave too, for all shards.
+    this.#ports.flush()
     this.notes?.write()
     for (const begin of begun) begin()
   }

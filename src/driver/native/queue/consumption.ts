@@ -4,6 +4,7 @@ import { DeadlineQueue } from '../../../base/deadline-queue.ts'
 import { randomId } from '../../../base/random.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
 import type { ConsumeOptions, Delivered } from '../../contract.ts'
+import { onReady } from '../route/on-ready.ts'
 import { Feed, type FeedSource } from '../stream/feed.ts'
 import { Allowance } from './allowance.ts'
 import type { DeliveredMessage } from './delivered.ts'
@@ -79,7 +80,7 @@ export class Consumption implements FeedSource, ConsumptionHandler {
     this.#options.draining?.addEventListener('abort', this.#drain, { once: true })
     const { router } = this.#parts
     const fail = (error: unknown): void => this.feed.fail(error)
-    this.#parts.prepare().then(() => router.onReady((shards) => this.#spread(shards), fail), fail)
+    this.#parts.prepare().then(() => onReady(router, (shards) => this.#spread(shards), fail), fail)
   }
 
   end(): void {

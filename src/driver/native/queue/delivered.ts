@@ -16,7 +16,6 @@ import type { CallOptions, DeathReason, Delivered, Effect, LargePayload } from '
 import { messageId } from '../../message-id.ts'
 import { type Bodies, type Done, leaderVerb, settleVerb } from '../route/body.ts'
 import { type Bundling, bundleVerb } from '../route/bundle.ts'
-import type { Link } from '../route/link.ts'
 import { Caller, Operation, type Verb } from '../route/operation.ts'
 import { refusal } from '../route/refusal.ts'
 import type { Router } from '../route/router.ts'
@@ -66,7 +65,7 @@ export interface Holder {
   announce(message: DeliveredMessage, begun: () => void): void
   /** Called when the message's handler begins, and its lease may have to be extended. */
   noteBeginning(message: DeliveredMessage, isRenewed: boolean): void
-  reportBeginnings(): Link | undefined
+  reportBeginnings(): void
 }
 
 export class DeliveredMessage implements Delivered, Beginning, Begun {

@@ -128,7 +128,7 @@ export class NativeQueues implements QueueFacet {
     this.#bodies = bodies
     this.#heldPorts = { router, bodies, wallTime: () => ports.clock.wallTime() }
     const notes = ports.notes === undefined ? undefined : new Notes(ports.notes, ports)
-    this.#beginnings = new Beginnings(ports, notes)
+    this.#beginnings = new Beginnings({ ...ports, flush: () => router.flush() }, notes)
     this.#lossesReported = notes === undefined ? undefined : reportLosses(notes, { ...ports, router, bodies })
     this.#rules = new QueueRuleBook(router, ports, bodies)
     const rules = this.#rules

@@ -14,7 +14,6 @@ import {
 import { OPERATION } from '../../../wire/request.ts'
 import type { BackoffPorts } from '../route/backoff.ts'
 import type { Bodies } from '../route/body.ts'
-import type { Link } from '../route/link.ts'
 import type { Router } from '../route/router.ts'
 import { ShardStream, type StreamHandler } from '../stream/shard-stream.ts'
 import type { Allowance, Member } from './allowance.ts'
@@ -130,7 +129,8 @@ export class ShardConsumer implements StreamHandler, Holder, Member, BeginningRe
   /** The leader would refuse acknowledgements after the end of the stream, so the stream waits for their bundles. */
   end(): void {
     this.#isEnded = true
-    this.router.bundler.afterBundles(this.shard, () => {
+    const tokens = new Set(Array.from(this.#messages, ({ token }) => token))
+    this.router.bundler.afterBundles(this.shard, tokens, () => {
       this.#stream.credit(RELEASE_ALL)
       this.#stream.end()
     })
@@ -213,17 +213,15 @@ export class ShardConsumer implements StreamHandler, Holder, Member, BeginningRe
     this.beginnings.notes?.add(message)
   }
 
-  reportBeginnings(): Link | undefined {
-    // The next handler may end this process, so earlier acknowledgements must leave with the report.
-    this.router.bundler.send()
+  reportBeginnings(): void {
     const tokens = this.#beginnings
     const leaseMs = this.#renewed
     this.#beginnings = []
     this.#renewed = 0
     const isBeginning = this.#isHeard
-    if (!isBeginning && leaseMs === 0) return undefined
+    if (!isBeginning && leaseMs === 0) return
     const encode = (writer: ByteWriter): void => writeExtendRequest(writer, { tokens, leaseMs, isBeginning })
-    return this.#stream.tell(OPERATION.extend, encode)
+    this.#stream.tell(OPERATION.extend, encode)
   }
 
   #revoked(token: number): void {

@@ -68,7 +68,10 @@ export class Admission {
     if (operation.signal !== undefined) this.#aborts.remove(operation, operation.signal)
   }
 
-  /** Resolves once the writes that are under way now have ended, with whatever outcome. */
+  /**
+   * Resolves once the writes that are under way now have ended, with whatever outcome. If they include a bundle, it also
+   * waits for the writes that are under way then.
+   */
   async settled(): Promise<void> {
     const writes = this.#writes()
     await new Promise<void>((resolve) => afterAll(writes, resolve))

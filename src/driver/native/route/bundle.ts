@@ -101,14 +101,15 @@ export class Bundler {
     }
   }
 
-  /** Calls `task` once the present bundles of this shard have ended. The driver has then resent the calls of refused ones. */
-  afterBundles(shard: number, task: () => void): void {
+  /**
+   * Calls `task` once the present bundles that rely on these leases have ended. The driver has then resent the calls of
+   * refused ones.
+   */
+  afterBundles(shard: number, tokens: ReadonlySet<number>, task: () => void): void {
     this.send()
-    const operations = this.#ports.operations()
-    afterAll(
-      operations.filter((other) => other.callers !== undefined && other.shard === shard),
-      task,
-    )
+    const ofShard = this.#ports.operations().filter((other) => other.shard === shard)
+    const relying = ofShard.filter(({ callers }) => callers?.some(({ token }) => tokens.has(token)))
+    afterAll(relying, task)
   }
 }
 

@@ -133,14 +133,6 @@ export class Router implements LinkHandler {
     return this.submit(new Operation(READY, {}), options)
   }
 
-  /** Calls `ready` as soon as the shards are known, and before operations that were submitted later are sent. */
-  onReady(ready: (shards: readonly number[]) => void, failed: (error: unknown) => void): void {
-    const operation = new Operation(READY, {})
-    operation.resolve = ready
-    operation.reject = failed
-    this.admit(operation, { timeout: Number.POSITIVE_INFINITY })
-  }
-
   /** The node that leads the shard, as far as is known; `''` for none. */
   leaderOf(shard: number): string {
     return this.lanes.at(shard)?.owner.leader ?? ''
@@ -163,7 +155,13 @@ export class Router implements LinkHandler {
     return link ?? this.#links.any()
   }
 
-  /** Resolves once the writes that are under way now have ended, with whatever outcome. */
+  /** Sends all requests that wait for the end of the turn. */
+  flush(): void {
+    this.bundler.send()
+    for (const link of this.#links.open) link.flush()
+  }
+
+  /** See `Admission.settled`. */
   settled(): Promise<void> {
     this.bundler.send()
     return this.#admission.settled()

@@ -73,10 +73,9 @@ export class ShardStream implements StreamSink {
     this.#link?.credit(this.shard, this.#id, 0)
   }
 
-  /** Writes a request without an answer to the node of the stream. Returns the link, which the caller must flush. */
-  tell(operation: number, encode: (writer: ByteWriter) => void): Link | undefined {
+  /** Writes a request without an answer to the node of the stream. It leaves at the end of the turn. */
+  tell(operation: number, encode: (writer: ByteWriter) => void): void {
     this.#link?.tell({ operation, shard: this.shard, encode })
-    return this.#link
   }
 
   flushSoon(): void {

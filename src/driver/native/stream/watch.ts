@@ -7,6 +7,7 @@ import type { MapChange } from '../../../command/change.ts'
 import type { RangeOwner } from '../../../wire/topology.ts'
 import type { Change, WatchOptions } from '../../contract.ts'
 import type { BackoffPorts } from '../route/backoff.ts'
+import { onReady } from '../route/on-ready.ts'
 import type { Router } from '../route/router.ts'
 import type { Subscriber } from '../route/router-options.ts'
 import { align, joinOf } from './join.ts'
@@ -170,7 +171,7 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
     }
     const needsRanges = isRanged(this.#selection.map) && this.#router.lanes.ranges.length === 0
     if (needsRanges && this.#ports.ready !== undefined) this.#ports.ready().then(() => begin([]), fail)
-    else this.#router.onReady(begin, fail)
+    else onReady(this.#router, begin, fail)
   }
 
   #beginParts(shards: readonly number[]): void {

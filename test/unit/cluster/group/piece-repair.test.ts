@@ -104,3 +104,19 @@ describe('a damaged piece of a payload', () => {
     expect([done(), mendedFrom, stored]).toEqual([2, [], []])
   })
 })
+
+test('after a replica was silent, a reader asks it last, and a snapshot leaves it out for 30 s', () => {
+  const askedBy = (isHurried: boolean): NodeId[] => {
+    asked = []
+    repair.mend(PIECE, QUERY, () => {}, isHurried)
+    for (let at = 0; at < asked.length; at++) answer(at, undefined)
+    return asked.map(({ to }) => to)
+  }
+  reading()
+  while (queue.step(2010));
+  answer(1, undefined)
+  expect([askedBy(false), askedBy(true)]).toEqual([['n3', 'n2'], ['n3']])
+  queue.at(32_100, () => {})
+  while (queue.step(32_100));
+  expect(askedBy(true)).toEqual(['n2', 'n3'])
+})
