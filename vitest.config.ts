@@ -1,6 +1,19 @@
-import { defineConfig } from 'vitest/config'
+/**
+ * A test is long if it is in one of `LONG_FOLDERS`, or has the tag `long`. `npm run test:long` runs the long tests, and
+ * `npm test` runs the others.
+ */
 
-/** These run for long, and only by `npm run kills`, `upgrade`, `engines` and `bench`. The simulation has the same faults in every run of the tests. */
+import { defineConfig } from 'vitest/config'
+import type { ProjectConfig } from 'vitest/node'
+
+/** The tests in these folders start programs, and wait for them. `maxWorkers` files run at a time. */
+const LONG_FOLDERS = {
+  process: { folders: ['process', 'browser', 'guide', 'examples'], maxWorkers: 3 },
+  engine: { folders: ['engine'], maxWorkers: 4 },
+  package: { folders: ['package'], maxWorkers: 2 },
+}
+
+/** These run only on request: by `npm run kills`, `examine`, `upgrade`, `engines` and `bench`. */
 const CAMPAIGNS = [
   'test/process/examine/!(o04|o15)-*.test.ts',
   ...['mishaps', 'queue-kills', 'entity-faults', 'entity-timers', 'upgrade', 'catch-up', 'long-scan'].map(
@@ -10,6 +23,10 @@ const CAMPAIGNS = [
 ]
 
 const COMMON = {
+  tags: [
+    { name: 'long', description: 'runs in `npm run test:long` instead of `npm test`' },
+    { name: 'campaign', description: 'runs only on request, like `CAMPAIGNS`' },
+  ],
   // Files share the modules that they load, because loading them anew for each file takes minutes.
   isolate: false,
   // These limits only end tests that hang. They are long, so that no test fails because the machine is busy.
@@ -28,45 +45,19 @@ const COMMON = {
  */
 const BUILT = { alias: [{ find: /^((?:\.\.\/)+)src\/(.*)\.ts$/, replacement: '$1dist/$2.js' }] }
 
-export default defineConfig(({ mode }) => ({
-  test: {
-    projects: [
-      // These tests run on virtual time, so a busy machine delays them and changes nothing: all cores may work.
-      {
-        resolve: mode === 'built' ? BUILT : {},
-        test: {
-          name: 'virtual',
-          include: ['test/**/*.test.ts'],
-          exclude: ['test/{process,browser,engine}/**'],
-          maxWorkers: '100%',
-          ...COMMON,
-        },
-      },
-      // These tests start real processes, which share disk and cores. Each file has ports of its own.
-      {
-        resolve: mode === 'built' ? BUILT : {},
-        test: {
-          name: 'process',
-          include: ['test/{process,browser}/**/*.test.ts'],
-          exclude: process.env.CAMPAIGN === undefined ? CAMPAIGNS : [],
-          // A file waits for half of its time.
-          maxWorkers: 3,
-          sequence: { groupOrder: 1 },
-          ...COMMON,
-        },
-      },
-      // These tests mostly wait for the servers of other engines. Each file has servers of its own.
-      {
-        resolve: mode === 'built' ? BUILT : {},
-        test: {
-          name: 'engine',
-          include: ['test/engine/**/*.test.ts'],
-          exclude: process.env.CAMPAIGN === undefined ? CAMPAIGNS : [],
-          maxWorkers: 4,
-          sequence: { groupOrder: 2 },
-          ...COMMON,
-        },
-      },
-    ],
-  },
-}))
+export default defineConfig(({ mode }) => {
+  const project = (name: string, test: ProjectConfig) => ({
+    resolve: mode === 'built' ? BUILT : {},
+    test: { name, exclude: process.env.CAMPAIGN === undefined ? CAMPAIGNS : [], ...COMMON, ...test },
+  })
+  // The long folders run one group after the other. Each file has ports, directories and servers of its own.
+  const long = Object.entries(LONG_FOLDERS).map(([name, { folders, maxWorkers }], at) =>
+    project(name, { include: testsIn(folders), maxWorkers, sequence: { groupOrder: at + 1 } }),
+  )
+  const exclude = Object.values(LONG_FOLDERS).flatMap(({ folders }) => testsIn(folders))
+  return { test: { projects: [project('core', { include: testsIn(['*']), exclude, maxWorkers: '100%' }), ...long] } }
+})
+
+function testsIn(folders: readonly string[]): string[] {
+  return folders.map((folder) => `test/${folder}/**/*.test.ts`)
+}

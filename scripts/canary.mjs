@@ -8,6 +8,7 @@
  *   npm run canary -- --simulate         searches for the bugs of test suites without these suites: with random seeds of
  *                                        `npm run sim`; writes the seeds that find a bug to test/canary/found.json
  *   npm run canary -- --found            checks that the seeds in test/canary/found.json still find their bugs
+ *   npm run canary -- --check            only checks that the code which each bug replaces exists; part of `npm run check`
  */
 
 import { spawn } from 'node:child_process'
@@ -52,6 +53,7 @@ const chosen = all.filter(
     (!isBlind || suite !== undefined) &&
     (!isReplay || found[name] !== undefined),
 )
+if (process.argv.includes('--check')) process.exit(canAllBePlanted() ? 0 : 1)
 const scratch = mkdtempSync(join(tmpdir(), 'troupe-canary-'))
 symlinkSync(join(root, 'node_modules'), join(scratch, 'node_modules'))
 writeFileSync(join(scratch, 'package.json'), '{ "type": "module" }\n')
@@ -208,6 +210,20 @@ function tell(name, task, failure) {
  */
 function plant(dist, canary) {
   writeFileSync(join(dist, canary.file), plantedText(dist, canary))
+}
+
+/** Prints each bug whose text does not occur exactly once in its file. */
+function canAllBePlanted() {
+  const outdated = chosen.filter((canary) => {
+    try {
+      plantedText(join(root, 'dist'), canary)
+      return false
+    } catch (error) {
+      console.error(error instanceof Error ? error.message : error)
+      return true
+    }
+  })
+  return outdated.length === 0
 }
 
 /** @param {Canary} canary */

@@ -60,8 +60,10 @@ await Promise.all(Array.from({ length: Number(jobs) }, work))
 rmSync(scratch, { recursive: true, force: true })
 console.log()
 for (const { id } of chosen) console.log(`${id.padEnd(4)} ${describe(runs.filter((run) => run.id === id))}`)
-const [passes, failures] = ['pass', 'fail'].map((state) => runs.filter((run) => run.state === state).length)
-console.log(`${passes} passed, ${failures} failed`)
+const [passes, failures, skips] = ['pass', 'fail', 'skip'].map(
+  (state) => runs.filter((run) => run.state === state).length,
+)
+console.log(`${passes} passed, ${failures} failed, ${skips} skipped`)
 process.exitCode = failures === 0 && passes !== 0 ? 0 : 1
 
 async function work() {

@@ -19,7 +19,7 @@ const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const words = [join(root, 'scripts/test.mjs'), 'test/process/tracing-systems.test.ts', '-t', 'Jaeger']
 const { status } = spawnSync(process.execPath, words, {
   cwd: root,
-  env: { ...process.env, JAEGER: resolve(jaeger) },
+  env: { ...process.env, CAMPAIGN: '1', JAEGER: resolve(jaeger) },
   stdio: ['ignore', 'inherit', 'inherit'],
 })
 process.exitCode = status ?? 1

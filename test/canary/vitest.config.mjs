@@ -23,6 +23,7 @@ export default defineConfig({
   ],
   test: {
     bail: 1,
+    tags: [{ name: 'long' }, { name: 'campaign' }],
     testTimeout: 60_000,
     reporters: 'default',
     include: ['test/**/*.test.ts'],

@@ -5,13 +5,6 @@ import { unknownNames } from '../../scripts/canary-names.mjs'
 import { CANARIES } from '../canary/canaries.mjs'
 import { root } from '../process/os-process.ts'
 
-test.each(CANARIES.map(({ name, file, find }) => [name, file, find] as const))(
-  'the code that a planted bug replaces exists: %s',
-  (_, file, find) => {
-    expect(readFileSync(join(root, 'dist', file), 'utf8').split(find)).toHaveLength(2)
-  },
-)
-
 test('for at least 20 planted bugs, test/canary/found.json has a seed with which the random simulation finds the bug', () => {
   const found: object = JSON.parse(readFileSync(join(root, 'test/canary/found.json'), 'utf8'))
   const names = CANARIES.map(({ name }) => name)

@@ -118,7 +118,7 @@ export class ProcessCluster {
   }
 
   /** Waits until all nodes are up and every group has a live leader, and returns that status. */
-  async healthy(patienceMs = 60_000): Promise<ClusterStatus> {
+  async healthy(patienceMs?: number): Promise<ClusterStatus> {
     const watcher = await this.client()
     let status: ClusterStatus | undefined
     await until(async () => {

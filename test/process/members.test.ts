@@ -144,8 +144,9 @@ test(
   }),
 )
 
-test.runIf(IS_CAMPAIGN)(
+test(
   'three new nodes take the place of all three old ones at once under load, and the old ones can then be deleted',
+  { tags: 'campaign' },
   staged(async (stage) => {
     const cluster = await stage.cluster()
     const client = await cluster.client()

@@ -109,7 +109,7 @@ test.skipIf(!hasZipkin)('Zipkin shows the same trace as the console (it is skipp
   expect(attributes.filter((name) => !(name in SPAN_ATTRIBUTES))).toEqual([])
 })
 
-test.skipIf(JAEGER === undefined)('Jaeger and Zipkin show the same trace as the console', async () => {
+test('Jaeger and Zipkin show the same trace as the console', { tags: 'campaign' }, async () => {
   await using jaeger = await startJaeger(JAEGER ?? '')
   await using zipkin = await startZipkin()
   const { inConsole, inSystems, spans } = await traceMail([jaeger, zipkin], 5_000)

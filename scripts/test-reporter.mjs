@@ -1,0 +1,75 @@
+/**
+ * A reporter for vitest, which writes a `Count` to the file that `TEST_COUNT` names. vitest's own reports leave out
+ * errors outside all tests, and call a test skipped if the command did not select it.
+ */
+
+import { writeFileSync } from 'node:fs'
+import { relative } from 'node:path'
+
+const STACK_LINES = 6
+
+/**
+ * @typedef {object} Count
+ * @property {number} passed
+ * @property {string[]} failed names of tests, of files and suites that could not run, and errors outside all tests
+ * @property {string[]} skipped names of selected tests that did not run
+ */
+
+export default class TestReporter {
+  /** @type {import('vitest/node').ResolvedConfig | undefined} */
+  #config
+
+  /** @param {import('vitest/node').Vitest} vitest */
+  onInit(vitest) {
+    this.#config = vitest.config
+  }
+
+  /**
+   * @param {readonly import('vitest/node').TestModule[]} files
+   * @param {readonly { message: string, stack?: string, VITEST_TEST_PATH?: string }[]} errors
+   */
+  onTestRunEnd(files, errors) {
+    /** @type {Count} */
+    const count = { passed: 0, failed: [], skipped: [] }
+    for (const file of files) this.#add(file, count)
+    for (const { message, stack, VITEST_TEST_PATH: path } of errors) {
+      const text = (stack || message).split('\n').slice(0, STACK_LINES).join('\n')
+      count.failed.push(`${path === undefined ? '' : `${relative('.', path)}: `}an error outside all tests: ${text}`)
+    }
+    if (process.env.TEST_COUNT !== undefined) writeFileSync(process.env.TEST_COUNT, JSON.stringify(count))
+  }
+
+  /**
+   * @param {import('vitest/node').TestModule} file
+   * @param {Count} count
+   */
+  #add(file, count) {
+    const path = relative('.', file.moduleId)
+    if (file.errors().length > 0) count.failed.push(path)
+    for (const suite of file.children.allSuites())
+      if (suite.errors().length > 0) count.failed.push(`${path}: ${suite.fullName}`)
+    for (const test of file.children.allTests()) {
+      const { state } = test.result()
+      if (state === 'passed') count.passed++
+      else if (state === 'failed') count.failed.push(`${path}: ${test.fullName}`)
+      else if (this.#isSelected(test)) count.skipped.push(`${path}: ${test.fullName}`)
+    }
+  }
+
+  /** @param {import('vitest/node').TestCase} test */
+  #isSelected(test) {
+    const { tagsFilter = [], testNamePattern } = this.#config ?? {}
+    // scripts/test.mjs gives each filter as `tag` or `!tag`.
+    const hasTags = tagsFilter.every((filter) => test.tags.includes(filter.replace('!', '')) !== filter.startsWith('!'))
+    return hasTags && (testNamePattern?.test(nameOf(test)) ?? true)
+  }
+}
+
+/**
+ * The name that `-t` is compared with.
+ * @param {import('vitest/node').TestCase | import('vitest/node').TestSuite} task
+ * @returns {string}
+ */
+function nameOf({ name, parent }) {
+  return parent.type === 'module' ? name : `${nameOf(parent)} ${name}`
+}
