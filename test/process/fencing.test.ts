@@ -31,7 +31,10 @@ const HOLDER = `
   const { existsSync } = await import('node:fs')
   const { execFileSync } = await import('node:child_process')
   const client = await open({ connect: [process.env.ADDRESS] })
-  const lock = await client.lock('billing', { ttl: 1000 })
+  // The lease is short, so a busy machine can lose it at any moment. The test needs a lock that was valid once.
+  let lock
+  do lock = await client.lock('billing', { ttl: 1000 })
+  while (!(await client.verify(lock.sequencer)))
   const go = async () => {
     console.log('holds ' + lock.sequencer)
     while (!existsSync(process.env.GO)) await new Promise((resolve) => setTimeout(resolve, 10))
@@ -88,7 +91,6 @@ describe('a lock holder that was suspended for longer than its lease', () => {
     const holder = new OsProcess(process.execPath, ['--input-type=module', '--eval', HOLDER], more)
     await holder.says('holds ')
     const stale = /holds (\S+)/.exec(holder.stdout)?.[1] ?? ''
-    expect(await troupe.verify(stale)).toBe(true)
     holder.kill('SIGSTOP')
     await using lock = await troupe.lock('billing')
     expect(lock.token).toBeGreaterThan(readSequencer(stale).token)

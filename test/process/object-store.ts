@@ -21,6 +21,8 @@ export class ObjectStore {
 
   static async start(): Promise<ObjectStore> {
     const server = createServer()
+    // A client that resumes after a suspension would otherwise send its request on a connection that was closed.
+    server.keepAliveTimeout = 0
     await once(server.listen(0, '127.0.0.1'), 'listening')
     return new ObjectStore(server)
   }
