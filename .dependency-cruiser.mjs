@@ -106,9 +106,13 @@ export default {
     ),
     forbid(
       'only-declared-dependencies',
-      'Add packages that src/ imports at run time to `dependencies` in package.json.',
+      'At run time src/ imports only optional peers, and the packages that scripts/bundle.mjs includes.',
       { path: '^src/' },
-      { dependencyTypes: ['npm-no-pkg', 'npm-unknown', 'npm-dev'], dependencyTypesNot: ['type-only', 'npm-peer'] },
+      {
+        dependencyTypes: ['npm-no-pkg', 'npm-unknown', 'npm-dev'],
+        dependencyTypesNot: ['type-only', 'npm-peer'],
+        pathNot: 'node_modules/(croner|msgpackr)/',
+      },
     ),
     {
       name: 'no-index-or-utils',

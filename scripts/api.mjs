@@ -15,7 +15,9 @@ const packageJsonFullPath = join(root, 'package.json')
 
 /** @type {{ exports: Record<string, string | { types: string }> }} */
 const { exports } = JSON.parse(readFileSync(packageJsonFullPath, 'utf8'))
-const entries = Object.values(exports).flatMap((target) => (typeof target === 'string' ? [] : [target.types]))
+const entries = Object.values(exports).flatMap((target) =>
+  typeof target === 'string' ? [] : [`dist/${basename(target.types)}`],
+)
 // `troupe` also exports all types of the driver contract, without naming them.
 const contract = join(root, 'dist/driver/contract')
 const facets = readdirSync(contract).filter((name) => name.endsWith('.d.ts'))

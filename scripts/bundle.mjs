@@ -1,39 +1,132 @@
 /**
- * Bundles `src` into `bundle`: a file for each entry of the package, its command and its threads, and few shared ones.
- * Node takes most of a program's start to load modules one by one, so the package has some 100 files.
+ * Builds the code and the types of the package into `bundle`. It needs neither TypeScript nor the clients of other
+ * engines. docs/decisions/0048-the-package-is-bundled.md explains each part.
  */
 
-import { readdirSync, readFileSync, rmSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { chmodSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { dirname, join, posix } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { rolldown } from 'rolldown'
+import { build } from 'rolldown'
+import { isolatedDeclarationSync } from 'rolldown/experimental'
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
-/** @type {{ exports: Record<string, string | { default: string }> }} */
-const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-const modules = Object.values(exports).flatMap((entry) => (typeof entry === 'string' ? [] : [entry.default]))
-const threads = ['engine', 'actor', 'watchdog', 'telemetry'].map((name) => `./bundle/platform/${name}-thread.js`)
-const entries = [...modules, ...threads, './bundle/cli/main.js'].map((file) => file.replace(/^\.\/bundle\/|\.js$/g, ''))
+/** @type {{ exports: Record<string, string | { default: string }>, peerDependencies: Record<string, string> }} */
+const { exports, peerDependencies } = JSON.parse(read('package.json'))
+const libraries = Object.values(exports).flatMap((entry) =>
+  typeof entry === 'string' ? [] : [posix.basename(entry.default, '.js')],
+)
+const programs = [...['engine', 'actor', 'watchdog', 'telemetry'].map((name) => `platform/${name}-thread`), 'cli/main']
+const ENGINE_SOURCE = 'platform/thread/engine-source'
+const INCLUDED = ['croner', 'msgpackr']
 
-const bundle = await rolldown({
-  cwd: root,
-  platform: 'node',
-  tsconfig: 'tsconfig.json',
-  input: Object.fromEntries(entries.map((entry) => [entry, `src/${entry}.ts`])),
-  // The package's dependencies, and the clients of other engines, stay packages of their own.
-  external: /^[^./]/,
-})
-const { output } = await bundle.write({
-  dir: 'bundle',
-  format: 'esm',
-  sourcemap: true,
-  // The package has the sources.
-  sourcemapExcludeSources: true,
-  comments: false,
-  entryFileNames: '[name].js',
-  // As deep as the sources that find files of the package by their own place.
-  chunkFileNames: 'platform/shared/[name].js',
-})
-const written = new Set(output.map(({ fileName }) => fileName))
-const shared = join(root, 'bundle/platform/shared')
-for (const name of readdirSync(shared)) if (!written.has(`platform/shared/${name}`)) rmSync(join(shared, name))
+/**
+ * Takes msgpackr without its native addon, whose install script package managers refuse or warn of.
+ * @type {import('rolldown').Plugin}
+ */
+const plainMsgpackr = {
+  name: 'plain-msgpackr',
+  resolveId: { filter: { id: /^msgpackr$/ }, handler: () => join(root, 'node_modules/msgpackr/index.js') },
+  transform: {
+    filter: { id: /msgpackr[\\/]unpack\.js$/ },
+    // Without this option, a long string loses a U+FEFF at its start.
+    handler: (code) => code.replace('new TextDecoder()', "new TextDecoder('utf-8', { ignoreBOM: true })"),
+  },
+}
+
+/**
+ * Lets both formats share one file with the engine's source, and keeps webpack from splitting an application at the
+ * parts that Troupe loads lazily.
+ * @type {import('rolldown').Plugin}
+ */
+const forBundlers = {
+  name: 'for-bundlers',
+  resolveDynamicImport: (id) =>
+    id.endsWith('/engine-source.ts') ? { id: join(root, `src/${ENGINE_SOURCE}.cjs`), external: 'relative' } : null,
+  generateBundle(_, files) {
+    for (const file of Object.values(files))
+      if (file.type === 'chunk') file.code = file.code.replaceAll('import(".', 'import(/* webpackMode: "eager" */ ".')
+  },
+}
+
+const INPUT = /** @type {const} */ ({ cwd: root, platform: 'node', tsconfig: 'tsconfig.json' })
+
+rmSync(join(root, 'bundle'), { recursive: true, force: true })
+await Promise.all([
+  writeModules([...libraries, ...programs], 'js', { format: 'esm' }),
+  writeModules(libraries, 'cjs', {
+    format: 'cjs',
+    // Jest refuses `import()` in its default settings.
+    dynamicImportInCjs: false,
+    // Only variables get short names, so that stack traces stay readable.
+    minify: { mangle: { toplevel: true, keepNames: true }, compress: false, codegen: { removeWhitespace: false } },
+  }),
+  writeEngineSource(),
+])
+writeTypes()
+write('bundle/licenses.md', INCLUDED.map((name) => `# ${name}\n\n${read(`node_modules/${name}/LICENSE`)}`).join('\n'))
+// npx makes this file executable only once. A build after that creates it anew, without the permission.
+chmodSync(join(root, 'bundle/cli/main.js'), 0o755)
+// Deployments and bundler settings name these paths.
+for (const name of programs) write(`dist/${name}.js`, `import '../../bundle/${name}.js'\n`)
+
+/**
+ * @param {readonly string[]} entries
+ * @param {string} extension
+ * @param {import('rolldown').OutputOptions} output
+ */
+function writeModules(entries, extension, output) {
+  return build({
+    ...INPUT,
+    input: Object.fromEntries(entries.map((entry) => [entry, `src/${entry}.ts`])),
+    external: Object.keys(peerDependencies),
+    plugins: [plainMsgpackr, forBundlers],
+    output: {
+      ...output,
+      dir: 'bundle',
+      comments: false,
+      entryFileNames: `[name].${extension}`,
+      // As deep as the sources that find files of the package by their own place.
+      chunkFileNames: `platform/shared/[name].${extension}`,
+    },
+  })
+}
+
+/** Writes the engine's thread as one string, which a bundler carries into an application unchanged. */
+async function writeEngineSource() {
+  const { output } = await build({
+    ...INPUT,
+    input: 'src/platform/engine-thread.ts',
+    external: Object.keys(peerDependencies),
+    plugins: [plainMsgpackr],
+    write: false,
+    output: { format: 'cjs', comments: false, minify: true, codeSplitting: false },
+  })
+  write(`bundle/${ENGINE_SOURCE}.cjs`, `exports.ENGINE_SOURCE = ${JSON.stringify(output[0].code)}\n`)
+}
+
+/** Writes the declarations that the entries reach. */
+function writeTypes() {
+  const modules = new Set(libraries)
+  for (const module of modules) {
+    const file = `src/${module}.ts`
+    const { code, errors } = isolatedDeclarationSync(file, read(file), { stripInternal: true })
+    if (errors.length > 0) throw new Error(`${file}: ${errors.map(({ message }) => message).join('\n')}`)
+    write(`bundle/types/${module}.d.ts`, code)
+    for (const [, path = ''] of code.matchAll(/["'](\.\.?\/[\w./-]+)\.ts["']/g))
+      modules.add(posix.join(posix.dirname(module), path))
+  }
+}
+
+/** @param {string} path */
+function read(path) {
+  return readFileSync(join(root, path), 'utf8')
+}
+
+/**
+ * @param {string} path
+ * @param {string} text
+ */
+function write(path, text) {
+  mkdirSync(dirname(join(root, path)), { recursive: true })
+  writeFileSync(join(root, path), text)
+}

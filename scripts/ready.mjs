@@ -1,10 +1,13 @@
 /**
  * Installs dependencies if they differ from the lockfile. Compiles `src` to `dist`, bundles it into `bundle`, and builds
  * the web console into `dist/console`, if they are out of date.
+ *
+ * With `install` it builds nothing. With `package` it installs and builds only what the package needs: npm runs that
+ * for an install from a git URL.
  */
 
 import { spawnSync } from 'node:child_process'
-import { chmodSync, existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
@@ -14,10 +17,14 @@ const output = join(root, 'dist')
 const consoleSource = join(root, 'console')
 const consoleOutput = join(output, 'console')
 
+const [goal] = process.argv.slice(2)
+const needsTools = goal !== 'package'
+
 refuseOldNode()
 if (!isInstalled()) install()
-if (process.argv[2] !== 'install') {
-  if (!isBuilt()) build()
+if (goal !== 'install') {
+  if (needsTools && !isCompiled()) compile()
+  if (!isBundled()) bundle()
   if (!isConsoleBuilt()) buildConsole()
 }
 
@@ -36,15 +43,18 @@ function refuseOldNode() {
  */
 function isInstalled() {
   const installed = packagesIn(join(root, 'node_modules', '.package-lock.json'))
-  return Object.entries(packagesIn(join(root, 'package-lock.json'))).every(([path, wanted]) => {
-    if (path === '' || (wanted.optional && installed[path] === undefined)) return true
+  const locked = packagesIn(join(root, 'package-lock.json'))
+  const forPackage = Object.keys(locked['']?.devDependencies ?? {}).map((name) => `node_modules/${name}`)
+  return Object.entries(locked).every(([path, wanted]) => {
+    const isNeeded = needsTools ? path.startsWith('node_modules/') && !wanted.link : forPackage.includes(path)
+    if (!isNeeded || (wanted.optional && installed[path] === undefined)) return true
     return installed[path]?.version === wanted.version && existsSync(join(root, path))
   })
 }
 
 /**
  * @param {string} lockfile
- * @returns {Record<string, { version: string, optional?: boolean }>}
+ * @returns {Record<string, { version: string, optional?: boolean, link?: boolean, devDependencies?: object }>}
  */
 function packagesIn(lockfile) {
   return existsSync(lockfile) ? JSON.parse(readFileSync(lockfile, 'utf8')).packages : {}
@@ -52,36 +62,47 @@ function packagesIn(lockfile) {
 
 function install() {
   console.error('Installing dependencies (npm ci) …')
-  const command = ['ci', '--include=dev', '--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error']
+  const tools = needsTools ? ['--workspaces', '--include-workspace-root'] : []
+  const command = ['ci', ...tools, '--include=dev', '--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error']
   const npm = process.env.npm_execpath
   // On Windows, npm is a shell script. If npm started this process, `npm_execpath` names its JavaScript file.
   if (npm?.endsWith('.js')) run(process.execPath, [npm, ...command])
   else run('npm', command, process.platform === 'win32')
 }
 
-function isBuilt() {
+function isCompiled() {
   const sources = filesIn(source).filter((path) => path.endsWith('.ts'))
   const outputs = new Set(outputsOfSource().filter((path) => path.endsWith('.js')))
-  const bundled = join(root, 'bundle/cli/main.js')
-  if (sources.length !== outputs.size || !existsSync(bundled)) return false
-  const bundledAt = statSync(bundled).mtimeMs
+  if (sources.length !== outputs.size) return false
   return sources.every((path) => {
     const compiled = path.replace(/\.ts$/, '.js')
-    if (!outputs.has(compiled)) return false
-    return Math.min(bundledAt, statSync(join(output, compiled)).mtimeMs) >= statSync(join(source, path)).mtimeMs
+    return outputs.has(compiled) && isNewer(join(output, compiled), [join(source, path)])
   })
 }
 
-function build() {
-  console.error('Building (tsc, rolldown) …')
+function compile() {
+  console.error('Compiling (tsc) …')
   const sources = new Set(filesIn(source).map((path) => path.replace(/\.ts$/, '')))
   for (const path of outputsOfSource()) {
     if (!sources.has(path.replace(/(\.d\.ts|\.js(\.map)?)$/, ''))) rmSync(join(output, path))
   }
   run(process.execPath, [join(root, 'node_modules/@typescript/native/bin/tsc'), '-p', join(root, 'tsconfig.json')])
+}
+
+/** The bundler writes its files in `dist` last, over those of the compiler. */
+function isBundled() {
+  const last = join(output, 'cli/main.js')
+  const inputs = [
+    join(root, 'package-lock.json'),
+    join(root, 'scripts/bundle.mjs'),
+    ...filesIn(source).map((path) => join(source, path)),
+  ]
+  return existsSync(join(root, 'bundle')) && isNewer(last, inputs) && readFileSync(last, 'utf8').includes('/bundle/')
+}
+
+function bundle() {
+  console.error('Bundling (rolldown) …')
   run(process.execPath, [join(root, 'scripts/bundle.mjs')])
-  // npx makes this file executable only once. A build after that creates it anew, without the permission.
-  chmodSync(join(root, 'bundle/cli/main.js'), 0o755)
 }
 
 /** All files in `dist` except those of the console. */
@@ -89,20 +110,31 @@ function outputsOfSource() {
   return filesIn(output).filter((path) => !join(output, path).startsWith(join(consoleOutput, '/')))
 }
 
-/** Compares times. That of a folder changes when a file in it is created or removed. */
 function isConsoleBuilt() {
   if (!existsSync(consoleSource)) return true
-  const page = join(consoleOutput, 'index.html')
-  if (!existsSync(page)) return false
-  const sources = readdirSync(consoleSource, { recursive: true, encoding: 'utf8' })
-  const inputs = [join(root, 'package-lock.json'), consoleSource, ...sources.map((path) => join(consoleSource, path))]
-  const builtAt = statSync(page).mtimeMs
-  return inputs.every((path) => statSync(path).mtimeMs <= builtAt)
+  return isNewer(join(consoleOutput, 'index.html'), [join(root, 'package-lock.json'), ...treeOf(consoleSource)])
 }
 
 function buildConsole() {
   console.error('Building the console (vite) …')
   run(process.execPath, [join(root, 'node_modules/vite/bin/vite.js'), 'build', consoleSource, '--logLevel', 'warn'])
+}
+
+/**
+ * @param {string} built
+ * @param {readonly string[]} inputs
+ */
+function isNewer(built, inputs) {
+  const builtAt = statSync(built, { throwIfNoEntry: false })?.mtimeMs ?? 0
+  return inputs.every((path) => statSync(path).mtimeMs <= builtAt)
+}
+
+/**
+ * Lists a folder with all that it contains. The time of a folder changes when a file in it is created or removed.
+ * @param {string} folder
+ */
+function treeOf(folder) {
+  return [folder, ...readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((path) => join(folder, path))]
 }
 
 /** @param {string} folder */

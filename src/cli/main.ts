@@ -1,10 +1,10 @@
 #!/usr/bin/env node
 /** The `troupe` command: connects the commands to this process and its terminal. */
 
-import { readFileSync } from 'node:fs'
 import type { BackupClient } from '../platform/backup-client.ts'
 import type { ClientSettings } from '../platform/client-driver.ts'
 import type { NodeClient } from '../platform/node-client.ts'
+import { VERSION } from '../platform/system/version.ts'
 import type { TraceReader } from '../platform/telemetry/trace-reader.ts'
 import type { Troupe } from '../runtime/troupe.ts'
 import { secretIn } from './client-command.ts'
@@ -47,7 +47,7 @@ const terminal: Terminal = {
 }
 
 ignoreStreamErrors()
-process.exitCode = await run(process.argv.slice(2), terminal, version())
+process.exitCode = await run(process.argv.slice(2), terminal, VERSION)
 // End the process: otherwise an attempt to connect to a node that hangs would keep it alive for seconds.
 setTimeout(() => process.exit(), LEFTOVER_MS).unref()
 
@@ -110,11 +110,4 @@ function interruption(): AbortSignal {
   // Listening for the end of the parent process must not keep this process alive.
   process.channel?.unref()
   return controller.signal
-}
-
-function version(): string {
-  const { version: found }: { version: string } = JSON.parse(
-    readFileSync(new URL('../../package.json', import.meta.url), 'utf8'),
-  )
-  return found
 }

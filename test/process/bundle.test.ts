@@ -45,13 +45,10 @@ test("a bundled application runs if the bundle has the engine's thread as a seco
   expect(await program.ended).toMatchObject({ code: 0, stdout: 'Ann\n', stderr: '' })
 })
 
-test("the error of a bundle without the engine's thread says what to do", async () => {
+test("a bundled application runs without the file of the engine's thread", async () => {
   const out = await bundle('alone', { application })
-  const { code, stderr } = await new OsProcess(process.execPath, [join(out, 'application.mjs'), join(out, 'data')])
-    .ended
-  expect(code).toBe(1)
-  expect(stderr).toContain("Mark 'troupe' as external")
-  expect(stderr).toContain("code: 'UNSUPPORTED'")
+  const program = new OsProcess(process.execPath, [join(out, 'application.mjs'), join(out, 'data')])
+  expect(await program.ended).toMatchObject({ code: 0, stdout: 'Ann\n', stderr: '' })
 })
 
 test('a bundled program serves the HTTP API if the bundle has the file of the telemetry thread, and otherwise runs without the API', async () => {

@@ -28,7 +28,7 @@ function application(text: string, ...clients: readonly string[]): string {
   const packages = join(directory, 'node_modules')
   for (const name of ['bundle', 'dist', 'package.json'])
     cpSync(join(root, name), join(packages, 'troupe', name), { recursive: true })
-  for (const name of ['croner', 'msgpackr', ...clients]) {
+  for (const name of clients) {
     mkdirSync(dirname(join(packages, name)), { recursive: true })
     symlinkSync(join(root, 'node_modules', name), join(packages, name))
   }

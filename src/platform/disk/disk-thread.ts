@@ -1,7 +1,8 @@
 /** Syncs files on separate threads, so that the engine can serve its peers meanwhile. */
 
-import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads'
+import { MessageChannel, type MessagePort, type Worker } from 'node:worker_threads'
 import type { Done } from '../../host/port.ts'
+import { startOwnThread } from '../thread/thread-file.ts'
 
 interface ThreadData {
   /** The number of the latest request, and the file descriptor to sync. */
@@ -66,9 +67,7 @@ class DiskThread {
     const { port1, port2 } = new MessageChannel()
     const data: ThreadData = { control: this.#control.buffer as SharedArrayBuffer, port: port2 }
     // The thread's code is passed as text, so that it works from sources, from the built package and from a bundle.
-    // `execArgv` is empty, because flags such as --input-type are meant for the entry file of the process.
-    const options = { eval: true, execArgv: [], workerData: data, transferList: [port2] }
-    this.#worker = new Worker(`(${runSyncThread.toString()})()`, options)
+    this.#worker = startOwnThread(`(${runSyncThread.toString()})()`, { workerData: data, transferList: [port2] })
     this.#worker.on('error', (error) => this.#finish(error))
     this.#worker.unref()
     this.#port = port1

@@ -9,7 +9,7 @@ import type { Log } from '../../telemetry/log/log.ts'
 import type { LogStore } from '../../telemetry/log/store.ts'
 import type { DiskFacts, NodeAnswers, NodeFacts, NodeQuestion } from '../../telemetry/node/facts.ts'
 import { timeSync } from '../disk/disk-probe.ts'
-import { packageVersion } from '../system/version.ts'
+import { VERSION } from '../system/version.ts'
 import type { LoopWatch } from '../thread/loop-watch.ts'
 
 const LONGEST_SAMPLE_MS = 10_000
@@ -34,12 +34,11 @@ export interface AnswerPorts {
 
 export function nodeAnswers(ports: AnswerPorts): AnswerQuestion {
   const startedAt = Date.now()
-  const version = packageVersion() ?? 'unknown'
   return (question, reply, fail) => {
     switch (question.type) {
       case 'facts': {
         const received = Date.now()
-        const about = { version, startedAt }
+        const about = { version: VERSION, startedAt }
         factsOf(ports, question, about)
           .then((facts) => reply({ ...facts, received, answered: Date.now() }))
           .catch(fail)

@@ -1,14 +1,14 @@
 /** An engine in its own thread, so that the application's computations cannot delay its heartbeats. */
 
 import { clearTimeout, setTimeout } from 'node:timers'
-import { type MessagePort, Worker } from 'node:worker_threads'
+import type { MessagePort, Worker } from 'node:worker_threads'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Log } from '../../telemetry/log/log.ts'
 import { allocateMeters } from '../../telemetry/metric/memory.ts'
 import type { Channel } from '../../wire/channel.ts'
 import { PortChannel, portEnds } from '../thread/port-channel.ts'
-import { threadFile } from '../thread/thread-file.ts'
+import { findThreadFile, startOwnThread, threadFile } from '../thread/thread-file.ts'
 import type { Engine, EngineSettings } from './engine.ts'
 import { type FromEngine, revivedError, type ToEngine } from './message.ts'
 
@@ -23,13 +23,19 @@ const CLOSE_MS = 5_000
 export async function startThreadedEngine(settings: EngineSettings, log: Log): Promise<Engine> {
   const meters = allocateMeters()
   const workerData: EngineSettings = { ...settings, meters }
-  // Start the thread without the flags of Node: `execArgv` is empty, because the flags of the process are meant for its
-  // own entry file. Some of them, such as --input-type, would prevent the thread from starting.
-  const worker = new Worker(threadFile('engine-thread'), { workerData, name: 'troupe engine', execArgv: [] })
+  const worker = startOwnThread(await threadEntry(), { workerData, name: 'troupe engine' })
   return new Promise((resolve, reject) => {
     const engine = new ThreadedEngine(worker, { log, meters }, resolve)
     engine.failed.addEventListener('abort', () => reject(engine.failed.reason), { once: true })
   })
+}
+
+/** Returns the file of the thread or, in a bundle without that file, its code. */
+async function threadEntry(): Promise<URL | string> {
+  const file = findThreadFile('engine-thread')
+  if (file !== undefined) return file
+  const { ENGINE_SOURCE } = await import('../thread/engine-source.ts')
+  return ENGINE_SOURCE ?? threadFile('engine-thread')
 }
 
 class ThreadedEngine implements Engine {

@@ -10,7 +10,12 @@ let api: OpenTelemetry | undefined
 
 /** Loads the API of OpenTelemetry, if the application has installed it. */
 export async function loadOpenTelemetry(): Promise<void> {
-  api ??= await import('@opentelemetry/api').catch(() => undefined)
+  // Bundlers accept a missing package only within `try`.
+  try {
+    api ??= await import('@opentelemetry/api')
+  } catch {
+    // The application does not use OpenTelemetry.
+  }
 }
 
 /**

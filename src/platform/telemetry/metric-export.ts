@@ -7,7 +7,7 @@ import type { Environment } from '../../runtime/options.ts'
 import { Delivery } from '../../telemetry/export/delivery.ts'
 import { otlpHeaders } from '../../telemetry/export/headers.ts'
 import { otlpMetrics } from '../../telemetry/metric/otlp.ts'
-import { packageVersion } from '../system/version.ts'
+import { VERSION } from '../system/version.ts'
 import { LAST_EXPORT_MS, post } from './collector.ts'
 
 const PERIOD_MS: Millis = 60_000
@@ -71,7 +71,7 @@ export class MetricExport {
     const { metrics, clock, environment, startedAt } = this.#ports
     const samples = await metrics.samples(patience)
     const resource = { 'service.name': environment.OTEL_SERVICE_NAME ?? 'troupe', ...instanceOf(metrics.origin) }
-    const origin = { resource, version: packageVersion() ?? 'unknown', startedAt }
+    const origin = { resource, version: VERSION, startedAt }
     this.#delivery.add([JSON.stringify(otlpMetrics(samples, origin, clock.wallTime()))])
   }
 }

@@ -3,7 +3,7 @@
 import { writeSync } from 'node:fs'
 import { performance } from 'node:perf_hooks'
 import { clearTimeout, setTimeout } from 'node:timers'
-import { MessageChannel, Worker } from 'node:worker_threads'
+import { MessageChannel, type Worker } from 'node:worker_threads'
 import { isTroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { SpanExchange } from '../../driver/contract/spans.ts'
@@ -16,7 +16,7 @@ import type { SpanRecord } from '../../telemetry/span.ts'
 import type { Engine } from '../engine/engine.ts'
 import { credentialsIn } from '../network/credentials.ts'
 import type { ProcessLog } from '../system/process-log.ts'
-import { threadFile } from '../thread/thread-file.ts'
+import { startOwnThread, threadFile } from '../thread/thread-file.ts'
 import { httpKey, signer } from './http-key.ts'
 import { exportsLog } from './log-export.ts'
 import type { FromTelemetry, TelemetryData, ToTelemetry } from './message.ts'
@@ -85,14 +85,7 @@ export class Telemetry implements SpanExchange {
       meters: meters === undefined ? [] : [meters],
       loaded: this.loaded,
     }
-    this.#worker = new Worker(threadFile('telemetry-thread'), {
-      workerData,
-      name: 'troupe telemetry',
-      execArgv: [],
-      // Start without `NODE_OPTIONS`: modules that instrument the application must not trace the requests of this
-      // thread.
-      env: { ...process.env, NODE_OPTIONS: '' },
-    })
+    this.#worker = startOwnThread(threadFile('telemetry-thread'), { workerData, name: 'troupe telemetry' })
     // Unreference the thread, because the application decides how long the process lives.
     this.#worker.unref()
     if (otlp !== undefined && exportsLog(process.env)) log.exportTo((event) => this.#post({ type: 'event', event }))

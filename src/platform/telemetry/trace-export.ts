@@ -11,7 +11,7 @@ import { sampleRatio } from '../../telemetry/trace/sample.ts'
 import { spanBytes } from '../../telemetry/trace/size.ts'
 import { TraceStore } from '../../telemetry/trace/store.ts'
 import { zipkinSpans } from '../../telemetry/trace/zipkin.ts'
-import { packageVersion } from '../system/version.ts'
+import { VERSION } from '../system/version.ts'
 import { type Collector, LAST_EXPORT_MS, post } from './collector.ts'
 
 export interface TraceExportPorts extends TimePorts {
@@ -55,11 +55,10 @@ export class TraceExport {
   }
 
   #deliverTo(name: 'otlp' | 'zipkin', collector: Collector, format: Format): void {
-    const version = packageVersion() ?? 'unknown'
     const ports = this.#ports
     const delivery = new Delivery<SpanRecord>({
       ...ports,
-      send: (spans, signal) => post(collector, JSON.stringify(format(spans, version)), spans.length, signal),
+      send: (spans, signal) => post(collector, JSON.stringify(format(spans, VERSION)), spans.length, signal),
       bytesOf: spanBytes,
       lose: (spans) => ports.lost(name, spans),
       warn: (reason) => ports.warn(failure(name, collector.url, reason), 'UNREACHABLE'),

@@ -1,24 +1,45 @@
+/** Finds the entry files of Troupe's threads, and starts threads that run only Troupe's code. */
+
 import { existsSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
+import { Worker, type WorkerOptions } from 'node:worker_threads'
 import { TroupeError } from '../../base/error.ts'
 
+type ThreadName = 'engine-thread' | 'actor-thread' | 'watchdog-thread' | 'telemetry-thread'
+
 /**
- * Finds the entry file of a thread: in `platform/` of this build or, for the sources, of `bundle`. Bundlers do not include
- * it by themselves.
+ * Starts a thread without the flags of Node and without `NODE_OPTIONS`. They are meant for the application: a preloaded
+ * module must not run again, and `--input-type` would prevent the thread from starting.
+ *
+ * @param entry the thread's file, or its code
  */
-export function threadFile(name: 'engine-thread' | 'actor-thread' | 'watchdog-thread' | 'telemetry-thread'): URL {
-  // `import.meta.url` is undefined when a bundler has converted this file to CommonJS.
-  const here = import.meta.url ?? pathToFileURL(__filename).href
-  // Search the folder above, too: bundlers put the common parts of several entries into a folder next to them.
-  const names = ['./', '../'].flatMap((folder) => ['js', 'mjs', 'cjs'].map((type) => `${folder}${name}.${type}`))
-  const ofSources = here.endsWith('.ts') ? [`../../../bundle/platform/${name}.js`] : []
-  const files = [...names, ...ofSources].map((each) => new URL(each, here))
-  const file = files.find((url) => existsSync(url))
+export function startOwnThread(entry: URL | string, options: WorkerOptions): Worker {
+  const env = { ...process.env, NODE_OPTIONS: '' }
+  return new Worker(entry, { ...options, eval: typeof entry === 'string', execArgv: [], env })
+}
+
+/** Finds the entry file of a thread. Throws `UNSUPPORTED` in a bundle that lacks it. */
+export function threadFile(name: ThreadName): URL {
+  const file = findThreadFile(name)
   if (file !== undefined) return file
   throw new TroupeError(
     'UNSUPPORTED',
-    `cannot find ${name}.js next to ${here}, where a bundler has put Troupe. Mark 'troupe' as external, or ` +
+    `cannot find ${name}.js next to ${here()}, where a bundler has put Troupe. Mark 'troupe' as external, or ` +
       `add troupe/dist/platform/${name}.js as a second entry of the bundle.`,
-    { details: { bundle: here } },
+    { details: { bundle: here() } },
   )
+}
+
+/** Looks for the entry file of a thread in `platform/` of this build or, for the sources, of `bundle`. */
+export function findThreadFile(name: ThreadName): URL | undefined {
+  const own = here()
+  // Search the folder above, too: bundlers put the common parts of several entries into a folder next to them.
+  const names = ['./', '../'].flatMap((folder) => ['js', 'mjs', 'cjs'].map((type) => `${folder}${name}.${type}`))
+  const ofSources = own.endsWith('.ts') ? [`../../../bundle/platform/${name}.js`] : []
+  return [...names, ...ofSources].map((each) => new URL(each, own)).find((url) => existsSync(url))
+}
+
+function here(): string {
+  // `import.meta.url` is undefined when a bundler has converted this file to CommonJS.
+  return import.meta.url ?? pathToFileURL(__filename).href
 }

@@ -1,0 +1,36 @@
+import { readFileSync } from 'node:fs'
+import type { KnipConfig } from 'knip'
+
+/** The files of the root use the packages of the workspace `tools/`, which has no code of its own. */
+const tools = JSON.parse(readFileSync(new URL('tools/package.json', import.meta.url), 'utf8')).devDependencies
+
+export default {
+  workspaces: {
+    '.': {
+      entry: [
+        'src/*.ts!',
+        'src/platform/*-thread.ts!',
+        'test/**/*.test.ts',
+        'bench/**/*.{ts,mjs}',
+        'examples/**/*.{ts,mjs}',
+        'scripts/*.mjs',
+        'console/{main.tsx,vite.config.ts}',
+      ],
+      project: [
+        'src/**/*.ts!',
+        'test/**/*.ts',
+        'bench/**/*.{ts,mjs}',
+        'examples/**/*.{ts,mjs}',
+        'scripts/**/*.mjs',
+        'console/**/*.{ts,tsx}',
+      ],
+    },
+  },
+  ignoreWorkspaces: ['tools'],
+  ignoreDependencies: Object.keys(tools),
+  ignoreBinaries: [
+    ...['biome', 'depcruise', 'knip', 'oxlint'],
+    ...['etcd', 'etcdctl', 'java', 'mount', 'promtool', 'redis-cli', 'redis-server', 'tc', 'umount', 'unshare'],
+  ],
+  ignoreExportsUsedInFile: { interface: true, type: true },
+} satisfies KnipConfig
