@@ -1,55 +1,100 @@
 /** The entry file of the thread that watches the event loop of the main thread. */
 
-import { writeSync } from 'node:fs'
-import { Session } from 'node:inspector/promises'
+import { readFileSync, writeSync } from 'node:fs'
+import { Session } from 'node:inspector'
 import { setInterval } from 'node:timers'
+import { fileURLToPath } from 'node:url'
 import { BroadcastChannel, parentPort, workerData } from 'node:worker_threads'
 import type { Millis } from '../base/time.ts'
 import type { LogEvent } from '../telemetry/log/event.ts'
-import { type LevelTable, LogLevels } from '../telemetry/log/levels.ts'
+import { LogLevels } from '../telemetry/log/levels.ts'
 import { jsonLine } from './system/process-log.ts'
-import { BEAT_MS, PROCESS_EVENTS, RUNNING, SIGN, type WatchdogData } from './thread/watchdog.ts'
+import { blockerIn } from './thread/blocker.ts'
+import {
+  BEAT_MS,
+  PROCESS_EVENTS,
+  type Running,
+  SIGN,
+  TELL_RUNNING,
+  type ToWatchdog,
+  type WatchdogData,
+} from './thread/watchdog.ts'
 
 /** After how many looks at an event loop that has not moved (200 ms) this thread names the handler. */
 const STILL_LOOKS = 4
+/** How much of that time the main thread must have spent on its own code, and not waiting for a processor. */
+const LEAST_OWN_MS: Millis = 150
 /** After how many looks the name is read again: another handler may have begun while the event loop stays blocked. */
 const LOOKS_A_ROUND = 40
 /** How often the list of reported handlers is emptied, so that a handler can be reported again. */
 const PAUSE_MS: Millis = 10_000
+/** How long a framework may take to start. */
+const START_MS: Millis = 60_000
 
 const { signs, format, node, ...given } = workerData as WatchdogData
 const levels = new LogLevels(given.levels)
-parentPort?.on('message', (table: LevelTable) => levels.replace(table))
 const engines = new BroadcastChannel(PROCESS_EVENTS)
-/** The files of Troupe, whose functions call the handlers. */
-const ownFiles = new URL('..', import.meta.url).href
+const ownFolder = new URL('..', import.meta.url)
+const ownFiles = [ownFolder.href, fileURLToPath(ownFolder)]
 
 let beats = 0
-/** How many looks in a row have found the event loop blocked. */
+/** How many looks in a row have found the event loop blocked, and at which of them this thread asks for the stack. */
 let stillness = 0
-let isAsking = false
+let nextQuestion = STILL_LOOKS
+/** The result of `starvedMs` at the first of these looks. */
+let starvedBefore: Millis = 0
 const named = new Set<string>()
+
+parentPort?.on('message', (message: ToWatchdog) => {
+  if (message.type === 'levels') levels.replace(message.table)
+  else if (message.beats !== beats) return
+  else if (stillness * BEAT_MS - (starvedMs() - starvedBefore) >= LEAST_OWN_MS) report(message)
+  else nextQuestion = stillness + 1
+})
 
 setInterval(() => {
   const seen = Atomics.load(signs, SIGN.beats)
   stillness = seen === beats ? stillness + 1 : 0
   beats = seen
-  const isDue = stillness % LOOKS_A_ROUND === STILL_LOOKS && !isAsking
-  if (!isDue || Atomics.load(signs, SIGN.isExempt) === 1) return
-  isAsking = true
-  // Report nothing if the stack cannot be read, for example because the application formats stacks in its own way.
-  const done = (): void => {
-    isAsking = false
-  }
-  report().then(done, done)
+  if (stillness === 0) nextQuestion = STILL_LOOKS
+  if (stillness === 1) starvedBefore = starvedMs()
+  if (stillness < nextQuestion) return
+  nextQuestion = stillness + LOOKS_A_ROUND
+  ask()
 }, BEAT_MS)
 
 setInterval(() => named.clear(), PAUSE_MS)
 
-async function report(): Promise<void> {
-  const { actor, stack } = await findRunning()
-  const handler = handlerIn(stack)
+/** How long the main thread has waited for a processor since its start. Only Linux tells that. */
+function starvedMs(): Millis {
+  try {
+    return Number(readFileSync(`/proc/self/task/${process.pid}/schedstat`, 'utf8').split(' ')[1]) / 1e6
+  } catch {
+    return 0
+  }
+}
+
+/**
+ * Lets the main thread send its stack, even from within a regular expression. This does not wait for the answer: a
+ * process that ends during a session of the inspector would wait for the "debugger" to disconnect.
+ */
+function ask(): void {
+  Atomics.store(signs, SIGN.isAsking, 1)
+  try {
+    if (Atomics.load(signs, SIGN.isExempt) === 1) return
+    const session = new Session()
+    session.connectToMainThread()
+    session.post('Runtime.evaluate', { expression: `globalThis[Symbol.for('${TELL_RUNNING}')]()`, silent: true })
+    session.disconnect()
+  } finally {
+    Atomics.store(signs, SIGN.isAsking, 0)
+    Atomics.notify(signs, SIGN.isAsking)
+  }
+}
+
+function report({ actor, stack }: Running): void {
   const isActor = actor !== ''
+  const handler = blockerIn({ stack, isActor, isStarting: process.uptime() * 1000 < START_MS, ownFiles })
   const module = isActor ? `actor:${actor.split(' ')[0]}` : 'program'
   if (handler === undefined || named.has(handler) || !levels.isEnabled(module, 'warn')) return
   named.add(handler)
@@ -68,37 +113,4 @@ async function report(): Promise<void> {
   parentPort?.postMessage(event)
   const line = format === 'json' ? jsonLine(event) : `(node:${process.pid}) [${code}] TroupeWarning: ${message}`
   writeSync(2, `${line}\n`)
-}
-
-interface Running {
-  /** The actor whose code runs; empty if the code belongs to no actor. */
-  readonly actor: string
-  readonly stack: string
-}
-
-/** The expression that the main thread evaluates on top of its stack, even within a regular expression. */
-const QUESTION = `(({ current }) => {
-  const { stackTraceLimit } = Error
-  Error.stackTraceLimit = 200
-  const { stack } = new Error()
-  Error.stackTraceLimit = stackTraceLimit
-  return JSON.stringify({ actor: current === undefined ? '' : current.type + ' ' + current.id, stack: String(stack) })
-})(globalThis[Symbol.for('${RUNNING}')])`
-
-async function findRunning(): Promise<Running> {
-  const session = new Session()
-  session.connectToMainThread()
-  try {
-    const { result } = await session.post('Runtime.evaluate', { expression: QUESTION })
-    return JSON.parse(String(result.value))
-  } finally {
-    session.disconnect()
-  }
-}
-
-/** Finds the line of the handler in a stack, above the functions of Troupe and Node that have called it. */
-function handlerIn(stack: string): string | undefined {
-  const lines = stack.split('\n').filter((line) => /^ +at .*:\d+:\d+\)?$/.test(line))
-  const handler = lines.findLast((line) => !/\bnode:|<anonymous>:/.test(line) && !line.includes(ownFiles))
-  return handler?.replace(/^ +at (async )?/, '')
 }

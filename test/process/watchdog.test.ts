@@ -1,4 +1,4 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { endAll, OsProcess, root, until } from './os-process.ts'
@@ -84,3 +84,64 @@ test('the log names a handler that blocks the event loop, even after an await, o
   // after `close`.
   expect(stderr.split('count (file:').at(-1)).not.toContain('EVENT_LOOP_BLOCKED')
 })
+
+/** Writes a program that is watched, and returns the file. */
+function watched(code: string): string {
+  const path = join(directory, 'watched.mjs')
+  writeFileSync(
+    path,
+    `import { execSync } from 'node:child_process'
+    import { existsSync } from 'node:fs'
+    import { setTimeout as sleep } from 'node:timers/promises'
+    import { defineQueue, memoryDriver, open } from 'troupe'
+    const jobs = (await open({ driver: memoryDriver() })).queue(defineQueue('jobs'))
+    jobs.work(({ value }) => {
+      while (!existsSync(value));
+    })
+    // The warning about this handler shows that the watchdog runs.
+    await jobs.request(process.argv[2], { timeout: 600_000 })
+    await sleep(200)
+    ${code}`,
+  )
+  return path
+}
+
+async function afterFirstWarning(program: OsProcess): Promise<void> {
+  await until(() => /EVENT_LOOP_BLOCKED.*\n/.test(program.stderr))
+  program.stderr = ''
+  writeFileSync(join(directory, 'go'), '')
+}
+
+test.each([
+  ['process.exit', 'process.exit()'],
+  ['a signal to itself', "process.kill(process.pid, 'SIGTERM')"],
+])('a process that ends by %s after a long call into the system waits for no debugger', async (_, end) => {
+  const program = new OsProcess(process.execPath, [watched(`execSync('sleep 1'); ${end}`), join(directory, 'go')])
+  await afterFirstWarning(program)
+  expect((await program.ended).stderr).not.toContain('debugger')
+})
+
+test.runIf(existsSync('/proc/self/schedstat'))(
+  'a function that only waits for the processor is not reported',
+  async () => {
+    // The main thread gets the lowest priority, beside a busy loop on its processor. Its work takes a few milliseconds.
+    const file = watched(`
+    const [, cpu] = /list: (\\d+)/.exec(execSync('taskset -cp ' + process.pid))
+    const { spawn } = await import('node:child_process')
+    const busy = spawn('taskset', ['-c', cpu, 'sh', '-c', 'while :; do :; done'])
+    execSync('taskset -cp ' + cpu + ' ' + process.pid)
+    ;(await import('node:os')).setPriority(19)
+    await sleep(200)
+    const count = () => {
+      for (let at = 0, sum = 0; at < 10_000_000; at++) sum ^= at
+    }
+    for (let round = 0; round < 5; round++) await new Promise((done) => setTimeout(() => done(count()), 100))
+    busy.kill()
+    process.exit()`)
+    const program = new OsProcess(process.execPath, [file, join(directory, 'go')], {}, { terminal: true })
+    await afterFirstWarning(program)
+    const { code, stderr } = await program.ended
+    expect(code).toBe(0)
+    expect(stderr).not.toContain('in Timeout')
+  },
+)

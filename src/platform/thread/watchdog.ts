@@ -2,25 +2,29 @@
 
 import type Inspector from 'node:inspector'
 import { setInterval } from 'node:timers'
-import { isMainThread, Worker } from 'node:worker_threads'
+import { isMainThread, type Worker } from 'node:worker_threads'
 import type { ProcessContext } from '../../actor/process/program.ts'
 import type { Millis } from '../../base/time.ts'
 import type { LogFormat } from '../../runtime/option-table.ts'
 import type { LogEvent } from '../../telemetry/log/event.ts'
 import type { LevelTable } from '../../telemetry/log/levels.ts'
 import type { ProcessLog } from '../system/process-log.ts'
-import { threadFile } from './thread-file.ts'
+import { startOwnThread, threadFile } from './thread-file.ts'
 
 /** How often the event loop shows the watching thread that it is not blocked. */
 export const BEAT_MS: Millis = 50
 
-/** The global under which the watching thread finds the actor whose code runs. */
-export const RUNNING = 'troupe.running'
+/** The global function by which the watching thread lets the main thread tell which code runs. */
+export const TELL_RUNNING = 'troupe.running'
 
 /** The facts that the event loop shares with the watching thread, as indices of their shared memory. */
-export const SIGN = { beats: 0, isExempt: 1 } as const
+export const SIGN = { beats: 0, isExempt: 1, isAsking: 2 } as const
 
-const signs = new Int32Array(new SharedArrayBuffer(8))
+/** How long a process that ends waits for the watching thread to close its session of the inspector. */
+const LAST_QUESTION_MS: Millis = 1_000
+const MOST_FRAMES = 200
+
+const signs = new Int32Array(new SharedArrayBuffer(12))
 let isWatching = false
 /** The logs of the open programs that have handlers. */
 const programs = new Set<ProcessLog>()
@@ -33,8 +37,8 @@ const programs = new Set<ProcessLog>()
  */
 export function watchEventLoop(context: ProcessContext, log: ProcessLog): void {
   programs.add(log)
-  // Only the main thread can be inspected.
-  if (!isMainThread || isWatching) return
+  // Only the main thread can be inspected. Another copy of the package may watch it already.
+  if (!isMainThread || isWatching || Symbol.for(TELL_RUNNING) in globalThis) return
   isWatching = true
   const started = startThread({ signs, format: log.format, levels: log.levels.table, node: log.node })
   if (started === undefined) return
@@ -46,9 +50,14 @@ export function watchEventLoop(context: ProcessContext, log: ProcessLog): void {
     // Keep the event unless this process has an engine, which has got it already.
     if (log.node === undefined) log.keep(event)
   })
-  log.levels.onChange((table) => worker.postMessage(table))
+  log.levels.onChange((table) => worker.postMessage({ type: 'levels', table } satisfies ToWatchdog))
   worker.unref()
-  Object.defineProperty(globalThis, Symbol.for(RUNNING), { value: context, configurable: true })
+  const tell = (): void => worker.postMessage(running(context))
+  Object.defineProperty(globalThis, Symbol.for(TELL_RUNNING), { value: tell, configurable: true })
+  process.once('exit', () => {
+    Atomics.store(signs, SIGN.isExempt, 1)
+    Atomics.wait(signs, SIGN.isAsking, 1, LAST_QUESTION_MS)
+  })
   const beat = (): void => {
     Atomics.add(signs, SIGN.beats, 1)
     // Do not report while a debugger stops the event loop on purpose, or without an open program, which could be
@@ -59,6 +68,26 @@ export function watchEventLoop(context: ProcessContext, log: ProcessLog): void {
   beat()
   setInterval(beat, BEAT_MS).unref()
 }
+
+function running({ current }: ProcessContext): Running {
+  const { stackTraceLimit } = Error
+  Error.stackTraceLimit = MOST_FRAMES
+  const stack = String(new Error().stack)
+  Error.stackTraceLimit = stackTraceLimit
+  const actor = current === undefined ? '' : `${current.type} ${current.id}`
+  return { type: 'running', beats: Atomics.load(signs, SIGN.beats), actor, stack }
+}
+
+/** The code that the main thread runs while its event loop is blocked. */
+export interface Running {
+  readonly type: 'running'
+  readonly beats: number
+  /** The actor whose code runs; empty if the code belongs to no actor. */
+  readonly actor: string
+  readonly stack: string
+}
+
+export type ToWatchdog = Running | { readonly type: 'levels'; readonly table: LevelTable }
 
 /** Ends the watch for a program that is closed. */
 export function endWatching(log: ProcessLog): void {
@@ -84,14 +113,13 @@ interface Watcher {
 }
 
 /**
- * The shared memory of the watch. Undefined in a bundle without the thread's file, and in a Node without an inspector:
+ * Starts the watching thread. Undefined in a bundle without the thread's file, and in a Node without an inspector:
  * then nobody watches.
  */
 function startThread(workerData: WatchdogData): Watcher | undefined {
   try {
     const inspector = process.getBuiltinModule?.('node:inspector')
-    const options = { workerData, name: 'troupe watchdog', execArgv: [] }
-    return { worker: new Worker(threadFile('watchdog-thread'), options), inspector }
+    return { worker: startOwnThread(threadFile('watchdog-thread'), { workerData, name: 'troupe watchdog' }), inspector }
   } catch {
     return undefined
   }
