@@ -28,6 +28,7 @@ const NOT_FLAGS: ReadonlySet<OptionName> = new Set<OptionName>([
   'entities',
   'logger',
   'secret',
+  'waitForClusterMs',
 ])
 const NOTICE_MS = 5_000
 const ONLY_HERE =

@@ -2,7 +2,7 @@
 
 import { JoinedSignal } from '../base/aborts.ts'
 import { checkFunction } from '../base/argument.ts'
-import { isTroupeError } from '../base/error.ts'
+import { isTroupeError, TroupeError } from '../base/error.ts'
 import { LOCK_VALUE_LIMIT_BYTES } from '../base/limit.ts'
 import type { Millis } from '../base/time.ts'
 import type { CallOptions, Hold } from '../driver/contract.ts'
@@ -19,7 +19,8 @@ import {
   lockState,
 } from './lock.ts'
 import type { HandleParts } from './map-handle.ts'
-import { mapStream, orderlyEnd } from './stream.ts'
+import { endingQuietly, mapStream, orderlyEnd } from './stream.ts'
+import type { Succession } from './succession.ts'
 import { type WaitingParts, within } from './waiting.ts'
 
 /** Options of an election. */
@@ -93,7 +94,7 @@ export function observe(
  * again, until the task returns or the signal aborts. A task that knows of the loss may return or throw because of it,
  * so its result is ignored.
  */
-export async function runSingleton<Result>(
+async function runSingleton<Result>(
   parts: LockParts & WaitingParts,
   name: string,
   task: (office: Office) => Result | Promise<Result>,
@@ -114,6 +115,33 @@ export async function runSingleton<Result>(
       if (!(office.isWatched || isOfLoss(error))) throw error
     }
   }
+}
+
+/** Runs a singleton, until a reloaded module runs one with the same name. Then the call rejects with `CLOSED`. */
+export function runReplaceableSingleton<Result>(
+  parts: LockParts & WaitingParts & { readonly succession?: Succession | undefined; readonly ending: AbortSignal },
+  name: string,
+  task: (office: Office) => Result | Promise<Result>,
+  options: CampaignOptions,
+): Promise<Result> {
+  const { succession, ending } = parts
+  if (succession === undefined) return endingQuietly(runSingleton(parts, name, task, options), ending)
+  const run = async (): Promise<Result> => {
+    checkCall('troupe.campaign', options, CAMPAIGN_OPTIONS)
+    const either = new JoinedSignal(parts.aborts, [options.signal])
+    const ended = succession.add(`singleton ${name}`, () => {
+      result.catch(() => undefined)
+      either.abort(new TroupeError('CLOSED', `a reloaded module has replaced the task of '${name}'`))
+    })
+    try {
+      return await runSingleton(parts, name, task, { ...options, signal: either.signal })
+    } finally {
+      ended()
+      either.release()
+    }
+  }
+  const result = endingQuietly(run(), ending)
+  return result
 }
 
 /** Keeps the office until the task has ended, even if the caller no longer waits for it. */

@@ -4,6 +4,7 @@ import type { BytePool } from '../base/byte-pool.ts'
 import type { ValueCodec } from '../base/codec.ts'
 import type { Random } from '../base/random.ts'
 import type { Millis } from '../base/time.ts'
+import type { Succession } from '../data/succession.ts'
 import type { WaitingParts } from '../data/waiting.ts'
 import type { CompleteDriver } from '../driver/contract/complete.ts'
 import type { Log } from '../telemetry/log/log.ts'
@@ -40,6 +41,8 @@ export interface MessageParts extends WaitingParts {
   readonly tracer?: Tracer | undefined
   /** Called before a worker begins. */
   readonly handling?: (() => void) | undefined
+  /** Undefined if no other Troupe of this process can share the node. */
+  readonly succession?: Succession | undefined
   /** Reports problems that no call can report. */
   readonly log?: Log | undefined
 }

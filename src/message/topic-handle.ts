@@ -124,8 +124,11 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
       (records) => batchOf(records, reader.read(records)),
       orderlyEnd(this.#parts.ending),
     )
-    if (!autoCommit) return batches
-    return { [Symbol.asyncIterator]: () => new CommittingIterator(batches[Symbol.asyncIterator](), this.#parts) }
+    const { succession } = this.#parts
+    const name = `group ${options.group} ${this.#definition.name}` as const
+    const loops = options.group === undefined || succession === undefined ? batches : succession.loops(name, batches)
+    if (!autoCommit) return loops
+    return { [Symbol.asyncIterator]: () => new CommittingIterator(loops[Symbol.asyncIterator](), this.#parts) }
   }
 
   async peek(options: TopicPeekOptions): Promise<readonly TopicRecord<Value>[]> {

@@ -127,6 +127,8 @@ export class QueueWorker<Value, Input> implements Worker {
       return
     }
     parts.workers.add(this)
+    const ended = parts.succession?.add(`queue ${definition.name}`, () => this.drain())
+    if (ended !== undefined) this.#ending.signal.addEventListener('abort', ended)
     // The Troupe drains and closes its workers itself. If the worker closed when `troupe.signal` aborts, it would cut
     // off its own drain.
     if (signal !== undefined && signal !== parts.ending) {

@@ -2,9 +2,7 @@
 
 import { writeSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { performance } from 'node:perf_hooks'
 import { clearInterval, setInterval } from 'node:timers'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { isTroupeError, TroupeError } from '../base/error.ts'
 import { SeededRandom } from '../base/random.ts'
 import { type CombinedDriver, combineDrivers, type Drivers } from '../driver/combined.ts'
@@ -28,11 +26,12 @@ import { CONTEXT, trackProcesses } from './actor/process-context.ts'
 import { importing } from './actor/thread-task.ts'
 import { isDiskFull } from './disk/disk-error.ts'
 import { openNoteFile } from './disk/note-file.ts'
-import { type Engine, exitCodeOf } from './engine/engine.ts'
+import { exitCodeOf } from './engine/engine.ts'
 import { bugMessage } from './engine/message.ts'
-import { startThreadedEngine } from './engine/threaded-engine.ts'
+import { lineOf } from './engine/sharing.ts'
+import { FirstContact } from './first-contact.ts'
+import { LocalNode } from './local-node.ts'
 import { CredentialFiles } from './network/credentials.ts'
-import { isClosedUnanswered } from './network/parallel-dial.ts'
 import { secretOf } from './network/secret-file.ts'
 import { type Connected, connectChannel } from './network/tcp-channel.ts'
 import { loadOpenTelemetry } from './otel/otel.ts'
@@ -43,7 +42,8 @@ import { RealClock, RealScheduler } from './system/clock.ts'
 import { FakeableClock } from './system/fakeable-clock.ts'
 import { ProcessLog } from './system/process-log.ts'
 import { randomSeed } from './system/random.ts'
-import { startTelemetry, type Telemetry } from './telemetry/telemetry.ts'
+import { RUNTIME } from './system/runtime.ts'
+import { startTelemetry } from './telemetry/telemetry.ts'
 import { endWatching, watchEventLoop } from './thread/watchdog.ts'
 
 /** Callbacks of `open`. */
@@ -71,11 +71,15 @@ export interface OpenHooks {
  * - `driver`: another engine instead of Troupe's own.
  * - `drivers`: other engines for some kinds of data.
  *
+ * Workers of `node:cluster` or pm2 that open the same `dataDir` share its node. So do several calls in one process, as
+ * after a hot reload: then the handlers of the later Troupe replace those with the same names in earlier ones.
+ *
  * Options that are not given are taken from the environment (`TROUPE_…`).
  *
  * If `open` rejects, it has changed nothing, and the error names the option and the remedy. Its code is usually `INVALID_ARGUMENT`,
  * `ADDRESS_INVALID`, `ADDRESS_IN_USE`, `INSECURE`, `DIRECTORY_UNUSABLE`, `DIRECTORY_IN_USE`, `WRONG_CLUSTER`,
- * `UNAUTHENTICATED`, `VERSION_SKEW`, `DATA_DAMAGED`, `UNREACHABLE` or, with another engine, `UNSUPPORTED`.
+ * `UNAUTHENTICATED`, `VERSION_SKEW`, `DATA_DAMAGED`, `UNREACHABLE` or, with another engine, `UNSUPPORTED`. After
+ * `waitForClusterMs` it is `NO_QUORUM`, and the node may have written to its directory.
  *
  * @example
  * await using troupe = await open({ dataDir: './data' })
@@ -100,8 +104,7 @@ export async function open(
   await loadOpenTelemetry()
   const { driver, drivers } = settings
   if (driver !== undefined) return openDriver(driver, settings, log)
-  const start = (): Promise<Troupe> =>
-    settings.connect.length > 0 ? openClient(settings, log) : openNode(settings, log, hooks)
+  const start = (): Promise<Troupe> => openEngine(settings, log, hooks)
   if (drivers === undefined) return start()
   const others = combineDrivers(drivers)
   if (!settings.hasEngine) return openDriver(others, settings, log)
@@ -135,82 +138,82 @@ function withAbsolutePaths(settings: Settings): Settings {
   return { ...settings, ...Object.fromEntries(given) }
 }
 
+/** Opens a Troupe on Troupe's own engine, and waits for its cluster if the settings ask for that. */
+async function openEngine(settings: Settings, log: ProcessLog, hooks: OpenHooks): Promise<Troupe> {
+  const contact = new FirstContact(settings, log)
+  const isClient = settings.connect.length > 0
+  const troupe = await (isClient ? openClient(settings, log, contact) : openNode(settings, log, hooks))
+  if (settings.waitForClusterMs === 0) return troupe
+  await contact.writable(troupe).catch(async (error: unknown) => {
+    await troupe.close()
+    throw error
+  })
+  return troupe
+}
+
 async function openNode(settings: Settings, log: ProcessLog, hooks: OpenHooks): Promise<Troupe> {
+  refuseDeno()
   // Read the secret now, so that a wrong file fails before anything has started.
   secretOf(settings)
   const counting = startCounting()
-  const telemetry = startTelemetry(settings, log, counting.memory)
-  const engine = await startEngine(settings, log, telemetry?.loaded).catch(async (error: unknown) => {
+  const node = new LocalNode(settings, log, counting.memory)
+  await node.reach().catch((error: unknown) => {
     counting.stop()
-    await telemetry?.close()
     throw error
   })
-  telemetry?.attach(engine)
-  await telemetry?.announce()
-  const connect = async (): Promise<Channel> => {
-    engine.failed.throwIfAborted()
-    return engine.connect()
-  }
   const ports = programPorts(log)
-  const { failed } = engine
+  const { own, failed } = node
   const { dataDir, durability, entities, namespace } = settings
-  const notes = dataDir === undefined || durability === 'memory' ? undefined : openNoteFile(dataDir, warnOfNotes(log))
+  const hasNotes = own !== undefined && dataDir !== undefined && durability !== 'memory'
   const driver = nativeDriver({
     ...ports,
-    connect,
-    seeds: [engine.address],
+    connect: () => node.connect(),
+    seeds: [own?.engine.address ?? ''],
     direct: false,
     isInProcess: true,
     failed,
-    notes,
-    spans: telemetry,
+    notes: hasNotes ? openNoteFile(dataDir, warnOfNotes(log)) : undefined,
+    spans: own?.telemetry,
     meters: counting.meters,
   })
+  const report = reporter(driver.nodes)
+  log.attach((event) => node.own === undefined && report(event))
   const onFatal = hooks.onFatal ?? reportFatal
-  engine.failed.addEventListener('abort', () => {
-    const error: unknown = engine.failed.reason
+  failed.addEventListener('abort', () => {
     void driver.close()
-    onFatal(fatalError(error), exitCodeOf(error))
+    onFatal(fatalError(failed.reason), exitCodeOf(failed.reason))
   })
   return createTroupe({
     driver: settings.drivers === undefined ? driver : combineDrivers(settings.drivers, driver),
     ...ports,
     entities,
     namespace,
-    drain: (timeout) => engine.drain(timeout),
-    ...(telemetry === undefined ? {} : { retire: () => telemetry.retire() }),
-    close: async () => {
-      endWatching(log)
-      counting.stop()
-      await telemetry?.close()
-      await engine.close()
-    },
-    failed: engine.failed,
+    line: lineOf(settings),
+    drain: (timeout) => node.drain(timeout),
+    retire: () => node.own?.telemetry?.retire() ?? false,
+    close: keepAlive(log, counting, node),
+    failed,
     metrics: {
-      memories: [counting.memory, engine.meters],
-      origin: { node: engine.node },
+      get memories() {
+        return [counting.memory, ...(node.own === undefined ? [] : [node.own.engine.meters])]
+      },
+      get origin() {
+        return node.own === undefined ? {} : { node: node.own.engine.node }
+      },
       usage: processUsage,
       counting,
     },
   })
 }
 
-async function startEngine(settings: Settings, log: ProcessLog, loaded: Float64Array | undefined): Promise<Engine> {
-  const {
-    driver: _driver,
-    drivers: _drivers,
-    connect: _connect,
-    entities: _entities,
-    logger: _logger,
-    ...own
-  } = settings
-  const { engine, ...rest } = own
-  const engineSettings = { ...rest, loaded }
-  if (engine !== 'inline') return startThreadedEngine(engineSettings, log)
-  // Load the engine only when it is needed: its 200 modules take a third of a program's start, and few programs run it
-  // in this thread.
-  const { startInlineEngine } = await import('./engine/inline-engine.ts')
-  return startInlineEngine(engineSettings, log)
+function refuseDeno(): void {
+  if (RUNTIME !== 'Deno') return
+  throw new TroupeError(
+    'UNSUPPORTED',
+    'a node cannot run under Deno, whose threads do not share open files. Run this program with Node or Bun, or start ' +
+      'a node with `troupe start` and use `open({ connect })`.',
+    { details: { runtime: RUNTIME } },
+  )
 }
 
 function warnOfNotes(log: ProcessLog): (error: unknown) => void {
@@ -222,14 +225,14 @@ function warnOfNotes(log: ProcessLog): (error: unknown) => void {
   }
 }
 
-async function openClient(settings: Settings, log: ProcessLog): Promise<Troupe> {
+async function openClient(settings: Settings, log: ProcessLog, contact: FirstContact): Promise<Troupe> {
   const addresses = settings.connect.map(formatAddress)
   const credentials = await CredentialFiles.load(settings, log)
   const dial = (address: string): Promise<Connected> =>
     connectChannel(address, { credentials, cluster: settings.cluster ?? '' })
   // Opens a client. Connects once at first, so that a wrong secret or address is an error of `open` and not of every
   // later call.
-  const first = await firstOf(addresses, dial).catch((error: unknown) => {
+  const first = await contact.firstNode(dial).catch((error: unknown) => {
     credentials.close()
     throw error
   })
@@ -284,12 +287,12 @@ async function openDriver(
 }
 
 /** Keeps the process alive until the Troupe is closed, so that no pending work is lost. Troupe's own timers do not keep it alive. */
-function keepAlive(log: ProcessLog, counting: ProgramMeters, telemetry?: Telemetry): () => Promise<void> {
+function keepAlive(log: ProcessLog, counting: ProgramMeters, part?: { close(): Promise<void> }): () => Promise<void> {
   const alive = setInterval(() => {}, 2 ** 30)
   return async () => {
     endWatching(log)
     counting.stop()
-    await telemetry?.close()
+    await part?.close()
     clearInterval(alive)
   }
 }
@@ -315,36 +318,6 @@ function programPorts(log: ProcessLog): ProgramPorts {
     tracing: tracingOf(process.env),
     warn: (message) => log.add({ level: 'warn', module: 'rules', code: 'RULES_REPLACED', message }),
   }
-}
-
-/** How long to retry when nodes close connections without an answer: they are starting, or have too many. */
-const FIRST_CONNECTION_MS = 5_000
-const RETRY_PAUSE_MS = 100
-
-async function firstOf(
-  addresses: readonly string[],
-  dial: (address: string) => Promise<Connected>,
-): Promise<{ readonly address: string; readonly channel: Channel }> {
-  let errors: unknown[] = []
-  const began = performance.now()
-  do {
-    if (errors.length > 0) await sleep(RETRY_PAUSE_MS * (0.5 + Math.random()))
-    errors = []
-    for (const address of addresses) {
-      try {
-        return { address, channel: (await dial(address)).channel }
-      } catch (error) {
-        errors.push(error)
-      }
-    }
-  } while (errors.some(isClosedUnanswered) && performance.now() - began < FIRST_CONNECTION_MS)
-  // Prefer the answer of a node that refuses: it says more than a node that does not answer.
-  const refusal = errors.find((error) => !isTroupeError(error, 'UNREACHABLE'))
-  if (refusal !== undefined) throw refusal
-  throw new TroupeError('UNREACHABLE', `no node answers at ${addresses.join(', ')}: check that one is running`, {
-    details: { addresses },
-    cause: errors[0],
-  })
 }
 
 function fatalError(reason: unknown): TroupeError {

@@ -24,7 +24,7 @@ import {
   type ObserveOptions,
   type Office,
   observe,
-  runSingleton,
+  runReplaceableSingleton,
 } from '../data/election.ts'
 import type { Lease, Lock, LockOptions, LockState, ReadWriteLockOptions } from '../data/lock.ts'
 import { acquireLock, acquireSemaphore, lockState, openLease, useHeld } from '../data/lock.ts'
@@ -33,6 +33,7 @@ import { checkDefinition } from '../data/name.ts'
 import { type AnyMapDefinition, openMap } from '../data/open-map.ts'
 import { readSequencer } from '../data/sequencer.ts'
 import { endingQuietly } from '../data/stream.ts'
+import { type HandlerName, Succession } from '../data/succession.ts'
 import { UpdateQueues } from '../data/update-queue.ts'
 import type { CompleteDriver } from '../driver/contract/complete.ts'
 import type {
@@ -135,6 +136,7 @@ class OpenTroupe extends ClusterCalls implements Troupe {
       misfits: new Map(),
       log: parts.log,
       handling: parts.handling,
+      succession: parts.line && new Succession(parts.line, (name) => this.#stopOf(name)),
     }
     this.#health = new HealthChecks({
       ...this.#handleParts,
@@ -154,6 +156,7 @@ class OpenTroupe extends ClusterCalls implements Troupe {
     this.#nodes = new NodeSurvey(this.#driver, parts.clock)
     if (parts.entities !== undefined && parts.entities.length > 0)
       this.#entities = new Entities(this.#handleParts, parts.entities)
+    this.signal.addEventListener('abort', () => this.#handleParts.succession?.leave())
     const { failed } = parts
     if (failed?.aborted === true) this.#ending.end(failed.reason)
     else failed?.addEventListener('abort', () => this.#ending.fail(failed.reason), { once: true })
@@ -297,7 +300,7 @@ class OpenTroupe extends ClusterCalls implements Troupe {
     task: (office: Office) => Result | Promise<Result>,
     options: CampaignOptions = NO_OPTIONS,
   ): Promise<Result> {
-    return endingQuietly(runSingleton(this.#handleParts, name, task, options), this.signal)
+    return runReplaceableSingleton(this.#handleParts, name, task, options)
   }
 
   async verify(given: Fence | string, options: CallOptions = NO_OPTIONS): Promise<boolean> {
@@ -337,6 +340,8 @@ class OpenTroupe extends ClusterCalls implements Troupe {
     this.#handleParts.handling?.()
     if (!this.#isShared) this.#share()
     const blueprint = blueprintOf(this.#actors, definition as Spawnable | ProcessBody)
+    const replaced = typeof options?.name === 'string' && this.#handleParts.succession?.replace(`actor ${options.name}`)
+    if (replaced) await replaced
     return (await spawn(this.#actors, blueprint, options, undefined)) as ActorRef<Known>
   }
 
@@ -374,6 +379,8 @@ class OpenTroupe extends ClusterCalls implements Troupe {
 
   async register(name: string, actor: ActorRef, options: CallOptions = NO_OPTIONS): Promise<Lock> {
     this.signal.throwIfAborted()
+    const replaced = this.#handleParts.succession?.replace(`registered ${name}`)
+    if (replaced) await replaced
     return this.#names.register(name, actor, options)
   }
 
@@ -455,6 +462,14 @@ class OpenTroupe extends ClusterCalls implements Troupe {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
+  }
+
+  /** Returns the function that stops the actor with this name, if this program runs it. */
+  #stopOf(handler: HandlerName): (() => unknown) | undefined {
+    const name = handler.slice(handler.indexOf(' ') + 1)
+    const isNamed = handler.startsWith('actor ')
+    const actor = isNamed ? this.whereis(name) : handler.startsWith('registered ') ? this.#names.held(name) : undefined
+    return actor && (() => actor.stop('shutdown', { timeout: DEFAULT_DRAIN_MS }))
   }
 
   #entitiesOf(): Entities {

@@ -51,6 +51,7 @@ export interface OptionValues {
   readonly join: readonly Address[]
   readonly founders: number
   readonly connect: readonly Address[]
+  readonly waitForClusterMs: Millis
   readonly node: NodeId
   readonly cluster: string
   readonly namespace: string
@@ -164,6 +165,17 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
       'The addresses of some nodes. The process is then a client: it starts no node, and finds the other nodes by itself.',
     cost: 'Each call crosses the network. A client that starts or stops costs the cluster nothing.',
     read: addresses,
+  },
+  waitForClusterMs: {
+    kind: 'number',
+    type: 'number, 0 to Infinity',
+    unit: 'ms',
+    default: '0 (no wait)',
+    variable: 'TROUPE_WAIT_FOR_CLUSTER_MS',
+    meaning:
+      'How long `open` waits until the cluster takes writes, with `join` or `connect`. Then it fails with `NO_QUORUM` or `UNREACHABLE`, and names the missing nodes.',
+    cost: 'Without it, `open` does not wait for other nodes, and calls fail if these take longer than the `timeout`. With it, a program that opens several nodes must open them at the same time.',
+    read: number(0, Number.POSITIVE_INFINITY),
   },
   node: {
     kind: 'text',

@@ -42,6 +42,11 @@ export interface OpenOptions extends LogOptions {
   /** The addresses `host:port` of some nodes. The process is then a client of their cluster, and starts no node. */
   readonly connect?: readonly string[]
   /**
+   * How long `open` waits until the cluster takes writes, in milliseconds or `Infinity`. Its error then names the missing
+   * nodes. Default 0: `open` does not wait for other nodes.
+   */
+  readonly waitForClusterMs?: Millis
+  /**
    * The name of the node, 1 to 64 characters of `A–Z a–z 0–9 . _ -`. Default: a random name, which is kept in
    * `dataDir`.
    */
@@ -190,6 +195,7 @@ export interface Settings {
   readonly founders: number | undefined
   /** The addresses of a cluster's nodes. Not empty: this process is a client, and starts no node. */
   readonly connect: readonly Address[]
+  readonly waitForClusterMs: Millis
   readonly node: NodeId | undefined
   readonly cluster: string | undefined
   /** `''` for none. */
@@ -246,6 +252,7 @@ const CREDENTIAL_OPTIONS = ['secret', 'secretFile', 'tlsCertificate', 'tlsKey', 
 /** The options of a client, which starts no node. */
 const CLIENT_OPTIONS: ReadonlySet<OptionName> = new Set([
   'connect',
+  'waitForClusterMs',
   'cluster',
   ...CREDENTIAL_OPTIONS,
   'http',
@@ -258,6 +265,7 @@ const CLIENT_OPTIONS: ReadonlySet<OptionName> = new Set([
 /** The variables of a client that the code opens. The HTTP address in the same environment is that of a node. */
 const CLIENT_VARIABLES: ReadonlySet<OptionName> = new Set([
   'connect',
+  'waitForClusterMs',
   'cluster',
   'namespace',
   ...CREDENTIAL_OPTIONS,
@@ -349,7 +357,7 @@ function isOfService(variable: string, text: string): boolean {
 }
 
 function parsedAs(kind: 'text' | 'number' | 'list' | 'object', text: string): unknown {
-  if (kind === 'number') return /^\d+(\.\d+)?$/.test(text) ? Number(text) : text
+  if (kind === 'number') return /^(\d+(\.\d+)?|Infinity)$/.test(text) ? Number(text) : text
   if (kind !== 'list') return text
   return text.split(',').flatMap((item) => item.trim() || [])
 }
@@ -363,6 +371,7 @@ function settle(given: Given): Settings {
     join: given.join ?? [],
     founders: given.founders,
     connect: given.connect ?? [],
+    waitForClusterMs: given.waitForClusterMs ?? 0,
     node: given.node,
     cluster: given.cluster,
     namespace: given.namespace ?? '',

@@ -1,6 +1,7 @@
 import type { ActorPorts } from '../actor/actors.ts'
 import type { Random } from '../base/random.ts'
 import type { Millis, TimePorts } from '../base/time.ts'
+import type { Predecessor } from '../data/succession.ts'
 import type { Driver, FacetDriver } from '../driver/contract.ts'
 import type { EntityDefinition } from '../entity/definition/entity.ts'
 import type { Log } from '../telemetry/log/log.ts'
@@ -14,6 +15,8 @@ export interface TroupeParts extends TimePorts {
   /** The namespace of the program; see `namespacedDriver`. Default: none. */
   readonly namespace?: string
   readonly entities?: readonly EntityDefinition[]
+  /** The open Troupes of this process on the same node, whose handlers this one replaces; see `Succession`. */
+  readonly line?: Set<Predecessor> | undefined
   /** Lets the node in this process finish its work and hand over its leaderships. Absent if there is none. */
   readonly drain?: (timeout: Millis) => Promise<void>
   /** Lets the health checks of this process fail. Returns whether somebody uses them. */

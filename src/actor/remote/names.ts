@@ -26,6 +26,7 @@ const PREFIX = 'troupe/actor/'
 export class Names {
   readonly #programs: Programs
   readonly #parts: LockParts
+  readonly #held = new Map<string, ActorRef>()
 
   /** @param driver its locks decide who has a name */
   constructor(programs: Programs, driver: LockParts['driver']) {
@@ -38,10 +39,18 @@ export class Names {
     const target = targetOf(actor, 'actor')
     return this.#call(`register('${name}')`, options, async (signal) => {
       const lock = await this.#acquire(lockName(name), actor, signal)
-      if (!signal.aborted) return heldBy(target, lock)
+      if (!signal.aborted) {
+        this.#held.set(name, actor)
+        return heldBy(target, lock, () => this.#held.get(name) === actor && this.#held.delete(name))
+      }
       await lock[Symbol.asyncDispose]()
       throw signal.reason
     })
+  }
+
+  /** Returns the actor to which this program has given the name. */
+  held(name: string): ActorRef | undefined {
+    return this.#held.get(name)
   }
 
   lookup(name: string, options: CallOptions): Promise<ActorRef | undefined> {
@@ -96,7 +105,7 @@ export class Names {
 }
 
 /** Releases the lock when the actor ends, and ends the actor when the lock is lost: another actor may get the name. */
-function heldBy(target: Target, lock: Lock): Lock {
+function heldBy(target: Target, lock: Lock, released: () => void): Lock {
   const { name, token, sequencer, signal } = lock
   const lost = (): void => {
     target.exit(undefined, signal.reason)
@@ -107,6 +116,7 @@ function heldBy(target: Target, lock: Lock): Lock {
   const leave = (): void => {
     signal.removeEventListener('abort', lost)
     target.removeMonitor(monitor)
+    released()
   }
   const release = (): Promise<void> => {
     leave()

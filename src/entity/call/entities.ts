@@ -46,6 +46,10 @@ export class Entities implements Working {
       const { realm } = this.#of(definition)
       realm.open().catch(() => {})
       workOffTimers(definition, realm, parts)
+      const ended = parts.succession?.add(`entity ${definition.name}`, () => {
+        ended?.()
+        return this.#resign(definition.name, realm)
+      })
     }
   }
 
@@ -73,6 +77,13 @@ export class Entities implements Working {
 
   async close(): Promise<void> {
     for (const { realm } of this.#known.values()) realm.close(this.#parts.closed.reason)
+  }
+
+  /** Leaves the entities of a definition to other programs, and from then on only calls them. */
+  async #resign(name: string, realm: Realm): Promise<void> {
+    realm.resign()
+    while (!realm.isDone) await pause(this.#parts, DRAIN_STEP_MS, this.#parts.closed)
+    this.#network.withdraw(name)
   }
 
   #of(definition: EntityDefinition): Known {

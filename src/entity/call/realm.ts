@@ -46,6 +46,7 @@ export class Realm implements Route, Caller, Resident {
   readonly #waiting = new Map<number, Set<EntityCall>>()
   /** The arguments of all calls that have none. */
   readonly #noInput: Input
+  #hasResigned = false
   #seeking: Timer | undefined
   #sweeping: Timer | undefined
 
@@ -192,6 +193,7 @@ export class Realm implements Route, Caller, Resident {
       offer: (territory, to) => network.offer(definition, ownership.territories.indexOf(territory), to),
     })
     this.#ownership = ownership
+    if (this.#hasResigned) ownership.end()
     for (const program of network.programs) {
       network.tellNear(program, definition.name, ownership.near)
       const offer = program.offers.get(definition.name)
@@ -204,6 +206,12 @@ export class Realm implements Route, Caller, Resident {
   /** Hands all entities over to other programs, if there are any. */
   leave(): void {
     if (this.#ownership?.hasRivals === true) this.#ownership.end()
+  }
+
+  /** Gives up all entities for good, because a reloaded module runs them from now on. */
+  resign(): void {
+    this.#hasResigned = true
+    this.#ownership?.end()
   }
 
   close(reason: unknown): void {

@@ -5,7 +5,7 @@ import { ValueCodec } from '../../base/codec.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { type Random, randomId } from '../../base/random.ts'
 import type { Clock, Millis, Scheduler } from '../../base/time.ts'
-import type { Peer, PeerHandler, Peers } from '../../driver/contract.ts'
+import type { Membership, Peer, PeerHandler, Peers } from '../../driver/contract.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import type { Request } from '../run/request.ts'
 import { AnsweredCalls } from './answered.ts'
@@ -60,11 +60,12 @@ export class EntityNetwork implements PeerHandler {
   readonly id: string
   readonly directory: Directory = new Directory()
   readonly #parts: NetworkParts & ReceiverParts
-  readonly #offers: readonly Offer[]
   readonly #residentOf: (definition: string) => Resident | undefined
   readonly #programs = new Map<Peer, OtherProgram>()
   readonly #answered: AnsweredCalls
   readonly #open = new OpenCalls()
+  #offers: readonly Offer[]
+  #membership: Membership | undefined
   #lastNames: CallNames = { definition: '', handler: '' }
 
   constructor(
@@ -91,10 +92,19 @@ export class EntityNetwork implements PeerHandler {
   join(): void {
     const info: ProgramInfo = { id: this.id, offers: this.#offers }
     try {
-      this.#parts.driver.peers.join(ROOM, this.#parts.codec.encode(info), this).ready.catch(() => {})
+      this.#membership = this.#parts.driver.peers.join(ROOM, this.#parts.codec.encode(info), this)
+      this.#membership.ready.catch(() => {})
     } catch (error) {
       if (!isTroupeError(error, 'UNSUPPORTED')) throw error
     }
+  }
+
+  /** Joins again without the offer to run a definition. Calls under way are repeated, as after a lost connection. */
+  withdraw(definition: string): void {
+    this.#offers = this.#offers.filter(({ name }) => name !== definition)
+    this.#membership?.leave()
+    for (const peer of this.#programs.keys()) this.left(peer)
+    this.join()
   }
 
   get programs(): Iterable<OtherProgram> {

@@ -7,6 +7,7 @@ import v8 from 'node:v8'
 import { Process } from '../../actor/process/process.ts'
 import type { ProcessContext } from '../../actor/process/program.ts'
 import type { Target } from '../../actor/process/target.ts'
+import { RUNTIME } from '../system/runtime.ts'
 
 const OWNER = Symbol('actor')
 
@@ -21,7 +22,8 @@ let isTracking = false
  * promise several times slower on Node 20 and 22.
  */
 export function trackProcesses(): ProcessContext {
-  if (isTracking) return CONTEXT
+  // Bun has no hooks for promises.
+  if (isTracking || RUNTIME === 'Bun') return CONTEXT
   isTracking = true
   v8.promiseHooks.createHook({
     init(promise: Owned) {

@@ -1,6 +1,7 @@
 /** A file for direct I/O: whole pages bypass the system's cache, and `write` returns when the device has them. */
 
 import { closeSync, constants, openSync, writeSync } from 'node:fs'
+import { isNativeError } from 'node:util/types'
 
 export const PAGE_BYTES: number = 4096
 
@@ -16,7 +17,7 @@ export const DIRECT: number | undefined = constants.O_DIRECT as number | undefin
 
 /** Whether the error means that the file system refuses direct I/O for this file, or for a write of this form. */
 export function isRefused(error: unknown): boolean {
-  return error instanceof Error && 'code' in error && error.code === 'EINVAL'
+  return isNativeError(error) && 'code' in error && error.code === 'EINVAL'
 }
 
 /** Allocates page-aligned memory, which direct I/O needs. In JavaScript only `WebAssembly` guarantees the alignment. */

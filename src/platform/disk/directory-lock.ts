@@ -20,6 +20,7 @@ import { hostname } from 'node:os'
 import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import { clearInterval, setInterval } from 'node:timers'
+import { isNativeError } from 'node:util/types'
 import { threadId } from 'node:worker_threads'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
@@ -36,6 +37,16 @@ interface Owner {
   readonly namespace: string
   /** A random text, so that no two locks are equal. */
   readonly id: string
+  /** Absent if the owner does not share its node. */
+  readonly invitation?: Invitation | undefined
+}
+
+/** The facts with which other programs of an application use the node of the owner. */
+export interface Invitation {
+  /** The key of the node's door. */
+  readonly key: string
+  /** The options of `open` that a guest must have, too. */
+  readonly options: Readonly<Record<string, string | undefined>>
 }
 
 const NAME = 'lock'
@@ -58,6 +69,12 @@ const LOCAL_FILE_SYSTEMS: ReadonlySet<number> = new Set([
 
 export function isLockFile(name: string): boolean {
   return name === NAME || name.startsWith(`${NAME}.`)
+}
+
+/** Returns the owner of a directory if it is a running process that this one can see. */
+export function liveOwner(directory: string): Pick<Owner, 'pid' | 'invitation'> | undefined {
+  const lock = readLockIn(directory)
+  return lock !== undefined && ownerStateOf(lock, directory) === 'alive' ? lock.owner : undefined
 }
 
 /** The state of a lock that did not change while it was watched. It may be taken over while it has this state. */
@@ -110,10 +127,10 @@ export class DirectoryLock {
   onLost: (error: TroupeError) => void = () => {}
 
   /** Takes the lock of a directory. Throws `DIRECTORY_IN_USE` if another process has it. */
-  static acquire(directory: string, abandoned?: Abandoned): DirectoryLock {
+  static acquire(directory: string, abandoned?: Abandoned, invitation?: Invitation): DirectoryLock {
     const path = join(directory, NAME)
     const mine = `${path}.${process.pid}.${threadId}`
-    const text = JSON.stringify(self())
+    const text = JSON.stringify({ ...self(), invitation })
     try {
       writeFileSync(mine, text, { mode: 0o600 })
       claim(directory, mine, abandoned)
@@ -356,5 +373,6 @@ function removeIfThere(path: string): void {
 }
 
 function hasCode(error: unknown, ...codes: string[]): boolean {
-  return error instanceof Error && 'code' in error && codes.some((code) => code === error.code)
+  // Under jest, the errors of Node are no instances of `Error`.
+  return isNativeError(error) && 'code' in error && codes.some((code) => code === error.code)
 }

@@ -1,5 +1,6 @@
 /** Turns errors of the operating system into errors that name the file or directory. */
 
+import { isNativeError } from 'node:util/types'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 
 /** The codes for a full disk, or an exhausted quota. */
@@ -7,7 +8,7 @@ const FULL: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT'])
 
 export function diskFailed(file: string, error: unknown): TroupeError {
   if (isTroupeError(error)) return error
-  if (error instanceof Error && 'code' in error && FULL.has(error.code)) return diskFull(file, error)
+  if (isNativeError(error) && 'code' in error && FULL.has(error.code)) return diskFull(file, error)
   return new TroupeError(
     'DISK_FAILED',
     `the disk operation on ${file} failed: ${reasonOf(error)}. Check the disk, then start the node again.`,

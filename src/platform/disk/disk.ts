@@ -22,7 +22,7 @@ import { checksumOf } from '../system/checksum.ts'
 import { allocate } from './allocation.ts'
 import { AppendedFile } from './appended-file.ts'
 import { allocatePages, DirectFile } from './direct-file.ts'
-import { type Abandoned, DirectoryLock, isLockFile } from './directory-lock.ts'
+import { type Abandoned, DirectoryLock, type Invitation, isLockFile } from './directory-lock.ts'
 import { directoryUnusable, diskFailed } from './disk-error.ts'
 import { Fetches } from './fetches.ts'
 import { makeDirectory } from './make-directory.ts'
@@ -40,6 +40,8 @@ export interface DiskOptions {
   readonly ownsProcess?: boolean
   /** The result of `watchLock`: a lock that this process takes over, because its owner is gone or suspended. */
   readonly abandoned?: Abandoned | undefined
+  /** Becomes a part of the lock. */
+  readonly invitation?: Invitation | undefined
 }
 
 const MEBIBYTE = 1024 * 1024
@@ -58,7 +60,7 @@ export function openDirectory(directory: string, options: DiskOptions = {}): Dir
   } catch (error) {
     throw directoryUnusable(directory, error)
   }
-  return new DirectoryDisk(directory, DirectoryLock.acquire(directory, options.abandoned), options)
+  return new DirectoryDisk(directory, DirectoryLock.acquire(directory, options.abandoned, options.invitation), options)
 }
 
 export class DirectoryDisk implements Disk {

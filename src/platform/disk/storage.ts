@@ -22,7 +22,7 @@ import { toPromise } from '../../host/to-promise.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import { RealClock } from '../system/clock.ts'
 import { randomSeed } from '../system/random.ts'
-import { watchLock } from './directory-lock.ts'
+import { type Invitation, watchLock } from './directory-lock.ts'
 import { type DirectoryDisk, openDirectory } from './disk.ts'
 
 export interface StorageSettings {
@@ -38,6 +38,8 @@ export interface StorageSettings {
   readonly join?: readonly unknown[]
   /** Whether this process runs nothing but a node. */
   readonly ownsProcess?: boolean
+  /** Tells other programs of the application how to use this node. */
+  readonly invitation?: Invitation | undefined
   /** Called whenever a piece of a large payload is stored on the disk or read from it. */
   readonly pieceUsed?: () => void
   /** Shared memory whose first number becomes the part of the log that has been read, from 0 to 1. */
@@ -88,7 +90,7 @@ export function openStorage(settings: StorageSettings): Promise<Storage> {
 
 /** @param wasSeized whether an earlier attempt has taken the directory from a process that may only be suspended */
 async function attemptOpening(settings: StorageSettings, wasSeized: boolean): Promise<Storage> {
-  const { dataDir, durability, ownsProcess = false } = settings
+  const { dataDir, durability, invitation, ownsProcess = false } = settings
   if (dataDir === undefined || durability === 'memory') return memoryStorage(settings)
   const abandoned = await watchLock(dataDir, pause, (ms) =>
     settings.notice?.(
@@ -97,7 +99,7 @@ async function attemptOpening(settings: StorageSettings, wasSeized: boolean): Pr
       'DIRECTORY_IN_USE',
     ),
   )
-  const disk = openDirectory(dataDir, { ownsProcess, abandoned })
+  const disk = openDirectory(dataDir, { ownsProcess, abandoned, invitation })
   const isSeized = wasSeized || abandoned !== undefined
   try {
     return await diskStorage(disk, { ...settings, isSeized })

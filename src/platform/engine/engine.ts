@@ -5,6 +5,7 @@ import { isTroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Settings } from '../../runtime/options.ts'
 import type { Channel } from '../../wire/channel.ts'
+import type { Invitation } from '../disk/directory-lock.ts'
 
 export interface Engine {
   readonly node: string
@@ -36,6 +37,7 @@ type ForProgram =
   | 'httpHosts'
   | 'logger'
   | 'otlp'
+  | 'waitForClusterMs'
   | 'zipkin'
 
 export interface EngineSettings extends Omit<Settings, ForProgram> {
@@ -46,6 +48,8 @@ export interface EngineSettings extends Omit<Settings, ForProgram> {
    * to 1.
    */
   readonly loaded?: Float64Array | undefined
+  /** Lets other programs of the application use this node. Default: they cannot. */
+  readonly invitation?: Invitation | undefined
 }
 
 /** The exit code `EX_IOERR` of sysexits.h: the disk failed, or its data is damaged. */

@@ -26,6 +26,7 @@ import { directChannels } from '../../wire/direct-channel.ts'
 import { openStorage, type Storage } from '../disk/storage.ts'
 import { BufferReclaimer } from '../network/buffer-reclaimer.ts'
 import { CredentialFiles } from '../network/credentials.ts'
+import { openDoor } from '../network/door.ts'
 import { MeteredNetwork } from '../network/metered-network.ts'
 import { SplitNetwork } from '../network/split-network.ts'
 import { TcpNetwork } from '../network/tcp-network.ts'
@@ -53,6 +54,8 @@ const PROGRESS_MS: Millis = 250
 /** The cluster's name when none is given. */
 const DEFAULT_CLUSTER = 'troupe'
 
+type Warn = (module: string, code: string, message: string) => void
+
 /**
  * Starts an engine on this event loop.
  *
@@ -67,8 +70,7 @@ export async function startInlineEngine(
   log: Log,
   ownsProcess = false,
 ): Promise<InlineEngine> {
-  const warn = (module: string, code: string, message: string): void =>
-    log.add({ level: 'warn', module, code, message })
+  const warn: Warn = (module, code, message) => log.add({ level: 'warn', module, code, message })
   const credentials = await CredentialFiles.load(settings, log)
   const scheduler = new EagerScheduler(new RealScheduler(new RealClock()))
   const reclaimer = ownsProcess ? new BufferReclaimer() : undefined
@@ -98,7 +100,9 @@ export async function startInlineEngine(
       pieceUsed: () => reclaimer?.expectPieces(),
       notice: (message, code) => warn('disk', code, message),
     })
-    return new InlineEngine(settings, { scheduler, network, credentials, storage, log })
+    const engine = new InlineEngine(settings, { scheduler, network, credentials, storage, log })
+    if (settings.invitation !== undefined) await engine.openDoor(settings.invitation.key, warn)
+    return engine
   } catch (error) {
     credentials.close()
     network.close()
@@ -132,6 +136,7 @@ export class InlineEngine implements Engine {
   readonly #stopMeasuring: () => void
   /** A timer that keeps the process alive until the node is closed. The scheduler's timers do not. */
   readonly #alive: NodeJS.Timeout
+  #closeDoor: (() => void) | undefined
   #closed: Promise<void> | undefined
 
   constructor(settings: EngineSettings, { scheduler, network, credentials, storage, log: events }: EngineParts) {
@@ -216,6 +221,15 @@ export class InlineEngine implements Engine {
     this.#node.accept(channel)
   }
 
+  /** Lets other programs of this machine use the node. Without its door the node still serves this program. */
+  async openDoor(key: string, warn: Warn): Promise<void> {
+    try {
+      this.#closeDoor = await openDoor(key, this)
+    } catch (error) {
+      warn('network', 'UNSUPPORTED', `other workers and reloaded modules cannot share this node: ${error}`)
+    }
+  }
+
   admit(door: MessagePort): void {
     door.on('message', ({ end }: Knock) => this.accept(new PortChannel(end)))
     door.unref()
@@ -244,6 +258,7 @@ export class InlineEngine implements Engine {
 
   close(): Promise<void> {
     clearInterval(this.#alive)
+    this.#closeDoor?.()
     this.#processEvents.close()
     this.#stopMeasuring()
     this.#memory.close()

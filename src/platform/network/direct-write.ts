@@ -2,6 +2,7 @@
 
 import { writeSync } from 'node:fs'
 import type { Socket } from 'node:net'
+import { RUNTIME } from '../system/runtime.ts'
 
 /** The part of Node's socket that has the file descriptor. Node does not document it, and Windows has none. */
 interface WithHandle {
@@ -17,7 +18,7 @@ interface WithHandle {
  * @param socket is not encrypted
  */
 export function writeDirectly(socket: Socket, bytes: Uint8Array, length: number): number {
-  const fd = (socket as WithHandle)._handle?.fd
+  const fd = RUNTIME === 'Node' ? (socket as WithHandle)._handle?.fd : undefined
   if (typeof fd !== 'number' || fd < 0 || !socket.writable || socket.writableLength > 0) return 0
   try {
     return writeSync(fd, bytes, 0, length)

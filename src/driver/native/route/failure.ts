@@ -27,7 +27,7 @@ export function timeoutError(call: Operation<unknown>, reach: Reach): unknown {
     return new TroupeError(
       'NO_QUORUM',
       `the cluster has not started ${when}: its first start needs all nodes that \`join\` names. ` +
-        'Start the missing ones',
+        'Start the missing ones, or let `open` wait for them with `waitForClusterMs`',
     )
   }
   if (operation.isLeaderless) {

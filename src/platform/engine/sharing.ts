@@ -1,0 +1,144 @@
+/**
+ * Lets the programs of one application share the node of a data directory: the workers of a process manager, and the
+ * versions of a reloaded module. One program runs the node, and the others are its guests
+ * (docs/decisions/0053-programs-share-the-node-of-a-directory.md).
+ */
+
+import cluster from 'node:cluster'
+import { randomBytes } from 'node:crypto'
+import { existsSync, realpathSync } from 'node:fs'
+import { performance } from 'node:perf_hooks'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { isTroupeError, TroupeError } from '../../base/error.ts'
+import type { Millis } from '../../base/time.ts'
+import type { Predecessor } from '../../data/succession.ts'
+import { formatAddress } from '../../runtime/address.ts'
+import type { Settings } from '../../runtime/options.ts'
+import type { Channel } from '../../wire/channel.ts'
+import { type Invitation, liveOwner } from '../disk/directory-lock.ts'
+import { FREES_SOCKETS, listenLocally, passDoor, socketPath } from '../network/door.ts'
+
+/** The result of `reachNode`: the node that this program has started, or a channel to the node of another one. */
+export type Reached<Node> = { readonly own: Node } | { readonly channel: Channel }
+
+/** How long a program waits for another one that starts or closes the node. */
+const PATIENCE_MS: Millis = 120_000
+const AGAIN_MS: Millis = 25
+/** The global with the open Troupes of each directory. A reload may evaluate this module again, too. */
+const LINES = Symbol.for('troupe.lines')
+
+/**
+ * Starts the node of a data directory, or connects to it if another program of this application runs it.
+ *
+ * @param start starts the node in this process, or rejects with `DIRECTORY_IN_USE`
+ * @param signal ends the wait for another program
+ */
+export async function reachNode<Node>(
+  settings: Settings,
+  start: (invitation?: Invitation) => Promise<Node>,
+  signal?: AbortSignal,
+): Promise<Reached<Node>> {
+  const directory = directoryOf(settings)
+  if (directory === undefined) return { own: await start() }
+  const invitation = { key: randomBytes(32).toString('hex'), options: optionsOf(settings) }
+  const end = performance.now() + PATIENCE_MS
+  while (performance.now() < end) {
+    const key = keyOfHost(directory, invitation)
+    const reached = await (key === undefined ? startAlone(directory, invitation, start) : visit(key, directory))
+    if (reached !== undefined) return reached
+    await sleep(AGAIN_MS * (0.5 + Math.random()))
+    signal?.throwIfAborted()
+  }
+  return { own: await start(invitation) }
+}
+
+/** Returns the open Troupes of this process with the same data, the earliest first. Undefined if none can share it. */
+export function lineOf(settings: Settings): Set<Predecessor> | undefined {
+  const directory = directoryOf(settings)
+  if (directory === undefined) return undefined
+  const shared = globalThis as { [LINES]?: Map<string, Set<Predecessor>> }
+  shared[LINES] ??= new Map()
+  const lines = shared[LINES]
+  for (const [name, line] of lines) if (line.size === 0) lines.delete(name)
+  const name = `${settings.namespace} ${realPathOf(directory)}`
+  const line = lines.get(name) ?? new Set()
+  lines.set(name, line)
+  return line
+}
+
+/** The directory that the node locks. */
+function directoryOf({ dataDir, durability }: Settings): string | undefined {
+  return durability === 'memory' ? undefined : dataDir
+}
+
+/** The options in which programs must agree, because they say which node is meant and what its answers promise. */
+function optionsOf({ node, cluster: name, listen, advertise, durability }: Settings): Invitation['options'] {
+  const addresses = { listen: listen && formatAddress(listen), advertise: advertise && formatAddress(advertise) }
+  return { node, cluster: name, durability, ...addresses }
+}
+
+/** Returns the key of the program that runs the node, if this program may be its guest. */
+function keyOfHost(directory: string, { options }: Invitation): string | undefined {
+  const { pid, invitation } = liveOwner(directory) ?? {}
+  const isHere = pid === process.pid
+  if (invitation === undefined || !(isHere || isWorker())) return undefined
+  const other = Object.keys(options).find((name) => options[name] !== invitation.options[name])
+  if (other === undefined) return invitation.key
+  const [theirs, ours] = [invitation.options[other] ?? 'not set', options[other] ?? 'not set']
+  throw new TroupeError(
+    'DIRECTORY_IN_USE',
+    `${isHere ? 'this process' : `process ${pid}`} runs a node on the data directory ${directory} whose \`${other}\` ` +
+      `is ${theirs}, but here it is ${ours}. Programs share a node only if they agree on that option: set the same ` +
+      'value, restart the application, or use another directory.',
+    { details: { directory, pid, option: other } },
+  )
+}
+
+/** Whether this process is one of several that node:cluster, pm2 or Next.js runs for one application. */
+function isWorker(): boolean {
+  const { pm_id, NEXT_PHASE, NEXT_RUNTIME } = process.env
+  return (pm_id ?? NEXT_PHASE ?? NEXT_RUNTIME) !== undefined || cluster.isWorker
+}
+
+/** Connects to the node of another program. Undefined while that node starts or closes. */
+async function visit(key: string, directory: string): Promise<{ readonly channel: Channel } | undefined> {
+  try {
+    return { channel: await passDoor(key) }
+  } catch (cause) {
+    if (!isTroupeError(cause) || isTroupeError(cause, 'UNREACHABLE')) return undefined
+    const message = `cannot use the node of the program that has the data directory ${directory}: ${cause.message}`
+    throw new TroupeError(cause.code, message, { details: { directory }, cause })
+  }
+}
+
+/**
+ * Starts the node. Undefined if another program comes first. Programs take turns by the name of a local socket, because
+ * all guests of a killed node find its stale lock at the same moment.
+ */
+async function startAlone<Node>(
+  directory: string,
+  invitation: Invitation,
+  start: (invitation: Invitation) => Promise<Node>,
+): Promise<{ readonly own: Node } | undefined> {
+  const name = socketPath(`start ${realPathOf(directory)}`)
+  const turn = FREES_SOCKETS ? await listenLocally(name, (socket) => socket.destroy()).catch(takenOrNot) : undefined
+  if (turn === 'taken') return undefined
+  try {
+    return keyOfHost(directory, invitation) === undefined ? { own: await start(invitation) } : undefined
+  } catch (error) {
+    const isTaken = isTroupeError(error, 'DIRECTORY_IN_USE', 'ADDRESS_IN_USE')
+    if (isTaken && keyOfHost(directory, invitation) !== undefined) return undefined
+    throw error
+  } finally {
+    turn?.close()
+  }
+}
+
+/** A system that refuses local sockets leaves the decision to the lock. */
+function takenOrNot({ code }: NodeJS.ErrnoException): 'taken' | undefined {
+  return code === 'EADDRINUSE' ? 'taken' : undefined
+}
+
+function realPathOf(directory: string): string {
+  return existsSync(directory) ? realpathSync(directory) : directory
+}

@@ -1,0 +1,127 @@
+/** Waits for a cluster while `open` runs: for a node that answers, and for the nodes without which it takes no writes. */
+
+import { performance } from 'node:perf_hooks'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { isTroupeError, TroupeError } from '../base/error.ts'
+import type { Millis } from '../base/time.ts'
+import { type ClusterStatus, isServing } from '../command/status.ts'
+import { isTransient } from '../data/waiting.ts'
+import { formatAddress } from '../runtime/address.ts'
+import { namesOf, writeProblems } from '../runtime/health.ts'
+import type { Settings } from '../runtime/options.ts'
+import type { Troupe } from '../runtime/troupe.ts'
+import type { Log } from '../telemetry/log/log.ts'
+import type { Channel } from '../wire/channel.ts'
+import { CredentialFiles } from './network/credentials.ts'
+import { isClosedUnanswered } from './network/parallel-dial.ts'
+import { type Connected, connectChannel } from './network/tcp-channel.ts'
+
+/** How long to retry when nodes close connections without an answer: they are starting, or have too many. */
+const FIRST_CONNECTION_MS: Millis = 5_000
+const PAUSE_MS: Millis = 100
+const STATUS_MS: Millis = 2_000
+/** After how long a program says what it waits for. */
+const NOTICE_MS: Millis = 10_000
+
+/** The time for which one call of `open` waits for its cluster. */
+export class FirstContact {
+  readonly #settings: Settings
+  readonly #log: Log
+  readonly #began: Millis = performance.now()
+  #hasWarned = false
+
+  constructor(settings: Settings, log: Log) {
+    this.#settings = settings
+    this.#log = log
+  }
+
+  /** Connects to the first node of `connect` that answers. */
+  async firstNode(dial: (address: string) => Promise<Connected>): Promise<{ address: string; channel: Channel }> {
+    const addresses = this.#settings.connect.map(formatAddress)
+    const absent = `no node answers at ${addresses.join(', ')}`
+    for (;;) {
+      const errors: unknown[] = []
+      for (const address of addresses) {
+        try {
+          return { address, channel: (await dial(address)).channel }
+        } catch (error) {
+          errors.push(error)
+        }
+      }
+      // The name of a node that has not started may be unknown, too.
+      const mayCome = this.#isWaiting && errors.every((error) => isTroupeError(error, 'UNREACHABLE', 'ADDRESS_INVALID'))
+      if (mayCome || (errors.some(isClosedUnanswered) && this.#waited < FIRST_CONNECTION_MS)) {
+        await this.#pause(async () => absent)
+        continue
+      }
+      // Prefer the answer of a node that refuses: it says more than a node that does not answer.
+      const refusal = errors.find((error) => !isTroupeError(error, 'UNREACHABLE'))
+      if (refusal !== undefined) throw refusal
+      const message = `${absent}: check that one is running, or wait for it with \`waitForClusterMs\``
+      throw new TroupeError('UNREACHABLE', message, { details: { addresses }, cause: errors[0] })
+    }
+  }
+
+  /** Resolves when all shards take writes. Rejects with `NO_QUORUM`, which names the missing nodes. */
+  async writable(troupe: Pick<Troupe, 'status'>): Promise<void> {
+    let status: ClusterStatus | undefined
+    for (;;) {
+      status = await troupe.status({ timeout: STATUS_MS }).catch((error: unknown) => {
+        if (!isTransient(error)) throw error
+        return status
+      })
+      if (status !== undefined && status.groups.length > 1 && writeProblems(status).length === 0) return
+      if (!this.#isWaiting) break
+      await this.#pause(async () => describe(await this.#missing(status), status))
+    }
+    const missing = await this.#missing(status)
+    throw new TroupeError(
+      'NO_QUORUM',
+      `the cluster takes no writes after ${this.#settings.waitForClusterMs} ms: ${describe(missing, status)}. ` +
+        'Start the missing nodes, repair the network, or raise `waitForClusterMs`.',
+      { details: { missing } },
+    )
+  }
+
+  get #waited(): Millis {
+    return performance.now() - this.#began
+  }
+
+  get #isWaiting(): boolean {
+    return this.#waited < this.#settings.waitForClusterMs
+  }
+
+  async #pause(reason: () => Promise<string>): Promise<void> {
+    if (!this.#hasWarned && this.#waited > NOTICE_MS) {
+      this.#hasWarned = true
+      const message = `\`open\` waits for the cluster: ${await reason()}`
+      this.#log.add({ level: 'warn', module: 'cluster', code: 'NO_QUORUM', message })
+    }
+    await sleep(PAUSE_MS * (0.5 + Math.random()))
+  }
+
+  /** Names the members that are down. A cluster that has not started has none, so this asks each address then. */
+  async #missing(status: ClusterStatus | undefined): Promise<readonly string[]> {
+    const { members = [] } = status ?? {}
+    const down = members.filter((member) => !isServing(member))
+    if (down.length > 0 && down.every(({ address }) => address !== ''))
+      return down.map(({ node, address }) => `${node} at ${address}`)
+    const { join, connect, cluster = '' } = this.#settings
+    const credentials = await CredentialFiles.load(this.#settings, { add: () => {} })
+    const silent = [...join, ...connect].map(formatAddress).map((address) =>
+      connectChannel(address, { credentials, cluster }).then(
+        ({ channel }) => channel.close(),
+        () => address,
+      ),
+    )
+    const addresses = (await Promise.all(silent)).filter((address) => address !== undefined)
+    credentials.close()
+    return [...down.map(({ node }) => node), ...addresses]
+  }
+}
+
+function describe(missing: readonly string[], status: ClusterStatus | undefined): string {
+  if (missing.length > 0) return `no answer comes from ${namesOf(missing)}`
+  const [problem] = status === undefined ? [] : writeProblems(status)
+  return problem?.message.replace(/\.$/, '') ?? 'its first start needs all nodes that `join` or `founders` names'
+}

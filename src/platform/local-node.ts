@@ -1,0 +1,122 @@
+/** The node of a program that has no `connect`: it runs in this process, or in another one of the same application. */
+
+import type { Millis } from '../base/time.ts'
+import type { Settings } from '../runtime/options.ts'
+import type { Channel } from '../wire/channel.ts'
+import type { Invitation } from './disk/directory-lock.ts'
+import type { Engine, EngineSettings } from './engine/engine.ts'
+import { type Reached, reachNode } from './engine/sharing.ts'
+import { startThreadedEngine } from './engine/threaded-engine.ts'
+import type { ProcessLog } from './system/process-log.ts'
+import { startTelemetry, type Telemetry } from './telemetry/telemetry.ts'
+
+/** A node that this program runs. */
+interface OwnNode {
+  readonly engine: Engine
+  readonly telemetry: Telemetry | undefined
+}
+
+export class LocalNode {
+  /** Undefined while this program is the guest of another one. A guest starts the node when its host has ended. */
+  own: OwnNode | undefined
+  readonly #settings: Settings
+  readonly #log: ProcessLog
+  readonly #meters: SharedArrayBuffer
+  readonly #failure = new AbortController()
+  readonly #closing = new AbortController()
+  /** The channel to the host that the driver has not asked for yet. */
+  #spare: Channel | undefined
+  #reaching: Promise<void> | undefined
+
+  /** @param meters the memory in which the application's thread counts */
+  constructor(settings: Settings, log: ProcessLog, meters: SharedArrayBuffer) {
+    this.#settings = settings
+    this.#log = log
+    this.#meters = meters
+  }
+
+  /** Aborts with the error when the node of this program stops by itself, or when a guest cannot start it. */
+  get failed(): AbortSignal {
+    return this.#failure.signal
+  }
+
+  /** Starts the node, or connects to the program that runs it. */
+  reach(): Promise<void> {
+    this.#reaching ??= reachNode(this.#settings, (invitation) => this.#start(invitation), this.#closing.signal)
+      .then((reached) => this.#reached(reached))
+      .finally(() => {
+        this.#reaching = undefined
+      })
+    return this.#reaching
+  }
+
+  async connect(): Promise<Channel> {
+    this.failed.throwIfAborted()
+    if (this.own === undefined && this.#spare === undefined) await this.reach().catch((error) => this.#fail(error))
+    const channel = this.own?.engine.connect() ?? this.#spare
+    this.#spare = undefined
+    if (channel === undefined) throw this.failed.reason ?? this.#closing.signal.reason
+    return channel
+  }
+
+  async drain(timeout: Millis): Promise<void> {
+    await this.own?.engine.drain(timeout)
+  }
+
+  async close(): Promise<void> {
+    this.#closing.abort()
+    await this.#reaching?.catch(() => undefined)
+    this.#spare?.close()
+    await this.own?.telemetry?.close()
+    await this.own?.engine.close()
+  }
+
+  #reached(reached: Reached<OwnNode>): void {
+    if ('channel' in reached) {
+      this.#spare = reached.channel
+      return
+    }
+    this.own = reached.own
+    const { failed } = reached.own.engine
+    if (failed.aborted) this.#fail(failed.reason)
+    else failed.addEventListener('abort', () => this.#fail(failed.reason))
+  }
+
+  #fail(error: unknown): void {
+    if (!this.#closing.signal.aborted) this.#failure.abort(error)
+  }
+
+  async #start(invitation: Invitation | undefined): Promise<OwnNode> {
+    const telemetry = startTelemetry(this.#settings, this.#log, this.#meters)
+    try {
+      const engine = await startEngine(this.#settings, this.#log, { loaded: telemetry?.loaded, invitation })
+      telemetry?.attach(engine)
+      await telemetry?.announce()
+      return { engine, telemetry }
+    } catch (error) {
+      await telemetry?.close()
+      throw error
+    }
+  }
+}
+
+async function startEngine(
+  settings: Settings,
+  log: ProcessLog,
+  more: Pick<EngineSettings, 'loaded' | 'invitation'>,
+): Promise<Engine> {
+  const {
+    driver: _driver,
+    drivers: _drivers,
+    connect: _connect,
+    entities: _entities,
+    logger: _logger,
+    engine,
+    ...own
+  } = settings
+  if (engine !== 'inline') return startThreadedEngine({ ...own, ...more }, log)
+  // Load the engine only when it is needed: its 200 modules take a third of a program's start, and few programs run it
+  // in this thread.
+  const { startInlineEngine } = await import('./engine/inline-engine.ts')
+  return startInlineEngine({ ...own, ...more }, log)
+}

@@ -1,0 +1,179 @@
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { defineActor, defineEntity, defineMap, defineQueue, defineTopic, open, type Troupe } from '../../src/index.ts'
+import { passDoor } from '../../src/platform/network/door.ts'
+import type { OpenOptions } from '../../src/runtime/options.ts'
+import { endAll, freePorts, OsProcess, until } from './os-process.ts'
+
+const PATIENT = { timeout: 180_000 }
+const opened: Troupe[] = []
+let directory: string
+let dataDir: string
+beforeEach(() => {
+  directory = mkdtempSync(join(tmpdir(), 'troupe-sharing-'))
+  dataDir = join(directory, 'data')
+})
+afterEach(async () => {
+  await endAll()
+  await Promise.all(opened.splice(0).map((troupe) => troupe.close()))
+  rmSync(directory, { recursive: true, force: true })
+})
+
+async function load(options: OpenOptions = {}): Promise<Troupe> {
+  const troupe = await open({ dataDir, shards: 4, ...options })
+  opened.push(troupe)
+  return troupe
+}
+
+describe('a second `open` of a directory in one process', () => {
+  const users = defineMap<string>('users')
+  const jobs = defineQueue<number>('jobs')
+  const answers = async (troupe: Troupe, queue = jobs) =>
+    new Set(await Promise.all(Array.from({ length: 20 }, (_, at) => troupe.queue(queue).request(at, PATIENT))))
+
+  test('calls at the same time get one node, which goes on when its Troupe closes', async () => {
+    const troupes = await Promise.all([load(), load(), load()])
+    for (const [at, troupe] of troupes.entries()) {
+      expect((await troupe.map(users).get('last', PATIENT))?.value).toBe(at === 0 ? undefined : `${at - 1}`)
+      await troupe.map(users).set('last', `${at}`, PATIENT)
+      await troupe.close()
+    }
+    expect(() => readFileSync(join(dataDir, 'lock'))).toThrow('ENOENT')
+  })
+
+  test('a Troupe that asks for another node is refused, and learns the option', async () => {
+    await load({ node: 'one' })
+    await expect(load({ node: 'two' })).rejects.toMatchObject({
+      code: 'DIRECTORY_IN_USE',
+      message: expect.stringMatching(/^this process runs a node .* `node` is one, but here it is two/),
+    })
+  })
+
+  test('the door of a node opens only for the key in its lock', async () => {
+    await load()
+    const { key } = JSON.parse(readFileSync(join(dataDir, 'lock'), 'utf8')).invitation
+    ;(await passDoor(key)).close()
+    await expect(passDoor(`${key}0`)).rejects.toMatchObject({ code: 'UNREACHABLE' })
+  })
+
+  test('its workers replace the earlier workers of the same queue and namespace, and no others', async () => {
+    const others = defineQueue<number>('others')
+    const [old, foreign] = [await load(), await load({ namespace: 'foreign' })]
+    for (const queue of [jobs, others]) old.queue(queue).work((_, context) => context.result('old'))
+    foreign.queue(jobs).work((_, context) => context.result('foreign'))
+    const next = await load()
+    const workers = [1, 2].map(() => next.queue(jobs).work((_, context) => context.result('new')))
+    expect(await answers(old)).toEqual(new Set(['new']))
+    expect(await answers(next, others)).toEqual(new Set(['old']))
+    expect(await answers(foreign)).toEqual(new Set(['foreign']))
+    await workers[1]?.close()
+    expect(await answers(next)).toEqual(new Set(['new']))
+  })
+
+  test('its entities replace the earlier ones and keep their state, through many reloads', async () => {
+    const versionOf = (version: number) =>
+      defineEntity('counter', {
+        state: () => ({ count: 0 }),
+        handlers: { add: (self) => `${version}: ${++self.state.count}` },
+      })
+    const ids = ['a', 'b', 'c', 'd', 'e', 'f']
+    const first = versionOf(1)
+    const oldest = await load({ entities: [first] })
+    for (const id of ids) await oldest.entity(first, id).with(PATIENT).add()
+    for (let version = 2; version <= 6; version++) {
+      const counter = versionOf(version)
+      const troupe = await load({ entities: [counter] })
+      for (const id of ids) expect(await troupe.entity(counter, id).with(PATIENT).add()).toBe(`${version}: ${version}`)
+    }
+    expect(await oldest.entity(first, 'a').with(PATIENT).add()).toBe('6: 7')
+  })
+
+  test('its loop over a group ends the earlier loop, and gets all further records', async () => {
+    const events = defineTopic<string>('events')
+    const seen: string[] = []
+    const follow = async (troupe: Troupe, name: string) => {
+      for await (const { records } of troupe
+        .topic(events)
+        .subscribe({ group: 'all', from: 'earliest', autoCommit: true }))
+        seen.push(...records.map(({ value }) => `${name} ${value}`))
+    }
+    const old = await load()
+    const loop = follow(old, 'old')
+    await old.topic(events).publish('first', PATIENT)
+    await until(() => seen.length > 0)
+    void follow(await load(), 'new')
+    await loop
+    await old.topic(events).publish('second', PATIENT)
+    await until(() => seen.includes('new second'))
+    expect(seen.filter((line) => line.startsWith('old'))).toEqual(['old first'])
+  })
+
+  test('its singleton ends the earlier task, and its actors take the names of earlier ones', async () => {
+    const steps: string[] = []
+    const start = async (version: string) => {
+      const troupe = await load()
+      void troupe.singleton('planner', async ({ signal }) => {
+        steps.push(`${version} begins`)
+        await new Promise((done) => signal.addEventListener('abort', done))
+        steps.push(`${version} ends`)
+      })
+      await until(() => steps.includes(`${version} begins`))
+      const teller = defineActor('teller', { state: () => 0, handlers: { tell: () => version } })
+      await troupe.spawn(teller, { name: 'local' })
+      await troupe.register('global', await troupe.spawn(teller), PATIENT)
+      return { troupe, teller }
+    }
+    const { troupe: old, teller } = await start('old')
+    await start('new')
+    expect(steps).toEqual(['old begins', 'old ends', 'new begins'])
+    expect(old.whereis('local')).toBeUndefined()
+    expect(await (await old.lookup<typeof teller>('global', PATIENT))?.call.tell()).toBe('new')
+  })
+})
+
+describe('the workers of node:cluster', () => {
+  /** Each worker counts on, and prints each count that was acknowledged. The primary replaces a worker that dies. */
+  function startWorkers(options: object): OsProcess {
+    const file = join(directory, 'workers.mjs')
+    writeFileSync(
+      file,
+      `import cluster from 'node:cluster'
+      import { writeSync } from 'node:fs'
+      import { defineMap, open } from '${new URL('../../bundle/index.js', import.meta.url)}'
+      if (cluster.isPrimary) {
+        for (let at = 0; at < 3; at++) cluster.fork()
+        cluster.on('exit', () => cluster.fork())
+      } else {
+        const counts = (await open(${JSON.stringify({ dataDir, ...options })})).map(defineMap('counts'))
+        for (let expected = 1; ; expected++) {
+          const { value } = await counts.update('' + process.pid, (count = 0) => count + 1, { timeout: 180_000 })
+          if (value !== expected) throw new Error('the count is ' + value + ' instead of ' + expected)
+          if (value % 20 === 0) writeSync(1, process.pid + '\\n')
+        }
+      }`,
+    )
+    return new OsProcess(process.execPath, [file], {}, { terminal: true })
+  }
+
+  test('they lose no write and repeat none when the worker with the node is killed, again and again', async () => {
+    const [port] = await freePorts(1)
+    const workers = startWorkers({ listen: `127.0.0.1:${port}`, logLevel: 'error' })
+    const killed: string[] = []
+    const allWrite = (): Promise<void> => {
+      workers.stdout = ''
+      const writers = () => new Set(workers.stdout.split('\n').filter((pid) => pid !== '' && !killed.includes(pid)))
+      return until(() => writers().size === 3 || workers.stderr !== '')
+    }
+    for (let round = 0; round < 4; round++) {
+      await allWrite()
+      const { pid } = JSON.parse(readFileSync(join(dataDir, 'lock'), 'utf8'))
+      process.kill(pid, 'SIGKILL')
+      killed.push(`${pid}`)
+    }
+    await allWrite()
+    expect(workers.stderr).toBe('')
+    await expect(load()).rejects.toMatchObject({ code: 'DIRECTORY_IN_USE' })
+  })
+})
