@@ -1,25 +1,20 @@
-# Three nodes of Troupe with Docker Compose, on one machine. Create the secret first:
+# Three nodes of Troupe with Docker Compose, on one machine. In this folder of a checkout:
 #   echo "TROUPE_SECRET=$(openssl rand -hex 32)" > .env
 #   docker compose up --detach
+#   docker compose exec n1 troupe status
+#   docker compose exec n1 troupe token      # for the console at http://127.0.0.1:7480
 # One machine is no protection against its loss: for that, run each node on a machine of its own.
-# `image` names an image with your application, or with the package alone.
-x-node: &node
-  image: my-app
-  # Start `node` itself: `npm start` would keep SIGTERM from it.
-  command: [node, node_modules/troupe/dist/cli/main.js, start]
+x-node: &node # The Dockerfile sets the command, the ports, the data directory and the health check.
+  build: ../..
+  read_only: true
+  # A node reads this limit, and moves data to its disk before it reaches it.
+  mem_limit: 1g
   restart: always
   # Enough time to finish its work and to hand over its shards.
   stop_grace_period: 60s
-  healthcheck:
-    test: [CMD, node, -e, "fetch('http://127.0.0.1:7480/ready').then(({ ok }) => process.exit(ok ? 0 : 1))"]
-    interval: 5s
-    start_period: 60s
 
 x-environment: &environment
-  TROUPE_LISTEN: 0.0.0.0:7400
   TROUPE_JOIN: n1:7400,n2:7400,n3:7400
-  TROUPE_DATA_DIR: /data
-  TROUPE_HTTP: 0.0.0.0:7480
   TROUPE_SECRET: ${TROUPE_SECRET:?create the file .env first}
 
 services:

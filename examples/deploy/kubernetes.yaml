@@ -1,6 +1,13 @@
-# Three nodes of Troupe on Kubernetes. Create the secret first:
+# Three nodes of Troupe on Kubernetes. Build the Dockerfile of a checkout, push the image to your registry, and enter its
+# name at `image` below. Then:
 #   kubectl create secret generic troupe --from-literal=secret="$(openssl rand -hex 32)"
-# To add nodes, raise `replicas`. To remove one, run `troupe leave troupe-3` before you lower it.
+#   kubectl apply --filename kubernetes.yaml
+#   kubectl exec troupe-0 -- troupe status --connect 127.0.0.1:7400
+# For the console at http://127.0.0.1:7480:
+#   kubectl exec troupe-0 -- troupe token
+#   kubectl port-forward troupe-0 7480
+# To add nodes, raise `replicas`. To remove one, run this before you lower it:
+#   kubectl exec troupe-0 -- troupe leave troupe-3 --connect 127.0.0.1:7400
 apiVersion: v1
 kind: Service
 metadata:
@@ -38,12 +45,31 @@ spec:
       labels: { app: troupe }
     spec:
       terminationGracePeriodSeconds: 60
+      affinity:
+        # Two nodes on one machine would fail together, and take the majority with them. So this needs three machines.
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: { app: troupe }
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        # A new volume belongs to root. This lets the image's user write to it.
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
       containers:
         - name: troupe
-          # An image with your application, or with the package alone.
-          image: my-app
-          # Start `node` itself: `npm start` would keep SIGTERM from it.
-          command: [node, node_modules/troupe/dist/cli/main.js, start]
+          image: troupe:local
+          resources:
+            # A node reads its memory limit, and moves data to its disk before it reaches it.
+            requests: { cpu: 500m, memory: 1Gi }
+            limits: { memory: 1Gi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
           env:
             - { name: TROUPE_NODE, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: TROUPE_ADVERTISE, value: $(TROUPE_NODE).troupe:7400 }

@@ -1,6 +1,9 @@
-import { existsSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
+import { parseCommandLine } from '../../src/cli/command-line.ts'
+import { findCommand } from '../../src/cli/find-command.ts'
+import { COMMANDS } from '../../src/cli/run.ts'
 import { parseOptions } from '../../src/runtime/options.ts'
 
 const textOf = (name: string) =>
@@ -12,10 +15,64 @@ function found(text: string, pattern: RegExp): string {
   return pattern.exec(text)?.[1] ?? ''
 }
 
-function expectCommandExists(text: string): void {
-  const file = found(text, /command: \[node, node_modules\/troupe\/(\S+), start\]/)
-  expect(existsSync(new URL(`../../${file}`, import.meta.url))).toBe(true)
+const dockerfile = textOf('../../Dockerfile').replaceAll('\\\n', '')
+/** The variables that the image sets. */
+const IMAGE: Readonly<Record<string, string>> = Object.fromEntries(
+  Array.from(found(dockerfile, /^ENV (.+)/m).matchAll(/(TROUPE_\w+)=(\S+)/g), ([, name, value]) => [name, value]),
+)
+const SECRET = { TROUPE_SECRET: 'x'.repeat(64) }
+/** `troupe start` ignores this variable. */
+const NO_CLIENT = { TROUPE_CONNECT: undefined }
+
+/** The `troupe` commands that a file recommends in its comments. Throws if one of them is not valid. */
+function commandsIn(text: string) {
+  return Array.from(text.matchAll(/^# .* exec .*? troupe ([^#\n]+)/gm), ([, words = '']) => {
+    const { command, rest } = findCommand(COMMANDS, words.trim().split(' '))
+    return { command, line: parseCommandLine(command, rest) }
+  })
 }
+
+test('the image runs `troupe start` without a shell, and as a user who owns the volume with the data', () => {
+  const { dataDir } = parseOptions({}, { ...IMAGE, ...SECRET, ...NO_CLIENT })
+  const [user, group] = found(dockerfile, /^USER ([1-9]\d*:\d+)$/m).split(':')
+  expect(dockerfile).toMatch(/^ENTRYPOINT \["troupe"\]\nCMD \["start"\]$/m)
+  expect(dockerfile).toMatch(
+    new RegExp(`^RUN install -d -o ${user} -g ${group} ${dataDir}$.*^VOLUME ${dataDir}$`, 'ms'),
+  )
+  const { scripts } = JSON.parse(textOf('../../package.json'))
+  expect(scripts).toHaveProperty([found(dockerfile, /npm run (\S+)/)])
+})
+
+test('the health check, the commands and the exposed ports of the image are those of its node', () => {
+  const { listen, http } = parseOptions({}, { ...IMAGE, ...SECRET, ...NO_CLIENT })
+  expect(dockerfile).toContain(`EXPOSE ${listen?.port} ${http?.port}\n`)
+  expect(dockerfile).toContain(`fetch('http://127.0.0.1:${http?.port}/ready')`)
+  expect(IMAGE.TROUPE_CONNECT).toBe(`127.0.0.1:${listen?.port}`)
+})
+
+test('the manifest for Kubernetes runs the image on three machines, with a memory limit and a volume that its user can write', () => {
+  const text = textOf('kubernetes.yaml')
+  const [user, group] = found(dockerfile, /^USER (.+)$/m).split(':')
+  expect(text).toContain(`image: ${found(dockerfile, /--tag (\S+)/)}\n`)
+  expect(text).not.toMatch(/^\s+(command|args):/m)
+  for (const field of [`runAsUser: ${user}`, `fsGroup: ${group}`, `mountPath: ${IMAGE.TROUPE_DATA_DIR} }`])
+    expect(text).toContain(field)
+  expect(text).toMatch(/limits: { memory: \d+[MG]i }/)
+  const apart =
+    /podAntiAffinity:\s+required\w+:\s+- topologyKey: kubernetes.io\/hostname\s+labelSelector:\s+matchLabels: (.+)/
+  expect(found(text, apart)).toBe(found(text, /template:\s+metadata:\s+labels: (.+)/))
+})
+
+test('the commands that the manifest for Kubernetes recommends use the ports of its pods', () => {
+  const text = textOf('kubernetes.yaml')
+  const [node, http] = ['LISTEN', 'HTTP'].map((name) => found(text, new RegExp(`TROUPE_${name}, value: ".+:(\\d+)"`)))
+  const clients = commandsIn(text).filter(({ command }) => 'connect' in command.flags)
+  expect(clients.map(({ command, line }) => [command.name, line.text('connect')])).toEqual([
+    ['status', `127.0.0.1:${node}`],
+    ['leave', `127.0.0.1:${node}`],
+  ])
+  expect(text).toContain(`port-forward troupe-0 ${http}\n`)
+})
 
 test('in the manifest for Kubernetes all settings are valid, and pods that start at the same time find each other', () => {
   const text = textOf('kubernetes.yaml')
@@ -23,7 +80,7 @@ test('in the manifest for Kubernetes all settings are valid, and pods that start
     text.matchAll(/name: (TROUPE_\w+), value: ['"]?([^'"}]+?)['"]? }/g),
     ([, name = '', value = '']) => [name, value.replace('$(TROUPE_NODE)', 'troupe-0')],
   )
-  const settings = parseOptions({}, { ...Object.fromEntries(given), TROUPE_SECRET: 'x'.repeat(64) })
+  const settings = parseOptions({}, { ...Object.fromEntries(given), ...SECRET })
   expect(settings).toMatchObject({ founders: 3, dataDir: '/data', join: [{ host: 'troupe', port: 7400 }] })
   for (const field of ['clusterIP: None', 'publishNotReadyAddresses: true', 'podManagementPolicy: Parallel'])
     expect(text).toContain(field)
@@ -39,7 +96,6 @@ test('the manifest for Kubernetes probes the HTTP port of the node, and lets onl
   expect(pods).toContain('replicas: 3\n')
   expect(budget).toContain('maxUnavailable: 1\n')
   expect(budget).toContain(`matchLabels: ${found(pods, /template:\s+metadata:\s+labels: (.+)/)}`)
-  expectCommandExists(pods)
 })
 
 test('in the file for Docker Compose all settings are valid, and each node has its own name, address and volume', () => {
@@ -53,7 +109,7 @@ test('in the file for Docker Compose all settings are valid, and each node has i
   for (const [at, service] of services.entries()) {
     const name = names[at]
     const own = Array.from(service.matchAll(/(TROUPE_\w+): "?([\w:]+)/g), ([, variable, value]) => [variable, value])
-    const settings = parseOptions({}, { ...Object.fromEntries([...shared, ...own]), TROUPE_SECRET: 'x'.repeat(64) })
+    const settings = parseOptions({}, { ...IMAGE, ...Object.fromEntries([...shared, ...own]), ...SECRET, ...NO_CLIENT })
     const port = settings.listen?.port
     expect(settings).toMatchObject({
       node: name,
@@ -64,9 +120,11 @@ test('in the file for Docker Compose all settings are valid, and each node has i
       expect(service).toContain(part)
     expect(found(text, /\nvolumes:\n([\s\S]+)/)).toContain(`  ${name}:`)
   }
-  expect(text).toContain(`fetch('http://127.0.0.1:${found(text, /TROUPE_HTTP: 0\.0\.0\.0:(\d+)/)}/ready')`)
+  const http = IMAGE.TROUPE_HTTP?.split(':')[1]
+  expect(text).toContain(`ports: ["127.0.0.1:${http}:${http}"]`)
   expect(text).toMatch(/TROUPE_SECRET: \$\{TROUPE_SECRET:\?/)
-  expectCommandExists(text)
+  expect(textOf(`${found(text, /^ {2}build: (.+)/m)}/Dockerfile`)).toContain('ENTRYPOINT')
+  expect(commandsIn(text).map(({ command }) => command.name)).toEqual(['status', 'token'])
 })
 
 test('the systemd unit has only valid settings, and restarts a failed service any number of times', () => {

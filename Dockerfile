@@ -1,0 +1,33 @@
+# An image that runs one node: `troupe start`. Build it in a checkout:
+#   docker build --tag troupe:local .
+# examples/deploy has files for Docker Compose and Kubernetes that use it.
+FROM node:24-slim AS build
+WORKDIR /source
+COPY . .
+RUN npm ci && npm run pack
+WORKDIR /opt/troupe
+# The file has one version, which hadolint cannot see.
+# hadolint ignore=DL3016
+RUN npm install --prefix . --ignore-scripts --no-audit --no-fund /source/troupe-*.tgz
+
+FROM node:24-slim
+COPY --from=build /opt/troupe/node_modules /opt/troupe/node_modules
+# A new volume takes its owner from this folder.
+RUN install -d -o 1000 -g 1000 /data
+# A node that listens on 0.0.0.0 refuses to start without TROUPE_SECRET.
+# TROUPE_CONNECT leads the other commands to this node, as in `docker exec NAME troupe status`.
+ENV PATH=/opt/troupe/node_modules/.bin:$PATH \
+    TROUPE_DATA_DIR=/data \
+    TROUPE_LISTEN=0.0.0.0:7400 \
+    TROUPE_HTTP=0.0.0.0:7480 \
+    TROUPE_CONNECT=127.0.0.1:7400
+# The user `node`. Kubernetes can check `runAsNonRoot` only with a number.
+USER 1000:1000
+WORKDIR /data
+VOLUME /data
+EXPOSE 7400 7480
+HEALTHCHECK --interval=5s --start-period=60s \
+  CMD ["node", "-e", "fetch('http://127.0.0.1:7480/ready').then(({ ok }) => process.exit(ok ? 0 : 1))"]
+# No shell and no npm stand before the node, so it gets SIGTERM and hands over its shards.
+ENTRYPOINT ["troupe"]
+CMD ["start"]
