@@ -12,6 +12,7 @@ import { ProcessCluster } from '../process/cluster.ts'
 import { root } from '../process/os-process.ts'
 import { blocks, textOf } from './blocks.ts'
 import { API_READER, PAGES, type PageServer, SERVERS } from './pages.ts'
+import { PATTERNS, patternProgram } from './patterns.ts'
 
 const API = 'docs/reference/api'
 const documents = ['.', 'examples', ...foldersBelow('docs')].flatMap((folder) =>
@@ -51,6 +52,10 @@ async function compile(servers: readonly PageServer[]): Promise<string> {
   for (const document of Object.keys(PAGES)) {
     writeFileSync(join(compiled, `${nameOf(document)}.mts`), programOf(document, servers))
   }
+  writeFileSync(join(compiled, 'patterns.mts'), patternProgram(PATTERNS))
+  // The line with another engine needs its server. The page of that engine runs the same line.
+  const runnable = PATTERNS.filter(({ code }) => !code.includes('driver:'))
+  writeFileSync(join(compiled, 'own-patterns.mts'), patternProgram(runnable))
   const examples = documents.filter((document) => document.startsWith(API)).flatMap((page) => blocks(page, 'ts'))
   const functions = examples.map((example, at) => `export async function example${at}() {\n${example}}`)
   writeFileSync(join(compiled, 'api.mts'), [API_READER, ...functions].join('\n'))
@@ -119,6 +124,7 @@ describe('the code blocks of README and docs', () => {
       ['first', 'first.mjs'],
       ['first', 'first.mjs'],
       ['application', 'application.mjs'],
+      ['patterns', 'own-patterns.mjs'],
     ])
     for (const server of servers) await server.end()
   })
@@ -138,6 +144,10 @@ describe('the code blocks of README and docs', () => {
 
   test('the first program of the README keeps its data from one run to the next', () => {
     expect(printed.get('first')).toEqual(['sent to ann', 'visit 2'])
+  })
+
+  test('the lines in the table of patterns in the README run', () => {
+    expect(printed.get('patterns')).toEqual(['Ann 1 1 scheduler 1 tea'])
   })
 
   test('the application of the guide "A first cluster" also runs by itself, without a cluster', () => {
@@ -168,6 +178,8 @@ const FOREIGN = [
   'redis-server',
   'kill',
   'export',
+  'alias',
+  'crash',
   'cat',
   'api()',
   'api',
