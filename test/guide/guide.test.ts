@@ -172,6 +172,11 @@ describe('the code blocks of README and docs', () => {
 const FOREIGN = [
   'node',
   'esbuild',
+  'bun',
+  'deno',
+  'pm2',
+  'pnpm',
+  'yarn',
   'docker',
   'etcd',
   'rabbitmq-server',
@@ -208,7 +213,8 @@ function check(line: string): void {
     return
   }
   const script = rest[0] === 'run' ? rest[1] : rest[0]
-  const isKnown = command === 'npm' ? ['install', ...SCRIPTS].includes(script ?? '') : FOREIGN.includes(command)
+  const program = command === 'npx' ? (rest[0] ?? '') : command
+  const isKnown = command === 'npm' ? ['install', ...SCRIPTS].includes(script ?? '') : FOREIGN.includes(program)
   if (command !== '' && !isKnown) throw new Error(`there is no command '${command} ${script}'`)
 }
 

@@ -47,6 +47,6 @@ test('the index of the documentation leads to each guide, and to that of an engi
 
 test('no page tells the reader to install the package by its name, which is not on npm', () => {
   const pages = ['README.md', 'examples/README.md', ...guides.map((name) => `docs/guide/${name}`)]
-  const installs = /\b(npm|pnpm|yarn|bun) (i|install|add)( [^\s#`]+)* troupe(@\S+)?(\s|`|$)/
+  const installs = /\b(npm|pnpm|yarn|bun) (i|install|add)( [^\s#`]+)* troupe(@(?!file:)\S+)?(\s|`|$)/
   expect(pages.filter((page) => installs.test(textOf(page)))).toEqual([])
 })
