@@ -9,8 +9,6 @@
  * `npm run differ`) and emptied (on one node, unless --nodes says otherwise). Without --workload, every second seed is one
  * of differing, and the others take the other workloads in turn.
  *
- * Only seeds above 400 add and remove nodes, and run twins of nodes, unless --faults names `resize` or `twin`.
- *
  * More options: --from N (first seed), --nodes N, --shards N, --clients N, --seconds N, --faults a,b, --history FILE
  * (writes what the clients saw), --small (small limits, so that shards refuse some calls), --first-failure (stops at
  * the first failure, and does not report uncalled functions), --dist FOLDER (runs this build instead of dist). The exit

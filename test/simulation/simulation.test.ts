@@ -59,13 +59,9 @@ describe('a seed', () => {
     expect(other.traceHash).not.toBe(once.traceHash)
   })
 
-  test('only seeds above 400 add nodes and start twins by themselves, so that recorded seeds keep their traces', () => {
-    const count = (first: number): number =>
-      Array.from({ length: 400 }, (_, at) => drawScenario(first + at, {}, new SeededRandom(first + at))).filter(
-        ({ faults }) => faults.includes('resize') || faults.includes('twin'),
-      ).length
-    expect(count(1)).toBe(0)
-    expect(count(401)).toBeGreaterThan(150)
+  test('the first hundred seeds draw every kind of fault', () => {
+    const scenarios = Array.from({ length: 100 }, (_, at) => drawScenario(at + 1, {}, new SeededRandom(at + 1)))
+    expect(new Set(scenarios.flatMap(({ faults }) => faults))).toEqual(new Set(FAULTS))
   })
 
   test('every operation succeeds in a run without faults', async () => {

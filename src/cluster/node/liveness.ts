@@ -59,8 +59,8 @@ export class NodeLiveness implements Liveness {
   readonly #peers = new Map<NodeId, Peer>()
   /** Undefined unless this node uses leases for reads. */
   readonly #rates: ClockRates | undefined
-  /** This node asks its peers for their time once in this many heartbeats. Undefined means never. */
-  readonly #beatsPerQuestion: number | undefined
+  /** This node asks its peers for their time once in this many heartbeats. */
+  readonly #beatsPerQuestion: number
   #ticks = 0
   #timer: Timer | undefined
   #tickAt: Millis = Infinity
@@ -70,12 +70,10 @@ export class NodeLiveness implements Liveness {
   constructor(
     ports: TimePorts & Pick<NodePorts, 'observe'>,
     contacts: () => Contacts,
-    { leaseReads, measuresDelay }: Pick<NodeSettings, 'leaseReads' | 'measuresDelay'> = {},
+    { leaseReads = false }: Pick<NodeSettings, 'leaseReads'>,
   ) {
-    if (leaseReads === true) {
-      this.#rates = new ClockRates(ports)
-      this.#beatsPerQuestion = BEATS_PER_READING
-    } else if (measuresDelay === true) this.#beatsPerQuestion = BEATS_PER_ROUND_TRIP
+    this.#rates = leaseReads ? new ClockRates(ports) : undefined
+    this.#beatsPerQuestion = leaseReads ? BEATS_PER_READING : BEATS_PER_ROUND_TRIP
     this.#clock = ports.clock
     this.#scheduler = ports.scheduler
     this.#contacts = contacts
@@ -179,7 +177,7 @@ export class NodeLiveness implements Liveness {
     const now = this.#clock.now()
     // After this node was busy, frames of its peers may still wait to be read. They are by the next tick.
     const isLate = now - this.#tickAt > NODE_HEARTBEAT_MS && !this.#wasLate
-    if (this.#beatsPerQuestion !== undefined && this.#ticks++ % this.#beatsPerQuestion === 0) this.#askForTimes(now)
+    if (this.#ticks++ % this.#beatsPerQuestion === 0) this.#askForTimes(now)
     for (const [node, peer] of Array.from(this.#peers)) this.#review(node, peer, isLate ? 0 : now - peer.lastHeard)
     this.#wasLate = isLate
     this.#tickAt = now + this.#untilNextBeat()

@@ -33,11 +33,6 @@ export interface NodeSettings {
   /** Whether leaders answer reads without asking the other nodes, under a lease. Default: false. */
   readonly leaseReads?: boolean | undefined
   /**
-   * Whether the age of a replica includes the delay of the network. Only tests and recorded seeds of the simulation leave
-   * this out. Default: false.
-   */
-  readonly measuresDelay?: boolean | undefined
-  /**
    * How many bytes of requests and replies to another node may be unconfirmed. All nodes need the same number, so only the
    * simulation sets it. Default: 2 MiB.
    */

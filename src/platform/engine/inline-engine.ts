@@ -283,7 +283,6 @@ function nodeSettings(settings: EngineSettings, { identity }: Storage, address: 
     replacesEmptied: settings.rejoin === 'automatic',
     balance: settings.balancing === 'automatic' ? BALANCE_LIMITS : undefined,
     holdsLevel: settings.activation === 'manual',
-    measuresDelay: true,
     leaseReads: settings.reads === 'lease',
     durability,
     hashSecret: randomSecret(),

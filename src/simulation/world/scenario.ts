@@ -42,11 +42,6 @@ export const FAULTS = [
  * are rarer.
  */
 const USUAL_FAULTS = 8
-/**
- * The last seed that does not draw `PROCESS_FAULTS`. Tests and planted bugs rely on what happens in the seeds up to this
- * one.
- */
-const LAST_RECORDED_SEED = 400
 /** The faults that start more processes of nodes. */
 export const PROCESS_FAULTS: readonly FaultKind[] = ['resize', 'twin']
 /** The faults of programs, not of nodes. */
@@ -193,14 +188,13 @@ export function drawScenario(seed: number, choice: ScenarioChoice, random: Seede
     },
   }
   // Draw the rare faults last, so that seeds keep their scenarios when a fault is added.
-  const rare = FAULTS.slice(USUAL_FAULTS).filter((fault) => random.next() < shareOf(fault, seed))
+  const rare = FAULTS.slice(USUAL_FAULTS).filter((fault) => random.next() < shareOf(fault))
   return drawn.length === 0 || choice.faults !== undefined ? scenario : { ...scenario, faults: [...drawn, ...rare] }
 }
 
 /** The probability that a seed with faults has this rare fault. */
-function shareOf(fault: FaultKind, seed: number): number {
-  if (!PROCESS_FAULTS.includes(fault)) return 0.2
-  return seed > LAST_RECORDED_SEED ? 0.4 : 0
+function shareOf(fault: FaultKind): number {
+  return PROCESS_FAULTS.includes(fault) ? 0.4 : 0.2
 }
 
 /** How many groups own the shards. Every fourth seed has groups with two shards. */
@@ -220,17 +214,16 @@ function hasImages(seed: number): boolean {
 
 /**
  * The options of the nodes: every tenth seed has leases for reads, five copies of each shard, and members that take over
- * the copies of one that stays away. Some later seeds have so small a window that frames wait for it.
+ * the copies of one that stays away. Some seeds have so small a window that frames wait for it.
  */
 export function optionsOf({
   seed,
   network,
-}: Scenario): Pick<NodeSettings, 'copies' | 'leaseReads' | 'takeOverAfterMs' | 'measuresDelay' | 'windowBytes'> {
+}: Scenario): Pick<NodeSettings, 'copies' | 'leaseReads' | 'takeOverAfterMs' | 'windowBytes'> {
   const rare = seed % 10 === 9 ? { copies: seed % 20 === 9 ? 3 : 5, leaseReads: true, takeOverAfterMs: 12_000 } : {}
-  const isNew = seed > LAST_RECORDED_SEED
   // A window relies on a connection that loses no frame.
-  const isNarrow = isNew && seed % 7 < 2 && network.mode === 'stream'
-  return { ...rare, measuresDelay: isNew, windowBytes: isNarrow ? 256 : undefined }
+  const isNarrow = seed % 7 < 2 && network.mode === 'stream'
+  return { ...rare, windowBytes: isNarrow ? 256 : undefined }
 }
 
 /**
