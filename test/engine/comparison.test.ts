@@ -34,9 +34,8 @@ async function tryAll(engine: Engine, broken: string[]): Promise<Results> {
   const work = async (): Promise<void> => {
     for (let next = left.shift(); next !== undefined; next = left.shift()) {
       const [at, { name, run }] = next
-      // Try a case twice, because a call can exceed its timeout on a busy machine.
-      const attempt = async (time: string): Promise<string> => {
-        const context = { name: `case-${at}-${time}`, connect, sleep: patiently }
+      const attempt = async (): Promise<string> => {
+        const context = { name: `case-${at}`, connect, sleep: patiently, slack: 3000 }
         let missing = await run({ ...context, driver: withoutEmulations(driver) })
         const isEmulated = driver.emulates?.some((emulation) => emulation.name === missing) === true
         if (isEmulated) missing = await run({ ...context, driver, name: `${context.name}-emulated` })
@@ -44,7 +43,7 @@ async function tryAll(engine: Engine, broken: string[]): Promise<Results> {
         return isEmulated ? 'emulated' : 'kept'
       }
       try {
-        results.set(name, await attempt('first').catch(() => attempt('second')))
+        results.set(name, await attempt())
       } catch (error) {
         broken.push(`${engine.version}: ${name}: ${String(error)}`)
       }

@@ -10,6 +10,9 @@ import { open } from '../../src/platform/open.ts'
 import { until } from '../process/os-process.ts'
 import { COMMON_FIELDS, fieldsOn } from './handler-fields.ts'
 
+/** For how long a busy machine may stall a case. */
+const SLACK_MS = 3000
+
 export interface ConformingEngine {
   /** The driver that all cases share. */
   readonly driver: () => FacetDriver
@@ -26,28 +29,25 @@ export interface ConformingEngine {
  */
 export function conform({ driver, connect, lacked, patienceMs = 300 }: ConformingEngine): void {
   for (const [at, { name, run }] of conformance.entries()) {
-    let attempts = 0
-    // A busy machine can exceed the time for which a case waits. So a case may run again, with new names and more time.
-    test.concurrent(name, { retry: 3, timeout: 120_000 }, async ({ annotate }) => {
+    test.concurrent(name, async ({ annotate }) => {
       const shared = driver()
-      const attempt = ++attempts
       const missing = await run({
         driver: shared,
-        name: `case-${at}-${attempt}`,
+        name: `case-${at}`,
         connect: async () => connect(),
-        sleep: (duration) => sleep(duration === 300 ? attempt * patienceMs : duration),
+        sleep: (duration) => sleep(duration === 300 ? patienceMs : duration, undefined, { ref: false }),
+        slack: SLACK_MS,
       })
       if (missing === undefined) return
       expect([...lacked, ...(shared.lacks ?? [])]).toContain(missing)
       await annotate(`${shared.name} has no ${missing}`)
     })
   }
-  test.concurrent('the queue of the example for orders runs on this engine, with its retries', async ({ skip }) => {
-    if (driver().queues === undefined) skip('the engine has no queues')
+  if (lacked.includes('queues')) return
+  test.concurrent('the queue of the example for orders runs on this engine, with its retries', async () => {
     expect(await handleOrders(connect())).toEqual({ ann: [10, 20, 30], failures: [-5, -5, 20] })
   })
-  test.concurrent('a handler sees the same fields on this engine as on all others', async ({ skip }) => {
-    if (driver().queues === undefined) skip('the engine has no queues')
+  test.concurrent('a handler sees the same fields on this engine as on all others', async () => {
     expect(await fieldsOn(connect())).toStrictEqual(COMMON_FIELDS)
   })
 }

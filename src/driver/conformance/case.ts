@@ -2,9 +2,9 @@
 
 import type { ErrorCode } from '../../base/error.ts'
 import { TroupeError } from '../../base/error.ts'
-import type { Millis } from '../../base/time.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
 import type { CompleteDriver } from '../contract/complete.ts'
-import type { Change, Feature, KeyRange, ScannedEntry, ScanOptions } from '../contract.ts'
+import type { CallOptions, Change, Feature, KeyRange, ScannedEntry, ScanOptions } from '../contract.ts'
 
 /** The arguments of each conformance case. */
 export interface CaseContext {
@@ -16,6 +16,8 @@ export interface CaseContext {
   readonly connect: () => Promise<CompleteDriver>
   /** Waits for `duration` milliseconds of the driver's clock. */
   readonly sleep: (duration: Millis) => Promise<void>
+  /** See `FacetContext.slack`. */
+  readonly slack?: Millis | undefined
   /**
    * Ends the case if the driver lacks this feature. A case uses this function only for features that no call asks for.
    */
@@ -29,8 +31,18 @@ export interface Case {
 }
 
 /** Returns the context of a case with another name. */
-export function named({ driver, connect, sleep, needs }: CaseContext, name: string): CaseContext {
-  return { driver, name, connect, sleep, needs }
+export function named({ driver, connect, sleep, slack, needs }: CaseContext, name: string): CaseContext {
+  return { driver, name, connect, sleep, slack, needs }
+}
+
+/** Lengthens a time within which the case or the driver must act, such as a lease. */
+export function relaxed({ slack = 0 }: Pick<CaseContext, 'slack'>, duration: Millis): Millis {
+  return duration + slack
+}
+
+/** Lengthens a time after which a case fails. A correct driver never waits so long, so it can be generous. */
+export function limitOf({ slack = 0 }: Pick<CaseContext, 'slack'>, duration: Millis): Millis {
+  return duration + 10 * slack
 }
 
 /** The functions that run conformance cases, by the names of the cases. */
@@ -50,6 +62,11 @@ export const FORWARD: ScanOptions = { reverse: false, limit: Number.POSITIVE_INF
 
 export class ConformanceError extends Error {
   override readonly name = 'ConformanceError'
+}
+
+/** The options of a call that waits behind many others. */
+export function patiently(context: Pick<CaseContext, 'slack'>): CallOptions {
+  return { timeout: limitOf(context, DEFAULT_TIMEOUT_MS) }
 }
 
 export function check(holds: boolean, promise: string): asserts holds {

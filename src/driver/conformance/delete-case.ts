@@ -2,7 +2,19 @@
 
 import { standing } from '../contract/standing.ts'
 import type { ScheduleRule } from '../contract.ts'
-import { bytes, type Case, casesOf, check, checkEqual, checkRejects, named, scanKeys, take, WHOLE } from './case.ts'
+import {
+  bytes,
+  type Case,
+  casesOf,
+  check,
+  checkEqual,
+  checkRejects,
+  named,
+  relaxed,
+  scanKeys,
+  take,
+  WHOLE,
+} from './case.ts'
 import { eventually, MESSAGE, only, QueueScene, queueCases, texts } from './message-case.ts'
 import { TopicScene, topicCases } from './topic-scene.ts'
 
@@ -32,7 +44,7 @@ export const QUEUE_DELETES: readonly Case[] = queueCases({
     check(again !== first, 'a message id must not be used twice')
     checkEqual(await messages.inspect(scene.name, first, {}), undefined, 'the message of the old id')
     checkEqual(await messages.remove(scene.name, first, {}), false, 'the old id removes nothing')
-    checkEqual(await scene.drain(), ['4'], 'messages')
+    await scene.checkDrained(['4'], 'messages')
   },
   async 'after a delete, a queue takes its rules from the next sender or consumer'(context) {
     const scene = new QueueScene(context, { limit: 1 })
@@ -43,7 +55,7 @@ export const QUEUE_DELETES: readonly Case[] = queueCases({
     await scene.driver.queueAdmin.delete(context.name, {})
     const consumer = scene.consume()
     const next = scene.take(consumer, 1)
-    await scene.sleep(300)
+    await scene.sleep(relaxed(scene, 300))
     // The limit of 1 comes from the consumer: these sends have no rules, and the deletion has removed the old ones.
     await scene.driver.queues.send({ name: context.name }, MESSAGE, {})
     await checkRejects(scene.driver.queues.send({ name: context.name }, MESSAGE, {}), 'FULL')
@@ -192,7 +204,7 @@ export const TOPIC_DELETES: readonly Case[] = topicCases({
     const ended = checkRejects(scene.subscribe({ from: 'earliest' }).next(), 'CLOSED')
     // This call waits until a new cluster has leaders. Only then can the subscription begin.
     await scene.driver.topicAdmin.topics({})
-    await scene.sleep(500)
+    await scene.sleep(relaxed(scene, 500))
     await scene.driver.topicAdmin.delete(scene.name, {})
     await ended
   },

@@ -10,15 +10,17 @@ import {
   check,
   checkEqual,
   checkRejects,
+  limitOf,
+  relaxed,
 } from './case.ts'
 import { LEASE_DELETES } from './delete-case.ts'
 import { LEASE_MS, MESSAGE, only, QueueScene } from './message-case.ts'
 import { TopicScene } from './topic-scene.ts'
 
-const MUTEX: AcquireOptions = { permits: 1, of: 1, ttl: LEASE_MS, lockDelay: 0, wait: true, value: bytes('ann') }
+const MUTEX: Omit<AcquireOptions, 'ttl'> = { permits: 1, of: 1, lockDelay: 0, wait: true, value: bytes('ann') }
 
 function acquire(context: CaseContext, options: Partial<AcquireOptions> = {}): Promise<Hold> {
-  return context.driver.locks.acquire(context.name, { ...MUTEX, ...options })
+  return context.driver.locks.acquire(context.name, { ...MUTEX, ttl: relaxed(context, LEASE_MS), ...options })
 }
 
 /** Acquires and releases the lock. Returns the released lock, whose token is now outdated. */
@@ -56,12 +58,12 @@ const LOCKS: readonly Case[] = casesOf({
     const first = await acquire(context)
     const order: number[] = []
     const waiting = [1, 2, 3].map(async (number) => {
-      await context.sleep(number * 100)
+      await context.sleep(number * relaxed(context, 100))
       const hold = await acquire(context)
       order.push(number)
       await hold.release({})
     })
-    await context.sleep(600)
+    await context.sleep(4 * relaxed(context, 150))
     await first.release({})
     await Promise.all(waiting)
     checkEqual(order, [1, 2, 3], 'order')
@@ -71,7 +73,7 @@ const LOCKS: readonly Case[] = casesOf({
     const [error] = await Promise.all([checkRejects(acquire(context, { timeout: 200 }), 'TIMEOUT'), context.sleep(400)])
     check(error.code === 'TIMEOUT', 'the error must be TIMEOUT, which says that nothing was acquired')
     await first.release({})
-    await (await acquire(context, { timeout: 5000 })).release({})
+    await (await acquire(context, { timeout: limitOf(context, 5000) })).release({})
   },
   async 'a wait for a lock whose signal aborts rejects with the reason, and the caller leaves the queue'(context) {
     const first = await acquire(context)
@@ -93,7 +95,7 @@ const LOCKS: readonly Case[] = casesOf({
   async 'readers share a lock, a writer waits for them, and later readers do not overtake a waiting writer'(context) {
     const readers = [await acquire(context, { of: 100 }), await acquire(context, { of: 100 })]
     const writer = acquire(context, { permits: 100, of: 100 })
-    await context.sleep(200)
+    await context.sleep(relaxed(context, 200))
     await checkRejects(acquire(context, { of: 100, wait: false }), 'LOCKED')
     await Promise.all(readers.map((reader) => reader.release({})))
     await (await writer).release({})
@@ -114,7 +116,7 @@ const LOCKS: readonly Case[] = casesOf({
   },
   async 'the driver renews a held lock, so that it lasts longer than its ttl'(context) {
     const hold = await acquire(context)
-    await context.sleep(LEASE_MS * 2.5)
+    await context.sleep(relaxed(context, LEASE_MS) * 2.5)
     check(!hold.lost.aborted, 'the hold must not be lost')
     check(await context.driver.locks.verify(context.name, hold.token, {}), 'the token must still be valid')
   },
@@ -122,12 +124,12 @@ const LOCKS: readonly Case[] = casesOf({
     const first = await acquire(context)
     const order: string[] = []
     const candidates = ['bob', 'cyd'].map(async (name, at) => {
-      await context.sleep(100 + at * 100)
+      await context.sleep(100 + at * relaxed(context, 100))
       const hold = await acquire(context, { value: bytes(name) })
       order.push(name)
       await hold.release({})
     })
-    await context.sleep(500)
+    await context.sleep(2 * relaxed(context, 250))
     await first.release({ to: bytes('cyd') })
     await Promise.all(candidates)
     checkEqual(order, ['cyd', 'bob'], 'order')
@@ -163,7 +165,7 @@ const TOKENS: readonly Case[] = casesOf({
     const fence = { name, token: (await acquire(context)).token }
     await queue.driver.queues.send(queue.queue, { ...MESSAGE, payload: bytes('next') }, { fence })
     await checkRejects(queue.driver.queues.send(queue.queue, MESSAGE, { fence: old }), 'FENCED')
-    checkEqual(await queue.drain(), ['next'], 'messages')
+    await queue.checkDrained(['next'], 'messages')
     const record = { key: '', payload: bytes('next'), headers: {} }
     checkEqual((await topic.driver.topics.publish(topic.topic, record, { fence })).offset, 0n, 'offset')
     await checkRejects(topic.driver.topics.publish(topic.topic, record, { fence: old }), 'FENCED')
@@ -213,22 +215,22 @@ const TOKENS: readonly Case[] = casesOf({
 const LEASES: readonly Case[] = casesOf({
   async 'keys of a lease exist while the lease is renewed, and are deleted when it ends'(context) {
     const { maps } = context.driver
-    const lease = await context.driver.leases.lease({ ttl: LEASE_MS })
+    const lease = await context.driver.leases.lease({ ttl: relaxed(context, LEASE_MS) })
     await lease.set(context.name, 'k', bytes('1'), {})
-    await context.sleep(LEASE_MS * 2)
+    await context.sleep(relaxed(context, LEASE_MS) * 2)
     checkEqual((await maps.get(context.name, 'k', {})).value, bytes('1'), 'value')
     await lease.end({})
     checkEqual((await maps.get(context.name, 'k', {})).value, undefined, 'value at the end')
     await checkRejects(lease.set(context.name, 'k', bytes('2'), {}), 'FENCED', 'LEASE_LOST')
-    const unused = await context.driver.leases.lease({ ttl: LEASE_MS })
+    const unused = await context.driver.leases.lease({ ttl: relaxed(context, LEASE_MS) })
     await unused.end({})
     await checkRejects(unused.set(context.name, 'k', bytes('3'), {}), 'FENCED', 'LEASE_LOST')
   },
   async 'ending a lease leaves keys that were written since, or that another lease has set'(context) {
     const { maps } = context.driver
     const { name: map } = context
-    const lease = await context.driver.leases.lease({ ttl: LEASE_MS })
-    const other = await context.driver.leases.lease({ ttl: LEASE_MS })
+    const lease = await context.driver.leases.lease({ ttl: relaxed(context, LEASE_MS) })
+    const other = await context.driver.leases.lease({ ttl: relaxed(context, LEASE_MS) })
     for (const key of ['written', 'deleted', 'other', 'own']) await lease.set(map, key, bytes('1'), {})
     await maps.set(map, 'written', bytes('2'), {})
     await maps.delete(map, 'deleted', {})

@@ -3,7 +3,18 @@
 import type { Millis } from '../../base/time.ts'
 import { DEFAULT_QUEUE_RULES } from '../../command/rules.ts'
 import type { Delivery, Effect, NamedQueue, OutgoingMessage, QueueRules } from '../contract.ts'
-import { bytes, type Case, type CaseContext, ConformanceError, casesIn, check, type Runs } from './case.ts'
+import {
+  bytes,
+  type Case,
+  type CaseContext,
+  ConformanceError,
+  casesIn,
+  check,
+  checkEqual,
+  limitOf,
+  patiently,
+  type Runs,
+} from './case.ts'
 
 /** The lease of messages in these cases. It is short, because a suite on the real clock waits until leases expire. */
 export const LEASE_MS: Millis = 1000
@@ -29,6 +40,7 @@ export class QueueScene implements CaseContext {
   readonly connect: CaseContext['connect']
   readonly queue: NamedQueue
   readonly sleep: CaseContext['sleep']
+  readonly slack: CaseContext['slack']
   readonly needs: CaseContext['needs']
 
   constructor(context: CaseContext, rules: Partial<QueueRules> = {}) {
@@ -37,11 +49,14 @@ export class QueueScene implements CaseContext {
     this.connect = context.connect
     this.queue = { name: context.name, rules: { ...RULES, ...rules } }
     this.sleep = context.sleep
+    this.slack = context.slack
     this.needs = context.needs
   }
 
   async send(text: string, message: Partial<OutgoingMessage> = {}): Promise<string> {
-    return (await this.driver.queues.send(this.queue, { ...MESSAGE, payload: bytes(text), ...message }, {})).id
+    return (
+      await this.driver.queues.send(this.queue, { ...MESSAGE, payload: bytes(text), ...message }, patiently(this))
+    ).id
   }
 
   consume(credit = 1, consumer = 'consumer'): AsyncIterator<Delivery> {
@@ -52,7 +67,7 @@ export class QueueScene implements CaseContext {
   async take(consumer: AsyncIterator<Delivery>, count: number, patience: Millis = 5000): Promise<Delivery[]> {
     const taken: Delivery[] = []
     while (taken.length < count) {
-      const next = await Promise.race([consumer.next(), this.sleep(patience)])
+      const next = await Promise.race([consumer.next(), this.sleep(limitOf(this, patience))])
       if (next === undefined) throw new ConformanceError(`wanted ${count} messages, found ${texts(taken).join(' ')}`)
       check(next.done !== true, 'a consumer must not end before its `return` is called')
       taken.push(next.value)
@@ -60,12 +75,22 @@ export class QueueScene implements CaseContext {
     return taken
   }
 
-  /** Receives and acknowledges messages until none comes for `patience`. Returns their texts. */
-  async drain(patience: Millis = 300): Promise<string[]> {
+  /** Checks that `drain` finds exactly these texts. */
+  async checkDrained(wanted: readonly string[], what: string, patience: Millis = 300): Promise<void> {
+    checkEqual(await this.drain(patience, wanted.length), wanted, what)
+  }
+
+  /**
+   * Receives and acknowledges messages until none comes for `patience`. Returns their texts.
+   *
+   * @param expected how many messages must come; a slow machine gets more time for them
+   */
+  async drain(patience: Millis = 300, expected = 0): Promise<string[]> {
     const consumer = this.consume()
     const drained: string[] = []
     for (;;) {
-      const next = await Promise.race([consumer.next(), this.sleep(patience)])
+      const wait = drained.length < expected ? limitOf(this, patience) : patience
+      const next = await Promise.race([consumer.next(), this.sleep(wait)])
       if (next === undefined || next.done === true) break
       drained.push(...texts([next.value]))
       await next.value.acknowledge({})
@@ -104,15 +129,16 @@ export async function gather<Item>(items: AsyncIterable<Item>): Promise<Item[]> 
   return gathered
 }
 
-/** Waits up to 5 s until `holds` returns true. */
+/** Waits up to 5 s, and longer with `slack`, until `holds` returns true. */
 export async function eventually(
-  { sleep }: Pick<CaseContext, 'sleep'>,
+  context: Pick<CaseContext, 'sleep' | 'slack'>,
   what: string,
   holds: () => boolean | Promise<boolean>,
 ): Promise<void> {
-  for (let round = 0; round < 100; round++) {
+  const limit = limitOf(context, 5000)
+  for (let waited = 0; waited < limit; waited += 50) {
     if (await holds()) return
-    await sleep(50)
+    await context.sleep(50)
   }
-  throw new ConformanceError(`not true after 5 s: ${what}`)
+  throw new ConformanceError(`not true after ${limit / 1000} s: ${what}`)
 }

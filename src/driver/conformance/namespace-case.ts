@@ -49,7 +49,7 @@ export const NAMESPACE_CASES: readonly Case[] = casesOf({
         'schedules',
       )
       await driver.schedules.unschedule(name, `schedule ${at}`, {})
-      checkEqual(await new QueueScene(application).drain(), [`message ${at}`], 'messages')
+      await new QueueScene(application).checkDrained([`message ${at}`], 'messages')
     }
   },
   async 'a pattern matches only topics of its namespace'(context) {

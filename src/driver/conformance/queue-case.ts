@@ -2,7 +2,7 @@
 
 import { isTroupeError } from '../../base/error.ts'
 import type { DeduplicationMode, OutgoingMessage } from '../contract.ts'
-import { bytes, type Case, check, checkEqual, checkRejects } from './case.ts'
+import { bytes, type Case, check, checkEqual, checkRejects, relaxed } from './case.ts'
 import { eventually, gather, LEASE_MS, only, QueueScene, queueCases, texts } from './message-case.ts'
 
 export const DELIVERY_CASES: readonly Case[] = queueCases({
@@ -21,8 +21,8 @@ export const DELIVERY_CASES: readonly Case[] = queueCases({
   },
   async 'an acknowledged message is never delivered again'(scene) {
     await scene.send('a')
-    checkEqual(await scene.drain(), ['a'], 'first round')
-    checkEqual(await scene.drain(), [], 'second round')
+    await scene.checkDrained(['a'], 'first round')
+    await scene.checkDrained([], 'second round')
   },
   async 'two consumers share the messages of a queue: each message goes to one of them'(scene) {
     const [one, two] = [scene.consume(5), scene.consume(5)]
@@ -47,7 +47,7 @@ export const DELIVERY_CASES: readonly Case[] = queueCases({
     const { send } = await senderOf(context)
     await send('from one that is gone')
     const scene = new QueueScene(context)
-    if (context.driver.name !== 'memory') checkEqual(await scene.drain(1000), ['from one that is gone'], 'messages')
+    if (context.driver.name !== 'memory') await scene.checkDrained(['from one that is gone'], 'messages', 1000)
   },
   async 'ending a consumer releases its unsettled messages: they are delivered again as the same attempt'(scene) {
     scene.needs?.('queues.attempts')
@@ -66,14 +66,14 @@ export const DELIVERY_CASES: readonly Case[] = queueCases({
     const consumer = scene.driver.queues.consume(scene.queue, options)[Symbol.asyncIterator]()
     const first = only(await scene.take(consumer, 1))
     drain.abort()
-    await scene.sleep(100)
+    await scene.sleep(relaxed(scene, 100))
     await scene.send('b')
     const next = consumer.next()
     checkEqual(await Promise.race([next.then(() => 'came'), scene.sleep(300)]), undefined, 'another one')
     await first.acknowledge({})
     checkEqual(await Promise.race([next.then(() => 'came'), scene.sleep(300)]), undefined, 'another one, later')
     await consumer.return?.()
-    checkEqual(await scene.drain(), ['b'], 'what is left')
+    await scene.checkDrained(['b'], 'what is left')
   },
   async 'aborting the signal of a consumer rejects its `next` with the reason and releases its messages'(scene) {
     await scene.send('a')
@@ -85,7 +85,7 @@ export const DELIVERY_CASES: readonly Case[] = queueCases({
     const next = consumer.next().catch((error: unknown) => error)
     controller.abort(reason)
     check((await next) === reason, 'the rejection must be the reason of the signal')
-    checkEqual(await scene.drain(1000), ['a'], 'messages')
+    await scene.checkDrained(['a'], 'messages', 1000)
   },
   async 'a send whose signal has already aborted rejects with the reason and sends nothing'(scene) {
     const reason = new Error('too late')
@@ -119,7 +119,7 @@ export const ORDER_CASES: readonly Case[] = queueCases({
   async 'messages of one key are delivered in the order in which they were sent'(scene) {
     const sent = Array.from({ length: 20 }, (_, at) => `${at}`)
     for (const text of sent) await scene.send(text, { key: 'k' })
-    checkEqual(await scene.drain(), sent, 'order')
+    await scene.checkDrained(sent, 'order')
   },
   async 'only one message of a key is delivered at a time, and other keys do not wait for it'(scene) {
     for (const text of ['a1', 'a2', 'b1', 'b2']) await scene.send(text, { key: text.charAt(0) })
@@ -139,7 +139,7 @@ export const ORDER_CASES: readonly Case[] = queueCases({
     await b1.acknowledge({})
     checkEqual(texts(await scene.take(consumer, 1)), ['a1'], 'the one that failed')
     await consumer.return?.()
-    checkEqual(await scene.drain(), ['a1', 'a2'], 'order')
+    await scene.checkDrained(['a1', 'a2'], 'order')
   },
   async 'with `order: none`, several messages of one key can be delivered at the same time'(context) {
     const scene = new QueueScene(context, { order: 'none' })
@@ -151,7 +151,7 @@ export const ORDER_CASES: readonly Case[] = queueCases({
     await scene.send('low', { key: 'low' })
     for (let at = 0; at < 150; at++) await scene.send('high', { key: `h${at}`, priority: 9 })
     await scene.driver.queueAdmin.pause(scene.name, false, {})
-    const order = await scene.drain()
+    const order = await scene.drain(300, 151)
     checkEqual(order[0], 'high', 'first')
     check(order.indexOf('low') < 149, 'the lowest is not last of all')
   },
@@ -160,7 +160,7 @@ export const ORDER_CASES: readonly Case[] = queueCases({
     for (let at = 0; at < 50; at++) await scene.send('A', { key: 'A' })
     for (let at = 0; at < 3; at++) await scene.send('B', { key: 'B' })
     await scene.driver.queueAdmin.pause(scene.name, false, {})
-    check((await scene.drain()).lastIndexOf('B') < 12, 'the last of B comes early')
+    check((await scene.drain(300, 53)).lastIndexOf('B') < 12, 'the last of B comes early')
   },
   async 'a key with weight 3 gets three deliveries in each of its turns'(context) {
     const scene = new QueueScene(context, { keyWeights: { A: 3 } })
@@ -168,14 +168,14 @@ export const ORDER_CASES: readonly Case[] = queueCases({
     for (let at = 0; at < 9; at++) await scene.send('A', { key: 'A' })
     for (let at = 0; at < 4; at++) await scene.send('B', { key: 'B' })
     await scene.driver.queueAdmin.pause(context.name, false, {})
-    checkEqual((await scene.drain()).join(''), 'AAABAAABAAABB', 'order')
+    checkEqual((await scene.drain(300, 13)).join(''), 'AAABAAABAAABB', 'order')
   },
   async 'a delayed message is not delivered early, and later messages of its key do not wait for it'(scene) {
-    await scene.send('later', { key: 'k', delay: 700 })
+    await scene.send('later', { key: 'k', delay: relaxed(scene, 700) })
     await scene.send('now', { key: 'k' })
-    checkEqual(await scene.drain(200), ['now'], 'at first')
+    await scene.checkDrained(['now'], 'at first', 200)
     checkEqual((await scene.driver.queueAdmin.stats(scene.name, {})).delayed, 1, 'delayed')
-    checkEqual(await scene.drain(1500), ['later'], 'in time')
+    await scene.checkDrained(['later'], 'in time', 1500)
   },
   async 'with `order: none`, a delayed message is delivered after its delay'(context) {
     const scene = new QueueScene(context, { order: 'none' })
@@ -209,7 +209,7 @@ const REVOCATIONS: readonly Revocation[] = [
     act: ({ driver, queue }, id) => driver.messages.move(queue.name, id, { dueAt: 0 }, {}),
     next: 'first',
   },
-  { how: 'expired', act: (scene) => scene.sleep(500), next: 'second' },
+  { how: 'expired', act: (scene) => scene.sleep(relaxed(scene, 500)), next: 'second' },
   { how: 'replaced', act: (scene) => scene.send('new', deduplicated('replace')), next: undefined },
   { how: 'debounced', act: (scene) => scene.send('new', deduplicated('debounce')), next: undefined },
   { how: 'dropped', act: (scene) => scene.send('third', { key: 'k' }), next: 'second' },
@@ -228,7 +228,7 @@ function revocationCase({ how, act, next }: Revocation): Case {
       const scene = new QueueScene(context, { leaseMs: 3_600_000, ...dropping })
       const id = await scene.send('first', {
         ...deduplicated('drop'),
-        ttl: how === 'expired' ? 300 : Number.POSITIVE_INFINITY,
+        ttl: how === 'expired' ? relaxed(scene, 300) : Number.POSITIVE_INFINITY,
       })
       await scene.send('second', { key: 'k' })
       const consumer = scene.consume()
@@ -248,7 +248,7 @@ function revocationCase({ how, act, next }: Revocation): Case {
 
 const LEASES: readonly Case[] = queueCases({
   async 'after its lease has expired, a message comes as the next attempt, and the late settlement is FENCED'(context) {
-    const scene = new QueueScene(context, { leaseMs: LEASE_MS })
+    const scene = new QueueScene(context, { leaseMs: relaxed(context, LEASE_MS) })
     await scene.send('a')
     const consumer = scene.consume(2)
     const first = only(await scene.take(consumer, 1))
@@ -269,12 +269,12 @@ const LEASES: readonly Case[] = queueCases({
     )
   },
   async 'a delivery whose lease is extended in time is not revoked'(context) {
-    const scene = new QueueScene(context, { leaseMs: LEASE_MS })
+    const scene = new QueueScene(context, { leaseMs: relaxed(context, LEASE_MS) })
     await scene.send('a')
     const message = only(await scene.take(scene.consume(2), 1))
     for (let round = 0; round < 4; round++) {
-      await scene.sleep(LEASE_MS / 2)
-      await message.extend(LEASE_MS, {})
+      await scene.sleep(LEASE_MS / 2 + (scene.slack ?? 0) / 4)
+      await message.extend(relaxed(scene, LEASE_MS), {})
     }
     check(!message.lost.aborted, 'the lease must still be valid')
     await message.acknowledge({})
@@ -325,7 +325,7 @@ const LEASES: readonly Case[] = queueCases({
     checkEqual((await messages.inspect(scene.name, id, {}))?.progress, bytes('half'), 'progress')
   },
   async 'a message that is not acknowledged within its ttl becomes a dead letter, even while a consumer has it'(scene) {
-    for (const text of ['held', 'waiting']) await scene.send(text, { ttl: 300 })
+    for (const text of ['held', 'waiting']) await scene.send(text, { ttl: relaxed(scene, 300) })
     const held = only(await scene.take(scene.consume(), 1))
     await eventually(
       scene,

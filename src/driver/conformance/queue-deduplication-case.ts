@@ -1,5 +1,5 @@
 import type { DeduplicationMode, OutgoingMessage } from '../contract.ts'
-import { bytes, type Case, checkEqual } from './case.ts'
+import { bytes, type Case, checkEqual, relaxed } from './case.ts'
 import { MESSAGE, only, queueCases } from './message-case.ts'
 
 const WINDOW_MS = 60_000
@@ -15,21 +15,21 @@ export const DEDUPLICATION_CASES: readonly Case[] = queueCases({
     const first = await scene.send('1', deduplicated('drop'))
     const again = await scene.driver.queues.send(scene.queue, { ...MESSAGE, ...deduplicated('drop') }, {})
     checkEqual([again.id, again.isDuplicate], [first, true], 'answer')
-    checkEqual(await scene.drain(), ['1'], 'messages')
+    await scene.checkDrained(['1'], 'messages')
     await scene.send('3', deduplicated('drop'))
-    checkEqual(await scene.drain(), [], 'messages in the window')
+    await scene.checkDrained([], 'messages in the window')
   },
   async 'a deduplication id is free again when its message is gone and its window is over'(scene) {
     await scene.send('1', deduplicated('drop', 300))
-    checkEqual(await scene.drain(), ['1'], 'messages')
+    await scene.checkDrained(['1'], 'messages')
     await scene.sleep(500)
     await scene.send('2', deduplicated('drop', 300))
-    checkEqual(await scene.drain(), ['2'], 'messages after the window')
+    await scene.checkDrained(['2'], 'messages after the window')
   },
   async '`replace` puts the new payload into the message that still waits'(scene) {
     await scene.send('old', deduplicated('replace'))
     await scene.send('new', deduplicated('replace'))
-    checkEqual(await scene.drain(), ['new'], 'messages')
+    await scene.checkDrained(['new'], 'messages')
   },
   async 'a replaced message keeps its id: both sends return it, and the delivery has it'(scene) {
     const id = await scene.send('old', deduplicated('replace'))
@@ -42,11 +42,11 @@ export const DEDUPLICATION_CASES: readonly Case[] = queueCases({
   },
   async '`debounce` delivers only the last payload, and counts the delay from the last send'(scene) {
     for (const text of ['1', '2', '3']) {
-      await scene.send(text, { ...deduplicated('debounce'), delay: 600 })
+      await scene.send(text, { ...deduplicated('debounce'), delay: relaxed(scene, 600) })
       await scene.sleep(300)
     }
-    checkEqual(await scene.drain(100), [], 'before the delay of the last')
-    checkEqual(await scene.drain(1500), ['3'], 'messages')
+    await scene.checkDrained([], 'before the delay of the last', 100)
+    await scene.checkDrained(['3'], 'messages', 1500)
   },
   async '`requeue` sends the message once more after the earlier one is acknowledged'(scene) {
     await scene.send('1', deduplicated('requeue'))
@@ -57,7 +57,7 @@ export const DEDUPLICATION_CASES: readonly Case[] = queueCases({
     await first.acknowledge({})
     await only(await scene.take(consumer, 1)).acknowledge({})
     await consumer.return?.()
-    checkEqual(await scene.drain(), [], 'messages after the second')
+    await scene.checkDrained([], 'messages after the second')
   },
   async '`requeue` also sends the message once more after the earlier one has become a dead letter'(scene) {
     await scene.send('1', deduplicated('requeue'))
@@ -66,7 +66,7 @@ export const DEDUPLICATION_CASES: readonly Case[] = queueCases({
     await scene.send('2', deduplicated('requeue'))
     await first.reject('rejected', bytes('no'), {})
     await consumer.return?.()
-    checkEqual(await scene.drain(), ['2'], 'messages after the death')
+    await scene.checkDrained(['2'], 'messages after the death')
   },
   async 'an engine that finds messages by their deduplication ids finds a live one, then its dead letter'(scene) {
     const { messages } = scene.driver
@@ -93,6 +93,6 @@ export const DEDUPLICATION_CASES: readonly Case[] = queueCases({
     const id = await scene.send('1', { ...deduplicated('drop'), delay: 60_000 })
     checkEqual(await scene.driver.messages.remove(scene.name, id, {}), true, 'removed')
     await scene.send('2', deduplicated('drop'))
-    checkEqual(await scene.drain(), ['2'], 'messages')
+    await scene.checkDrained(['2'], 'messages')
   },
 })

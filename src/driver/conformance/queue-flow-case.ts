@@ -1,7 +1,7 @@
 /** Conformance cases of queues: flows, and waiting for results. */
 
 import type { Delivery, EndOfChild, IfDead, InspectedMessage, OutgoingFlow } from '../contract.ts'
-import { bytes, type Case, check, checkEqual, checkRejects } from './case.ts'
+import { bytes, type Case, check, checkEqual, checkRejects, limitOf } from './case.ts'
 import { commit, eventually, gather, MESSAGE, only, QueueScene, queueCases, texts } from './message-case.ts'
 
 /** Describes a flow in the scene's queue. Its children are in another queue, and so in other shards. */
@@ -69,7 +69,7 @@ export const FLOW_CASES: readonly Case[] = queueCases({
     const consumer = partsOf(scene, 3)
     const children = await scene.take(consumer, 3)
     for (const child of children.slice(1)) await arrive(scene, child, `done ${texts([child]).join('')}`)
-    checkEqual(await scene.drain(500), [], 'before the last child')
+    await scene.checkDrained([], 'before the last child', 500)
     const known = await scene.driver.flows.children(scene.name, id, {})
     checkEqual(known.filter((result) => result !== undefined).length, 2, 'results so far')
     await arrive(scene, only(children), `done ${texts(children.slice(0, 1)).join('')}`)
@@ -89,15 +89,15 @@ export const FLOW_CASES: readonly Case[] = queueCases({
       else await child.retry(0, bytes('{}'), {})
     }
     await only(await scene.take(consumer, 1)).retry(0, bytes('{}'), {})
-    checkEqual(await scene.drain(500), [], 'while a child is dead')
+    await scene.checkDrained([], 'while a child is dead', 500)
     checkEqual(await scene.driver.messages.redrive(`${context.name}-part`, { limit: 9 }, {}), 1, 'redriven')
     await arrive(scene, only(await scene.take(consumer, 1)), 'B')
-    checkEqual(await scene.drain(1000), ['whole'], 'the flow')
+    await scene.checkDrained(['whole'], 'the flow', 1000)
   },
   async "with `ifDead: 'continue'`, a flow runs without a dead child, and sees which one it was"(scene) {
     if (scene.driver.flows.outcomes === undefined) return
     const { id, left } = await loseChild(scene, 'continue')
-    checkEqual(await scene.drain(500), [], 'while the other child is not done')
+    await scene.checkDrained([], 'while the other child is not done', 500)
     await arrive(scene, left, 'A')
     checkEqual(texts(await scene.take(scene.consume(), 1)), ['whole'], 'the flow')
     const ends = [
@@ -135,9 +135,9 @@ export const FLOW_CASES: readonly Case[] = queueCases({
     await arrive(scene, left, 'A')
     for (const queue of [scene.name, `${scene.name}-part`])
       checkEqual(await scene.driver.messages.redrive(queue, { limit: 9 }, {}), 1, 'redriven')
-    checkEqual(await scene.drain(500), [], 'while the child is not done')
+    await scene.checkDrained([], 'while the child is not done', 500)
     await arrive(scene, only(await scene.take(consumer, 1)), 'B')
-    checkEqual(await scene.drain(1000), ['whole'], 'the flow')
+    await scene.checkDrained(['whole'], 'the flow', 1000)
   },
   async "with `ifDead: 'fail'`, a flow fails at once if its child is a duplicate of a dead letter"(scene) {
     if (scene.driver.flows.outcomes === undefined) return
@@ -191,9 +191,9 @@ export const FLOW_CASES: readonly Case[] = queueCases({
     checkEqual(await Promise.race([third.then(() => 'came'), scene.sleep(300)]), undefined, 'a third child')
     await arrive(scene, one, '1')
     await checkRejects(arrive(scene, one, '1'), 'FENCED')
-    checkEqual(await scene.drain(500), [], 'with one child missing')
+    await scene.checkDrained([], 'with one child missing', 500)
     await arrive(scene, two, '2')
-    checkEqual(await scene.drain(1000), ['whole'], 'the flow')
+    await scene.checkDrained(['whole'], 'the flow', 1000)
     await consumer.return?.()
   },
 })
@@ -205,7 +205,7 @@ export const RESULT_CASES: readonly Case[] = queueCases({
     const [first, second] = await scene.take(scene.consume(2), 2)
     await scene.sleep(200)
     if (first !== undefined) await commit(scene, first, [{ type: 'result', value: bytes('42'), keep: 60_000 }])
-    const soon = await Promise.race([results[0], scene.sleep(500)])
+    const soon = await Promise.race([results[0], scene.sleep(limitOf(scene, 500))])
     checkEqual(soon, bytes('42'), 'the result, soon')
     await second?.acknowledge({})
     checkEqual(await results[1], undefined, 'no result')

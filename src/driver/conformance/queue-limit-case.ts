@@ -1,7 +1,7 @@
 /** Conformance cases of queues: limits, operators' calls, commits with effects, and schedules. */
 
 import type { InspectedMessage, PeekRange } from '../contract.ts'
-import { bytes, type Case, casesOf, check, checkEqual, checkRejects, named } from './case.ts'
+import { bytes, type Case, casesOf, check, checkEqual, checkRejects, named, relaxed } from './case.ts'
 import { commit, eventually, gather, MESSAGE, only, QueueScene, queueCases, texts } from './message-case.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
@@ -23,7 +23,7 @@ export const LIMIT_CASES: readonly Case[] = casesOf({
     checkEqual([texts(dead), dead[0]?.death], [['1'], 'overflow'], 'dead letter')
     const smaller = new QueueScene(context, { limit: 1, overflow: 'drop-oldest' })
     await smaller.send('4')
-    checkEqual(await smaller.drain(), ['4'], 'messages after the limit was lowered')
+    await smaller.checkDrained(['4'], 'messages after the limit was lowered')
   },
   async 'a full queue with `overflow: block` makes the sender wait for room'(context) {
     const scene = new QueueScene(context, { limit: 1, overflow: 'block' })
@@ -38,7 +38,7 @@ export const LIMIT_CASES: readonly Case[] = casesOf({
     const sent = scene.driver.queues.send(scene.queue, MESSAGE, { timeout: 300 })
     const [error] = await Promise.all([checkRejects(sent, 'TIMEOUT'), scene.sleep(400)])
     check(error.code === 'TIMEOUT', 'the error must be TIMEOUT, which says that nothing was sent')
-    checkEqual(await scene.drain(), ['1'], 'messages')
+    await scene.checkDrained(['1'], 'messages')
   },
   async '`concurrency` limits the unsettled messages of all consumers of a queue together'(context) {
     const scene = new QueueScene(context, { concurrency: 2 })
@@ -47,7 +47,7 @@ export const LIMIT_CASES: readonly Case[] = casesOf({
     const deliveries = consumers.flatMap((consumer) => [consumer.next(), consumer.next(), consumer.next()])
     let count = 0
     for (const delivery of deliveries) void delivery.then(({ done }) => (count += done === true ? 0 : 1))
-    await scene.sleep(300)
+    await scene.sleep(relaxed(scene, 300))
     checkEqual(count, 2, 'messages that are out')
     for (const consumer of consumers) await consumer.return?.()
   },
@@ -62,7 +62,7 @@ export const LIMIT_CASES: readonly Case[] = casesOf({
     await consumer.return?.()
   },
   async '`rate` delivers the messages of one period at once, and the rest later'(context) {
-    const scene = new QueueScene(context, { rate: 2, ratePeriodMs: 1000 })
+    const scene = new QueueScene(context, { rate: 2, ratePeriodMs: relaxed(context, 1000) })
     for (let at = 0; at < 4; at++) await scene.send(`${at}`)
     const consumer = scene.consume(10)
     await scene.take(consumer, 2)
@@ -75,7 +75,7 @@ export const LIMIT_CASES: readonly Case[] = casesOf({
     const hourly = { rate: 2, ratePeriodMs: 3_600_000, keyRate: 2, keyRatePeriodMs: 3_600_000 }
     const scene = new QueueScene(context, hourly)
     for (let at = 0; at < 4; at++) await scene.send(`${at}`, { key: 'k' })
-    checkEqual(await scene.drain(), ['0', '1'], 'messages of the first hour')
+    await scene.checkDrained(['0', '1'], 'messages of the first hour')
   },
   async 'a delivery carries the time limit of its attempt, which the rules of the queue set'(context) {
     const { name, driver } = new QueueScene(context)
@@ -94,10 +94,10 @@ export const LIMIT_CASES: readonly Case[] = casesOf({
     const scene = new QueueScene(context)
     await scene.driver.queueAdmin.pause(context.name, true, {})
     await scene.send('a')
-    checkEqual(await scene.drain(200), [], 'while paused')
+    await scene.checkDrained([], 'while paused', 200)
     checkEqual((await scene.driver.queueAdmin.stats(context.name, {})).isPaused, true, 'isPaused')
     await scene.driver.queueAdmin.pause(context.name, false, {})
-    checkEqual(await scene.drain(), ['a'], 'once resumed')
+    await scene.checkDrained(['a'], 'once resumed')
   },
 })
 
@@ -119,7 +119,7 @@ export const OPERATOR_CASES: readonly Case[] = queueCases({
     const seen = await gather(scene.driver.messages.peek(scene.name, 'waiting', { limit: 2 }))
     checkEqual(texts(seen), ['1', '2'], 'the first two')
     checkEqual(only(seen).attempts, 0, 'attempts')
-    checkEqual(await scene.drain(), ['1', '2', '3'], 'messages')
+    await scene.checkDrained(['1', '2', '3'], 'messages')
   },
   async '`peek` continues behind the message `after`, even if that is gone'(scene) {
     const ids: string[] = []
@@ -190,20 +190,20 @@ export const OPERATOR_CASES: readonly Case[] = queueCases({
   async '`move` gives a message a new due time, and returns false when the message is gone'(scene) {
     const id = await scene.send('a', { delay: 60_000 })
     checkEqual(await scene.driver.messages.move(scene.name, id, { dueAt: 1 }, {}), true, 'moved')
-    checkEqual(await scene.drain(1000), ['a'], 'messages')
+    await scene.checkDrained(['a'], 'messages', 1000)
     checkEqual(await scene.driver.messages.move(scene.name, id, { dueAt: 1 }, {}), false, 'moved when gone')
   },
   async '`remove` prevents the delivery of a message, and returns false when the message is gone'(scene) {
     const id = await scene.send('a', { delay: 300 })
     checkEqual(await scene.driver.messages.remove(scene.name, id, {}), true, 'removed')
     checkEqual(await scene.driver.messages.remove(scene.name, id, {}), false, 'removed again')
-    checkEqual(await scene.drain(600), [], 'messages')
+    await scene.checkDrained([], 'messages', 600)
   },
   async 'other messages are delivered after the only message of a key was removed'(scene) {
     const id = await scene.send('a', { key: 'ann' })
     await scene.driver.messages.remove(scene.name, id, {})
     await scene.send('b', { key: 'bob' })
-    checkEqual(await scene.drain(), ['b'], 'messages')
+    await scene.checkDrained(['b'], 'messages')
   },
   async '`purge` removes messages, returns their number, and revokes their deliveries'(scene) {
     scene.needs?.('queues.revoke')
@@ -211,7 +211,7 @@ export const OPERATOR_CASES: readonly Case[] = queueCases({
     const held = only(await scene.take(scene.consume(), 1))
     checkEqual(await scene.driver.queueAdmin.purge(scene.name, 'all', {}), 2, 'purged')
     await checkRejects(held.acknowledge({}), 'FENCED')
-    checkEqual(await scene.drain(), [], 'messages')
+    await scene.checkDrained([], 'messages')
   },
   async '`redrive` brings back dead letters by reason and number, the oldest first, with their attempts at 0'(scene) {
     for (const text of ['1', '2', '3']) await scene.send(text)
@@ -225,7 +225,7 @@ export const OPERATOR_CASES: readonly Case[] = queueCases({
       1,
       'one by reason',
     )
-    checkEqual(await scene.drain(), ['1'], 'the oldest')
+    await scene.checkDrained(['1'], 'the oldest')
     checkEqual(await scene.driver.messages.redrive(scene.name, { limit: 10 }, {}), 2, 'the others')
     const [message] = await scene.take(scene.consume(), 1)
     checkEqual([message?.attempt, texts(message === undefined ? [] : [message])], [1, ['2']], 'attempt and payload')
@@ -238,7 +238,7 @@ export const OPERATOR_CASES: readonly Case[] = queueCases({
     await consumer.return?.()
     checkEqual(await scene.driver.messages.redrive(scene.name, { ids: ids.slice(1) }, {}), 2, 'those that were dead')
     checkEqual(await scene.driver.messages.redrive(scene.name, { ids: ids.slice(1) }, {}), 0, 'nothing the second time')
-    checkEqual(await scene.drain(), ['2', '3', '4'], 'order')
+    await scene.checkDrained(['2', '3', '4'], 'order')
   },
   async '`redrive` and `purge` handle thousands of messages in one call'(scene) {
     const sent = 11_000
@@ -290,7 +290,7 @@ export const EFFECT_CASES: readonly Case[] = queueCases({
     checkEqual((await context.driver.maps.get(map, 'k', {})).value, bytes('1'), 'value')
     const next = scene.driver.queues.consume(queue, { consumer: 'c', credit: 1 })[Symbol.asyncIterator]()
     checkEqual(texts(await scene.take(next, 1)), ['b'], 'what was sent')
-    checkEqual(await scene.drain(), [], 'the message is done')
+    await scene.checkDrained([], 'the message is done')
   },
   async 'a commit that publishes sets the rules of the topic, and spreads records without a key over partitions'(
     scene,
@@ -388,9 +388,10 @@ export const SCHEDULE_CASES: readonly Case[] = queueCases({
   async 'a paused schedule does not fire, even if it is set again, and `missed` decides about the skipped times'(
     scene,
   ) {
+    const every = relaxed(scene, 3000)
     const [skip, all] = [
-      { ...RULE, rule: { every: 3000 } },
-      { ...RULE, rule: { every: 3000 }, missed: 'all', payload: bytes('tock') },
+      { ...RULE, rule: { every } },
+      { ...RULE, rule: { every }, missed: 'all', payload: bytes('tock') },
     ] as const
     const set = async (): Promise<void> => {
       await scene.driver.schedules.schedule(scene.queue, 'skip', skip, {})
@@ -420,7 +421,7 @@ export const SCHEDULE_CASES: readonly Case[] = queueCases({
       ],
       'while paused',
     )
-    checkEqual(await scene.drain(4300), [], 'messages while paused')
+    await scene.checkDrained([], 'messages while paused', every + 1300)
     await pause(false)
     checkEqual(
       await state(),
@@ -430,7 +431,7 @@ export const SCHEDULE_CASES: readonly Case[] = queueCases({
       ],
       'resumed',
     )
-    checkEqual(await scene.drain(600), ['tock'], 'what was missed')
+    await scene.checkDrained(['tock'], 'what was missed', 600)
     await pause(true)
     checkEqual(
       await scene.driver.schedules.pauseSchedule({ queue: scene.name, id: 'none' }, true, {}),
@@ -444,9 +445,9 @@ export const SCHEDULE_CASES: readonly Case[] = queueCases({
   },
   async '`unschedule` ends a schedule: it fires no more'(scene) {
     await scene.driver.schedules.schedule(scene.queue, 's', { ...RULE, rule: { every: 200 } }, {})
-    await eventually(scene, 'the schedule has fired', async () => (await scene.drain(100)).length > 0)
+    await eventually(scene, 'the schedule has fired', async () => (await scene.drain(100, 1)).length > 0)
     await scene.driver.schedules.unschedule(scene.name, 's', {})
-    await scene.drain(100)
-    checkEqual(await scene.drain(600), [], 'messages')
+    await scene.drain(relaxed(scene, 100))
+    await scene.checkDrained([], 'messages', 600)
   },
 })

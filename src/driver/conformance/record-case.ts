@@ -2,7 +2,7 @@
 
 import type { StoredValue } from '../contract.ts'
 import type { Case, CaseContext } from './case.ts'
-import { bytes, casesOf, check, checkEqual, checkRejects } from './case.ts'
+import { bytes, casesOf, check, checkEqual, checkRejects, patiently } from './case.ts'
 
 const VALUE_BYTES = 1024 * 1024
 const KEY_BYTES = 4096
@@ -108,7 +108,7 @@ export const CONDITION_CASES: readonly Case[] = casesOf({
   },
   async 'writes of one caller to one key take effect in the order of their calls'(context) {
     const { driver, name: map } = context
-    const calls = Array.from({ length: 50 }, (_, at) => driver.maps.set(map, 'a', bytes(`${at}`), {}))
+    const calls = Array.from({ length: 50 }, (_, at) => driver.maps.set(map, 'a', bytes(`${at}`), patiently(context)))
     const revisions = (await Promise.all(calls)).map(({ revision }) => revision)
     checkEqual((await present(context, 'a')).value, bytes('49'), 'value')
     check(

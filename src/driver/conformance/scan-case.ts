@@ -2,7 +2,7 @@
 
 import type { KeyRange } from '../contract.ts'
 import type { Case, CaseContext } from './case.ts'
-import { bytes, casesOf, check, checkEqual, collect, FORWARD, rejection, scanKeys, WHOLE } from './case.ts'
+import { bytes, casesOf, check, checkEqual, collect, FORWARD, patiently, rejection, scanKeys, WHOLE } from './case.ts'
 
 /**
  * Keys in the order of their UTF-8 bytes; UTF-16 would place the surrogate pair of U+10000 before U+E000 and U+FFFD.
@@ -82,7 +82,7 @@ export const SCAN_CASES: readonly Case[] = casesOf({
   async 'a scan yields 6 MiB of large values whole'(context) {
     const value = new Uint8Array(256 * 1024).fill(7)
     const keys = Array.from({ length: 24 }, (_, at) => `large-${String(at).padStart(2, '0')}`)
-    await Promise.all(keys.map((key) => context.driver.maps.set(context.name, key, value, {})))
+    await Promise.all(keys.map((key) => context.driver.maps.set(context.name, key, value, patiently(context))))
     const entries = await collect(context.driver.maps.scan(context.name, WHOLE, FORWARD))
     checkEqual(
       entries.map(({ key }) => key),
@@ -137,6 +137,9 @@ export const SCAN_CASES: readonly Case[] = casesOf({
   },
 })
 
-async function fill({ driver, name: map }: CaseContext, keys: readonly string[]): Promise<void> {
-  await Promise.all(keys.map((key) => driver.maps.set(map, key, bytes(`value of ${key}`), {})))
+/** Writes a hundred keys at a time, so that the calls of other cases do not wait long behind them. */
+async function fill(context: CaseContext, keys: readonly string[]): Promise<void> {
+  const set = (key: string): Promise<unknown> =>
+    context.driver.maps.set(context.name, key, bytes(`value of ${key}`), patiently(context))
+  for (let at = 0; at < keys.length; at += 100) await Promise.all(keys.slice(at, at + 100).map(set))
 }

@@ -33,6 +33,11 @@ export interface FacetContext {
   readonly connect: () => Promise<Driver | FacetDriver>
   /** Waits for `duration` milliseconds of the driver's clock, which may be virtual. */
   readonly sleep: (duration: Millis) => Promise<void>
+  /**
+   * For how many milliseconds the machine or the engine may stall. Cases lengthen their leases, delays and waits by it.
+   * Set it to a few seconds on the real clock. Default: 0.
+   */
+  readonly slack?: Millis | undefined
 }
 
 /** A conformance case: one promise of the driver contract, as a sentence. */

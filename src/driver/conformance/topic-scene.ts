@@ -1,5 +1,5 @@
 import type { NamedTopic, Published, RecordBatch, SubscribeOptions, TopicRules } from '../contract.ts'
-import { bytes, type Case, type CaseContext, ConformanceError, casesIn, type Runs } from './case.ts'
+import { bytes, type Case, type CaseContext, ConformanceError, casesIn, limitOf, type Runs } from './case.ts'
 import { texts } from './message-case.ts'
 
 const NO_LIMIT = Number.POSITIVE_INFINITY
@@ -12,6 +12,7 @@ export class TopicScene implements CaseContext {
   readonly connect: CaseContext['connect']
   readonly topic: NamedTopic
   readonly sleep: CaseContext['sleep']
+  readonly slack: CaseContext['slack']
   readonly needs: CaseContext['needs']
 
   constructor(context: CaseContext, rules: Partial<TopicRules> = {}) {
@@ -20,6 +21,7 @@ export class TopicScene implements CaseContext {
     this.connect = context.connect
     this.topic = { name: context.name, rules: { ...RULES, ...rules } }
     this.sleep = context.sleep
+    this.slack = context.slack
     this.needs = context.needs
   }
 
@@ -41,7 +43,7 @@ export class TopicScene implements CaseContext {
 
   /** Waits for a batch that was requested earlier. The time limit begins now. */
   async arrival(requested: Promise<IteratorResult<RecordBatch>>): Promise<RecordBatch> {
-    const next = await Promise.race([requested, this.sleep(5000)])
+    const next = await Promise.race([requested, this.sleep(limitOf(this, 5000))])
     if (next === undefined || next.done === true) throw new ConformanceError('wanted a batch, found none')
     return next.value
   }

@@ -1,5 +1,5 @@
 import type { RecordBatch } from '../contract.ts'
-import { type Case, casesOf, check, checkEqual, checkRejects, named } from './case.ts'
+import { type Case, casesOf, check, checkEqual, checkRejects, limitOf, named, relaxed } from './case.ts'
 import { GROUP_DELETES, TOPIC_DELETES } from './delete-case.ts'
 import { eventually, texts } from './message-case.ts'
 import { TopicScene, topicCases } from './topic-scene.ts'
@@ -46,7 +46,7 @@ const RECORDS: readonly Case[] = topicCases({
     await scene.publish('before')
     const reader = scene.subscribe()
     const batch = reader.next()
-    await scene.sleep(300)
+    await scene.sleep(relaxed(scene, 300))
     await scene.publish('after')
     checkEqual(texts((await scene.arrival(batch)).records), ['after'], 'records')
   },
@@ -81,13 +81,17 @@ const RECORDS: readonly Case[] = topicCases({
     await scene.publishAll('c')
     const reader = scene.subscribe({ group: 'g', batch: 1 })
     const a = await scene.next(reader)
-    check(a.lag.ms >= 500 && a.lag.ms < 5000, `the lag after the first batch must be 500 to 5000 ms, got ${a.lag.ms}`)
+    const most = limitOf(scene, 5000)
+    check(
+      a.lag.ms >= 500 && a.lag.ms < most,
+      `the lag after the first batch must be 500 to ${most} ms, got ${a.lag.ms}`,
+    )
     const lag = async (): Promise<number> => {
       const [group] = await scene.driver.topicAdmin.groups(scene.name, {})
       return group?.partitions[0]?.lagMs ?? Number.NaN
     }
     const before = await lag()
-    check(before >= 500 && before < 5000, `the lag of the group must be 500 to 5000 ms, got ${before}`)
+    check(before >= 500 && before < most, `the lag of the group must be 500 to ${most} ms, got ${before}`)
     await scene.next(reader)
     const c = await scene.next(reader)
     checkEqual(c.lag, { records: 0, ms: 0 }, 'lag at the end')
@@ -123,7 +127,7 @@ const RECORDS: readonly Case[] = topicCases({
     for (const topic of [one, two, deep]) await topic.publish('before')
     const reader = scene('*').subscribe()
     const batch = one.next(reader)
-    await one.sleep(300)
+    await one.sleep(relaxed(one, 300))
     await deep.publish('deep')
     await one.publish('1')
     await two.publish('2')
@@ -137,7 +141,7 @@ const RECORDS: readonly Case[] = topicCases({
     await one.publish('before')
     const reader = scene('>').subscribe()
     const batch = one.next(reader)
-    await one.sleep(300)
+    await one.sleep(relaxed(one, 300))
     await two.publishAll('1', '2')
     await scene('three').publish('3', 'k')
     const records = [...(await batch).records]
@@ -166,7 +170,7 @@ const GROUPS: readonly Case[] = topicCases({
     await scene.publishAll('a')
     const first = scene.subscribe({ group: 'g', from: 'latest' })
     const batch = first.next()
-    await scene.sleep(500)
+    await scene.sleep(relaxed(scene, 500))
     await scene.publishAll('b')
     checkEqual(texts((await scene.arrival(batch)).records), ['b'], 'first batch')
     await first.return?.()
@@ -207,7 +211,7 @@ const GROUPS: readonly Case[] = topicCases({
       const owned = (await topicAdmin.groups(context.name, {})).flatMap(({ members }) => members)
       return owned.length === 6 && owned.every(({ partitions }) => partitions.length > 0)
     })
-    await scene.sleep(300)
+    await scene.sleep(relaxed(scene, 300))
     for (const text of sent) await scene.publish(text, text)
     const all = (readers: readonly AsyncIterator<RecordBatch>[]): string[] =>
       readers.flatMap((reader) => got.get(reader) ?? [])

@@ -46,7 +46,7 @@ export const TRANSACTION_CASES: readonly Case[] = casesOf({
     const message = { type: 'send', queue: scene.queue, message: MESSAGE } as const
     await checkRejects(commit(context, [message, set(map, '2'), other]), 'CONFLICT')
     checkEqual((await context.driver.maps.get(map, 'k', {})).value, bytes('1'), 'value')
-    checkEqual(await scene.drain(), [], 'messages')
+    await scene.checkDrained([], 'messages')
   },
   async 'a transaction fails if a key that it expects was written, deleted or created meanwhile'(context) {
     const { maps } = context.driver
