@@ -6,8 +6,9 @@
 import { defineConfig } from 'vitest/config'
 import type { ProjectConfig } from 'vitest/node'
 
-/** The tests in these folders start programs, and wait for them. `maxWorkers` files run at a time. */
+/** The folders of long tests, by the name of their project. `maxWorkers` files of a project run at a time. */
 const LONG_FOLDERS = {
+  simulation: { folders: ['simulation'], maxWorkers: '100%' },
   process: { folders: ['process', 'browser', 'guide', 'examples'], maxWorkers: 3 },
   engine: { folders: ['engine'], maxWorkers: 4 },
   package: { folders: ['package'], maxWorkers: 2 },

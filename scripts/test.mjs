@@ -25,6 +25,9 @@ const scratch = mkdtempSync(join(tmpdir(), 'troupe-test-'))
 const LOW_PRIORITY = 19
 const MOST_NAMED = 20
 
+let isInterrupted = false
+for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => (isInterrupted = true))
+
 const counts = await runChosen(process.argv.slice(2))
 rmSync(scratch, { recursive: true, force: true })
 const passed = counts.reduce((sum, count) => sum + count.passed, 0)
@@ -44,7 +47,21 @@ async function runChosen(words) {
   if (selection.length > 0) return [await run(selection)]
   if (words.length === 0) return [await run(['--project', 'core', '--tagsFilter', '!long'])]
   // Tests with real processes often wait, and so leave time to those on virtual time.
-  return Promise.all([run(['--project', '!core']), runBeside(['--project', 'core', '--tagsFilter', 'long'])])
+  const output = join(scratch, 'output.txt')
+  const [real, virtual] = await Promise.all([
+    run(['--project', 'process', '--project', 'engine', '--project', 'package']),
+    runOnVirtualTime(openSync(output, 'a')),
+  ])
+  // Print this output last, so that it does not mix with that of the other run.
+  process.stdout.write(readFileSync(output))
+  return [real, ...virtual]
+}
+
+/** @param {number} output */
+async function runOnVirtualTime(output) {
+  const simulated = await run(['--project', 'simulation'], output)
+  if (isInterrupted) return [simulated]
+  return [simulated, await run(['--project', 'core', '--tagsFilter', 'long'], output)]
 }
 
 /**
@@ -53,8 +70,8 @@ async function runChosen(words) {
  * @returns {Promise<Count>}
  */
 async function run(words, output = 'inherit') {
-  const report = join(scratch, `count-${output}.json`)
-  const reporters = ['--reporter=default', '--reporter=./scripts/test-reporter.mjs']
+  const report = join(mkdtempSync(join(scratch, 'run-')), 'count.json')
+  const reporters = ['--reporter=default', '--hideSkippedTests', '--reporter=./scripts/test-reporter.mjs']
   const filter = process.env.CAMPAIGN === undefined ? ['--tagsFilter', '!campaign'] : []
   const vitest = spawn(
     process.execPath,
@@ -68,17 +85,6 @@ async function run(words, output = 'inherit') {
   const count = existsSync(report) ? JSON.parse(readFileSync(report, 'utf8')) : { passed: 0, failed: [], skipped: [] }
   if (count.failed.length === 0 && (code !== 0 || count.passed === 0))
     count.failed.push('vitest ended early, or ran no test')
-  return count
-}
-
-/**
- * Prints the output when the run has ended, so that it does not mix with that of the other run.
- * @param {string[]} words
- */
-async function runBeside(words) {
-  const output = join(scratch, 'output.txt')
-  const count = await run(words, openSync(output, 'w'))
-  process.stdout.write(readFileSync(output))
   return count
 }
 

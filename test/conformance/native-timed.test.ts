@@ -32,8 +32,9 @@ for (const [subject, cases] of Object.entries(suites)) {
     ['with a connection to each', true],
     ['with a connection to one, which forwards', false],
   ])(`the native driver keeps the promises of ${subject}, over three nodes, %s`, (_, isDirect) => {
+    const tags = isDirect ? [] : ['long']
     for (const promise of cases)
-      test(promise.name, async () => expect(await runInVirtualTime(promise, isDirect)).toBeUndefined())
+      test(promise.name, { tags }, async () => expect(await runInVirtualTime(promise, isDirect)).toBeUndefined())
   })
 }
 

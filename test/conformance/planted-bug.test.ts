@@ -138,12 +138,18 @@ const BUGS: Readonly<Record<string, Bug>> = {
 }
 
 describe('planted bugs', () => {
-  test.each(Object.entries(BUGS))('the conformance suite finds the bug of a driver in which %s', async (_, bug) => {
-    const broken = await brokenPromises(bug)
-    expect(broken.length).toBeGreaterThan(0)
-  })
+  test.each(Object.entries(BUGS))(
+    'the conformance suite finds the bug of a driver in which %s',
+    { tags: 'long' },
+    async (_, bug) => {
+      const broken = await brokenPromises(bug)
+      expect(broken.length).toBeGreaterThan(0)
+    },
+  )
 
-  test('the conformance suite reports no failure for a correct driver, even if the driver answers late', async () => {
+  test('the conformance suite reports no failure for a correct driver, even if the driver answers late', {
+    tags: 'long',
+  }, async () => {
     expect(await brokenPromises(() => ({}))).toEqual([])
     const late: Bug = ({ get, set }) => ({
       get: (...call) => later(() => get(...call)),

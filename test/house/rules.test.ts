@@ -309,7 +309,7 @@ describe.each([
   { name: 'dependency-cruiser', violations: layers, find: cruise },
   { name: 'biome', violations: style, find: lintStyle },
   { name: 'oxlint', violations: purity, find: lintPromises },
-])('$name', ({ violations, find }) => {
+])('$name', { tags: 'long' }, ({ violations, find }) => {
   let found: readonly string[] = []
   let foundInValidFiles: readonly string[] = []
 
@@ -330,7 +330,7 @@ describe.each([
   })
 })
 
-test('no file silences a linter', () => {
+test('no file silences a linter', { tags: 'long' }, () => {
   const silencers = /(?:\/[/*]|#)\s*(?:(?:biome|oxlint|eslint)-(?:ignore|disable)|@ts-(?:ignore|nocheck))/
   const files = ['src', 'console', 'test', 'bench', 'examples', 'scripts'].flatMap((folder) =>
     filesIn(join(root, folder)),

@@ -9,7 +9,8 @@ const resultOf = (seed: number, failure: string | undefined): string =>
   failure === undefined ? 'all promises kept' : `${failure}\nreplay: npm run sim -- --seed ${seed} --trace`
 
 describe('a simulated cluster keeps its promises', () => {
-  const seeds = [1, 2, 3, 4, 5]
+  // `test/smoke/workloads.test.ts` has the first two.
+  const seeds = [3, 4, 5]
   test.each(seeds)('a cluster keeps all promises under the faults of seed %i', async (seed) => {
     const { failure } = await simulate({ seed, virtualSeconds: 15 })
     expect(resultOf(seed, failure)).toBe('all promises kept')

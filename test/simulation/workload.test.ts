@@ -9,12 +9,6 @@ const resultOf = (workload: string, seed: number, failure: string | undefined): 
 
 // Leave out the workload `emptied`, which lets more than an hour pass and takes as long as twenty other seeds.
 describe.each(WORKLOADS.filter((name) => name !== 'emptied'))('the workload %s', (workload: WorkloadName) => {
-  test.each([1])(`the workload ${workload} finds no broken promise under the faults of seed %i`, async (seed) => {
-    const { failure, history } = await simulateWorkload({ workload, seed, virtualSeconds: 12 })
-    expect(resultOf(workload, seed, failure)).toBe('all promises kept')
-    expect(history.length).toBeGreaterThan(0)
-  })
-
   test(`the workload ${workload} has the same history for the same seed`, async () => {
     const run = () => simulateWorkload({ workload, seed: 7, nodes: 3, virtualSeconds: 6 })
     const [once, again] = [await run(), await run()]

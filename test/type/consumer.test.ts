@@ -33,7 +33,7 @@ test.each([
   ['a CommonJS module under nodenext', 'main.cts', 'nodenext --moduleResolution nodenext'],
   ['what a bundler takes', 'main.mts', 'esnext --moduleResolution bundler'],
   ['a CommonJS module that knows no exports', 'main.cts', `commonjs ${OLD} --ignoreDeprecations 6.0`],
-])('TypeScript finds correct types for %s', (_, name, module) => {
+])('TypeScript finds correct types for %s', { tags: 'long' }, (_, name, module) => {
   const compiler = join(root, 'node_modules', module.includes(OLD) ? COMPILERS.old : COMPILERS.new)
   const words = [...FLAGS, '--typeRoots', join(root, 'node_modules', '@types'), '--module', ...module.split(' '), name]
   const { status, stdout } = spawnSync(process.execPath, [compiler, ...words], { cwd: project, encoding: 'utf8' })

@@ -58,7 +58,7 @@ describe('a group of actors', () => {
     expect(heard).toEqual([['to all'], ...Array.from({ length: 5 }, () => ['to all', 'to others'])])
   })
 
-  test('a broadcast reaches 30,000 members in three programs once within 200 ms', async () => {
+  test('a broadcast reaches 30,000 members in three programs once within 200 ms', { tags: 'long' }, async () => {
     const world = await openRemoteWorld(NODES)
     const heard = new Map<string, number>()
     const member = defineActor('member', {
@@ -126,7 +126,9 @@ describe('a group of actors', () => {
     expect(seen.at(-1)).toBe('end')
   })
 
-  test('when a thousand members leave an actor group at random moments, every watch learns that all have left', async () => {
+  test('when a thousand members leave an actor group at random moments, every watch learns that all have left', {
+    tags: 'long',
+  }, async () => {
     const world = await openRemoteWorld(NODES)
     const [one, two] = [world.open('n1'), world.open('n2')]
     const actor = await spawn(world, one)
@@ -167,7 +169,9 @@ describe('a group of actors', () => {
     expect(seen).toEqual(['members bob cyd', 'left bob', 'left cyd'])
   })
 
-  test('thousands of members stay while their program reconnects, leave within 1 s when it drains, and within 10 s when its node is killed', async () => {
+  test('thousands of members stay while their program reconnects, leave within 1 s when it drains, and within 10 s when its node is killed', {
+    tags: 'long',
+  }, async () => {
     const world = await openRemoteWorld(NODES)
     const [one, two, three] = [world.open('n1'), world.open('n2'), world.open('n3')]
     for (const [meta, { troupe }] of Object.entries({ two, three })) {

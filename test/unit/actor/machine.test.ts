@@ -22,7 +22,9 @@ const gate = (count: number) =>
   })
 
 describe('a state machine', () => {
-  test('a state machine handles postponed events in their order after a change of its state, however many there are', async () => {
+  test('a state machine handles postponed events in their order after a change of its state, however many there are', {
+    tags: 'long',
+  }, async () => {
     const { troupe } = openWorld()
     const one = await troupe.spawn(gate(1_000_000))
     const visitors = Array.from({ length: 150_000 }, (_, at) => at)

@@ -45,7 +45,9 @@ test('actors that each spawn a successor and end do not stay in memory', async (
   await last.stop()
 })
 
-test('a program forgets another one that has left as soon as no reference to its actors remains', async () => {
+test('a program forgets another one that has left as soon as no reference to its actors remains', {
+  tags: 'long',
+}, async () => {
   const { open, settled, cluster } = await openRemoteWorld()
   const [near, far] = [open('n1').troupe, open('n2').troupe]
   const { id } = await settled(far.spawn(quiet))

@@ -10,7 +10,9 @@ const NODES = ['n1', 'n2', 'n3']
 const codeOf = (error: { code?: unknown }): unknown => error.code
 
 describe('a name in the whole cluster', () => {
-  test('when five programs register an actor under the same name, one succeeds, the others fail with CONFLICT, and all find the actor of the first', async () => {
+  test('when five programs register an actor under the same name, one succeeds, the others fail with CONFLICT, and all find the actor of the first', {
+    tags: 'long',
+  }, async () => {
     const world = await openRemoteWorld(NODES)
     const programs = Array.from({ length: 5 }, (_, at) => world.open(NODES[at % 3] ?? ''))
     let token = 0n
@@ -31,7 +33,7 @@ describe('a name in the whole cluster', () => {
     }
   })
 
-  test('as soon as an actor has ended, another actor in any program can get its name', async () => {
+  test('as soon as an actor has ended, another actor in any program can get its name', { tags: 'long' }, async () => {
     const world = await openRemoteWorld(NODES)
     const [one, two] = [world.open('n1'), world.open('n2')]
     for (let round = 0; round < 20; round++) {

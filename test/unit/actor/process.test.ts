@@ -107,7 +107,9 @@ test('once calls with many different timeouts are answered, none of their timers
 })
 
 describe('a full mailbox', () => {
-  test('when a large message arrives in a full mailbox that drops old messages, as many of them are dropped as the large one needs', async () => {
+  test('when a large message arrives in a full mailbox that drops old messages, as many of them are dropped as the large one needs', {
+    tags: 'long',
+  }, async () => {
     const { troupe } = openWorld()
     const sizes: number[] = []
     let go: () => void = () => {}

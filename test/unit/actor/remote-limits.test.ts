@@ -46,7 +46,7 @@ test('a message from another program to an actor that has ended counts as lost',
   expect(far.warnings).toEqual(['`give` for an actor is lost: it has ended'])
 })
 
-test('broadcasts to a program for which 16 MiB wait already are lost and counted', async () => {
+test('broadcasts to a program for which 16 MiB wait already are lost and counted', { tags: 'long' }, async () => {
   const { settled, cluster, near, far } = await scene()
   await settled(far.troupe.group('room').join(await settled(far.troupe.spawn(store))))
   await cluster.run(20)

@@ -2,8 +2,9 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { BytePool } from '../../../src/base/byte-pool.ts'
 import { ValueCodec } from '../../../src/base/codec.ts'
+import { testRuns } from '../../seeds.ts'
 
-test('values that are encoded into one pool do not overwrite each other', () => {
+testRuns('values that are encoded into one pool do not overwrite each other', 30, (numRuns) => {
   const codec = new ValueCodec()
   fc.assert(
     fc.property(fc.array(fc.nat(5000), { minLength: 20 }), (lengths) => {
@@ -12,7 +13,7 @@ test('values that are encoded into one pool do not overwrite each other', () => 
       const encoded = values.map((value) => codec.encode(value, undefined, pool))
       expect(encoded.map((bytes) => codec.decode(bytes))).toEqual(values)
     }),
-    { numRuns: 30 },
+    { numRuns },
   )
 })
 

@@ -4,6 +4,7 @@ import { Packr } from 'msgpackr'
 import { describe, expect, test } from 'vitest'
 import { ValueCodec } from '../../../src/base/codec.ts'
 import { isTroupeError, TroupeError } from '../../../src/base/error.ts'
+import { testRuns } from '../../seeds.ts'
 import { isSame } from './same.ts'
 
 const codec = new ValueCodec()
@@ -11,12 +12,12 @@ const roundTrip = (value: unknown) => codec.decode(codec.encode(value))
 const refusal = (code: string, path: string) => expect.objectContaining({ code, details: { path } })
 
 describe('ValueCodec', () => {
-  test('a value that was encoded and decoded is what `structuredClone` would give', () => {
+  testRuns('a value that was encoded and decoded is what `structuredClone` would give', 1000, (numRuns) => {
     fc.assert(
       fc.property(graphs, (value) => {
         expect(isSame(roundTrip(value), cloneOf(value))).toBe(true)
       }),
-      { numRuns: 1000 },
+      { numRuns },
     )
   })
 
@@ -148,24 +149,28 @@ describe('ValueCodec', () => {
     expect(first.buffer.byteLength).toBe(first.length)
   })
 
-  test('decoding damaged bytes returns a value or throws DATA_DAMAGED, and the codec still works afterwards', () => {
-    const samples = [{ a: [1, 'x'.repeat(40)], b: new Map([[1, new Date(3)]]) }, [1.5, -3n, null], new Error('e')]
-    const encoded = samples.map((sample) => codec.encode(sample))
-    const mutations = fc.array(fc.tuple(fc.nat(), fc.integer({ min: 0, max: 255 })), { minLength: 1, maxLength: 4 })
-    fc.assert(
-      fc.property(fc.constantFrom(...encoded), mutations, fc.nat(), (bytes, changes, cut) => {
-        const damaged = bytes.slice(0, bytes.length - (cut % 4))
-        for (const [at, value] of changes) damaged[at % damaged.length] = value
-        try {
-          codec.decode(damaged)
-        } catch (error) {
-          if (!isTroupeError(error, 'DATA_DAMAGED')) throw error
-        }
-        expect(roundTrip(samples)).toEqual(samples)
-      }),
-      { numRuns: 500 },
-    )
-  })
+  testRuns(
+    'decoding damaged bytes returns a value or throws DATA_DAMAGED, and the codec still works afterwards',
+    500,
+    (numRuns) => {
+      const samples = [{ a: [1, 'x'.repeat(40)], b: new Map([[1, new Date(3)]]) }, [1.5, -3n, null], new Error('e')]
+      const encoded = samples.map((sample) => codec.encode(sample))
+      const mutations = fc.array(fc.tuple(fc.nat(), fc.integer({ min: 0, max: 255 })), { minLength: 1, maxLength: 4 })
+      fc.assert(
+        fc.property(fc.constantFrom(...encoded), mutations, fc.nat(), (bytes, changes, cut) => {
+          const damaged = bytes.slice(0, bytes.length - (cut % 4))
+          for (const [at, value] of changes) damaged[at % damaged.length] = value
+          try {
+            codec.decode(damaged)
+          } catch (error) {
+            if (!isTroupeError(error, 'DATA_DAMAGED')) throw error
+          }
+          expect(roundTrip(samples)).toEqual(samples)
+        }),
+        { numRuns },
+      )
+    },
+  )
 })
 
 function bytesOf(base64: string): Uint8Array {
@@ -276,7 +281,7 @@ test.each([63, 64, 127, 128, 255, 256])('the number %i has the same bytes as msg
   expect([...codec.encode(number)].slice(1)).toEqual([...new Packr({ structuredClone: true }).pack(number)])
 })
 
-test('short values have the same bytes as msgpackr gives them, and are decoded like them', () => {
+testRuns('short values have the same bytes as msgpackr gives them, and are decoded like them', 600, (numRuns) => {
   const packr = new Packr({ structuredClone: true, moreTypes: true, useToJSON: false, copyBuffers: true })
   const item = fc.oneof(
     fc.integer({ min: -300, max: 70_000 }),
@@ -301,7 +306,7 @@ test('short values have the same bytes as msgpackr gives them, and are decoded l
         expect(() => codec.decode(cut)).toThrow(expect.objectContaining({ code: 'DATA_DAMAGED' }))
       }
     }),
-    { numRuns: 600 },
+    { numRuns },
   )
 })
 

@@ -1,6 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { CronTimes, planCron } from '../../../src/base/cron.ts'
+import { testRuns } from '../../seeds.ts'
 
 const micros = (text: string) => new Date(text).getTime() * 1000
 const next = (spec: string, timeZone: string, after: string, count = 3) =>
@@ -68,25 +69,29 @@ describe('the next times of a cron', () => {
     expect(next('0 0 0 1 1 * 2400', 'UTC', '2026-01-01T00:00:00Z')).toEqual([])
   })
 
-  test('the next times of a cron expression are the same whether they are computed one by one or all at once', () => {
-    const specs = fc.constantFrom('*/7 * * * *', '30 2 * * *', '0 0 29 2 *', '*/13 */5 2 * * *', '0 0 L * *')
-    const zones = fc.constantFrom('UTC', 'Europe/Berlin', 'America/St_Johns', 'Pacific/Apia')
-    const seconds = fc.integer({ min: 0, max: 4_000_000_000 })
-    fc.assert(
-      fc.property(specs, zones, seconds, (spec, timeZone, start) => {
-        const afterMicros = start * 1_000_000
-        const together = planCron(spec, timeZone, afterMicros, 6)
-        let at = afterMicros
-        for (const expected of together) {
-          const [found = 0] = planCron(spec, timeZone, at, 1)
-          expect(found).toBe(expected)
-          expect(found).toBeGreaterThan(at)
-          at = found
-        }
-      }),
-      { numRuns: 50 },
-    )
-  })
+  testRuns(
+    'the next times of a cron expression are the same whether they are computed one by one or all at once',
+    50,
+    (numRuns) => {
+      const specs = fc.constantFrom('*/7 * * * *', '30 2 * * *', '0 0 29 2 *', '*/13 */5 2 * * *', '0 0 L * *')
+      const zones = fc.constantFrom('UTC', 'Europe/Berlin', 'America/St_Johns', 'Pacific/Apia')
+      const seconds = fc.integer({ min: 0, max: 4_000_000_000 })
+      fc.assert(
+        fc.property(specs, zones, seconds, (spec, timeZone, start) => {
+          const afterMicros = start * 1_000_000
+          const together = planCron(spec, timeZone, afterMicros, 6)
+          let at = afterMicros
+          for (const expected of together) {
+            const [found = 0] = planCron(spec, timeZone, at, 1)
+            expect(found).toBe(expected)
+            expect(found).toBeGreaterThan(at)
+            at = found
+          }
+        }),
+        { numRuns },
+      )
+    },
+  )
 })
 
 describe('the check of a cron expression', () => {

@@ -2,6 +2,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { planCron } from '../../../src/base/cron.ts'
 import { PlainCrons } from '../../../src/base/plain-cron.ts'
+import { testRuns } from '../../seeds.ts'
 
 /** A random field of an expression: any value, one value, a range, steps, or a list of two parts. */
 function field(low: number, high: number): fc.Arbitrary<string> {
@@ -18,7 +19,7 @@ function field(low: number, high: number): fc.Arbitrary<string> {
 
 const plain = new PlainCrons()
 
-test('the times of a simple cron expression are those that the calendar library computes', () => {
+testRuns('the times of a simple cron expression are those that the calendar library computes', 150, (numRuns) => {
   const day = fc.oneof(
     field(1, 31).map((text) => [text, '*']),
     field(0, 6).map((text) => ['*', text]),
@@ -32,7 +33,7 @@ test('the times of a simple cron expression are those that the calendar library 
       const times = plain.next(cron, timeZone, second * 1_000_000 + 7, 6)
       expect(times).toEqual(planCron(cron, timeZone, second * 1_000_000 + 7, times.length))
     }),
-    { numRuns: 150 },
+    { numRuns },
   )
 })
 

@@ -2,7 +2,9 @@ import { expect, test } from 'vitest'
 import { SeededRandom } from '../../../src/base/random.ts'
 import { TurnoverMap, TurnoverSet } from '../../../src/base/turnover.ts'
 
-test('while items come and go, both collections have the same items in the same order as a Set and a Map', () => {
+test('while items come and go, both collections have the same items in the same order as a Set and a Map', {
+  tags: 'long',
+}, () => {
   const random = new SeededRandom(1)
   const [set, map, model] = [new TurnoverSet<number>(), new TurnoverMap<number, number>(), new Map<number, number>()]
   for (let step = 0; step < 10_000; step++) {

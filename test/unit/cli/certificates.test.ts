@@ -6,6 +6,7 @@ import fc from 'fast-check'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { issueCertificate, makeAuthority } from '../../../src/cli/issue-certificate.ts'
 import { COMMANDS } from '../../../src/cli/run.ts'
+import { testRuns } from '../../seeds.ts'
 import { FakeTerminal } from './fake-terminal.ts'
 
 let directory: string
@@ -51,24 +52,28 @@ test('`troupe certificates` refuses a host with a port, and writes nothing', asy
   expect(() => statSync(join(directory, 'new'))).toThrow('ENOENT')
 })
 
-test('OpenSSL reads each certificate of `troupe certificates` with the intended content, even if it ends after the year 2049', () => {
-  const authority = makeAuthority('ours', { from: new Date(0), until: new Date(1e14) })
-  const signer = new X509Certificate(authority.certificate)
-  const date = fc.date({ min: new Date(0), max: new Date('2300-01-01'), noInvalidDate: true })
-  fc.assert(
-    fc.property(fc.ipV6(), fc.domain(), date, date, (address, host, from, until) => {
-      const hosts = [new URL(`http://[${address}]`).hostname.slice(1, -1), host]
-      const { certificate } = issueCertificate(authority, { name: host, hosts, isForNodes: true, from, until })
-      const read = new X509Certificate(certificate)
-      expect(read.verify(signer.publicKey)).toBe(true)
-      expect([read.checkIP(address), read.checkHost(host)]).not.toContain(undefined)
-      const seconds = (time: number): number => Math.floor(time / 1000)
-      expect(seconds(Date.parse(read.validFrom))).toBe(seconds(from.getTime()))
-      expect(seconds(Date.parse(read.validTo))).toBe(seconds(until.getTime()))
-    }),
-    { numRuns: 50 },
-  )
-})
+testRuns(
+  'OpenSSL reads each certificate of `troupe certificates` with the intended content, even if it ends after the year 2049',
+  50,
+  (numRuns) => {
+    const authority = makeAuthority('ours', { from: new Date(0), until: new Date(1e14) })
+    const signer = new X509Certificate(authority.certificate)
+    const date = fc.date({ min: new Date(0), max: new Date('2300-01-01'), noInvalidDate: true })
+    fc.assert(
+      fc.property(fc.ipV6(), fc.domain(), date, date, (address, host, from, until) => {
+        const hosts = [new URL(`http://[${address}]`).hostname.slice(1, -1), host]
+        const { certificate } = issueCertificate(authority, { name: host, hosts, isForNodes: true, from, until })
+        const read = new X509Certificate(certificate)
+        expect(read.verify(signer.publicKey)).toBe(true)
+        expect([read.checkIP(address), read.checkHost(host)]).not.toContain(undefined)
+        const seconds = (time: number): number => Math.floor(time / 1000)
+        expect(seconds(Date.parse(read.validFrom))).toBe(seconds(from.getTime()))
+        expect(seconds(Date.parse(read.validTo))).toBe(seconds(until.getTime()))
+      }),
+      { numRuns },
+    )
+  },
+)
 
 test('every command that connects to a cluster accepts the options for certificates and secrets', () => {
   const lacking = COMMANDS.filter(({ flags }) => 'connect' in flags && !('tls-certificate' in flags))

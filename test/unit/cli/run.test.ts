@@ -250,7 +250,9 @@ describe('help', () => {
   })
 })
 
-test('`troupe bench` deletes the keys that it has written at its end, after Ctrl-C and after a failure', async () => {
+test('`troupe bench` deletes the keys that it has written at its end, after Ctrl-C and after a failure', {
+  tags: 'long',
+}, async () => {
   const terminal = new FakeTerminal()
   const map = terminal.troupe.map(defineMap('troupe-bench'))
   const count = async (): Promise<number> => {
@@ -283,7 +285,9 @@ test('`troupe bench` deletes the keys that it has written at its end, after Ctrl
   for await (const entry of full.scan()) expect(entry).toBeUndefined()
 })
 
-test('`troupe bench` prints a row for each workload and number of concurrent operations', async () => {
+test('`troupe bench` prints a row for each workload and number of concurrent operations', {
+  tags: 'long',
+}, async () => {
   const terminal = new FakeTerminal()
   expect(await terminal.run('bench --workload map.set --inflight 1,2 --seconds 1 --json')).toBe(0)
   const rows = terminal.out.map((line) => JSON.parse(line))

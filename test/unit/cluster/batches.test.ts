@@ -85,7 +85,9 @@ test('a batch whose session has expired is executed in a new one, before the lat
   expect((await done(driver.maps.get(MAP, 'z', {}))).value).toBeUndefined()
 })
 
-test('an aborted set does not follow its batch into a new session, in which its id would be wrong', async () => {
+test('an aborted set does not follow its batch into a new session, in which its id would be wrong', {
+  tags: 'long',
+}, async () => {
   const { cluster, done, set, stored, expire, first } = await begin()
   const abort = new AbortController()
   const calls = [set(2), set(3, { signal: abort.signal })]
@@ -109,7 +111,9 @@ test('a batch that may have happened is not repeated after its session has expir
   expect([await done(set(4)), await stored()]).toEqual(['ok', 4])
 })
 
-test('the sets of a batch for a shard without a leader end with NO_QUORUM, and not with unknown outcomes', async () => {
+test('the sets of a batch for a shard without a leader end with NO_QUORUM, and not with unknown outcomes', {
+  tags: 'long',
+}, async () => {
   const { cluster, done, set, first } = await begin(['n1', 'n2', 'n3'])
   await done(first)
   for (const node of ['n2', 'n3']) cluster.crash(node)

@@ -56,7 +56,7 @@ test('the leader of the meta group does not hand over to a voter that is not rea
   expect([handsOver(leader, away, loading), handsOver(leader, away, ready)]).toEqual([false, true])
 })
 
-test('the leader of the meta group does not hand over to a voter that drains', async () => {
+test('the leader of the meta group does not hand over to a voter that drains', { tags: 'long' }, async () => {
   const { cluster, nodes, cut } = await begin()
   const [leader, draining, one, other, outdated] = nodes
   for (const node of [leader, one, other]) cut(outdated, node)
@@ -66,7 +66,9 @@ test('the leader of the meta group does not hand over to a voter that drains', a
   expect(metaOf(leader).isLeader).toBe(true)
 })
 
-test('a member without a link to the leader of the meta group learns that the moves are paused', async () => {
+test('a member without a link to the leader of the meta group learns that the moves are paused', {
+  tags: 'long',
+}, async () => {
   const { cluster, nodes, cut } = await begin()
   const [leader, member] = nodes
   cut(leader, member)
@@ -75,7 +77,7 @@ test('a member without a link to the leader of the meta group learns that the mo
   expect(appliedMoveRules(metaOf(member)).isPaused).toBe(true)
 })
 
-test('the replicas of a dead node are taken over although no node reaches all others', async () => {
+test('the replicas of a dead node are taken over although no node reaches all others', { tags: 'long' }, async () => {
   const { cluster, nodes, cut } = await begin({ takeOverAfterMs: 15_000 })
   const [a, b, c, d, dead] = nodes
   const hasReplicas = () => appliedShardMap(metaOf(a))?.groups.some(({ replicas }) => replicas.includes(nameOf(dead)))

@@ -37,7 +37,7 @@ describe('a cluster of three', () => {
     },
   )
 
-  test('a node that returns gets the leadership of its shards back after a few seconds', async () => {
+  test('a node that returns gets the leadership of its shards back after a few seconds', { tags: 'long' }, async () => {
     const cluster = new TestCluster(['n1', 'n2', 'n3'], 6)
     // The meta group stays with its new leader, because clients do not call it.
     const ledByFirst = () =>

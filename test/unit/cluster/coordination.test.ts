@@ -9,7 +9,9 @@ const MUTEX = { permits: 1, of: 1, ttl: 3000, lockDelay: 0, wait: true, value: b
 const PLAIN = { headers: {}, delay: 0, ttl: Number.POSITIVE_INFINITY, priority: 0, deduplication: undefined }
 
 describe('the locks of a cluster', () => {
-  test('a released lock goes to the next waiting client with a greater token, and old tokens are fenced', async () => {
+  test('a released lock goes to the next waiting client with a greater token, and old tokens are fenced', {
+    tags: 'long',
+  }, async () => {
     const cluster = new TestCluster(['n1', 'n2', 'n3'])
     const [one, two] = [cluster.application(true), cluster.application(true)]
     const holds: Hold[] = []
@@ -34,7 +36,9 @@ describe('the locks of a cluster', () => {
     expect(new Set(codes)).toEqual(new Set(['FENCED', false, 'ok']))
   })
 
-  test('a lock holder that is cut off from the cluster knows that its lock is lost before another client gets the lock', async () => {
+  test('a lock holder that is cut off from the cluster knows that its lock is lost before another client gets the lock', {
+    tags: 'long',
+  }, async () => {
     const cluster = new TestCluster(['n1', 'n2', 'n3'])
     const [one, two] = [cluster.application(true), cluster.application(true)]
     let lostAt = 0
@@ -57,7 +61,9 @@ describe('the locks of a cluster', () => {
     expect(gainedAt - lostAt).toBeLessThan(2000)
   })
 
-  test('with `lockDelay`, a lock stays closed for that time if its holder is lost, but not if the holder releases it', async () => {
+  test('with `lockDelay`, a lock stays closed for that time if its holder is lost, but not if the holder releases it', {
+    tags: 'long',
+  }, async () => {
     const cluster = new TestCluster(['n1', 'n2', 'n3'])
     const [one, two] = [cluster.application(true), cluster.application(true)]
     const gainedAt: number[] = []
@@ -172,7 +178,9 @@ describe('the locks of a cluster', () => {
 })
 
 describe('the schedules of a cluster', () => {
-  test('a cron schedule fires once at each of its times, even if nobody uses the cluster otherwise', async () => {
+  test('a cron schedule fires once at each of its times, even if nobody uses the cluster otherwise', {
+    tags: 'long',
+  }, async () => {
     const cluster = new TestCluster(['n1', 'n2', 'n3'])
     const driver = cluster.application(true)
     const queue = { name: 'ticks', rules: RULES }

@@ -15,7 +15,7 @@ function votersOf(nodes: readonly ClusterNode[]): readonly string[] {
   return led.sort((one, other) => one.id - other.id).map(({ core }) => core.configuration.incoming.toSorted().join(' '))
 }
 
-test('each shard gets five voting replicas if one node asks for five copies', async () => {
+test('each shard gets five voting replicas if one node asks for five copies', { tags: 'long' }, async () => {
   const cluster = clusterOf(5, { copies: 5 })
   await cluster.run(20_000)
   expect(votersOf(cluster.nodes)).toEqual(Array(4).fill('n1 n2 n3 n4 n5'))
@@ -25,7 +25,9 @@ test('each shard gets five voting replicas if one node asks for five copies', as
   )
 })
 
-test('if one node asks for more copies than the cluster keeps, the whole cluster keeps that many; if it asks for fewer, nothing changes', async () => {
+test('if one node asks for more copies than the cluster keeps, the whole cluster keeps that many; if it asks for fewer, nothing changes', {
+  tags: 'long',
+}, async () => {
   const cluster = clusterOf(5, {})
   await cluster.run(10_000)
   for (const voters of votersOf(cluster.nodes)) expect(voters.split(' ')).toHaveLength(3)
@@ -36,7 +38,9 @@ test('if one node asks for more copies than the cluster keeps, the whole cluster
   expect(votersOf(cluster.nodes)).toEqual(Array(4).fill('n1 n2 n3 n4 n5'))
 })
 
-test('other nodes take over the replicas of a node that stays away too long, and the node gets replicas back when it returns', async () => {
+test('other nodes take over the replicas of a node that stays away too long, and the node gets replicas back when it returns', {
+  tags: 'long',
+}, async () => {
   const cluster = clusterOf(4, { takeOverAfterMs: 60_000 })
   await cluster.run(10_000)
   const before = votersOf(cluster.nodes)
@@ -61,7 +65,9 @@ test('the replicas of a node that is away are not replaced if a group would then
   expect(votersOf(cluster.nodes.slice(0, 2))).toEqual(Array(4).fill('n1 n2 n3'))
 })
 
-test('if a voter of the group that manages the cluster stays away too long, another member votes in its place', async () => {
+test('if a voter of the group that manages the cluster stays away too long, another member votes in its place', {
+  tags: 'long',
+}, async () => {
   const cluster = clusterOf(3, { takeOverAfterMs: 20_000 })
   await cluster.run(5000)
   cluster.join('n4', 'n1')

@@ -26,7 +26,9 @@ async function settled<Value>(cluster: TestCluster, promise: Promise<Value>): Pr
   return promise
 }
 
-test('after another application has deleted a queue or topic, the next message of an old sender sets its options again', async () => {
+test('after another application has deleted a queue or topic, the next message of an old sender sets its options again', {
+  tags: 'long',
+}, async () => {
   const cluster = new TestCluster(['n1', 'n2', 'n3'])
   await cluster.run(3000)
   const [one, other] = [cluster.application(true), cluster.application(true)]
@@ -44,7 +46,9 @@ test('after another application has deleted a queue or topic, the next message o
   expect([partition?.first, partition?.end]).toEqual([1n, 2n])
 })
 
-test('if two applications create a topic with different numbers of partitions at the same time, all shards keep the same one of the two numbers', async () => {
+test('if two applications create a topic with different numbers of partitions at the same time, all shards keep the same one of the two numbers', {
+  tags: 'long',
+}, async () => {
   const cluster = new TestCluster(['n1', 'n2', 'n3'], 8)
   await cluster.run(3000)
   for (let at = 0; at < 5; at++) {

@@ -22,7 +22,9 @@ function ask(cluster: TestCluster, type: 'remove' | 'replace', node: string): Me
 
 const membersOf = (cluster: TestCluster, at: number) => cluster.nodes[at]?.status().members.map(({ node }) => node)
 
-test('when a node leaves the cluster, a member that is away takes over its data only if no other member can', async () => {
+test('when a node leaves the cluster, a member that is away takes over its data only if no other member can', {
+  tags: 'long',
+}, async () => {
   const cluster = await clusterOf(5)
   cluster.crash('n5')
   await cluster.run(3000)
@@ -42,7 +44,9 @@ test('a node cannot leave the cluster if only a member that is away could take o
   expect(cluster.nodes[0]?.status().members.some(({ isLeaving }) => isLeaving)).toBe(false)
 })
 
-test('if a node cannot leave the cluster because a member is away, the error names that member', async () => {
+test('if a node cannot leave the cluster because a member is away, the error names that member', {
+  tags: 'long',
+}, async () => {
   const cluster = await clusterOf(4)
   ask(cluster, 'remove', 'n1')
   cluster.crash('n4')
@@ -50,13 +54,16 @@ test('if a node cannot leave the cluster because a member is away, the error nam
   expect(() => ask(cluster, 'remove', 'n1')).toThrow('run `troupe replace n4` if it is lost')
 })
 
-test('if an operator removes a node and replaces it at the same time, the node leaves the cluster, and its name is free', async () => {
+test('if an operator removes a node and replaces it at the same time, the node leaves the cluster, and its name is free', {
+  tags: 'long',
+}, async () => {
   const cluster = await clusterOf(4)
-  for (let seconds = 0; seconds < 20; seconds++) {
-    for (const type of ['remove', 'replace'] as const) {
-      if (membersOf(cluster, 0)?.includes('n4') === true) ask(cluster, type, 'n4')
-    }
-    await cluster.run(1000)
+  // Like a driver, repeat each request until it is done: of two changes at the same time, only the first takes effect.
+  let isReplaced = false
+  for (let round = 0; round < 200 && !isReplaced; round++) {
+    if (membersOf(cluster, 0)?.includes('n4') === true) ask(cluster, 'remove', 'n4')
+    isReplaced = ask(cluster, 'replace', 'n4')?.isDone === true
+    await cluster.run(100)
   }
   expect(membersOf(cluster, 0)).toEqual(['n1', 'n2', 'n3'])
   cluster.join('n4', 'n1', 'a new directory')
@@ -77,7 +84,9 @@ test('a new node with the name of a lost founder does not campaign before it has
   expect(new Set([...successor.groups.values()].map(({ core }) => core.role))).toEqual(new Set(['follower']))
 })
 
-test('once a node was removed, the calls of the program in its process fail at once and say so', async () => {
+test('once a node was removed, the calls of the program in its process fail at once and say so', {
+  tags: 'long',
+}, async () => {
   const cluster = await clusterOf(4)
   const driver = cluster.applicationAt('n4')
   const isRead = driver.maps.get('users', 'ann', {})
@@ -93,7 +102,9 @@ test('once a node was removed, the calls of the program in its process fail at o
   })
 })
 
-test('when a node is removed, watches and workers in its process end with an error, and those of clients continue at other nodes', async () => {
+test('when a node is removed, watches and workers in its process end with an error, and those of clients continue at other nodes', {
+  tags: 'long',
+}, async () => {
   const cluster = await clusterOf(4)
   const watched: string[] = []
   const failures: unknown[] = []
@@ -117,7 +128,9 @@ test('when a node is removed, watches and workers in its process end with an err
   expect(watched).toEqual(['ann'])
 })
 
-test('while a node leaves the cluster, the status shows which replicas move, and afterwards none', async () => {
+test('while a node leaves the cluster, the status shows which replicas move, and afterwards none', {
+  tags: 'long',
+}, async () => {
   const cluster = await clusterOf(4)
   const moves = () =>
     cluster.nodes

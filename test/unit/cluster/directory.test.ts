@@ -92,7 +92,9 @@ async function shardsOf({ cluster, driver }: Scene): Promise<readonly (number | 
 const placements = async ({ cluster, driver }: Scene) => placementsIn(await during(cluster, driver.status({})))
 
 describe('maps that are sharded by the directory of tenants', () => {
-  test('a tenant moves to a node and on to another one with its keys of all maps, while programs write; no other tenant moves', async () => {
+  test('a tenant moves to a node and on to another one with its keys of all maps, while programs write; no other tenant moves', {
+    tags: 'long',
+  }, async () => {
     const scene = await sceneOf()
     const counter = count(scene)
     await scene.cluster.run(1000)
@@ -121,7 +123,9 @@ describe('maps that are sharded by the directory of tenants', () => {
     }
   })
 
-  test('a watch of all tenants sees each change of a key once and in order, while tenants move', async () => {
+  test('a watch of all tenants sees each change of a key once and in order, while tenants move', {
+    tags: 'long',
+  }, async () => {
     const scene = await sceneOf(['n1', 'n2', 'n3'])
     const { cluster, driver } = scene
     const [map = ''] = MAPS
@@ -178,7 +182,7 @@ describe('maps that are sharded by the directory of tenants', () => {
     expect(await stored(scene)).toEqual(new Map([['carts@+directory bert/1', 1]]))
   })
 
-  test('a cluster with placed tenants gives the same answers as the memory driver', async () => {
+  test('a cluster with placed tenants gives the same answers as the memory driver', { tags: 'long' }, async () => {
     const scene = await sceneOf(['n1', 'n2', 'n3'])
     for (const [tenant, node] of [['acme', 'n2'] as const, ['bert', 'n3'] as const])
       await place(scene, { tenant, node })

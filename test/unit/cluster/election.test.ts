@@ -124,7 +124,9 @@ test('killed candidates that wait for an office do not delay the election of a l
 })
 
 // All clocks run at the same speed here. Different speeds are left to the margin of a sixteenth of the ttl.
-test('only one of five candidates holds the office at a time, and fencing tokens grow, while candidates are killed, suspended and closed', async () => {
+test('only one of five candidates holds the office at a time, and fencing tokens grow, while candidates are killed, suspended and closed', {
+  tags: 'long',
+}, async () => {
   const elections = new Elections()
   const { cluster, terms } = elections
   for (let count = 0; count < 5; count++) elections.enter()

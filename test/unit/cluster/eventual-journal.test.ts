@@ -4,6 +4,7 @@ import { SeededRandom } from '../../../src/base/random.ts'
 import { LogJournal } from '../../../src/cluster/eventual/log-journal.ts'
 import { NO_JOURNAL, Replica } from '../../../src/protocol/eventual/replica.ts'
 import type { EventualStep } from '../../../src/protocol/eventual/step.ts'
+import { testSeeds } from '../../seeds.ts'
 import { received } from '../protocol/eventual/replicas.ts'
 import { MemoryLocalLog } from './memory-local-log.ts'
 
@@ -38,39 +39,43 @@ function stateOf({ entries, seen, aging }: Replica): unknown {
   }
 }
 
-test('after a restart, a replica has the same state, even if its keys changed before and while its snapshot was written', () => {
-  for (let seed = 1; seed <= 60; seed++) {
-    const random = new SeededRandom(seed)
-    const log = new MemoryLocalLog()
-    const [replica, other] = [start(log, 1), new Replica(2, NO_JOURNAL)]
-    const change = (times: number): void => {
-      for (let left = times; left > 0; left--) {
-        const key = random.below(30)
-        const value = new Uint8Array(1 + random.below(40_000)).fill(left)
-        const set: EventualStep = key < 5 ? { type: 'count', path: '', by: 1 } : { type: 'newest', value }
-        const step: EventualStep = random.next() < 0.2 ? { type: 'newest', value: undefined } : set
-        // Some changes do not reach the other replica.
-        const [from, to] = random.next() < 0.5 ? [replica, other] : [other, replica]
-        const bytes = write(from, `${key}`, step)
-        if (random.next() < 0.8) to.apply(bytes, 0)
-        if (random.next() < 0.1) replica.review(1, 1)
+testSeeds(
+  'after a restart, a replica has the same state, even if its keys changed before and while its snapshot was written',
+  60,
+  (seeds) => {
+    for (const seed of seeds) {
+      const random = new SeededRandom(seed)
+      const log = new MemoryLocalLog()
+      const [replica, other] = [start(log, 1), new Replica(2, NO_JOURNAL)]
+      const change = (times: number): void => {
+        for (let left = times; left > 0; left--) {
+          const key = random.below(30)
+          const value = new Uint8Array(1 + random.below(40_000)).fill(left)
+          const set: EventualStep = key < 5 ? { type: 'count', path: '', by: 1 } : { type: 'newest', value }
+          const step: EventualStep = random.next() < 0.2 ? { type: 'newest', value: undefined } : set
+          // Some changes do not reach the other replica.
+          const [from, to] = random.next() < 0.5 ? [replica, other] : [other, replica]
+          const bytes = write(from, `${key}`, step)
+          if (random.next() < 0.8) to.apply(bytes, 0)
+          if (random.next() < 0.1) replica.review(1, 1)
+        }
       }
+      change(60)
+      log.records = []
+      const snapshot: Uint8Array[] = []
+      const records = log.data?.records() ?? []
+      change(seed % 3 === 0 ? 0 : random.below(80))
+      for (const record of records) {
+        snapshot.push(record.slice())
+        change(5)
+      }
+      log.records.unshift(...snapshot)
+      expect(stateOf(start(log, 3))).toEqual(stateOf(replica))
     }
-    change(60)
-    log.records = []
-    const snapshot: Uint8Array[] = []
-    const records = log.data?.records() ?? []
-    change(seed % 3 === 0 ? 0 : random.below(80))
-    for (const record of records) {
-      snapshot.push(record.slice())
-      change(5)
-    }
-    log.records.unshift(...snapshot)
-    expect(stateOf(start(log, 3))).toEqual(stateOf(replica))
-  }
-})
+  },
+)
 
-test('a snapshot lets other work run while it omits many keys', () => {
+test('a snapshot lets other work run while it omits many keys', { tags: 'long' }, () => {
   const log = new MemoryLocalLog()
   const replica = start(log, 1)
   const records = log.data?.records() ?? []

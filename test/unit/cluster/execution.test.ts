@@ -50,7 +50,7 @@ test('before a follower answers a local read, it executes all entries that it kn
 test.each([
   ['keeps its shard if it executes them within two seconds', 16, 'leader'],
   ['hands over its shard if it falls behind by many seconds', 24, 'follower'],
-])('a leader with a burst of large writes %s', async (_, writes, role) => {
+])('a leader with a burst of large writes %s', { tags: 'long' }, async (_, writes, role) => {
   const cluster = new TestCluster(['n1', 'n2', 'n3'], 1)
   await cluster.run(8000)
   const groups = cluster.nodes.map((node) => required(node.groups.get(1 as GroupId), 'the shard'))

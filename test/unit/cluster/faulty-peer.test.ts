@@ -46,6 +46,7 @@ function scrambled(frame: Uint8Array): Uint8Array {
 
 test.each([1, 2, 3, 4, 5, 6])(
   'nodes continue to serve beside a faulty node that sends them wrong messages and damaged frames (seed %i)',
+  { tags: 'long' },
   async (seed) => {
     random = new SeededRandom(seed)
     const cluster = new TestCluster(['n1', 'n2', 'n3'], 2)

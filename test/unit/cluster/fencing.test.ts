@@ -90,7 +90,9 @@ describe('fencing tokens of a lock', () => {
     expect(new Set(await done(cluster, codesOf(remove)))).toEqual(new Set(['FENCED']))
   })
 
-  test('if a lock lives in the same shard as a key, writes to the key with its token are refused as soon as the lock is released', async () => {
+  test('if a lock lives in the same shard as a key, writes to the key with its token are refused as soon as the lock is released', {
+    tags: 'long',
+  }, async () => {
     const { cluster, driver } = await started()
     for (const key of KEYS) {
       const name = `l@m#${key}`

@@ -52,7 +52,9 @@ async function begin(limitBytes = Number.POSITIVE_INFINITY, balance?: BalanceLim
   return { memory, cluster, maps, nodes, done, intervalsOf, split, outcomes, ranges }
 }
 
-test('a move copies nothing to a node near its memory limit, says so once, and ends when there is room', async () => {
+test('a move copies nothing to a node near its memory limit, says so once, and ends when there is room', {
+  tags: 'long',
+}, async () => {
   const { memory, cluster, intervalsOf, split, outcomes } = await begin()
   memory.isFullNow = () => true
   await split()
@@ -65,7 +67,9 @@ test('a move copies nothing to a node near its memory limit, says so once, and e
   expect(outcomes()).toMatchObject(['no-memory', { keys: KEYS.length }])
 })
 
-test('a move whose copy does not fit into the memory deletes the copy, and can be cancelled', async () => {
+test('a move whose copy does not fit into the memory deletes the copy, and can be cancelled', {
+  tags: 'long',
+}, async () => {
   const { memory, cluster, maps, nodes, done, intervalsOf, split } = await begin()
   memory.isFullNow = () => (intervalsOf(TARGET)?.bytes ?? 0) > 1_000_000
   await split()
@@ -78,7 +82,9 @@ test('a move whose copy does not fit into the memory deletes the copy, and can b
   expect(await cancel()).toBe(true)
 })
 
-test('a shard serves its sealed keys again if the memory does not suffice for their last changes', async () => {
+test('a shard serves its sealed keys again if the memory does not suffice for their last changes', {
+  tags: 'long',
+}, async () => {
   const { memory, cluster, maps, nodes, done, intervalsOf, split, outcomes } = await begin()
   let wasSealed = false
   memory.isFullNow = () => (wasSealed ||= intervalsOf(SOURCE)?.sealed !== undefined)
@@ -91,7 +97,9 @@ test('a shard serves its sealed keys again if the memory does not suffice for th
   expect((await done(maps.get(MAP, 'x0', {}))).value).toEqual(Uint8Array.of(7))
 })
 
-test('a split by the cluster that never fits is rolled back, and begins again only after ten minutes', async () => {
+test('a split by the cluster that never fits is rolled back, and begins again only after ten minutes', {
+  tags: 'long',
+}, async () => {
   const scene = await begin(undefined, { ...BALANCE_LIMITS, largeBytes: 1_500_000 })
   const { memory, cluster, intervalsOf, outcomes, ranges } = scene
   memory.isFullNow = () => (intervalsOf(TARGET)?.bytes ?? 0) > 0
@@ -105,7 +113,9 @@ test('a split by the cluster that never fits is rolled back, and begins again on
   expect(ranges()?.shards).toHaveLength(2)
 })
 
-test('a merge by the cluster that never fits is rolled back, and does not begin again at once', async () => {
+test('a merge by the cluster that never fits is rolled back, and does not begin again at once', {
+  tags: 'long',
+}, async () => {
   const limits = { ...BALANCE_LIMITS, largeBytes: 1_500_000, idleMs: 1000 }
   const { memory, cluster, maps, done, outcomes, ranges } = await begin(undefined, limits)
   await cluster.run(20_000)
@@ -116,7 +126,7 @@ test('a merge by the cluster that never fits is rolled back, and does not begin 
   expect([ranges()?.shards.length, ranges()?.moves]).toEqual([2, []])
 })
 
-test('a split by an operator waits for memory as long as it takes', async () => {
+test('a split by an operator waits for memory as long as it takes', { tags: 'long' }, async () => {
   const { memory, cluster, split, outcomes } = await begin(undefined, BALANCE_LIMITS)
   memory.isFullNow = () => true
   await split()
@@ -141,10 +151,14 @@ async function splitBeside(usedBytes: number) {
   return { wasFull, outcomes: scene.outcomes() }
 }
 
-test('a move that does not fit stops before its target has to refuse the writes of applications', async () => {
+test('a move that does not fit stops before its target has to refuse the writes of applications', {
+  tags: 'long',
+}, async () => {
   expect(await splitBeside(0.8 * LIMIT_BYTES)).toEqual({ wasFull: false, outcomes: ['no-memory'] })
 })
 
-test('a move ends although its target uses so much memory that values and keys should leave for the disk', async () => {
+test('a move ends although its target uses so much memory that values and keys should leave for the disk', {
+  tags: 'long',
+}, async () => {
   expect(await splitBeside(0.72 * LIMIT_BYTES)).toMatchObject({ wasFull: false, outcomes: [{ keys: KEYS.length }] })
 })

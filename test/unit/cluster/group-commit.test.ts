@@ -1,7 +1,9 @@
 import { expect, test } from 'vitest'
 import { TestCluster } from './cluster.ts'
 
-test("when a thousand Raft groups of a node get writes at the same time, one sync of the node's log serves many of them", async () => {
+test("when a thousand Raft groups of a node get writes at the same time, one sync of the node's log serves many of them", {
+  tags: 'long',
+}, async () => {
   const cluster = new TestCluster(['n1', 'n2', 'n3'], 1000)
   await cluster.run(5000)
   const driver = cluster.application(true)

@@ -1,7 +1,9 @@
 import { expect, test } from 'vitest'
 import { TestCluster } from './cluster.ts'
 
-test('with 1,024 idle groups, two nodes exchange fewer than 50 small packets a second, and the next write takes less than 50 ms', async () => {
+test('with 1,024 idle groups, two nodes exchange fewer than 50 small packets a second, and the next write takes less than 50 ms', {
+  tags: 'long',
+}, async () => {
   const cluster = new TestCluster(['n1', 'n2', 'n3'], 1024)
   const { maps } = cluster.application(true)
   await cluster.run(20_000)

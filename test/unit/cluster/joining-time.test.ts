@@ -11,7 +11,7 @@ test('two nodes that join a single one are members within half a second', async 
   expect(members).toEqual([1, 2, 3].map(() => ['n1', 'n2', 'n3']))
 })
 
-test('a new node waits, and is not refused, while the members run an older version', async () => {
+test('a new node waits, and is not refused, while the members run an older version', { tags: 'long' }, async () => {
   const settings = { level: CORRECTED_LEVEL - 1 }
   const cluster = new TestCluster(['n1', 'n2', 'n3'], 4, { settings })
   await cluster.run(5000)

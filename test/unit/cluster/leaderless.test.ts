@@ -2,7 +2,9 @@ import { expect, test } from 'vitest'
 import type { NodeId } from '../../../src/base/identity.ts'
 import { TestCluster } from './cluster.ts'
 
-test('if a shard has no leader, a write ends with NO_QUORUM when its timeout is over, however long that is', async () => {
+test('if a shard has no leader, a write ends with NO_QUORUM when its timeout is over, however long that is', {
+  tags: 'long',
+}, async () => {
   const cluster = new TestCluster(['n1', 'n2', 'n3'], 1)
   const driver = cluster.application(true)
   await cluster.run(3000)

@@ -61,7 +61,9 @@ test('a node that hands over its leaderships also hands over those that it has o
   expect(() => meta?.changeMembers({ type: 'lead', shard: 0, to: lost })).toThrow('because it cannot be reached')
 })
 
-test('the leaders are spread evenly again when a node has joined, and when one has left', async () => {
+test('the leaders are spread evenly again when a node has joined, and when one has left', {
+  tags: 'long',
+}, async () => {
   const cluster = await clusterOf(['n1', 'n2', 'n3'])
   await change(cluster, { type: 'lead', node: 'n1' })
   cluster.join('n4', 'n1')

@@ -13,7 +13,7 @@ const OPTIONS = {
   timeout: 600_000,
 }
 
-test('a client that waits for a lock is notified once, when its own turn has come', async () => {
+test('a client that waits for a lock is notified once, when its own turn has come', { tags: 'long' }, async () => {
   const cluster = new TestCluster(['n1'], 1)
   await cluster.run(5000)
   const [others, last] = [cluster.application(true), cluster.application(true)]

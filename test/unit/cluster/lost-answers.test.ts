@@ -80,7 +80,9 @@ async function after<Value>({ cluster }: Scene, promise: Promise<Value>): Promis
 
 const everyId = Array.from({ length: IDS }, (_, id) => id)
 
-test('a queue has each of 10,000 messages once, although answers are lost and the sender sends messages again until it gets one', async () => {
+test('a queue has each of 10,000 messages once, although answers are lost and the sender sends messages again until it gets one', {
+  tags: 'long',
+}, async () => {
   const scene = await lossyScene()
   const queue = scene.troupe.queue(jobs)
   const send = (id: number) => queue.send(id, { deduplicate: `id-${id}`, timeout: 500 })
@@ -94,7 +96,9 @@ test('a queue has each of 10,000 messages once, although answers are lost and th
   expect(unclear).toBeGreaterThan(500)
 })
 
-test('a topic has each of 10,000 records once, although answers are lost, if the publisher then asks for the outcome', async () => {
+test('a topic has each of 10,000 records once, although answers are lost, if the publisher then asks for the outcome', {
+  tags: 'long',
+}, async () => {
   const scene = await lossyScene()
   const topic = scene.troupe.topic(events)
   const publish = (id: number) => topic.publish(id, { key: `${id}`, timeout: 500 })
@@ -116,7 +120,7 @@ test('a topic has each of 10,000 records once, although answers are lost, if the
   expect(unclear).toBeGreaterThan(500)
 })
 
-test('each of 500 increments of a key happens once, although answers are lost', async () => {
+test('each of 500 increments of a key happens once, although answers are lost', { tags: 'long' }, async () => {
   const scene = await lossyScene()
   const counters = scene.troupe.map(defineMap<number>('counters'))
   const CALLERS = 10

@@ -105,7 +105,7 @@ test('while a node computes long statistics, it does other work after every two 
   expect(results).toEqual(['measured'])
 })
 
-test('a node reports its thousand fullest queues by name, and all others as one sum', async () => {
+test('a node reports its thousand fullest queues by name, and all others as one sum', { tags: 'long' }, async () => {
   const world = await openRemoteWorld(['n1'])
   const { troupe } = world.open('n1')
   const sends = Array.from({ length: 1_010 }, (_, at) => troupe.queue(defineQueue(`q${at}`)).send(at))

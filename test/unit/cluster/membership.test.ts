@@ -48,7 +48,7 @@ function count(cluster: TestCluster): () => Promise<void> {
 }
 
 describe('members', () => {
-  test('a new node that knows one member joins, and takes over replicas and votes', async () => {
+  test('a new node that knows one member joins, and takes over replicas and votes', { tags: 'long' }, async () => {
     const cluster = clusterOf(['n1', 'n2', 'n3'])
     const stop = count(cluster)
     await cluster.run(3000)
@@ -70,7 +70,7 @@ describe('members', () => {
     expect(cluster.nodes.flatMap(({ groups }) => [...groups.keys()])).toHaveLength(4 + 4 * 3)
   })
 
-  test('no node is refused while a single node becomes a cluster of three', async () => {
+  test('no node is refused while a single node becomes a cluster of three', { tags: 'long' }, async () => {
     for (let round = 0; round < 4; round++) {
       const cluster = clusterOf(['n1'], 1)
       await cluster.run(1000)
@@ -83,7 +83,9 @@ describe('members', () => {
     }
   })
 
-  test('a cluster grows from one node to three and five, and shrinks to three, while it serves', async () => {
+  test('a cluster grows from one node to three and five, and shrinks to three, while it serves', {
+    tags: 'long',
+  }, async () => {
     const cluster = clusterOf(['n1'])
     const stop = count(cluster)
     await cluster.run(2000)
@@ -104,7 +106,9 @@ describe('members', () => {
     expect(membersOf(cluster, 0)).toEqual([])
   })
 
-  test('a new node takes over the name and the replicas of a lost one only after an operator has allowed it', async () => {
+  test('a new node takes over the name and the replicas of a lost one only after an operator has allowed it', {
+    tags: 'long',
+  }, async () => {
     const cluster = clusterOf(['n1', 'n2', 'n3'])
     const stop = count(cluster)
     await cluster.run(3000)
@@ -124,7 +128,7 @@ describe('members', () => {
     for (const voters of votersOf(cluster).values()) expect(voters).toEqual(['n1', 'n2', 'n3'])
   })
 
-  test('each leader copies only one shard to a new node at a time', async () => {
+  test('each leader copies only one shard to a new node at a time', { tags: 'long' }, async () => {
     const cluster = clusterOf(['n1', 'n2', 'n3'], 24)
     await cluster.run(3000)
     cluster.join('n4', 'n2')
@@ -146,7 +150,7 @@ describe('members', () => {
     expect([...votersOf(cluster).values()].filter((voters) => voters.includes('n4' as NodeId))).toHaveLength(18)
   })
 
-  test('a new replica gets its vote only once it has executed nearly all of a long log', async () => {
+  test('a new replica gets its vote only once it has executed nearly all of a long log', { tags: 'long' }, async () => {
     const cluster = clusterOf(['n1'], 1)
     await cluster.run(1000)
     const { maps } = cluster.application(true)
@@ -167,7 +171,9 @@ describe('members', () => {
     expect(votersOf(cluster).get(1)).toEqual(['n1', 'n2', 'n3'])
   })
 
-  test('one request moves all data from three nodes to three others, or is refused as a whole', async () => {
+  test('one request moves all data from three nodes to three others, or is refused as a whole', {
+    tags: 'long',
+  }, async () => {
     const cluster = clusterOf(['n1', 'n2', 'n3'])
     await cluster.run(3000)
     for (const node of ['n4', 'n5']) cluster.join(node, 'n1')
@@ -190,7 +196,9 @@ describe('members', () => {
     expect(agreed).toEqual(Array(3).fill([7, ['n4', 'n5', 'n6']]))
   })
 
-  test('by option, an emptied node joins again without an operator, once all other members are up', async () => {
+  test('by option, an emptied node joins again without an operator, once all other members are up', {
+    tags: 'long',
+  }, async () => {
     const names = ['n1', 'n2', 'n3', 'n4', 'n5']
     const settings = { replacesEmptied: true }
     const cluster = new TestCluster(names, 4, { snapshots: () => new MemorySnapshots(), settings })
@@ -210,7 +218,9 @@ describe('members', () => {
     expect(again.groups.size).toBeGreaterThan(1)
   })
 
-  test('each node of a cluster with two members warns of it, unless the third joins within seconds', async () => {
+  test('each node of a cluster with two members warns of it, unless the third joins within seconds', {
+    tags: 'long',
+  }, async () => {
     const warnings = async (thirdAfterMs: number): Promise<number> => {
       const cluster = clusterOf(['n1'], 1)
       await cluster.run(1000)

@@ -77,7 +77,9 @@ describe('a queue of a cluster', () => {
 
   // While credit moves between two shards, both may use it. So a consumer may hold more messages for a moment, but a
   // worker runs no more handlers than it allows.
-  test('a worker runs no more handlers at once than its `concurrency`, whichever shards the messages are in', async () => {
+  test('a worker runs no more handlers at once than its `concurrency`, whichever shards the messages are in', {
+    tags: 'long',
+  }, async () => {
     const cluster = new TestCluster(['n1', 'n2', 'n3'])
     const driver = cluster.application(true)
     const computer = cluster.computerOf(driver)
@@ -200,6 +202,7 @@ describe('a queue of a cluster', () => {
 
   test.each([5, 100, 400])(
     'when nodes drain one after the other, workers finish handlers of %i ms, and no message runs twice',
+    { tags: 'long' },
     async (handling) => {
       const cluster = new TestCluster(['n1', 'n2', 'n3'], 3)
       const driver = cluster.application(true)
@@ -229,7 +232,9 @@ describe('a queue of a cluster', () => {
     },
   )
 
-  test('a node that leads a shard for the second time can deliver a message again that it delivered as leader before', async () => {
+  test('a node that leads a shard for the second time can deliver a message again that it delivered as leader before', {
+    tags: 'long',
+  }, async () => {
     const cluster = new TestCluster(['n1', 'n2', 'n3'], 1)
     const driver = cluster.application(true)
     let newest: Delivery | undefined

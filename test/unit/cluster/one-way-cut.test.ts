@@ -16,7 +16,9 @@ function cut({ network }: TestCluster, node: NodeId, direction: 'sends' | 'recei
   }
 }
 
-test('writes through another node go on within 3 s when a leader can send but not receive', async () => {
+test('writes through another node go on within 3 s when a leader can send but not receive', {
+  tags: 'long',
+}, async () => {
   const cluster = new TestCluster(NAMES, 16)
   const { maps } = cluster.application(false)
   await cluster.run(10_000)
@@ -31,7 +33,9 @@ test('writes through another node go on within 3 s when a leader can send but no
 })
 
 describe.each(['sends', 'receives'] as const)('when nothing arrives of what a node %s', (direction) => {
-  test('the node refuses the calls of its program with NO_QUORUM, and leaves no outcome unknown', async () => {
+  test('the node refuses the calls of its program with NO_QUORUM, and leaves no outcome unknown', {
+    tags: 'long',
+  }, async () => {
     const cluster = new TestCluster(NAMES, 16)
     const { maps } = cluster.application(false)
     await cluster.run(10_000)
@@ -44,7 +48,9 @@ describe.each(['sends', 'receives'] as const)('when nothing arrives of what a no
     expect([...codes]).toEqual(['NO_QUORUM'])
   })
 
-  test('clients that have sent their writes to this node get answers from others within 3 s', async () => {
+  test('clients that have sent their writes to this node get answers from others within 3 s', {
+    tags: 'long',
+  }, async () => {
     const cluster = new TestCluster(NAMES, 16)
     const { maps } = cluster.application(true)
     await cluster.run(10_000)
@@ -61,7 +67,9 @@ describe.each(['sends', 'receives'] as const)('when nothing arrives of what a no
   })
 })
 
-test('when one link carries nothing in one direction for five minutes, all nodes serve within 30 s, and their views of members and leaders do not change after that', async () => {
+test('when one link carries nothing in one direction for five minutes, all nodes serve within 30 s, and their views of members and leaders do not change after that', {
+  tags: 'long',
+}, async () => {
   const names = NAMES.slice(0, 3)
   const cluster = new TestCluster(names, 6)
   const programs = names.map((node) => cluster.applicationAt(node).maps)

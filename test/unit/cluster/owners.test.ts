@@ -78,11 +78,15 @@ async function ownersInSplit(cluster: TestCluster): Promise<readonly string[]> {
   return during
 }
 
-test('when five nodes with five copies split three to two, the minority gives up each key before the majority owns it with a higher token', async () => {
+test('when five nodes with five copies split three to two, the minority gives up each key before the majority owns it with a higher token', {
+  tags: 'long',
+}, async () => {
   expect(await ownersInSplit(await started(5, { copies: 5 }))).toEqual(KEYS.map(() => 'n3'))
 })
 
-test('when four nodes that all vote split two to two, nobody owns a key until they meet again', async () => {
+test('when four nodes that all vote split two to two, nobody owns a key until they meet again', {
+  tags: 'long',
+}, async () => {
   // A group that grows keeps an odd number of voters. It gets an even one only if a voter leaves.
   const cluster = await started(5, { copies: 5 })
   const leader = cluster.nodes.find(({ groups }) => groups.get(META_GROUP)?.isLeader)
@@ -93,6 +97,7 @@ test('when four nodes that all vote split two to two, nobody owns a key until th
 
 test.each([4, 5])(
   'when %i nodes with three copies split, each key has one owner, on the side with most copies of its shard',
+  { tags: 'long' },
   async (nodes) => {
     const owners = await ownersInSplit(await started(nodes))
     expect(owners).toHaveLength(KEYS.length)
@@ -100,7 +105,9 @@ test.each([4, 5])(
   },
 )
 
-test('a leader that was frozen for 30 s while its shards moved away accepts no write on its old data, and no write is lost', async () => {
+test('a leader that was frozen for 30 s while its shards moved away accepts no write on its old data, and no write is lost', {
+  tags: 'long',
+}, async () => {
   const values = defineMap<string>('values')
   const cluster = await started(4, { takeOverAfterMs: 10_000 })
   const frozen = 'n4' as NodeId

@@ -106,7 +106,9 @@ describe('programs at different nodes', () => {
     expect(bob.events).toEqual(['ann joined', 'ann left', 'ann joined'])
   })
 
-  test('if too many messages wait for a node, the programs that sent them see the programs of that node leave', async () => {
+  test('if too many messages wait for a node, the programs that sent them see the programs of that node leave', {
+    tags: 'long',
+  }, async () => {
     const cluster = new TestCluster(['n1', 'n2', 'n3'])
     const [ann, bob, first] = await pair(cluster)
     const others = Array.from({ length: 40 }, (_, at) => new Program(first, `other-${at}`))

@@ -119,7 +119,9 @@ function outOfOrder(begun: readonly Step[]): readonly Step[] {
 }
 
 describe('a queue with many workers', () => {
-  test('a thousand keys of a queue stay in order while workers and a node crash, and 16 workers are over 8 times as fast as with one key', async () => {
+  test('a thousand keys of a queue stay in order while workers and a node crash, and 16 workers are over 8 times as fast as with one key', {
+    tags: 'long',
+  }, async () => {
     const one = new Workforce({})
     await one.send(1, 40)
     one.hire(16, 1, 20)
@@ -141,6 +143,7 @@ describe('a queue with many workers', () => {
 
 test.each(['dies', 'is redriven'] as const)(
   'of 10,000 messages only the 100 that fail become dead letters, and `redrive` returns all of them, if a node crashes while a message %s',
+  { tags: 'long' },
   async (when) => {
     const cluster = new TestCluster(['n1', 'n2', 'n3'])
     const { queues, queueAdmin, messages } = cluster.application(true)

@@ -59,7 +59,9 @@ describe('maps whose keys are in order, and whose shards have ranges of keys', (
     expect(await during(cluster, keysOf(driver))).toEqual([])
   })
 
-  test('no write is lost, repeated or reordered when a range shard is split while programs write', async () => {
+  test('no write is lost, repeated or reordered when a range shard is split while programs write', {
+    tags: 'long',
+  }, async () => {
     const cluster = clusterOf(['n1', 'n2', 'n3'])
     await cluster.run(1000)
     const driver = cluster.application(true)
@@ -92,7 +94,9 @@ describe('maps whose keys are in order, and whose shards have ranges of keys', (
     expect(await during(cluster, Promise.all(stored))).toEqual([...counts.values()])
   })
 
-  test('a watch continues without a gap while range shards are split; one that resumes from before a split continues, or ends with COMPACTED', async () => {
+  test('a watch continues without a gap while range shards are split; one that resumes from before a split continues, or ends with COMPACTED', {
+    tags: 'long',
+  }, async () => {
     const cluster = clusterOf(['n1', 'n2', 'n3'])
     await cluster.run(1000)
     const driver = cluster.application(true)
@@ -177,7 +181,9 @@ describe('a watch of a map whose shards split and merge', () => {
 
   const intervalsOf = (cursor: string): number => cursor.split('.').length - 1
 
-  test('its newest cursor stays valid after a merge, although only the keys of one half change', async () => {
+  test('its newest cursor stays valid after a merge, although only the keys of one half change', {
+    tags: 'long',
+  }, async () => {
     const { move, flood, resume } = await begin()
     await move('split', 'm')
     await move('merge', 'm')
@@ -185,7 +191,7 @@ describe('a watch of a map whose shards split and merge', () => {
     expect(await resume()).toMatchObject({ error: undefined, seen: [{ key: 'n' }] })
   })
 
-  test('its cursor follows a shard in which only other keys change', async () => {
+  test('its cursor follows a shard in which only other keys change', { tags: 'long' }, async () => {
     const { cluster, write, move, flood, resume } = await begin('x')
     await move('split', 'm')
     await flood('z')
@@ -195,7 +201,9 @@ describe('a watch of a map whose shards split and merge', () => {
     expect(await resume()).toMatchObject({ error: undefined, seen: [{ key: 'n' }] })
   })
 
-  test('it joins its parts after merges under load, and gets each change once and in the order of its key', async () => {
+  test('it joins its parts after merges under load, and gets each change once and in the order of its key', {
+    tags: 'long',
+  }, async () => {
     const { cluster, opens, first, set, move } = await begin()
     const written: typeof first.seen = []
     let isOver = false
@@ -228,7 +236,7 @@ describe('a watch of a map whose shards split and merge', () => {
     expect(intervalsOf(resumed.cursor)).toBe(1)
   })
 
-  test('it does not join a part that is behind with one that is up to date', async () => {
+  test('it does not join a part that is behind with one that is up to date', { tags: 'long' }, async () => {
     const { cluster, write, watch } = await begin()
     const start = (await write('a')).revision.toString(36)
     const written = []
@@ -301,7 +309,7 @@ describe.each(['split', 'merge'] as const)('a watch that is behind during a %s o
     return { cluster, reader, written, pass, rest }
   }
 
-  test('if it was disconnected, it gets each change once and in the order of its key', async () => {
+  test('if it was disconnected, it gets each change once and in the order of its key', { tags: 'long' }, async () => {
     const { cluster, reader, written, pass, rest } = await begin(1)
     cluster.disconnect(reader)
     cluster.silence(reader, 20_000)
@@ -310,7 +318,7 @@ describe.each(['split', 'merge'] as const)('a watch that is behind during a %s o
     expect(await rest()).toEqual(written)
   })
 
-  test('if its consumer is slow, it gets each change once and in the order of its key', async () => {
+  test('if its consumer is slow, it gets each change once and in the order of its key', { tags: 'long' }, async () => {
     const { cluster, written, pass, rest } = await begin(60_000)
     await pass()
     await cluster.run(2000)

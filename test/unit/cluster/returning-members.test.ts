@@ -48,33 +48,37 @@ function isolate(cluster: TestCluster, node: string, act: 'cut' | 'heal'): void 
 test.each([
   { change: 'other nodes have taken over replicas', leaves: false },
   { change: 'a member has left', leaves: true },
-])('a node that starts with an older copy of its directory recovers after $change', async ({ leaves }) => {
-  const cluster = new TestCluster(['n1', 'n2', 'n3'], 8, { snapshots })
-  await cluster.run(3000)
-  isolate(cluster, 'n2', 'cut')
-  cluster.join('n4', 'n3')
-  isolate(cluster, 'n2', 'cut')
-  await cluster.run(15_000)
-  if (leaves) ask(cluster, { type: 'remove', node: 'n1', fewerCopies: false })
-  await cluster.run(15_000)
-  let isAccused = false
-  cluster.network.onSend((from, to, frame) => {
-    if (from !== 'n3' || to !== 'n2' || frame[0] !== FRAME.introduction || isAccused) return
-    isAccused = true
-    const honest = readIntroduction(new ByteReader(frame, 1))
-    const writer = new ByteWriter()
-    writer.u8(FRAME.introduction)
-    writeIntroduction(writer, { ...honest, past: { ...honest.past, isReceiverOutdated: true } })
-    cluster.network.send('n3' as NodeId, 'n2' as NodeId, writer.take())
-  })
-  isolate(cluster, 'n2', 'heal')
-  await cluster.run(20_000)
-  expect(isAccused).toBe(true)
-  expect(cluster.nodes[1]?.status().members.map(({ state }) => state)).toEqual(
-    leaves ? ['up', 'up', 'up'] : ['up', 'up', 'up', 'up'],
-  )
-  for (const { core } of cluster.nodes[1]?.groups.values() ?? []) expect(core.isRecovering).toBe(false)
-})
+])(
+  'a node that starts with an older copy of its directory recovers after $change',
+  { tags: 'long' },
+  async ({ leaves }) => {
+    const cluster = new TestCluster(['n1', 'n2', 'n3'], 8, { snapshots })
+    await cluster.run(3000)
+    isolate(cluster, 'n2', 'cut')
+    cluster.join('n4', 'n3')
+    isolate(cluster, 'n2', 'cut')
+    await cluster.run(15_000)
+    if (leaves) ask(cluster, { type: 'remove', node: 'n1', fewerCopies: false })
+    await cluster.run(15_000)
+    let isAccused = false
+    cluster.network.onSend((from, to, frame) => {
+      if (from !== 'n3' || to !== 'n2' || frame[0] !== FRAME.introduction || isAccused) return
+      isAccused = true
+      const honest = readIntroduction(new ByteReader(frame, 1))
+      const writer = new ByteWriter()
+      writer.u8(FRAME.introduction)
+      writeIntroduction(writer, { ...honest, past: { ...honest.past, isReceiverOutdated: true } })
+      cluster.network.send('n3' as NodeId, 'n2' as NodeId, writer.take())
+    })
+    isolate(cluster, 'n2', 'heal')
+    await cluster.run(20_000)
+    expect(isAccused).toBe(true)
+    expect(cluster.nodes[1]?.status().members.map(({ state }) => state)).toEqual(
+      leaves ? ['up', 'up', 'up'] : ['up', 'up', 'up', 'up'],
+    )
+    for (const { core } of cluster.nodes[1]?.groups.values() ?? []) expect(core.isRecovering).toBe(false)
+  },
+)
 
 test('a node that was replaced while it ran does not join again', async () => {
   let isSlow = false
@@ -90,7 +94,9 @@ test('a node that was replaced while it ran does not join again', async () => {
   expect(membersOf(cluster, 0)).toEqual(['n1', 'n2', 'n3'])
 })
 
-test('a node that gets a replica back before it has deleted it would still vote after a restart', async () => {
+test('a node that gets a replica back before it has deleted it would still vote after a restart', {
+  tags: 'long',
+}, async () => {
   const written = new Map<string, Charter>()
   const { charter, held, release } = slowDisks((node, { left }) => node !== 'n4' && left.length > 0, written)
   const cluster = new TestCluster(['n1', 'n2', 'n3'], 4, { snapshots, charter })

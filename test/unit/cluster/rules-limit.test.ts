@@ -5,7 +5,9 @@ import { RULES } from './rules.ts'
 
 const LIMIT = 65_536
 
-test('a driver refuses further calls when 65,536 of them wait for the options of their queue', async () => {
+test('a driver refuses further calls when 65,536 of them wait for the options of their queue', {
+  tags: 'long',
+}, async () => {
   const cluster = new TestCluster(['n1'], 1)
   const { queues, queueAdmin } = cluster.application(true)
   const jobs = { name: 'jobs', rules: RULES }

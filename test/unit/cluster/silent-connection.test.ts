@@ -48,7 +48,9 @@ describe('a client whose connections stay open but carry nothing any more', () =
     expect(took).toBeLessThan(30_000)
   })
 
-  test('a client that has often replaced silent connections is as quick as before five minutes later', async () => {
+  test('a client that has often replaced silent connections is as quick as before five minutes later', {
+    tags: 'long',
+  }, async () => {
     const { cluster, driver } = await begin()
     const times: number[] = []
     for (const pauseMs of [0, 0, 0, 0, 300_000]) {
@@ -87,7 +89,9 @@ describe('a client whose connections carry the events of a watch all the time', 
     return keys
   }
 
-  test('if only its requests are lost, it gets answers while the events go on, and the watch misses nothing', async () => {
+  test('if only its requests are lost, it gets answers while the events go on, and the watch misses nothing', {
+    tags: 'long',
+  }, async () => {
     const scene = await begin()
     const { cluster, driver } = scene
     const keys = await watchChanges(scene)

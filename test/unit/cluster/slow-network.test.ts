@@ -43,7 +43,9 @@ async function begin(kilobytesPerSecond: number) {
   return { cluster, driver, writer: cluster.application(true), counts }
 }
 
-test('a client on a slow network keeps its connection while its answers wait behind the events of a watch', async () => {
+test('a client on a slow network keeps its connection while its answers wait behind the events of a watch', {
+  tags: 'long',
+}, async () => {
   const { cluster, driver, writer, counts } = await begin(30)
   let changes = 0
   const read = async (): Promise<void> => {

@@ -50,7 +50,9 @@ describe('a topic of a cluster', () => {
     }
   })
 
-  test('the members of a consumer group share the partitions, and each record is read once although members come and go', async () => {
+  test('the members of a consumer group share the partitions, and each record is read once although members come and go', {
+    tags: 'long',
+  }, async () => {
     const cluster = new TestCluster(['n1', 'n2', 'n3'])
     const [one, two] = [cluster.application(true), cluster.application(true)]
     const got: string[] = []
@@ -81,7 +83,9 @@ describe('a topic of a cluster', () => {
     expect((await groups)?.map(({ group, members }) => [group, members.length])).toEqual([['billing', 1]])
   })
 
-  test('a consumer group gives the partitions of a hanging member to others within seconds, even if further members come and go', async () => {
+  test('a consumer group gives the partitions of a hanging member to others within seconds, even if further members come and go', {
+    tags: 'long',
+  }, async () => {
     const cluster = new TestCluster(['n1', 'n2', 'n3'])
     const [one, two, visitor] = [1, 2, 3].map(() => cluster.application(true)) as [
       CompleteDriver,
@@ -130,6 +134,7 @@ describe('a topic of a cluster', () => {
 
   test.each([undefined, 'slow'])(
     'a leader sends a slow reader at most 256 KiB of records in advance (consumer group: %s)',
+    { tags: 'long' },
     async (group) => {
       const cluster = new TestCluster(['n1', 'n2', 'n3'])
       const [one, two] = [cluster.application(true), cluster.application(true)]

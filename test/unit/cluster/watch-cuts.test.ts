@@ -5,7 +5,9 @@ import { TestCluster } from './cluster.ts'
 
 const values = defineMap<number>('values')
 
-test('a watch whose connection is cut 100 times during writes gets exactly the changes of the log, in their order', async () => {
+test('a watch whose connection is cut 100 times during writes gets exactly the changes of the log, in their order', {
+  tags: 'long',
+}, async () => {
   const cluster = new TestCluster(['n1', 'n2', 'n3'], 1)
   const { queue, random } = cluster
   const mapOf = (driver: ReturnType<TestCluster['application']>) => {

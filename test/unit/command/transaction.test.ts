@@ -7,6 +7,7 @@ import { QUEUE_COMMAND } from '../../../src/command/queue.ts'
 import { encodeSend } from '../../../src/command/queue-encode.ts'
 import { emitPart, PARTS_LIMIT, type Part } from '../../../src/command/transaction.ts'
 import { SHARD_LIMITS, Shard } from '../../../src/machine/shard/shard.ts'
+import { testRuns } from '../../seeds.ts'
 import { acquiring, granting, lettingGo, part, restored, revokePart, together } from '../machine/lease/operations.ts'
 import {
   anyone,
@@ -129,34 +130,38 @@ const parts = fc.array(
 )
 const preparation = [granting(1), granting(2), granting(3), acquiring('l', 1), acquiring('l', 2), setting('a', 1)]
 
-test('a transaction happens completely or not at all, and only once, also on a restored replica', () => {
-  fc.assert(
-    fc.property(fc.array(parts, { maxLength: 12 }), fc.nat(12), (transactions, cut) => {
-      const shard = new Shard()
-      let copy = new Shard()
-      for (const each of [shard, copy]) apply(each, 1, ...preparation)
-      transactions.forEach((drawn, turn) => {
-        if (turn === cut) copy = restored(copy)
-        const time = 10 + turn
-        apply(shard, time)
-        const before = shard.digest()
-        const [reply] = apply(shard, time, together(drawn))
-        const hasHappened = ['ok', 'absent', 'duplicate'].includes(reply?.status ?? '')
-        expect(hasHappened || shard.digest() === before).toBe(true)
-        apply(copy, time)
-        expect(apply(copy, time, together(drawn))).toEqual([reply])
-        expect(copy.digest()).toBe(shard.digest())
-        const retried = together(drawn, from(9, turn + 1))
-        const [first] = apply(shard, time, retried)
-        expect(apply(copy, time, retried)).toEqual([first])
-        const settled = shard.digest()
-        expect(apply(shard, time, retried)).toEqual([first])
-        expect(shard.digest()).toBe(settled)
-      })
-    }),
-    { numRuns: 150 },
-  )
-})
+testRuns(
+  'a transaction happens completely or not at all, and only once, also on a restored replica',
+  150,
+  (numRuns) => {
+    fc.assert(
+      fc.property(fc.array(parts, { maxLength: 12 }), fc.nat(12), (transactions, cut) => {
+        const shard = new Shard()
+        let copy = new Shard()
+        for (const each of [shard, copy]) apply(each, 1, ...preparation)
+        transactions.forEach((drawn, turn) => {
+          if (turn === cut) copy = restored(copy)
+          const time = 10 + turn
+          apply(shard, time)
+          const before = shard.digest()
+          const [reply] = apply(shard, time, together(drawn))
+          const hasHappened = ['ok', 'absent', 'duplicate'].includes(reply?.status ?? '')
+          expect(hasHappened || shard.digest() === before).toBe(true)
+          apply(copy, time)
+          expect(apply(copy, time, together(drawn))).toEqual([reply])
+          expect(copy.digest()).toBe(shard.digest())
+          const retried = together(drawn, from(9, turn + 1))
+          const [first] = apply(shard, time, retried)
+          expect(apply(copy, time, retried)).toEqual([first])
+          const settled = shard.digest()
+          expect(apply(shard, time, retried)).toEqual([first])
+          expect(shard.digest()).toBe(settled)
+        })
+      }),
+      { numRuns },
+    )
+  },
+)
 
 test('if a transaction is committed, each of its commands has been executed, and otherwise none', () => {
   fc.assert(

@@ -106,7 +106,7 @@ test('`crdt.yjs` refuses a wrong module, a wrong document, and a value of anothe
   await expect(read()).rejects.toMatchObject({ code: 'CONFLICT' })
 })
 
-test('an update with any one wrong bit is refused, or leaves its document readable', async () => {
+test('an update with any one wrong bit is refused, or leaves its document readable', { tags: 'long' }, async () => {
   const doc = new Y.Doc()
   doc.clientID = 1
   doc.getText().insert(0, 'hello')

@@ -60,7 +60,9 @@ test('an entity that is created again after its deletion gets a new first state'
   expect(await until(one.pay())).toEqual({ number: 2, cents: 1 })
 })
 
-test('an entity with more timers than one transaction can hold can be deleted, and none of them fires', async () => {
+test('an entity with more timers than one transaction can hold can be deleted, and none of them fires', {
+  tags: 'long',
+}, async () => {
   const { open, until, pass } = openWorld()
   const session = sessionOf(1)
   const troupe = open(session)

@@ -64,7 +64,9 @@ test('if a handler throws, none of its events are stored', async () => {
   expect(await until(entity.book(1))).toBe(6)
 })
 
-test('an entity that stores events writes only the new events of a call, and now and then replaces many events by a snapshot', async () => {
+test('an entity that stores events writes only the new events of a call, and now and then replaces many events by a snapshot', {
+  tags: 'long',
+}, async () => {
   const sizes: number[] = []
   const { open, until } = openWorld(({ transactions }) => {
     if (transactions === undefined) throw new Error('the memory driver has transactions')

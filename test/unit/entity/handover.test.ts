@@ -51,7 +51,9 @@ test('a handler that is stopped because its entity moves runs again in the next 
   expect(await until(worked)).toBe('next')
 })
 
-test('after the loss of a program, each of its entities is loaded once, also if its calls come a moment later', async () => {
+test('after the loss of a program, each of its entities is loaded once, also if its calls come a moment later', {
+  tags: 'long',
+}, async () => {
   const loads: string[] = []
   const { open, until, pass } = openWorld(({ keyValue }) => ({
     keyValue: replacing(keyValue, {

@@ -45,14 +45,18 @@ async function withCaller() {
   return { ...world, line, caller, runner, one }
 }
 
-test('an entity answers 300 calls of another program at once, although their replies exceed 1 MiB together', async () => {
+test('an entity answers 300 calls of another program at once, although their replies exceed 1 MiB together', {
+  tags: 'long',
+}, async () => {
   const { until, driver, one } = await withCaller()
   const replies = await until(Promise.all(Array.from({ length: 300 }, () => one.addWithText())))
   expect(replies.map(Number)).toEqual(replies.map((_, at) => at + 1))
   expect((await driver.keyValue.get(counter.map, 'one', {})).value?.length).toBeLessThan(100_000)
 })
 
-test('an entity stores a limited number of calls, and runs none of them twice when they are sent again', async () => {
+test('an entity stores a limited number of calls, and runs none of them twice when they are sent again', {
+  tags: 'long',
+}, async () => {
   const { open, until, pass, driver, line, runner, one } = await withCaller()
   line.isDeaf = true
   const calls = Promise.allSettled(Array.from({ length: 800 }, () => one.add()))

@@ -62,7 +62,7 @@ describe('entities of several programs', () => {
     expect(Object.keys(await spread(world, caller, counter)).sort()).toEqual(['a', 'c'])
   })
 
-  test('entities that move to other programs lose no call and run none twice', async () => {
+  test('entities that move to other programs lose no call and run none twice', { tags: 'long' }, async () => {
     const world = openWorld()
     const caller = world.open()
     const counter = counterAt('caller', world)
@@ -117,7 +117,9 @@ describe('entities of several programs', () => {
     expect(await world.until(one.where())).toEqual({ n: 2, program: 'b' })
   })
 
-  test('after a program has ended, each of its busy entities moves to another program only once in the next seconds', async () => {
+  test('after a program has ended, each of its busy entities moves to another program only once in the next seconds', {
+    tags: 'long',
+  }, async () => {
     const world = openWorld()
     const caller = world.open()
     const counter = counterAt('caller', world)

@@ -184,7 +184,9 @@ describe('the differences of two encodings', () => {
     last: 1,
   }
 
-  test('the differences between two encoded values are about as small as the change, and turn one value into the other', () => {
+  test('the differences between two encoded values are about as small as the change, and turn one value into the other', {
+    tags: 'long',
+  }, () => {
     const former = codec.encode(state)
     const items = [...state.items, { sku: 'new', amount: 1 }]
     const changes = [

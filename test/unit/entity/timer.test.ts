@@ -96,7 +96,9 @@ describe('a timer of an entity', () => {
     expect(dead).toMatchObject({ key: 'a', lastError: { message: 'no battery' }, value: { timer: 'broken' } })
   })
 
-  test('a repeating timer with a cron expression fires again, even after one of its firings has become a dead letter', async () => {
+  test('a repeating timer with a cron expression fires again, even after one of its firings has become a dead letter', {
+    tags: 'long',
+  }, async () => {
     for (const handler of ['ring', 'break']) {
       const world = openWorld()
       const alarm = alarmIn(world)

@@ -9,6 +9,7 @@ import { SnapshotFiles } from '../../../src/host/snapshot/snapshot-files.ts'
 import { Replica } from '../../../src/protocol/eventual/replica.ts'
 import type { VirtualDisk } from '../../../src/simulation/world/disk.ts'
 import { EventQueue } from '../../../src/simulation/world/event-queue.ts'
+import { testSeeds } from '../../seeds.ts'
 import { append, bytes, commit, entry, open, virtualDisk } from './log/scene.ts'
 
 const group = LOCAL_GROUP.paxos
@@ -119,7 +120,9 @@ describe('a local store', () => {
     expect(log.recovered.get(group)?.log.length).toBe(1)
   })
 
-  test('a snapshot of the eventually consistent maps has all keys, also those that change while it is written', async () => {
+  test('a snapshot of the eventually consistent maps has all keys, also those that change while it is written', {
+    tags: 'long',
+  }, async () => {
     const disk = virtualDisk()
     const { local, settle, replica, set } = await openMaps(disk, 1)
     // Each value fills a turn of the snapshot's writing.
@@ -162,6 +165,7 @@ describe('a local store', () => {
 
   test.each([false, true])(
     'the local store gives the disk back after most keys were deleted (restarted before: %s)',
+    { tags: 'long' },
     async (isRestarted) => {
       let disk = virtualDisk()
       let opened = await openStore(disk)
@@ -220,24 +224,28 @@ describe('a local store', () => {
     expect(contentOf((await openStore(damaged.reopen())).store)).toEqual({ a: 'new' })
   })
 
-  test('after a power failure, the local store has all changes up to some moment and none after it, even if its commits do not wait for the disk', async () => {
-    for (let seed = 1; seed <= 5; seed++) {
-      const disk = virtualDisk({ random: new SeededRandom(seed) })
-      const { store, local, settle } = await openStore(disk, { durability: 'os', bytesBetween: 1 })
-      for (let change = 0; change < 3; change++) store.set('first', bytes('old'))
-      // The snapshot is written in several turns, so it contains changes that are made meanwhile.
-      for (let key = 0; key < 3; key++) store.set(`large ${key}`, new Uint8Array(600_000).fill(65))
-      store.set('last', bytes('old'))
-      sync(store)
-      local.review()
-      store.set('first', bytes('new'))
-      store.set('last', bytes('new'))
-      settle()
-      disk.crash()
-      const { first, last } = contentOf((await openStore(disk.reopen(), { durability: 'os' })).store)
-      expect([seed, first === 'old' && last === 'new']).toEqual([seed, false])
-    }
-  })
+  testSeeds(
+    'after a power failure, the local store has all changes up to some moment and none after it, even if its commits do not wait for the disk',
+    5,
+    async (seeds) => {
+      for (const seed of seeds) {
+        const disk = virtualDisk({ random: new SeededRandom(seed) })
+        const { store, local, settle } = await openStore(disk, { durability: 'os', bytesBetween: 1 })
+        for (let change = 0; change < 3; change++) store.set('first', bytes('old'))
+        // The snapshot is written in several turns, so it contains changes that are made meanwhile.
+        for (let key = 0; key < 3; key++) store.set(`large ${key}`, new Uint8Array(600_000).fill(65))
+        store.set('last', bytes('old'))
+        sync(store)
+        local.review()
+        store.set('first', bytes('new'))
+        store.set('last', bytes('new'))
+        settle()
+        disk.crash()
+        const { first, last } = contentOf((await openStore(disk.reopen(), { durability: 'os' })).store)
+        expect([seed, first === 'old' && last === 'new']).toEqual([seed, false])
+      }
+    },
+  )
 
   test('the local store writes nothing to the log on a node that keeps everything in memory', async () => {
     const { store, log } = await openStore(virtualDisk(), { isVolatile: true })

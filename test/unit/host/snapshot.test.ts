@@ -130,7 +130,7 @@ describe('snapshot files', () => {
     expect(disk.list()).toEqual(['snapshot-1-0000000000000020'])
   })
 
-  test('a damaged byte anywhere in a snapshot is reported as DATA_DAMAGED', () => {
+  test('a damaged byte anywhere in a snapshot is reported as DATA_DAMAGED', { tags: 'long' }, () => {
     const disk = virtualDisk()
     const content = body(70_000)
     save(new SnapshotFiles(disk), 9, content)

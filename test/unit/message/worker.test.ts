@@ -366,7 +366,7 @@ test('a redrive that fails after some messages has the outcome `unknown`', async
 })
 
 describe('sending many messages', () => {
-  test('sendAll keeps a limited number of messages under way, and their order', async () => {
+  test('sendAll keeps a limited number of messages under way, and their order', { tags: 'long' }, async () => {
     let most = 0
     let now = 0
     const world = openWorld()

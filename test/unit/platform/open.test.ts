@@ -43,7 +43,7 @@ describe('open', () => {
     expect(await client.status()).toMatchObject({ cluster: 'shop' })
   })
 
-  test('a client can receive more values and messages at once than fit into one frame', async () => {
+  test('a client can receive more values and messages at once than fit into one frame', { tags: 'long' }, async () => {
     const node = await start({ engine: 'inline', listen: '127.0.0.1:0', shards: 1 })
     const client = await start({ connect: [await addressOf(node)] })
     const sizes = Array.from({ length: 20 }, (_, at) => 1_000_000 + at)
@@ -60,7 +60,9 @@ describe('open', () => {
     await expect.poll(() => delivered).toEqual(new Set(sizes))
   })
 
-  test('if the first address does not answer, a client tries the next one, and `open` fails with UNREACHABLE if no node answers', async () => {
+  test('if the first address does not answer, a client tries the next one, and `open` fails with UNREACHABLE if no node answers', {
+    tags: 'long',
+  }, async () => {
     const node = await start({ engine: 'inline', listen: '127.0.0.1:0' })
     const gone = await start({ engine: 'inline', listen: '127.0.0.1:0' })
     const [address, nobody] = [await addressOf(node), await addressOf(gone)]
@@ -96,7 +98,7 @@ describe('open', () => {
     expect((await troupe.status()).members).toEqual([])
   })
 
-  test('three nodes that list each other form a cluster, and each of them serves it', async () => {
+  test('three nodes that list each other form a cluster, and each of them serves it', { tags: 'long' }, async () => {
     const warnings = warningsOfNow()
     const join = await freeAddresses(3)
     const nodes = await Promise.all(join.map((listen, at) => start({ engine: 'inline', node: `n${at}`, listen, join })))
@@ -110,7 +112,7 @@ describe('open', () => {
     expect(warnings).toEqual([IN_MEMORY, IN_MEMORY, IN_MEMORY])
   })
 
-  test('nodes that are listed by host name form a cluster', async () => {
+  test('nodes that are listed by host name form a cluster', { tags: 'long' }, async () => {
     const warnings = warningsOfNow()
     const join = (await freeAddresses(3)).map((address) => address.replace('127.0.0.1', 'localhost'))
     const nodes = await Promise.all(join.map((listen, at) => start({ engine: 'inline', node: `n${at}`, listen, join })))

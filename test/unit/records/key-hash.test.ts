@@ -29,7 +29,7 @@ describe('a key hash', () => {
     )
   })
 
-  test('100,000 keys that collide under MurmurHash do not collide under `KeyHash`', () => {
+  test('100,000 keys that collide under MurmurHash do not collide under `KeyHash`', { tags: 'long' }, () => {
     const keys = collidingKeys(100_000)
     expect(new Set(keys.map((key) => hashText(key))).size).toBe(1)
     const hash = new KeyHash({ low: 0x5eed, high: 0xca5e })

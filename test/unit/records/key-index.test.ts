@@ -77,6 +77,7 @@ describe('a key index', () => {
 
   test.each(kinds)(
     'after any insertions and removals, a key index has the same keys as a sorted set, for keys that are %s',
+    { tags: 'long' },
     (_, textOf) => {
       const spans = fc.array(fc.tuple(fc.nat(2000), fc.nat(1200), fc.constantFrom(1, 7, 1201)), {
         minLength: 1,

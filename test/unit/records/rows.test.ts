@@ -16,7 +16,7 @@ const step = fc.record({
   value: fc.integer(),
 })
 
-test('rows and their copies keep their own numbers, wherever their pages are', () => {
+test('rows and their copies keep their own numbers, wherever their pages are', { tags: 'long' }, () => {
   const check = ({ rows, model }: { rows: Rows; model: Map<number, number> }, row: number): void =>
     expect([rows.double(row, 0), rows.word(row, 5)]).toEqual([(model.get(row) ?? 0) * 2 ** 20, model.get(row) ?? 0])
   fc.assert(

@@ -203,7 +203,9 @@ describe('ValueArena', () => {
     expect(arena.size).toBe(0)
   })
 
-  test('the work to remove the heads of a slab from the memory does not grow with the number of slabs', () => {
+  test('the work to remove the heads of a slab from the memory does not grow with the number of slabs', {
+    tags: 'long',
+  }, () => {
     const counter = countReads()
     const readsPerValue = (count: number): number => {
       const arena = new ValueArena(new MemoryCold())

@@ -197,7 +197,7 @@ describe('an error about an argument names the argument, the rule and the value'
   })
 })
 
-test('both drivers refuse an argument with the same message', async () => {
+test('both drivers refuse an argument with the same message', { tags: 'long' }, async () => {
   const memory = openMemory()
   const cluster = new TestCluster(['n1', 'n2', 'n3'], 4)
   const driver = cluster.application(true)

@@ -31,7 +31,9 @@ test('the text of the metrics has less than 5 MB even with 100,000 queues', asyn
   expect(body.length).toBeLessThan(5_000_000)
 })
 
-test('while a node writes the metrics of very many queues, the other work of the thread waits for a few milliseconds at most', async () => {
+test('while a node writes the metrics of very many queues, the other work of the thread waits for a few milliseconds at most', {
+  tags: 'long',
+}, async () => {
   let now = 0
   let turnBegan = 0
   let longestTurn = 0

@@ -84,7 +84,9 @@ describe('a value as JSON', () => {
   })
 })
 
-test('a small value whose parts all refer to each other is refused, because its JSON would fill the memory', () => {
+test('a small value whose parts all refer to each other is refused, because its JSON would fill the memory', {
+  tags: 'long',
+}, () => {
   const people = Array.from({ length: 10 }, () => ({ friends: [] as unknown[] }))
   for (const person of people) person.friends = people.filter((other) => other !== person)
   expect(() => toJson(people[0])).toThrow(expect.objectContaining({ code: 'TOO_LARGE' }))

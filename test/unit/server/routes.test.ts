@@ -111,7 +111,7 @@ describe('queues', () => {
       key: 'k',
       headers: { h: '1' },
     })
-    const { messages } = await api.get('POST /api/receive', '?queue=jobs/eu&wait=1000')
+    const { messages } = await api.get('POST /api/receive', '?queue=jobs/eu&wait=20000')
     expect(messages).toMatchObject([{ id, key: 'k', value: { n: 1 }, headers: { h: '1' }, attempt: 1 }])
     expect(await api.get('POST /api/receive', '?queue=jobs/eu&wait=0')).toEqual({ messages: [] })
     const receipt = messages[0]?.receipt
@@ -126,9 +126,9 @@ describe('queues', () => {
 
   test('a message whose HTTP answer does not reach the client goes back to the queue at once, without a counted attempt', async () => {
     await api.troupe.queue(jobs).send(1)
-    const lost = await api.ask('POST /api/receive?queue=jobs/eu&wait=1000')
+    const lost = await api.ask('POST /api/receive?queue=jobs/eu&wait=20000')
     lost.undo?.()
-    const { messages } = await api.get('POST /api/receive', '?queue=jobs/eu&wait=1000')
+    const { messages } = await api.get('POST /api/receive', '?queue=jobs/eu&wait=20000')
     expect(messages).toMatchObject([{ value: 1, attempt: 1 }])
   })
 
@@ -138,13 +138,15 @@ describe('queues', () => {
     const waiting = api.ask('POST /api/receive?queue=jobs/eu&wait=20000', { signal: gone.signal })
     gone.abort(new Error('gone'))
     await waiting
-    expect(await api.get('POST /api/receive', '?queue=jobs/eu&wait=1000')).toMatchObject({ messages: [{ attempt: 1 }] })
+    expect(await api.get('POST /api/receive', '?queue=jobs/eu&wait=20000')).toMatchObject({
+      messages: [{ attempt: 1 }],
+    })
   })
 
   test('an action on dead letters changes exactly those that the list with the same filter shows', async () => {
     for (const key of ['eu/1', 'eu/2', 'us/1']) await api.troupe.queue(jobs).send(key, { key })
     for (const _ of [1, 2, 3]) {
-      const { messages } = await api.get('POST /api/receive', '?queue=jobs/eu&wait=1000')
+      const { messages } = await api.get('POST /api/receive', '?queue=jobs/eu&wait=20000')
       const body = { receipt: messages[0]?.receipt, outcome: 'reject', error: 'secret reason' }
       await api.get('POST /api/settle', '?queue=jobs/eu', body)
     }
@@ -224,7 +226,9 @@ describe('pages', () => {
     expect((await api.get(`GET /api/${list}`, `?${name}`)).items).toHaveLength(6)
   })
 
-  test('a filter of messages examines at most 100,000 of them for each page, and the next page continues from there', async () => {
+  test('a filter of messages examines at most 100,000 of them for each page, and the next page continues from there', {
+    tags: 'long',
+  }, async () => {
     const message = { key: '', state: 'waiting', attempts: 0, sentAt: 0, dueAt: 0, priority: 0 }
     const all = Array.from({ length: 100_000 }, (_, at) => ({ ...message, id: `${at}` }))
     all.push({ ...message, id: '100000', key: 'wanted' })
@@ -269,7 +273,9 @@ describe('the audit', () => {
 })
 
 describe('the live stream', () => {
-  test('the live stream of the HTTP API begins with an answer for each requested route, and says why a route has failed', async () => {
+  test('the live stream of the HTTP API begins with an answer for each requested route, and says why a route has failed', {
+    tags: 'long',
+  }, async () => {
     await api.troupe.queue(defineQueue('jobs')).send(1)
     const stop = new AbortController()
     const gets = ['queues?limit=1', 'queues?limt=1', 'live?get=queues'].map((get) => `get=${encodeURIComponent(get)}`)

@@ -56,7 +56,9 @@ describe('tokens', () => {
     expect(await seen('write:queue')).toBe(403)
   })
 
-  test('access to maps and queues that Troupe itself uses also needs a right on the cluster', async () => {
+  test('access to maps and queues that Troupe itself uses also needs a right on the cluster', {
+    tags: 'long',
+  }, async () => {
     await api.troupe.map(defineMap('troupe/latch')).set('a', 1)
     const statusOf = async (place: string, ...grants: readonly string[]): Promise<number> =>
       (await api.ask(place, { ...bearer(api.token(...grants)), body: { value: 1 } })).status
@@ -284,7 +286,9 @@ test('the HTTP API starts even if its node does not answer the first requests of
   expect((await time.until(opened)).nodes.self).toBe('n1')
 })
 
-test('a bundled application serves the console from the folder next to the bundle, and no other folder', async () => {
+test('a bundled application serves the console from the folder next to the bundle, and no other folder', {
+  tags: 'long',
+}, async () => {
   const root = mkdtempSync(join(tmpdir(), 'troupe-console-'))
   for (const path of ['build/server/console/page.js', 'build/console/private.js', 'dist/console/private.js']) {
     mkdirSync(dirname(join(root, path)), { recursive: true })

@@ -18,7 +18,7 @@ describe('replicaCount', () => {
 })
 
 describe('place', () => {
-  test('every group has distinct replicas, one of which leads', () => {
+  test('every group has distinct replicas, one of which leads', { tags: 'long' }, () => {
     fc.assert(
       fc.property(sizes, ([groups, nodes]) => {
         for (const { replicas, leader } of place(groupsOf(groups), nodesOf(nodes))) {

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { expect } from 'vitest'
 import { ByteReader, ByteWriter } from '../../../../src/base/bytes.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
 import { Deliveries, type DeliveryPorts } from '../../../../src/cluster/duty/deliveries.ts'
@@ -12,6 +12,7 @@ import { encodeTransaction } from '../../../../src/command/transaction.ts'
 import { EventQueue } from '../../../../src/simulation/world/event-queue.ts'
 import { readDelivery, readRevocation } from '../../../../src/wire/delivery.ts'
 import { REPLY } from '../../../../src/wire/request.ts'
+import { testSeeds } from '../../../seeds.ts'
 import { bytes, command } from '../../machine/operations.ts'
 import {
   acknowledging,
@@ -174,11 +175,15 @@ class Model {
   }
 }
 
-test('whatever happens to messages while consumers settle them, leader and consumers agree on who holds which message', () => {
-  for (let seed = 1; seed <= 50; seed++) {
-    const model = new Model(seed)
-    for (let step = 0; step < 120; step++) model.step()
-    const { consumers, machine, leases } = model.rest()
-    expect({ consumers, machine }, `seed ${seed}`).toEqual({ consumers: leases, machine: leases })
-  }
-})
+testSeeds(
+  'whatever happens to messages while consumers settle them, leader and consumers agree on who holds which message',
+  50,
+  (seeds) => {
+    for (const seed of seeds) {
+      const model = new Model(seed)
+      for (let step = 0; step < 120; step++) model.step()
+      const { consumers, machine, leases } = model.rest()
+      expect({ consumers, machine }, `seed ${seed}`).toEqual({ consumers: leases, machine: leases })
+    }
+  },
+)

@@ -39,7 +39,9 @@ async function begin(): Promise<{ cluster: TestCluster; driver: CompleteDriver; 
   return { cluster, driver, replicas, others: ['a', 'b', 'c', 'd', 'e'] }
 }
 
-test('if no replica can execute a log entry, only its shard stops, and callers get the reason', async () => {
+test('if no replica can execute a log entry, only its shard stops, and callers get the reason', {
+  tags: 'long',
+}, async () => {
   const { cluster, driver, replicas, others } = await begin()
   replicas.forEach(makeFail)
   void driver.maps.set('m', 'poisoned', POISON, { timeout: 1000 }).catch(() => {})

@@ -71,7 +71,9 @@ test('a new cluster with manual activation does not wait for an operator', async
   expect(levelOf(cluster)).toBe(LEVEL)
 })
 
-test('an operator can activate a version without a member that has returned with an empty directory', async () => {
+test('an operator can activate a version without a member that has returned with an empty directory', {
+  tags: 'long',
+}, async () => {
   const cluster = await upgraded(true)
   cluster.crash('n3')
   cluster.join('n3', 'n1', 'a new directory')

@@ -4,7 +4,9 @@ import type { MemberChange } from '../../../../src/command/member.ts'
 import { defineMap } from '../../../../src/index.ts'
 import { begin, membersOf, settled, troupeOf, until } from './operator.ts'
 
-test('nodes that leave together stay members until the new ones have their eventually consistent maps', async () => {
+test('nodes that leave together stay members until the new ones have their eventually consistent maps', {
+  tags: 'long',
+}, async () => {
   const [old, added] = [
     ['n1', 'n2', 'n3'],
     ['n4', 'n5', 'n6'],
@@ -27,7 +29,9 @@ test('nodes that leave together stay members until the new ones have their event
   expect(cluster.nodes.slice(3).map((node) => node.leaderless.eventual.digest === digest)).toEqual([true, true, true])
 })
 
-test('the removal of several nodes goes on waiting for the first one after a replaced one has left', async () => {
+test('the removal of several nodes goes on waiting for the first one after a replaced one has left', {
+  tags: 'long',
+}, async () => {
   const cluster = await begin(['n1', 'n2', 'n3', 'n4', 'n5'], 16)
   cluster.join('n6', 'n1')
   await until(cluster, () => membersOf(cluster).includes('n6 up'))
@@ -43,7 +47,7 @@ test('the removal of several nodes goes on waiting for the first one after a rep
   await expect(ask({ ...request, directory })).resolves.toBeDefined()
 })
 
-test('a removal that cannot finish ends with its timeout', async () => {
+test('a removal that cannot finish ends with its timeout', { tags: 'long' }, async () => {
   const cluster = await begin(['n1', 'n2', 'n3', 'n4', 'n5'], 8)
   for (const node of ['n4', 'n5']) cluster.crash(node)
   await cluster.run(5000)

@@ -2,7 +2,9 @@ import { expect, test } from 'vitest'
 import { META_GROUP } from '../../../../src/base/identity.ts'
 import { begin, membersOf, settled, until } from './operator.ts'
 
-test('an emptied member does not count as alive, so that the registers of two members go on without it', async () => {
+test('an emptied member does not count as alive, so that the registers of two members go on without it', {
+  tags: 'long',
+}, async () => {
   const cluster = await begin(['n1'], 1)
   cluster.join('n2', 'n1')
   await cluster.run(5000)
@@ -15,7 +17,9 @@ test('an emptied member does not count as alive, so that the registers of two me
   expect((await settled(cluster, registers.get('flags', 'a', {}))).value).toEqual(Uint8Array.of(1))
 })
 
-test('an emptied member is not replaced while shards need its vote, because another one is still catching up', async () => {
+test('an emptied member is not replaced while shards need its vote, because another one is still catching up', {
+  tags: 'long',
+}, async () => {
   const cluster = await begin(['n1', 'n2', 'n3'], 24)
   cluster.crash('n3')
   const third = cluster.join('n3', 'n1', 'a new directory')
@@ -29,7 +33,7 @@ test('an emptied member is not replaced while shards need its vote, because anot
   expect(membersOf(cluster)).toEqual(['n1 up', 'n2 down', 'n3 up'])
 })
 
-test('a member that is emptied again while it catches up is replaced again', async () => {
+test('a member that is emptied again while it catches up is replaced again', { tags: 'long' }, async () => {
   const cluster = await begin(['n1', 'n2', 'n3'], 12)
   cluster.crash('n3')
   const second = cluster.join('n3', 'n1', 'a second directory')

@@ -63,7 +63,9 @@ test('a sample of the calls on a node names the busiest key with its share of al
   expect((await answer)?.busyKeys[0]).toEqual({ kind: 'map', name: 'users', key: 'hot', calls: 90, allCalls: 100 })
 })
 
-test('a node counts each redrive of a queue, which sends dead letters back, once and not once for each shard', async () => {
+test('a node counts each redrive of a queue, which sends dead letters back, once and not once for each shard', {
+  tags: 'long',
+}, async () => {
   const cluster = await openCluster()
   const driver = cluster.applicationAt('n1')
   for (let round = 0; round < 3; round++) {

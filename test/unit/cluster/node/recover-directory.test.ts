@@ -32,7 +32,9 @@ async function directory(): Promise<VirtualDisk> {
   return disk.reopen()
 }
 
-test('the recovery of a cluster from one node can be repeated after a crash at any of its steps', async () => {
+test('the recovery of a cluster from one node can be repeated after a crash at any of its steps', {
+  tags: 'long',
+}, async () => {
   const whole = await directory()
   const identity = { directory: 'new', now: 1, ...OPERATOR }
   let steps = 0

@@ -57,7 +57,9 @@ test('a replica whose state differs from that of the others is replaced by a cop
   }
 })
 
-test('replicas with equal states are not replaced when they are compared, even if they serve writes meanwhile', async () => {
+test('replicas with equal states are not replaced when they are compared, even if they serve writes meanwhile', {
+  tags: 'long',
+}, async () => {
   const compaction = { ...DEFAULT_COMPACTION, compareMs: 1000 }
   const cluster = new TestCluster(['n1', 'n2', 'n3'], 2, { compaction, snapshots: () => new MemorySnapshots() })
   await cluster.run(5000)

@@ -181,7 +181,9 @@ describe('a transfer of a snapshot', () => {
     expect([transfer.damaged, transfer.installed]).toEqual([1, [{ type: 'snapshot-sent', to: LATE, delivered: false }]])
   })
 
-  test('sending a snapshot takes one round trip for each window of several chunks, not for each chunk', () => {
+  test('sending a snapshot takes one round trip for each window of several chunks, not for each chunk', {
+    tags: 'long',
+  }, () => {
     const shard = shardWith(...Array.from({ length: 160 }, (_, at) => at + 1))
     const transfer = new Transfer(new Map([[LEADER, shard]]))
     transfer.send(LEADER)
@@ -201,7 +203,9 @@ describe('a transfer of a snapshot', () => {
     expect(transfer.restored().digest()).toBe(shard.digest())
   })
 
-  test('the sender of a snapshot pauses when the connection is full, and continues when the sent chunks have arrived', () => {
+  test('the sender of a snapshot pauses when the connection is full, and continues when the sent chunks have arrived', {
+    tags: 'long',
+  }, () => {
     const shard = shardWith(...Array.from({ length: 40 }, (_, at) => at + 1))
     const transfer = new Transfer(new Map([[LEADER, shard]]))
     transfer.mostUnderWay = 3

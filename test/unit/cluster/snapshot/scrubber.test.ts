@@ -7,7 +7,9 @@ import { append, entry, group, open, virtualDisk } from '../../host/log/scene.ts
 
 const DAY_MS = 24 * 3_600_000
 
-test('a node reads its log and snapshots once a day, at most 1 MiB a second, and reports damage in each group', async () => {
+test('a node reads its log and snapshots once a day, at most 1 MiB a second, and reports damage in each group', {
+  tags: 'long',
+}, async () => {
   const disk = virtualDisk()
   const log = await open(disk, { segmentBytes: 4 * 1024 * 1024, cacheBytes: 0 })
   for (let index = 1; index <= 30; index++) append(log, 1, entry(index, 1, 'x'.repeat(100_000)))

@@ -56,7 +56,9 @@ async function fill(cluster: TestCluster, count: number, key: (at: number) => st
   await cluster.run(settleMs)
 }
 
-test('a Raft group takes a snapshot once it has used up its share of the log, and then keeps only half of its share', async () => {
+test('a Raft group takes a snapshot once it has used up its share of the log, and then keeps only half of its share', {
+  tags: 'long',
+}, async () => {
   const cluster = new TestCluster(['n1'], 1, { snapshots: () => new MemorySnapshots(), compaction })
   await fill(cluster, 500, (at) => `key ${at % 10}`)
   expect(groupOf(cluster)?.core.last.index).toBeGreaterThan(400)
@@ -66,7 +68,9 @@ test('a Raft group takes a snapshot once it has used up its share of the log, an
   expect(kept).toBeLessThan(SHARE * 3)
 })
 
-test('a busy node writes at most twice as many bytes to snapshots as to its log, however large the state is', async () => {
+test('a busy node writes at most twice as many bytes to snapshots as to its log, however large the state is', {
+  tags: 'long',
+}, async () => {
   const snapshots = new CountedSnapshots()
   const cluster = new TestCluster(['n1'], 1, { snapshots: () => snapshots, compaction })
   await fill(cluster, 2000, (at) => `key ${at % 1000}`)
@@ -78,7 +82,7 @@ test.each([
   { keys: 5, shares: 1, what: 'after its share of the log if its maps are small' },
   { keys: 24, shares: 1.5, what: 'when its log is four times as large as its maps' },
   { keys: 60, shares: 2, what: 'after twice its share at the latest' },
-])('a busy group takes a snapshot $what', async ({ keys, shares }) => {
+])('a busy group takes a snapshot $what', { tags: 'long' }, async ({ keys, shares }) => {
   const snapshots = new CountedSnapshots()
   const cluster = new TestCluster(['n1'], 1, { snapshots: () => snapshots, compaction: stretched })
   let writes = 0
@@ -87,7 +91,9 @@ test.each([
   expect((writes * 1080) / SHARE).toBeCloseTo(shares, 0.7)
 })
 
-test('a group that has logged more than its share takes a snapshot once its writes pause, and the next one early', async () => {
+test('a group that has logged more than its share takes a snapshot once its writes pause, and the next one early', {
+  tags: 'long',
+}, async () => {
   const snapshots = new CountedSnapshots()
   const cluster = new TestCluster(['n1'], 1, { snapshots: () => snapshots, compaction: stretched })
   await fill(cluster, 90, (at) => `key ${at % 50}`)
@@ -102,21 +108,27 @@ test('a group that has logged more than its share takes a snapshot once its writ
 test.each([
   { backlog: 0, what: 'after writes of maps' },
   { backlog: 1000, what: 'after a long backlog' },
-])('a snapshot of half the size of the usual log is written at half the pace $what', async ({ backlog }) => {
-  const cluster = new TestCluster(['n1'], 1, { snapshots: () => new MemorySnapshots(), compaction: stretched })
-  const { queues, queueAdmin } = cluster.application(true)
-  const message = { key: 'a', payload: value, headers: {}, delay: 0, ttl: Number.POSITIVE_INFINITY, priority: 0 }
-  const begin = vi.spyOn(Portions.prototype, 'begin')
-  onTestFinished(() => begin.mockRestore())
-  for (let at = 0; at < backlog; at++) void queues.send(QUEUE, { ...message, deduplication: undefined }, {})
-  await fill(cluster, 130, (at) => `key ${at % 64}`, 0)
-  void queueAdmin.purge(QUEUE.name, 'all', {})
-  await cluster.run(2000)
-  const paces = Array.from(new Set(begin.mock.contexts as Portions[]), ({ bytesOfLogged }) => bytesOfLogged)
-  expect(paces).toEqual([expect.closeTo(0.5, 1)])
-})
+])(
+  'a snapshot of half the size of the usual log is written at half the pace $what',
+  { tags: 'long' },
+  async ({ backlog }) => {
+    const cluster = new TestCluster(['n1'], 1, { snapshots: () => new MemorySnapshots(), compaction: stretched })
+    const { queues, queueAdmin } = cluster.application(true)
+    const message = { key: 'a', payload: value, headers: {}, delay: 0, ttl: Number.POSITIVE_INFINITY, priority: 0 }
+    const begin = vi.spyOn(Portions.prototype, 'begin')
+    onTestFinished(() => begin.mockRestore())
+    for (let at = 0; at < backlog; at++) void queues.send(QUEUE, { ...message, deduplication: undefined }, {})
+    await fill(cluster, 130, (at) => `key ${at % 64}`, 0)
+    void queueAdmin.purge(QUEUE.name, 'all', {})
+    await cluster.run(2000)
+    const paces = Array.from(new Set(begin.mock.contexts as Portions[]), ({ bytesOfLogged }) => bytesOfLogged)
+    expect(paces).toEqual([expect.closeTo(0.5, 1)])
+  },
+)
 
-test('a large group takes a snapshot in a lull once its log has a quarter of its size, and not while writes go on', async () => {
+test('a large group takes a snapshot in a lull once its log has a quarter of its size, and not while writes go on', {
+  tags: 'long',
+}, async () => {
   const snapshots = new CountedSnapshots()
   const cluster = new TestCluster(['n1'], 1, { snapshots: () => snapshots, compaction })
   /** Overwrites keys until the group has just taken a snapshot, and returns the bytes of all snapshots so far. */
@@ -142,7 +154,7 @@ test('a large group takes a snapshot in a lull once its log has a quarter of its
 test.each([
   { isAway: false, what: 'takes its snapshot in a lull if all members are there' },
   { isAway: true, what: 'takes no snapshot in a lull while a member is away, because that member will need the log' },
-])('a large group $what', async ({ isAway }) => {
+])('a large group $what', { tags: 'long' }, async ({ isAway }) => {
   const cluster = new TestCluster(['n1', 'n2', 'n3'], 1, { snapshots: () => new MemorySnapshots(), compaction })
   await fill(cluster, 400, (at) => `key ${at}`, 20_000)
   if (isAway) cluster.crash('n3')
@@ -166,7 +178,9 @@ test('a group takes no snapshot while its log has mostly waiting messages, and t
   expect(keptBytes(cluster)).toBeLessThan(SHARE)
 })
 
-test('a group takes no snapshot while its backlog is being worked off, and takes one when the work pauses', async () => {
+test('a group takes no snapshot while its backlog is being worked off, and takes one when the work pauses', {
+  tags: 'long',
+}, async () => {
   const snapshots = new CountedSnapshots()
   const cluster = new TestCluster(['n1'], 1, { snapshots: () => snapshots, compaction })
   const { queues, messages } = cluster.application(true)
@@ -193,7 +207,9 @@ test('a group takes no snapshot while its log has mostly records that a topic ke
   expect(snapshots.bytes).toBe(0)
 })
 
-test('a node that starts loads its snapshot in many turns of the event loop, and then answers reads', async () => {
+test('a node that starts loads its snapshot in many turns of the event loop, and then answers reads', {
+  tags: 'long',
+}, async () => {
   const snapshots = new MemorySnapshots()
   await fill(new TestCluster(['n1'], 1, { snapshots: () => snapshots, compaction }), 1500, (at) => `key ${at}`)
   const position = snapshots.newest(shard)?.header.position
@@ -263,7 +279,9 @@ test('a state that cannot be written to a snapshot stops only its group', async 
   expect(group.failure?.message).toBe('its snapshot cannot be written: too long')
 })
 
-test('a node that returns under heavy writes gets one snapshot, and the rest from the log', async () => {
+test('a node that returns under heavy writes gets one snapshot, and the rest from the log', {
+  tags: 'long',
+}, async () => {
   const names = ['n1', 'n2', 'n3']
   // A new snapshot is due long before the peer has the last one, as with large payloads.
   const often = { ...compaction, entriesBetween: 50 }
@@ -383,7 +401,7 @@ test.each([
 test.each([
   { reads: true, outcome: 'pauses while clients read' },
   { reads: false, outcome: 'goes on without a pause on an idle node' },
-])('a large snapshot $outcome', async ({ reads }) => {
+])('a large snapshot $outcome', { tags: 'long' }, async ({ reads }) => {
   const cluster = new TestCluster(['n1'], 1, { snapshots: () => new MemorySnapshots(), compaction })
   await fill(cluster, 3000, (at) => `key ${at}`)
   const { maps } = cluster.application(true)

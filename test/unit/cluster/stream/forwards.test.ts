@@ -42,7 +42,7 @@ test('if a connection is too full to forward credit for a stream, the node sends
   expect(sent).toEqual([`${OPERATION.watch}`, `${OPERATION.credit},1,0,0,0,9,0,0,0`])
 })
 
-test('a node that forwards 70,000 streams can still forward other requests', () => {
+test('a node that forwards 70,000 streams can still forward other requests', { tags: 'long' }, () => {
   const { replies, ask } = world()
   for (let id = 1; id <= 70_000; id++) ask(id, OPERATION.watch)
   ask(70_001, OPERATION.command)

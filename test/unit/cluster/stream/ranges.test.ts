@@ -3,7 +3,9 @@ import { isInRange } from '../../../../src/base/key-order.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
 import { Ranges } from '../../../../src/cluster/stream/ranges.ts'
 
-test('an interval tree finds exactly those ranges that contain a key, while ranges are added and deleted', () => {
+test('an interval tree finds exactly those ranges that contain a key, while ranges are added and deleted', {
+  tags: 'long',
+}, () => {
   const random = new SeededRandom(3)
   const keys = ['', 'a', 'ab', 'b', 'bc', 'c', 'é', '\u{ffff}', '\u{1f600}', 'z']
   const any = () => keys[random.below(keys.length)] ?? ''

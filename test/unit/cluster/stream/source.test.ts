@@ -28,7 +28,9 @@ function repliesOf(frames: readonly Uint8Array[]): Reply[] {
 }
 
 describe('a source', () => {
-  test('the replies of one turn of the event loop leave in order, in frames of less than 3 MiB', () => {
+  test('the replies of one turn of the event loop leave in order, in frames of less than 3 MiB', {
+    tags: 'long',
+  }, () => {
     const { source, frames } = sourceWith(Number.POSITIVE_INFINITY)
     for (let id = 1; id <= 40; id++) source.reply(id, REPLY.answered, new Uint8Array(MEBIBYTE).fill(id))
     expect(source.flush()).toBe(true)
@@ -39,7 +41,9 @@ describe('a source', () => {
     )
   })
 
-  test('if the connection to a client is full, long answers are replaced by a request to ask again, and short ones are sent', () => {
+  test('if the connection to a client is full, long answers are replaced by a request to ask again, and short ones are sent', {
+    tags: 'long',
+  }, () => {
     const { source, frames } = sourceWith(16 * MEBIBYTE)
     for (let id = 1; id <= 40; id++) source.reply(id, REPLY.answered, new Uint8Array(id % 2 === 0 ? 11 : MEBIBYTE))
     expect(source.flush()).toBe(true)

@@ -109,7 +109,7 @@ describe('a watch', () => {
     expect([events.length, other.events.length]).toEqual([2, 1])
   })
 
-  test('the 65,537th watch of a shard is refused', () => {
+  test('the 65,537th watch of a shard is refused', { tags: 'long' }, () => {
     const { watches, source, events } = world()
     for (let id = 0; id < 65_537; id++) watches.open(source, id, REQUEST)
     expect(events.filter((event) => event.includes('standing'))).toHaveLength(65_536)

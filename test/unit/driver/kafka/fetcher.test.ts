@@ -14,7 +14,9 @@ function batchOf(value: Uint8Array): Buffer {
   return Buffer.from(out.since(0))
 }
 
-test('when a reader of Kafka loses the partition whose records have filled its buffer, it goes on with its other partitions', async () => {
+test('when a reader of Kafka loses the partition whose records have filled its buffer, it goes on with its other partitions', {
+  tags: 'long',
+}, async () => {
   const answers = [
     { ...LARGE, error: 0, end: 1n, first: 0n, aborted: [], bytes: batchOf(Buffer.alloc(17 * 1024 * 1024)) },
     { ...SMALL, error: 0, end: 1n, first: 0n, aborted: [], bytes: batchOf(Buffer.from('a')) },

@@ -11,6 +11,7 @@ import {
   sizeOfRecord,
   writeBatch,
 } from '../../../../src/driver/kafka/protocol/record-batch.ts'
+import { testRuns } from '../../../seeds.ts'
 
 const bytes = fc.uint8Array({ maxLength: 300 }).map((array) => Buffer.from(array))
 const text = fc.string({ unit: 'grapheme' })
@@ -35,7 +36,7 @@ function written(all: readonly KafkaRecord[]): Buffer {
   return Buffer.from(out.since(0))
 }
 
-test('records are read from a Kafka batch as they were written', () => {
+test('records are read from a Kafka batch as they were written', { tags: 'long' }, () => {
   fc.assert(
     fc.property(records, (all) => {
       const read = readBatches({ bytes: written(all.map(encoded)), aborted: [] }, 0n, {})
@@ -135,19 +136,23 @@ test('compressed records of Kafka whose end is missing are refused with DATA_DAM
   expect(() => read(batchOf(CONTENT, { codec: 4 }))).toThrow(DAMAGED)
 })
 
-test('records of Kafka with any damaged byte in their compressed form are read or refused with DATA_DAMAGED', () => {
-  const damage = fc.record({
-    at: fc.nat(),
-    byte: fc.integer({ min: 0, max: 255 }),
-    form: fc.constantFrom(...COMPRESSED),
-  })
-  const property = fc.property(damage, ({ at, byte, form: { codec, content } }) => {
-    const damaged = Buffer.from(content)
-    damaged[at % damaged.length] = byte
-    expect(['one record', 'DATA_DAMAGED']).toContain(outcomeOf(batchOf(damaged, { codec })))
-  })
-  fc.assert(property, { numRuns: 500 })
-})
+testRuns(
+  'records of Kafka with any damaged byte in their compressed form are read or refused with DATA_DAMAGED',
+  500,
+  (numRuns) => {
+    const damage = fc.record({
+      at: fc.nat(),
+      byte: fc.integer({ min: 0, max: 255 }),
+      form: fc.constantFrom(...COMPRESSED),
+    })
+    const property = fc.property(damage, ({ at, byte, form: { codec, content } }) => {
+      const damaged = Buffer.from(content)
+      damaged[at % damaged.length] = byte
+      expect(['one record', 'DATA_DAMAGED']).toContain(outcomeOf(batchOf(damaged, { codec })))
+    })
+    fc.assert(property, { numRuns })
+  },
+)
 
 test('a Kafka batch whose lengths do not fit its records is refused with DATA_DAMAGED', () => {
   const longer = Buffer.from(CONTENT)

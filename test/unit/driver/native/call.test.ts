@@ -8,6 +8,7 @@ import { LEVEL } from '../../../../src/command/level.ts'
 import type { TracedOptions } from '../../../../src/driver/contract/call.ts'
 import { SHARD_LIMITS, Shard } from '../../../../src/machine/shard/shard.ts'
 import { OPERATION } from '../../../../src/wire/request.ts'
+import { testSeeds } from '../../../seeds.ts'
 import { text, World } from './world.ts'
 
 const codeOf = (promise: Promise<unknown>): Promise<string> =>
@@ -117,7 +118,7 @@ describe('a call', () => {
     expect(await world.time.until(codeOf(driver.outcome('99.1.1', {})))).toBe('INVALID_ARGUMENT')
   })
 
-  test('a program with 64 MiB of unanswered writes gets OVERLOADED for the next one', async () => {
+  test('a program with 64 MiB of unanswered writes gets OVERLOADED for the next one', { tags: 'long' }, async () => {
     const world = new World()
     const { maps } = world.driver()
     const megabyte = new Uint8Array(1024 * 1024 - 1024)
@@ -147,8 +148,8 @@ describe('a call', () => {
 })
 
 describe('a write that is sent again', () => {
-  test('a write that is sent again has its effect once, however many replies are lost', async () => {
-    for (let seed = 1; seed <= 5; seed++) {
+  testSeeds('a write that is sent again has its effect once, however many replies are lost', 5, async (seeds) => {
+    for (const seed of seeds) {
       const world = new World({ seed, shards: 1 })
       const { maps } = world.driver()
       const execute = world.execute.bind(world)
@@ -285,7 +286,9 @@ function withoutSessions(time: number): Iterable<Uint8Array> {
 }
 
 describe('a write without a reply', () => {
-  test('a write that gets no reply does not delay thousands of later ones, and takes effect once', async () => {
+  test('a write that gets no reply does not delay thousands of later ones, and takes effect once', {
+    tags: 'long',
+  }, async () => {
     const world = new World({ shards: 1 })
     const { maps } = world.driver()
     await world.time.until(maps.set('m', 'n', text('0'), {}))
@@ -365,7 +368,7 @@ describe('a call that times out', () => {
     await world.time.until(call)
   })
 
-  test('a driver still works after 70,000 of its calls have timed out', async () => {
+  test('a driver still works after 70,000 of its calls have timed out', { tags: 'long' }, async () => {
     const world = new World({ nodes: 1, direct: true })
     world.engines[0]?.crash()
     const { maps } = world.driver()
@@ -432,7 +435,9 @@ describe('a closed driver', () => {
 })
 
 describe('damaged frames', () => {
-  test('if a damaged frame arrives, the driver closes the connection, and every call still gets its answer over another one', async () => {
+  test('if a damaged frame arrives, the driver closes the connection, and every call still gets its answer over another one', {
+    tags: 'long',
+  }, async () => {
     const world = new World({ shards: 1, seed: 3 })
     const { maps } = world.driver()
     await world.time.until(maps.set('m', 'a', text('0'), {}))

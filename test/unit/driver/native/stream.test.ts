@@ -30,7 +30,7 @@ const rejectionOf = (promise: Promise<unknown>): Promise<TroupeError> =>
   )
 
 describe('a scan', () => {
-  test('a scan returns the keys of all shards in order, forwards and backwards', async () => {
+  test('a scan returns the keys of all shards in order, forwards and backwards', { tags: 'long' }, async () => {
     const world = new World({ shards: 3 })
     const { maps } = world.driver()
     const keys = Array.from({ length: 5000 }, (_, at) => `key-${String(at).padStart(5, '0')}`)
@@ -63,7 +63,9 @@ describe('a scan', () => {
 })
 
 describe('a watch', () => {
-  test('when its node loses a leadership, disconnects or crashes, a watch continues at another node, without gap or repetition', async () => {
+  test('when its node loses a leadership, disconnects or crashes, a watch continues at another node, without gap or repetition', {
+    tags: 'long',
+  }, async () => {
     for (const fault of ['move', 'cut', 'crash'] as const) {
       const world = new World({ nodes: 3, direct: true, shards: 3 })
       const { maps, watches } = world.driver()

@@ -14,10 +14,10 @@ test('the SQS driver tries to return a message, or to extend its lease, only unt
   }
   const queue = { name: 'q', url: 'u', deadUrl: 'd', isFifo: false, rules: DEFAULT_QUEUE_RULES }
   const message = new SqsMessage({ Body: '1' }, queue, calls, performance.now())
-  message.leaseEnd = performance.now() + 1000
+  message.leaseEnd = performance.now() + 1_000_000
   await message.retry(0, new Uint8Array(0), {})
-  await message.release({ timeout: 5000 })
-  await message.extend(2000, {})
+  await message.release({ timeout: 5_000_000 })
+  await message.extend(2_000_000, {})
   expect(timeouts).toHaveLength(3)
-  for (const timeout of timeouts) expect(timeout).toBeLessThanOrEqual(1000)
+  for (const timeout of timeouts) expect(timeout).toBeLessThanOrEqual(1_000_000)
 })

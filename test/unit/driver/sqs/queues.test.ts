@@ -26,7 +26,7 @@ test('once 64 MiB of messages to SQS wait until their queue is found, further on
   await expect(queues.send({ name: 'q' }, { ...MESSAGE, payload }, {})).rejects.toMatchObject({ code: 'OVERLOADED' })
 })
 
-test('a program that uses ever new queues in SQS takes a limited amount of memory', async () => {
+test('a program that uses ever new queues in SQS takes a limited amount of memory', { tags: 'long' }, async () => {
   const { signal } = new AbortController()
   setMaxListeners(0, signal)
   const ask = (request: (sqs: typeof EMPTY, options: object) => unknown): unknown => request(EMPTY, {})

@@ -21,7 +21,9 @@ function put(store: ColdFiles, content: number): BlockId {
   return id
 }
 
-test('the store for data that has left the memory returns each value of a block, and reuses the room of deleted blocks', () => {
+test('the store for data that has left the memory returns each value of a block, and reuses the room of deleted blocks', {
+  tags: 'long',
+}, () => {
   const disk = new VirtualDisk({ random: new SeededRandom(1) })
   const store = new ColdFiles(disk, STILL)
   const ids = Array.from({ length: 50 }, (_, at) => put(store, at))
@@ -82,7 +84,7 @@ test('the values of a block that are read in order need two reads of the disk, a
   expect(values()).toEqual(Array.from({ length: SHAPE.slots }, (_, slot) => 100 + slot))
 })
 
-test('a reader that goes back and forth between a few blocks reads each of them twice', () => {
+test('a reader that goes back and forth between a few blocks reads each of them twice', { tags: 'long' }, () => {
   const disk = new VirtualDisk({ random: new SeededRandom(1) })
   const open = vi.spyOn(disk, 'open')
   const store = new ColdFiles(disk, STILL)
@@ -94,7 +96,9 @@ test('a reader that goes back and forth between a few blocks reads each of them 
   expect(read.mock.calls.length).toBe(2 * 8)
 })
 
-test('a reader that needs more blocks than the cache holds does not read whole blocks again and again', () => {
+test('a reader that needs more blocks than the cache holds does not read whole blocks again and again', {
+  tags: 'long',
+}, () => {
   const disk = new VirtualDisk({ random: new SeededRandom(1) })
   const open = vi.spyOn(disk, 'open')
   const store = new ColdFiles(disk, STILL)

@@ -151,6 +151,7 @@ test('an image that was removed stays away after a power failure', async () => {
 
 test.each(['kill', 'crash'] as const)(
   'after a %s at any step of a start and of the next image, a start finds a whole image or none, and no other files',
+  { tags: 'long' },
   async (end) => {
     const found = new Set<number | undefined>()
     for (let steps = 1, isOver = false; !isOver; steps++) {

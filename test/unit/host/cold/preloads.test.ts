@@ -33,7 +33,9 @@ test('reads count as slow after a few have waited for the disk, and no longer af
   expect(preloads.isSlow).toBe(false)
 })
 
-test('reads do not count as slow because of one long pause, or because their values are large', () => {
+test('reads do not count as slow because of one long pause, or because their values are large', {
+  tags: 'long',
+}, () => {
   const { preloads, read } = scene()
   read(1, 500)
   expect(preloads.isSlow).toBe(false)

@@ -2,6 +2,7 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { GroupId } from '../../../../src/base/identity.ts'
 import { LogContent } from '../../../../src/host/log/content.ts'
+import { testRuns } from '../../../seeds.ts'
 
 const KIBIBYTE = 1024
 const LIMIT = 3 * 1024 * KIBIBYTE
@@ -20,7 +21,7 @@ const step = fc.record({
 })
 
 describe('PayloadCache', () => {
-  test('payloads in the cache of the log stay unchanged while others leave the cache', () => {
+  testRuns('payloads in the cache of the log stay unchanged while others leave the cache', 40, (numRuns) => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
         const content = new LogContent(LIMIT)
@@ -47,7 +48,7 @@ describe('PayloadCache', () => {
           }
         })
       }),
-      { numRuns: 40 },
+      { numRuns },
     )
   })
 

@@ -5,6 +5,7 @@ import { SeededRandom } from '../../../../src/base/random.ts'
 import type { TornTail } from '../../../../src/host/log/recovery.ts'
 import type { LogDevice } from '../../../../src/host/log-device.ts'
 import { type DiskOperation, VirtualDisk, type VirtualDiskOptions } from '../../../../src/simulation/world/disk.ts'
+import { testRuns, testSeeds } from '../../../seeds.ts'
 import { append, commit, contents, entry, group, node, open, virtualDisk } from './scene.ts'
 import { firstDifference, newestSegment, overwrite } from './segment-bytes.ts'
 
@@ -22,7 +23,7 @@ function failure(action: Promise<unknown>): Promise<unknown> {
 }
 
 describe('a torn write at the end of the log', () => {
-  test('a write torn at any byte loses only the last batch', async () => {
+  test('a write torn at any byte loses only the last batch', { tags: 'long' }, async () => {
     const disk = virtualDisk()
     const log = await open(disk)
     for (let index = 1; index <= 3; index++) append(log, 1, entry(index, 1))
@@ -132,10 +133,10 @@ describe("a batch that exists only in the operating system's cache", () => {
 })
 
 describe('recovery of a log', () => {
-  test('a crash at any operation of the recovery loses no acknowledged entry', async () => {
+  testSeeds('a crash at any operation of the recovery loses no acknowledged entry', 5, async (seeds) => {
     const large = 'x'.repeat(3000)
     for (let at = 1; at <= 30; at++) {
-      for (let seed = 1; seed <= 5; seed++) {
+      for (const seed of seeds) {
         const disk = virtualDisk()
         const log = await open(disk)
         append(log, 1, entry(1, 1))
@@ -176,44 +177,50 @@ describe("a sector with another log's content", () => {
 })
 
 describe("a log with durability 'os'", () => {
-  test("with durability 'os', a power failure removes batches only from the end of the log, which does not count as damage", async () => {
-    for (let seed = 1; seed <= 20; seed++) {
-      let disk = virtualDisk({ random: new SeededRandom(seed) })
-      let kept: string[] = []
-      for (let round = 1; round <= 4; round++) {
-        const log = await open(disk, { durability: 'os', segmentBytes: 4096 })
-        let start = log.recovered.get(group(1))?.start.index ?? 0
-        expect(contents(log, 1, start)).toEqual(kept)
-        const before = start + kept.length
-        for (let index = before + 1; index <= before + 15; index++) {
-          append(log, 1, entry(index, round, `${index}@${round}`.padEnd(seed * 10)))
+  testSeeds(
+    "with durability 'os', a power failure removes batches only from the end of the log, which does not count as damage",
+    20,
+    async (seeds) => {
+      for (const seed of seeds) {
+        let disk = virtualDisk({ random: new SeededRandom(seed) })
+        let kept: string[] = []
+        for (let round = 1; round <= 4; round++) {
+          const log = await open(disk, { durability: 'os', segmentBytes: 4096 })
+          let start = log.recovered.get(group(1))?.start.index ?? 0
+          expect(contents(log, 1, start)).toEqual(kept)
+          const before = start + kept.length
+          for (let index = before + 1; index <= before + 15; index++) {
+            append(log, 1, entry(index, round, `${index}@${round}`.padEnd(seed * 10)))
+          }
+          const upTo = { index: before + 5, term: round }
+          const written = [...Array.from({ length: start }, () => ''), ...kept, ...contents(log, 1, before)]
+          if (seed % 2 === 0) log.compact(group(1), upTo)
+          commit(log)
+          disk.crash()
+          disk = disk.reopen()
+          const again = await open(disk, { durability: 'os', segmentBytes: 4096 })
+          start = again.recovered.get(group(1))?.start.index ?? 0
+          kept = contents(again, 1, start)
+          expect(start + kept.length).toBeGreaterThanOrEqual(before)
+          expect(kept).toEqual(written.slice(start, start + kept.length))
+          again.close()
+          disk.kill()
+          disk = disk.reopen()
+          const synced = await open(disk, { durability: 'disk', segmentBytes: 4096 })
+          append(synced, 1, entry(start + kept.length + 1, round, 'synced'))
+          kept = [...kept, 'synced']
+          disk.crash()
+          disk = disk.reopen()
         }
-        const upTo = { index: before + 5, term: round }
-        const written = [...Array.from({ length: start }, () => ''), ...kept, ...contents(log, 1, before)]
-        if (seed % 2 === 0) log.compact(group(1), upTo)
-        commit(log)
-        disk.crash()
-        disk = disk.reopen()
-        const again = await open(disk, { durability: 'os', segmentBytes: 4096 })
-        start = again.recovered.get(group(1))?.start.index ?? 0
-        kept = contents(again, 1, start)
-        expect(start + kept.length).toBeGreaterThanOrEqual(before)
-        expect(kept).toEqual(written.slice(start, start + kept.length))
-        again.close()
-        disk.kill()
-        disk = disk.reopen()
-        const synced = await open(disk, { durability: 'disk', segmentBytes: 4096 })
-        append(synced, 1, entry(start + kept.length + 1, round, 'synced'))
-        kept = [...kept, 'synced']
-        disk.crash()
-        disk = disk.reopen()
       }
-    }
-  })
+    },
+  )
 })
 
 describe('damage to confirmed entries', () => {
-  test('a log that has lost entries to a damaged byte is refused, and no file is added or removed', async () => {
+  test('a log that has lost entries to a damaged byte is refused, and no file is added or removed', {
+    tags: 'long',
+  }, async () => {
     const disk = virtualDisk()
     const log = await open(disk, { segmentBytes: 4096 })
     log.stage(group(1), { type: 'hard-state', term: 1, vote: node('n1') })
@@ -344,14 +351,14 @@ function compactTo(log: LogDevice, index: number): void {
 class PowerCut extends Error {}
 
 describe('a log on a failing disk', () => {
-  test('a crash at any disk operation loses no acknowledged entry and adds none', async () => {
+  test('a crash at any disk operation loses no acknowledged entry and adds none', { tags: 'long' }, async () => {
     const total = await countOperations()
     expect(total).toBeGreaterThan(100)
     // The seed decides which of the unsynced writes survive.
     for (let at = 1; at <= total; at++) await crashAt(at, at)
   })
 
-  test('after an error at any disk operation, no further entry is acknowledged', async () => {
+  test('after an error at any disk operation, no further entry is acknowledged', { tags: 'long' }, async () => {
     const total = await countOperations()
     for (let at = 1; at <= total; at++) {
       const run: Run = { acknowledged: NOTHING, staged: NOTHING }
@@ -421,7 +428,7 @@ function writtenBytes(disk: VirtualDisk, name: string, butLast = 0): number[] {
 }
 
 describe('a write-ahead log', () => {
-  test('after any writes, truncations, compactions and crashes, the log has the entries that a simple model has', async () => {
+  testRuns('after any writes, truncations, compactions and crashes, the log equals a model', 150, async (numRuns) => {
     const operation = fc.oneof(
       fc.record({ type: fc.constant('append' as const), count: fc.integer({ min: 1, max: 5 }), size: fc.nat(900) }),
       fc.record({ type: fc.constant('truncate' as const), back: fc.nat(6) }),
@@ -470,7 +477,7 @@ describe('a write-ahead log', () => {
           expect(contents(log, 1, start)).toEqual(model.map(({ text }) => text))
         }
       }),
-      { numRuns: 150 },
+      { numRuns },
     )
   })
 })

@@ -87,6 +87,7 @@ describe('a log with damage in the middle', () => {
     ['of a killed process', false],
   ])(
     'after damage to any byte, a log %s still has all entries, or the error names the groups that have lost some',
+    { tags: 'long' },
     async (_, isClosed) => {
       const disk = await written(isClosed)
       const before = stateOf(await open(disk.clone(), { segmentBytes: 4096 }))

@@ -143,7 +143,7 @@ describe('a write-ahead log', () => {
     expect(isClosed).toBe(true)
   })
 
-  test('the old content of a reused log file does not count as a torn write', async () => {
+  test('the old content of a reused log file does not count as a torn write', { tags: 'long' }, async () => {
     const disk = virtualDisk()
     const log = await open(disk)
     const told: unknown[] = []
@@ -226,7 +226,9 @@ describe('a write-ahead log', () => {
     expect(append(log, 1, entry(61, 1))).toBe(error)
   })
 
-  test('the files of a log grow in steps after a start, so that a new node fills few zeros', async () => {
+  test('the files of a log grow in steps after a start, so that a new node fills few zeros', {
+    tags: 'long',
+  }, async () => {
     const disk = virtualDisk()
     const log = await open(disk, { segmentBytes: 8 * FIRST_BYTES })
     for (let index = 1; index <= 7; index++) append(log, 1, entry(index, 1, 'x'.repeat(FIRST_BYTES / 4)))

@@ -51,7 +51,9 @@ test('the keys of a shard stay in memory while another shard has values that can
   expect(keyBytes(busy)).toBe(0)
 })
 
-test('after keys were overwritten in random order, a reader of neighbouring keys still needs only few blocks of the disk', () => {
+test('after keys were overwritten in random order, a reader of neighbouring keys still needs only few blocks of the disk', {
+  tags: 'long',
+}, () => {
   const [keys, memoryBytes, neighbours] = [60_000, 5_000_000, 1000]
   const cold = new MemoryCold()
   const table = new Memtable(HASH, undefined, cold)

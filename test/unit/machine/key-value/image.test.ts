@@ -167,6 +167,7 @@ class Run {
 
 test.each(Array.from({ length: Number(process.env.SEEDS ?? 2) }, (_, seed) => seed))(
   'an image that is written while its table changes loads as the frozen table, which goes on working and leaves nothing behind (seed %i)',
+  { tags: 'long' },
   (seed) => {
     const run = new Run(seed)
     for (let round = 0; round < 12; round++) run.change(500)

@@ -84,7 +84,9 @@ class Pair {
 }
 
 describe('a memtable', () => {
-  test('a memtable behaves like a sorted map, in memory and on disk, and its frozen copies do not change with it', () => {
+  test('a memtable behaves like a sorted map, in memory and on disk, and its frozen copies do not change with it', {
+    tags: 'long',
+  }, () => {
     fc.assert(
       fc.property(
         fc.array(step, { maxLength: 60 }),
@@ -177,7 +179,9 @@ describe('a memtable', () => {
     expect(table.valueBytes).toBe(4096)
   })
 
-  test('a frozen copy of a memtable can be read while thousands of keys are added and removed', () => {
+  test('a frozen copy of a memtable can be read while thousands of keys are added and removed', {
+    tags: 'long',
+  }, () => {
     const table = new Memtable(HASH)
     const name = (number: number) => `key-${String(number).padStart(5, '0')}`
     const put = (number: number, revision: number) =>

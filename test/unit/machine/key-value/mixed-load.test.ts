@@ -99,6 +99,7 @@ function readerOf(generation: FrozenMemtable, model: Content, portion: number): 
 
 test.each(Array.from({ length: Number(process.env.SEEDS ?? 5) }, (_, seed) => seed))(
   'keys and values of all lengths survive moves to the disk, mass deletes and snapshots, and leave nothing behind (seed %i)',
+  { tags: 'long' },
   (seed) => {
     const run = new Run(seed)
     for (let round = 0; round < ROUNDS; round++) run.round()

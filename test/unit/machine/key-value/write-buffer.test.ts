@@ -107,6 +107,7 @@ function observe(seed: number, isLazy: boolean): unknown[] {
 
 test.each(Array.from({ length: Number(process.env.SEEDS ?? 1) }, (_, seed) => seed))(
   'no caller of a large table can tell buffered writes from direct ones (seed %i)',
+  { tags: 'long' },
   (seed) => {
     expect(observe(seed, true)).toEqual(observe(seed, false))
   },
@@ -132,7 +133,7 @@ test('a large table buffers its writes, except while it has a key to report or i
   expect(isBuffered()).toBe(false)
 })
 
-test('a table buffers few writes once it has many bytes, and more once it has many keys', () => {
+test('a table buffers few writes once it has many bytes, and more once it has many keys', { tags: 'long' }, () => {
   const table = new Memtable(HASH)
   const value = spanOf(new Uint8Array(100))
   let revision = 0
@@ -175,7 +176,9 @@ function randomCommand(random: SeededRandom): Uint8Array {
   return choice < 22 ? deleting(key) : setting(key, value)
 }
 
-test('leases, transactions, conditions, lists and clearing treat a large map like a small one', () => {
+test('leases, transactions, conditions, lists and clearing treat a large map like a small one', {
+  tags: 'long',
+}, () => {
   const [large, small] = [new Shard(), new Shard()]
   const filling = BALLAST.map((key) => setting(key, 0))
   large.apply(batchOf(1, filling, LEVEL), () => {})

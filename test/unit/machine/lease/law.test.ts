@@ -1,6 +1,7 @@
 import fc from 'fast-check'
-import { expect, test } from 'vitest'
+import { expect } from 'vitest'
 import { Shard } from '../../../../src/machine/shard/shard.ts'
+import { testRuns } from '../../../seeds.ts'
 import { apply, get, setting } from '../operations.ts'
 import {
   acquiring,
@@ -52,36 +53,40 @@ function checkLock(shard: Shard, name: string, newest: number): number {
   return Math.max(newest, ...tokens)
 }
 
-test('a semaphore grants no permit twice, fencing tokens only grow, and no caller waits while enough permits are free', () => {
-  fc.assert(
-    fc.property(
-      fc.array(fc.tuple(fc.integer({ min: 1, max: 3000 }), command), { minLength: 20, maxLength: 80, size: 'max' }),
-      fc.nat(4),
-      (turns, cut) => {
-        const shard = new Shard()
-        let copy = new Shard()
-        let time = 1
-        const newest = new Map<string, number>()
-        turns.forEach(([pause, each], turn) => {
-          if (turn % (cut + 1) === cut) copy = restored(copy)
-          time += pause
-          const before = new Map(LOCKS.map((name) => [name, new Set(holdersOf(shard, name))]))
-          const replies = apply(shard, time, each)
-          expect(apply(copy, time, each)).toEqual(replies)
-          for (const name of LOCKS) {
-            const granted = holdersOf(shard, name).filter((token) => before.get(name)?.has(token) !== true)
-            expect(granted.every((token) => token > (newest.get(name) ?? 0))).toBe(true)
-            newest.set(name, checkLock(shard, name, newest.get(name) ?? 0))
-            expect(lockQuery(copy, name)).toEqual(lockQuery(shard, name))
-          }
-          expect([copy.dueAt, copy.revision, copy.digest()]).toEqual([shard.dueAt, shard.revision, shard.digest()])
-          expect(get(copy, 'k1')).toEqual(get(shard, 'k1'))
-        })
-      },
-    ),
-    { numRuns: 50 },
-  )
-})
+testRuns(
+  'a semaphore grants no permit twice, fencing tokens only grow, and no caller waits while enough permits are free',
+  50,
+  (numRuns) => {
+    fc.assert(
+      fc.property(
+        fc.array(fc.tuple(fc.integer({ min: 1, max: 3000 }), command), { minLength: 20, maxLength: 80, size: 'max' }),
+        fc.nat(4),
+        (turns, cut) => {
+          const shard = new Shard()
+          let copy = new Shard()
+          let time = 1
+          const newest = new Map<string, number>()
+          turns.forEach(([pause, each], turn) => {
+            if (turn % (cut + 1) === cut) copy = restored(copy)
+            time += pause
+            const before = new Map(LOCKS.map((name) => [name, new Set(holdersOf(shard, name))]))
+            const replies = apply(shard, time, each)
+            expect(apply(copy, time, each)).toEqual(replies)
+            for (const name of LOCKS) {
+              const granted = holdersOf(shard, name).filter((token) => before.get(name)?.has(token) !== true)
+              expect(granted.every((token) => token > (newest.get(name) ?? 0))).toBe(true)
+              newest.set(name, checkLock(shard, name, newest.get(name) ?? 0))
+              expect(lockQuery(copy, name)).toEqual(lockQuery(shard, name))
+            }
+            expect([copy.dueAt, copy.revision, copy.digest()]).toEqual([shard.dueAt, shard.revision, shard.digest()])
+            expect(get(copy, 'k1')).toEqual(get(shard, 'k1'))
+          })
+        },
+      ),
+      { numRuns },
+    )
+  },
+)
 
 function holdersOf(shard: Shard, name: string): number[] {
   return lockState(shard, name)?.holders.map(({ number }) => number) ?? []

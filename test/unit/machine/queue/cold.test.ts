@@ -17,7 +17,9 @@ function filled(cold?: MemoryCold): TestShard {
   return machine
 }
 
-test('a queue whose messages leave the memory again and again delivers like one in memory, and leaves nothing on the disk', () => {
+test('a queue whose messages leave the memory again and again delivers like one in memory, and leaves nothing on the disk', {
+  tags: 'long',
+}, () => {
   const cold = new MemoryCold()
   const [chilled, plain] = [filled(cold), filled()]
   chilled.shard.chill(ALL)
@@ -38,7 +40,9 @@ test('a queue whose messages leave the memory again and again delivers like one 
   expect(chilled.work()).toEqual(['again'])
 })
 
-test('a snapshot has the messages of its moment, although they were on the disk and the queue is empty by now', () => {
+test('a snapshot has the messages of its moment, although they were on the disk and the queue is empty by now', {
+  tags: 'long',
+}, () => {
   const cold = new MemoryCold()
   const { shard } = filled()
   const machine = filled(cold)
@@ -56,18 +60,22 @@ test('a snapshot has the messages of its moment, although they were on the disk 
 test.each([
   ['delayed', 0, 3_600_000_000],
   ['waiting', 3_600_000_000, 0],
-] as const)('a queue finds its only %s message without loading all others from the disk', (what, others, own) => {
-  const cold = new MemoryCold()
-  const machine = new TestShard()
-  machine.shard = new Shard(SHARD_LIMITS, undefined, undefined, cold)
-  for (let at = 0; at < 5 * COUNT; at += 100)
-    machine.do(...Array.from({ length: 100 }, () => sending('other', { due: others })))
-  machine.do(sending('last', { due: own }))
-  machine.shard.chill(ALL, true)
-  const get = vi.spyOn(cold, 'get')
-  expect(machine.peek(what)).toHaveLength(1)
-  expect(get.mock.calls.length).toBeLessThan(5)
-})
+] as const)(
+  'a queue finds its only %s message without loading all others from the disk',
+  { tags: 'long' },
+  (what, others, own) => {
+    const cold = new MemoryCold()
+    const machine = new TestShard()
+    machine.shard = new Shard(SHARD_LIMITS, undefined, undefined, cold)
+    for (let at = 0; at < 5 * COUNT; at += 100)
+      machine.do(...Array.from({ length: 100 }, () => sending('other', { due: others })))
+    machine.do(sending('last', { due: own }))
+    machine.shard.chill(ALL, true)
+    const get = vi.spyOn(cold, 'get')
+    expect(machine.peek(what)).toHaveLength(1)
+    expect(get.mock.calls.length).toBeLessThan(5)
+  },
+)
 
 test('a shard that is discarded deletes its messages from the disk', () => {
   const cold = new MemoryCold()

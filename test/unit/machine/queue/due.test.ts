@@ -2,7 +2,9 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { DueHeap } from '../../../../src/machine/queue/due.ts'
 
-test('messages that are due at the same time are delivered in the order of their ids, whatever was added and removed before', () => {
+test('messages that are due at the same time are delivered in the order of their ids, whatever was added and removed before', {
+  tags: 'long',
+}, () => {
   const change = fc.record({ slot: fc.nat(29), at: fc.oneof(fc.nat(10), fc.constant(Number.POSITIVE_INFINITY)) })
   fc.assert(
     fc.property(fc.array(change, { maxLength: 200, size: 'max' }), (changes) => {

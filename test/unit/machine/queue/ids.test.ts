@@ -1,8 +1,9 @@
 import fc from 'fast-check'
-import { assert, expect, test } from 'vitest'
+import { assert, expect } from 'vitest'
 import { IdList } from '../../../../src/machine/queue/ids.ts'
+import { testRuns } from '../../../seeds.ts'
 
-test('a list of message ids is always sorted, in whatever order ids are added and removed', () => {
+testRuns('a list of message ids is always sorted, in whatever order ids are added and removed', 50, (numRuns) => {
   const change = fc.record({ id: fc.integer({ min: 1, max: 3000 }), isRemoval: fc.boolean() })
   fc.assert(
     fc.property(
@@ -39,6 +40,6 @@ test('a list of message ids is always sorted, in whatever order ids are added an
         )
       },
     ),
-    { numRuns: 50 },
+    { numRuns },
   )
 })

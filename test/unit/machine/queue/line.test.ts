@@ -2,7 +2,9 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { Lines } from '../../../../src/machine/queue/line.ts'
 
-test('the first item of the list is the one with the lowest rank, in whatever order items were added', () => {
+test('the first item of the list is the one with the lowest rank, in whatever order items were added', {
+  tags: 'long',
+}, () => {
   const change = fc.record({ node: fc.nat(29), rank: fc.nat(1000), line: fc.nat(2) })
   fc.assert(
     fc.property(fc.array(change, { maxLength: 200, size: 'max' }), (changes) => {

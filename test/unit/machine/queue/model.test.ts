@@ -1,5 +1,6 @@
 import fc from 'fast-check'
-import { assert, expect, test } from 'vitest'
+import { assert, expect } from 'vitest'
+import { testRuns } from '../../../seeds.ts'
 import {
   acknowledging,
   configuring,
@@ -189,25 +190,27 @@ class Trial {
   }
 }
 
-test.each(['key', 'none'] as const)(
-  'a queue with order %s behaves like a simple model of a queue, even while consumers have messages, and on restored replicas',
-  (order) => {
-    fc.assert(
-      fc.property(fc.array(step, { maxLength: 80, size: 'max' }), (steps) => {
-        const trial = new Trial(order)
-        for (const one of steps) {
-          trial.run(one)
-          const { waiting, delayed, leased } = trial.machine.stats()
-          expect(waiting + delayed + leased).toBe(trial.model.messages.length)
-          expect(leased).toBe(trial.model.messages.filter(({ isHeld }) => isHeld).length)
-        }
-        expect(trial.machine.shard.digest()).toBe(trial.unheld.shard.digest())
-        trial.drain()
-        const letters = trial.machine.peek('dead').map(({ payload }) => new TextDecoder().decode(payload))
-        expect(letters.sort()).toEqual(trial.model.dead.sort())
-        expect(trial.machine.shard.digest()).toBe(trial.unheld.shard.digest())
-      }),
-      { numRuns: 200 },
-    )
-  },
-)
+for (const order of ['key', 'none'] as const)
+  testRuns(
+    `a queue with order ${order} behaves like a simple model of a queue, even while consumers have messages, and on restored replicas`,
+    200,
+    (numRuns) => {
+      fc.assert(
+        fc.property(fc.array(step, { maxLength: 80, size: 'max' }), (steps) => {
+          const trial = new Trial(order)
+          for (const one of steps) {
+            trial.run(one)
+            const { waiting, delayed, leased } = trial.machine.stats()
+            expect(waiting + delayed + leased).toBe(trial.model.messages.length)
+            expect(leased).toBe(trial.model.messages.filter(({ isHeld }) => isHeld).length)
+          }
+          expect(trial.machine.shard.digest()).toBe(trial.unheld.shard.digest())
+          trial.drain()
+          const letters = trial.machine.peek('dead').map(({ payload }) => new TextDecoder().decode(payload))
+          expect(letters.sort()).toEqual(trial.model.dead.sort())
+          expect(trial.machine.shard.digest()).toBe(trial.unheld.shard.digest())
+        }),
+        { numRuns },
+      )
+    },
+  )

@@ -121,7 +121,9 @@ describe('a queue', () => {
   })
 })
 
-test('a frozen copy of a queue, from which a snapshot is written, does not change when the queue changes', () => {
+test('a frozen copy of a queue, from which a snapshot is written, does not change when the queue changes', {
+  tags: 'long',
+}, () => {
   const machine = new TestShard()
   const ids = Array.from({ length: 2000 }, (_, n) => machine.send(`message ${n}`.repeat(10), { key: `${n % 7}` }))
   const before = machine.shard.digest()

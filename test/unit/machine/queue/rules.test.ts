@@ -15,6 +15,7 @@ import { encodeTransaction, type Part } from '../../../../src/command/transactio
 import { QueueTable } from '../../../../src/machine/queue/queue.ts'
 import { Shard } from '../../../../src/machine/shard/shard.ts'
 import { MemoryPieces } from '../../../../src/machine/table/pieces.ts'
+import { testRuns } from '../../../seeds.ts'
 import { apply, bytes, command, get, services } from '../operations.ts'
 import {
   acknowledging,
@@ -435,7 +436,7 @@ describe('a transaction', () => {
 })
 
 describe('malformed input', () => {
-  test('a shard answers malformed commands for queues, and its state can still be restored afterwards', () => {
+  testRuns('a shard answers malformed commands for queues, and can be restored afterwards', 300, (numRuns) => {
     const name = { queue: QUEUE, id: 1000 * 1000 }
     const valid = [
       sending('a', { key: 'k', deduplication: 'd', mode: 'requeue', due: 1000, expires: 5000 }),
@@ -467,7 +468,7 @@ describe('malformed input', () => {
         expect(copy.digest()).toBe(shard.digest())
         expect(copy.dueAt).toBe(shard.dueAt)
       }),
-      { numRuns: 300 },
+      { numRuns },
     )
   })
 

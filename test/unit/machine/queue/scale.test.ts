@@ -8,7 +8,9 @@ function send(machine: TestShard, count: number, content: Parameters<typeof send
   for (let sent = 0; sent < count; sent += batch.length) machine.do(...batch)
 }
 
-test('ten messages of high priority come before a million of low priority, which still get at least 1 % of the deliveries', () => {
+test('ten messages of high priority come before a million of low priority, which still get at least 1 % of the deliveries', {
+  tags: 'long',
+}, () => {
   const machine = new TestShard()
   machine.ok(configuring({ limit: 2_000_000 }))
   send(machine, 1_000_000, {})
@@ -19,7 +21,9 @@ test('ten messages of high priority come before a million of low priority, which
   expect(low).toBeGreaterThanOrEqual(10)
 })
 
-test('when many delayed messages are due at once, the shard makes them available in several steps', () => {
+test('when many delayed messages are due at once, the shard makes them available in several steps', {
+  tags: 'long',
+}, () => {
   const machine = new TestShard()
   const delayed = Array.from({ length: 12_000 }, () => sending('x', { due: 1_000_000 }))
   machine.do(...delayed)
@@ -39,6 +43,7 @@ test.each([
   ['none', { A: 10 }],
 ] as const)(
   'ten messages of one key are delivered soon beside 100,000 of another (order %s, weights %j)',
+  { tags: 'long' },
   (order, keyWeights) => {
     const machine = new TestShard()
     machine.ok(configuring({ order, keyWeights, limit: 2_000_000 }))
@@ -49,7 +54,9 @@ test.each([
   },
 )
 
-test('a change of the limits for keys does not make a queue sort its waiting messages again', async () => {
+test('a change of the limits for keys does not make a queue sort its waiting messages again', {
+  tags: 'long',
+}, async () => {
   const counter = await WorkCounter.start()
   const costBeside = async (count: number): Promise<number> => {
     const machine = new TestShard()

@@ -140,7 +140,9 @@ test('a schedule for a single time that has passed fires only if that was less t
   expect(scene.status).toMatchObject({ missedCount: 0, nextAt: undefined })
 })
 
-test('a schedule for a single time that has fired does not fire again when it is set again, however many others have ended since', () => {
+test('a schedule for a single time that has fired does not fire again when it is set again, however many others have ended since', {
+  tags: 'long',
+}, () => {
   const scene = new Scene()
   for (const [second, count] of [
     [10, 1100],

@@ -218,7 +218,7 @@ describe('schedules together', () => {
     expect(list(table, 'q\0b', 2)).toEqual({ ids: ['q/c'], more: false })
   })
 
-  test('the latest thousand ended schedules are kept', () => {
+  test('the latest thousand ended schedules are kept', { tags: 'long' }, () => {
     const { table } = begin()
     for (let n = 0; n < 1010; n++) set(table, START, at(START + n), `q/s${n}`)
     for (let n = 0; n < 1010; n++) advance(table, START + n)

@@ -158,6 +158,7 @@ class Twins {
 
 test.each(Array.from({ length: Number(process.env.SEEDS ?? 2) }, (_, seed) => seed))(
   'a group that starts from an image, with another secret for its hashes, goes on like a group that never stopped (seed %i)',
+  { tags: 'long' },
   (seed) => {
     const twins = new Twins(seed % 2 === 0 ? [4] : [2, 5, 9], seed)
     for (let round = 0; round < 2; round++) {

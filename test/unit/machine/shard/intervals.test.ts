@@ -149,7 +149,7 @@ describe('a range shard that gets keys back in a merge', () => {
 })
 
 describe('a move whose copy is wrong', () => {
-  test('a shard deletes a large old copy in portions, so that it goes on answering', () => {
+  test('a shard deletes a large old copy in portions, so that it goes on answering', { tags: 'long' }, () => {
     const [source, target] = [opened(), new Shard(LIMITS)]
     apply(source, SECOND, ...Array.from({ length: 3000 }, (_, at) => setting(`k${at}`, 1)))
     move(source, target, { tamper: (bytes, step) => void (step === 2 && bytes.fill(9, -1)) })

@@ -12,6 +12,7 @@ import { Shard } from '../../../../src/machine/shard/shard.ts'
 import { SnapshotReader } from '../../../../src/machine/shard/snapshot.ts'
 import { MACHINE_LIMITS } from '../../../../src/machine/table/limits.ts'
 import { TABLE, type Task } from '../../../../src/machine/table/table.ts'
+import { testRuns } from '../../../seeds.ts'
 import { part, restored, together } from '../lease/operations.ts'
 import { anyone, apply, applyEntry, batchOf, bytes, contents, get, setting } from '../operations.ts'
 import { configuring, outgoing, purging } from '../queue/operations.ts'
@@ -180,33 +181,39 @@ describe('a relayed command', () => {
   })
 })
 
-test('commands from another shard are executed once and in order, even if copies of them arrive in any order', () => {
-  const deliveries = fc.array(fc.nat(9), { maxLength: 60 })
-  fc.assert(
-    fc.property(deliveries, fc.nat(60), (arriving, cut) => {
-      let source = new Shard()
-      let target = new Shard()
-      for (let value = 0; value < 10; value++) apply(source, value, together([emitting(7, 'k', value)]))
-      const bodies = pending(source, 7).map(({ body }) => body)
-      let executed = 0
-      ;[...arriving, ...bodies.keys()].forEach((at, turn) => {
-        if (turn === cut) [source, target] = [restored(source), restored(target)]
-        const [reply] = apply(target, 100 + turn, relaying(3, bodies[at] ?? new Uint8Array(0)))
-        expect(reply?.status).toBe(at === executed ? 'ok' : at < executed ? 'duplicate' : 'conflict')
-        if (reply?.status === 'ok') executed++
-        expect(get(target, 'k').value).toEqual(executed === 0 ? new Uint8Array(0) : Uint8Array.of(executed - 1))
-        if (reply?.status === 'ok') apply(source, 100 + turn, relayed(7, executed))
-        expect(sequences(source, 7)).toEqual(Array.from({ length: 10 - executed }, (_, index) => executed + index + 1))
-      })
-      expect([executed, targets(source)]).toEqual([10, []])
-      const copy = restored(source)
-      expect(copy.digest()).toBe(source.digest())
-      for (const each of [copy, source]) apply(each, 1000, together([emitting(7, 'k', 1)]))
-      expect(sequences(copy, 7)).toEqual([11])
-    }),
-    { numRuns: 50 },
-  )
-})
+testRuns(
+  'commands from another shard are executed once and in order, even if copies of them arrive in any order',
+  50,
+  (numRuns) => {
+    const deliveries = fc.array(fc.nat(9), { maxLength: 60 })
+    fc.assert(
+      fc.property(deliveries, fc.nat(60), (arriving, cut) => {
+        let source = new Shard()
+        let target = new Shard()
+        for (let value = 0; value < 10; value++) apply(source, value, together([emitting(7, 'k', value)]))
+        const bodies = pending(source, 7).map(({ body }) => body)
+        let executed = 0
+        ;[...arriving, ...bodies.keys()].forEach((at, turn) => {
+          if (turn === cut) [source, target] = [restored(source), restored(target)]
+          const [reply] = apply(target, 100 + turn, relaying(3, bodies[at] ?? new Uint8Array(0)))
+          expect(reply?.status).toBe(at === executed ? 'ok' : at < executed ? 'duplicate' : 'conflict')
+          if (reply?.status === 'ok') executed++
+          expect(get(target, 'k').value).toEqual(executed === 0 ? new Uint8Array(0) : Uint8Array.of(executed - 1))
+          if (reply?.status === 'ok') apply(source, 100 + turn, relayed(7, executed))
+          expect(sequences(source, 7)).toEqual(
+            Array.from({ length: 10 - executed }, (_, index) => executed + index + 1),
+          )
+        })
+        expect([executed, targets(source)]).toEqual([10, []])
+        const copy = restored(source)
+        expect(copy.digest()).toBe(source.digest())
+        for (const each of [copy, source]) apply(each, 1000, together([emitting(7, 'k', 1)]))
+        expect(sequences(copy, 7)).toEqual([11])
+      }),
+      { numRuns },
+    )
+  },
+)
 
 function judge(table: OutboxTable, task: Task = taskOf()): number {
   table.check(task)
@@ -304,35 +311,39 @@ describe('from level 3 on', () => {
     expect([outboxBytes(pair.source), outboxBytes(pair.target)].every((size) => size < 200)).toBe(true)
   })
 
-  test('once all nodes support command level 3, commands from another shard are executed once and in order, even if copies arrive late', () => {
-    const step = fc.oneof(
-      fc.record({ type: fc.constant('send' as const), queue: fc.constantFrom('a', 'b', 'c') }),
-      fc.record({ type: fc.constant('carry' as const), limit: fc.integer({ min: 1, max: 3 }) }),
-      fc.record({ type: fc.constant('repeat' as const), which: fc.nat() }),
-      fc.record({ type: fc.constant('restore' as const) }),
-    )
-    fc.assert(
-      fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
-        const pair = new Pair()
-        const sent: Record<string, string[]> = { a: [], b: [], c: [] }
-        for (const now of steps) {
-          if (now.type === 'send') {
-            const payload = `message ${pair.time}`
-            sent[now.queue]?.push(payload)
-            pair.send(now.queue, payload)
+  testRuns(
+    'once all nodes support command level 3, commands from another shard are executed once and in order, even if copies arrive late',
+    100,
+    (numRuns) => {
+      const step = fc.oneof(
+        fc.record({ type: fc.constant('send' as const), queue: fc.constantFrom('a', 'b', 'c') }),
+        fc.record({ type: fc.constant('carry' as const), limit: fc.integer({ min: 1, max: 3 }) }),
+        fc.record({ type: fc.constant('repeat' as const), which: fc.nat() }),
+        fc.record({ type: fc.constant('restore' as const) }),
+      )
+      fc.assert(
+        fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
+          const pair = new Pair()
+          const sent: Record<string, string[]> = { a: [], b: [], c: [] }
+          for (const now of steps) {
+            if (now.type === 'send') {
+              const payload = `message ${pair.time}`
+              sent[now.queue]?.push(payload)
+              pair.send(now.queue, payload)
+            }
+            if (now.type === 'carry') pair.carry(now.limit)
+            if (now.type === 'restore') [pair.source, pair.target] = [restored(pair.source), restored(pair.target)]
+            const copy = now.type === 'repeat' ? pair.copies[now.which % Math.max(1, pair.copies.length)] : undefined
+            if (copy !== undefined) pair.apply(pair.target, copy)
           }
-          if (now.type === 'carry') pair.carry(now.limit)
-          if (now.type === 'restore') [pair.source, pair.target] = [restored(pair.source), restored(pair.target)]
-          const copy = now.type === 'repeat' ? pair.copies[now.which % Math.max(1, pair.copies.length)] : undefined
-          if (copy !== undefined) pair.apply(pair.target, copy)
-        }
-        for (let round = 0; round < 60; round++) pair.carry(3)
-        expect([...pair.source.view.outbox.lanes()]).toEqual([])
-        for (const [queue, payloads] of Object.entries(sent)) expect(pair.waiting(queue)).toEqual(payloads)
-      }),
-      { numRuns: 100 },
-    )
-  })
+          for (let round = 0; round < 60; round++) pair.carry(3)
+          expect([...pair.source.view.outbox.lanes()]).toEqual([])
+          for (const [queue, payloads] of Object.entries(sent)) expect(pair.waiting(queue)).toEqual(payloads)
+        }),
+        { numRuns },
+      )
+    },
+  )
 
   test('commands that a shard has sent with a log entry of an old level are executed before those of command level 3', () => {
     const pair = new Pair()

@@ -14,7 +14,9 @@ import { SHARD_LIMITS, Shard } from '../../../../src/machine/shard/shard.ts'
 import { apply, batchOf, bytes, deleting, from, resolving, setting } from '../operations.ts'
 
 describe('input from clients', () => {
-  test('a shard answers malformed commands in a log entry with an error, and executes the valid ones beside them', () => {
+  test('a shard answers malformed commands in a log entry with an error, and executes the valid ones beside them', {
+    tags: 'long',
+  }, () => {
     const valid = [setting('a', 1, from(9, 1)), deleting('a', from(9, 2)), resolving(9, 1)]
     const hostile = fc.oneof(
       fc.uint8Array({ maxLength: 60 }),
@@ -105,7 +107,9 @@ describe('input from clients', () => {
   })
 })
 
-test('replicas that apply the same entries are equal, even if one was restored from a snapshot', () => {
+test('replicas that apply the same entries are equal, even if one was restored from a snapshot', {
+  tags: 'long',
+}, () => {
   const command = fc.oneof(
     fc.tuple(
       fc.constantFrom('a', 'b', 'c'),

@@ -12,7 +12,9 @@ describe('a frozen state', () => {
     { maxLength: 30 },
   )
 
-  test("a frozen copy of a shard's state does not change while the shard goes on, and an equal shard can be restored from it", () => {
+  test("a frozen copy of a shard's state does not change while the shard goes on, and an equal shard can be restored from it", {
+    tags: 'long',
+  }, () => {
     fc.assert(
       fc.property(operations, operations, operations, (before, between, after) => {
         const shard = new Shard()

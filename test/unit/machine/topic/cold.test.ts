@@ -5,6 +5,7 @@ import { hashBytes } from '../../../../src/base/hash.ts'
 import { encodePublish, encodeTopicConfigure, TOPIC_COMMAND } from '../../../../src/command/topic.ts'
 import { SHARD_LIMITS, Shard } from '../../../../src/machine/shard/shard.ts'
 import { Partition } from '../../../../src/machine/topic/partition.ts'
+import { testRuns } from '../../../seeds.ts'
 import { MemoryCold } from '../../records/cold.ts'
 import { apply, command } from '../operations.ts'
 
@@ -29,40 +30,44 @@ const step = fc.record({
   number: fc.nat(30),
 })
 
-test('a partition whose segments move to the cold store behaves like one in memory, and leaves nothing there', () => {
-  let moved = 0
-  const property = fc.property(fc.array(step, { minLength: 30, maxLength: 60 }), fc.boolean(), (steps, compact) => {
-    const store = new MemoryCold()
-    const both = [new Partition({ ...RULES, compact }), new Partition({ ...RULES, compact })] as const
-    const same = (ask: (partition: Partition) => unknown): void => expect(ask(both[1])).toEqual(ask(both[0]))
-    let frozen = new Map(both.map((partition) => [partition, partition.log.freeze()]))
-    const release = (): void => same((partition) => digestOf(frozen.get(partition) ?? partition.log.freeze()))
-    let time = 0
-    for (const { what, number } of steps) {
-      if (what === 'publish')
-        for (let left = 6; left > 0; left--, time++)
-          for (const one of both) publish(one, time, `${(number + left) % 9}`)
-      else if (what === 'chill')
-        moved +=
-          both[1].log.chill(number * 100_000, store) + both[1].log.chillLast(store) + both[1].log.chillLast(store)
-      else if (what === 'drop') for (const one of both) one.dropBefore(one.log.first + number)
-      else if (what === 'read')
-        same(({ log }) => [hashBytes(log.read(log.first + number, 99_000).records), log.offsetAt(number)])
-      else {
-        release()
-        frozen = new Map(what === 'freeze' ? both.map((partition) => [partition, partition.log.freeze()]) : [])
+testRuns(
+  'a partition whose segments move to the cold store behaves like one in memory, and leaves nothing there',
+  20,
+  (numRuns) => {
+    let moved = 0
+    const property = fc.property(fc.array(step, { minLength: 30, maxLength: 60 }), fc.boolean(), (steps, compact) => {
+      const store = new MemoryCold()
+      const both = [new Partition({ ...RULES, compact }), new Partition({ ...RULES, compact })] as const
+      const same = (ask: (partition: Partition) => unknown): void => expect(ask(both[1])).toEqual(ask(both[0]))
+      let frozen = new Map(both.map((partition) => [partition, partition.log.freeze()]))
+      const release = (): void => same((partition) => digestOf(frozen.get(partition) ?? partition.log.freeze()))
+      let time = 0
+      for (const { what, number } of steps) {
+        if (what === 'publish')
+          for (let left = 6; left > 0; left--, time++)
+            for (const one of both) publish(one, time, `${(number + left) % 9}`)
+        else if (what === 'chill')
+          moved +=
+            both[1].log.chill(number * 100_000, store) + both[1].log.chillLast(store) + both[1].log.chillLast(store)
+        else if (what === 'drop') for (const one of both) one.dropBefore(one.log.first + number)
+        else if (what === 'read')
+          same(({ log }) => [hashBytes(log.read(log.first + number, 99_000).records), log.offsetAt(number)])
+        else {
+          release()
+          frozen = new Map(what === 'freeze' ? both.map((partition) => [partition, partition.log.freeze()]) : [])
+        }
+        same(({ log }) => [log.first, log.firstTime, log.last, log.count, log.bytes])
       }
-      same(({ log }) => [log.first, log.firstTime, log.last, log.count, log.bytes])
-    }
-    same(({ log }) => digestOf(log.freeze()))
-    if (frozen.size > 0) both[1].log.discard()
-    release()
-    both[1].log.discard()
-    expect(store.blocks.size).toBe(0)
-  })
-  fc.assert(property, { numRuns: 20 })
-  expect(moved).toBeGreaterThan(0)
-})
+      same(({ log }) => digestOf(log.freeze()))
+      if (frozen.size > 0) both[1].log.discard()
+      release()
+      both[1].log.discard()
+      expect(store.blocks.size).toBe(0)
+    })
+    fc.assert(property, { numRuns })
+    expect(moved).toBeGreaterThan(0)
+  },
+)
 
 test('a reader of a cold partition loads only a few segments at a time', () => {
   const store = new MemoryCold()

@@ -186,7 +186,9 @@ describe('a group', () => {
     expect(sectionsOf(group.table)).toEqual([])
   })
 
-  test('joining a consumer group is refused without a lease, above the limit of members, and with an invalid name', () => {
+  test('joining a consumer group is refused without a lease, above the limit of members, and with an invalid name', {
+    tags: 'long',
+  }, () => {
     const group = new Members()
     const join = (lease: number, name = 'g') =>
       give(group.table, 1, TOPIC_COMMAND.join, (writer) => encodeJoin(writer, { topic: 't', group: name, lease }, 1))
@@ -198,7 +200,9 @@ describe('a group', () => {
     expect(() => join(1, '')).toThrow('malformed')
   })
 
-  test('until all nodes support command level 3, a shard has at most 10,000 consumer groups, which are listed page by page', () => {
+  test('until all nodes support command level 3, a shard has at most 10,000 consumer groups, which are listed page by page', {
+    tags: 'long',
+  }, () => {
     const group = new Members()
     for (let n = 0; n < 10_000; n++) group.join(1, 1, `g${n}`)
     expect(group.join(1, 1, 'more').status).toBe('full')
@@ -300,7 +304,7 @@ describe('a consumer group whose members come, go and hang at random', () => {
     }
   }
 
-  test('a partition never has two readers at once, and in the end each partition has one', () => {
+  test('a partition never has two readers at once, and in the end each partition has one', { tags: 'long' }, () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), fc.integer({ min: 1, max: 9 }), (steps, partitions) => {
         const group = new Members()

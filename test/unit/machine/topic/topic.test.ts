@@ -22,6 +22,7 @@ import {
 import { encodeTransaction, type Part } from '../../../../src/command/transaction.ts'
 import { Shard } from '../../../../src/machine/shard/shard.ts'
 import { TopicTable } from '../../../../src/machine/topic/topic.ts'
+import { testRuns } from '../../../seeds.ts'
 import { anyone, apply, bytes, command } from '../operations.ts'
 import { configure, give, offsetsOf, publish, readAll, recordedServices, restored, sectionsOf } from './operations.ts'
 
@@ -70,7 +71,7 @@ describe('a partition', () => {
     )
   })
 
-  test('a subscription from a given time begins at the first record of that time or later', () => {
+  test('a subscription from a given time begins at the first record of that time or later', { tags: 'long' }, () => {
     const topics = table()
     for (let at = 0; at < 20_000; at++) publish(topics, Math.floor(at / 3) * 10, payload(1, 20))
     for (const time of [0, 1, 10, 11, 9_990, 33_333, 66_660]) {
@@ -89,7 +90,9 @@ describe('a partition', () => {
   })
 })
 
-test('until all nodes support command level 3, a shard has at most 10,000 topics, and existing ones can still be used at the limit', () => {
+test('until all nodes support command level 3, a shard has at most 10,000 topics, and existing ones can still be used at the limit', {
+  tags: 'long',
+}, () => {
   const topics = table()
   publish(topics, 1, payload(1))
   for (let n = 1; n < 10_000; n++) configure(topics, {}, `t${n}`)
@@ -137,7 +140,9 @@ describe('retention', () => {
 describe('compaction', () => {
   const keys = (topics: TopicTable) => readAll(topics).map(({ key, payload: bytes }) => [key, bytes[0]])
 
-  test('compaction of a topic reduces 100,000 updates of 1,000 keys to at most 2,000 records, with the newest of each key', () => {
+  test('compaction of a topic reduces 100,000 updates of 1,000 keys to at most 2,000 records, with the newest of each key', {
+    tags: 'long',
+  }, () => {
     const topics = table()
     configure(topics, { compact: true })
     const latest = new Map<string, number>()
@@ -152,26 +157,30 @@ describe('compaction', () => {
     expect(new Map(keys(topics) as [string, number][])).toEqual(latest)
   })
 
-  test('compaction never removes the newest record of a key or a record without a key, and keeps the order', () => {
-    const step = fc.record({ key: fc.constantFrom('', 'a', 'b', 'c', 'd'), length: fc.constantFrom(0, 1, 9_000) })
-    fc.assert(
-      fc.property(fc.array(step, { minLength: 60, maxLength: 400 }), (steps) => {
-        const topics = table()
-        configure(topics, { compact: true })
-        steps.forEach(({ key, length }, at) => {
-          publish(topics, at, payload(1, length), key)
-        })
-        const present = new Set(offsets(topics))
-        expect([...present]).toEqual([...present].sort((a, b) => a - b))
-        const newest = steps.flatMap(({ key }, at) => {
-          return key === '' || !steps.slice(at + 1).some((later) => later.key === key) ? [at] : []
-        })
-        expect(newest.filter((offset) => !present.has(offset))).toEqual([])
-        expect(restored(sectionsOf(topics), table()).read('t', 0, 0, 1).next).toBe(topics.read('t', 0, 0, 1).next)
-      }),
-      { numRuns: 60 },
-    )
-  })
+  testRuns(
+    'compaction never removes the newest record of a key or a record without a key, and keeps the order',
+    60,
+    (numRuns) => {
+      const step = fc.record({ key: fc.constantFrom('', 'a', 'b', 'c', 'd'), length: fc.constantFrom(0, 1, 9_000) })
+      fc.assert(
+        fc.property(fc.array(step, { minLength: 60, maxLength: 400 }), (steps) => {
+          const topics = table()
+          configure(topics, { compact: true })
+          steps.forEach(({ key, length }, at) => {
+            publish(topics, at, payload(1, length), key)
+          })
+          const present = new Set(offsets(topics))
+          expect([...present]).toEqual([...present].sort((a, b) => a - b))
+          const newest = steps.flatMap(({ key }, at) => {
+            return key === '' || !steps.slice(at + 1).some((later) => later.key === key) ? [at] : []
+          })
+          expect(newest.filter((offset) => !present.has(offset))).toEqual([])
+          expect(restored(sectionsOf(topics), table()).read('t', 0, 0, 1).next).toBe(topics.read('t', 0, 0, 1).next)
+        }),
+        { numRuns },
+      )
+    },
+  )
 
   test('compaction knows the newest record of each key after a snapshot', () => {
     const first = table()
@@ -265,7 +274,9 @@ describe('topics in a shard', () => {
     expect([count(copy), copy.dueAt]).toEqual([0, Number.POSITIVE_INFINITY])
   })
 
-  test('a shard answers malformed commands and queries for topics and schedules, and its state stays valid', () => {
+  test('a shard answers malformed commands and queries for topics and schedules, and its state stays valid', {
+    tags: 'long',
+  }, () => {
     const bodies: ((writer: ByteWriter) => void)[] = [
       (writer) => encodePublish(writer, record('k')),
       (writer) => encodeCommit(writer, { topic: 't', group: 'g', lease: 0, partition: 1, offset: 2, generation: 3 }),

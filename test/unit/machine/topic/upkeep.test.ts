@@ -168,7 +168,7 @@ describe('a shard', () => {
     expect(world.visit('billing', 4)).toBe(false)
   })
 
-  test('a shard refuses more than 10,000 topics only until all nodes support command level 3', () => {
+  test('a shard refuses more than 10,000 topics only until all nodes support command level 3', { tags: 'long' }, () => {
     const world = new World()
     for (let at = 0; at < 10_000; at++) world.configure(`room-${at}`, 2)
     expect([world.publish('another', 2), world.publish('another')]).toEqual(['full', 0])

@@ -8,6 +8,7 @@ import type { DiskFile, Done } from '../../../../src/host/port.ts'
 import { AppendedFile } from '../../../../src/platform/disk/appended-file.ts'
 import { type DirectoryDisk, openDirectory } from '../../../../src/platform/disk/disk.ts'
 import { type SyncPlace, Syncs } from '../../../../src/platform/disk/syncs.ts'
+import { testRuns } from '../../../seeds.ts'
 
 const PAGE = 4096
 const MEBIBYTE = 1024 * 1024
@@ -55,29 +56,33 @@ function linkOf(fd: string): string | undefined {
 }
 
 describe.each(['engine', 'thread'] as const)("an appended file with sync in '%s'", (sync) => {
-  test('after a write of any size, an appended file has zeros up to the next page, and later pages keep their content', async () => {
-    await fc.assert(
-      fc.asyncProperty(fc.array(fc.integer({ min: 1, max: 3 * PAGE }), { maxLength: 12 }), async (sizes) => {
-        const length = 64 * PAGE
-        const file = appended(sync, length)
-        const expected = new Uint8Array(length).fill(1)
-        let end = 0
-        for (const [at, size] of sizes.entries()) {
-          const bytes = new Uint8Array(size).fill(at + 2)
-          file.write(end, bytes)
-          expected.set(bytes, end)
-          end += size
-          expected.fill(0, end, Math.ceil(end / PAGE) * PAGE)
-        }
-        expect(await synced(file)).toBeUndefined()
-        expect(Buffer.compare(file.read(0, length), expected)).toBe(0)
-        file.close()
-        expect(Buffer.compare(readFileSync(join(directory, 'log')), expected)).toBe(0)
-        disk.close()
-      }),
-      { numRuns: 10 },
-    )
-  })
+  testRuns(
+    'after a write of any size, an appended file has zeros up to the next page, and later pages keep their content',
+    10,
+    async (numRuns) => {
+      await fc.assert(
+        fc.asyncProperty(fc.array(fc.integer({ min: 1, max: 3 * PAGE }), { maxLength: 12 }), async (sizes) => {
+          const length = 64 * PAGE
+          const file = appended(sync, length)
+          const expected = new Uint8Array(length).fill(1)
+          let end = 0
+          for (const [at, size] of sizes.entries()) {
+            const bytes = new Uint8Array(size).fill(at + 2)
+            file.write(end, bytes)
+            expected.set(bytes, end)
+            end += size
+            expected.fill(0, end, Math.ceil(end / PAGE) * PAGE)
+          }
+          expect(await synced(file)).toBeUndefined()
+          expect(Buffer.compare(file.read(0, length), expected)).toBe(0)
+          file.close()
+          expect(Buffer.compare(readFileSync(join(directory, 'log')), expected)).toBe(0)
+          disk.close()
+        }),
+        { numRuns },
+      )
+    },
+  )
 
   test('a single write to an appended file may be larger than its buffer', async () => {
     const file = appended(sync, 4 * MEBIBYTE)

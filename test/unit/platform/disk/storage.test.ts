@@ -72,7 +72,7 @@ describe('a data directory', () => {
     await (await openStorage(settings())).close()
   })
 
-  test('a second node cannot open the data directory until the first has closed it', async () => {
+  test('a second node cannot open the data directory until the first has closed it', { tags: 'long' }, async () => {
     const first = await openStorage(settings())
     await expect(openStorage(settings())).rejects.toMatchObject({ code: 'DIRECTORY_IN_USE' })
     await first.close()
@@ -136,7 +136,7 @@ describe('a charter', () => {
 describe('a node with a data directory', () => {
   const users = defineMap('users')
 
-  test('acknowledged writes are there after a restart', async () => {
+  test('acknowledged writes are there after a restart', { tags: 'long' }, async () => {
     const first = await open({ engine: 'inline', dataDir })
     for (let at = 0; at < 50; at++) await first.map(users).set(`user-${at}`, { at })
     const written = await first.map(users).get('user-49')
@@ -147,7 +147,7 @@ describe('a node with a data directory', () => {
     await second.close()
   })
 
-  test('a node that fails to start releases its data directory', async () => {
+  test('a node that fails to start releases its data directory', { tags: 'long' }, async () => {
     const first = await open({ engine: 'inline', dataDir })
     await first.map(users).set('ann', { at: 1 })
     await first.close()

@@ -34,7 +34,9 @@ test('buffers for network data that nobody uses are freed as soon as they take a
   expect(await mostBytes(passingPieces())).toBeLessThan(8 * MEBIBYTE)
 })
 
-test('network buffers that stayed in use for 24 turns of the event loop are freed before they take 20 MiB', async () => {
+test('network buffers that stayed in use for 24 turns of the event loop are freed before they take 20 MiB', {
+  tags: 'long',
+}, async () => {
   expect(await mostBytes(passingPieces(), 24)).toBeLessThan(20 * MEBIBYTE)
 })
 

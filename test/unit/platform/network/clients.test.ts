@@ -36,7 +36,7 @@ async function greetedSocket(address: string): Promise<Socket> {
 }
 
 describe('clients', () => {
-  test('300 clients that connect at once are all served', async () => {
+  test('300 clients that connect at once are all served', { tags: 'long' }, async () => {
     const node = await startNode()
     const clients = await Promise.all(Array.from({ length: 300 }, () => connectChannel(node.address)))
     for (const { channel } of clients) cleanups.push(() => channel.close())

@@ -103,7 +103,7 @@ describe('peers', () => {
     expect(b.frames[1]).toEqual(new Uint8Array([1]))
   })
 
-  test('a node frees the buffers of large frames after their use, and no buffer that is still in use', async () => {
+  test('a node frees the buffers of large frames after their use, and none before', { tags: 'long' }, async () => {
     const passed: string[] = []
     const deadBuffersOf = (name: string): BufferReclaimer => {
       const reclaimer = new BufferReclaimer()
@@ -412,7 +412,9 @@ test('a frame that was damaged in transit is dropped, and its connection is clos
 })
 
 describe('invalid data on the port', () => {
-  test('if the first message on a connection was altered, the node closes and counts the connection, and other nodes are not affected', async () => {
+  test('if the first message on a connection was altered, the node closes and counts the connection, and other nodes are not affected', {
+    tags: 'long',
+  }, async () => {
     const [a, b] = await pair()
     const recorded = await recordHandshake()
     const random = new SeededRandom(42)

@@ -96,7 +96,9 @@ async function echo(address: string, credentials: Credentials): Promise<Uint8Arr
 }
 
 describe('connections with certificates', () => {
-  test('two nodes and a client with certificates of one authority connect, and frames of all sizes arrive', async () => {
+  test('two nodes and a client with certificates of one authority connect, and frames of all sizes arrive', {
+    tags: 'long',
+  }, async () => {
     const [a, b] = await Promise.all(['a', 'b'].map(async (name) => startNode(name, await load(folder.write(name)))))
     if (a === undefined || b === undefined) throw new Error('two nodes have started')
     a.network.dial([b.address])
@@ -226,7 +228,9 @@ test('a node reports a refused stranger with the reason, and at most one a minut
   expect(node.strangers).toEqual([expect.stringContaining('127.0.0.1 UNAUTHENTICATED: the node accepts only TLS')])
 })
 
-test('nodes whose certificates have expired start, and connect as soon as they have new files', async () => {
+test('nodes whose certificates have expired start, and connect as soon as they have new files', {
+  tags: 'long',
+}, async () => {
   const names = ['a', 'b']
   const credentials = await Promise.all(names.map((name) => load(folder.write(name, { days: [-20, -1] }))))
   const nodes = await Promise.all(credentials.map((each, at) => startNode(names[at] ?? '', each)))
@@ -335,7 +339,9 @@ describe('open connections', () => {
     },
   )
 
-  test('when the certificate authority changes, connections open again, and at no step do two nodes refuse each other', async () => {
+  test('when the certificate authority changes, connections open again, and at no step do two nodes refuse each other', {
+    tags: 'long',
+  }, async () => {
     const names = ['a', 'b']
     const credentials = await Promise.all(names.map((name) => load(folder.write(name))))
     const nodes = await Promise.all(credentials.map((each, at) => startNode(names[at] ?? '', each)))

@@ -10,7 +10,7 @@ describe('the real scheduler', () => {
     vi.useRealTimers()
   })
 
-  test('thousands of timers run in order on one timer of Node', () => {
+  test('thousands of timers run in order on one timer of Node', { tags: 'long' }, () => {
     const clock = new RealClock(globalThis)
     const scheduler = new RealScheduler(clock, globalThis)
     const random = new SeededRandom(1)

@@ -212,7 +212,9 @@ const ECHO = `
     channel.onFrame((frame) => channel.send(frame))
   })`
 
-test('no frame is lost or out of order between two threads, even if they begin and stop polling at random', async () => {
+test('no frame is lost or out of order between two threads, even if they begin and stop polling at random', {
+  tags: 'long',
+}, async () => {
   const [near, far] = portEnds()
   const entry = new URL('../../../../dist/platform/thread/port-channel.js', import.meta.url).href
   const worker = new Worker(ECHO, { eval: true, workerData: { entry, end: far }, transferList: [far.port] })

@@ -24,7 +24,9 @@ function countAt(replicas: Replicas, at: number, key: string): number {
   return items.reduce((sum, { count }) => sum + (count === undefined ? 0 : count.sum - count.deletedSum), 0)
 }
 
-test('a replica that was away for longer than deletions are remembered does not bring deleted keys back', () => {
+test('a replica that was away for longer than deletions are remembered does not bring deleted keys back', {
+  tags: 'long',
+}, () => {
   const replicas = new Replicas(3, 1)
   for (let round = 0; round < RETURNS; round++) {
     const [gone, kept, count] = [`gone-${round}`, `kept-${round}`, `count-${round}`]
@@ -140,7 +142,9 @@ test('the value of a counter stays exact after a reset that some replicas have a
   for (const at of [0, 1, 2]) expect(countAt(replicas, at, 'count')).toBe(3)
 })
 
-test('if a replica has dropped some messages for lack of room, it gets the missing changes at the next comparison', () => {
+test('if a replica has dropped some messages for lack of room, it gets the missing changes at the next comparison', {
+  tags: 'long',
+}, () => {
   const replicas = new Replicas(3, 5)
   replicas.room = 2
   replicas.refused = 0.3
@@ -160,7 +164,9 @@ test('a replica ignores a value that arrives after the deletion of that value', 
   expect(replica.entries.sizeOf('map')).toBe(0)
 })
 
-test('two groups of replicas that meet for the first time end with all data of both, and then exchange almost nothing', () => {
+test('two groups of replicas that meet for the first time end with all data of both, and then exchange almost nothing', {
+  tags: 'long',
+}, () => {
   const replicas = new Replicas(2, 6)
   replicas.isolate('n1')
   for (let key = 0; key < 4000; key++) replicas.write(key % 2, `key-${key}`, newest(`value-${key}`.repeat(10)))
@@ -176,7 +182,9 @@ test('two groups of replicas that meet for the first time end with all data of b
   expect(replicas.bytes - before).toBeLessThan(20_000)
 })
 
-test('if two sets are too large together, their union is kept, and then accepts only removals', () => {
+test('if two sets are too large together, their union is kept, and then accepts only removals', {
+  tags: 'long',
+}, () => {
   const replicas = new Replicas(2, 7)
   const add = (at: number, from: number, until: number): void => {
     const steps = Array.from(
@@ -223,7 +231,9 @@ test('a counter accepts additions however often the nodes that count have restar
   expect(countAt(replicas, 0, 'count')).toBe(ITEMS_LIMIT + 1)
 })
 
-test('a replica gets ten minutes of missed writes from hints, and a lost store by comparisons', () => {
+test('a replica gets ten minutes of missed writes from hints, and a lost store by comparisons', {
+  tags: 'long',
+}, () => {
   const replicas = new Replicas(3, 20)
   const nothing = replicas.copy(2)
   const digests = (): number =>

@@ -108,7 +108,7 @@ function newestOf<Action>(operations: readonly Operation<Action>[]): Operation<A
 }
 
 describe('seven replicas agree with a sequential model', () => {
-  test('replicas of a counter agree on the sum of all additions that no reset has seen', () => {
+  test('replicas of a counter agree on the sum of all additions that no reset has seen', { tags: 'long' }, () => {
     const replicas = new Replicas(SITES, 1)
     const type = crdt.counter()
     const keys = run(
@@ -125,7 +125,9 @@ describe('seven replicas agree with a sequential model', () => {
     ).toEqual([])
   })
 
-  test('replicas of a document of Yjs agree with one document that has got all edits in their order', () => {
+  test('replicas of a document of Yjs agree with one document that has got all edits in their order', {
+    tags: 'long',
+  }, () => {
     const replicas = new Replicas(SITES, 8)
     const { random } = replicas
     const type = crdt.yjs(Y)
@@ -151,7 +153,9 @@ describe('seven replicas agree with a sequential model', () => {
     expect(differing(replicas, keys, (key, at) => contentOf(read(key, at)), model)).toEqual([])
   })
 
-  test('replicas agree that a flag is on if somebody has turned it on, and nobody who knew of that has turned it off', () => {
+  test('replicas agree that a flag is on if somebody has turned it on, and nobody who knew of that has turned it off', {
+    tags: 'long',
+  }, () => {
     const replicas = new Replicas(SITES, 2)
     const type = crdt.flag()
     const keys = run(
@@ -166,7 +170,9 @@ describe('seven replicas agree with a sequential model', () => {
     ).toEqual([])
   })
 
-  test('replicas agree that a set has an element if nobody who knew of its last addition has removed it', () => {
+  test('replicas agree that a set has an element if nobody who knew of its last addition has removed it', {
+    tags: 'long',
+  }, () => {
     const replicas = new Replicas(SITES, 3)
     const type = crdt.set<string>()
     const elements = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']
@@ -188,7 +194,7 @@ describe('seven replicas agree with a sequential model', () => {
     ).toEqual([])
   })
 
-  test('replicas of a register agree on the newest value that nobody has replaced', () => {
+  test('replicas of a register agree on the newest value that nobody has replaced', { tags: 'long' }, () => {
     const replicas = new Replicas(SITES, 4)
     const type = crdt.register<number>()
     let last = 0
@@ -202,7 +208,7 @@ describe('seven replicas agree with a sequential model', () => {
     ).toEqual([])
   })
 
-  test('replicas that keep both values agree on all values that no writer has read', () => {
+  test('replicas that keep both values agree on all values that no writer has read', { tags: 'long' }, () => {
     const replicas = new Replicas(SITES, 7)
     let last = 0
     const keys = run(
@@ -217,7 +223,7 @@ describe('seven replicas agree with a sequential model', () => {
     expect(differing(replicas, keys, read, model)).toEqual([])
   })
 
-  test('replicas agree on the newest value or deletion of a key', () => {
+  test('replicas agree on the newest value or deletion of a key', { tags: 'long' }, () => {
     const replicas = new Replicas(SITES, 5)
     let last = 0
     const keys = run(
@@ -232,7 +238,9 @@ describe('seven replicas agree with a sequential model', () => {
     expect(differing(replicas, keys, read, (operations) => newestOf(survivors(operations))?.action)).toEqual([])
   })
 
-  test('when one replica removes a name from a map and another adds to its value at the same time, all replicas keep the addition', () => {
+  test('when one replica removes a name from a map and another adds to its value at the same time, all replicas keep the addition', {
+    tags: 'long',
+  }, () => {
     const replicas = new Replicas(SITES, 6)
     const type = crdt.map(crdt.object({ visits: crdt.counter(), names: crdt.set<number>() }))
     const names = ['x', 'y', 'z']

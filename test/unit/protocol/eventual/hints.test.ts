@@ -23,7 +23,9 @@ function reunite(replicas: Replicas, ms = 1500): number {
   return replicas.bytes - bytes
 }
 
-test('hints bring the writes and deletions of both sides of a partition, so that comparisons find nothing', () => {
+test('hints bring the writes and deletions of both sides of a partition, so that comparisons find nothing', {
+  tags: 'long',
+}, () => {
   const replicas = replicasOf(2)
   write(replicas, 0, 10)
   replicas.isolate('n1')
@@ -35,7 +37,7 @@ test('hints bring the writes and deletions of both sides of a partition, so that
   expect([replicas.itemsOf(1, 'key-0').length, replicas.site(1).replica.aging.conflicts.size]).toEqual([0, 100])
 })
 
-test('above their limit, hints are dropped, and a comparison brings the missed writes', () => {
+test('above their limit, hints are dropped, and a comparison brings the missed writes', { tags: 'long' }, () => {
   const replicas = replicasOf(2)
   replicas.isolate('n2')
   write(replicas, 0, 2500, 'k'.repeat(4000))
@@ -49,7 +51,9 @@ test('above their limit, hints are dropped, and a comparison brings the missed w
   expect(replicas.hints.delivered).toBe(2000)
 })
 
-test('hints expire after an hour, and the comparison in their place sends several times as many bytes', () => {
+test('hints expire after an hour, and the comparison in their place sends several times as many bytes', {
+  tags: 'long',
+}, () => {
   const replicas = replicasOf(2)
   write(replicas, 0, 20_000)
   const [hinted = 0, compared = 0] = [HINT_MS / 2, HINT_MS].map((ms) => {

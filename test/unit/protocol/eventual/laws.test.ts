@@ -61,15 +61,19 @@ function joined(changes: readonly Change[]): Change {
   return { map: 'map', key: 'key', added, removed: changes.flatMap(({ removed }) => removed) }
 }
 
-test.each(Object.entries(TYPES))('the merge of a %s is commutative, associative and idempotent', (_, draw) => {
-  for (let seed = 1; seed <= 30; seed++) {
-    const random = new SeededRandom(seed)
-    const changes = changesOf(draw, random)
-    const state = stateAfter(changes)
-    const mixed = shuffled(changes, random)
-    const cut = random.below(mixed.length)
-    expect(stateAfter(mixed)).toEqual(state)
-    expect(stateAfter([joined(mixed.slice(cut)), joined(mixed.slice(0, cut))])).toEqual(state)
-    expect(stateAfter([...changes, ...mixed])).toEqual(state)
-  }
-})
+test.each(Object.entries(TYPES))(
+  'the merge of a %s is commutative, associative and idempotent',
+  { tags: 'long' },
+  (_, draw) => {
+    for (let seed = 1; seed <= 30; seed++) {
+      const random = new SeededRandom(seed)
+      const changes = changesOf(draw, random)
+      const state = stateAfter(changes)
+      const mixed = shuffled(changes, random)
+      const cut = random.below(mixed.length)
+      expect(stateAfter(mixed)).toEqual(state)
+      expect(stateAfter([joined(mixed.slice(cut)), joined(mixed.slice(0, cut))])).toEqual(state)
+      expect(stateAfter([...changes, ...mixed])).toEqual(state)
+    }
+  },
+)

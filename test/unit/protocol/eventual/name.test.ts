@@ -3,6 +3,7 @@ import { expect, test } from 'vitest'
 import { BufferView } from '../../../../src/base/buffer-view.ts'
 import { type ByteReader, ByteWriter } from '../../../../src/base/bytes.ts'
 import { copyName, isNameAt, keyIn, mapIn, type Name, skipName } from '../../../../src/protocol/eventual/name.ts'
+import { testRuns } from '../../../seeds.ts'
 
 const texts = fc.oneof(fc.string(), fc.string({ unit: 'grapheme' }), fc.string({ minLength: 125, maxLength: 135 }))
 
@@ -16,7 +17,7 @@ function nameOf(map: string, key: string): Name {
   return { bytes: writer.bytes, view: writer.view, start: 1, end: writer.length - 8, hash: 0 }
 }
 
-test('a copy of a name equals the name, unless any one of its bytes differs', () => {
+test('a copy of a name equals the name, unless any one of its bytes differs', { tags: 'long' }, () => {
   fc.assert(
     fc.property(texts, texts, (map, key) => {
       const name = nameOf(map, key)
@@ -32,7 +33,7 @@ test('a copy of a name equals the name, unless any one of its bytes differs', ()
   )
 })
 
-test('a damaged, cut or long name gives the same error as its two texts', () => {
+testRuns('a damaged, cut or long name gives the same error as its two texts', 2000, (numRuns) => {
   const damage = fc.record({ at: fc.nat(40), byte: fc.nat(255), cut: fc.nat(3), limit: fc.nat(200) })
   fc.assert(
     fc.property(texts, texts, damage, (map, key, { at, byte, cut, limit }) => {
@@ -51,6 +52,6 @@ test('a damaged, cut or long name gives the same error as its two texts', () => 
       const expected = outcome((reader) => [reader.text(limit), reader.text(limit)])
       expect(outcome((reader) => skipName(reader, buffer.view, limit))).toBe(expected)
     }),
-    { numRuns: 2000 },
+    { numRuns },
   )
 })

@@ -84,7 +84,7 @@ test('when all acceptors can be reached, they erase deleted Paxos registers from
   expect(shown(scene.call('n3', 'm\0' + '7', GET))).toBe('absent')
 })
 
-test('a write to a Paxos register succeeds while the acceptors erase the deleted value', () => {
+test('a write to a Paxos register succeeds while the acceptors erase the deleted value', { tags: 'long' }, () => {
   const outcomes = new Set<string>()
   let erased = 0
   for (let at = 0; at < 400; at++) {
@@ -154,7 +154,7 @@ test('if a message to a Paxos acceptor was sent twice, the answer to the first c
   expect(shown(scene.call('n2', 'm\0k', GET, 5000))).toBe('a')
 })
 
-test('new acceptors get all Paxos registers before they replace the old ones', () => {
+test('new acceptors get all Paxos registers before they replace the old ones', { tags: 'long' }, () => {
   const scene = new Scene(1, 6)
   scene.configure(['n1', 'n2', 'n3'])
   scene.run(10)

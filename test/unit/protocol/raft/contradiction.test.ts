@@ -116,6 +116,7 @@ describe('Raft with a peer that lies', () => {
     ['leader', leader],
   ])(
     'a %s of a Raft group keeps its invariants whatever a faulty peer sends, and a message that it refuses changes nothing',
+    { tags: 'long' },
     (_, make) => {
       fc.assert(
         fc.property(fc.array(fc.tuple(fc.constantFrom(b, c), message), { minLength: 1, maxLength: 12 }), (said) => {

@@ -1,7 +1,8 @@
-import { describe, expect, test } from 'vitest'
+import { describe, expect } from 'vitest'
 import { SeededRandom } from '../../../../src/base/random.ts'
 import { RaftCluster } from '../../../scenario/raft-cluster.ts'
 import { RaftHistory } from '../../../scenario/raft-history.ts'
+import { testSeeds } from '../../../seeds.ts'
 
 const SEEDS = 150
 const STEPS = 6000
@@ -220,8 +221,8 @@ function heal({ cluster }: Run): () => void {
 }
 
 describe('a Raft cluster under random faults', () => {
-  test(`the cluster keeps Raft's safety properties over ${SEEDS} seeds, and makes progress once the faults end`, () => {
-    for (let seed = 1; seed <= SEEDS; seed++) {
+  testSeeds("the cluster keeps Raft's safety properties, and makes progress once the faults end", SEEDS, (seeds) => {
+    for (const seed of seeds) {
       try {
         const run = open(seed)
         for (let count = 0; count < STEPS; count++) step(run)

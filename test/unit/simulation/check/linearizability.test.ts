@@ -216,7 +216,9 @@ test('the linearizability checker gives up when its search reaches the limit of 
   })
 })
 
-test('the linearizability checker agrees with a search through all orders on thousands of small histories', () => {
+test('the linearizability checker agrees with a search through all orders on thousands of small histories', {
+  tags: 'long',
+}, () => {
   const random = new SeededRandom(7)
   const verdicts = { linearizable: 0, 'not-linearizable': 0 }
   for (let round = 0; round < 8000; round++) {
@@ -233,7 +235,9 @@ test('the linearizability checker agrees with a search through all orders on tho
   expect(verdicts['not-linearizable']).toBeGreaterThan(1000)
 })
 
-test('the linearizability checker decides 100,000 operations on 100 keys with one unknown outcome in twenty', () => {
+test('the linearizability checker decides 100,000 operations on 100 keys with one unknown outcome in twenty', {
+  tags: 'long',
+}, () => {
   const random = new SeededRandom(11)
   const operations: Operation[] = []
   for (let key = 0; key < 100; key++) {

@@ -45,7 +45,7 @@ function collector(): { readonly due: (() => void)[]; readonly scheduler: Schedu
 }
 
 describe('a virtual disk', () => {
-  test('a crash of the virtual disk keeps everything that was synced', () => {
+  test('a crash of the virtual disk keeps everything that was synced', { tags: 'long' }, () => {
     const left = afterCrashes((disk) => {
       const file = disk.open('a', 4096)
       file.write(0, filled(2000))
@@ -71,7 +71,9 @@ describe('a virtual disk', () => {
     expect([...fates].sort()).toEqual(['apart', 'kept', 'lost', 'torn'])
   })
 
-  test('a crash loses no confirmed bytes of an appended file, although it rewrites whole pages', () => {
+  test('a crash loses no confirmed bytes of an appended file, although it rewrites whole pages', {
+    tags: 'long',
+  }, () => {
     const append = (disk: VirtualDisk): void => {
       const whole = disk.open('a', 8192)
       whole.write(0, filled(8192, 9))
@@ -148,7 +150,7 @@ describe('a virtual disk', () => {
     expect(new Set(outcomes)).toEqual(new Set([0, 7]))
   })
 
-  test('the same seed leaves the same bytes after a crash', () => {
+  test('the same seed leaves the same bytes after a crash', { tags: 'long' }, () => {
     const run = () => afterCrashes((disk) => disk.open('a', 8192).write(100, filled(5000)))
     expect(run()).toEqual(run())
   })
@@ -211,7 +213,9 @@ describe('a virtual disk', () => {
     expect(new Set(outcomes.map(([, during]) => during))).toEqual(new Set([0, 7]))
   })
 
-  test('after a simulated crash, a half-written page can be unreadable until it is written again or the disk is repaired', () => {
+  test('after a simulated crash, a half-written page can be unreadable until it is written again or the disk is repaired', {
+    tags: 'long',
+  }, () => {
     let unread = 0
     for (let seed = 0; seed < 20; seed++) {
       const disk = diskOf(seed)

@@ -120,7 +120,7 @@ describe('a stream', () => {
     expect([...outcomes].sort()).toEqual(['late', 'lost'])
   })
 
-  test('a stream refuses frames beyond its limit of bytes in flight', () => {
+  test('a stream refuses frames beyond its limit of bytes in flight', { tags: 'long' }, () => {
     const { a, network } = pairOf()
     network.cut(A, B)
     const frame = new Uint8Array(16 * 1024 * 1024)

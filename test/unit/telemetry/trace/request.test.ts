@@ -13,7 +13,9 @@ const REQUESTS = 100
 const orders = defineQueue<number>('orders', { retry: fixedDelay(500) })
 const carts = defineMap<number>('carts')
 
-test('in the slowest traces of requests through a queue, a retry, an actor and a map, the parts add up to within 5 % of the total', async () => {
+test('in the slowest traces of requests through a queue, a retry, an actor and a map, the parts add up to within 5 % of the total', {
+  tags: 'long',
+}, async () => {
   const { cluster, open, settled } = await openRemoteWorld(['n1', 'n2', 'n3'])
   const spans: SpanRecord[] = []
   open('n3').driver.spans?.collect((ended) => spans.push(...ended))

@@ -107,7 +107,7 @@ test('the parts of a trace from several nodes are joined into one trace', () => 
   expect(joinTraces(hex(1, 32), [...parts, ...parts]).spans).toEqual([late, span()])
 })
 
-test('a sample of 1 % of the traces has every trace with a failure, and 1 % of the others', () => {
+test('a sample of 1 % of the traces has every trace with a failure, and 1 % of the others', { tags: 'long' }, () => {
   const store = new TraceStore({ ratio: 0.01 })
   const random = new SeededRandom(1)
   const chosen: SpanRecord[] = []

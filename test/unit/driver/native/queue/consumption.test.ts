@@ -36,6 +36,7 @@ async function disturb(cluster: TestCluster, random: SeededRandom): Promise<void
 
 test.each(CASES)(
   'a %s consumer at one node gets all messages once the network has healed, and can use all its credit (seed %i)',
+  { tags: 'long' },
   async (kind, seed) => {
     const isSlow = kind === 'slow'
     const random = new SeededRandom(seed)

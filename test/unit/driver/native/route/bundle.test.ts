@@ -71,7 +71,9 @@ test('a call that cannot be a part of a bundle does not overtake earlier ones', 
   expect(await values()).toEqual(upTo(15))
 })
 
-test('a queue with room for a part of a bundle takes exactly that part, and the metrics count each call once', async () => {
+test('a queue with room for a part of a bundle takes exactly that part, and the metrics count each call once', {
+  tags: 'long',
+}, async () => {
   const { queue, memory, values, ended } = await prepare({ limit: 4100 })
   const errors = await ended(upTo(4110).map((at) => queue.send(at)))
   expect(errors.map((error) => error?.code)).toEqual(upTo(4110).map((at) => (at < 4100 ? undefined : 'FULL')))
@@ -172,7 +174,7 @@ test('a message that cannot be encoded does not damage the others of its bundle'
   expect(await values()).toEqual([0, 2])
 })
 
-test('the limit of calls under way counts each call of a bundle', async () => {
+test('the limit of calls under way counts each call of a bundle', { tags: 'long' }, async () => {
   const { queue, engine, ended } = await prepare()
   engine.conduct = () => 'ignore'
   const first = queue.send('alone', { key: 'a', timeout: 5 })

@@ -38,7 +38,7 @@ test('if one record of `publishAll` fails, the error lists the offsets of the pu
   await expect(all).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN', details: { published: [0n, undefined, 1n] } })
 })
 
-test('`publishAll` publishes 70 MB of records', async () => {
+test('`publishAll` publishes 70 MB of records', { tags: 'long' }, async () => {
   const world = new World()
   const topic = openWith(world.driver()).topic(defineTopic<Uint8Array>('t', { partitions: 1 }))
   const record = new Uint8Array(1_000_000)

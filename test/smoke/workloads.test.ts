@@ -1,0 +1,36 @@
+/** Two seeds of each workload of `npm run sim`. `test/simulation` has more. */
+
+import { describe, expect, test } from 'vitest'
+import { compare, describeDifference, drawProgram } from '../../src/simulation/run/differing.ts'
+import { simulate, simulateWorkload, WORKLOADS } from '../../src/simulation.ts'
+
+/** Both seeds draw three nodes with power cuts and partitions. Seeds with five nodes cost several times as much. */
+const SEEDS = [1, 3]
+const SECONDS = 12
+
+describe.each(WORKLOADS)('the workload %s', (workload) => {
+  // An emptied cluster is idle for more than an hour, which one node simulates twenty times as fast as three.
+  const size = workload === 'emptied' ? { nodes: 1 } : {}
+
+  test.each(SEEDS)(`the workload ${workload} finds no broken promise under the faults of seed %i`, async (seed) => {
+    const { failure, history } = await simulateWorkload({ workload, seed, virtualSeconds: SECONDS, ...size })
+    expect(failure, `npm run sim -- --workload ${workload} --seed ${seed} --seconds ${SECONDS}`).toBeUndefined()
+    expect(history.length).toBeGreaterThan(0)
+  })
+})
+
+test.each([
+  ['raft', 1],
+  ['raft', 2],
+  ['paxos', 2],
+  ['paxos', 3],
+] as const)('a map with %s is linearizable under the faults of seed %i', async (consensus, seed) => {
+  const { failure, history } = await simulate({ seed, consensus, virtualSeconds: 15 })
+  expect(failure).toBeUndefined()
+  expect(history.operations.some(({ outcome }) => outcome === 'ok')).toBe(true)
+})
+
+test.each([7, 8])('the memory driver and the engine answer the random calls of seed %i alike', async (seed) => {
+  const found = await compare(drawProgram(seed, 25))
+  expect(found && describeDifference(found)).toBeUndefined()
+})
