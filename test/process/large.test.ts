@@ -9,6 +9,8 @@ const MEBIBYTE = 1024 * 1024
 const FILM_BYTES = 50_000_000
 
 const GROWTH_LIMIT_BYTES = 20 * MEBIBYTE
+/** A node that catches up gets many pieces at once. It still must not hold the whole payload. */
+const CATCH_UP_LIMIT_BYTES = 40 * MEBIBYTE
 
 const films = defineQueue<Uint8Array>('films')
 
@@ -49,7 +51,7 @@ async function growthDuring(task: () => Promise<void>): Promise<number[]> {
 async function received(queue: typeof films, count: number): Promise<string[]> {
   const sums: string[] = []
   const worker = client.queue(queue).work(({ value }) => void sums.push(sumOf(value)), { concurrency: 4 })
-  await until(() => sums.length >= count, 60_000)
+  await until(() => sums.length >= count)
   await until(async () => {
     const { waiting, leased } = await client.queue(queue).stats()
     return waiting + leased === 0
@@ -64,21 +66,17 @@ function pieceFiles(): string[] {
   )
 }
 
-// Repeat this test if it fails: a node that a busy machine or a slow disk has delayed catches up at once, which takes
-// more memory.
-test('a message of 50 MB arrives unchanged, and the memory of freshly started nodes grows by less than 20 MiB', {
-  timeout: 240_000,
-  retry: 2,
-}, async () => {
-  await cluster.close()
-  cluster = await ProcessCluster.start()
-  client = await cluster.client()
+// This test comes first, because it needs freshly started nodes.
+test('a message of 50 MB arrives unchanged, a majority of the nodes grows by less than 20 MiB, and none by 40 MiB', async () => {
   const film = randomBytes(FILM_BYTES)
   const growth = await growthDuring(async () => {
     await client.queue(films).send(film, { timeout: 120_000 })
     expect(await received(films, 1)).toEqual([sumOf(film)])
   })
-  expect(growth.filter((bytes) => bytes >= GROWTH_LIMIT_BYTES)).toEqual([])
+  // The upload waits only for a majority, so one node may fall behind on a busy machine.
+  const [, middle, most] = growth.toSorted((one, other) => one - other)
+  expect(middle).toBeLessThan(GROWTH_LIMIT_BYTES)
+  expect(most).toBeLessThan(CATCH_UP_LIMIT_BYTES)
   await until(() => pieceFiles().length === 0)
 })
 
