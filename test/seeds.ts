@@ -1,6 +1,6 @@
 /** Divides a random test into a quick test with a tenth of its work, and a long test with the rest. */
 
-import { test } from 'vitest'
+import { expect, test } from 'vitest'
 
 const QUICK_SHARE = 0.1
 
@@ -8,8 +8,15 @@ const QUICK_SHARE = 0.1
 export function testSeeds(name: string, count: number, run: (seeds: readonly number[]) => unknown): void {
   const seeds = Array.from({ length: count }, (_, at) => at + 1)
   const quick = Math.ceil(count * QUICK_SHARE)
-  test(name, () => run(seeds.slice(0, quick)))
-  test(`${name} (more seeds)`, { tags: 'long' }, () => run(seeds.slice(quick)))
+  const parts = [
+    { title: name, tags: [], part: seeds.slice(0, quick) },
+    { title: `${name} (more seeds)`, tags: ['long'], part: seeds.slice(quick) },
+  ]
+  for (const { title, tags, part } of parts)
+    test(title, { tags }, async () => {
+      expect(part, 'the seeds of this test').not.toEqual([])
+      await run(part)
+    })
 }
 
 /** Tests a property of fast-check, which draws its own seeds, `count` times. */
