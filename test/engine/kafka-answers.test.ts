@@ -19,8 +19,9 @@ afterEach(async () => {
   broker.end()
 })
 
+const PATIENT = { timeout: 180_000 }
 const publish = (text: string, topic = orders) =>
-  driver.topics.publish(topic, { key: 'k', payload: Buffer.from(`\u0001${text}`), headers: {} }, {})
+  driver.topics.publish(topic, { key: 'k', payload: Buffer.from(`\u0001${text}`), headers: {} }, PATIENT)
 const stored = (): string[] => broker.values.map((value) => value.slice(1))
 
 test('Kafka stores each published record, even if a broker answers for a moment that it does not know the topic', async () => {

@@ -38,8 +38,9 @@ export class RabbitmqServer extends EngineServer {
       RABBITMQ_LOG_BASE: join(this.directory, 'log'),
       RABBITMQ_CONFIG_FILE: join(this.directory, 'broker'),
       RABBITMQ_ENABLED_PLUGINS_FILE: join(this.directory, 'plugins'),
-      // Idle threads of Erlang otherwise spin, and take the processors from the other tests.
-      RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: '+sbwt none +sbwtdcpu none +sbwtdio none',
+      // Erlang's schedulers spin while they wait for each other. On a busy machine, a start then takes minutes.
+      RABBITMQ_SCHEDULER_BIND_TYPE: 'u',
+      RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: '+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none',
       // With this variable, the start script becomes the broker instead of starting another process, so that a signal
       // reaches the broker.
       RUNNING_UNDER_SYSTEMD: 'true',

@@ -64,10 +64,9 @@ describe.skipIf(!hasRedis)('situations of Redis (these tests are skipped without
 
   test('Redis keeps the last 16 MiB of changes of a map, and a watch that needs older ones ends with COMPACTED', async () => {
     const map = (await connect((await start()).address)).map(notes)
-    const writes = Array.from({ length: 400 }, (_, at) =>
-      map.set(`${at % 7}`, 'é'.repeat(32_768), { timeout: 180_000 }),
-    )
-    const revisions = (await Promise.all(writes)).map(({ revision }) => revision)
+    // Write one after the other: behind 26 MB, Redis on a busy machine is silent for so long that the driver reconnects.
+    const revisions: bigint[] = []
+    for (let at = 0; at < 400; at++) revisions.push((await map.set(`${at % 7}`, 'é'.repeat(32_768))).revision)
     const after = async (from: number): Promise<readonly bigint[]> => {
       const seen: bigint[] = []
       for await (const { revision } of map.watch({ from: revisions[from] ?? 0n }))
