@@ -63,7 +63,7 @@ function packagesIn(lockfile) {
 function install() {
   console.error('Installing dependencies (npm ci) …')
   const tools = needsTools ? ['--workspaces', '--include-workspace-root'] : []
-  const command = ['ci', ...tools, '--include=dev', '--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error']
+  const command = ['ci', ...tools, '--include=dev', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error']
   const npm = process.env.npm_execpath
   // On Windows, npm is a shell script. If npm started this process, `npm_execpath` names its JavaScript file.
   if (npm?.endsWith('.js')) run(process.execPath, [npm, ...command])

@@ -49,7 +49,7 @@ test('an install from a git URL builds the package, and fetches none of the tool
   )
   // npm writes the log of the install within the clone here, too.
   project.environment.npm_config_logs_dir = join(project.folder, 'logs')
-  await project.run(`npm install --no-audit git+file://${project.folder}/source`)
+  expect((await project.run(`npm install --no-audit git+file://${project.folder}/source`)).stderr).toBe('')
   await project.runProgram('node app.mjs')
   const logs = readdirSync(join(project.folder, 'logs')).map((name) => join(project.folder, 'logs', name))
   const fetched = logs.flatMap((log) => readFileSync(log, 'utf8').match(/http (fetch|cache) .*\.tgz/g) ?? []).join('\n')
@@ -71,11 +71,13 @@ test.each([
 ])('the package serves the console and the description of its API, as %s', async (_, line) => {
   const [port] = await freePorts(1)
   const project = await Project.with()
+  project.environment.TROUPE_SECRET = 's'.repeat(32)
   project.write(
     'serve.cjs',
     `module.exports = async ({ open }) => {
-      const troupe = await open({ http: '127.0.0.1:${port}', secret: 's'.repeat(32) })
-      const text = (path) => fetch('http://127.0.0.1:${port}' + path).then((answer) => answer.text())
+      const troupe = await open({ http: '127.0.0.1:${port}' })
+      const headers = { authorization: 'Bearer ' + String(require('node:child_process').execSync('troupe token')).trim() }
+      const text = (path) => fetch('http://127.0.0.1:${port}' + path, { headers }).then((answer) => answer.text())
       console.log((await text('/')).includes('assets/index-'), 'paths' in JSON.parse(await text('/openapi.json')))
       await troupe.close()
     }`,

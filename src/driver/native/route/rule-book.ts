@@ -254,7 +254,8 @@ export async function waitFor(
       ? entry.failure
       : new TroupeError(
           'TIMEOUT',
-          'the cluster did not confirm the settings of this queue or topic in time, so the call was not carried out: try again',
+          'the cluster did not confirm the settings of this queue or topic in time, so the call was not carried out: try again. ' +
+            'If its nodes are still starting, let `open` wait for them with `waitForClusterMs`',
           {
             cause: entry.failure,
           },
