@@ -16,6 +16,7 @@ const source = join(root, 'src')
 const output = join(root, 'dist')
 const consoleSource = join(root, 'console')
 const consoleOutput = join(output, 'console')
+const BUNDLE_SETTINGS = ['package.json', 'package-lock.json', 'tsconfig.json', 'scripts/bundle.mjs']
 
 const [goal] = process.argv.slice(2)
 const needsTools = goal !== 'package'
@@ -63,7 +64,16 @@ function packagesIn(lockfile) {
 function install() {
   console.error('Installing dependencies (npm ci) …')
   const tools = needsTools ? ['--workspaces', '--include-workspace-root'] : []
-  const command = ['ci', ...tools, '--include=dev', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error']
+  const command = [
+    'ci',
+    ...tools,
+    '--include=dev',
+    '--ignore-scripts',
+    '--prefer-offline',
+    '--no-audit',
+    '--no-fund',
+    '--loglevel=error',
+  ]
   const npm = process.env.npm_execpath
   // On Windows, npm is a shell script. If npm started this process, `npm_execpath` names its JavaScript file.
   if (npm?.endsWith('.js')) run(process.execPath, [npm, ...command])
@@ -93,8 +103,7 @@ function compile() {
 function isBundled() {
   const last = join(output, 'cli/main.js')
   const inputs = [
-    join(root, 'package-lock.json'),
-    join(root, 'scripts/bundle.mjs'),
+    ...BUNDLE_SETTINGS.map((path) => join(root, path)),
     ...filesIn(source).map((path) => join(source, path)),
   ]
   return existsSync(join(root, 'bundle')) && isNewer(last, inputs) && readFileSync(last, 'utf8').includes('/bundle/')

@@ -144,7 +144,7 @@ export const ERROR_CODES: Readonly<Record<ErrorCode, CodeFacts>> = {
   ),
   DIRECTORY_IN_USE: failed(
     false,
-    'Another process uses this data directory, and is no worker of the same application with the same options. To use the same data, connect to that process with `open({ connect })`. Otherwise stop that process, or use another directory.',
+    'Another process uses this data directory, and does not share its node with this one. To use the same data, connect to that process with `open({ connect })`. Otherwise stop that process, or use another directory.',
   ),
   DATA_DAMAGED: failed(
     false,

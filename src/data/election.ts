@@ -19,7 +19,7 @@ import {
   lockState,
 } from './lock.ts'
 import type { HandleParts } from './map-handle.ts'
-import { endingQuietly, mapStream, orderlyEnd } from './stream.ts'
+import { mapStream, orderlyEnd } from './stream.ts'
 import type { Succession } from './succession.ts'
 import { type WaitingParts, within } from './waiting.ts'
 
@@ -117,31 +117,31 @@ async function runSingleton<Result>(
   }
 }
 
-/** Runs a singleton, until a reloaded module runs one with the same name. Then the call rejects with `CLOSED`. */
-export function runReplaceableSingleton<Result>(
+/**
+ * Runs a singleton until a reloaded module runs one with the same name. The replaced call then settles only when its
+ * Troupe ends, because its caller expects no other error.
+ */
+export async function runReplaceableSingleton<Result>(
   parts: LockParts & WaitingParts & { readonly succession?: Succession | undefined; readonly ending: AbortSignal },
   name: string,
   task: (office: Office) => Result | Promise<Result>,
   options: CampaignOptions,
 ): Promise<Result> {
   const { succession, ending } = parts
-  if (succession === undefined) return endingQuietly(runSingleton(parts, name, task, options), ending)
-  const run = async (): Promise<Result> => {
-    checkCall('troupe.campaign', options, CAMPAIGN_OPTIONS)
-    const either = new JoinedSignal(parts.aborts, [options.signal])
-    const ended = succession.add(`singleton ${name}`, () => {
-      result.catch(() => undefined)
-      either.abort(new TroupeError('CLOSED', `a reloaded module has replaced the task of '${name}'`))
-    })
-    try {
-      return await runSingleton(parts, name, task, { ...options, signal: either.signal })
-    } finally {
-      ended()
-      either.release()
-    }
+  if (succession === undefined) return runSingleton(parts, name, task, options)
+  checkCall('troupe.campaign', options, CAMPAIGN_OPTIONS)
+  const replaced = new TroupeError('CLOSED', `a reloaded module has replaced the task of '${name}'`)
+  const either = new JoinedSignal(parts.aborts, [options.signal])
+  const ended = succession.add(`singleton ${name}`, () => either.abort(replaced))
+  try {
+    return await runSingleton(parts, name, task, { ...options, signal: either.signal })
+  } catch (error) {
+    if (either.signal.reason !== replaced) throw error
+  } finally {
+    ended()
+    either.release()
   }
-  const result = endingQuietly(run(), ending)
-  return result
+  return within(new Promise(() => {}), 'a replaced singleton', { signal: ending }, parts)
 }
 
 /** Keeps the office until the task has ended, even if the caller no longer waits for it. */

@@ -10,6 +10,8 @@ export type HandlerName = `${'queue' | 'group' | 'singleton' | 'entity' | 'actor
 
 /** An open Troupe, as later ones see it. They may belong to another copy of the package. */
 export interface Predecessor {
+  readonly namespace: string
+  has(name: HandlerName): boolean
   /** Ends the handlers with this name. They take no further work from now on. */
   stop(name: HandlerName): Promise<unknown>
 }
@@ -17,34 +19,41 @@ export interface Predecessor {
 type Stop = () => unknown
 
 export class Succession implements Predecessor {
-  readonly #line: Set<Predecessor>
+  readonly namespace: string
+  readonly #troupes: Set<Predecessor>
   readonly #find: (name: HandlerName) => Stop | undefined
   readonly #handlers = new Map<HandlerName, Set<Stop>>()
 
   /**
-   * @param line the open Troupes of this process on the same node, the earliest first
+   * @param troupes the open Troupes of this process on the same node, the earliest first
    * @param find finds a handler that was not added, because there may be too many of its kind
    */
-  constructor(line: Set<Predecessor>, find: (name: HandlerName) => Stop | undefined) {
-    this.#line = line.add(this)
+  constructor(troupes: Set<Predecessor>, namespace: string, find: (name: HandlerName) => Stop | undefined) {
+    this.namespace = namespace
+    this.#troupes = troupes.add(this)
     this.#find = find
   }
 
-  /** Ends the handlers with this name in earlier Troupes. Undefined if there are no earlier Troupes. */
+  /** Ends the handlers with this name in earlier Troupes. Undefined if they have none. */
   replace(name: HandlerName): Promise<unknown> | undefined {
-    const troupes = [...this.#line]
-    const earlier = troupes.slice(0, Math.max(0, troupes.indexOf(this)))
+    const earlier = this.#withHandler(name, 'earlier')
     return earlier.length === 0 ? undefined : Promise.allSettled(earlier.map((troupe) => troupe.stop(name)))
   }
 
   /** Adds a handler, which replaces those of earlier Troupes. Call the result when the handler has ended. */
   add(name: HandlerName, stop: Stop): () => void {
     void this.replace(name)
+    // After two quick edits, the earlier version of a module may be the slower one.
+    if (this.#withHandler(name, 'later').length > 0) void Promise.resolve().then(() => this.stop(name))
     const stops = this.#handlers.get(name) ?? new Set()
     this.#handlers.set(name, stops.add(stop))
     return () => {
       if (stops.delete(stop) && stops.size === 0) this.#handlers.delete(name)
     }
+  }
+
+  has(name: HandlerName): boolean {
+    return this.#handlers.has(name) || this.#find(name) !== undefined
   }
 
   stop(name: HandlerName): Promise<unknown> {
@@ -58,7 +67,14 @@ export class Succession implements Predecessor {
   }
 
   leave(): void {
-    this.#line.delete(this)
+    this.#troupes.delete(this)
+  }
+
+  #withHandler(name: HandlerName, side: 'earlier' | 'later'): readonly Predecessor[] {
+    const troupes = [...this.#troupes]
+    const at = troupes.indexOf(this)
+    const others = at < 0 ? [] : side === 'earlier' ? troupes.slice(0, at) : troupes.slice(at + 1)
+    return others.filter((troupe) => troupe.namespace === this.namespace && troupe.has(name))
   }
 
   #loop<Item>(name: HandlerName, items: AsyncIterator<Item>): AsyncIterator<Item> {

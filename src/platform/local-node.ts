@@ -1,11 +1,12 @@
 /** The node of a program that has no `connect`: it runs in this process, or in another one of the same application. */
 
+import { required } from '../base/assert.ts'
 import type { Millis } from '../base/time.ts'
 import type { Settings } from '../runtime/options.ts'
 import type { Channel } from '../wire/channel.ts'
 import type { Invitation } from './disk/directory-lock.ts'
 import type { Engine, EngineSettings } from './engine/engine.ts'
-import { type Reached, reachNode } from './engine/sharing.ts'
+import { isStoppedHost, type Reached, reachNode } from './engine/sharing.ts'
 import { startThreadedEngine } from './engine/threaded-engine.ts'
 import type { ProcessLog } from './system/process-log.ts'
 import { startTelemetry, type Telemetry } from './telemetry/telemetry.ts'
@@ -26,6 +27,7 @@ export class LocalNode {
   readonly #closing = new AbortController()
   /** The channel to the host that the driver has not asked for yet. */
   #spare: Channel | undefined
+  #onOwn: (() => void) | undefined
   #reaching: Promise<void> | undefined
 
   /** @param meters the memory in which the application's thread counts */
@@ -50,13 +52,23 @@ export class LocalNode {
     return this.#reaching
   }
 
+  /** Calls `listener` when this program runs the node: at once, or when it takes the node over. */
+  whenOwn(listener: () => void): void {
+    if (this.own === undefined) this.#onOwn = listener
+    else listener()
+  }
+
   async connect(): Promise<Channel> {
     this.failed.throwIfAborted()
-    if (this.own === undefined && this.#spare === undefined) await this.reach().catch((error) => this.#fail(error))
+    if (this.own === undefined && this.#spare === undefined)
+      await this.reach().catch((error: unknown) => {
+        // The driver tries again: the host decides whether its program ends, or opens the node again.
+        if (!isStoppedHost(error)) this.#fail(error)
+        throw error
+      })
     const channel = this.own?.engine.connect() ?? this.#spare
     this.#spare = undefined
-    if (channel === undefined) throw this.failed.reason ?? this.#closing.signal.reason
-    return channel
+    return required(channel, 'a channel to the node')
   }
 
   async drain(timeout: Millis): Promise<void> {
@@ -77,6 +89,7 @@ export class LocalNode {
       return
     }
     this.own = reached.own
+    if (!this.#closing.signal.aborted) this.#onOwn?.()
     const { failed } = reached.own.engine
     if (failed.aborted) this.#fail(failed.reason)
     else failed.addEventListener('abort', () => this.#fail(failed.reason))

@@ -28,7 +28,7 @@ import { isDiskFull } from './disk/disk-error.ts'
 import { openNoteFile } from './disk/note-file.ts'
 import { exitCodeOf } from './engine/engine.ts'
 import { bugMessage } from './engine/message.ts'
-import { lineOf } from './engine/sharing.ts'
+import { householdOf } from './engine/sharing.ts'
 import { FirstContact } from './first-contact.ts'
 import { LocalNode } from './local-node.ts'
 import { CredentialFiles } from './network/credentials.ts'
@@ -163,8 +163,8 @@ async function openNode(settings: Settings, log: ProcessLog, hooks: OpenHooks): 
   })
   const ports = programPorts(log)
   const { own, failed } = node
-  const { dataDir, durability, entities, namespace } = settings
-  const hasNotes = own !== undefined && dataDir !== undefined && durability !== 'memory'
+  const { entities, namespace } = settings
+  const household = householdOf(settings)
   const driver = nativeDriver({
     ...ports,
     connect: () => node.connect(),
@@ -172,9 +172,13 @@ async function openNode(settings: Settings, log: ProcessLog, hooks: OpenHooks): 
     direct: false,
     isInProcess: true,
     failed,
-    notes: hasNotes ? openNoteFile(dataDir, warnOfNotes(log)) : undefined,
+    sharedNotes: household,
     spans: own?.telemetry,
     meters: counting.meters,
+  })
+  node.whenOwn(() => {
+    const notes = household && openNoteFile(household.directory, warnOfNotes(log))
+    if (notes !== undefined) driver.keepNotes(notes)
   })
   const report = reporter(driver.nodes)
   log.attach((event) => node.own === undefined && report(event))
@@ -188,7 +192,7 @@ async function openNode(settings: Settings, log: ProcessLog, hooks: OpenHooks): 
     ...ports,
     entities,
     namespace,
-    line: lineOf(settings),
+    troupes: household?.troupes,
     drain: (timeout) => node.drain(timeout),
     retire: () => node.own?.telemetry?.retire() ?? false,
     close: keepAlive(log, counting, node),

@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { badArgument, checkDuration, checkFunction } from '../base/argument.ts'
 import { DEFAULT_DRAIN_MS, LONGEST_TIMER_MS, type Millis } from '../base/time.ts'
 import type { Troupe } from '../runtime/troupe.ts'
+import { processWide } from './system/process-wide.ts'
 
 /** Options of `handleSignals`. */
 export interface SignalOptions {
@@ -39,7 +40,7 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGBREAK'] as const
  * Shuts the process down in an orderly way. On `SIGTERM`, `SIGINT` (Ctrl-C), `SIGBREAK` (Windows) or pm2's message
  * `'shutdown'` the process lets health checks fail, calls `before`, drains and closes the Troupe, then exits with code
  * 0. A second signal exits at once, with 128 plus the signal's number. If closing hangs, or `before` fails, the process
- * exits with code 1.
+ * exits with code 1. After several calls, the process exits when all their Troupes have closed.
  *
  * @returns a function that removes the handlers
  *
@@ -53,28 +54,54 @@ export function handleSignals(troupe: Pick<Troupe, 'retire' | 'drain'>, options:
   checkDuration('timeout', timeout)
   checkFunction('before', before)
   checkDuration('notice', notice)
-  let isEnding = false
-  const end = (ending: Ending): void => {
-    if (isEnding) process.exit(EXIT_CODES[ending])
-    isEnding = true
-    setTimeout(() => process.exit(1), Math.min(timeout + CLOSE_MS, LONGEST_TIMER_MS)).unref()
-    shutDown(troupe, { timeout, before, notice: Math.min(notice, timeout / 4) }).then(
-      () => process.exit(),
-      () => process.exit(1),
-    )
+  const handlers = processWide('signals', () => new SignalHandlers())
+  return handlers.add({
+    timeout,
+    run: () => shutDown(troupe, { timeout, before, notice: Math.min(notice, timeout / 4) }),
+  })
+}
+
+interface Shutdown {
+  readonly timeout: Millis
+  run(): Promise<void>
+}
+
+/** Listens for all Troupes of the process, which ends only when each of them has shut down. */
+class SignalHandlers {
+  readonly #shutdowns = new Set<Shutdown>()
+  #isEnding = false
+
+  add(shutdown: Shutdown): () => void {
+    if (this.#shutdowns.size === 0) this.#listen()
+    this.#shutdowns.add(shutdown)
+    return () => {
+      if (!this.#shutdowns.delete(shutdown) || this.#shutdowns.size > 0) return
+      for (const signal of SIGNALS) process.off(signal, this.#end)
+      process.off('message', this.#received)
+    }
   }
-  const listen = (message: unknown): void => {
-    if (message === 'shutdown') end('shutdown')
-  }
-  for (const signal of SIGNALS) process.on(signal, end)
-  if (process.channel !== undefined) {
-    process.on('message', listen)
+
+  #listen(): void {
+    for (const signal of SIGNALS) process.on(signal, this.#end)
+    if (process.channel === undefined) return
+    process.on('message', this.#received)
     // Unreference the channel, because listening for messages must not keep the process alive.
     process.channel.unref()
   }
-  return () => {
-    for (const signal of SIGNALS) process.off(signal, end)
-    process.off('message', listen)
+
+  readonly #received = (message: unknown): void => {
+    if (message === 'shutdown') this.#end('shutdown')
+  }
+
+  readonly #end = (ending: Ending): void => {
+    if (this.#isEnding) process.exit(EXIT_CODES[ending])
+    this.#isEnding = true
+    const shutdowns = [...this.#shutdowns]
+    const longest = Math.max(...shutdowns.map(({ timeout }) => timeout))
+    setTimeout(() => process.exit(1), Math.min(longest + CLOSE_MS, LONGEST_TIMER_MS)).unref()
+    void Promise.allSettled(shutdowns.map(({ run }) => run())).then((results) =>
+      results.every(({ status }) => status === 'fulfilled') ? process.exit() : process.exit(1),
+    )
   }
 }
 

@@ -136,7 +136,7 @@ class OpenTroupe extends ClusterCalls implements Troupe {
       misfits: new Map(),
       log: parts.log,
       handling: parts.handling,
-      succession: parts.line && new Succession(parts.line, (name) => this.#stopOf(name)),
+      succession: parts.troupes && new Succession(parts.troupes, parts.namespace ?? '', (name) => this.#stopOf(name)),
     }
     this.#health = new HealthChecks({
       ...this.#handleParts,
@@ -300,7 +300,7 @@ class OpenTroupe extends ClusterCalls implements Troupe {
     task: (office: Office) => Result | Promise<Result>,
     options: CampaignOptions = NO_OPTIONS,
   ): Promise<Result> {
-    return runReplaceableSingleton(this.#handleParts, name, task, options)
+    return endingQuietly(runReplaceableSingleton(this.#handleParts, name, task, options), this.signal)
   }
 
   async verify(given: Fence | string, options: CallOptions = NO_OPTIONS): Promise<boolean> {

@@ -16,7 +16,7 @@ export interface TroupeParts extends TimePorts {
   readonly namespace?: string
   readonly entities?: readonly EntityDefinition[]
   /** The open Troupes of this process on the same node, whose handlers this one replaces; see `Succession`. */
-  readonly line?: Set<Predecessor> | undefined
+  readonly troupes?: Set<Predecessor> | undefined
   /** Lets the node in this process finish its work and hand over its leaderships. Absent if there is none. */
   readonly drain?: (timeout: Millis) => Promise<void>
   /** Lets the health checks of this process fail. Returns whether somebody uses them. */

@@ -72,6 +72,13 @@ describe('a second `open` of a directory in one process', () => {
     expect(await answers(next)).toEqual(new Set(['new']))
   })
 
+  test('a worker that the earlier Troupe starts too late ends at once', async () => {
+    const [old, next] = [await load(), await load()]
+    next.queue(jobs).work((_, context) => context.result('new'))
+    await old.queue(jobs).work((_, context) => context.result('old')).ended
+    expect(await answers(old)).toEqual(new Set(['new']))
+  })
+
   test('its entities replace the earlier ones and keep their state, through many reloads', async () => {
     const versionOf = (version: number) =>
       defineEntity('counter', {
@@ -114,11 +121,12 @@ describe('a second `open` of a directory in one process', () => {
     const steps: string[] = []
     const start = async (version: string) => {
       const troupe = await load()
-      void troupe.singleton('planner', async ({ signal }) => {
+      const task = troupe.singleton('planner', async ({ signal }) => {
         steps.push(`${version} begins`)
         await new Promise((done) => signal.addEventListener('abort', done))
         steps.push(`${version} ends`)
       })
+      task.catch(() => steps.push(`${version} fails`))
       await until(() => steps.includes(`${version} begins`))
       const teller = defineActor('teller', { state: () => 0, handlers: { tell: () => version } })
       await troupe.spawn(teller, { name: 'local' })
@@ -176,4 +184,76 @@ describe('the workers of node:cluster', () => {
     expect(workers.stderr).toBe('')
     await expect(load()).rejects.toMatchObject({ code: 'DIRECTORY_IN_USE' })
   })
+})
+
+describe('a program with two Troupes on one directory', () => {
+  function run(code: string): OsProcess {
+    const file = join(directory, 'two.mjs')
+    writeFileSync(
+      file,
+      `import cluster from 'node:cluster'
+      import { defineMap, defineQueue, handleSignals, open } from '${new URL('../../bundle/index.js', import.meta.url)}'
+      const load = () => open({ dataDir: ${JSON.stringify(dataDir)}, shards: 2, logLevel: 'error' })
+      const jobs = defineQueue('jobs', { maxAttempts: 2, retry: () => 0 })
+      const PATIENT = { timeout: 180_000 }
+      ${code}`,
+    )
+    return new OsProcess(process.execPath, [file], {}, { terminal: true })
+  }
+
+  test('on SIGTERM it ends only when the handlers of both have finished', async () => {
+    const program = run(`
+      const [old, next] = [await load(), await load()]
+      for (const troupe of [old, next]) handleSignals(troupe, { timeout: 180_000 })
+      next.queue(jobs).work(async () => {
+        process.kill(process.pid, 'SIGTERM')
+        while (await old.status().then(() => true, () => false));
+        await next.map(defineMap('m')).set('late', 1, PATIENT)
+        console.log('finished')
+      })
+      await next.queue(jobs).send(1, PATIENT)`)
+    expect(await program.ended).toMatchObject({ code: 0, stdout: 'finished\n' })
+  })
+
+  test('a message that kills it becomes a dead letter, also if it has taken the node over', async () => {
+    // Each process takes the node over from a Troupe that closes, and handles messages in a guest.
+    const program = run(`
+      if (cluster.isPrimary) {
+        cluster.fork({ FIRST: '1' })
+        cluster.on('exit', (_, code) => code === 0 || cluster.fork())
+      } else {
+        const [first, host] = [await load(), await load()]
+        await first.close()
+        await host.status(PATIENT)
+        const queue = (await load()).queue(jobs)
+        if (process.env.FIRST) await queue.send(1, PATIENT)
+        queue.work((_, { attempt }) => {
+          console.log('attempt', attempt)
+          process.kill(process.pid, 'SIGKILL')
+        })
+        while ((await queue.stats(PATIENT)).dead === 0);
+        process.exit()
+      }`)
+    await until(() => !program.isRunning || program.stdout.split('\n').length > 3)
+    expect(program.stdout).toBe('attempt 1\nattempt 2\n')
+  })
+
+  test.runIf(process.platform === 'linux')(
+    'it goes on when the disk is full, as a program with one Troupe does',
+    async () => {
+      const program = run(`
+      const fs = await import('node:fs')
+      const [host, guest] = [await load(), await load()]
+      await guest.map(defineMap('m')).set('k', 1, PATIENT)
+      const isLog = (fd) => fs.existsSync('/proc/self/fd/' + fd) && /log-/.test(fs.readlinkSync('/proc/self/fd/' + fd))
+      for (let fd = 3; fd < 500; fd++) if (isLog(fd)) (fs.closeSync(fd), fs.openSync('/dev/full', 'w'))
+      await guest.map(defineMap('m')).set('k', 2, { timeout: 2000 }).catch(() => {})
+      if (!host.signal.aborted) await new Promise((done) => host.signal.addEventListener('abort', done))
+      console.log(await load().catch(({ message }) => /its node has stopped/.test(message)))
+      await host.close()
+      await guest.map(defineMap('m')).set('k', 3, PATIENT)
+      await guest.close()`)
+      expect(await program.ended).toMatchObject({ code: 0, stdout: 'true\n' })
+    },
+  )
 })

@@ -50,6 +50,7 @@ import { NativeNodes } from './nodes.ts'
 import { askOutcome } from './outcome.ts'
 import { NativePeers } from './peer/peers.ts'
 import type { PieceSizes } from './queue/large.ts'
+import type { SharedNotes } from './queue/notes.ts'
 import { NativeQueues } from './queue/queue.ts'
 import { NativeRegisters } from './registers.ts'
 import { Bodies, commandVerb } from './route/body.ts'
@@ -84,6 +85,8 @@ export interface NativeDriverOptions extends TimePorts {
    * this process.
    */
   readonly notes?: NoteFile | undefined
+  /** Lets the drivers of one process write the same notes. Default: this driver has its own. */
+  readonly sharedNotes?: SharedNotes | undefined
   /** The destination of this program's spans. Default: the collectors of the cluster. */
   readonly spans?: SpanExchange | undefined
   /** Counts the calls of the application. */
@@ -97,6 +100,8 @@ export interface NativeDriverOptions extends TimePorts {
 /** The driver of Troupe's own engine, which can also back up and restore a whole cluster. */
 export interface NativeDriver extends CompleteDriver {
   readonly backups: NativeBackups
+  /** Does what the option `notes` does, for a program that starts its node later. */
+  keepNotes(file: NoteFile): void
 }
 
 /**
@@ -139,6 +144,7 @@ export function nativeDriver(options: NativeDriverOptions): NativeDriver {
     spans: options.spans ?? new NativeSpans(router, options),
     nodes: new NativeNodes(router),
     backups: new NativeBackups(router, { ...options, ...leaderless, maps }),
+    keepNotes: queues.keepNotes,
     outcome: (operationId: string, call: CallOptions): Promise<OperationOutcome> =>
       askOutcome(router, operationId, call),
     status: (call: CallOptions): Promise<ClusterStatus> => askStatus(router, call),

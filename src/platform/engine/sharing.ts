@@ -12,11 +12,13 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Predecessor } from '../../data/succession.ts'
+import type { SharedNotes } from '../../driver/native/queue/notes.ts'
 import { formatAddress } from '../../runtime/address.ts'
 import type { Settings } from '../../runtime/options.ts'
 import type { Channel } from '../../wire/channel.ts'
 import { type Invitation, liveOwner } from '../disk/directory-lock.ts'
 import { FREES_SOCKETS, listenLocally, passDoor, socketPath } from '../network/door.ts'
+import { processWide } from '../system/process-wide.ts'
 
 /** The result of `reachNode`: the node that this program has started, or a channel to the node of another one. */
 export type Reached<Node> = { readonly own: Node } | { readonly channel: Channel }
@@ -24,8 +26,6 @@ export type Reached<Node> = { readonly own: Node } | { readonly channel: Channel
 /** How long a program waits for another one that starts or closes the node. */
 const PATIENCE_MS: Millis = 120_000
 const AGAIN_MS: Millis = 25
-/** The global with the open Troupes of each directory. A reload may evaluate this module again, too. */
-const LINES = Symbol.for('troupe.lines')
 
 /**
  * Starts the node of a data directory, or connects to it if another program of this application runs it.
@@ -52,18 +52,28 @@ export async function reachNode<Node>(
   return { own: await start(invitation) }
 }
 
-/** Returns the open Troupes of this process with the same data, the earliest first. Undefined if none can share it. */
-export function lineOf(settings: Settings): Set<Predecessor> | undefined {
-  const directory = directoryOf(settings)
-  if (directory === undefined) return undefined
-  const shared = globalThis as { [LINES]?: Map<string, Set<Predecessor>> }
-  shared[LINES] ??= new Map()
-  const lines = shared[LINES]
-  for (const [name, line] of lines) if (line.size === 0) lines.delete(name)
-  const name = `${settings.namespace} ${realPathOf(directory)}`
-  const line = lines.get(name) ?? new Set()
-  lines.set(name, line)
-  return line
+/** What the programs of one process share if they have the same data directory. */
+export interface Household extends SharedNotes {
+  readonly directory: string
+  /** The open Troupes, the earliest first. */
+  readonly troupes: Set<Predecessor>
+}
+
+/** Returns the household of a data directory. Undefined if the node locks no directory. */
+export function householdOf(settings: Settings): Household | undefined {
+  const given = directoryOf(settings)
+  if (given === undefined) return undefined
+  const all = processWide('households', () => new Map<string, Household>())
+  for (const [name, { troupes }] of all) if (troupes.size === 0) all.delete(name)
+  const directory = realPathOf(given)
+  const household = all.get(directory) ?? { directory, troupes: new Set() }
+  all.set(directory, household)
+  return household
+}
+
+/** Whether `reachNode` has failed because the node of the host has stopped by itself. */
+export function isStoppedHost(error: unknown): boolean {
+  return isTroupeError(error) && error.details.isHostStopped === true
 }
 
 /** The directory that the node locks. */
@@ -106,8 +116,13 @@ async function visit(key: string, directory: string): Promise<{ readonly channel
     return { channel: await passDoor(key) }
   } catch (cause) {
     if (!isTroupeError(cause) || isTroupeError(cause, 'UNREACHABLE')) return undefined
-    const message = `cannot use the node of the program that has the data directory ${directory}: ${cause.message}`
-    throw new TroupeError(cause.code, message, { details: { directory }, cause })
+    if (!isTroupeError(cause, 'DIRECTORY_IN_USE')) throw cause
+    throw new TroupeError(
+      cause.code,
+      `another program has the data directory ${directory}, and its node has stopped. Its log says why. Correct that, ` +
+        'and close or restart that program.',
+      { details: { directory, isHostStopped: true }, cause },
+    )
   }
 }
 

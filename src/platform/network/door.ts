@@ -1,5 +1,5 @@
 /**
- * A door is a local socket through which other programs of this machine use a node. It is no port: no other machine
+ * A door is a local socket through which other programs of this machine use a node. It is not a port: no other machine
  * can reach it. Its key is in the lock of the data directory, which only the node's user can read.
  */
 
@@ -18,7 +18,7 @@ import { readInTurns } from './socket-turns.ts'
 import { CLIENT_BUDGET_BYTES, TcpChannel } from './tcp-channel.ts'
 
 /** The node behind a door. */
-export interface Resident {
+export interface DoorOwner {
   readonly node: string
   readonly cluster: string
   readonly failed: AbortSignal
@@ -30,16 +30,15 @@ export interface Resident {
  *
  * @returns closes the door, and the channels through it
  */
-export async function openDoor(key: string, resident: Resident): Promise<() => void> {
-  const { node, cluster, failed } = resident
+export async function openDoor(key: string, owner: DoorOwner): Promise<() => void> {
+  const { node, cluster, failed } = owner
   const admit = (): void => {
-    if (!failed.aborted) return
-    throw new TroupeError('DIRECTORY_IN_USE', `its node has stopped (${failed.reason}). Close that Troupe first.`)
+    if (failed.aborted) throw new TroupeError('DIRECTORY_IN_USE', `the node has stopped: ${failed.reason}`)
   }
   const reception = new Reception({
     handshake: () => handshakeOf('listener', key, { role: 'peer', node, cluster, admit }),
     done: (socket, result) => {
-      if (result.type === 'accepted') resident.accept(channelOver(socket, result.agreement))
+      if (result.type === 'accepted') owner.accept(channelOver(socket, result.agreement))
     },
     refused: () => {},
     dropped: () => {},

@@ -7,14 +7,17 @@ import { TroupeError } from '../../base/error.ts'
 
 type ThreadName = 'engine-thread' | 'actor-thread' | 'watchdog-thread' | 'telemetry-thread'
 
+/** The flags in `NODE_OPTIONS` that say how to connect, which the threads need too. */
+const NETWORK_FLAGS = /--dns-result-order[= ]+\S+|--(no-)?network-family-autoselection(?!\S)|--tls-(min|max)-v\S+/g
+
 /**
- * Starts a thread without the flags of Node and without `NODE_OPTIONS`. They are meant for the application: a preloaded
+ * Starts a thread without the flags of Node, also those in `NODE_OPTIONS`. They are meant for the application: a preloaded
  * module must not run again, and `--input-type` would prevent the thread from starting.
  *
  * @param entry the thread's file, or its code
  */
 export function startOwnThread(entry: URL | string, options: WorkerOptions): Worker {
-  const env = { ...process.env, NODE_OPTIONS: '' }
+  const env = { ...process.env, NODE_OPTIONS: process.env.NODE_OPTIONS?.match(NETWORK_FLAGS)?.join(' ') ?? '' }
   return new Worker(entry, { ...options, eval: typeof entry === 'string', execArgv: [], env })
 }
 

@@ -1,7 +1,7 @@
 /** Tells leaders which handlers begin, before they begin: a handler may end this process at once. */
 
 import type { Clock, Millis, Scheduler } from '../../../base/time.ts'
-import type { Notes } from './notes.ts'
+import type { Notes, SharedNotes } from './notes.ts'
 
 /** A message whose handler is about to begin. */
 export interface Beginning {
@@ -30,13 +30,16 @@ export class Beginnings {
   readonly #ports: BeginningPorts
   #messages: Beginning[] = []
   #begun: (() => void)[] = []
+  readonly #shared: SharedNotes
+
+  constructor(ports: BeginningPorts, shared: SharedNotes) {
+    this.#ports = ports
+    this.#shared = shared
+  }
 
   /** The notes on disk. Undefined if this process has no node whose loss the notes would have to survive. */
-  readonly notes: Notes | undefined
-
-  constructor(ports: BeginningPorts, notes: Notes | undefined) {
-    this.#ports = ports
-    this.notes = notes
+  get notes(): Notes | undefined {
+    return this.#shared.notes
   }
 
   /**

@@ -21,6 +21,11 @@ export interface Begun {
   noted?: Place<Begun> | undefined
 }
 
+/** The notes of a process. The driver whose program runs the node sets them, and all drivers of the process write them. */
+export interface SharedNotes {
+  notes?: Notes | undefined
+}
+
 /**
  * The notes are a file of frames, `[length u32, crc u32, round u32, deliveries …]`. Each round begins at the start of
  * the file, so frames of an earlier round may follow the last valid one.
@@ -56,6 +61,7 @@ export class Notes {
   }
 
   add(begun: Begun): void {
+    if (this.#isClosed) return
     begun.noted ??= this.#begun.add(begun)
     this.#added.push(begun)
   }

@@ -63,7 +63,7 @@ import { askHeld, askHolder, type HeldPorts } from './held.ts'
 import type { FencedOptions } from './key-order.ts'
 import { LargePayloads, type LargePorts } from './large.ts'
 import { reportLosses } from './losses.ts'
-import { Notes } from './notes.ts'
+import { Notes, type SharedNotes } from './notes.ts'
 import { consumersOfAll, readOverview, sumOf } from './overview.ts'
 import { present } from './present.ts'
 import { Results } from './results.ts'
@@ -97,6 +97,7 @@ interface Slices {
 interface QueuePorts extends RulePorts, LargePorts {
   /** A file whose content survives when this process is killed together with its node. */
   readonly notes?: NoteFile | undefined
+  readonly sharedNotes?: SharedNotes | undefined
 }
 
 export class NativeQueues implements QueueFacet {
@@ -118,7 +119,10 @@ export class NativeQueues implements QueueFacet {
    * Settles when the losses of the previous process were reported. Consumers wait for this, so that messages that
    * killed that process have a counted attempt.
    */
-  readonly #lossesReported: Promise<void> | undefined
+  #lossesReported: Promise<void> | undefined
+  #ownNotes: Notes | undefined
+  /** Takes over the notes of the data directory, when this program has started its node. */
+  readonly keepNotes: (file: NoteFile) => void
 
   constructor(router: Router, ports: QueuePorts, prepareTopic: EffectPorts['prepareTopic']) {
     const bodies = new Bodies()
@@ -127,9 +131,14 @@ export class NativeQueues implements QueueFacet {
     this.#ports = ports
     this.#bodies = bodies
     this.#heldPorts = { router, bodies, wallTime: () => ports.clock.wallTime() }
-    const notes = ports.notes === undefined ? undefined : new Notes(ports.notes, ports)
-    this.#beginnings = new Beginnings({ ...ports, flush: () => router.flush() }, notes)
-    this.#lossesReported = notes === undefined ? undefined : reportLosses(notes, { ...ports, router, bodies })
+    const { sharedNotes = {} } = ports
+    this.#beginnings = new Beginnings({ ...ports, flush: () => router.flush() }, sharedNotes)
+    this.keepNotes = (file) => {
+      this.#ownNotes = new Notes(file, ports)
+      sharedNotes.notes = this.#ownNotes
+      this.#lossesReported = reportLosses(this.#ownNotes, { ...ports, router, bodies })
+    }
+    if (ports.notes !== undefined) this.keepNotes(ports.notes)
     this.#rules = new QueueRuleBook(router, ports, bodies)
     const rules = this.#rules
     this.#large = new LargePayloads(router, bodies, ports)
@@ -142,7 +151,7 @@ export class NativeQueues implements QueueFacet {
 
   /** Closes the notes: the application closes the driver, so the running handlers have not killed the process. */
   close(): void {
-    this.#beginnings.notes?.close()
+    this.#ownNotes?.close()
   }
 
   async sendFlow(flow: OutgoingFlow, options: CallOptions): Promise<Sent> {
