@@ -10,7 +10,7 @@ import type { ProjectConfig } from 'vitest/node'
 const LONG_FOLDERS = {
   simulation: { folders: ['simulation'], maxWorkers: '100%' },
   process: { folders: ['process', 'browser', 'guide', 'examples'], maxWorkers: 3 },
-  engine: { folders: ['engine'], maxWorkers: 4 },
+  engine: { folders: ['engine'], maxWorkers: 3 },
   package: { folders: ['package'], maxWorkers: 2 },
 }
 

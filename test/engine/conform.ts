@@ -12,6 +12,8 @@ import { COMMON_FIELDS, fieldsOn } from './handler-fields.ts'
 
 /** For how long a busy machine may stall a case. */
 const SLACK_MS = 3000
+/** The cases that make thousands of calls run alone, because the calls of other cases would wait behind them. */
+const BULKY = /thousands|2,500|MiB/
 
 export interface ConformingEngine {
   /** The driver that all cases share. */
@@ -29,7 +31,7 @@ export interface ConformingEngine {
  */
 export function conform({ driver, connect, lacked, patienceMs = 300 }: ConformingEngine): void {
   for (const [at, { name, run }] of conformance.entries()) {
-    test.concurrent(name, async ({ annotate }) => {
+    test(name, { concurrent: !BULKY.test(name) }, async ({ annotate }) => {
       const shared = driver()
       const missing = await run({
         driver: shared,

@@ -22,8 +22,9 @@ const syncingRedis = redis && { ...redis, start: () => RedisServer.start('--appe
 
 afterAll(endAll)
 
+// One engine at a time: the senders of one would delay the calls that open the next beyond their timeout.
 for (const [name, engine] of Object.entries({ etcd, nats, postgres, redis: syncingRedis })) {
-  test.concurrent(`${name} loses nothing acknowledged when it is killed and suspended`, async ({ expect, skip }) => {
+  test(`${name} loses nothing acknowledged when it is killed and suspended`, async ({ expect, skip }) => {
     if (engine?.version === undefined) return skip(`${name} is not installed`)
     const verdict = await runCampaign(engine, PLAN)
     expect(verdict).toMatchObject({ missing: 0, missedFaults: 0 })

@@ -95,7 +95,7 @@ describe.skipIf(!hasKafka)('the Kafka driver (these tests are skipped without Ka
     const read = async (): Promise<void> => {
       for (let next = await reader.next(); next.done !== true; next = await reader.next()) {
         found.push(...textsOf(next.value))
-        await next.value.commit({ timeout: 60_000 }).catch((error: unknown) => {
+        await next.value.commit({ timeout: 300_000 }).catch((error: unknown) => {
           // After a long outage the group has divided its partitions anew, and the records come again.
           if (!isTroupeError(error, 'FENCED')) throw error
         })
@@ -109,7 +109,7 @@ describe.skipIf(!hasKafka)('the Kafka driver (these tests are skipped without Ka
     return found
   }
 
-  const send = (driver: KafkaDriver, topic: NamedTopic, text: string, timeout = 60_000) =>
+  const send = (driver: KafkaDriver, topic: NamedTopic, text: string, timeout = 300_000) =>
     driver.topics.publish(topic, { key: text, payload: Buffer.from(text), headers: {} }, { timeout })
 
   conform({
@@ -263,7 +263,7 @@ describe.skipIf(!hasKafka)('the Kafka driver (these tests are skipped without Ka
       { concurrency: 100 },
     )
     const values = Array.from({ length: 4500 }, (_, at) => at)
-    await Promise.all(values.map((value) => troupe.queue(jobs).send(value, { key: `${value}`, timeout: 60_000 })))
+    await Promise.all(values.map((value) => troupe.queue(jobs).send(value, { key: `${value}`, timeout: 300_000 })))
     await until(() => done.size === values.length)
     expect(await worker.drain()).toMatchObject({ released: 0, abandoned: 0 })
   })

@@ -11,6 +11,7 @@ import {
   checkEqual,
   checkRejects,
   limitOf,
+  patiently,
   relaxed,
 } from './case.ts'
 import { LEASE_DELETES } from './delete-case.ts'
@@ -20,7 +21,8 @@ import { TopicScene } from './topic-scene.ts'
 const MUTEX: Omit<AcquireOptions, 'ttl'> = { permits: 1, of: 1, lockDelay: 0, wait: true, value: bytes('ann') }
 
 function acquire(context: CaseContext, options: Partial<AcquireOptions> = {}): Promise<Hold> {
-  return context.driver.locks.acquire(context.name, { ...MUTEX, ttl: relaxed(context, LEASE_MS), ...options })
+  const ttl = relaxed(context, LEASE_MS)
+  return context.driver.locks.acquire(context.name, { ...MUTEX, ttl, ...patiently(context), ...options })
 }
 
 /** Acquires and releases the lock. Returns the released lock, whose token is now outdated. */
@@ -58,19 +60,21 @@ const LOCKS: readonly Case[] = casesOf({
     const first = await acquire(context)
     const order: number[] = []
     const waiting = [1, 2, 3].map(async (number) => {
-      await context.sleep(number * relaxed(context, 100))
+      await context.sleep(100 + (number - 1) * relaxed(context, 100))
       const hold = await acquire(context)
       order.push(number)
       await hold.release({})
     })
-    await context.sleep(4 * relaxed(context, 150))
+    await context.sleep(3 * relaxed(context, 200))
     await first.release({})
     await Promise.all(waiting)
     checkEqual(order, [1, 2, 3], 'order')
   },
   async 'a wait for a lock can end with TIMEOUT, and the caller then leaves the queue'(context) {
     const first = await acquire(context)
-    const [error] = await Promise.all([checkRejects(acquire(context, { timeout: 200 }), 'TIMEOUT'), context.sleep(400)])
+    const timeout = relaxed(context, 200)
+    const refused = checkRejects(acquire(context, { timeout }), 'TIMEOUT')
+    const [error] = await Promise.all([refused, context.sleep(timeout + 200)])
     check(error.code === 'TIMEOUT', 'the error must be TIMEOUT, which says that nothing was acquired')
     await first.release({})
     await (await acquire(context, { timeout: limitOf(context, 5000) })).release({})

@@ -1,7 +1,7 @@
 /** Conformance cases of queues: delivery, order, leases and retries. */
 
 import { isTroupeError } from '../../base/error.ts'
-import type { DeduplicationMode, OutgoingMessage } from '../contract.ts'
+import type { DeduplicationMode, Delivery, OutgoingMessage } from '../contract.ts'
 import { bytes, type Case, check, checkEqual, checkRejects, relaxed } from './case.ts'
 import { eventually, gather, LEASE_MS, only, QueueScene, queueCases, texts } from './message-case.ts'
 
@@ -25,14 +25,26 @@ export const DELIVERY_CASES: readonly Case[] = queueCases({
     await scene.checkDrained([], 'second round')
   },
   async 'two consumers share the messages of a queue: each message goes to one of them'(scene) {
-    const [one, two] = [scene.consume(5), scene.consume(5)]
-    for (let at = 0; at < 10; at++) await scene.send(`${at}`)
-    const taken = await Promise.all([scene.take(one, 5), scene.take(two, 5)])
-    checkEqual(
-      texts(taken.flat()).sort(),
-      Array.from({ length: 10 }, (_, at) => `${at}`),
-      'all messages, once each',
-    )
+    const consumers = [scene.consume(5), scene.consume(5)]
+    const firsts = Promise.all(consumers.map((consumer) => scene.take(consumer, 1)))
+    firsts.catch(() => undefined)
+    // Let both begin: an engine with partitions delivers messages again when a consumer joins later.
+    await scene.sleep(2 * relaxed(scene, 0))
+    const sent = Array.from({ length: 10 }, (_, at) => `${at}`)
+    for (const text of sent) await scene.send(text)
+    const taken = (await firsts).flat()
+    await Promise.all(taken.map((message) => message.acknowledge({})))
+    // Partitions may give one consumer more than half of the messages, so each acknowledges what it gets.
+    const follow = async (consumer: AsyncIterator<Delivery>): Promise<void> => {
+      for (let next = await consumer.next(); next.done !== true; next = await consumer.next()) {
+        taken.push(next.value)
+        await next.value.acknowledge({})
+      }
+    }
+    Promise.all(consumers.map(follow)).catch(() => undefined)
+    await eventually(scene, 'all messages have come', () => taken.length >= sent.length)
+    checkEqual(texts(taken).sort(), sent, 'all messages, once each')
+    for (const consumer of consumers) await consumer.return?.()
   },
   async 'a consumer never holds more unsettled messages than its credit'(scene) {
     for (let at = 0; at < 5; at++) await scene.send(`${at}`)

@@ -35,8 +35,8 @@ export const LIMIT_CASES: readonly Case[] = casesOf({
   async 'a sender that waits for room longer than its timeout gets TIMEOUT, and nothing is sent'(context) {
     const scene = new QueueScene(context, { limit: 1, overflow: 'block' })
     await scene.send('1')
-    const sent = scene.driver.queues.send(scene.queue, MESSAGE, { timeout: 300 })
-    const [error] = await Promise.all([checkRejects(sent, 'TIMEOUT'), scene.sleep(400)])
+    const sent = scene.driver.queues.send(scene.queue, MESSAGE, { timeout: relaxed(scene, 300) })
+    const [error] = await Promise.all([checkRejects(sent, 'TIMEOUT'), scene.sleep(relaxed(scene, 400))])
     check(error.code === 'TIMEOUT', 'the error must be TIMEOUT, which says that nothing was sent')
     await scene.checkDrained(['1'], 'messages')
   },
