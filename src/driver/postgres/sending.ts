@@ -18,6 +18,9 @@ import type { DefinedQueues } from './queue-rules.ts'
 import type { StoredValues } from './stored-values.ts'
 import type { Wakeups } from './wakeups.ts'
 
+/** A sender that waits for room makes its last attempt at least so many milliseconds before a long timeout. */
+const LAST_ATTEMPT_MS = 1000
+
 export const RECEIPT: Receipt = { guarantee: 'linearizable', shard: 0, ageMs: 0, durability: 'disk' }
 const SEND: Statement = {
   text: 'SELECT * FROM @.send($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)',
@@ -81,7 +84,9 @@ export class Sending {
       if (answer.id !== null) return sentAs(answer)
       // Wait for room if the caller's rules say so. Without rules, those of the queue decide.
       if ((queue.rules?.overflow ?? answer.overflow) !== 'block') throw full(queue.name)
-      await this.#room(queue.name, { ...call, timeout: end - performance.now() })
+      // Begin no attempt shortly before the timeout: its outcome would be unknown, although the queue was only full.
+      do await this.#room(queue.name, { ...call, timeout: end - performance.now() })
+      while (end - performance.now() < Math.min(LAST_ATTEMPT_MS, timeout / 3))
     }
   }
 
