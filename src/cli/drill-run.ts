@@ -71,8 +71,9 @@ export class DrillRun {
 
   /** Cuts the network, and makes calls until it is whole again. */
   async split(duration: Millis): Promise<void> {
-    await this.#tell(duration)
+    // No node ends the cut before this time.
     this.#endedAt = performance.now() + duration
+    await this.#tell(duration)
     const isOver = (): boolean => performance.now() >= this.#endedAt || this.#interruption.aborted
     const calls = this.#nodes.flatMap((node) => CALLS.map((call) => ({ node, call })))
     await Promise.all(
@@ -158,6 +159,8 @@ export class DrillRun {
     if (outcome === undefined) return
     try {
       const ageMs = await this.#call(node, call, OPTIONS)
+      // A call that has outlasted the cut says nothing about it.
+      if (performance.now() >= this.#endedAt) return
       if (ageMs === 0) outcome.done++
       else outcome.stale++
       outcome.oldestMs = Math.max(outcome.oldestMs, ageMs)

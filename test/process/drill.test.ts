@@ -46,6 +46,7 @@ test('`troupe drill` cuts a node off for a while, and reports which calls each s
   expect(minority.eventualWrite.done).toBeGreaterThan(0)
   expect(minority.strongWrite.refused).toBeGreaterThan(0)
   expect(minority.paxosWrite.refused + minority.paxosWrite.unknown).toBeGreaterThan(0)
+  expect([minority.strongWrite.done, minority.paxosWrite.done]).toEqual([0, 0])
   expect(minority.strongRead.stale).toBeGreaterThan(0)
   expect(minority.strongRead.oldestMs).toBeGreaterThan(1000)
   expect(conflicts).toEqual(['shared'])
