@@ -3,6 +3,7 @@
 #   docker compose up --detach
 #   docker compose exec n1 troupe status
 #   docker compose exec n1 troupe token      # for the console at http://127.0.0.1:7480
+# Port 7400 is not published. Add your application as a service, with TROUPE_CONNECT=n1:7400,n2:7400,n3:7400 and the secret.
 # One machine is no protection against its loss: for that, run each node on a machine of its own.
 x-node: &node # The Dockerfile sets the command, the ports, the data directory and the health check.
   build: ../..

@@ -6,15 +6,19 @@
 # For the console at http://127.0.0.1:7480:
 #   kubectl exec troupe-0 -- troupe token
 #   kubectl port-forward troupe-0 7480
-# To add nodes, raise `replicas`. To remove one, run this before you lower it:
+# An application connects with TROUPE_CONNECT=troupe.NAMESPACE.svc:7400, and the same TROUPE_SECRET.
+# To add nodes, raise `replicas`: each needs a machine. To remove one, run this before you lower it:
 #   kubectl exec troupe-0 -- troupe leave troupe-3 --connect 127.0.0.1:7400
+# Before a pod with that name joins again, delete its old volume, and free the name:
+#   kubectl delete pvc data-troupe-3
+#   kubectl exec troupe-0 -- troupe replace troupe-3 --connect 127.0.0.1:7400
 apiVersion: v1
 kind: Service
 metadata:
   name: troupe
 spec:
   clusterIP: None
-  # The pods must find each other before they are ready: they are ready only once they have met.
+  # The pods must also reach a node that is not ready, because it still reads its log.
   publishNotReadyAddresses: true
   selector: { app: troupe }
   ports:
@@ -36,8 +40,10 @@ metadata:
 spec:
   serviceName: troupe
   replicas: 3
-  # One pod after the other would wait for ever: the first is ready only when it has met the others.
+  # The cluster starts only when its three founders run.
   podManagementPolicy: Parallel
+  # A node is ready when it has read its own log. This gives it time to catch up before an update stops the next one.
+  minReadySeconds: 30
   selector:
     matchLabels: { app: troupe }
   template:
@@ -72,7 +78,8 @@ spec:
             capabilities: { drop: [ALL] }
           env:
             - { name: TROUPE_NODE, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
-            - { name: TROUPE_ADVERTISE, value: $(TROUPE_NODE).troupe:7400 }
+            - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+            - { name: TROUPE_ADVERTISE, value: $(TROUPE_NODE).troupe.$(POD_NAMESPACE).svc:7400 }
             - { name: TROUPE_LISTEN, value: "0.0.0.0:7400" }
             - { name: TROUPE_JOIN, value: "troupe:7400" }
             - { name: TROUPE_FOUNDERS, value: "3" }

@@ -19,7 +19,7 @@ export const PATTERNS: readonly Pattern[] = section
 /** The definitions that the lines name. */
 const READER = `
   import { crdt, defineActor, defineEntity, defineMap, defineQueue, defineSupervisor, defineTopic, open } from 'troupe'
-  import { etcd } from 'troupe/etcd'
+  import { postgres } from 'troupe/postgres'
   const [users, stock] = [defineMap<string>('users'), defineMap<number>('stock')]
   const [emails, orders] = [defineQueue<{ to: string }>('emails'), defineTopic<{ id: number }>('orders')]
   const counter = defineActor('counter', { state: () => ({ n: 0 }), handlers: { add: (self) => ++self.state.n } })
