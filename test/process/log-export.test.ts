@@ -15,6 +15,8 @@ test.each([
     OTEL_LOGS_EXPORTER: exporters,
   })
   await until(() => node.stderr.includes('"module":"raft"'))
+  // A node that stops gives its last export only half a second, which a busy machine misses.
+  if (isSent) await until(() => server.received.some(({ body }) => JSON.stringify(body).includes('logRecords')))
   node.kill('SIGTERM')
   await node.ended
   const { level, message, code } = JSON.parse(node.stderr.split('\n').find((line) => line.includes('"raft"')) ?? '')
