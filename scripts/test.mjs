@@ -44,24 +44,28 @@ process.exitCode = failed.length === 0 ? 0 : 1
  */
 async function runChosen(words) {
   const selection = words.filter((word) => word !== '--long')
-  if (selection.length > 0) return [await run(selection)]
-  if (words.length === 0) return [await run(['--project', 'core', '--tagsFilter', '!long'])]
+  // Options such as `--bail=1` select no tests.
+  if (!selection.every((word) => /^--(?!testNamePattern|project|tagsFilter)/.test(word))) return [await run(selection)]
+  if (!words.includes('--long')) return [await run(['--project', 'core', '--tagsFilter', '!long', ...selection])]
   // Tests with real processes often wait, and so leave time to those on virtual time.
   const output = join(scratch, 'output.txt')
   const [real, virtual] = await Promise.all([
-    run(['--project', 'process', '--project', 'engine', '--project', 'package']),
-    runOnVirtualTime(openSync(output, 'a')),
+    run(['--project', 'process', '--project', 'engine', '--project', 'package', ...selection]),
+    runOnVirtualTime(selection, openSync(output, 'a')),
   ])
   // Print this output last, so that it does not mix with that of the other run.
   process.stdout.write(readFileSync(output))
   return [real, ...virtual]
 }
 
-/** @param {number} output */
-async function runOnVirtualTime(output) {
-  const simulated = await run(['--project', 'simulation'], output)
+/**
+ * @param {string[]} options
+ * @param {number} output
+ */
+async function runOnVirtualTime(options, output) {
+  const simulated = await run(['--project', 'simulation', ...options], output)
   if (isInterrupted) return [simulated]
-  return [simulated, await run(['--project', 'core', '--tagsFilter', 'long'], output)]
+  return [simulated, await run(['--project', 'core', '--tagsFilter', 'long', ...options], output)]
 }
 
 /**

@@ -63,7 +63,7 @@ export function handleSignals(troupe: Pick<Troupe, 'retire' | 'drain'>, options:
 
 interface Shutdown {
   readonly timeout: Millis
-  run(): Promise<void>
+  readonly run: () => Promise<void>
 }
 
 /** Listens for all Troupes of the process, which ends only when each of them has shut down. */

@@ -2,14 +2,14 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { freePorts, root } from '../process/os-process.ts'
-import { command, Project, usePackedFile } from './project.ts'
+import { command, PRINTED, Project, usePackedFile } from './project.ts'
 
 usePackedFile()
 
 test('npm installs one package of at most 12 MB and 1,500 files, without a warning', async () => {
   const project = await Project.empty()
   expect((await project.run(`${command('npm install')} --no-audit`)).stderr).toBe('')
-  await project.runProgram('node app.mjs')
+  expect(await project.runProgram('node app.mjs')).toMatchObject(PRINTED)
   const modules = join(project.folder, 'node_modules')
   expect(readdirSync(modules).filter((name) => !name.startsWith('.'))).toEqual(['troupe'])
   const files = readdirSync(modules, { recursive: true, encoding: 'utf8' }).map((path) => statSync(join(modules, path)))
@@ -33,7 +33,7 @@ test.each([
     if (tool === 'yarn') tools.write('.yarnrc', 'disable-self-update-check true\n')
     const { stdout, stderr } = await project.run(command(add))
     expect(stdout + stderr).not.toMatch(/\bwarn(ing)?\b|script|must be built/i)
-    await project.runProgram(start)
+    expect(await project.runProgram(start)).toMatchObject(PRINTED)
   },
 )
 
@@ -50,7 +50,7 @@ test('an install from a git URL builds the package, and fetches none of the tool
   // npm writes the log of the install within the clone here, too.
   project.environment.npm_config_logs_dir = join(project.folder, 'logs')
   expect((await project.run(`npm install --no-audit git+file://${project.folder}/source`)).stderr).toBe('')
-  await project.runProgram('node app.mjs')
+  expect(await project.runProgram('node app.mjs')).toMatchObject(PRINTED)
   const logs = readdirSync(join(project.folder, 'logs')).map((name) => join(project.folder, 'logs', name))
   const fetched = logs.flatMap((log) => readFileSync(log, 'utf8').match(/http (fetch|cache) .*\.tgz/g) ?? []).join('\n')
   expect(fetched).toContain('rolldown')

@@ -3,7 +3,7 @@
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
-import { afterAll, beforeAll, expect } from 'vitest'
+import { afterAll, beforeAll } from 'vitest'
 import { blocks } from '../guide/blocks.ts'
 import { type Ended, endAll, OsProcess, root } from '../process/os-process.ts'
 
@@ -41,7 +41,8 @@ const FOREIGN = /^(npm_(?!config_(registry|cache)$)|NODE_ENV$|CI$|VITEST|FORCE_C
 
 const RECIPES = 'docs/guide/frameworks.md'
 export const PROGRAM = blocks('README.md', 'js')[0] ?? ''
-const PRINTED = 'sent to ann\nvisit 1\n'
+/** The program prints its lines, and no warning. */
+export const PRINTED = { stdout: 'sent to ann\nvisit 1\n', stderr: '' }
 
 let scratch: string
 let packed: string
@@ -114,13 +115,13 @@ export class Project {
   /** Runs a line of the shell, which must succeed. */
   async run(line: string): Promise<Ended> {
     const ended = await this.start(line).ended
-    expect(ended.code, `${line}\n${ended.stdout}${ended.stderr}`).toBe(0)
+    if (ended.code !== 0) throw new Error(`\`${line}\` ended with code ${ended.code}:\n${ended.stdout}${ended.stderr}`)
     return ended
   }
 
-  /** Runs the program of the README on an empty directory, and checks that it prints its lines and no warning. */
-  async runProgram(line: string): Promise<void> {
+  /** Runs the program of the README on an empty directory. */
+  runProgram(line: string): Promise<Ended> {
     rmSync(join(this.folder, 'data'), { recursive: true, force: true })
-    expect(await this.run(line)).toMatchObject({ stdout: PRINTED, stderr: '' })
+    return this.run(line)
   }
 }

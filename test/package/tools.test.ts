@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { freePorts, until } from '../process/os-process.ts'
-import { command, PROGRAM, Project, recipe, usePackedFile } from './project.ts'
+import { command, PRINTED, PROGRAM, Project, recipe, usePackedFile } from './project.ts'
 
 usePackedFile()
 
@@ -19,8 +19,8 @@ function linesOf(output: string): string[] {
 
 test('CommonJS runs the program, also on a Node that cannot require ES modules', async () => {
   const project = (await Project.with()).write('app.cjs', COMMON_JS)
-  await project.runProgram('node app.cjs')
-  await project.runProgram('node --no-experimental-require-module app.cjs')
+  expect(await project.runProgram('node app.cjs')).toMatchObject(PRINTED)
+  expect(await project.runProgram('node --no-experimental-require-module app.cjs')).toMatchObject(PRINTED)
 })
 
 test('jest runs a node, the memory driver and the simulation with its default settings', async () => {
@@ -76,7 +76,8 @@ test('one file from esbuild runs the program where no package is installed', asy
   const entries = 'app=app.mjs engine-thread=node_modules/troupe/dist/platform/engine-thread.js'
   await project.run(`esbuild ${entries} --bundle --platform=node --format=esm --outdir=two --out-extension:.js=.mjs`)
   await project.run('rm -r node_modules')
-  for (const file of ['out/app.mjs', 'out/app.cjs', 'two/app.mjs']) await project.runProgram(`node ${file}`)
+  for (const file of ['out/app.mjs', 'out/app.cjs', 'two/app.mjs'])
+    expect(await project.runProgram(`node ${file}`)).toMatchObject(PRINTED)
 })
 
 test('one file from webpack runs the program where no package is installed', async () => {
@@ -88,7 +89,7 @@ test('one file from webpack runs the program where no package is installed', asy
   )
   await project.run('node build.cjs && rm -r node_modules')
   expect(readdirSync(join(project.folder, 'dist'))).toEqual(['app.cjs'])
-  await project.runProgram('node dist/app.cjs')
+  expect(await project.runProgram('node dist/app.cjs')).toMatchObject(PRINTED)
 })
 
 test('four workers of node:cluster run the program on one directory', async () => {
@@ -118,7 +119,7 @@ test('four workers of pm2 run the program on one directory', async () => {
 test('a module in NODE_OPTIONS runs only in the application', async () => {
   const project = await Project.with()
   project.write('setup.cjs', "require('node:fs').appendFileSync('runs', 'x'); process.chdir(__dirname)")
-  await project.runProgram(command('NODE_OPTIONS'))
+  expect(await project.runProgram(command('NODE_OPTIONS'))).toMatchObject(PRINTED)
   expect(readFileSync(join(project.folder, 'runs'), 'utf8')).toBe('x')
 })
 
@@ -130,12 +131,12 @@ test('Deno gets a refusal that names it for a node, and runs the program as a cl
   const [port] = await freePorts(1)
   await project.start(`troupe start --listen 127.0.0.1:${port}`).says('listens on')
   project.write('app.mjs', PROGRAM.replace("dataDir: './data'", `connect: ['127.0.0.1:${port}']`))
-  await project.runProgram(command('deno'))
+  expect(await project.runProgram(command('deno'))).toMatchObject(PRINTED)
 })
 
 test('Bun runs the program, an actor, and a second open of the directory', async () => {
   const project = await Project.with('bun')
-  await project.runProgram(command('bun'))
+  expect(await project.runProgram(command('bun'))).toMatchObject(PRINTED)
   project.write(
     'app.mjs',
     `import { defineActor, defineMap, open } from 'troupe'

@@ -33,8 +33,10 @@ const HOLDER = `
   const client = await open({ connect: [process.env.ADDRESS] })
   // The lease is short, so a busy machine can lose it at any moment. The test needs a lock that was valid once.
   let lock
-  do lock = await client.lock('billing', { ttl: 1000 })
-  while (!(await client.verify(lock.sequencer)))
+  for (let left = 20; lock === undefined || !(await client.verify(lock.sequencer)); left--) {
+    if (left === 0) throw new Error('verify has accepted none of 20 new locks')
+    lock = await client.lock('billing', { ttl: 1000 })
+  }
   const go = async () => {
     console.log('holds ' + lock.sequencer)
     while (!existsSync(process.env.GO)) await new Promise((resolve) => setTimeout(resolve, 10))

@@ -50,7 +50,7 @@ describe('a workload reaches the states for which it exists', () => {
 })
 
 describe('bugs that a seed has found', () => {
-  /** Former bugs, with the seeds and faults that found them. */
+  /** Former bugs, with the seeds and faults that found them. The run of a seed changes with the code. */
   const seeds: readonly (readonly [string, WorkloadName, number, readonly FaultKind[]])[] = [
     ['a node without any replica never sent the shard map to its clients', 'lock', 40, []],
     [
@@ -116,10 +116,13 @@ describe('bugs that a seed has found', () => {
       ['crash', 'partition', 'slow-disk', 'kill', 'stall'],
     ],
   ]
-  test.each(seeds)('a former bug stays fixed: %s (workload %s, seed %i)', async (_, workload, seed, faults) => {
-    const { failure } = await simulateWorkload({ workload, seed, faults })
-    expect(resultOf(workload, seed, failure)).toBe('all promises kept')
-  })
+  test.each(seeds)(
+    'the faults that found this bug break no promise: %s (workload %s, seed %i)',
+    async (_, workload, seed, faults) => {
+      const { failure } = await simulateWorkload({ workload, seed, faults })
+      expect(resultOf(workload, seed, failure)).toBe('all promises kept')
+    },
+  )
 })
 
 test('if a replica wins each pre-vote but no election, because a disk hangs, a replica with a longer log becomes a candidate', async () => {

@@ -19,6 +19,12 @@ describe.each(WORKLOADS)('the workload %s', (workload) => {
   })
 })
 
+test('a map is linearizable while nodes crash, join and leave, and run beside their copies', async () => {
+  const { failure, history } = await simulate({ seed: 1, faults: ['crash', 'resize', 'twin'], virtualSeconds: 20 })
+  expect(failure).toBeUndefined()
+  expect(history.operations.some(({ outcome }) => outcome === 'ok')).toBe(true)
+})
+
 test.each([
   ['raft', 1],
   ['raft', 2],

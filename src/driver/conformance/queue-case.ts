@@ -183,11 +183,17 @@ export const ORDER_CASES: readonly Case[] = queueCases({
     checkEqual((await scene.drain(300, 13)).join(''), 'AAABAAABAAABB', 'order')
   },
   async 'a delayed message is not delivered early, and later messages of its key do not wait for it'(scene) {
+    let isNearlyDue = false
+    void scene.sleep(relaxed(scene, 500)).then(() => (isNearlyDue = true))
     await scene.send('later', { key: 'k', delay: relaxed(scene, 700) })
     await scene.send('now', { key: 'k' })
     await scene.checkDrained(['now'], 'at first', 200)
     checkEqual((await scene.driver.queueAdmin.stats(scene.name, {})).delayed, 1, 'delayed')
-    await scene.checkDrained(['later'], 'in time', 1500)
+    const consumer = scene.consume()
+    const later = only(await scene.take(consumer, 1, 1500))
+    checkEqual([...texts([later]), isNearlyDue], ['later', true], 'the message, and whether it was nearly due')
+    await later.acknowledge({})
+    await consumer.return?.()
   },
   async 'with `order: none`, a delayed message is delivered after its delay'(context) {
     const scene = new QueueScene(context, { order: 'none' })

@@ -43,7 +43,7 @@ export const DEDUPLICATION_CASES: readonly Case[] = queueCases({
   async '`debounce` delivers only the last payload, and counts the delay from the last send'(scene) {
     for (const text of ['1', '2', '3']) {
       await scene.send(text, { ...deduplicated('debounce'), delay: relaxed(scene, 600) })
-      await scene.sleep(300)
+      await scene.sleep(relaxed(scene, 600) / 2)
     }
     await scene.checkDrained([], 'before the delay of the last', 100)
     await scene.checkDrained(['3'], 'messages', 1500)

@@ -1,7 +1,7 @@
 /** Conformance cases of queues: flows, and waiting for results. */
 
 import type { Delivery, EndOfChild, IfDead, InspectedMessage, OutgoingFlow } from '../contract.ts'
-import { bytes, type Case, check, checkEqual, checkRejects, limitOf } from './case.ts'
+import { bytes, type Case, check, checkEqual, checkRejects, relaxed } from './case.ts'
 import { commit, eventually, gather, MESSAGE, only, QueueScene, queueCases, texts } from './message-case.ts'
 
 /** Describes a flow in the scene's queue. Its children are in another queue, and so in other shards. */
@@ -205,7 +205,7 @@ export const RESULT_CASES: readonly Case[] = queueCases({
     const [first, second] = await scene.take(scene.consume(2), 2)
     await scene.sleep(200)
     if (first !== undefined) await commit(scene, first, [{ type: 'result', value: bytes('42'), keep: 60_000 }])
-    const soon = await Promise.race([results[0], scene.sleep(limitOf(scene, 500))])
+    const soon = await Promise.race([results[0], scene.sleep(relaxed(scene, 500))])
     checkEqual(soon, bytes('42'), 'the result, soon')
     await second?.acknowledge({})
     checkEqual(await results[1], undefined, 'no result')

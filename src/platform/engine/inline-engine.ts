@@ -226,7 +226,7 @@ export class InlineEngine implements Engine {
     try {
       this.#closeDoor = await openDoor(key, this)
     } catch (error) {
-      warn('network', 'UNSUPPORTED', `other workers and reloaded modules cannot share this node: ${error}`)
+      warn('network', 'UNSUPPORTED', `other workers and reloaded modules cannot share this node: ${String(error)}`)
     }
   }
 

@@ -38,9 +38,7 @@ function damage(text: string): void {
   }
 }
 
-test('a single node with damaged data starts only after `troupe repair` has listed the lost data and the operator has given it up by name', {
-  tags: 'long',
-}, async () => {
+test('a single node with damaged data starts only after `troupe repair` has listed the lost data and the operator has given it up by name', async () => {
   const shard = await write()
   damage('damaged damaged')
   await expect(start()).rejects.toMatchObject({ code: 'DATA_DAMAGED' })

@@ -5,9 +5,7 @@ import { TestCluster } from './cluster.ts'
 
 const NAMES = ['n1', 'n2', 'n3']
 
-test('three founders that start at once behind one name, and at first find only themselves, form exactly one cluster', {
-  tags: 'long',
-}, async () => {
+test('three founders that start at once behind one name, and at first find only themselves, form exactly one cluster', async () => {
   let published: readonly string[] = []
   const dialled = new Map<string, readonly string[]>()
   const network = (node: string, simulated: Network): Network => {

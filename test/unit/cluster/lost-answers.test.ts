@@ -120,7 +120,7 @@ test('a topic has each of 10,000 records once, although answers are lost, if the
   expect(unclear).toBeGreaterThan(500)
 })
 
-test('each of 500 increments of a key happens once, although answers are lost', { tags: 'long' }, async () => {
+test('each of 500 increments of a key happens once, although answers are lost', async () => {
   const scene = await lossyScene()
   const counters = scene.troupe.map(defineMap<number>('counters'))
   const CALLERS = 10

@@ -25,6 +25,7 @@ test.each([
         }
       }
     }
+    // Entries do gather, or the limits below would hold for no reason.
     expect(most.entries).toBeGreaterThan(40)
     expect(most.entries).toBeLessThanOrEqual(256)
     expect(most.bytes).toBeLessThanOrEqual(256 * 1024)

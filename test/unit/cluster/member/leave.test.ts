@@ -47,7 +47,7 @@ test('the removal of several nodes goes on waiting for the first one after a rep
   await expect(ask({ ...request, directory })).resolves.toBeDefined()
 })
 
-test('a removal that cannot finish ends with its timeout', { tags: 'long' }, async () => {
+test('a removal that cannot finish ends with its timeout', async () => {
   const cluster = await begin(['n1', 'n2', 'n3', 'n4', 'n5'], 8)
   for (const node of ['n4', 'n5']) cluster.crash(node)
   await cluster.run(5000)

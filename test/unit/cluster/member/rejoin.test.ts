@@ -33,7 +33,7 @@ test('an emptied member is not replaced while shards need its vote, because anot
   expect(membersOf(cluster)).toEqual(['n1 up', 'n2 down', 'n3 up'])
 })
 
-test('a member that is emptied again while it catches up is replaced again', { tags: 'long' }, async () => {
+test('a member that is emptied again while it catches up is replaced again', async () => {
   const cluster = await begin(['n1', 'n2', 'n3'], 12)
   cluster.crash('n3')
   const second = cluster.join('n3', 'n1', 'a second directory')

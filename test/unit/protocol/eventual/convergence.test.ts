@@ -108,7 +108,7 @@ function newestOf<Action>(operations: readonly Operation<Action>[]): Operation<A
 }
 
 describe('seven replicas agree with a sequential model', () => {
-  test('replicas of a counter agree on the sum of all additions that no reset has seen', { tags: 'long' }, () => {
+  test('replicas of a counter agree on the sum of all additions that no reset has seen', () => {
     const replicas = new Replicas(SITES, 1)
     const type = crdt.counter()
     const keys = run(
@@ -194,7 +194,7 @@ describe('seven replicas agree with a sequential model', () => {
     ).toEqual([])
   })
 
-  test('replicas of a register agree on the newest value that nobody has replaced', { tags: 'long' }, () => {
+  test('replicas of a register agree on the newest value that nobody has replaced', () => {
     const replicas = new Replicas(SITES, 4)
     const type = crdt.register<number>()
     let last = 0
@@ -208,7 +208,7 @@ describe('seven replicas agree with a sequential model', () => {
     ).toEqual([])
   })
 
-  test('replicas that keep both values agree on all values that no writer has read', { tags: 'long' }, () => {
+  test('replicas that keep both values agree on all values that no writer has read', () => {
     const replicas = new Replicas(SITES, 7)
     let last = 0
     const keys = run(
@@ -223,7 +223,7 @@ describe('seven replicas agree with a sequential model', () => {
     expect(differing(replicas, keys, read, model)).toEqual([])
   })
 
-  test('replicas agree on the newest value or deletion of a key', { tags: 'long' }, () => {
+  test('replicas agree on the newest value or deletion of a key', () => {
     const replicas = new Replicas(SITES, 5)
     let last = 0
     const keys = run(
