@@ -78,7 +78,10 @@ test('in the manifest for Kubernetes all settings are valid, and pods that start
   const text = textOf('kubernetes.yaml')
   const given = Array.from(
     text.matchAll(/name: (TROUPE_\w+), value: ['"]?([^'"}]+?)['"]? }/g),
-    ([, name = '', value = '']) => [name, value.replace('$(TROUPE_NODE)', 'troupe-0').replace('$(POD_NAMESPACE)', 'default')],
+    ([, name = '', value = '']) => [
+      name,
+      value.replace('$(TROUPE_NODE)', 'troupe-0').replace('$(POD_NAMESPACE)', 'default'),
+    ],
   )
   const settings = parseOptions({}, { ...Object.fromEntries(given), ...SECRET })
   expect(settings).toMatchObject({ founders: 3, dataDir: '/data', join: [{ host: 'troupe', port: 7400 }] })

@@ -1,7 +1,7 @@
 /** Conformance cases of transactions. */
 
 import type { Hold, TransactionEffect, Written } from '../contract.ts'
-import { bytes, type Case, type CaseContext, casesOf, checkEqual, checkRejects, take, WHOLE } from './case.ts'
+import { bytes, type Case, type CaseContext, casesOf, checkEqual, checkRejects, relaxed, take, WHOLE } from './case.ts'
 import { LEASE_MS, MESSAGE, only, QueueScene, texts } from './message-case.ts'
 
 /** A map with the case's name as placement, so that a transaction can change equal keys of several such maps. */
@@ -22,8 +22,9 @@ function set(map: string, value: string, more: { readonly ifRevision?: bigint } 
 }
 
 /** Acquires a lock in the shard of the key `k`. */
-function lockBeside({ driver, name }: CaseContext): Promise<Hold> {
-  const options = { permits: 1, of: 1, ttl: LEASE_MS, lockDelay: 0, wait: true, value: bytes('ann') }
+function lockBeside(context: CaseContext): Promise<Hold> {
+  const { driver, name } = context
+  const options = { permits: 1, of: 1, ttl: relaxed(context, LEASE_MS), lockDelay: 0, wait: true, value: bytes('ann') }
   return driver.locks.acquire(`owner@${name}#k`, options)
 }
 

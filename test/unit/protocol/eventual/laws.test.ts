@@ -1,9 +1,10 @@
-import { expect, test } from 'vitest'
+import { expect } from 'vitest'
 import { SeededRandom } from '../../../../src/base/random.ts'
 import { compareDots } from '../../../../src/protocol/causality/dot.ts'
 import type { Change } from '../../../../src/protocol/eventual/change.ts'
 import { NO_JOURNAL, Replica } from '../../../../src/protocol/eventual/replica.ts'
 import type { EventualStep } from '../../../../src/protocol/eventual/step.ts'
+import { testSeeds } from '../../../seeds.ts'
 import { decoded, encoded } from './replicas.ts'
 
 type Draw = (random: SeededRandom) => EventualStep
@@ -61,11 +62,9 @@ function joined(changes: readonly Change[]): Change {
   return { map: 'map', key: 'key', added, removed: changes.flatMap(({ removed }) => removed) }
 }
 
-test.each(Object.entries(TYPES))(
-  'the merge of a %s is commutative, associative and idempotent',
-  { tags: 'long' },
-  (_, draw) => {
-    for (let seed = 1; seed <= 30; seed++) {
+for (const [type, draw] of Object.entries(TYPES))
+  testSeeds(`the merge of a ${type} is commutative, associative and idempotent`, 30, (seeds) => {
+    for (const seed of seeds) {
       const random = new SeededRandom(seed)
       const changes = changesOf(draw, random)
       const state = stateAfter(changes)
@@ -75,5 +74,4 @@ test.each(Object.entries(TYPES))(
       expect(stateAfter([joined(mixed.slice(cut)), joined(mixed.slice(0, cut))])).toEqual(state)
       expect(stateAfter([...changes, ...mixed])).toEqual(state)
     }
-  },
-)
+  })
