@@ -70,6 +70,7 @@ test('the commands that the manifest for Kubernetes recommends use the ports of 
   expect(clients.map(({ command, line }) => [command.name, line.text('connect')])).toEqual([
     ['status', `127.0.0.1:${node}`],
     ['leave', `127.0.0.1:${node}`],
+    ['replace', `127.0.0.1:${node}`],
   ])
   expect(text).toContain(`port-forward troupe-0 ${http}\n`)
 })

@@ -1,6 +1,6 @@
 /** Runs `troupe top`, `where` and `plan` on a simulated cluster, so that they show what its nodes have counted. */
 
-import { afterEach, expect, test } from 'vitest'
+import { afterEach, expect, test, vi } from 'vitest'
 import { elapsed, size } from '../../src/cli/text.ts'
 import { defineMap, type MapDefinition, type Troupe } from '../../src/index.ts'
 import { FakeTerminal } from '../unit/cli/fake-terminal.ts'
@@ -31,7 +31,9 @@ async function printed(line: string): Promise<readonly string[]> {
     terminal.interrupt()
   }
   terminal.screen = { open: () => {}, draw, close: () => {} }
-  const code = await scene.settled(terminal.run(line))
+  // `troupe top` divides by the time between two looks. Real time would make its rates depend on the machine.
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => scene.now)
+  const code = await scene.settled(terminal.run(line)).finally(() => clock.mockRestore())
   expect({ code, errors: terminal.errors }).toEqual({ code: 0, errors: [] })
   return terminal.out.flatMap((text) => text.split('\n')).map((text) => text.replaceAll(/ +/g, ' '))
 }
