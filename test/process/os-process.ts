@@ -130,14 +130,24 @@ export async function until(condition: () => boolean | Promise<boolean>, patienc
  */
 const PORTS = { first: 10_000, count: 22_000 }
 
-/** Ports of 127.0.0.1 that are free. */
+/** Ports of 127.0.0.1 that are free, and that no other test gets while this process runs. */
 export async function freePorts(count: number): Promise<number[]> {
   const found = new Set<number>()
   while (found.size < count) {
     const port = PORTS.first + Math.floor(Math.random() * PORTS.count)
-    if (await isFree(port)) found.add(port)
+    if ((await reserve(port)) && (await isFree(port))) found.add(port)
   }
   return [...found]
+}
+
+/** A port is free until its server starts, and while it restarts. So tests agree on its owner by an abstract socket. */
+function reserve(port: number): Promise<boolean> {
+  if (process.platform !== 'linux') return Promise.resolve(true)
+  return new Promise((resolve) => {
+    const reservation = createServer().unref()
+    reservation.once('error', () => resolve(false))
+    reservation.listen({ path: `\0troupe-test-port-${port}` }, () => resolve(true))
+  })
 }
 
 function isFree(port: number): Promise<boolean> {
