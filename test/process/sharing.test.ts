@@ -1,10 +1,14 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { defineActor, defineEntity, defineMap, defineQueue, defineTopic, open, type Troupe } from '../../src/index.ts'
-import { passDoor } from '../../src/platform/network/door.ts'
+import { passDoor, socketPath } from '../../src/platform/network/door.ts'
+import { HANDSHAKE_LIMITS, shakeHands } from '../../src/platform/network/handshake.ts'
+import { systemCrypto } from '../../src/platform/system/random.ts'
 import type { OpenOptions } from '../../src/runtime/options.ts'
+import { Handshake } from '../../src/wire/handshake.ts'
 import { endAll, freePorts, OsProcess, until } from './os-process.ts'
 
 const PATIENT = { timeout: 180_000 }
@@ -56,6 +60,15 @@ describe('a second `open` of a directory in one process', () => {
     const { key } = JSON.parse(readFileSync(join(dataDir, 'lock'), 'utf8')).invitation
     ;(await passDoor(key)).close()
     await expect(passDoor(`${key}0`)).rejects.toMatchObject({ code: 'UNREACHABLE' })
+    // Other users can see the name of the socket, so the name alone must not be enough.
+    for (const secret of [undefined, Buffer.from(`${key}0`)]) {
+      const self = { role: 'client', cluster: '', node: '', generation: 0, address: '', secret } as const
+      const handshake = new Handshake('dialer', self, systemCrypto)
+      const result = await new Promise((done) =>
+        shakeHands(connect(socketPath(key)), handshake, { ...HANDSHAKE_LIMITS, timeoutMs: PATIENT.timeout }, done),
+      )
+      expect(result).toMatchObject({ type: 'refused', error: { code: 'UNAUTHENTICATED' } })
+    }
   })
 
   test('its workers replace the earlier workers of the same queue and namespace, and no others', async () => {
