@@ -70,7 +70,7 @@ function squeezed(line: string): string {
   return line.trim().replace(/\s+/g, ' ')
 }
 
-/** What a line of the page's output stands for. */
+/** Turns a line of the page's output into a regular expression. */
 function patternOf(line: string): RegExp {
   const escaped = squeezed(line).replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
   return new RegExp(`^${escaped.replaceAll('…', '.*')}$`)

@@ -52,7 +52,7 @@ export async function reachNode<Node>(
   return { own: await start(invitation) }
 }
 
-/** What the programs of one process share if they have the same data directory. */
+/** The shared state of all programs in one process that have the same data directory. */
 export interface Household extends SharedNotes {
   readonly directory: string
   /** The open Troupes, the earliest first. */
