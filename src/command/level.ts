@@ -17,8 +17,11 @@ export const RULED_LEVEL: Level = 2
 /** The level that corrects wrong results of version 0.1.0. Entries of lower levels keep the old results. */
 export const CORRECTED_LEVEL: Level = 3
 
+/** The level of version 0.3.0. Entries of lower levels keep the results of version 0.2.0. */
+export const LOSSLESS_LEVEL: Level = 4
+
 /** The highest level that this version executes. Raise it when a release changes what commands do: see decision 17. */
-export const LEVEL: Level = 3
+export const LEVEL: Level = LOSSLESS_LEVEL
 
 /** Throws `VERSION_SKEW` for a higher level: executing unknown commands would make replicas differ. */
 export function expectLevel(what: string, found: Level, known: Level): void {
