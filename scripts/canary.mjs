@@ -1,10 +1,11 @@
 /**
- * Tests the tests: plants each bug of test/canary in a copy of dist, and fails if the simulation, or the test suite
- * that the bug names, does not find it. Before that, both must find nothing in the unchanged copy.
+ * Tests the tests: plants each bug of test/canary in a copy of dist, and fails if the simulation, the
+ * differential tester or the test suite that the bug names does not find it. Before that, they must find nothing in the unchanged copy.
  * A bug whose code uses an unknown name is refused, because it would only throw.
  *
  *   npm run canary                       plants all bugs
  *   npm run canary -- vote term          plants the bugs whose name contains one of the words
+ *   npm run canary -- --only vote        the same without the run of the unchanged copy
  *   npm run canary -- --simulate         searches for the bugs of test suites without these suites: with random seeds of
  *                                        `npm run sim`; writes the seeds that find a bug to test/canary/found.json
  *   npm run canary -- --found            checks that the seeds in test/canary/found.json still find their bugs
@@ -29,6 +30,7 @@ import { findFailing, searchForBugs } from './canary-search.mjs'
  * @property {number} [seeds]
  * @property {string[]} [options]
  * @property {string} [suite]
+ * @property {boolean} [differ] whether `npm run differ` must find the bug, instead of the simulation
  */
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
@@ -36,6 +38,7 @@ const words = process.argv.slice(2).filter((word) => !word.startsWith('--'))
 /** Whether to search with random seeds instead of the suites, each of which was written for certain bugs. */
 const isBlind = process.argv.includes('--simulate')
 const isReplay = process.argv.includes('--found')
+const isOnly = process.argv.includes('--only')
 /** Which seed finds which planted bug. */
 const FOUND = join(root, 'test/canary/found.json')
 const HEALTHY_SEEDS = 60
@@ -75,14 +78,14 @@ try {
     await checkSeeds()
     await Promise.all(inTurn(replay))
   } else {
-    await release(undefined, 0)
+    if (!isOnly) await release(undefined, 0)
     await Promise.all(inTurn(release))
   }
 } finally {
   rmSync(scratch, { recursive: true, force: true })
 }
 const isSearch = isBlind || isReplay
-const total = chosen.length + (isSearch ? 0 : 1)
+const total = chosen.length + (isSearch || isOnly ? 0 : 1)
 console.log(`${total - failures} of ${total} ${isSearch ? 'bugs found' : 'runs as expected'}`)
 // Do not fail if random seeds find too few bugs, because the simulation cannot reach all of them.
 process.exitCode = failures === 0 || isBlind ? 0 : 1
@@ -122,18 +125,21 @@ async function release(canary, number) {
  */
 async function examine(dist) {
   const found = await simulate(dist, HEALTHY_SEEDS, ['--jobs', `${availableParallelism()}`])
+  if (found.isFound) return found
+  const compared = await compare(dist, Math.max(0, ...chosen.map(({ differ, seeds = 0 }) => (differ ? seeds : 0))), [])
   const suites = chosen.flatMap(({ suite }) => (suite === undefined ? [] : [suite]))
-  return found.isFound || suites.length === 0 ? found : test(dist, [...new Set(suites)])
+  return compared.isFound || suites.length === 0 ? compared : test(dist, [...new Set(suites)])
 }
 
 /**
  * @param {string} dist
  * @param {Canary} canary
  */
-function search(dist, { suite, seeds = 0, options = [] }) {
-  return suite === undefined
-    ? simulate(dist, seeds, ['--jobs', '1', ...workloadOf(options), ...options])
-    : test(dist, [suite])
+function search(dist, { suite, differ, seeds = 0, options = [] }) {
+  if (suite !== undefined) return test(dist, [suite])
+  return differ
+    ? compare(dist, seeds, options)
+    : simulate(dist, seeds, ['--jobs', '1', ...workloadOf(options), ...options])
 }
 
 /**
@@ -264,6 +270,22 @@ async function simulate(dist, seeds, options) {
   const seed = /^seed (\d+) FAILED/m.exec(output)?.[1]
   const reason = /FAILED:[\s\S]*?\n {2}\{.*\n {2}(.*)/.exec(output)?.[1]?.slice(0, 110) ?? ''
   return { isFound: code === 1, where: `at seed ${seed} of ${seeds}`, reason, output }
+}
+
+/**
+ * Runs the differential tester.
+ * @param {string} dist
+ * @param {number} seeds
+ * @param {string[]} options
+ * @returns {Promise<Finding>}
+ */
+async function compare(dist, seeds, options) {
+  const words = [join(root, 'scripts/differ.mjs'), '--seeds', `${seeds}`, '--dist', dist, '--first-failure', '--quick']
+  const { output } = await run([...words, ...options])
+  // A tester that could not start has not found the bug.
+  const programs = /^(\d+) programs, 1 with a difference$/m.exec(output)?.[1]
+  const reason = output.split('\n', 1)[0]?.slice(0, 110) ?? ''
+  return { isFound: programs !== undefined, where: `in program ${programs} of ${seeds}`, reason, output }
 }
 
 /**

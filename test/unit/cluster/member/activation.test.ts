@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { decodeCharter, encodeCharter, NO_CHARTER } from '../../../../src/cluster/node/charter.ts'
-import { LEVEL } from '../../../../src/command/level.ts'
+import { CORRECTED_LEVEL, LEVEL } from '../../../../src/command/level.ts'
 import { createTroupe } from '../../../../src/runtime/open-troupe.ts'
 import type { Troupe } from '../../../../src/runtime/troupe.ts'
 import { listOf } from '../../../../src/wire/member.ts'
@@ -8,11 +8,11 @@ import { TestCluster } from '../cluster.ts'
 
 const NAMES = ['n1', 'n2', 'n3']
 
-/** Three nodes of this version, whose directories the version before has written. */
+/** Three nodes of this version, whose directories version 0.1.0 has written. */
 async function upgraded(holdsLevel: boolean): Promise<TestCluster> {
   const founders = NAMES.map((node) => ({ node, directory: `directory of ${node}`, address: `${node}:7400` }))
   const membership = { founders, founded: true }
-  const stored = encodeCharter({ ...NO_CHARTER, level: LEVEL - 1, membership, members: listOf(founders) })
+  const stored = encodeCharter({ ...NO_CHARTER, level: CORRECTED_LEVEL - 1, membership, members: listOf(founders) })
   // Nodes that start later are empty.
   let starts = 0
   const cluster = new TestCluster(NAMES, 2, {
@@ -48,7 +48,7 @@ test('an upgraded cluster activates its version by itself', async () => {
 test('with manual activation, an upgraded cluster keeps its level until an operator activates the version', async () => {
   const cluster = await upgraded(true)
   expect(await outcomeOf(cluster, (troupe) => troupe.removeNode('n3'))).toContain('run `troupe activate` first')
-  expect(levelOf(cluster)).toBe(LEVEL - 1)
+  expect(levelOf(cluster)).toBe(CORRECTED_LEVEL - 1)
   expect(await outcomeOf(cluster, (troupe) => troupe.activateVersion())).toBe('done')
   expect(levelOf(cluster)).toBe(LEVEL)
 })
@@ -60,7 +60,7 @@ test('an operator can activate a version without a member that is down, but only
   cluster.crash('n3')
   await cluster.run(10_000)
   expect(await outcomeOf(cluster, (troupe) => troupe.activateVersion())).toContain('`troupe activate --without n3`')
-  expect(levelOf(cluster)).toBe(LEVEL - 1)
+  expect(levelOf(cluster)).toBe(CORRECTED_LEVEL - 1)
   expect(await outcomeOf(cluster, without)).toBe('done')
   expect(levelOf(cluster)).toBe(LEVEL)
 })
