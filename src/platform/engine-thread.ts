@@ -1,9 +1,10 @@
-/** The entry file of an engine's thread. */
+/** The entry file of an engine's thread, and of the deputy's thread in a program without such an engine. */
 
-import { parentPort, workerData } from 'node:worker_threads'
+import { type MessagePort, parentPort, workerData } from 'node:worker_threads'
 import { required } from '../base/assert.ts'
+import type { DeputyData } from './deputy/message.ts'
 import type { EngineSettings } from './engine/engine.ts'
-import { type InlineEngine, startInlineEngine } from './engine/inline-engine.ts'
+import type { InlineEngine } from './engine/inline-engine.ts'
 import { type FromEngine, plainError, type ToEngine } from './engine/message.ts'
 import { threadLog } from './system/process-log.ts'
 import { PortChannel } from './thread/port-channel.ts'
@@ -15,6 +16,7 @@ function serve(engine: InlineEngine): void {
   parent.on('message', (message: ToEngine) => {
     if (message.type === 'connect') engine.accept(new PortChannel(message.end))
     else if (message.type === 'admit') engine.admit(message.door)
+    else if (message.type === 'deputy') void runDeputy(engine, message.port)
     else if (message.type === 'event') engine.record(message.event)
     else if (message.type === 'drain') void engine.drain(message.timeout).then(() => tell({ type: 'drained' }))
     else void engine.close().finally(() => parent.close())
@@ -23,9 +25,20 @@ function serve(engine: InlineEngine): void {
   tell({ type: 'ready', node: engine.node, cluster: engine.cluster, address: engine.address })
 }
 
-const settings = workerData as EngineSettings
-const log = threadLog(settings, (event) => tell({ type: 'event', event }))
-log.levels.onChange((levels) => tell({ type: 'levels', levels }))
-startInlineEngine(settings, log).then(serve, (error: unknown) => {
-  tell({ type: 'failed', error: plainError(error) })
-})
+async function runDeputy(engine: InlineEngine, port: MessagePort): Promise<void> {
+  const { serveBeside } = await import('./deputy/serve.ts')
+  serveBeside(port, async () => engine.connect())
+  port.unref()
+}
+
+async function startEngine(settings: EngineSettings): Promise<InlineEngine> {
+  const { startInlineEngine } = await import('./engine/inline-engine.ts')
+  const log = threadLog(settings, (event) => tell({ type: 'event', event }))
+  log.levels.onChange((levels) => tell({ type: 'levels', levels }))
+  return startInlineEngine(settings, log)
+}
+
+// Each kind of thread loads only its own modules.
+const data = workerData as EngineSettings | DeputyData
+if ('way' in data) void import('./deputy/serve.ts').then(({ serveAlone }) => serveAlone(data))
+else startEngine(data).then(serve, (error: unknown) => tell({ type: 'failed', error: plainError(error) }))

@@ -1,9 +1,11 @@
 /** The node of a program that has no `connect`: it runs in this process, or in another one of the same application. */
 
+import type { MessagePort } from 'node:worker_threads'
 import { required } from '../base/assert.ts'
 import type { Millis } from '../base/time.ts'
 import type { Settings } from '../runtime/options.ts'
 import type { Channel } from '../wire/channel.ts'
+import { startDeputyThread } from './deputy/thread-deputy.ts'
 import type { Invitation } from './disk/directory-lock.ts'
 import type { Engine, EngineSettings } from './engine/engine.ts'
 import { isStoppedHost, type Reached, reachNode } from './engine/sharing.ts'
@@ -69,6 +71,15 @@ export class LocalNode {
     const channel = this.own?.engine.connect() ?? this.#spare
     this.#spare = undefined
     return required(channel, 'a channel to the node')
+  }
+
+  /** Starts the program's deputy. An engine in the program's own thread has none, because it would not answer either. */
+  async startDeputy(port: MessagePort): Promise<void> {
+    const engine = this.own?.engine
+    if (engine === undefined)
+      await startDeputyThread({ directory: required(this.#settings.dataDir, 'the directory of a guest') }, port)
+    else if (engine.runDeputy === undefined) port.close()
+    else engine.runDeputy(port)
   }
 
   async drain(timeout: Millis): Promise<void> {

@@ -24,6 +24,7 @@ import type { Channel } from '../wire/channel.ts'
 import { actorThreads } from './actor/actor-threads.ts'
 import { CONTEXT, trackProcesses } from './actor/process-context.ts'
 import { importing } from './actor/thread-task.ts'
+import { startDeputyThread, ThreadDeputy } from './deputy/thread-deputy.ts'
 import { isDiskFull } from './disk/disk-error.ts'
 import { openNoteFile } from './disk/note-file.ts'
 import { exitCodeOf } from './engine/engine.ts'
@@ -31,7 +32,7 @@ import { bugMessage } from './engine/message.ts'
 import { householdOf } from './engine/sharing.ts'
 import { FirstContact } from './first-contact.ts'
 import { LocalNode } from './local-node.ts'
-import { CredentialFiles } from './network/credentials.ts'
+import { CredentialFiles, credentialsIn } from './network/credentials.ts'
 import { secretOf } from './network/secret-file.ts'
 import { type Connected, connectChannel } from './network/tcp-channel.ts'
 import { loadOpenTelemetry } from './otel/otel.ts'
@@ -172,6 +173,7 @@ async function openNode(settings: Settings, log: ProcessLog, hooks: OpenHooks): 
     direct: false,
     isInProcess: true,
     failed,
+    deputy: new ThreadDeputy((port) => node.startDeputy(port), log),
     sharedNotes: household,
     spans: own?.telemetry,
     meters: counting.meters,
@@ -252,7 +254,9 @@ async function openClient(settings: Settings, log: ProcessLog, contact: FirstCon
   await telemetry?.announce()
   const ports = programPorts(log)
   const { meters } = counting
-  const driver = nativeDriver({ ...ports, connect, seeds: addresses, direct: true, spans: telemetry, meters })
+  const way = { ...credentialsIn(settings), connect: addresses, cluster: settings.cluster }
+  const deputy = new ThreadDeputy((port) => startDeputyThread(way, port), log)
+  const driver = nativeDriver({ ...ports, connect, seeds: addresses, direct: true, spans: telemetry, meters, deputy })
   log.attach(reporter(driver.nodes))
   const close = keepAlive(log, counting, telemetry)
   return createTroupe({

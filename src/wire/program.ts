@@ -26,6 +26,8 @@ export const ITEM = {
    * session.
    */
   session: 6,
+  /** From one node to another: this program of the receiver is alive. Versions that do not know the item ignore it. */
+  alive: 7,
 } as const
 
 /** The size of an item's type and program number. */

@@ -142,6 +142,8 @@ export const OPERATION = {
   commandOnLeader: 27,
   /** Like `command`, but a success is answered once all voters have the command. Their number (u8) follows the reply. */
   commandOnAll: 28,
+  /** Shows that a joined program is alive, although it sends nothing: its id (text). Any node answers, with no bytes. */
+  vouch: 29,
 } as const
 
 /** The statuses of replies, each with the bytes that follow it. */

@@ -262,6 +262,7 @@ export class Router {
       const request = readRequest(reader)
       needsTurn ||= request.operation !== OPERATION.extend
       if (request.operation === OPERATION.tell) isSingle = this.#programs.tell(source, request)
+      else if (request.operation === OPERATION.vouch) this.#programs.vouch(source, request)
       else if (request.operation === OPERATION.report) this.#collectors.report(request)
       else if (source.isPeer) this.#dispatchForPeer(source, request)
       else this.#admit(source, request)

@@ -36,6 +36,10 @@ export class LocalProgram implements Stream {
 
   resume(): void {}
 
+  vouch(): void {
+    this.silentChecks = 0
+  }
+
   tell(item: Uint8Array): void {
     this.source.reply(this.id, REPLY.event, item)
   }

@@ -3,7 +3,7 @@
 import { ByteWriter } from '../../base/bytes.ts'
 import type { NodeId } from '../../base/identity.ts'
 import { Pace } from '../../base/pace.ts'
-import type { ProgramFacts } from '../../wire/program.ts'
+import { ITEM, ITEM_HEAD_BYTES, type ProgramFacts, writeHead } from '../../wire/program.ts'
 import { FRAME } from '../../wire/request.ts'
 
 /** The length from which on a frame is sent before the turn of the event loop ends. */
@@ -63,6 +63,13 @@ export class RemoteProgram {
     this.facts = facts
     this.#link = place.link
     this.#numberThere = place.there
+  }
+
+  /** Tells the program's node that the program is alive. */
+  vouch(): void {
+    const writer = new ByteWriter(ITEM_HEAD_BYTES)
+    writeHead(writer, ITEM.alive, this.#numberThere)
+    this.#link.write(0, writer.take())
   }
 
   tell(item: Uint8Array): void {

@@ -90,6 +90,12 @@ export class Programs {
     return program.pace.isSingle(this.#ports.time.clock.now())
   }
 
+  /** Handles a sign of life that a program's deputy sends in its place. */
+  vouch(source: Source, { id, bytes }: Request): void {
+    this.#byId.get(new ByteReader(bytes).text())?.vouch()
+    source.reply(id, REPLY.answered, NO_BYTES)
+  }
+
   /** Called when a connection to another node can carry frames. */
   met(node: NodeId): void {
     this.lost(node)
@@ -173,6 +179,9 @@ export class Programs {
       const program = link.programs.get(number)
       link.programs.delete(number)
       if (program !== undefined) this.#remove(program)
+    } else if (item[0] === ITEM.alive) {
+      const program = this.#byNumber.get(number)
+      if (program instanceof LocalProgram) program.vouch()
     }
   }
 

@@ -14,6 +14,11 @@ export interface AcquireOptions extends CallOptions {
    * for a holder to which it replies slowly.
    */
   readonly ttl: Millis
+  /**
+   * How long the holder keeps the lock while its event loop is blocked, if the driver can renew it from another thread.
+   * Default: only for the rest of `ttl`.
+   */
+  readonly pauseLimit?: Millis
   /** How long the lock stays closed after its holder was lost, in milliseconds. */
   readonly lockDelay: Millis
   /**

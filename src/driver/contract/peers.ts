@@ -1,5 +1,7 @@
 /** The facet of peers: programs that see each other and exchange messages, of which nothing is stored. */
 
+import type { Millis } from '../../base/time.ts'
+
 /** Another program that is connected, from the call of `joined` until that of `left`. */
 export interface Peer {
   /** The id of one `join`, which no other `join` of any program ever has. */
@@ -18,6 +20,11 @@ export interface Peer {
 
 /** Receives the events of the peers. Its methods must not throw. */
 export interface PeerHandler {
+  /**
+   * How long this program stays among its peers while its event loop is blocked, if the driver can show from another
+   * thread that it is alive. Default: it counts as silent.
+   */
+  readonly pauseLimit?: Millis
   /**
    * Called when a program has joined. After a failure of the network, a peer that has left can join again, as another
    * object.

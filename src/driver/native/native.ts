@@ -32,6 +32,7 @@ import type {
   Written,
 } from '../contract.ts'
 import { NativeBackups } from './backup/backups.ts'
+import type { Deputy } from './deputy/deputy.ts'
 import { NativeEventualMaps } from './eventual.ts'
 import { NativeLeases } from './lease/lease.ts'
 import { explained, onAll, onLeader } from './map/ack.ts'
@@ -78,6 +79,8 @@ export interface NativeDriverOptions extends TimePorts {
   readonly isInProcess?: boolean | undefined
   /** Aborts with the reason if the engine ends by itself. Calls then reject with this reason. */
   readonly failed?: AbortSignal | undefined
+  /** Renews the locks and memberships that have a `pauseLimit`. The driver closes it. */
+  readonly deputy?: Deputy | undefined
   /** Prints warnings, such as one about changed rules of a queue. */
   readonly warn?: ((message: string) => void) | undefined
   /**
@@ -153,6 +156,7 @@ export function nativeDriver(options: NativeDriverOptions): NativeDriver {
     settled: (): Promise<void> => router.settled(),
     close: (): Promise<void> => {
       queues.close()
+      options.deputy?.close()
       return router.close()
     },
   }

@@ -117,7 +117,9 @@ export class Realm implements Route, Caller, Resident {
       return
     }
     const owner = this.#realm.network.directory.ownerOf(this.#definition.name, shard)
-    if (owner === undefined) this.seek(call)
+    const failure = this.#ownership?.failureOf(shard)
+    if (failure !== undefined) call.reject(failure.error)
+    else if (owner === undefined) this.seek(call)
     else if (call.mayLeave()) this.#realm.network.send(this.#definition, owner.program, call)
   }
 
@@ -186,7 +188,7 @@ export class Realm implements Route, Caller, Resident {
       unanswered: network.unanswered,
       opened: (shard, territory) => this.#opened(shard, territory),
       ask: (shard) => network.ask(definition, shard),
-      successorFor: (handler) => ownership.successorFor(handler),
+      successorsFor: (handler) => ownership.successorsFor(handler),
       nearChanged: () => {
         for (const program of network.programs) network.tellNear(program, definition.name, ownership.near)
       },
@@ -289,10 +291,11 @@ export class Realm implements Route, Caller, Resident {
     for (const call of waiting ?? []) this.send(call)
   }
 
-  /** Whether a program that runs the shard is known. */
+  /** Whether a program that runs the shard is known, or the reason why there is none. */
   #isOwned(shard: number): boolean {
     const isHere = this.#ownership?.territories[shard]?.isHeld === true
-    return isHere || this.#realm.network.directory.ownerOf(this.entity, shard) !== undefined
+    if (isHere || this.#ownership?.failureOf(shard) !== undefined) return true
+    return this.#realm.network.directory.ownerOf(this.entity, shard) !== undefined
   }
 
   #scheduleSweep(): void {

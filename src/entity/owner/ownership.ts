@@ -1,8 +1,11 @@
 /** Decides which shards of a definition this program runs, and holds their locks. */
 
+import { isTroupeError } from '../../base/error.ts'
 import type { Millis, Timer } from '../../base/time.ts'
 import { isTransient, pause } from '../../data/waiting.ts'
 import type { Hold, Shards } from '../../driver/contract.ts'
+import type { Log } from '../../telemetry/log/log.ts'
+import { PAUSE_LIMIT_MS } from '../peer/network.ts'
 import { NearShards } from './near-shards.ts'
 import { planOf } from './plan.ts'
 import { Territory, type TerritoryParts } from './territory.ts'
@@ -16,6 +19,8 @@ const LONGEST_TTL_MS: Millis = 2000
 /** How long a program must have kept a lock before it returns to the shorter `TTL_MS`. */
 const STEADY_MS: Millis = 60_000
 const AGAIN_MS: Millis = 200
+/** The pause before a lock is asked for again that the engine has refused for another reason than an outage. */
+const REFUSED_MS: Millis = 1000
 /** How many programs wait for the lock of a shard, its owner included. */
 const CANDIDATES = 3
 /**
@@ -36,6 +41,8 @@ const KEEP_BUSY_MS: Millis = 5000
 const AFTER_LOSS_MS: Millis = LONGEST_TTL_MS + KEEP_BUSY_MS
 /** How often a program asks for the shards that it should run. */
 const ASK_MS: Millis = 250
+/** How often a program that ends tries to hand a shard over. */
+const LEAVE_MS: Millis = 50
 
 /** Another program that can run entities of this definition. */
 export interface Rival {
@@ -45,11 +52,12 @@ export interface Rival {
 }
 
 export interface OwnershipParts extends TerritoryParts {
+  readonly parts: TerritoryParts['parts'] & { readonly log?: Log | undefined }
   readonly closed: AbortSignal
   readonly shards: Shards
   /** The id of this program. */
   readonly id: string
-  /** Called when this program begins to run a shard. */
+  /** Called when this program begins to run a shard, or takes its calls again after a handover has failed. */
   opened(shard: number, territory: Territory): void
   /** Asks the program that runs the shard to hand it over. */
   ask(shard: number): void
@@ -75,6 +83,8 @@ export class Ownership {
   readonly #refused = new Map<string, { readonly until: Millis; readonly pause: Millis }>()
   /** The controllers that end the wait for the lock of a shard. */
   readonly #waits = new Map<number, AbortController>()
+  /** The errors with which the engine has last refused the locks of shards. */
+  readonly #failures = new Map<number, { readonly error: unknown }>()
   #ttl: Millis = TTL_MS
   /** When another program that ran this definition was last lost. */
   #lostAt: Millis = Number.NEGATIVE_INFINITY
@@ -125,16 +135,19 @@ export class Ownership {
   wanted(shard: number, by: string): void {
     const rival = this.#rivals.get(by)
     const territory = this.territories[shard]
-    if (territory === undefined || rival === undefined || !this.#isAble(rival)) return
+    if (territory === undefined || rival === undefined || rival.version < this.#parts.definition.version) return
     const now = this.#parts.parts.clock.now()
     const mayLeave = now - territory.since > KEEP_BUSY_MS || (now - this.#lostAt > AFTER_LOSS_MS && territory.isIdle)
-    const isPlanned = this.#plan[shard]?.[0] === by && mayLeave
+    const isPlanned = this.#plan[shard]?.[0] === by && mayLeave && this.#hasAllHandlers(rival)
+    // Stay a moment, so that the calls for which the shard has come here can run before it leaves for other ones.
+    const isNeeded = territory.successors.has(by) && now - territory.since >= ASK_MS
     const isRefused = (this.#refused.get(by)?.until ?? 0) > now
-    if ((isPlanned || territory.successor === by) && !isRefused) void territory.leave(by)
+    if ((isPlanned || isNeeded) && !isRefused) void this.#leave(shard, territory, by, isNeeded)
   }
 
   /** Handles the news that a program runs the shard from now on. */
   moved(shard: number, to: string): void {
+    if (this.#taken.delete(shard) && to !== this.#parts.id) this.#update()
     const heir = this.#heirs.get(shard)
     if (heir === undefined) return
     this.#heirs.delete(shard)
@@ -148,21 +161,25 @@ export class Ownership {
 
   /** Takes a shard that another program has asked this one to run. */
   take(shard: number): void {
+    if (this.#taken.has(shard)) return
     this.#taken.add(shard)
     this.#update()
   }
 
   /**
-   * Finds a program that has the handler `handler`; without `handler`, a program with a newer version of the
-   * definition.
+   * Finds the programs that have the handler `handler`, and no older version of the definition; without `handler`, the
+   * programs with a newer version.
    */
-  successorFor(handler: string | undefined): string | undefined {
-    const { version } = this.#parts.definition
-    for (const rival of this.#rivals.values()) {
-      const isNewer = handler === undefined ? rival.version > version : rival.handlers.includes(handler)
-      if (isNewer && this.#isAble(rival)) return rival.id
-    }
-    return undefined
+  successorsFor(handler: string | undefined): readonly string[] {
+    const own = this.#parts.definition.version
+    const isFit = ({ version, handlers }: Rival): boolean =>
+      handler === undefined ? version > own : version >= own && handlers.includes(handler)
+    return [...this.#rivals.values()].filter(isFit).map(({ id }) => id)
+  }
+
+  /** Why no program runs the shard: the engine refuses its lock to this program, and there is no other one. */
+  failureOf(shard: number): { readonly error: unknown } | undefined {
+    return this.hasRivals ? undefined : this.#failures.get(shard)
   }
 
   /** Whether this program has nothing left to do here: no handler runs, and after `end`, no shard is left. */
@@ -174,19 +191,28 @@ export class Ownership {
   end(): void {
     this.#isEnding = true
     for (const wait of this.#waits.values()) wait.abort()
-    const { id } = this.#parts
     for (const [shard, territory] of this.territories.entries())
-      void territory?.leave(this.#plan[shard]?.find((other) => other !== id) ?? '')
+      if (territory !== undefined) void this.#giveUp(shard, territory)
+  }
+
+  async #giveUp(shard: number, territory: Territory): Promise<void> {
+    while (territory.isHeld && !this.#parts.closed.aborted) {
+      await this.#leave(shard, territory, this.#plan[shard]?.find((other) => this.#rivals.has(other)) ?? '', true)
+      if (territory.isHeld) await pause(this.#parts.parts, LEAVE_MS)
+    }
+  }
+
+  async #leave(shard: number, territory: Territory, to: string, isUrgent: boolean): Promise<void> {
+    if (await territory.leave(to, isUrgent)) this.#parts.opened(shard, territory)
   }
 
   get hasRivals(): boolean {
     return this.#rivals.size > 0
   }
 
-  /** Whether the other program has all handlers of this program, and no older definition. */
-  #isAble({ version, handlers }: Rival): boolean {
-    const { definition } = this.#parts
-    return version >= definition.version && Object.keys(definition.handlers).every((name) => handlers.includes(name))
+  /** A program that lacks a handler gets a shard only for a call that needs it. Otherwise the shard would soon return. */
+  #hasAllHandlers({ handlers }: Rival): boolean {
+    return Object.keys(this.#parts.definition.handlers).every((name) => handlers.includes(name))
   }
 
   #update(): void {
@@ -233,22 +259,26 @@ export class Ownership {
       do await this.#hold(shard, await this.#acquire(shard, wait.signal))
       while (!wait.signal.aborted && this.#isCandidate(shard))
     } catch {
-      // Ignore the error: the wait for the lock was aborted, or the driver is closed.
+      // Ignore the error: the wait for the lock was aborted.
     } finally {
       this.#parts.parts.aborts.remove(close, closed)
       this.#waits.delete(shard)
+      this.#failures.delete(shard)
     }
+    // This program may have become a candidate again while the wait ended.
+    if (!closed.aborted && this.#isCandidate(shard)) this.#update()
   }
 
   async #hold(shard: number, hold: Hold): Promise<void> {
     const territory = new Territory(this.#parts, hold)
     this.territories[shard] = territory
     this.#parts.opened(shard, territory)
+    this.#failures.delete(shard)
+    if (this.#isEnding) void this.#giveUp(shard, territory)
     const since = this.#parts.parts.clock.now()
     const to = await territory.ended
     if (this.#parts.parts.clock.now() - since > STEADY_MS) this.#ttl = TTL_MS
     else if (hold.lost.aborted) this.#ttl = Math.min(LONGEST_TTL_MS, 2 * this.#ttl)
-    this.#taken.delete(shard)
     if (to !== '') this.#heirs.set(shard, to)
     await hold.release(to === '' ? {} : { to: this.#parts.parts.codec.encode(to) }).catch(() => {})
     this.territories[shard] = undefined
@@ -266,13 +296,26 @@ export class Ownership {
         return await parts.driver.locks.acquire(lock, {
           ...options,
           ttl: this.#ttl,
+          pauseLimit: PAUSE_LIMIT_MS,
           signal,
           timeout: Number.POSITIVE_INFINITY,
         })
       } catch (error) {
-        if (!isTransient(error)) throw error
+        signal.throwIfAborted()
+        if (isTransient(error)) this.#failures.delete(shard)
+        else this.#refusedLock(shard, error)
       }
-      await pause(parts, AGAIN_MS, signal)
+      await pause(parts, this.#failures.has(shard) ? REFUSED_MS : AGAIN_MS, signal)
     }
+  }
+
+  #refusedLock(shard: number, error: unknown): void {
+    const { definition, parts } = this.#parts
+    const isFirst = this.#failures.size === 0
+    this.#failures.set(shard, { error })
+    if (!isFirst) return
+    const { code, message: why } = isTroupeError(error) ? error : { code: 'INTERNAL', message: String(error) }
+    const message = `this program cannot run entity '${definition.name}', because the engine refuses its lock: ${why}`
+    parts.log?.add({ level: 'error', module: 'entities', code, message })
   }
 }

@@ -8,22 +8,23 @@ import { GroupCommit } from '../run/group-commit.ts'
 import { type Ground, Instance } from '../run/instance.ts'
 import type { Request } from '../run/request.ts'
 import type { EntityRun } from '../run/run.ts'
+import { QUIET_MS, SlowRuns } from './slow-runs.ts'
 
 /**
  * How many entities stay in memory after their last use. Beyond that number, those that are idle leave the memory
  * earlier.
  */
 const RECENT_LIMIT = 10_000
-/** How long handlers may take to finish before the shard is handed over without them. */
-const LEAVE_MS: Millis = 10_000
+/** How long a busy shard takes calls after a handover has failed, if the next one is not urgent. */
+const OPEN_MS: Millis = 5000
 const LEAVE_STEP_MS: Millis = 5
 
 export interface TerritoryParts {
   readonly definition: EntityDefinition
   readonly parts: Ground['parts']
   readonly unanswered: Ground['unanswered']
-  /** Finds a program with the handler, or with a newer definition. See {@link Ground.yields}. */
-  readonly successorFor: (handler: string | undefined) => string | undefined
+  /** Finds the programs with the handler, or with a newer definition. See {@link Ground.yields}. */
+  readonly successorsFor: (handler: string | undefined) => readonly string[]
   /** Asks another program to take over the entities of a shard. */
   readonly offer: (territory: Territory, successor: string) => void
 }
@@ -37,13 +38,15 @@ export class Territory implements Ground {
    * Resolves when this program has lost the shard or given it up, with the program that should run it next, or `''`.
    */
   readonly ended: Promise<string>
-  /** The program that was asked to take over the shard. */
-  successor: string | undefined
+  /** The programs that were asked to take over the shard. */
+  readonly successors: Set<string> = new Set()
   readonly #ports: TerritoryParts
   readonly #hold: Hold
   #end: (to: string) => void = () => {}
   #state: 'open' | 'leaving' | 'over' = 'open'
-  #leaving: Promise<void> | undefined
+  /** Undefined until the first attempt at a handover. */
+  #slow: SlowRuns | undefined
+  #failedAt: Millis = Number.NEGATIVE_INFINITY
   /** Whether a handler waits for another entity. Only a handover updates it. */
   #isCalling = false
   /** When this program began to run the shard. */
@@ -78,17 +81,26 @@ export class Territory implements Ground {
    * handover would wait for the handler, and the handler for the handover.
    */
   takes(request: Request): boolean {
-    return (this.#state === 'open' || (this.#isCalling && request.callers.length > 0)) && this.isHeld
+    const isOpen = this.#state === 'open' && !this.#holdsBack(request)
+    return (isOpen || (this.#isCalling && request.callers.length > 0)) && this.isHeld
+  }
+
+  #holdsBack(request: Request): boolean {
+    const isHeldBack = this.#slow?.holdsBack(request, this.parts.clock.now()) === true
+    return isHeldBack && !Object.hasOwn(this.definition.queries, request.handler)
   }
 
   get isIdle(): boolean {
-    return !this.#some(({ isIdle }) => !isIdle)
+    for (const instances of [this.#recent, this.#older])
+      for (const { isIdle } of instances.values()) if (!isIdle) return false
+    return true
   }
 
-  #some(isSo: (instance: Instance) => boolean): boolean {
+  get #runs(): readonly EntityRun[] {
+    const runs: EntityRun[] = []
     for (const instances of [this.#recent, this.#older])
-      for (const instance of instances.values()) if (isSo(instance)) return true
-    return false
+      for (const { run } of instances.values()) if (run !== undefined) runs.push(run)
+    return runs
   }
 
   unanswered(calls: Parameters<Ground['unanswered']>[0]): ReturnType<Ground['unanswered']> {
@@ -96,10 +108,12 @@ export class Territory implements Ground {
   }
 
   yields(handler?: string): boolean {
-    this.successor = this.#ports.successorFor(handler)
-    if (this.successor === undefined) return false
-    this.#ports.offer(this, this.successor)
-    return true
+    const successors = this.#ports.successorsFor(handler)
+    for (const successor of successors) {
+      this.successors.add(successor)
+      this.#ports.offer(this, successor)
+    }
+    return successors.length > 0
   }
 
   add(request: Request): void {
@@ -126,10 +140,41 @@ export class Territory implements Ground {
     this.#limit = kept.length + RECENT_LIMIT
   }
 
-  /** Takes no new calls, lets handlers finish, and hands the shard over. */
-  leave(to: string): Promise<void> {
-    this.#leaving ??= this.#leave(to)
-    return this.#leaving
+  /**
+   * Tries to hand the shard over: takes no new calls for a moment, in which the running handlers must finish. If they do
+   * not, the shard stays here, and the caller tries again later. So no handler is stopped, and none stops the others.
+   *
+   * @param isUrgent whether calls of slow handlers wait for the next owner, so that the shard becomes quiet
+   * @returns whether the shard takes calls again, after it has refused some
+   */
+  async leave(to: string, isUrgent: boolean): Promise<boolean> {
+    if (this.#state !== 'open') return false
+    const { clock } = this.parts
+    const begun = clock.now()
+    this.#slow ??= new SlowRuns()
+    if (isUrgent) this.#slow.urge(begun)
+    const isTooSoon = begun < this.#failedAt + (isUrgent ? QUIET_MS : OPEN_MS)
+    if (this.#look(this.#slow, begun) || (isTooSoon && !this.isIdle)) return false
+    this.#state = 'leaving'
+    while (!this.isIdle && this.isHeld && clock.now() < begun + QUIET_MS) {
+      await pause(this.parts, LEAVE_STEP_MS)
+      this.#look(this.#slow, clock.now())
+    }
+    if (!this.isHeld) return false
+    if (this.isIdle) {
+      this.#close(to)
+      return false
+    }
+    this.#state = 'open'
+    this.#failedAt = clock.now()
+    return true
+  }
+
+  /** Returns whether a run is slow. */
+  #look(slow: SlowRuns, now: Millis): boolean {
+    const runs = this.#runs
+    this.#isCalling = runs.some(({ awaited }) => (awaited?.size ?? 0) > 0)
+    return slow.look(runs, now)
   }
 
   /**
@@ -141,24 +186,12 @@ export class Territory implements Ground {
     this.#close('')
   }
 
-  async #leave(to: string): Promise<void> {
-    if (this.#state !== 'open') return
-    this.#state = 'leaving'
-    const { clock } = this.parts
-    const end = clock.now() + LEAVE_MS
-    while (!this.isIdle && this.isHeld && clock.now() < end) {
-      this.#isCalling = this.#some(({ run }) => (run?.awaited?.size ?? 0) > 0)
-      await pause(this.parts, LEAVE_STEP_MS)
-    }
-    if (this.isHeld) this.#close(to)
-  }
-
   #close(to: string): void {
     this.#state = 'over'
     const reason = this.#hold.lost.aborted
       ? this.#hold.lost.reason
       : new Error('another program has taken over this entity')
-    for (const instances of [this.#recent, this.#older]) for (const { run } of instances.values()) run?.abort(reason)
+    for (const run of this.#runs) run.abort(reason)
     this.#end(to)
   }
 }

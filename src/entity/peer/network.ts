@@ -20,6 +20,9 @@ const ROOM = 'entities'
 /** How long the calls of a lost program go on. The program may connect again and ask for their replies. */
 const LOST_CALLER_MS: Millis = 10_000
 
+/** How long a program whose event loop is blocked keeps its entities and its calls. Then it counts as hung. */
+export const PAUSE_LIMIT_MS: Millis = 60_000
+
 /** Receives the events and calls of other programs, for the entities of one definition. */
 export interface Resident {
   joined(program: string, offer: Offer): void
@@ -59,6 +62,7 @@ export class EntityNetwork implements PeerHandler {
   /** The id of this program. */
   readonly id: string
   readonly directory: Directory = new Directory()
+  readonly pauseLimit: Millis = PAUSE_LIMIT_MS
   readonly #parts: NetworkParts & ReceiverParts
   readonly #residentOf: (definition: string) => Resident | undefined
   readonly #programs = new Map<Peer, OtherProgram>()

@@ -75,7 +75,7 @@ export class EntityRun implements EntitySelf<unknown> {
   isDestroyed = false
   readonly #parts: RunParts
   readonly #before: Before
-  readonly #request: Pick<Request, 'callers' | 'due' | 'identify'>
+  readonly #request: Pick<Request, 'callers' | 'due' | 'handler' | 'identify'>
   /** The events that the handler has recorded, encoded. */
   readonly events: Uint8Array[] = []
   #state: unknown
@@ -86,7 +86,7 @@ export class EntityRun implements EntitySelf<unknown> {
   #abort: AbortController | undefined
   #reason: unknown
 
-  constructor(parts: RunParts, before: Before, request: Pick<Request, 'callers' | 'due' | 'identify'>) {
+  constructor(parts: RunParts, before: Before, request: Pick<Request, 'callers' | 'due' | 'handler' | 'identify'>) {
     this.#parts = parts
     this.definition = before.definition
     this.#before = before
@@ -98,6 +98,11 @@ export class EntityRun implements EntitySelf<unknown> {
   /** The entities that wait for this run, with its own entity as the last one. */
   get callers(): readonly string[] {
     return [...this.#request.callers, this.#before.name]
+  }
+
+  /** The handler that was called; `''` for a timer. */
+  get handler(): string {
+    return this.#request.handler
   }
 
   get state(): unknown {

@@ -18,6 +18,8 @@ export interface Engine {
   connect(): Channel
   /** Accepts channels for a program in another thread, which asks for them through this port. */
   admit(door: MessagePort): void
+  /** Runs a program's deputy in the engine's thread. Absent if the engine has no thread of its own. */
+  runDeputy?(port: MessagePort): void
   /** Transfers leaderships to other nodes. Takes at most `timeout` milliseconds. */
   drain(timeout: Millis): Promise<void>
   close(): Promise<void>

@@ -8,7 +8,7 @@ import type { Log } from '../../telemetry/log/log.ts'
 import { allocateMeters } from '../../telemetry/metric/memory.ts'
 import type { Channel } from '../../wire/channel.ts'
 import { PortChannel, portEnds } from '../thread/port-channel.ts'
-import { findThreadFile, startOwnThread, threadFile } from '../thread/thread-file.ts'
+import { engineEntry, startOwnThread } from '../thread/thread-file.ts'
 import type { Engine, EngineSettings } from './engine.ts'
 import { type FromEngine, revivedError, type ToEngine } from './message.ts'
 
@@ -23,19 +23,11 @@ const CLOSE_MS = 5_000
 export async function startThreadedEngine(settings: EngineSettings, log: Log): Promise<Engine> {
   const meters = allocateMeters()
   const workerData: EngineSettings = { ...settings, meters }
-  const worker = startOwnThread(await threadEntry(), { workerData, name: 'troupe engine' })
+  const worker = startOwnThread(await engineEntry(), { workerData, name: 'troupe engine' })
   return new Promise((resolve, reject) => {
     const engine = new ThreadedEngine(worker, { log, meters }, resolve)
     engine.failed.addEventListener('abort', () => reject(engine.failed.reason), { once: true })
   })
-}
-
-/** Returns the file of the thread or, in a bundle without that file, its code. */
-async function threadEntry(): Promise<URL | string> {
-  const file = findThreadFile('engine-thread')
-  if (file !== undefined) return file
-  const { ENGINE_SOURCE } = await import('../thread/engine-source.ts')
-  return ENGINE_SOURCE ?? threadFile('engine-thread')
 }
 
 class ThreadedEngine implements Engine {
@@ -85,6 +77,10 @@ class ThreadedEngine implements Engine {
 
   admit(door: MessagePort): void {
     this.#worker.postMessage({ type: 'admit', door } satisfies ToEngine, [door])
+  }
+
+  runDeputy(port: MessagePort): void {
+    this.#worker.postMessage({ type: 'deputy', port } satisfies ToEngine, [port])
   }
 
   async drain(timeout: Millis): Promise<void> {

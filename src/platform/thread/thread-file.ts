@@ -33,6 +33,14 @@ export function threadFile(name: ThreadName): URL {
   )
 }
 
+/** Returns the file of the engine's thread or, in a bundle without that file, its code. */
+export async function engineEntry(): Promise<URL | string> {
+  const file = findThreadFile('engine-thread')
+  if (file !== undefined) return file
+  const { ENGINE_SOURCE } = await import('./engine-source.ts')
+  return ENGINE_SOURCE ?? threadFile('engine-thread')
+}
+
 /** Looks for the entry file of a thread in `platform/` of this build or, for the sources, of `bundle`. */
 export function findThreadFile(name: ThreadName): URL | undefined {
   const own = here()

@@ -51,7 +51,7 @@ export class ClientConnections {
   /** Breaks the connections of a program's computer. */
   breakFrom(computer: Computer): void {
     for (const channel of this.#channels) {
-      if (channel.computer !== computer) continue
+      if (channel.computer !== computer && !computer.threads.includes(channel.computer)) continue
       channel.far.break()
       this.#channels.delete(channel)
     }

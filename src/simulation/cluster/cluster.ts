@@ -12,6 +12,7 @@ import type { Level } from '../../command/level.ts'
 import type { ClusterStatus } from '../../command/status.ts'
 import { type NativeDriver, nativeDriver } from '../../driver/native/native.ts'
 import type { PieceSizes } from '../../driver/native/queue/large.ts'
+import type { RouterOptions } from '../../driver/native/route/router-options.ts'
 import type { NoteFile } from '../../host/port.ts'
 import type { Meters } from '../../telemetry/metric/meters.ts'
 import type { NodeQuestion } from '../../telemetry/node/facts.ts'
@@ -27,6 +28,7 @@ import type { Scenario } from '../world/scenario.ts'
 import type { OpenStorage, Storage } from '../world/storage.ts'
 import { Trace } from '../world/trace.ts'
 import { ClientConnections } from './client-connections.ts'
+import { SimulatedDeputy } from './deputy.ts'
 import { countEvent } from './event-coverage.ts'
 import { askMembers, changeVoters, isKnownTo, replaceMember } from './operator.ts'
 import { resourcesOf } from './resources.ts'
@@ -151,14 +153,18 @@ export class SimulatedCluster implements Victim {
   connect(computer: Computer, seeds: readonly NodeId[], sizes: PieceSizes = SIZES, notes?: NoteFile): NativeDriver {
     computer.hasPromises = true
     if (seeds.length === 1) for (const node of seeds) this.#site(node).isNeeded = true
-    return nativeDriver({
-      clock: computer,
-      scheduler: computer,
+    const wayOf = (thread: Computer): RouterOptions => ({
+      clock: thread,
+      scheduler: thread,
       random: this.#random.fork(),
-      connect: (address) => this.#clients.dial(computer, address),
+      connect: (address) => this.#clients.dial(thread, address),
       seeds: seeds.map(addressOf),
       direct: seeds.length > 1,
       isInProcess: seeds.length === 1,
+    })
+    return nativeDriver({
+      ...wayOf(computer),
+      deputy: new SimulatedDeputy(computer, wayOf),
       sizes,
       notes,
       ...(this.meters && { meters: this.meters }),

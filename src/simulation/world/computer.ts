@@ -17,6 +17,10 @@ export class Computer implements Clock, Scheduler, EventOwner {
   /** The tasks that became due during a pause of the computer; undefined while it runs. */
   #held: (() => void)[] | undefined
   #isOff = false
+  #isPaused = false
+  /** How many calls of `block` have not ended. */
+  #blocks = 0
+  readonly #threads: Computer[] = []
   #busyUntil: Millis = 0
 
   constructor(queue: EventQueue, name: string, rate = 1) {
@@ -30,12 +34,16 @@ export class Computer implements Clock, Scheduler, EventOwner {
   }
 
   get isPaused(): boolean {
-    return this.#held !== undefined
+    return this.#isPaused
   }
 
   /** The exact virtual time on this computer. It is ahead of the event queue while a task blocks the only thread. */
   get trueNow(): Millis {
     return Math.max(this.#queue.now(), this.#busyUntil)
+  }
+
+  get threads(): readonly Computer[] {
+    return this.#threads
   }
 
   get busyUntil(): Millis {
@@ -83,12 +91,44 @@ export class Computer implements Clock, Scheduler, EventOwner {
    */
   pause(): void {
     if (this.isPaused) return
-    this.#held = []
+    this.#isPaused = true
+    this.#held ??= []
     this.pauses++
+    for (const thread of this.#threads) thread.pause()
   }
 
   /** Runs all tasks that became due during the pause, in order. */
   resume(): void {
+    this.#isPaused = false
+    for (const thread of this.#threads) thread.resume()
+    this.#release()
+  }
+
+  /** Blocks the event loop, as a long computation does. Other threads continue. Resolves when the event loop runs again. */
+  block(forMs: Millis): Promise<void> {
+    return new Promise((resolve) => {
+      this.#blocks++
+      this.#held ??= []
+      // The computation ends before the tasks that have waited for it.
+      this.#held.unshift(resolve)
+      this.#queue.at(this.#queue.now() + forMs, () => {
+        this.#blocks--
+        this.#release()
+      })
+    })
+  }
+
+  /** Starts another thread, which is paused and turned off together with this one. */
+  startThread(name: string): Computer {
+    const thread = new Computer(this.#queue, `${this.name}-${name}`, this.#rate)
+    thread.hasPromises = this.hasPromises
+    thread.lagMs = this.lagMs
+    this.#threads.push(thread)
+    return thread
+  }
+
+  #release(): void {
+    if (this.#isPaused || this.#blocks > 0) return
     const held = this.#held ?? []
     this.#held = undefined
     for (const task of held) this.defer(task)
@@ -97,6 +137,8 @@ export class Computer implements Clock, Scheduler, EventOwner {
   /** Turns the computer off, so that it runs no tasks any more. */
   powerOff(): void {
     this.#isOff = true
+    this.#isPaused = false
+    for (const thread of this.#threads) thread.powerOff()
     this.#held = undefined
   }
 

@@ -33,6 +33,7 @@ import { ASK, Bodies, commandVerb } from '../route/body.ts'
 import { tokenNumber } from '../route/fence.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
+import type { Subscriber } from '../route/router-options.ts'
 import { watch } from '../stream/watch.ts'
 import { KnownLock } from './known-lock.ts'
 import { type LeaseParts, SessionLease } from './session-lease.ts'
@@ -111,7 +112,8 @@ export class NativeLeases implements LeaseFacet {
   async #acquireOnce(name: string, options: AcquireOptions, known: KnownLock): Promise<Hold> {
     const call = callOf(options)
     await this.#parts.router.whenReady(call)
-    const { permits, of, wait, value, lockDelay, ttl } = options
+    const { permits, of, wait, value, lockDelay, ttl, pauseLimit } = options
+    if (pauseLimit !== undefined) await this.#parts.router.options.deputy?.ready()
     const { clock } = this.#parts.ports
     const begun = clock.now()
     const { lease, granted } = SessionLease.begin(this.#parts, this.#shardOf(name), known.ttlFor(ttl), call)
@@ -123,6 +125,8 @@ export class NativeLeases implements LeaseFacet {
       const asked = { lock: name, lease: lease.id, permits, of, wait, delayMs: lockDelay, value }
       const [token] = await Promise.all([this.#waitForToken(asked, lease, call), granted])
       lease.lost.throwIfAborted()
+      // Only a holder gets this help: a blocked program that waits should lose its place to one that can work.
+      if (pauseLimit !== undefined) lease.delegate(pauseLimit)
       return new NativeHold(this, name, token, lease)
     } catch (error) {
       // The end of the lease also removes its place in the queue of the lock.
@@ -174,6 +178,7 @@ export class NativeLeases implements LeaseFacet {
   async lease({ ttl, ...options }: CallOptions & { readonly ttl: Millis }): Promise<LeaseHold> {
     checkTtl(ttl)
     await this.#parts.router.whenReady(options)
+    if (this.#parts.router.isClosed) throw this.#parts.router.closedError
     return new NativeLeaseHold(this.#parts, ttl)
   }
 
@@ -342,7 +347,7 @@ class NativeHold implements Hold {
 }
 
 /** The keys of a lease lie in several shards, and each shard has a session lease of its own. */
-class NativeLeaseHold implements LeaseHold {
+class NativeLeaseHold implements LeaseHold, Subscriber {
   readonly #parts: LeaseParts
   readonly #ttl: Millis
   readonly #controller = new AbortController()
@@ -353,6 +358,14 @@ class NativeLeaseHold implements LeaseHold {
   constructor(parts: LeaseParts, ttl: Millis) {
     this.#parts = parts
     this.#ttl = ttl
+    parts.router.subscribers.add(this)
+  }
+
+  /** Ends the lease, even if it has no key and so no session lease yet. */
+  driverClosed(cause: TroupeError): void {
+    this.#lose(
+      new TroupeError('LEASE_LOST', 'the lease ended with its driver: stop the work that relies on it', { cause }),
+    )
   }
 
   /** Reads the signals of all session leases, because a lease compares the clock only when its signal is read. */
@@ -381,6 +394,7 @@ class NativeLeaseHold implements LeaseHold {
 
   async end(options: CallOptions): Promise<void> {
     this.#isOver = true
+    this.#parts.router.subscribers.delete(this)
     // A shard that has refused to grant its lease has none to end.
     const leases = await Promise.allSettled(this.#leases.values())
     const granted = leases.flatMap((lease) => (lease.status === 'fulfilled' ? [lease.value] : []))

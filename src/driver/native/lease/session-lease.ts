@@ -1,14 +1,14 @@
 /** Keeps a session lease alive: it tells one shard that this process is alive. */
 
-import { ByteReader } from '../../../base/bytes.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { randomId } from '../../../base/random.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
 import { encodeGrant, encodeLease, LEASE_COMMAND } from '../../../command/lease.ts'
-import { OPERATION } from '../../../wire/request.ts'
 import type { CallOptions } from '../../contract.ts'
+import type { Renewals } from '../deputy/deputy.ts'
+import { KEEP_ALIVE } from '../deputy/errand.ts'
 import type { BackoffPorts } from '../route/backoff.ts'
-import { type Bodies, commandVerb, type Done, leaderVerb } from '../route/body.ts'
+import { type Bodies, commandVerb, type Done } from '../route/body.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import type { Subscriber } from '../route/router-options.ts'
@@ -16,8 +16,6 @@ import type { Subscriber } from '../route/router-options.ts'
 const GRANT = commandVerb(LEASE_COMMAND.grant)
 /** A lease may be revoked twice, so the command needs no session and may be sent again. */
 const REVOKE: Verb<Done> = { ...commandVerb(LEASE_COMMAND.revoke), isWrite: false, isRelease: true }
-/** Extends a lease. The answer lists the lease if it does not exist any more. */
-const KEEP_ALIVE = leaderVerb(OPERATION.keepAlive, (bytes): boolean => new ByteReader(bytes).remaining === 0)
 
 /**
  * The part of the ttl by which the owner gives up earlier than the cluster, as a margin for clocks of different speed.
@@ -42,7 +40,9 @@ export class SessionLease implements Subscriber {
   readonly ttl: Millis
   readonly #parts: LeaseParts
   readonly #controller = new AbortController()
-  #validUntil: Millis
+  /** When the last answered keep-alive was sent, by this thread or by the deputy. */
+  #renewedAt: Millis
+  #renewals: Renewals | undefined
   #timer: Timer | undefined
   #isEnded = false
   /** Whether the cluster has confirmed that the lease is over. */
@@ -55,7 +55,7 @@ export class SessionLease implements Subscriber {
     this.id = id
     this.shard = shard
     this.ttl = ttl
-    this.#validUntil = parts.ports.clock.now() + ttl * (1 - MARGIN)
+    this.#renewedAt = parts.ports.clock.now()
   }
 
   /**
@@ -63,7 +63,7 @@ export class SessionLease implements Subscriber {
    * right even before a timer has run.
    */
   get lost(): AbortSignal {
-    if (this.#parts.ports.clock.now() >= this.#validUntil) this.#lose('was not kept alive in time')
+    if (this.#hasRunOut(this.#parts.ports.clock.now())) this.#lose('was not kept alive in time')
     return this.#controller.signal
   }
 
@@ -97,6 +97,12 @@ export class SessionLease implements Subscriber {
       lease.#keepFrom(begun)
     })
     return { lease, granted }
+  }
+
+  /** Lets the deputy renew the lease while the event loop is blocked, for at most `pauseLimit`. */
+  delegate(pauseLimit: Millis): void {
+    const errand = { renewed: { shard: this.shard, lease: this.id }, ttl: this.ttl, pauseLimit }
+    this.#renewals = this.#parts.router.options.deputy?.take(errand, this.#renewedAt)
   }
 
   /** Ends the lease at once, so that others need not wait until it runs out. */
@@ -161,6 +167,23 @@ export class SessionLease implements Subscriber {
     return this.#parts.bodies.write((writer) => encodeLease(writer, this.id))
   }
 
+  get #validUntil(): Millis {
+    return this.#renewedAt + this.ttl * (1 - MARGIN)
+  }
+
+  #hasRunOut(now: Millis): boolean {
+    if (now < this.#validUntil) return false
+    this.#renewedAt = Math.max(this.#renewedAt, this.#renewals?.deputyAt ?? this.#renewedAt)
+    return now >= this.#validUntil
+  }
+
+  #renewed(sentAt: Millis): void {
+    this.#renewedAt = Math.max(this.#renewedAt, sentAt)
+    if (this.#renewals === undefined) return
+    this.#renewals.sentAt = sentAt
+    this.#renewals.answeredAt = this.#parts.ports.clock.now()
+  }
+
   #keepFrom(last: Millis): void {
     const at = Math.min(last + this.ttl / 3, this.#validUntil)
     this.#timer = this.#parts.ports.scheduler.at(at, () => this.#keep())
@@ -171,20 +194,22 @@ export class SessionLease implements Subscriber {
     if (this.#isEnded) return
     const { clock } = this.#parts.ports
     const now = clock.now()
-    if (now >= this.#validUntil) {
+    if (this.#hasRunOut(now)) {
       this.#lose('was not kept alive in time')
       return
     }
     this.#keepFrom(now)
     const asked = new Operation(KEEP_ALIVE, { shard: this.shard, value: this.#body() })
-    this.#parts.router.submit(asked, { timeout: this.#validUntil - now }).then(
-      (exists) => {
-        if (exists) this.#validUntil = Math.max(this.#validUntil, now + this.ttl * (1 - MARGIN))
-        else this.ended()
-      },
-      // A failed keep-alive needs no handling, because the next one follows in time.
-      () => {},
-    )
+    this.#parts.router
+      .submit(asked, { timeout: this.#renewals === undefined ? this.#validUntil - now : this.ttl })
+      .then(
+        (exists) => {
+          if (exists) this.#renewed(now)
+          else this.ended()
+        },
+        // A failed keep-alive needs no handling, because the next one follows in time.
+        () => {},
+      )
   }
 
   #lose(why: string, cause?: unknown): void {
@@ -199,5 +224,6 @@ export class SessionLease implements Subscriber {
     this.#isEnded = true
     this.#parts.router.subscribers.delete(this)
     this.#timer?.cancel()
+    if (this.#renewals !== undefined) this.#renewals.isEnded = true
   }
 }

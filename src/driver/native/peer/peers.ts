@@ -7,6 +7,7 @@ import type { Millis, Timer } from '../../../base/time.ts'
 import { ITEM, ITEM_HEAD_BYTES, programOf, readFacts, writeFacts, writeHead } from '../../../wire/program.ts'
 import { NO_SHARD, OPERATION } from '../../../wire/request.ts'
 import type { Membership, PeerHandler, Peers } from '../../contract.ts'
+import type { Renewals } from '../deputy/deputy.ts'
 import type { BackoffPorts } from '../route/backoff.ts'
 import type { Router } from '../route/router.ts'
 import type { Subscriber } from '../route/router-options.ts'
@@ -15,6 +16,8 @@ import { NativePeer } from './peer.ts'
 
 /** How often a program that sends nothing shows that it is alive. */
 const HEARTBEAT_MS: Millis = 1000
+/** How long a node keeps a silent program at least. */
+const SILENCE_MS: Millis = 5000
 /** The size of collected items from which on they are sent before the turn of the event loop ends. */
 const REQUEST_BYTES = 512 * 1024
 
@@ -52,6 +55,7 @@ class NativeMembership implements Membership, StreamHandler, Subscriber {
   readonly #pace = new Pace()
   readonly #leave = (): void => this.#flush()
   readonly #write = (type: number, to: number, content: Uint8Array): void => this.#add(type, to, content)
+  readonly #renewals: Renewals | undefined
   #heartbeat: Timer | undefined
   #attempts = 0
   #isReady: () => void = () => {}
@@ -69,6 +73,11 @@ class NativeMembership implements Membership, StreamHandler, Subscriber {
       this.#hasLeft = reject
     })
     this.ready.catch(() => {})
+    const { pauseLimit } = joining.handler
+    if (pauseLimit !== undefined) {
+      const errand = { renewed: { program: this.id }, ttl: SILENCE_MS, pauseLimit }
+      this.#renewals = router.options.deputy?.take(errand, ports.clock.now())
+    }
     router.subscribers.add(this)
     this.#stream.begin()
     this.#beat()
@@ -121,6 +130,7 @@ class NativeMembership implements Membership, StreamHandler, Subscriber {
     this.#flush()
     this.#isOver = true
     this.#heartbeat?.cancel()
+    if (this.#renewals !== undefined) this.#renewals.isEnded = true
     this.#router.subscribers.delete(this)
     this.#stream.end()
     for (const peer of this.#peers.values()) peer.hasLeft = true
@@ -158,6 +168,10 @@ class NativeMembership implements Membership, StreamHandler, Subscriber {
   #beat(): void {
     const { clock, scheduler } = this.#ports
     this.#heartbeat = scheduler.at(clock.now() + HEARTBEAT_MS, () => {
+      if (this.#renewals !== undefined) {
+        this.#renewals.sentAt = clock.now()
+        this.#renewals.answeredAt = clock.now()
+      }
       if (this.#stream.isStuck) this.#stream.moved()
       else this.#tell()
       if (!this.#isOver) this.#beat()

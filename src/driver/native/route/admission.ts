@@ -43,8 +43,9 @@ export class Admission {
   /** Admits an operation, or throws if it must not begin. */
   admit(operation: Operation<unknown>, { signal, timeout = DEFAULT_TIMEOUT_MS, trace }: TracedOptions): void {
     if (!(timeout >= 0)) throw badArgument('timeout', 'a number of milliseconds of at least 0', timeout)
-    if (this.#count + operation.calls > OPERATIONS_LIMIT) throw overloadedError(`${OPERATIONS_LIMIT} calls`)
-    if (this.#bytes + operation.bytes > BYTES_LIMIT)
+    if (this.#count + operation.calls > OPERATIONS_LIMIT && operation.verb.isRenewal !== true)
+      throw overloadedError(`${OPERATIONS_LIMIT} calls`)
+    if (this.#bytes + operation.bytes > BYTES_LIMIT && operation.verb.isRenewal !== true)
       throw overloadedError(`${BYTES_LIMIT / 2 ** 20} MiB in all calls together`)
     this.add(operation, timeout)
     operation.signal = signal

@@ -25,6 +25,8 @@ export interface Verb<Answer> {
   readonly isSet?: true
   /** Whether the operation releases something, such as a lease: it is then sent even while the driver closes. */
   readonly isRelease?: true
+  /** Whether the operation keeps a lease alive. It passes the limits of the driver, which other calls may have reached. */
+  readonly isRenewal?: true
   /** Whether any node can answer the operation, which then belongs to no shard. */
   readonly isForAnyNode?: true
   /**

@@ -3,6 +3,7 @@ import type { Random } from '../../../base/random.ts'
 import type { TimePorts } from '../../../base/time.ts'
 import type { Log } from '../../../telemetry/log/log.ts'
 import type { Meters } from '../../../telemetry/metric/meters.ts'
+import type { Deputy } from '../deputy/deputy.ts'
 import type { Connect } from './links.ts'
 
 export interface RouterOptions extends TimePorts {
@@ -13,6 +14,7 @@ export interface RouterOptions extends TimePorts {
   readonly isInProcess?: boolean | undefined
   /** Aborts with the reason when the engine has ended by itself. */
   readonly failed?: AbortSignal | undefined
+  readonly deputy?: Deputy | undefined
   readonly meters?: Meters | undefined
   /** Reports violations of guarantees. */
   readonly log?: Log | undefined

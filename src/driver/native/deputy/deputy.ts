@@ -1,0 +1,36 @@
+/**
+ * A deputy is another thread of a program. It renews the program's leases and its presence while the program's event
+ * loop is blocked (docs/decisions/0054-a-deputy-renews-the-ownership-of-entities.md).
+ */
+
+import type { Millis } from '../../../base/time.ts'
+
+/** A lease of a shard, or the id with which a program has joined its peers. */
+export type Renewed = { readonly shard: number; readonly lease: number } | { readonly program: string }
+
+export interface Errand {
+  readonly renewed: Renewed
+  /** How long one renewal lasts. */
+  readonly ttl: Millis
+  /** How long the deputy continues after the last answer to the program's own renewals. */
+  readonly pauseLimit: Millis
+}
+
+/** The facts about an errand that both threads share. Each thread sees the times on its own clock. */
+export interface Renewals {
+  /** When the program sent the last of its own renewals that succeeded. */
+  sentAt: Millis
+  /** When the program read the answer to that renewal. */
+  answeredAt: Millis
+  /** When the deputy sent the last of its renewals that succeeded. */
+  deputyAt: Millis
+  isEnded: boolean
+}
+
+export interface Deputy {
+  /** Starts the deputy unless it runs. Resolves when it can renew, or has failed to start. */
+  ready(): Promise<void>
+  /** Gives the deputy an errand, which lasts until `isEnded` is set. */
+  take(errand: Errand, sentAt: Millis): Renewals
+  close(): void
+}

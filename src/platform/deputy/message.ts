@@ -1,0 +1,20 @@
+/** The messages from a program's thread to its deputy. The deputy sends only one: that it is ready. */
+
+import type { MessagePort } from 'node:worker_threads'
+import type { Errand } from '../../driver/native/deputy/deputy.ts'
+import type { ClientSettings } from '../client-driver.ts'
+
+/** How a deputy in a thread of its own reaches the cluster: as a client, or through the door of a data directory. */
+export type Way = ClientSettings | { readonly directory: string }
+
+/** The data with which the thread of a deputy starts. */
+export interface DeputyData {
+  readonly way: Way
+  readonly port: MessagePort
+}
+
+export interface ToDeputy {
+  readonly errand: Errand
+  /** See `SharedRenewals`. */
+  readonly cells: BigInt64Array
+}

@@ -1,0 +1,48 @@
+/** The deputy's side: connects to the cluster, and carries out the errands that arrive at a port until it closes. */
+
+import type { MessagePort } from 'node:worker_threads'
+import { SeededRandom } from '../../base/random.ts'
+import type { Millis } from '../../base/time.ts'
+import { runErrand } from '../../driver/native/deputy/errand.ts'
+import { Router } from '../../driver/native/route/router.ts'
+import type { RouterOptions } from '../../driver/native/route/router-options.ts'
+import type { Channel } from '../../wire/channel.ts'
+import { liveOwner } from '../disk/directory-lock.ts'
+import { CredentialFiles } from '../network/credentials.ts'
+import { passDoor } from '../network/door.ts'
+import { connectChannel } from '../network/tcp-channel.ts'
+import { RealClock, RealScheduler } from '../system/clock.ts'
+import { randomSeed } from '../system/random.ts'
+import type { DeputyData, ToDeputy } from './message.ts'
+import { SharedRenewals } from './shared-renewals.ts'
+
+/** How long the program waits for the deputy's first connection. */
+const CONNECT_MS: Millis = 3000
+
+/** Serves in a thread of its own. */
+export async function serveAlone({ way, port }: DeputyData): Promise<void> {
+  if ('directory' in way) {
+    // Read the key for each connection, because another program may have taken the node over.
+    serveBeside(port, async () => passDoor(liveOwner(way.directory)?.invitation?.key ?? ''))
+    return
+  }
+  const credentials = await CredentialFiles.load(way, { add: () => {} })
+  const { connect: seeds, cluster = '' } = way
+  const connect = async (address: string) => (await connectChannel(address, { credentials, cluster })).channel
+  serve(port, { connect, seeds, direct: true })
+}
+
+/** Serves a program whose node runs on this machine. */
+export function serveBeside(port: MessagePort, connect: () => Promise<Channel>): void {
+  serve(port, { connect, seeds: [''], direct: false, isInProcess: true })
+}
+
+function serve(port: MessagePort, way: Pick<RouterOptions, 'connect' | 'seeds' | 'direct' | 'isInProcess'>): void {
+  const clock = new RealClock()
+  const random = new SeededRandom(randomSeed())
+  const router = new Router({ ...way, clock, scheduler: new RealScheduler(clock), random })
+  port.on('message', ({ errand, cells }: ToDeputy) => runErrand(router, errand, new SharedRenewals(clock, cells)))
+  port.once('close', () => void router.close())
+  const ready = (): void => port.postMessage(null)
+  router.whenReady({ timeout: CONNECT_MS }).then(ready, ready)
+}

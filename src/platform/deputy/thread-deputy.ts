@@ -1,0 +1,65 @@
+/** A deputy, as the program's thread sees it. It starts when it is first needed. */
+
+import { MessageChannel, type MessagePort } from 'node:worker_threads'
+import type { Millis } from '../../base/time.ts'
+import type { Deputy, Errand, Renewals } from '../../driver/native/deputy/deputy.ts'
+import type { Log } from '../../telemetry/log/log.ts'
+import { RealClock } from '../system/clock.ts'
+import { engineEntry, startOwnThread } from '../thread/thread-file.ts'
+import type { DeputyData, ToDeputy, Way } from './message.ts'
+import { SharedRenewals } from './shared-renewals.ts'
+
+/** Lets another thread serve the deputy's port. Rejects if that thread fails. */
+type Start = (port: MessagePort) => Promise<void>
+
+export class ThreadDeputy implements Deputy {
+  readonly #start: Start
+  readonly #log: Pick<Log, 'add'>
+  readonly #clock = new RealClock()
+  #started: { readonly port: MessagePort; readonly ready: Promise<void> } | undefined
+  #isClosed = false
+
+  constructor(start: Start, log: Pick<Log, 'add'>) {
+    this.#start = start
+    this.#log = log
+  }
+
+  async ready(): Promise<void> {
+    await this.#running()?.ready
+  }
+
+  take(errand: Errand, sentAt: Millis): Renewals {
+    const renewals = new SharedRenewals(this.#clock)
+    renewals.sentAt = sentAt
+    renewals.answeredAt = this.#clock.now()
+    this.#running()?.port.postMessage({ errand, cells: renewals.cells } satisfies ToDeputy)
+    return renewals
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#started?.port.close()
+  }
+
+  #running(): { readonly port: MessagePort; readonly ready: Promise<void> } | undefined {
+    if (this.#started !== undefined || this.#isClosed) return this.#started
+    const { port1: port, port2: far } = new MessageChannel()
+    const ready = new Promise<void>((resolve) => void port.once('message', resolve).once('close', resolve))
+    this.#start(far).catch((error: unknown) => {
+      port.close()
+      const why = error instanceof Error ? error.message : String(error)
+      const message = `this program loses its entities if it blocks its event loop, because a thread has failed: ${why}`
+      this.#log.add({ level: 'warn', module: 'entities', code: 'UNSUPPORTED', message })
+    })
+    this.#started = { port, ready }
+    return this.#started
+  }
+}
+
+/** Runs a deputy in a thread of its own. The thread has the engine's entry file, which every bundle contains. */
+export async function startDeputyThread(way: Way, port: MessagePort): Promise<void> {
+  const workerData: DeputyData = { way, port }
+  const worker = startOwnThread(await engineEntry(), { workerData, transferList: [port], name: 'troupe deputy' })
+  worker.unref()
+  await new Promise((resolve, reject) => worker.once('exit', resolve).on('error', reject))
+}
