@@ -23,7 +23,7 @@ function load(dist, module) {
  */
 export async function workloadsOf(dist) {
   const { WORKLOADS } = await load(dist, 'simulation.js')
-  return ['map', 'differing', ...WORKLOADS, 'register']
+  return ['map', 'differing', ...WORKLOADS, 'register', 'founding']
 }
 
 /**
@@ -48,7 +48,7 @@ export function workloadInTurn(workloads, seed) {
 /**
  * @param {string} dist
  * @param {Task} task
- * @param {object} [choice] what the seed does not decide
+ * @param {{ print?: (line: string) => void }} [choice] what the seed does not decide
  */
 export async function runSeed(dist, { seed, workload }, choice = {}) {
   // Leave the folders out of stacks, because dead letters contain stacks: then a seed gives the same trace in each
@@ -59,6 +59,8 @@ export async function runSeed(dist, { seed, workload }, choice = {}) {
       .join('\n    at ')
       .replace(/file:\S+\//g, '')
   if (workload === 'differing') return runProgram(dist, seed)
+  if (workload === 'founding')
+    return (await load(dist, 'simulation/run/founding.js')).simulateFounding(seed, choice.print)
   const { simulate, simulateWorkload } = await load(dist, 'simulation.js')
   // An emptied cluster is idle for more than an hour, which one node simulates twenty times as fast as three.
   const options = { ...(workload === 'emptied' ? { nodes: 1 } : {}), ...choice, seed }

@@ -152,8 +152,8 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     default: 'as many as `join` names; 0 if this node is not among them',
     variable: 'TROUPE_FOUNDERS',
     meaning:
-      'How many new nodes create a cluster together. Set it if `join` names a service behind which all nodes are, such as a headless service of Kubernetes.',
-    cost: 'The nodes wait until so many of them have met. Nodes that start later join the cluster, whatever their number is.',
+      'How many new nodes at least create a cluster together. Set it if `join` names a service behind which all nodes are, such as a headless service of Kubernetes.',
+    cost: 'The nodes wait until so many of them have met, and while an address in `join` is silent. Nodes that start later join the cluster, whatever their number is.',
     read: integer(1, 64),
   },
   connect: {

@@ -27,6 +27,8 @@ export interface Introduction {
   /** How many members the node's settings name, itself included; 0 if it only joins an existing cluster. */
   readonly expected: number
   readonly shards: number
+  /** Whether the sender has no cluster, but has met one. */
+  readonly hasMetCluster?: true | undefined
   readonly levels: Levels
   readonly past: Past
   /** The present members, as far as the sender knows; undefined while they are the founders. */
@@ -65,6 +67,7 @@ const STARTS_LIMIT = 1024
 export const NO_PAST: Past = { generation: 0, starts: [], isOutdated: false, isReceiverOutdated: false }
 const IS_OUTDATED = 1
 const IS_RECEIVER_OUTDATED = 2
+const HAS_MET_CLUSTER = 4
 const FIRST_LEVELS: Levels = { own: FIRST_LEVEL, agreed: FIRST_LEVEL }
 
 export function writeIntroduction(writer: ByteWriter, introduction: Introduction): void {
@@ -76,7 +79,7 @@ export function writeIntroduction(writer: ByteWriter, introduction: Introduction
   writer.u32(introduction.shards)
   writer.u8(introduction.levels.own)
   writer.u8(introduction.levels.agreed)
-  writePast(writer, introduction.past)
+  writePast(writer, introduction)
   const { damaged = [] } = introduction
   if (introduction.members === undefined && damaged.length === 0) return
   writeMemberList(writer, introduction.members ?? listOf(introduction.founders))
@@ -95,14 +98,14 @@ export function readIntroduction(reader: ByteReader): Introduction {
   const rest = { founded: reader.u8() === 1, expected: reader.u32(), shards: reader.u32() }
   // In the first versions, a node's introduction has no levels, and ends here.
   const levels = reader.remaining === 0 ? FIRST_LEVELS : { own: reader.u8(), agreed: reader.u8() }
-  const past = reader.remaining === 0 ? NO_PAST : readPast(reader)
+  const past = reader.remaining === 0 ? { past: NO_PAST } : readPast(reader)
   const members = reader.remaining === 0 ? undefined : readMemberList(reader)
   return {
     self,
     founders,
     ...rest,
     levels,
-    past,
+    ...past,
     members,
     damaged: reader.remaining === 0 ? undefined : readGroups(reader),
   }
@@ -114,24 +117,23 @@ function readGroups(reader: ByteReader): readonly GroupId[] {
   return Array.from({ length: count }, () => reader.u32() as GroupId)
 }
 
-function writePast(writer: ByteWriter, { generation, starts, isOutdated, isReceiverOutdated }: Past): void {
-  writer.u8((isOutdated ? IS_OUTDATED : 0) | (isReceiverOutdated ? IS_RECEIVER_OUTDATED : 0))
+function writePast(writer: ByteWriter, { past, hasMetCluster }: Introduction): void {
+  const { generation, starts, isOutdated, isReceiverOutdated } = past
+  const outdated = (isOutdated ? IS_OUTDATED : 0) | (isReceiverOutdated ? IS_RECEIVER_OUTDATED : 0)
+  writer.u8(outdated | (hasMetCluster ? HAS_MET_CLUSTER : 0))
   writer.u53(generation)
   writer.u32(starts.length)
   for (const start of starts) writer.u53(start)
 }
 
-function readPast(reader: ByteReader): Past {
+function readPast(reader: ByteReader): Pick<Introduction, 'past' | 'hasMetCluster'> {
   const flags = reader.u8()
   const generation = reader.u53()
   const count = reader.u32()
   if (count > STARTS_LIMIT)
     throw malformed(`an introduction must list at most ${STARTS_LIMIT} starts of its node, got ${count}`)
   const starts = Array.from({ length: count }, () => reader.u53())
-  return {
-    generation,
-    starts,
-    isOutdated: (flags & IS_OUTDATED) !== 0,
-    isReceiverOutdated: (flags & IS_RECEIVER_OUTDATED) !== 0,
-  }
+  const isOutdated = (flags & IS_OUTDATED) !== 0
+  const past = { generation, starts, isOutdated, isReceiverOutdated: (flags & IS_RECEIVER_OUTDATED) !== 0 }
+  return { past, hasMetCluster: (flags & HAS_MET_CLUSTER) !== 0 || undefined }
 }

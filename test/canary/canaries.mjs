@@ -28,6 +28,7 @@ import { FAULTS as WORKERS_FAULTS } from './fault/workers.mjs'
 import { IMAGE_CANARIES } from './image-canaries.mjs'
 import { LARGE_CANARIES } from './large-canaries.mjs'
 import { LIFETIME_CANARIES } from './lifetime-canaries.mjs'
+import { FOUNDING_CANARIES } from './loss-founding-canaries.mjs'
 import { MEMBERS_CANARIES } from './members-canaries.mjs'
 import { ORDER_CANARIES } from './order-canaries.mjs'
 import { PARTITION_CANARIES } from './partition-canaries.mjs'
@@ -66,6 +67,7 @@ export const CANARIES = [
   ...WATCH_CANARIES,
   ...ENTITY_CANARIES,
   ...EVENTUAL_CANARIES,
+  ...FOUNDING_CANARIES,
   ...RANGE_CANARIES,
   ...REGISTER_CANARIES,
   ...CLIENT_FAULTS,

@@ -91,8 +91,8 @@ export const DAMAGE_CANARIES = [
   {
     name: 'let a node vote although its charter was damaged',
     file: 'cluster/node/charter.js',
-    find: 'encodeCharter(LOST_CHARTER)',
-    replace: 'encodeCharter(NO_CHARTER)',
+    find: 'replace(encodeCharter(LOST_CHARTER)',
+    replace: 'replace(encodeCharter(NO_CHARTER)',
     suite: 'test/unit/cluster/node/charter.test.ts',
   },
   {

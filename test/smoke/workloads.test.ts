@@ -2,6 +2,7 @@
 
 import { describe, expect, test } from 'vitest'
 import { compare, describeDifference, drawProgram } from '../../src/simulation/run/differing.ts'
+import { simulateFounding } from '../../src/simulation/run/founding.ts'
 import { simulate, simulateWorkload, WORKLOADS } from '../../src/simulation.ts'
 
 /** Both seeds draw three nodes with power cuts and partitions. Seeds with five nodes cost several times as much. */
@@ -34,6 +35,10 @@ test.each([
   const { failure, history } = await simulate({ seed, consensus, virtualSeconds: 15 })
   expect(failure).toBeUndefined()
   expect(history.operations.some(({ outcome }) => outcome === 'ok')).toBe(true)
+})
+
+test.each([1, 2, 3])('more nodes than a cluster needs form exactly one under the faults of seed %i', async (seed) => {
+  expect((await simulateFounding(seed)).failure, `npm run sim -- --workload founding --seed ${seed}`).toBeUndefined()
 })
 
 test.each([7, 8])('the memory driver and the engine answer the random calls of seed %i alike', async (seed) => {

@@ -3,7 +3,7 @@
  * (founders) of the cluster and the last shard map.
  */
 
-import { ByteReader, ByteWriter } from '../../base/bytes.ts'
+import { ByteReader, ByteWriter, equalBytes } from '../../base/bytes.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { GroupId } from '../../base/identity.ts'
 import { FIRST_LEVEL, type Level } from '../../command/level.ts'
@@ -47,6 +47,8 @@ export interface Charter {
   readonly damaged: readonly DamagedReplica[]
   /** Whether the replicas of this node may have made promises for leases, which a restart must not break. */
   readonly mayHavePromised: boolean
+  /** Whether this node has met a cluster before it had one, so that it must not found another. */
+  readonly hasMetCluster?: true | undefined
 }
 
 export interface DamagedReplica {
@@ -78,8 +80,10 @@ export async function replaceDamagedCharter(store: CharterStore, hasOthers: bool
   }
 }
 
-/** Returns the charter for a node without the file `charter`. The node is new, unless its log has a cluster's data. */
-export function absentCharter(logged: LogDevice['recovered']): Charter {
+/** Reads a node's charter. If that is missing or was damaged, the node is new, unless its log has a cluster's data. */
+export function readCharter(store: CharterStore, logged: LogDevice['recovered']): Charter {
+  const stored = store.read()
+  if (stored !== undefined && !equalBytes(stored, encodeCharter(LOST_CHARTER))) return decodeCharter(stored)
   // A new node already opens its local stores, and notes its random number in the store of registers.
   const hasData = [...logged].some(
     ([group, { start, log }]) => !isLocal(group) || (group !== LOCAL_GROUP.paxos && start.index + log.length > 0),
@@ -206,6 +210,7 @@ export function encodeCharter(charter: Charter): Uint8Array {
   }
   writer.u8(charter.mayHavePromised ? 1 : 0)
   writer.u8(charter.foundingLevel)
+  if (charter.hasMetCluster) writer.u8(1)
   return writer.take()
 }
 
@@ -236,6 +241,7 @@ export function decodeCharter(bytes: Uint8Array): Charter {
     ...groups,
     damaged,
     mayHavePromised,
+    hasMetCluster: (reader.remaining > 0 && reader.u8() === 1) || undefined,
   }
 }
 

@@ -1,5 +1,6 @@
 /** Decides, from the introductions of other nodes, whether this node founds a cluster, joins one, or is a member. */
 
+import { MEMBERS_LIMIT } from '../../base/limit.ts'
 import type { Introduction as Whole } from '../../wire/introduction.ts'
 import { listOf, type Member, type MemberList } from '../../wire/member.ts'
 import { isEmptied, refusalOfCandidate, removalOf, sameMember, sameMembers } from '../member/list.ts'
@@ -26,14 +27,37 @@ export type Verdict =
   | { readonly type: 'joining' }
   /** The peer has no cluster, and asks this node's cluster to take it in. */
   | { readonly type: 'candidate' }
+  /** One of the two nodes is still founding a cluster without the other. They meet again when one of them has a cluster. */
+  | { readonly type: 'aside' }
   /** This peer cannot be part of the same cluster; the reason is for people. */
   | { readonly type: 'stranger'; readonly reason: string }
   /** This node has no cluster, and the peer's cluster does not take it in; the reason says what to do. */
   | { readonly type: 'excluded'; readonly reason: string }
 
+/** The settings of a node that matter for the founding. */
+export interface Expectation {
+  /** How many nodes at least found the cluster, this one included; 0 if this node only joins an existing one. */
+  readonly nodes: number
+  /** How many shards a new cluster gets. */
+  readonly shards: number
+  /** Whether a member with an empty directory may ask to join. */
+  readonly replacesEmptied?: boolean | undefined
+  /** Whether this node has met a cluster before this start. */
+  readonly hasMetCluster?: boolean | undefined
+  /**
+   * Lists the addresses at which a node may run that has not introduced itself. Undefined if the settings name each
+   * founder, so that all founders come to the same list.
+   */
+  readonly unanswered?: (() => readonly string[]) | undefined
+}
+
 /**
- * A node agrees to a list of founders only once: when it has met as many new nodes as its settings name. It takes part
- * in the cluster once it has seen all founders agree to the same list, or a founder has told it so.
+ * A node agrees to a list of founders only once. It takes part in the cluster once it has seen all founders agree to
+ * the same list, or a founder has told it so. A node that has met a cluster agrees to no list.
+ *
+ * If more nodes may start than a cluster needs, they may see each other in any order. Then a list has every new node
+ * that its first member can see, so that competing lists overlap, and at most one of them is completed. The members
+ * agree in the order of their names, so that competing lists cannot block each other. The losers join the winners.
  *
  * A member is identified by its name and its data directory. A node that returns with an empty directory is another
  * member, and cannot vote in the old one's place. A node that has lost only its charter (the file with the members)
@@ -43,33 +67,35 @@ export type Verdict =
  */
 export class Founding {
   readonly #self: Member
-  readonly #expected: number
-  readonly #shards: number
-  readonly #replacesEmptied: boolean
+  readonly #settings: Expectation
   readonly #met = new Map<string, Introduction>()
   readonly #hasLostCharter: boolean
   #membership: Membership
+  #hasMetCluster: boolean
   /** The present members. The meta group changes them after the cluster is founded. */
   members: MemberList
 
-  /**
-   * @param expected from the settings: `nodes` is how many nodes found the cluster, this one included, or 0 if this
-   * node only joins an existing one; `shards` is how many shards a new cluster gets; `replacesEmptied` lets a
-   * member with an empty directory ask to join
-   */
-  constructor(
-    self: Member,
-    expected: { readonly nodes: number; readonly shards: number; readonly replacesEmptied?: boolean | undefined },
-    stored: Membership | 'forgotten',
-    members?: MemberList,
-  ) {
+  constructor(self: Member, settings: Expectation, stored: Membership | 'forgotten', members?: MemberList) {
     this.#self = self
-    this.#expected = expected.nodes
-    this.#shards = expected.shards
-    this.#replacesEmptied = expected.replacesEmptied === true
+    this.#settings = settings
+    this.#hasMetCluster = settings.hasMetCluster === true
     this.#hasLostCharter = stored === 'forgotten'
     this.#membership = stored === 'forgotten' ? NOTHING_AGREED : stored
     this.members = members ?? listOf(this.#membership.founders)
+  }
+
+  /** Whether this node, which was allowed to found a cluster, has met one of which it was no member. */
+  get hasMetCluster(): boolean {
+    return this.#hasMetCluster
+  }
+
+  get #expected(): number {
+    return this.#hasMetCluster ? 0 : this.#settings.nodes
+  }
+
+  /** Whether any number of nodes may take part in the founding. */
+  get #isOpen(): boolean {
+    return this.#settings.unanswered !== undefined
   }
 
   get membership(): Membership {
@@ -79,13 +105,12 @@ export class Founding {
   get introduction(): Introduction {
     const { founders, founded } = this.#membership
     const members = this.members.version === 0 ? undefined : this.members
-    return { self: this.#self, founders, founded, expected: this.#expected, shards: this.#shards, members }
+    const wishes = { expected: this.#expected, shards: this.#settings.shards }
+    const hasMetCluster = (this.#hasMetCluster && !founded) || undefined
+    return { self: this.#self, founders, founded, ...wishes, members, hasMetCluster }
   }
 
-  /**
-   * Decides for the first time whether this node founds a cluster. A node whose settings name no other founds its
-   * cluster alone.
-   */
+  /** Decides without a new introduction. A node whose settings name no other founds its cluster alone. */
   begin(): Verdict {
     return this.#decide()
   }
@@ -96,6 +121,11 @@ export class Founding {
       return { type: 'stranger', reason: `it calls itself ${self.node}, like this node; give each node its own name` }
     }
     if (this.#membership.founded && founders.length === 0) return this.#meetCandidate(introduction)
+    if (this.#hasLostTo(introduction)) this.#agreeTo([], false)
+    if (this.#isRival(introduction)) {
+      if (!founded) this.#met.set(self.node, introduction)
+      return { type: 'aside' }
+    }
     if (this.#membership.founders.length === 0 && founded) {
       const refusal = this.#meetCluster(introduction)
       if (refusal !== undefined) return refusal
@@ -111,18 +141,88 @@ export class Founding {
     this.#met.delete(node)
   }
 
+  /** Says why this node has no cluster yet, and what to do. */
+  get obstacle(): string {
+    const { founders } = this.#membership
+    if (founders.length > 0) {
+      const missing = founders.filter(({ node }) => node !== this.#self.node && !this.#hasAgreed(node, founders))
+      return `it has agreed to found one with ${namesOf(founders)}, and waits for ${namesOf(missing)}: start them with their data directories`
+    }
+    if (this.#hasLostCharter)
+      return 'it has data, but has lost its file `charter`, and waits for a member: start one, or restore the file from a copy'
+    const joins = 'a member must answer at an address in `join`, and most members must run'
+    if (this.#hasMetCluster)
+      return `it has met one, so it founds no other: ${joins}. If that cluster is gone for good, empty this node's data directory`
+    if (this.#expected === 0) return `it only joins an existing one: ${joins}`
+    const witness = this.#witness
+    if (witness !== undefined) return `${witness.self.node} has met one, so this node founds no other: ${joins}`
+    const unanswered = this.#settings.unanswered?.() ?? []
+    if (unanswered.length > 0)
+      return `a member of one may run at ${unanswered.join(', ')}, but does not answer: let it answer, stop it, or remove it from \`join\``
+    const others = this.#founders.map(({ self }) => self)
+    if (others.length + 1 < this.#expected)
+      return `a new one needs ${this.#expected} nodes, and only ${namesOf([this.#self, ...others])} have met: start the others, and check \`join\``
+    return `${namesOf(others)} must first agree on the founders: see their logs`
+  }
+
   #decide(): Verdict {
     const { founders, founded } = this.#membership
     if (founded) return { type: 'wait' }
-    if (founders.length === 0) {
-      const attested = [...this.#met.values()].find((other) => other.founded)
-      if (attested !== undefined) return this.#agreeTo(attested.founders, true, attested.members)
-      const others = [...this.#met.values()].filter(({ expected }) => expected > 0)
-      if (this.#hasLostCharter || this.#expected === 0 || others.length + 1 < this.#expected) return { type: 'wait' }
-      const members = [this.#self, ...others.map(({ self }) => self)].sort(byNode)
-      return this.#agreeTo(members, this.#expected === 1)
-    }
-    return this.#haveAllAgreed(founders) ? this.#agreeTo(founders, true) : { type: 'wait' }
+    if (founders.length > 0) return this.#haveAllAgreed(founders) ? this.#agreeTo(founders, true) : { type: 'wait' }
+    const attested = [...this.#met.values()].find((other) => other.founded)
+    if (attested !== undefined) return this.#agreeTo(attested.founders, true, attested.members)
+    const isUnsure = this.#witness !== undefined || (this.#settings.unanswered?.().length ?? 0) > 0
+    const chosen = this.#hasLostCharter || this.#expected === 0 || isUnsure ? undefined : this.#choose()
+    return chosen === undefined ? { type: 'wait' } : this.#agreeTo(chosen, chosen.length === 1)
+  }
+
+  /** A peer that knows of a cluster. */
+  get #witness(): Introduction | undefined {
+    return [...this.#met.values()].find(({ hasMetCluster }) => hasMetCluster)
+  }
+
+  /** The peers that may found a cluster. */
+  get #founders(): readonly Introduction[] {
+    return [...this.#met.values()].filter(({ expected }) => expected > 0)
+  }
+
+  /** Returns the list of founders to which this node can agree now. */
+  #choose(): readonly Member[] | undefined {
+    const others = this.#founders
+    const lists = others.map(({ founders }) => founders).filter(({ length }) => length > 0)
+    if (this.#isOpen && lists.length > 0) return lists.find((list) => this.#isNextIn(list))
+    const all = [this.#self, ...others.map(({ self }) => self)].sort(byNode).slice(0, MEMBERS_LIMIT)
+    return all.length >= this.#expected && (!this.#isOpen || all[0] === this.#self) ? all : undefined
+  }
+
+  /** Whether all members before this node have agreed to a list, and all after it still can. */
+  #isNextIn(list: readonly Member[]): boolean {
+    const own = list.findIndex((member) => sameMember(member, this.#self))
+    const isFree = (node: string): boolean => this.#met.get(node)?.founders.length === 0
+    return (
+      own >= 0 && list.every(({ node }, at) => at === own || this.#hasAgreed(node, list) || (at > own && isFree(node)))
+    )
+  }
+
+  #hasAgreed(node: string, list: readonly Member[]): boolean {
+    return sameMembers(this.#met.get(node)?.founders ?? [], list)
+  }
+
+  /** Whether this node's list can never be completed, because one of its members belongs to the peer's cluster. */
+  #hasLostTo({ founded, founders, members = listOf(founders) }: Introduction): boolean {
+    const ours = this.#membership
+    if (ours.founded || !founded || sameMembers(founders, ours.founders)) return false
+    return ours.founders.some((founder) => members.members.some((member) => sameMember(member, founder)))
+  }
+
+  /** Whether one of the two nodes has a list without the other, which may still lose to another list. */
+  #isRival({ self, founders, founded }: Introduction): boolean {
+    const ours = this.#membership
+    if (sameMembers(founders, ours.founders)) return false
+    if (ours.founded) return !founded
+    if (!this.#isOpen) return false
+    if (ours.founders.length === 0) return !founded && !founders.some((member) => sameMember(member, this.#self))
+    return founders.length > 0 || !ours.founders.some(({ node }) => node === self.node)
   }
 
   #agreeTo(founders: readonly Member[], founded: boolean, members: MemberList = listOf(founders)): Verdict {
@@ -145,10 +245,11 @@ export class Founding {
     const { node } = this.#self
     const namesake = members.members.find((member) => member.node === node)
     if (namesake !== undefined && sameMember(namesake, this.#self)) return
+    this.#hasMetCluster ||= this.#settings.nodes > 0
     const removal = removalOf(members, node)
     if (removal !== undefined) return { type: 'stranger', reason: removal }
     if (this.#hasLostCharter) return { type: 'excluded', reason: foreignData(node) }
-    if (namesake !== undefined && namesake.departure === undefined && !this.#replacesEmptied) {
+    if (namesake !== undefined && namesake.departure === undefined && !this.#settings.replacesEmptied) {
       const reason =
         `node ${node} was a member with another data directory. This one is new, or was emptied. If the old directory ` +
         `is lost, run \`troupe replace ${node}\` on another machine, and start this node again: it then gets all data ` +
@@ -163,7 +264,7 @@ export class Founding {
     const isKnown = this.members.members.some((member) => sameMember(member, self))
     // Only a node that has data can be outdated.
     const isForeign = past?.isOutdated === true && !isKnown
-    if (!isForeign && this.#replacesEmptied && isEmptied(this.members, self)) return { type: 'candidate' }
+    if (!isForeign && this.#settings.replacesEmptied && isEmptied(this.members, self)) return { type: 'candidate' }
     const reason = isForeign ? foreignData(self.node) : refusalOfCandidate(this.members, self)
     return reason === undefined ? { type: 'candidate' } : { type: 'stranger', reason }
   }
@@ -183,10 +284,10 @@ export class Founding {
       return undefined
     }
     if (expected === 0 || this.#expected === 0) return undefined
-    if (shards !== this.#shards)
-      return `${self.node} is set to ${shards} shards, this node to ${this.#shards}; set the same number on all nodes`
+    if (shards !== this.#settings.shards)
+      return `${self.node} is set to ${shards} shards, this node to ${this.#settings.shards}; set the same number on all nodes`
     if (founders.length > 0) {
-      if (founders.some((member) => sameMember(member, this.#self)) && founders.length === this.#expected)
+      if (founders.some((member) => sameMember(member, this.#self)) && founders.length >= this.#expected)
         return undefined
       return `${self.node} belongs to a cluster that this node is not a member of`
     }
@@ -202,6 +303,10 @@ function foreignData(node: string): string {
     `node ${node} has data, but has lost its file \`charter\`, and no member of this cluster has its data directory. So ` +
     'the data may be that of another cluster. To let the node join as a new one, empty its data directory'
   )
+}
+
+function namesOf(members: readonly Member[]): string {
+  return members.map(({ node }) => node).join(', ')
 }
 
 function byNode(one: Member, other: Member): number {

@@ -7,21 +7,21 @@ import { malformed } from '../../base/bytes.ts'
 import { TroupeError } from '../../base/error.ts'
 import { hashText } from '../../base/hash.ts'
 import type { NodeId } from '../../base/identity.ts'
-import type { Millis } from '../../base/time.ts'
+import type { Millis, Timer } from '../../base/time.ts'
 import { CORRECTED_LEVEL, expectLevel, LEVEL, type Level } from '../../command/level.ts'
 import type { Introduction } from '../../wire/introduction.ts'
 import type { Member, MemberList } from '../../wire/member.ts'
 import type { Groups } from '../group/groups.ts'
 import { sameMember } from '../member/list.ts'
-import { absentCharter, type Charter, checkCharter, decodeCharter, encodeCharter, hasForgotten } from './charter.ts'
-import { Founding } from './founding.ts'
+import { type Charter, checkCharter, encodeCharter, hasForgotten, readCharter } from './charter.ts'
+import { Founding, type Verdict } from './founding.ts'
 import { type Incarnation, meetIncarnation } from './incarnation.ts'
 import type { NodePorts } from './ports.ts'
 import type { NodeSettings } from './settings.ts'
 import type { Transport } from './transport.ts'
 
 export interface IntroductionPorts {
-  readonly node: Pick<NodePorts, 'charter' | 'clock' | 'log' | 'network' | 'observe'>
+  readonly node: Pick<NodePorts, 'charter' | 'clock' | 'log' | 'network' | 'observe' | 'scheduler' | 'unanswered'>
   readonly transport: Transport
   groups(): Groups
   /** Called when the cluster is founded, with this node as a member. */
@@ -45,6 +45,10 @@ export interface IntroductionPorts {
 
 /** How long a node waits for members that exclude it to learn of newer ones. */
 const EXCLUSION_MS: Millis = 2500
+/** How long a node is without a cluster before it says why. */
+const PATIENCE_MS: Millis = 15_000
+/** How often a node that may found a cluster checks whether an address is still unanswered. */
+const REVIEW_MS: Millis = 100
 
 export class Introductions {
   readonly #ports: IntroductionPorts
@@ -59,19 +63,27 @@ export class Introductions {
    */
   #own: Introduction
   #isFounded = false
+  /** Whether `join` does not name exactly the founders. */
+  readonly #isOpen: boolean
+  /** The connected peers whose introduction has not arrived yet. */
+  readonly #mute = new Set<NodeId>()
+  #review: Timer | undefined
   /** Since when the peers have excluded this node; undefined if the latest introduction did not exclude it. */
   #excludedSince: Millis | undefined
 
   constructor(settings: NodeSettings, ports: IntroductionPorts) {
     this.#ports = ports
     this.#settings = settings
-    const stored = ports.node.charter.read()
-    this.charter = stored === undefined ? absentCharter(ports.node.log.recovered) : decodeCharter(stored)
+    this.charter = readCharter(ports.node.charter, ports.node.log.recovered)
     this.level = settings.level ?? LEVEL
     expectLevel('this data directory is of a cluster', this.charter.level, this.level)
-    const { node, directory, address, shards, replacesEmptied } = settings
-    const nodes = settings.founders ?? settings.join.filter((other) => other !== address).length + 1
-    const expected = { nodes, shards, replacesEmptied }
+    const { node, directory, address, shards, replacesEmptied, join } = settings
+    const named = join.filter((other) => other !== address).length + 1
+    const nodes = settings.founders ?? named
+    this.#isOpen = nodes > 0 && nodes !== named
+    const unanswered = this.#isOpen ? () => this.#unanswered() : undefined
+    const hasMetCluster = this.charter.hasMetCluster && named > 1
+    const expected = { nodes, shards, replacesEmptied, hasMetCluster, unanswered }
     const isForgotten = hasForgotten(this.charter)
     checkCharter(isForgotten, expected.nodes)
     const membership = isForgotten ? 'forgotten' : this.charter.membership
@@ -104,6 +116,25 @@ export class Introductions {
     if (this.hasLeft) this.#ports.node.observe({ type: 'removed', node: this.#settings.node })
     else if (this.charter.membership.founded) this.#found()
     this.#continueFounding()
+    this.#reviewLater(this.#ports.node.clock.now() + PATIENCE_MS)
+  }
+
+  /** Goes on with the founding from time to time, and says from `reportAt` on why this node has no cluster. */
+  #reviewLater(reportAt: Millis): void {
+    if (this.charter.membership.founded) return
+    const { clock, scheduler } = this.#ports.node
+    this.#review = scheduler.at(this.#isOpen ? clock.now() + REVIEW_MS : reportAt, () =>
+      this.#ports.guard(() => {
+        this.#continueFounding()
+        const isDue = clock.now() >= reportAt && !this.charter.membership.founded
+        if (isDue) this.#ports.node.observe({ type: 'unfounded', reason: this.#founding.obstacle })
+        this.#reviewLater(isDue ? clock.now() + PATIENCE_MS : reportAt)
+      }),
+    )
+  }
+
+  #unanswered(): readonly string[] {
+    return [...(this.#ports.node.unanswered?.() ?? []), ...this.#mute]
   }
 
   /** Whether this node was a member of the cluster, and is none any more. */
@@ -119,30 +150,32 @@ export class Introductions {
   }
 
   connected(node: NodeId): void {
+    this.#mute.add(node)
     this.#ports.transport.introduce(node, this.#own)
   }
 
   disconnected(node: NodeId): void {
+    this.#mute.delete(node)
     this.#founding.leave(node)
     this.#received.delete(node)
   }
 
   received(from: NodeId, introduction: Introduction): void {
     if (introduction.self.node !== from) return
+    this.#mute.delete(from)
     const verdict = this.#founding.meet(introduction)
-    if (verdict.type === 'excluded') {
-      this.#exclude(introduction.self, verdict.reason)
-      return
-    }
-    this.#excludedSince = undefined
-    if (verdict.type === 'stranger') {
-      this.#reject(from, verdict.reason)
-      return
-    }
-    if (verdict.type === 'joining') {
-      this.#join(introduction)
-      return
-    }
+    const { hasMetCluster, membership, members } = this.#founding
+    if (hasMetCluster && !this.charter.hasMetCluster)
+      this.remember({ hasMetCluster, membership, members }, () => this.introduceAgain())
+    if (verdict.type !== 'excluded') this.#excludedSince = undefined
+    if (verdict.type === 'excluded') this.#exclude(introduction.self, verdict.reason)
+    else if (verdict.type === 'stranger') this.#reject(from, verdict.reason)
+    else if (verdict.type === 'joining') this.#join(introduction)
+    else if (verdict.type === 'aside') this.#received.delete(from)
+    else this.#accept(from, introduction, verdict)
+  }
+
+  #accept(from: NodeId, introduction: Introduction, verdict: Verdict): void {
     const groups = this.#ports.groups()
     const { own, agreed } = introduction.levels
     if (agreed > own)
@@ -354,6 +387,7 @@ export class Introductions {
 
   #found(): void {
     this.#isFounded = true
+    this.#review?.cancel()
     this.#ports.founded(this.charter)
   }
 

@@ -33,6 +33,8 @@ export interface NodePorts extends TimePorts {
   /** The images that refer to `cold`. Default: each start loads the snapshots. */
   readonly images?: ImageFiles | undefined
   readonly charter: CharterStore
+  /** Lists the dialled addresses at which a node may run, but is not connected. Default: none. */
+  readonly unanswered?: (() => readonly string[]) | undefined
   /** Default: no limit. */
   readonly memory?: MemoryBudget
   /** Answers questions about the node and its process. Default: all questions are refused. */
@@ -56,6 +58,8 @@ export type NodeEvent =
   | { readonly type: 'founded'; readonly members: readonly string[] }
   /** This node has no cluster, and asks the cluster of a node to take it in. */
   | { readonly type: 'joining'; readonly node: NodeId }
+  /** This node has been without a cluster for a while. */
+  | { readonly type: 'unfounded'; readonly reason: string }
   /** The cluster of a node cannot take this node in yet, because members run an older version. */
   | { readonly type: 'waiting'; readonly node: NodeId }
   /** A node was removed from the cluster. */

@@ -45,6 +45,8 @@ export class EventLog {
         return this.#differs(`${event.type} ${event.node}`, '')
       case 'stranger':
         return this.#differs(`${event.type} ${event.node}`, event.reason)
+      case 'unfounded':
+        return this.#differs(event.type, event.reason)
       case 'recovered':
         this.#reported.delete(`outdated ${event.node}`)
         return true
@@ -79,6 +81,8 @@ function reportOf(event: NodeEvent, self: string): LogReport {
       return report('debug', 'cluster', 'FOUNDED', `the cluster has begun with ${event.members.join(', ')}`)
     case 'joining':
       return report('info', 'cluster', 'JOINING', `this node asks the cluster of ${event.node} to take it in`)
+    case 'unfounded':
+      return report('warn', 'cluster', 'JOINING', `this node has no cluster yet: ${event.reason}`)
     case 'waiting': {
       const message = `the cluster of ${event.node} takes no new members until all its nodes run this version: upgrade them.`
       const remedy = 'This node tries again by itself'

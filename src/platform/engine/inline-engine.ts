@@ -174,6 +174,7 @@ export class InlineEngine implements Engine {
       scheduler,
       random: new SeededRandom(randomSeed()),
       network: splitNetwork,
+      unanswered: () => network.unanswered,
       log: new MeteredLog(log, meters, clock),
       meters: engineMeters,
     }

@@ -96,10 +96,15 @@ export function checkCertificate(socket: Socket, peer: Party, host?: string): vo
   if (certificate === undefined)
     throw refusal(`${nameOf(peer)} has sent no certificate`, 'set `tlsCertificate`, `tlsKey` and `tlsAuthority` there')
   const name = `the certificate ${shown(subjectOf(certificate))} of ${nameOf(peer)}`
-  if (!socket.authorized) throw untrusted(name, certificate, String(socket.authorizationError))
+  if (!socket.authorized) {
+    const code = String(socket.authorizationError)
+    throw code === 'INVALID_PURPOSE'
+      ? noPurpose(name, host === undefined ? 'client' : 'server')
+      : untrusted(name, certificate, code)
+  }
   if (peer.role === 'client') return
   if (host === undefined ? isForServers(certificate) : names(certificate, host) || names(certificate, peer.node)) return
-  if (host === undefined) throw noServerPurpose(name)
+  if (host === undefined) throw noPurpose(name, 'server')
   const own = shown(certificate.subjectAltName ?? '')
   throw refusal(
     `${name} is valid for the names ${own}, but neither for ${shown(host)} nor for ${shown(peer.node)}`,
@@ -122,7 +127,6 @@ function untrusted(name: string, certificate: X509Certificate, code: string): Tr
     const begin = dateOf(Date.parse(validFrom))
     return refusal(`${name} is not valid before ${begin}`, 'check the clocks of both machines')
   }
-  if (code === 'INVALID_PURPOSE') return noServerPurpose(name)
   const by = shown(commonName(issuer))
   return refusal(
     `${name} was issued by ${by}, which \`tlsAuthority\` does not contain (${code})`,
@@ -134,8 +138,9 @@ function refusal(problem: string, remedy: string): TroupeError {
   return new TroupeError('UNAUTHENTICATED', `${problem}: ${remedy}`)
 }
 
-function noServerPurpose(name: string): TroupeError {
-  return refusal(`${name} lacks the purpose "TLS server"`, 'make a certificate with this purpose for the node')
+function noPurpose(name: string, purpose: 'server' | 'client'): TroupeError {
+  const remedy = 'make a certificate with this purpose; a node needs both "TLS server" and "TLS client"'
+  return refusal(`${name} lacks the purpose "TLS ${purpose}"`, remedy)
 }
 
 function names(certificate: X509Certificate, host: string): boolean {

@@ -13,7 +13,7 @@ import { ParallelDial, type ParallelDialPorts } from './parallel-dial.ts'
 export interface DialerPorts extends Pick<ParallelDialPorts, 'handshake' | 'tls'> {
   /** Called when a connection was established. The socket is paused. */
   connected(socket: Socket, agreement: Agreement, dialer: Dialer): void
-  failed(address: string, error: TroupeError): void
+  failed(dialer: Dialer, error: TroupeError): void
   /** Whether this node already has a connection to the other one. */
   isConnected(node: NodeId): boolean
   readonly random: Random
@@ -24,10 +24,17 @@ export interface DialerPorts extends Pick<ParallelDialPorts, 'handshake' | 'tls'
   }
 }
 
+/** The pause between the attempts to reach a node that has stopped in order. */
+const STOPPED_MS: Millis = 60_000
+
 export class Dialer {
   readonly address: string
   /** The node that answered last at this address; undefined before the first answer. */
   node: NodeId | undefined
+  /** Whether the last attempt has shown that no node of this cluster runs at the address. Silence does not show that. */
+  isVacant = false
+  /** How often the node has answered since the last lasting connection. */
+  knocks = 0
   readonly #ports: DialerPorts
   #dial: ParallelDial | undefined
   #timer: NodeJS.Timeout | undefined
@@ -42,6 +49,7 @@ export class Dialer {
 
   /** Dials at once, unless an attempt is in progress, and resets the pause to the shortest. */
   dial(): void {
+    this.isVacant = this.#stopped
     this.#retryMs = this.#ports.limits.firstRetryMs
     if (this.#dial === undefined) this.#attempt()
   }
@@ -49,7 +57,7 @@ export class Dialer {
   /** Dials after the present pause, and doubles the pause for the next time. */
   retry(): void {
     this.#later(this.#retryMs)
-    this.#retryMs = Math.min(this.#retryMs * 2, this.#ports.limits.lastRetryMs)
+    if (this.#retryMs < STOPPED_MS) this.#retryMs = Math.min(this.#retryMs * 2, this.#ports.limits.lastRetryMs)
   }
 
   /** Dials after the longest pause, to rest. */
@@ -57,8 +65,15 @@ export class Dialer {
     this.#later(this.#ports.limits.lastRetryMs)
   }
 
+  /** Dials rarely from now on, because the node has stopped, and knocks when it returns. */
+  awaitKnock(): void {
+    this.isVacant = true
+    this.#retryMs = STOPPED_MS
+    this.retry()
+  }
+
   stop(): void {
-    this.#stopped = true
+    this.#stopped = this.isVacant = true
     clearTimeout(this.#timer)
     this.#dial?.cancel()
   }
@@ -72,11 +87,12 @@ export class Dialer {
       limits: this.#ports.limits.handshake,
       done: (socket, result) => {
         this.#dial = undefined
+        this.isVacant = result.type === 'refused' && result.error.details.wasSilent !== true
         // If there is a connection already, the next attempt finds it and does nothing. When that connection is lost,
         // the network dials again.
         this.retry()
         if (result.type === 'accepted') this.#ports.connected(socket, result.agreement, this)
-        else this.#ports.failed(this.address, result.error)
+        else this.#ports.failed(this, result.error)
       },
     })
   }

@@ -67,7 +67,9 @@ class SocketHandshake {
     this.#handshake = handshake
     this.#limits = limits
     this.#done = done
-    this.#timer = setTimeout(() => this.#fail(`it took longer than ${limits.timeoutMs} ms`), limits.timeoutMs)
+    const giveUp = (): void =>
+      this.#fail(`it took longer than ${limits.timeoutMs} ms`, 'UNREACHABLE', { wasSilent: true })
+    this.#timer = setTimeout(giveUp, limits.timeoutMs)
   }
 
   start(): void {

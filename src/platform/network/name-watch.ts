@@ -27,6 +27,7 @@ export class NameWatch {
   /** Whether there is a name to look up from time to time. */
   #isReviewing = false
   #isClosed = false
+  #hasLookedUp = false
 
   /** @param dial connects to exactly these addresses from now on */
   constructor(dial: (addresses: readonly string[]) => void, lookup: Lookup = lookupAll, everyMs: Millis = LOOKUP_MS) {
@@ -44,6 +45,11 @@ export class NameWatch {
     if (this.#isReviewing || !addresses.some(hasName)) return
     this.#isReviewing = true
     void this.#review()
+  }
+
+  /** The names that wait for the first lookup. */
+  get unknown(): readonly string[] {
+    return this.#hasLookedUp ? [] : this.#addresses.filter(hasName)
   }
 
   close(): void {
@@ -74,6 +80,7 @@ export class NameWatch {
       else this.#found.set(address, found)
     }
     if (this.#isClosed) return
+    this.#hasLookedUp = true
     if (isNews) this.#redial()
     this.#timer = setTimeout(() => void this.#review(), this.#pauseMs)
     this.#pauseMs = Math.min(2 * this.#pauseMs, MOST_PAUSES * this.#everyMs)

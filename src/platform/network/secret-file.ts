@@ -2,6 +2,7 @@
 
 import { readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
+import { decodeText, markedEncoding } from '../../base/encoding.ts'
 import { TroupeError } from '../../base/error.ts'
 import { LEAST_SECRET_BYTES } from '../../runtime/option-value.ts'
 import type { Settings } from '../../runtime/options.ts'
@@ -10,22 +11,33 @@ const MOST_SECRETS = 2
 
 /** Rejects with `INVALID_ARGUMENT`, which names the file and never shows a secret. */
 export async function readSecretFile(path: string): Promise<readonly Uint8Array[]> {
-  return secretsIn(await readFile(path, 'utf8').catch((cause: unknown) => unreadable(cause)), path)
+  return secretsIn(await readFile(path).catch((cause: unknown) => unreadable(cause)), path)
 }
 
 /** Returns the secret that the settings name, directly or by a file. */
 export function secretOf({ secret, secretFile }: Pick<Settings, 'secret' | 'secretFile'>): Uint8Array | undefined {
   if (secretFile === undefined) return secret === undefined ? undefined : new TextEncoder().encode(secret)
   try {
-    return secretsIn(readFileSync(secretFile, 'utf8'), secretFile)[0]
+    return secretsIn(readFileSync(secretFile), secretFile)[0]
   } catch (cause) {
     return unreadable(cause)
   }
 }
 
-function secretsIn(text: string, path: string): readonly Uint8Array[] {
-  const lines = text.split(/\r?\n/).filter((line) => line !== '')
-  const secrets = lines.map((line) => new TextEncoder().encode(line))
+function secretsIn(file: Buffer, path: string): readonly Uint8Array[] {
+  const plain = linesOf(file.toString())
+  const isWide = file.length > 1 && [0, 1].some((odd) => file.every((byte, at) => at % 2 === odd || byte === 0))
+  if (markedEncoding(file) === undefined && !isWide) return checked(plain, path)
+  const secrets = checked(linesOf(decodeText(file, `the \`secretFile\` ${path}`)), path)
+  // Version 0.2.0 takes a byte order mark for a part of the secret. During an upgrade, its nodes must be accepted.
+  return [...secrets, ...plain].slice(0, MOST_SECRETS)
+}
+
+function linesOf(text: string): readonly Uint8Array[] {
+  return text.split(/\r?\n/).flatMap((line) => (line === '' ? [] : [new TextEncoder().encode(line)]))
+}
+
+function checked(secrets: readonly Uint8Array[], path: string): readonly Uint8Array[] {
   const isRight = secrets.length > 0 && secrets.length <= MOST_SECRETS
   if (isRight && secrets.every(({ length }) => length >= LEAST_SECRET_BYTES)) return secrets
   const given = secrets.map(({ length }) => `${length} bytes`).join(', ') || 'no lines'

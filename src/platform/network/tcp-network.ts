@@ -13,13 +13,14 @@ import { formatAddress, parseAddress } from '../../runtime/address.ts'
 import type { NodeFacts } from '../../telemetry/node/facts.ts'
 import type { Channel } from '../../wire/channel.ts'
 import { type Agreement, Handshake, type Party } from '../../wire/handshake.ts'
+import { FRAME } from '../../wire/request.ts'
 import { systemCrypto } from '../system/random.ts'
 import { ClientBuffers } from './client-buffers.ts'
 import { type Change, type Credentials, NO_CREDENTIALS } from './credentials.ts'
-import { Dialer } from './dialer.ts'
+import type { Dialer } from './dialer.ts'
+import { Dialers } from './dialers.ts'
 import { type HandshakeResult, hangUp, type Identify } from './handshake.ts'
 import { Listener } from './listener.ts'
-import { NameWatch } from './name-watch.ts'
 import { type NetworkCounters, newCounters } from './network-counters.ts'
 import { NETWORK_LIMITS, type NetworkLimits } from './network-limits.ts'
 import { Reception } from './reception.ts'
@@ -61,6 +62,8 @@ interface PeerConnection {
   received: number
   sent: number
   silentChecks: number
+  /** Whether the peer has said that it stops. */
+  hasStopped?: true
 }
 
 /**
@@ -68,8 +71,8 @@ interface PeerConnection {
  * them knocks although a new connection exists. Such a knock is ignored.
  */
 const YOUNG_MS = 1_000
-/** The most addresses to which a node connects, including those that it learned from other nodes. */
-const MOST_DIALERS = 1_024
+/** After so many knocks in vain, which take about five seconds, a node reports that the other one cannot reach it. */
+const MOST_KNOCKS = 12
 
 /**
  * Of two peers, the one with the smaller id dials, so there is exactly one connection and no race. The other one only
@@ -85,8 +88,7 @@ export class TcpNetwork implements Network {
   readonly #limits: NetworkLimits
   readonly #listener: Listener | undefined
   readonly #peers = new Map<NodeId, PeerConnection>()
-  readonly #dialers = new Map<string, Dialer>()
-  readonly #names = new NameWatch((addresses) => this.#dialExactly(addresses))
+  readonly #dialers: Dialers
   /** The time since which each address has refused this node as a duplicate. */
   readonly #refusedSince = new Map<string, Millis>()
   readonly #reception: Reception
@@ -107,6 +109,15 @@ export class TcpNetwork implements Network {
     this.#limits = { ...NETWORK_LIMITS, ...options.limits }
     this.#clientBuffers = new ClientBuffers(this.#limits.clientsBudgetBytes)
     this.#listener = listener
+    this.#dialers = new Dialers({
+      handshake: (identify) => this.#handshake('dialer', identify),
+      tls: this.#credentials.tls,
+      connected: (socket, agreement, dialer) => this.#dialed(socket, agreement, dialer),
+      failed: (dialer, error) => this.#failed(dialer, error),
+      isConnected: (peer) => this.#peers.has(peer),
+      random: options.random,
+      limits: this.#limits,
+    })
     this.#reception = new Reception({
       handshake: (identify) => this.#handshake('listener', identify),
       done: (socket, result) => this.#greeted(socket, result),
@@ -151,20 +162,16 @@ export class TcpNetwork implements Network {
     this.#self = { role: 'peer', address: this.address ?? '', ...identity }
     this.#silenceTimer = setInterval(() => this.#dropSilent(), this.#limits.silenceMs / 2)
     this.#silenceTimer.unref()
-    for (const dialer of this.#dialers.values()) dialer.dial()
+    this.#dialers.start()
   }
 
   dial(addresses: readonly string[]): void {
-    this.#names.dial(addresses)
+    this.#dialers.dial(addresses)
   }
 
-  #dialExactly(addresses: readonly string[]): void {
-    for (const [address, dialer] of this.#dialers) {
-      if (addresses.includes(address)) continue
-      dialer.stop()
-      this.#dialers.delete(address)
-    }
-    for (const address of addresses) this.#keepDialing(address)
+  /** The dialled addresses at which a node may run, but is not connected. */
+  get unanswered(): readonly string[] {
+    return this.#dialers.unanswered
   }
 
   send(to: NodeId, frame: Uint8Array): boolean {
@@ -184,17 +191,19 @@ export class TcpNetwork implements Network {
           `this node has closed the connection to node '${node}', because it rejects that node or a frame from it`,
         ),
       )
-    for (const dialer of this.#dialers.values()) if (dialer.node === node) dialer.rest()
+    for (const dialer of this.#dialers.of(node)) dialer.rest()
   }
 
   close(): void {
     this.#closed = true
-    this.#names.close()
     clearInterval(this.#silenceTimer)
     this.#listener?.close()
-    for (const dialer of this.#dialers.values()) dialer.stop()
+    this.#dialers.close()
     this.#reception.close()
-    for (const { channel } of this.#peers.values()) channel.close()
+    for (const [node, { channel }] of this.#peers) {
+      if (this.#dialers.leadsTo(node)) channel.send(Uint8Array.of(FRAME.farewell))
+      channel.close()
+    }
     for (const channel of this.#clients.keys()) channel.close()
   }
 
@@ -210,26 +219,6 @@ export class TcpNetwork implements Network {
   #renew(isOutdated: Change): void {
     for (const { channel, secret } of this.#peers.values()) if (isOutdated(secret)) channel.close()
     for (const [channel, secret] of this.#clients) if (isOutdated(secret)) channel.close()
-  }
-
-  #keepDialing(address: string): Dialer {
-    const dialer = this.#dialers.get(address) ?? this.#newDialer(address)
-    if (!this.#dialers.has(address) && this.#self !== undefined) dialer.dial()
-    this.#dialers.set(address, dialer)
-    return dialer
-  }
-
-  #newDialer(address: string): Dialer {
-    parseAddress(address)
-    return new Dialer(address, {
-      handshake: (identify) => this.#handshake('dialer', identify),
-      tls: this.#credentials.tls,
-      connected: (socket, agreement, dialer) => this.#dialed(socket, agreement, dialer),
-      failed: (to, error) => this.#failed(to, error),
-      isConnected: (peer) => this.#peers.has(peer),
-      random: this.#options.random,
-      limits: this.#limits,
-    })
   }
 
   #handshake(side: 'dialer' | 'listener', identify: Identify | undefined): Handshake {
@@ -290,6 +279,10 @@ export class TcpNetwork implements Network {
     // This connection was only a knock: the other side now dials back. If that fails, the dialer knocks again.
     hangUp(socket)
     if (own === peer.node) this.#reportOwnName(peer, dialer)
+    else if (++dialer.knocks === MOST_KNOCKS) {
+      const message = `it answers, but cannot connect back to this node at ${this.address}: check \`advertise\` and the firewall`
+      this.#options.refused?.(dialer.address, new TroupeError('UNREACHABLE', message))
+    }
   }
 
   #reportOwnName(peer: Party, dialer: Dialer): void {
@@ -298,7 +291,7 @@ export class TcpNetwork implements Network {
       return
     }
     this.#failed(
-      dialer.address,
+      dialer,
       new TroupeError(
         'INVALID_ARGUMENT',
         `the node there has the same name '${peer.node}' as this node: give each node its own \`node\` name`,
@@ -306,8 +299,9 @@ export class TcpNetwork implements Network {
     )
   }
 
-  #failed(address: string, error: TroupeError): void {
-    if (error.code === 'DIRECTORY_IN_USE') this.#refusedAsDuplicate(address, error)
+  #failed(dialer: Dialer, error: TroupeError): void {
+    const { address } = dialer
+    if (error.code === 'DIRECTORY_IN_USE') this.#refusedAsDuplicate(dialer, error)
     const isFirst = this.lastErrors.get(address)?.code !== error.code
     this.lastErrors.set(address, error)
     if (error.code === 'UNREACHABLE') this.counters.dialFailures++
@@ -317,11 +311,11 @@ export class TcpNetwork implements Network {
     }
   }
 
-  #refusedAsDuplicate(address: string, error: TroupeError): void {
+  #refusedAsDuplicate({ address, node }: Dialer, error: TroupeError): void {
     const now = performance.now()
     const since = this.#refusedSince.get(address) ?? now
     this.#refusedSince.set(address, since)
-    const wasConnected = this.#dialers.get(address)?.node !== undefined
+    const wasConnected = node !== undefined
     if (now - since >= this.#limits.duplicateMs * (wasConnected ? 10 : 1)) this.#displaced(error)
   }
 
@@ -385,13 +379,7 @@ export class TcpNetwork implements Network {
       if (standing.generation === peer.generation && performance.now() - standing.since < YOUNG_MS) return
       standing.channel.abort(new TroupeError('UNREACHABLE', `a new connection to node '${node}' replaces this one`))
     }
-    const known = [...this.#dialers.values()].some((dialer) => dialer.node === node)
-    if (!known && this.#dialers.size < MOST_DIALERS && isAddress(peer.address)) {
-      this.#keepDialing(peer.address).node = node
-    }
-    this.#dialers.forEach((dialer) => {
-      if (dialer.node === node) dialer.dial()
-    })
+    this.#dialers.dialBack(node, peer.address)
   }
 
   #established(socket: Socket, agreement: Agreement): void {
@@ -405,13 +393,26 @@ export class TcpNetwork implements Network {
     const channel = this.#channel(socket, { budgetBytes: this.#limits.peerBudgetBytes, features })
     const since = performance.now()
     const { generation, start } = peer
-    const connection = { channel, generation, start, secret, since, received: 0, sent: 0, silentChecks: 0 }
+    const connection: PeerConnection = {
+      channel,
+      generation,
+      start,
+      secret,
+      since,
+      received: 0,
+      sent: 0,
+      silentChecks: 0,
+    }
     this.#peers.set(node, connection)
     if (former !== undefined) this.#replaced(node, former)
     this.counters.connected++
+    for (const dialer of this.#dialers.of(node)) dialer.knocks = 0
     channel.onClose(() => this.#lost(node, connection))
     this.#peerHandler?.connected(node, peer.generation)
-    channel.onFrame((frame) => this.#peerHandler?.frame(node, frame))
+    channel.onFrame((frame) => {
+      if (frame.length === 1 && frame[0] === FRAME.farewell) connection.hasStopped = true
+      else this.#peerHandler?.frame(node, frame)
+    })
   }
 
   #channel(socket: Socket, settings: Pick<TcpChannelSettings, 'budgetBytes' | 'features' | 'buffers'>): TcpChannel {
@@ -432,9 +433,9 @@ export class TcpNetwork implements Network {
     this.#peerHandler?.disconnected(node)
     // A connection that ended this soon may do so again, so let the pauses between attempts keep growing.
     const isYoung = performance.now() - connection.since < YOUNG_MS
-    for (const dialer of this.#dialers.values()) {
-      if (dialer.node !== node) continue
-      if (isYoung) dialer.retry()
+    for (const dialer of this.#dialers.of(node)) {
+      if (connection.hasStopped) dialer.awaitKnock()
+      else if (isYoung) dialer.retry()
       else dialer.dial()
     }
   }
@@ -459,13 +460,5 @@ export class TcpNetwork implements Network {
         new TroupeError('UNREACHABLE', 'the node has stopped answering: check whether it hangs, or the network'),
       )
     }
-  }
-}
-
-function isAddress(text: string): boolean {
-  try {
-    return parseAddress(text).port > 0
-  } catch {
-    return false
   }
 }

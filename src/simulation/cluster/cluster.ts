@@ -408,6 +408,7 @@ export class SimulatedCluster implements Victim {
       ...resourcesOf(computer, this.scenario, this.coverage),
       random: site.random.fork(),
       network,
+      unanswered: () => this.network.unanswered(id),
       answer: (question: NodeQuestion, reply: (answer: unknown) => void) => {
         const now = computer.wallTime()
         if (question.type === 'sizes') reply(sizesOf(node.groups.values()))

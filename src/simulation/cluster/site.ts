@@ -102,7 +102,7 @@ export function settingsOf(
     cluster: CLUSTER,
     address: addressOf(id),
     join: nodes.length > 1 ? nodes.map(addressOf) : [],
-    founders: site.number < scenario.nodes ? scenario.nodes : 0,
+    founders: scenario.founders ?? (site.number < scenario.nodes ? scenario.nodes : 0),
     shards: scenario.shards,
     groups: groupsOf(scenario),
     ...optionsOf(scenario),

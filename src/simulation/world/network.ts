@@ -71,6 +71,13 @@ export class SimulatedNetwork {
     return station
   }
 
+  /** Lists the nodes that run, and to which a node wants a connection but has none. */
+  unanswered(node: NodeId): readonly string[] {
+    const station = this.#stations.get(node)
+    const wanted = [...this.#stations.keys()].filter((other) => other !== node && station?.wants(other) === true)
+    return wanted.filter((other) => endOf(this.#pair(node, other), node).connection === 0)
+  }
+
   /** Stops frames from one node to another, until `heal`. */
   cut(from: NodeId, to: NodeId): void {
     const link = this.#link(from, to)

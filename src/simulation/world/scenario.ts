@@ -115,6 +115,8 @@ export interface Scenario {
   readonly seed: number
   /** The number of nodes that found the cluster. */
   readonly nodes: number
+  /** How many of these nodes are enough to found the cluster. Undefined: all. */
+  readonly founders?: number
   /** The number of shards. */
   readonly shards: number
   /** The number of clients in `simulate`. Other workloads have programs instead. */

@@ -103,8 +103,8 @@ export class TestCluster {
   }
 
   /** Starts a node without data, which knows one member and asks the cluster to take it in. */
-  join(name: string, member: string, directory?: string): ClusterNode {
-    return this.#start(name, { join: [member], shards: 1, founders: 0, directory })
+  join(name: string, member: string, directory?: string, founders = 0): ClusterNode {
+    return this.#start(name, { join: [member], shards: 1, founders, directory })
   }
 
   #start(name: string, { join, shards, founders, directory = `directory of ${name}` }: StartOptions): ClusterNode {

@@ -1,4 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { TroupeError } from '../../../src/base/error.ts'
+import { type CharterStore, replaceDamagedCharter } from '../../../src/cluster/node/charter.ts'
 import type { Network } from '../../../src/host/port.ts'
 import { NameWatch } from '../../../src/platform/network/name-watch.ts'
 import { TestCluster } from './cluster.ts'
@@ -43,4 +45,57 @@ test('three founders that start at once behind one name, and at first find only 
   const reads = NAMES.map((node) => cluster.applicationAt(node).maps.get('m', 'key', {}))
   await cluster.run(1000)
   expect((await Promise.all(reads)).map((found) => found?.value?.[0])).toEqual([7, 7, 7])
+})
+
+/** A file `charter` that outlives its node. */
+function charterFile(): CharterStore {
+  let stored: Uint8Array | undefined
+  return {
+    read: () => stored,
+    replace: (bytes, done) => {
+      stored = bytes
+      done(undefined)
+    },
+  }
+}
+
+const reasonsIn = ({ events }: TestCluster) =>
+  events.flatMap((event) => (event.type === 'unfounded' ? event.reason : []))
+
+test('nodes that have met a cluster found none after a restart either, and say why', async () => {
+  const files = new Map(['n1', 'n2', 'n3', 'n4'].map((node) => [node, charterFile()]))
+  const charter = (node: string) => files.get(node) as CharterStore
+  const first = new TestCluster(NAMES, 1, { charter })
+  await first.run(3000)
+  // The others refuse a member whose directory was emptied.
+  for (const node of NAMES.slice(1)) first.crash(node)
+  files.set('n2', charterFile())
+  first.join('n2', 'n1', 'a new directory', 3)
+  await first.run(1000)
+
+  files.set('n3', charterFile())
+  const second = new TestCluster(['n2', 'n3', 'n4'], 1, { charter })
+  await second.run(20_000)
+  expect(second.nodes.filter(({ isFounded }) => isFounded)).toEqual([])
+  expect(reasonsIn(second)).toEqual([
+    expect.stringMatching(/it has met one.*empty this node's data directory/),
+    ...Array(2).fill(expect.stringContaining('n2 has met one')),
+  ])
+})
+
+test('a node whose fellow founders do not start names the nodes that it has met', async () => {
+  const cluster = new TestCluster(['n1', 'n2'], 1, { settings: { join: NAMES.map((node) => `${node}:7400`) } })
+  await cluster.run(20_000)
+  expect(reasonsIn(cluster)[0]).toContain('a new one needs 3 nodes, and only n1, n2 have met')
+})
+
+test('a node without data takes part in the founding, although its file `charter` was damaged', async () => {
+  const file = charterFile()
+  const read = () => {
+    throw new TroupeError('DATA_DAMAGED', 'the file is damaged')
+  }
+  expect(await replaceDamagedCharter({ ...file, read }, true)).toBeDefined()
+  const cluster = new TestCluster(NAMES, 1, { charter: (node) => (node === 'n1' ? file : charterFile()) })
+  await cluster.run(3000)
+  expect(cluster.nodes.map(({ isFounded }) => isFounded)).toEqual([true, true, true])
 })

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { Founding, type Membership, type Verdict } from '../../../../src/cluster/node/founding.ts'
+import { type Expectation, Founding, type Membership, type Verdict } from '../../../../src/cluster/node/founding.ts'
 
 const NOBODY: Membership = { founders: [], founded: false }
 const member = (node: string, directory = `directory of ${node}`) => ({ node, directory, address: `${node}:7400` })
@@ -138,5 +138,56 @@ describe('founding', () => {
     const restarted = founding('a', 3, { founders, founded: true })
     expect(restarted.meet(founding('b', 3, { founders, founded: true }).introduction)).toEqual({ type: 'wait' })
     expect(restarted.membership.founded).toBe(true)
+  })
+})
+
+describe('founding with more nodes than it needs', () => {
+  const pod = (node: string, more: Partial<Expectation> = {}) =>
+    new Founding(member(node), { nodes: 3, shards: 16, unanswered: () => [], ...more }, NOBODY)
+  const old = () => founding('a', 3, { founders: ['a', 'b', 'c'].map((node) => member(node)), founded: true })
+  const lists = (nodes: readonly Founding[]) =>
+    nodes.map(({ membership }) => membership.founders.map(({ node }) => node).join(''))
+
+  test('a node that has met a cluster founds none, even after that cluster has become silent', () => {
+    const nodes = [founding('d', 3), founding('e', 3), founding('f', 3)]
+    for (const node of nodes) expect(node.meet(old().introduction)).toEqual({ type: 'joining' })
+    for (const node of nodes) node.leave('a')
+    talk(nodes)
+    expect(lists(nodes)).toEqual(['', '', ''])
+    expect(nodes[0]?.obstacle).toContain('it has met one')
+  })
+
+  test('new nodes found no cluster while one of their peers has met one', () => {
+    const nodes = [pod('d'), pod('e'), pod('f')]
+    const witness = pod('g', { hasMetCluster: true })
+    for (const node of nodes) node.meet(witness.introduction)
+    talk(nodes)
+    expect(lists(nodes)).toEqual(['', '', ''])
+    expect(nodes[0]?.obstacle).toContain('g has met one')
+  })
+
+  test('new nodes found no cluster while a node in their `join` may run, but does not answer', () => {
+    const unanswered = ['a:7400']
+    const nodes = ['d', 'e', 'f'].map((node) => pod(node, { unanswered: () => unanswered }))
+    talk(nodes)
+    expect(lists(nodes)).toEqual(['', '', ''])
+    expect(nodes[0]?.obstacle).toContain('may run at a:7400')
+    unanswered.pop()
+    talk(nodes)
+    expect(lists(nodes)).toEqual(['def', 'def', 'def'])
+  })
+
+  test('if two lists of founders compete for a node, one is completed, and the other nodes join its cluster', () => {
+    const [a, b, c, d, e] = [pod('a'), pod('b'), pod('c'), pod('d'), pod('e')] as const
+    for (const other of [c, d]) a.meet(other.introduction)
+    for (const other of [d, e]) b.meet(other.introduction)
+    expect(lists([a, b])).toEqual(['acd', 'bde'])
+    talk([e, d, c, b, a])
+    const founded = [a, b, c, d, e].filter(({ membership }) => membership.founded)
+    expect(lists(founded)).toEqual(['bde', 'bde', 'bde'])
+    for (const loser of [a, c]) {
+      expect(loser.meet(d.introduction)).toEqual({ type: 'joining' })
+      expect(d.meet(loser.introduction)).toEqual({ type: 'candidate' })
+    }
   })
 })

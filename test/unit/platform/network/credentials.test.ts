@@ -1,6 +1,10 @@
-import { rmSync, symlinkSync } from 'node:fs'
+import { X509Certificate } from 'node:crypto'
+import { rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { Socket } from 'node:net'
 import { join } from 'node:path'
+import { TLSSocket } from 'node:tls'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { checkCertificate } from '../../../../src/platform/network/certificate.ts'
 import { CredentialFiles, type CredentialSettings } from '../../../../src/platform/network/credentials.ts'
 import type { LogReport } from '../../../../src/telemetry/log/event.ts'
 import { CertificateFolder, newAuthority } from './certificate-files.ts'
@@ -142,6 +146,16 @@ describe('the file of the secret', () => {
     expect(events()).toEqual(['info SECRET_CHANGED', 'info SECRET_CHANGED'])
   })
 
+  test('a secret file that Windows has saved gives the same secret, and nodes that misread it stay accepted', async () => {
+    const secretFile = folder.file('secret', `\ufeff${FIRST}\r\n`)
+    const { secrets } = await load({ secretFile })
+    expect(secrets.map((secret) => Buffer.from(secret).toString())).toEqual([FIRST, `\ufeff${FIRST}`])
+    writeFileSync(secretFile, `\ufeff${SECOND}\r\n${FIRST}\r\n`, 'utf16le')
+    expect(texts(await load({ secretFile }))).toEqual([SECOND, FIRST])
+    writeFileSync(secretFile, FIRST, 'utf16le')
+    await expect(load({ secretFile })).rejects.toThrow('UTF-16 without a byte order mark: convert it to UTF-8')
+  })
+
   test('a certificate that does not fit its key does not delay a new secret', async () => {
     const files = folder.write('n1')
     const credentials = await load({ ...files, secretFile: folder.file('secret', FIRST) })
@@ -169,4 +183,17 @@ describe('the file of the secret', () => {
     expect(JSON.stringify(log)).not.toContain('secret, with')
     expect(events()).toHaveLength(3)
   })
+})
+
+test.each([
+  ['accepts', undefined, 'client'],
+  ['dials', '127.0.0.1', 'server'],
+])('a node that %s a connection names the purpose that the certificate of the other side lacks', (_, host, purpose) => {
+  const socket = Object.assign(new TLSSocket(new Socket()), {
+    authorizationError: 'INVALID_PURPOSE',
+    getPeerX509Certificate: () => new X509Certificate(folder.issue('n2').certificate),
+  })
+  const peer = { role: 'peer', cluster: 'shop', node: 'n2', address: '', generation: 1 } as const
+  expect(() => checkCertificate(socket, peer, host)).toThrow(`lacks the purpose "TLS ${purpose}"`)
+  socket.destroy()
 })

@@ -1,65 +1,18 @@
 import { once } from 'node:events'
 import { connect, createServer, type Server, type Socket } from 'node:net'
-import { afterEach, describe, expect, test, vi } from 'vitest'
-import type { NodeId } from '../../../../src/base/identity.ts'
+import { afterEach, describe, expect, test } from 'vitest'
 import { SeededRandom } from '../../../../src/base/random.ts'
 import { BufferReclaimer } from '../../../../src/platform/network/buffer-reclaimer.ts'
-import type { NetworkLimits } from '../../../../src/platform/network/network-limits.ts'
 import { connectChannel } from '../../../../src/platform/network/tcp-channel.ts'
-import { TcpNetwork } from '../../../../src/platform/network/tcp-network.ts'
-import type { Channel } from '../../../../src/wire/channel.ts'
 import { withSecret } from './certificate-files.ts'
+import { cleanUp, cleanups, type Node, type NodeSettings, startNode, until } from './nodes.ts'
 
-const cleanups: (() => void)[] = []
-afterEach(() => {
-  for (const cleanup of cleanups.splice(0)) cleanup()
-})
-
-interface Node {
-  readonly id: NodeId
-  readonly network: TcpNetwork
-  readonly address: string
-  /** `+b@1`: connected to b in its generation 1; `-b`: disconnected. */
-  readonly log: string[]
-  readonly frames: Uint8Array[]
-  readonly clients: Channel[]
-}
-
-interface NodeSettings {
-  readonly generation?: number
-  readonly cluster?: string
-  readonly secret?: Uint8Array
-  readonly listen?: string
-  readonly limits?: Partial<NetworkLimits>
-  readonly reclaimer?: BufferReclaimer
-}
-
-async function startNode(name: string, settings: NodeSettings = {}): Promise<Node> {
-  const { generation = 1, cluster = 'shop', secret, listen = '127.0.0.1:0', limits = {}, reclaimer } = settings
-  const credentials = withSecret(secret)
-  const network = await TcpNetwork.bind({ listen, credentials, random: new SeededRandom(1), limits, reclaimer })
-  cleanups.push(() => network.close())
-  const id = name as NodeId
-  const node: Node = { id, network, address: network.address ?? '', log: [], frames: [], clients: [] }
-  network.onPeer({
-    connected: (peer, itsGeneration) => node.log.push(`+${peer}@${itsGeneration}`),
-    disconnected: (peer) => node.log.push(`-${peer}`),
-    frame: (_, frame) => node.frames.push(frame),
-  })
-  network.onClient((channel) => {
-    node.clients.push(channel)
-    channel.onFrame((frame) => channel.send(frame))
-  })
-  network.start({ cluster, node: id, generation })
-  return node
-}
+afterEach(cleanUp)
 
 const introduce = (...nodes: Node[]): void => {
   // Each node lists itself too, because all nodes of a cluster have the same list.
   for (const { network } of nodes) network.dial(nodes.map(({ address }) => address))
 }
-
-const until = (check: () => void): Promise<void> => vi.waitFor(check, { timeout: 50_000, interval: 5 })
 
 async function pair(settings: NodeSettings = {}): Promise<[Node, Node]> {
   const a = await startNode('a', settings)
