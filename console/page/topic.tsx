@@ -61,7 +61,7 @@ interface GroupProps {
 }
 
 function Group({ topic, group: { group, partitions } }: GroupProps): VNode {
-  const behind = partitions.reduce((sum, { end, committed }) => sum + end - committed, 0)
+  const behind = partitions.reduce((sum, { lagRecords }) => sum + lagRecords, 0)
   const lagMs = Math.max(0, ...partitions.map((partition) => partition.lagMs))
   const members = new Set(partitions.map(({ member }) => member).filter((member) => member !== undefined))
   return (
@@ -118,6 +118,6 @@ const PROGRESS_COLUMNS: readonly Column<GroupPartition>[] = [
     cell: ({ member }) => (member === undefined ? <span class="none">none</span> : <span class="code">{member}</span>),
   },
   { title: 'Read up to', isNumber: true, width: 130, cell: ({ committed }) => count(committed) },
-  { title: 'Behind', isNumber: true, width: 120, cell: ({ end, committed }) => <Count value={end - committed} /> },
+  { title: 'Behind', isNumber: true, width: 120, cell: ({ lagRecords }) => <Count value={lagRecords} /> },
   { title: 'Behind for', isNumber: true, width: 120, cell: ({ lagMs }) => <Span ms={lagMs} /> },
 ]

@@ -3,6 +3,7 @@
 import { invalidArgument, unknownName } from '../base/argument.ts'
 import { placeOf } from '../data/name.ts'
 import type { GroupOffsets, NamedTopic, Position } from '../driver/contract.ts'
+import { recordsBehind } from '../driver/offset.ts'
 import { matchesPattern } from '../driver/topic-pattern.ts'
 import { defineTopic, type TopicBatch, type TopicDefinition, type TopicRecord, topicPattern } from '../message/topic.ts'
 import { CLIENT_FLAGS, CREDENTIAL_FLAGS, callOptions, withClient } from './client-command.ts'
@@ -269,9 +270,10 @@ function topicRow({ name, rules }: NamedTopic): readonly string[] {
 }
 
 function groupRows({ group, members, partitions }: GroupOffsets): readonly string[][] {
-  return partitions.map(({ partition, committed, end, lagMs }) => {
+  return partitions.map((progress) => {
+    const { partition, committed, end, lagMs } = progress
     const owner = members.find((member) => member.partitions.includes(partition))?.member ?? '-'
-    const lag = committed < end ? end - committed : 0n
+    const lag = recordsBehind(progress)
     return [group, String(partition), String(committed), String(end), String(lag), elapsed(lagMs), owner]
   })
 }

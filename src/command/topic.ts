@@ -70,7 +70,7 @@ export const TOPIC_COMMAND = {
  *
  * A page begins after the key `after`.
  */
-export const TOPIC_QUERY = { fetch: 96, offsets: 97, group: 98, groups: 99, topics: 100 } as const
+export const TOPIC_QUERY = { fetch: 96, offsets: 97, group: 98, groups: 99, topics: 100, count: 101 } as const
 
 export const GROUP_MAP = '~group'
 /** The reserved map on which a topic is announced, under its name and with its settings, when it first gets rules. */

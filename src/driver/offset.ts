@@ -1,4 +1,5 @@
 import { badArgument } from '../base/argument.ts'
+import type { GroupOffsets } from './contract.ts'
 
 /**
  * Throws if the offset is beyond the end. Such an offset comes from another topic, perhaps a deleted one: a reader
@@ -10,4 +11,9 @@ export function checkOffset(
 ): bigint {
   if (offset <= end) return offset
   throw badArgument(`the offset of partition ${partition} of '${topic}'`, `at most ${end}n, where it ends`, offset)
+}
+
+/** How many records of a partition a group has not committed. */
+export function recordsBehind({ committed, end, lagRecords }: GroupOffsets['partitions'][number]): number {
+  return lagRecords ?? Math.max(0, Number(end - committed))
 }

@@ -396,6 +396,8 @@ export interface GroupItem {
     readonly committed: number
     readonly end: number
     readonly lagMs: number
+    /** The number of records that the group has not committed. */
+    readonly lagRecords: number
   }[]
 }
 

@@ -31,10 +31,11 @@ export class Audit {
     const [partition] = await topic.partitions(options)
     if (partition === undefined) return { items: [], total: 0 }
     const { first, end, records } = partition
-    const until = end - BigInt(offset)
-    const from = until - BigInt(limit) > first ? until - BigInt(limit) : first
-    const count = Math.max(0, Number(until - from))
-    const found = count === 0 ? [] : await topic.peek({ ...options, partition: 0, from, limit: count })
+    const count = Math.max(0, records - offset)
+    // A restored topic has a gap in its offsets, so only reading from the beginning finds the position of a record.
+    const skipped = end - first === BigInt(records) ? Math.max(0, count - limit) : 0
+    const read = { ...options, partition: 0, from: first + BigInt(skipped), limit: count - skipped }
+    const found = count === 0 ? [] : (await topic.peek(read)).slice(-limit)
     return { items: found.map(({ value }) => value).reverse(), total: records }
   }
 }

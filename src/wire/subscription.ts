@@ -28,8 +28,8 @@ export function readSubscribeRequest(reader: ByteReader): SubscribeRequest {
 }
 
 /**
- * An `event` of a subscription: `[next u53, end u53, records]`. `end` is the offset that the partition's next record
- * will have; the reader's lag is `end - next`. An `end` of 0 means that the topic was deleted and the subscription has
+ * An `event` of a subscription: `[next u53, end u53, records]`. `end - next` is the reader's lag: the number of
+ * records that follow these. An `end` of 0 means that the topic was deleted and the subscription has
  * ended.
  */
 export interface SubscriptionEvent {

@@ -121,7 +121,7 @@ class Subscription implements TopicFollower {
       if (next <= this.#offset) return
       this.#offset = next
       this.creditBytes -= records.length + RECORD_BYTES
-      this.#send(next, end, records)
+      this.#send(next, next + topics.countFrom(topic, partition, next), records)
     }
   }
 

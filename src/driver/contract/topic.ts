@@ -129,6 +129,11 @@ export interface GroupOffsets {
     readonly end: bigint
     /** How long the oldest uncommitted record of the partition has waited; 0 if there is none. */
     readonly lagMs: Millis
+    /**
+     * The number of uncommitted records. It is less than `end - committed` if some offsets have no records, such as after
+     * compaction or the restoration of a backup. Undefined if the engine cannot count them.
+     */
+    readonly lagRecords?: number
   }[]
 }
 

@@ -187,7 +187,13 @@ export class MemoryGroup {
         const committed = this.#committed.get(number) ?? partition.offsetOf('earliest')
         const lag = partition.lag(committed, now)
         // A group is at the end if all later records are gone.
-        return { partition: number, committed: lag.records === 0 ? end : committed, end, lagMs: lag.ms }
+        return {
+          partition: number,
+          committed: lag.records === 0 ? end : committed,
+          end,
+          lagMs: lag.ms,
+          lagRecords: lag.records,
+        }
       }),
     }
   }

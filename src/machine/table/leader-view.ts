@@ -104,6 +104,8 @@ export interface TopicView {
   ): { readonly records: Uint8Array; readonly count: number; readonly next: number }
   /** Returns the offset that the next published record will get. */
   end(topic: string, partition: number): number
+  /** Counts the records from an offset on. */
+  countFrom(topic: string, partition: number, offset: number): number
   /** Whether the topic was deleted since a reader was at this position. */
   hasMissedDeletion(topic: string, partition: number, known: KnownPosition): boolean
   /** From now on `takeChanged` returns the follower if its partition has new records, or its topic is deleted. */

@@ -108,6 +108,22 @@ export class RecordLog implements RecordStore {
     return { records: segment.bytes.subarray(start, end), count, next: segment.offsetAt(last) + 1 }
   }
 
+  /** Counts the records from an offset on. Compaction and the restoration of a backup leave offsets without records. */
+  countFrom(offset: number): number {
+    const { first } = this
+    if (this.#count === this.#next - first) return Math.max(0, this.#next - Math.max(offset, first))
+    const at = this.#segmentOf(offset)
+    let count = 0
+    for (let later = at + 1; later < this.#segments.length; later++) count += this.#segment(later).count
+    const segment = this.#segments[at]
+    if (segment === undefined || offset <= segment.firstOffset) return count + (segment?.count ?? 0)
+    if (segment.count === segment.lastOffset - segment.firstOffset + 1) return count + segment.lastOffset + 1 - offset
+    this.#open(at)
+    const start = segment.seek(offset, (position) => segment.offsetAt(position))
+    for (let position = start; position < segment.length; position = segment.endOf(position)) count++
+    return count
+  }
+
   offsetAt(time: LeaderMicros): number {
     const at = lowest(this.#segments.length, (index) => this.#segment(index).lastTime >= time)
     const segment = this.#open(at)

@@ -29,6 +29,7 @@ import { Followers } from './followers.ts'
 import { Groups, type Moment } from './groups.ts'
 import { answerPage } from './page.ts'
 import { Partition } from './partition.ts'
+import { readName, readPartition } from './place.ts'
 
 const VERSION = 1
 /** The kinds of sections, which are their second bytes. */
@@ -143,6 +144,10 @@ export class TopicTable implements Table, TopicView {
     return this.#find(topic, partition)?.log.next ?? this.#beginning
   }
 
+  countFrom(topic: string, partition: number, offset: number): number {
+    return this.#find(topic, partition)?.log.countFrom(offset) ?? 0
+  }
+
   hasMissedDeletion(topic: string, partition: number, { offset, time }: KnownPosition): boolean {
     if (offset > this.end(topic, partition)) return true
     const origin = this.#find(topic, partition)?.origin
@@ -164,6 +169,12 @@ export class TopicTable implements Table, TopicView {
   query(kind: number, reader: ByteReader, reply: ByteWriter): boolean {
     if (kind === TOPIC_QUERY.fetch) return this.#fetch(reader, reply)
     if (kind === TOPIC_QUERY.offsets) return this.#offsets(reader, reply)
+    if (kind === TOPIC_QUERY.count) {
+      const count = this.countFrom(readName(reader), readPartition(reader), reader.u53())
+      reply.u8(STATUS.ok)
+      reply.u53(count)
+      return true
+    }
     if (kind === TOPIC_QUERY.group) return this.#groups.queryOne(reader, reply)
     if (kind === TOPIC_QUERY.groups)
       return answerPage(reader, reply, this.#groups.keys, { isListed: () => true, encode: (key) => reply.text(key) })
@@ -487,19 +498,6 @@ function sectionOf(kind: number, encode: (writer: ByteWriter) => void): Uint8Arr
   writer.u8(kind)
   encode(writer)
   return writer.take(0)
-}
-
-function readName(reader: ByteReader): string {
-  const name = reader.text(KEY_LIMIT_BYTES)
-  if (name === '') throw malformed('a topic must have a name')
-  return name
-}
-
-function readPartition(reader: ByteReader): number {
-  const partition = reader.u32()
-  if (partition >= PARTITIONS_LIMIT)
-    throw malformed(`a partition must be 0 to ${PARTITIONS_LIMIT - 1}, got ${partition}`)
-  return partition
 }
 
 function refuse({ outcome }: Task): void {

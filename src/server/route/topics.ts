@@ -1,4 +1,5 @@
 import type { GroupOffsets, NamedTopic, PartitionStatus } from '../../driver/contract.ts'
+import { recordsBehind } from '../../driver/offset.ts'
 import type { TopicPeekOptions, TopicRecord, TroupeTopic } from '../../message/topic.ts'
 import type { Troupe } from '../../runtime/troupe.ts'
 import type { GroupItem, PartitionItem, RecordItem, TopicItem } from '../answer.ts'
@@ -126,13 +127,9 @@ async function topicItem(troupe: Troupe, named: NamedTopic, options: Call<never>
     records: sum(partitions.map(({ records }) => records)),
     bytes: sum(partitions.map(({ bytes }) => bytes)),
     groups: groups.length,
-    lagRecords: Math.max(0, ...groups.map((group) => sum(group.partitions.map(lagOf)))),
+    lagRecords: Math.max(0, ...groups.map((group) => sum(group.partitions.map(recordsBehind)))),
     lagMs: Math.max(0, ...groups.flatMap((group) => group.partitions.map(({ lagMs }) => lagMs))),
   }
-}
-
-function lagOf({ committed, end }: GroupOffsets['partitions'][number]): number {
-  return Math.max(0, Number(end - committed))
 }
 
 function partitionItem({ partition, first, end, records, bytes, newest }: PartitionStatus): PartitionItem {
@@ -143,10 +140,18 @@ function partitionItem({ partition, first, end, records, bytes, newest }: Partit
 function groupItem({ group, members: all, partitions }: GroupOffsets): GroupItem {
   return {
     group,
-    partitions: partitions.map(({ partition, committed, end, lagMs }) => {
+    partitions: partitions.map((progress) => {
+      const { partition, committed, end, lagMs } = progress
       const member = all.find((each) => each.partitions.includes(partition))?.member
       const reader = member === undefined ? {} : { member }
-      return { partition, ...reader, committed: Number(committed), end: Number(end), lagMs }
+      return {
+        partition,
+        ...reader,
+        committed: Number(committed),
+        end: Number(end),
+        lagMs,
+        lagRecords: recordsBehind(progress),
+      }
     }),
   }
 }

@@ -178,7 +178,7 @@ export class PartitionReader implements StreamHandler {
       from += part.length
       const following = all[from]
       const through = following === undefined ? next : last.offset + 1
-      const behind = end - through
+      const behind = end - next + all.length - from
       // The time of the following records is unknown, but later than that of the last one here.
       const { time } = following ?? last
       const ms = behind === 0 ? 0 : Math.max(0, this.#ports.clock.wallTime() - time / 1000)

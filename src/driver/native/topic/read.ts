@@ -1,6 +1,7 @@
 /** Reads records of a partition once, without a subscription. */
 
 import { ByteReader } from '../../../base/bytes.ts'
+import { isTroupeError } from '../../../base/error.ts'
 import { decodeHeaders, type Headers } from '../../../base/headers.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import { ANSWER_HEAD_BYTES } from '../../../command/command.ts'
@@ -33,6 +34,27 @@ export async function readRecords(
     offset = (records.at(-1)?.offset ?? offset) + 1
   }
   return found.slice(0, limit)
+}
+
+/** Counts the records of a partition from an offset on. Returns undefined if the leader has version 0.2.0 or an earlier one. */
+export async function countRecords(
+  router: Router,
+  { topic, partition, offset }: { readonly topic: string; readonly partition: number; readonly offset: number },
+  options: CallOptions,
+): Promise<number | undefined> {
+  const value = new Bodies().write((writer) => {
+    writer.u8(TOPIC_QUERY.count)
+    writer.text(topic)
+    writer.u32(partition)
+    writer.u53(offset)
+  })
+  try {
+    const answer = await router.submit(new Operation(ASK, { map: topic, key: String(partition), value }), options)
+    return new ByteReader(answer, 1).u53()
+  } catch (error) {
+    if (isTroupeError(error, 'UNSUPPORTED')) return undefined
+    throw error
+  }
 }
 
 /** A record as the driver returns it. It is a class for the reason that `youngCopy` gives. */

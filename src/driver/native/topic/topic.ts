@@ -44,7 +44,7 @@ import type {
   TopicFacet,
 } from '../../contract.ts'
 import { checkUnused, groupInUse, otherPartitions } from '../../in-use.ts'
-import { checkOffset } from '../../offset.ts'
+import { checkOffset, recordsBehind } from '../../offset.ts'
 import { partitionOf } from '../../partition.ts'
 import { Spread } from '../../spread.ts'
 import { matchesPattern } from '../../topic-pattern.ts'
@@ -57,7 +57,7 @@ import { RuleBook, type RuleKind, type RulePorts } from '../route/rule-book.ts'
 import { Member } from './member.ts'
 import type { Beginning } from './partition.ts'
 import { checkPartitions } from './partition-count.ts'
-import { readRecords } from './read.ts'
+import { countRecords, readRecords } from './read.ts'
 import { batches, GrouplessSubscription, type SubscriptionParts } from './subscription.ts'
 
 const DELETE = commandVerb(TOPIC_COMMAND.topicDelete)
@@ -335,16 +335,9 @@ export class NativeTopics implements TopicFacet {
 
   async #groupOffsets(topic: string, group: string, options: CallOptions): Promise<GroupOffsets> {
     const state = await this.#groupState(topic, group, options)
-    const now = this.#ports.clock.wallTime()
-    const partitions = (state?.partitions ?? []).map(async (of, partition) => {
-      const { first, next } = await this.#offsets(topic, partition, { time: 0, options })
-      const committed = of.committed ?? first
-      const since = committed >= next ? undefined : await this.#timeAt({ topic, partition, offset: committed }, options)
-      const lagMs = since === undefined ? 0 : Math.max(0, now - since / 1000)
-      // After the last record there may be a gap, because a restored topic leaves out the offsets since its backup.
-      const reached = since === undefined ? Math.max(committed, next) : committed
-      return { partition, committed: BigInt(reached), end: BigInt(next), lagMs }
-    })
+    const partitions = (state?.partitions ?? []).map(({ committed }, partition) =>
+      this.#progress({ topic, partition }, committed, options),
+    )
     const members = (state?.members ?? []).map((lease) => ({
       member: String(lease),
       partitions: (state?.partitions ?? []).flatMap(({ owner }, partition) => (owner === lease ? [partition] : [])),
@@ -354,20 +347,29 @@ export class NativeTopics implements TopicFacet {
 
   /** Computes how far a consumer group is behind. */
   async lagOf(topic: string, group: string, options: CallOptions): Promise<GroupLag> {
-    const state = await this.#groupState(topic, group, options)
-    const now = this.#ports.clock.wallTime()
-    const lags = (state?.partitions ?? []).map(async ({ committed = 0 }, partition) => {
-      const { first, next } = await this.#offsets(topic, partition, { time: 0, options })
-      const offset = Math.max(committed, first)
-      if (offset >= next) return { records: 0, ms: 0 }
-      const since = await this.#timeAt({ topic, partition, offset }, options)
-      return since === undefined
-        ? { records: 0, ms: 0 }
-        : { records: next - offset, ms: Math.max(0, now - since / 1000) }
-    })
-    const all = await Promise.all(lags)
-    const records = all.reduce((sum, lag) => sum + lag.records, 0)
-    return { topic, group, records, ms: Math.max(0, ...all.map(({ ms }) => ms)) }
+    const { partitions } = await this.#groupOffsets(topic, group, options)
+    const records = partitions.reduce((sum, partition) => sum + recordsBehind(partition), 0)
+    return { topic, group, records, ms: Math.max(0, ...partitions.map(({ lagMs }) => lagMs)) }
+  }
+
+  /** Computes how far a group that has committed this offset is behind in a partition. */
+  async #progress(
+    { topic, partition }: { readonly topic: string; readonly partition: number },
+    given: number | undefined,
+    options: CallOptions,
+  ): Promise<GroupOffsets['partitions'][number]> {
+    const { first, next, count } = await this.#offsets(topic, partition, { time: 0, options })
+    const committed = given ?? first
+    const place = { topic, partition, offset: Math.max(committed, first) }
+    const since = place.offset >= next ? undefined : await this.#timeAt(place, options)
+    const end = BigInt(next)
+    // After the last record there may be a gap, because a restored topic leaves out the offsets since its backup.
+    if (since === undefined)
+      return { partition, committed: BigInt(Math.max(committed, next)), end, lagMs: 0, lagRecords: 0 }
+    const lagMs = Math.max(0, this.#ports.clock.wallTime() - since / 1000)
+    const counted = count === next - first ? undefined : await countRecords(this.#router, place, options)
+    const lagRecords = counted ?? Math.min(count, next - place.offset)
+    return { partition, committed: BigInt(committed), end, lagMs, lagRecords }
   }
 
   /** Reads the items whose keys begin with `prefix`, from all shards. `read` reads an item, and returns its key. */
