@@ -21,47 +21,38 @@ const REPORT_MS = 2000
 const KEYS_LEFT =
   'cancelled: the restored registers and eventually consistent keys stay, and all other restored data is deleted. ' +
   'To restore another backup, start a new cluster with empty data directories'
+const NEVER_SAVED = [
+  "the members, the places of replicas, and the limits and the pause of 'troupe plan'",
+  "the results of 'troupe split', 'resize' and 'place'; the keys of these maps are saved",
+]
 const { connect, timeout, json: asJson, help } = CLIENT_FLAGS
 
 const backup: Command = {
   name: 'backup',
   summary: 'save the whole cluster in a file',
   parameters: ['FILE'],
-  flags: { connect, timeout, json: asJson, ...CREDENTIAL_FLAGS, help },
+  flags: {
+    without: { value: 'NODES', help: 'do not wait for these members; leave out the writes that only they have' },
+    connect,
+    timeout,
+    json: asJson,
+    ...CREDENTIAL_FLAGS,
+    help,
+  },
   examples: [
     ['troupe backup monday.backup', 'while the cluster works'],
     ['troupe backup - | zstd > monday.backup.zst', 'to standard output'],
   ],
   notes: [
     `The backup has every write that was acknowledged before it began, and all shards as they were at one moment. Writes
-wait for some milliseconds at that moment.`,
+wait for some milliseconds at that moment. The command lists what it leaves out.`,
+    `Any member can have the only copy of writes to eventually consistent maps. So the command fails while a member is down,
+unless --without names it.`,
     `The file gets its name when it is complete. Before that, it is FILE.partial. After an interruption, the same command
-continues if it runs again within ten minutes; otherwise it begins anew.`,
+continues if it runs again within ten minutes; otherwise it begins anew. A second command for the same FILE fails
+while the first one runs.`,
   ],
-  run: async (line, terminal) => {
-    const name = line.parameter(0)
-    const { bytes, savedAt } = await withBackups(line, terminal, async (backups) => {
-      const target = name === '-' ? outputTarget((part) => terminal.write(part)) : await openBackupFile(name)
-      const report = reporter(terminal, 'saved')
-      let at = target.from?.header.savedAt ?? ''
-      try {
-        for await (const block of backups.blocks(callOptions(line), target.from)) {
-          if (block.type === 'header') at = block.savedAt
-          await target.write(block)
-          report(target.bytes)
-        }
-        await target.finish()
-      } catch (error) {
-        await target.close()
-        throw error
-      }
-      return { bytes: target.bytes, savedAt: at }
-    })
-    const text = line.has('json') ? json({ file: name, bytes, savedAt }) : `${name}: ${size(bytes)}, as of ${savedAt}`
-    if (name === '-') terminal.printError(text)
-    else await terminal.print(text)
-    return EXIT.done
-  },
+  run: save,
 }
 
 const restore: Command = {
@@ -95,6 +86,45 @@ where they were. Schedules do not fire for the time since the backup, except onc
 }
 
 export const BACKUP_COMMANDS: readonly Command[] = [backup, restore]
+
+async function save(line: CommandLine, terminal: Terminal): Promise<number> {
+  const name = line.parameter(0)
+  const without = (line.text('without') ?? '').split(',').filter((node) => node !== '')
+  const saved = await withBackups(line, terminal, async (backups) => {
+    const target = name === '-' ? outputTarget((part) => terminal.write(part)) : await openBackupFile(name)
+    const report = reporter(terminal, 'saved')
+    let header = target.from?.header
+    try {
+      for await (const block of backups.blocks({ ...callOptions(line), without }, target.from)) {
+        if (block.type === 'header') header = block
+        await target.write(block)
+        report(target.bytes)
+      }
+      await target.finish()
+    } finally {
+      await target.close()
+    }
+    const savedAt = header?.savedAt ?? ''
+    const later = header === target.from?.header ? [`writes after ${savedAt}, when the interrupted backup began`] : []
+    return { file: name, bytes: target.bytes, savedAt, leftOut: [...later, ...leftOutOf(without)] }
+  })
+  const text = line.has('json')
+    ? json(saved)
+    : withLeftOut(`${name}: ${size(saved.bytes)}, as of ${saved.savedAt}`, saved.leftOut)
+  if (name === '-') terminal.printError(text)
+  else await terminal.print(text)
+  return EXIT.done
+}
+
+/** Lists what a backup lacks that was made without these members. */
+function leftOutOf(without: readonly string[]): readonly string[] {
+  const writes = `writes to eventually consistent maps that only ${without.join(' or ')} had`
+  return without.length === 0 ? NEVER_SAVED : [writes, ...NEVER_SAVED]
+}
+
+function withLeftOut(summary: string, leftOut: readonly string[]): string {
+  return [summary, ...leftOut.map((part) => `left out: ${part}`)].join('\n')
+}
 
 async function restoreFile(line: CommandLine, terminal: Terminal): Promise<number> {
   const name = line.parameter(0)
@@ -150,10 +180,11 @@ async function withBackups<Result>(
   }
 }
 
-async function print({ header, bytes }: CheckedBackup, line: CommandLine, terminal: Terminal): Promise<void> {
+async function print({ header, bytes, without }: CheckedBackup, line: CommandLine, terminal: Terminal): Promise<void> {
   const { cluster, savedAt, shards } = header
-  if (line.has('json')) await terminal.print(json({ cluster, savedAt, shards, bytes }))
-  else await terminal.print(`${size(bytes)} in ${shards} shards, as of ${savedAt}`)
+  const leftOut = leftOutOf(without)
+  if (line.has('json')) await terminal.print(json({ cluster, savedAt, shards, bytes, leftOut }))
+  else await terminal.print(withLeftOut(`${size(bytes)} in ${shards} shards, as of ${savedAt}`, leftOut))
 }
 
 /** Reports progress on standard error from time to time. */

@@ -1,10 +1,13 @@
 /** The file of a backup. It gets its name when it is complete; before that, it can be continued. */
 
+import { randomUUID } from 'node:crypto'
 import { type FileHandle, open, rename, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { isTroupeError } from '../base/error.ts'
+import { isTroupeError, TroupeError } from '../base/error.ts'
 import type { BackupPosition } from '../driver/native/backup/backup.ts'
+import { checkBackup } from '../driver/native/backup/check.ts'
 import { type BackupBlock, BackupDecoder, BackupEncoder, TITLE } from '../driver/native/backup/format.ts'
+import { type FileLock, lockFile } from '../platform/disk/file-lock.ts'
 import { OutputError } from './output.ts'
 
 const CHUNK_BYTES = 1024 * 1024
@@ -17,7 +20,7 @@ export interface BackupTarget {
   readonly bytes: number
   write(block: BackupBlock): Promise<void>
   finish(): Promise<void>
-  /** Releases the file, which stays unfinished. */
+  /** Releases the file. Without `finish` before, it stays unfinished. */
   close(): Promise<void>
 }
 
@@ -43,10 +46,33 @@ export function outputTarget(write: (bytes: Uint8Array) => Promise<void>): Backu
   }
 }
 
-/** Opens the file of a backup. A part of an interrupted backup stays, if the file has any. */
+/**
+ * Opens the file of a backup. A part of an interrupted backup stays, if the file has any. Rejects with `CONFLICT` while
+ * another command writes it.
+ */
 export async function openBackupFile(path: string): Promise<BackupTarget> {
-  const partial = `${path}.partial`
-  const file = await attempt(path, () => open(partial, 'a+', 0o600))
+  const lock = await lockFile(path)
+  // Without a lock, only a name that nobody else knows is safe. No later command can continue such a file.
+  const partial = lock === undefined ? `${path}.${randomUUID()}.partial` : `${path}.partial`
+  let file: FileHandle | undefined
+  try {
+    file = await attempt(path, () => open(partial, 'a+', 0o600))
+    return await fileTarget(file, { path, partial, lock })
+  } catch (error) {
+    await file?.close()
+    lock?.release()
+    throw error
+  }
+}
+
+interface Place {
+  readonly path: string
+  readonly partial: string
+  readonly lock: FileLock | undefined
+}
+
+async function fileTarget(file: FileHandle, place: Place): Promise<BackupTarget> {
+  const { path, partial, lock } = place
   const known = await attempt(path, () => readPosition(file))
   const encoder = new BackupEncoder(known.checksum)
   let bytes = known.end
@@ -62,6 +88,7 @@ export async function openBackupFile(path: string): Promise<BackupTarget> {
     },
     write: (block) =>
       attempt(path, async () => {
+        lock?.check()
         if (block.type === 'header') {
           // Empty the file first, because a backup begins with its header.
           await file.truncate(0)
@@ -70,20 +97,32 @@ export async function openBackupFile(path: string): Promise<BackupTarget> {
         }
         await put(encoder.encode(block))
       }),
-    finish: () =>
-      attempt(path, async () => {
-        await file.sync()
-        await file.close()
-        await rename(partial, path)
-        const directory = await open(dirname(path))
-        await directory.sync()
-        await directory.close()
-      }),
+    finish: () => attempt(path, () => publish(file, place)),
     close: async () => {
-      await file.close()
-      if (bytes <= TITLE.length) await rm(partial, { force: true })
+      try {
+        await file.close()
+        if (lock === undefined || bytes <= TITLE.length) await rm(partial, { force: true })
+      } finally {
+        lock?.release()
+      }
     },
   }
+}
+
+/** Reads the file back, and gives it its name if it is a whole backup. */
+async function publish(file: FileHandle, { path, partial, lock }: Place): Promise<void> {
+  await file.sync()
+  await checkBackup(() => readChunks(file)).catch((cause: unknown) => {
+    if (!isTroupeError(cause)) throw cause
+    const message = `the disk or another program has changed ${partial}, so ${path} stays as it was: back up again`
+    throw new TroupeError('DATA_DAMAGED', message, { cause })
+  })
+  await file.close()
+  lock?.check()
+  await rename(partial, path)
+  const directory = await open(dirname(path))
+  await directory.sync()
+  await directory.close()
 }
 
 interface Known {

@@ -17,7 +17,17 @@ export interface Condition {
 }
 
 export type EventualCall =
-  | { readonly type: 'read'; readonly map: string; readonly key: string; readonly isNewest: boolean }
+  | {
+      readonly type: 'read'
+      readonly map: string
+      readonly key: string
+      readonly isNewest: boolean
+      /**
+       * If given, the node ignores `after`, and answers once it has compared its data with all members but these. Nodes of
+       * version 0.2.0 ignore this field.
+       */
+      readonly without?: readonly string[]
+    }
   | {
       readonly type: 'write'
       readonly write: Write
@@ -48,6 +58,9 @@ export function writeEventualRequest(writer: ByteWriter, request: EventualCall, 
     writer.text(request.map)
     writer.text(request.key)
     writer.u8(request.isNewest ? 1 : 0)
+    if (request.without === undefined) return
+    writer.u32(request.without.length)
+    for (const node of request.without) writer.text(node)
   } else if (request.type === 'scan') {
     const { map, from, until, isNewest, isContested } = request.selection
     writer.text(map)
@@ -74,8 +87,13 @@ export function readEventualRequest(bytes: Uint8Array, buffer: BufferView = new 
     const until = reader.u53()
     return { type, after, waitMs, until, write: readPlainWrite(reader, buffer.view) ?? readWrite(reader) }
   }
-  if (type === 'read')
-    return { type, after, waitMs, map: reader.text(), key: reader.text(), isNewest: reader.u8() === 1 }
+  if (type === 'read') {
+    const read = { type, after, waitMs, map: reader.text(), key: reader.text(), isNewest: reader.u8() === 1 }
+    if (reader.remaining === 0) return read
+    const without: string[] = []
+    for (let left = reader.u32(); left > 0; left--) without.push(reader.text())
+    return { ...read, without }
+  }
   if (type === 'list') return { type, after, waitMs }
   if (type === 'load') {
     const map = reader.text(KEY_LIMIT_BYTES)

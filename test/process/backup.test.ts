@@ -47,13 +47,14 @@ test('a cluster of three nodes that is written to can be backed up, and restored
   await writing
   expect(saved.stderr).not.toContain('troupe:')
   expect(JSON.parse(saved.stdout)).toMatchObject({ file, bytes: statSync(file).size })
+  expect(JSON.parse(saved.stdout).leftOut).toContainEqual(expect.stringContaining("'troupe plan'"))
   expect(existsSync(`${file}.partial`)).toBe(false)
 
   const other = await startEmptyNode()
   const restored = await troupe(['restore', file, '--paused'], other)
   expect(restored.stderr).not.toContain('troupe:')
   expect(restored.stdout).toMatch(
-    /in 16 shards, as of .*\nQUEUE +WAITING +DELAYED +DEAD\njobs +2 +0 +0\nall queues are paused/,
+    /in 16 shards, as of .*\n(left out: .*\n)+QUEUE +WAITING +DELAYED +DEAD\njobs +2 +0 +0\nall queues are paused/,
   )
   expect((await troupe(['map', 'get', 'things', 'key-499'], other)).stdout).toBe(`${'x'.repeat(1000)}\n`)
   expect((await troupe(['maps'], other)).stdout).toContain('things  501')

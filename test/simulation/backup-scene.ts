@@ -20,12 +20,16 @@ export function operator(scene: Scene): Operator {
 }
 
 /** Backs up the cluster. Calls `seen` after each block. */
-export async function backUp(scene: Scene, seen: (blocks: number) => void = () => {}): Promise<readonly Uint8Array[]> {
+export async function backUp(
+  scene: Scene,
+  seen: (blocks: number) => void = () => {},
+  without: readonly string[] = [],
+): Promise<readonly Uint8Array[]> {
   const { driver } = operator(scene)
   const collect = async (): Promise<readonly Uint8Array[]> => {
     const encoder = new BackupEncoder()
     const parts = [TITLE]
-    for await (const block of driver.backups.blocks({ timeout: 60_000 })) {
+    for await (const block of driver.backups.blocks({ timeout: 60_000, without })) {
       parts.push(encoder.encode(block))
       seen(parts.length - 1)
     }

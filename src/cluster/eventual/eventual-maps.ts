@@ -117,6 +117,8 @@ export class EventualMaps {
    */
   #home: number | undefined
   readonly #startedAt: Millis
+  /** When this node last began comparisons for a backup. */
+  #hurriedAt: Millis = Number.NEGATIVE_INFINITY
   /** The time of the wall clock minus that of the monotonic clock. */
   #wallOffset = 0
 
@@ -322,12 +324,31 @@ export class EventualMaps {
       // Changes that are still missing after a comparison with all members are lost.
       const isComplete = since < completeAt
       const { seen } = this.#replica
-      if (this.#mustSettle(request, now)) this.#waiting.push(one)
+      if (request.type === 'read' && request.without !== undefined) this.#answerCompared(one, request.without, time)
+      else if (this.#mustSettle(request, now)) this.#waiting.push(one)
       else if (this.#hasAllFor(request)) this.#answer(one, request, time)
       else if (isComplete && request.after.every((dot) => seen.has(dot))) this.#answer(one, request, time)
       else if (isComplete) source.reply(id, REPLY.refused, LOST)
       else if (now >= deadline) source.reply(id, REPLY.refused, this.#behind(request))
       else this.#waiting.push(one)
+    }
+  }
+
+  /** Answers the read of a backup once this node has all changes that the other members had when the read arrived. */
+  #answerCompared(one: Waiting, without: readonly string[], time: Time): void {
+    const { self } = this.#ports
+    const members = this.#ports.members()
+    const missing = members.filter(
+      (node) => node !== self && !without.includes(node) && this.#exchange.confirmedAt([node]) < one.since,
+    )
+    if (missing.length === 0 && members.includes(self)) this.#answer(one, one.request, time)
+    else if (time.now >= one.deadline) one.source.reply(one.id, REPLY.refused, neededForBackup(missing, without))
+    else {
+      this.#waiting.push(one)
+      if (time.now < this.#hurriedAt + REVIEW_MS && one.since <= this.#hurriedAt) return
+      this.#hurriedAt = time.now
+      this.#exchange.compareSince(one.since, time.now)
+      this.#ports.schedule()
     }
   }
 
@@ -393,6 +414,16 @@ export class EventualMaps {
     this.#ports.conflicted(this.#replica.aging.conflicts.size)
     this.#store()
   }
+}
+
+function neededForBackup(missing: readonly string[], without: readonly string[]): Uint8Array {
+  if (missing.length === 0) return refusal('TIMEOUT', 'this node does not know the members yet: try again')
+  return refusal(
+    'TIMEOUT',
+    `the backup needs ${missing.join(' and ')}, because any member can have the only copy of writes to eventually ` +
+      'consistent maps. Start the missing nodes, allow more time, or leave such writes out with ' +
+      `--without ${[...without, ...missing].join(',')}`,
+  )
 }
 
 function needsMemory(step: EventualStep): boolean {

@@ -4,7 +4,7 @@ import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import { isTroupeError } from '../../base/error.ts'
 import { type Clock, DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
 import type { MapSize } from '../../command/status.ts'
-import { readDots } from '../../protocol/causality/dot.ts'
+import { type Dot, readDots } from '../../protocol/causality/dot.ts'
 import type { Stamp } from '../../protocol/causality/hybrid-clock.ts'
 import type { Page, Selection } from '../../protocol/eventual/reading.ts'
 import type { Write } from '../../protocol/eventual/step.ts'
@@ -77,6 +77,8 @@ const WRITE: Verb<WrittenAnswer> = {
 }
 
 const PAGE_ENTRIES = 1000
+/** A change that no node has ever made. */
+const NO_CHANGE: Dot = { life: 0, number: 1 }
 
 /**
  * How long a write may be under way, at least. A node that gets it later does not execute it, and the write is sent again
@@ -190,7 +192,22 @@ export class NativeEventualMaps implements EventualMaps {
     }
   }
 
-  list(options: CallOptions): Promise<readonly MapSize[]> {
+  /**
+   * Returns the changes that all members but `without` have now, as a value for `after`. Rejects with `TIMEOUT`, which
+   * names the members that have not answered.
+   */
+  async allChanges(without: readonly string[], options: CallOptions): Promise<readonly Dot[]> {
+    const read = { type: 'read', map: '', key: '', isNewest: true } as const
+    try {
+      return (await this.#submit(READ, {}, { ...read, without }, { ...options, after: [NO_CHANGE] })).seen
+    } catch (error) {
+      // A node of version 0.2.0 has searched all members for the change, and so has their changes now.
+      if (!isTroupeError(error, 'CONFLICT')) throw error
+      return (await this.#submit(READ, {}, read, options)).seen
+    }
+  }
+
+  list(options: EventualOptions): Promise<readonly MapSize[]> {
     return this.#submit(LIST, {}, { type: 'list' }, options)
   }
 

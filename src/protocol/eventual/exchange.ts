@@ -171,6 +171,12 @@ export class Exchange {
     }
   }
 
+  /** Begins a comparison with each replica whose last one began before `since`, unless one is under way. */
+  compareSince(since: Millis, now: Millis): void {
+    for (const [name, peer] of this.#peers)
+      if (peer.confirmedAt < since && peer.handoff === undefined && peer.own === undefined) this.#begin(name, peer, now)
+  }
+
   received(from: string, frame: Uint8Array, now: Millis): void {
     const peer = this.#peers.get(from)
     if (peer === undefined) return

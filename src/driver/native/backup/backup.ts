@@ -8,7 +8,7 @@ import { type Random, randomId } from '../../../base/random.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import { COPY_ANSWER, type CopyRequest, writeCopyRequest } from '../../../wire/copy.ts'
 import { OPERATION } from '../../../wire/request.ts'
-import type { CallOptions } from '../../contract.ts'
+import type { CallOptions, EventualOptions } from '../../contract.ts'
 import { Bodies, leaderVerb } from '../route/body.ts'
 import { Operation } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
@@ -38,6 +38,11 @@ const COPY = leaderVerb<CopyAnswer>(OPERATION.copy, (bytes) => {
   return { state: reader.u8(), part: reader.raw(reader.remaining) }
 })
 
+export interface BackupOptions extends CallOptions {
+  /** The members that need not answer. Writes to eventually consistent maps that only they have are left out. */
+  readonly without?: readonly string[]
+}
+
 /** Where an interrupted backup continues. */
 export interface BackupPosition {
   readonly header: BackupHeader
@@ -60,7 +65,8 @@ export class Backup {
    *
    * @param from where an earlier backup has stopped; it begins again if the cluster does not have its copies any more
    */
-  async *blocks(options: CallOptions, from?: BackupPosition): AsyncGenerator<BackupBlock> {
+  async *blocks({ without = [], ...options }: BackupOptions, from?: BackupPosition): AsyncGenerator<BackupBlock> {
+    const after = await this.#ports.eventualMaps.allChanges(without, options)
     let position = from
     for (let attempt = 1; ; attempt++) {
       if (position === undefined) {
@@ -68,10 +74,10 @@ export class Backup {
         position = { header, parts: Array.from({ length: header.shards }, () => 0) }
         yield { type: 'header', ...header }
       }
-      const parts = yield* this.#content(position, options)
+      const parts = yield* this.#content(position, { ...options, after })
       await this.#inAll(shardsOf(position.header), { step: 'end', backup: position.header.backup, part: 0 }, options)
       if (parts !== undefined) {
-        yield { type: 'ending', parts }
+        yield { type: 'ending', parts, without }
         return
       }
       if (attempt >= ATTEMPTS) throw unsettled()
@@ -82,7 +88,7 @@ export class Backup {
   /** Yields the missing parts of all shards, and all entries. Returns the numbers of parts; undefined if a copy is gone. */
   async *#content(
     { header, parts }: BackupPosition,
-    options: CallOptions,
+    options: EventualOptions,
   ): AsyncGenerator<BackupBlock, readonly number[] | undefined> {
     const { backup } = header
     const counts = [...parts]

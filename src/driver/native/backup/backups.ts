@@ -2,7 +2,7 @@
 
 import type { CallOptions } from '../../contract.ts'
 import type { Router } from '../route/router.ts'
-import { Backup, type BackupPorts, type BackupPosition } from './backup.ts'
+import { Backup, type BackupOptions, type BackupPorts, type BackupPosition } from './backup.ts'
 import type { OpenBackup } from './check.ts'
 import type { RestoredMaps } from './entries.ts'
 import type { BackupBlock } from './format.ts'
@@ -18,7 +18,7 @@ export class NativeBackups {
   }
 
   /** Yields the blocks of a backup: see `Backup.blocks`. */
-  blocks(options: CallOptions = {}, from?: BackupPosition): AsyncGenerator<BackupBlock> {
+  blocks(options: BackupOptions = {}, from?: BackupPosition): AsyncGenerator<BackupBlock> {
     return this.#backup.blocks(options, from)
   }
 

@@ -1,13 +1,11 @@
 import { TroupeError } from '../../../base/error.ts'
-import { BackupDecoder, type BackupHeader, type ReadBlock } from './format.ts'
+import { BackupDecoder, type BackupEnding, type BackupHeader, type ReadBlock } from './format.ts'
 
 /** Reads the backup from its beginning. It is read twice: the whole is checked before anything is changed. */
 export type OpenBackup = () => AsyncIterable<Uint8Array>
 
-export interface CheckedBackup {
+export interface CheckedBackup extends Required<BackupEnding> {
   readonly header: BackupHeader
-  /** The number of parts of each shard. */
-  readonly parts: readonly number[]
   /** The position of the last header, which voids all blocks before it. */
   readonly from: number
   /** The position after the last first block with entries, which voids all such blocks before it. */
@@ -18,16 +16,16 @@ export interface CheckedBackup {
 /** Reads a whole backup. Throws if it is damaged, incomplete, or has another format. */
 export async function checkBackup(open: OpenBackup): Promise<CheckedBackup> {
   let header: BackupHeader | undefined
-  let found: readonly number[] = []
+  let ending: BackupEnding = { parts: [] }
   let [from, entriesFrom, bytes] = [0, 0, 0]
   for await (const { block, end } of blocksOf(open)) {
     if (block.type === 'header') [header, from] = [block, end]
-    else if (block.type === 'ending') found = block.parts
+    else if (block.type === 'ending') ending = block
     else if (block.type === 'entries' && block.part === 0) entriesFrom = end
     bytes = end
   }
   if (header === undefined) throw new TroupeError('DATA_DAMAGED', 'the backup has no header: use another backup')
-  return { header, parts: found, from, entriesFrom, bytes }
+  return { header, parts: ending.parts, without: ending.without ?? [], from, entriesFrom, bytes }
 }
 
 /** Yields the blocks of a backup. Throws if it is damaged or incomplete. */

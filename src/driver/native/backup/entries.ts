@@ -6,7 +6,7 @@ import { SLOT_BYTES } from '../../../base/hash-range.ts'
 import { isHashRanged } from '../../../base/ranged-name.ts'
 import { readItems, writeItems } from '../../../wire/eventual.ts'
 import { checkWhole } from '../../contract/eventual-parts.ts'
-import type { CallOptions, EventualEntry, Maps } from '../../contract.ts'
+import type { CallOptions, EventualEntry, EventualOptions, Maps } from '../../contract.ts'
 import type { NativeEventualMaps } from '../eventual.ts'
 import type { NativeRegisters } from '../registers.ts'
 import type { BackupBlock, BackupEntries } from './format.ts'
@@ -49,18 +49,18 @@ export class EntryBlocks {
   }
 }
 
-/** Yields the entries of the maps without a leader, each as it is when it is read. */
+/** Yields the entries of the maps without a leader, each as it is when it is read. Any node that answers has `after`. */
 export async function* leaderlessBlocks(
   maps: LeaderlessMaps,
   blocks: EntryBlocks,
-  options: CallOptions,
+  { after = [], ...options }: EventualOptions,
 ): AsyncGenerator<BackupBlock> {
   for await (const { map, key, value } of maps.registers.all(ALL, { ...options, limit: Number.POSITIVE_INFINITY })) {
     blocks.add('register', { map, key }).blob(value)
     yield* blocks.take()
   }
-  for (const { name } of await maps.eventualMaps.list(options)) {
-    for await (const { key, items } of allEntries(maps.eventualMaps, name, options)) {
+  for (const { name } of await maps.eventualMaps.list({ ...options, after })) {
+    for await (const { key, items } of allEntries(maps.eventualMaps, name, { ...options, after })) {
       checkWhole(name, key, items)
       writeItems(blocks.add('eventual', { map: name, key }), items)
       yield* blocks.take()
@@ -111,6 +111,6 @@ function ignoreConflict(error: unknown): void {
   if (!isTroupeError(error, 'CONFLICT')) throw error
 }
 
-function allEntries(maps: NativeEventualMaps, map: string, options: CallOptions): AsyncIterable<EventualEntry> {
+function allEntries(maps: NativeEventualMaps, map: string, options: EventualOptions): AsyncIterable<EventualEntry> {
   return maps.scan(map, ALL, { ...options, isNewest: false, isContested: false, limit: Number.POSITIVE_INFINITY })
 }

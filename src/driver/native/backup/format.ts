@@ -52,13 +52,20 @@ export interface BackupEntries {
   readonly entries: Uint8Array
 }
 
+/** The last block. */
+export interface BackupEnding {
+  /** The number of parts of each shard. */
+  readonly parts: readonly number[]
+  /** The members whose writes to eventually consistent maps may be missing. Absent before version 0.3.0. */
+  readonly without?: readonly string[]
+}
+
 /** A header begins the backup. A further one begins it again, and voids all blocks before it. */
 export type BackupBlock =
   | ({ readonly type: 'header' } & BackupHeader)
   | ({ readonly type: 'part' } & BackupPart)
   | ({ readonly type: 'entries' } & BackupEntries)
-  /** The last block, with the number of parts of each shard. */
-  | { readonly type: 'ending'; readonly parts: readonly number[] }
+  | ({ readonly type: 'ending' } & BackupEnding)
 
 export class BackupEncoder {
   #checksum: number
@@ -142,7 +149,7 @@ export class BackupDecoder {
     const isFirst = this.#last === undefined
     if (kind === KIND.header) return { type: 'header', ...headerOf(content) }
     if (isFirst || this.#last === 'ending') throw damaged(`its block at byte ${this.#at} is out of place`, this.#at)
-    if (kind === KIND.ending) return { type: 'ending', ...(readJson(content) as { readonly parts: readonly number[] }) }
+    if (kind === KIND.ending) return { type: 'ending', ...(readJson(content) as BackupEnding) }
     const reader = new ByteReader(content)
     if (kind === KIND.entries) return { type: 'entries', part: reader.u32(), entries: reader.raw(reader.remaining) }
     return { type: 'part', shard: reader.u32(), part: reader.u32(), frames: reader.raw(reader.remaining) }
