@@ -1,8 +1,10 @@
 /** `troupe repair` and `troupe recover`: accept the loss of data, by name, on the directory of a stopped node. */
 
-import { planRecovery, recoverDirectory } from '../cluster/node/recover-directory.ts'
+import type { KeyPoint } from '../base/key-interval.ts'
+import { recoverDirectory } from '../cluster/node/recover-directory.ts'
+import { planRecovery, type Recovery } from '../cluster/node/recovery-plan.ts'
 import { type ExaminedDirectory, examineDirectory, giveUpDamage } from '../cluster/node/repair-directory.ts'
-import { currentOperator, lastWriteIn, newDirectoryName, withIdleDirectory } from '../platform/disk/idle-directory.ts'
+import { currentOperator, newDirectoryName, withIdleDirectory } from '../platform/disk/idle-directory.ts'
 import { HELP_FLAG } from './client-command.ts'
 import type { Command, Terminal } from './command.ts'
 import type { CommandLine } from './command-line.ts'
@@ -55,7 +57,7 @@ const recover: Command = {
   ],
   notes: [
     `Use this only if a majority of the nodes will never return: otherwise start them. Stop all nodes that are left, and
-choose the one that wrote last.`,
+choose the one whose shards have the highest terms, and then the highest indexes.`,
     `The node becomes a new cluster with the data that it has. Nodes and clients of the old cluster never mix with it, even
 if the lost nodes return. To add them again, start them with empty data directories.`,
   ],
@@ -63,20 +65,15 @@ if the lost nodes return. To add them again, start them with empty data director
     const path = line.parameter(0)
     return withIdleDirectory(path, async (directory) => {
       const plan = await planRecovery(directory)
-      const lastWrite = lastWriteIn(path, directory.disk.list()).toISOString()
       const accepted = line.text('without')
       if (accepted !== undefined) checkNames(line, 'without', { accepted, present: plan.others })
       const order = { directory: newDirectoryName(), now: Date.now(), ...currentOperator() }
       const record = accepted === undefined ? undefined : await recoverDirectory(directory, order)
       if (line.has('json')) {
-        await terminal.print(json({ ...plan, lastWrite, isRecovered: record !== undefined, record }))
+        await terminal.print(json({ ...plan, isRecovered: record !== undefined, record }))
         return EXIT.done
       }
-      await terminal.print(
-        `${plan.node} has a copy of ${plan.kept.length} shards, as of ${lastWrite}. Later writes may be lost.`,
-      )
-      if (plan.lost.length > 0)
-        await terminal.print(`It has no copy of these shards, which begin empty: ${plan.lost.join(', ')}`)
+      await printPlan(plan, terminal)
       await terminal.print(
         accepted === undefined
           ? `Nothing was changed. To go on without the others: troupe recover ${path} --without ${plan.others.join(',')}`
@@ -88,6 +85,29 @@ if the lost nodes return. To add them again, start them with empty data director
 }
 
 export const RESCUE_COMMANDS: readonly Command[] = [repair, recover]
+
+async function printPlan(plan: Recovery, terminal: Terminal): Promise<void> {
+  const { node, kept, lost, partial, lostKeys, positions, lastWrite, registers } = plan
+  const rows = positions.map(({ shard, term, index }) => [shard, term, index].map(String))
+  const time = lastWrite === undefined ? '' : `, as of ${lastWrite}`
+  const empty = lost.filter((shard) => !partial.includes(shard))
+  const lines = [
+    columns([['SHARD', 'TERM', 'INDEX'], ...rows]),
+    `${node} has a copy of ${kept.length} shards${time}. Later writes may be lost.`,
+    ...(empty.length > 0 ? [`It has no copy of these shards, which begin empty: ${empty.join(', ')}`] : []),
+    ...(partial.length > 0 ? [`It has only early writes of these shards: ${partial.join(', ')}`] : []),
+    ...lostKeys.map(
+      ({ from, until }) =>
+        `It may lack all keys of maps with ranges from ${pointText(from)} to ${until ? pointText(until) : 'the end'}.`,
+    ),
+    `It has ${registers} Paxos registers. It lacks each write of a register that it has missed, however old.`,
+  ]
+  for (const text of lines) await terminal.print(text)
+}
+
+function pointText({ map, key }: KeyPoint): string {
+  return map === '' ? 'the beginning' : `the key '${key}' of '${map}'`
+}
 
 function shardsOf({ lost }: ExaminedDirectory): readonly string[] {
   return [...new Set(lost.map(({ shard }) => String(shard)))]
@@ -106,14 +126,20 @@ function checkNames(
 }
 
 async function printDamage(examined: ExaminedDirectory, line: CommandLine, terminal: Terminal): Promise<void> {
-  const { lost, node, others } = examined
+  const { lost, covered, node, others } = examined
   const isAccepted = line.text('lose') !== undefined
   if (line.has('json')) {
     await terminal.print(json({ ...examined, isAccepted }))
     return
   }
+  for (const { shard, file } of covered) {
+    await terminal.print(
+      `${file} is damaged, but shard ${shard} starts from its image, and the node then writes the file again. ` +
+        'Do not delete the files image-* and cold-*.',
+    )
+  }
   if (lost.length === 0) {
-    await terminal.print(`${node}: no data is damaged`)
+    await terminal.print(`${node}: no data is ${covered.length === 0 ? 'damaged' : 'lost'}`)
     return
   }
   const rows = lost.map(({ shard, entries, file, offset }) => [

@@ -3,7 +3,7 @@ import { required } from '../../src/base/assert.ts'
 import { TroupeError } from '../../src/base/error.ts'
 import type { GroupId, NodeId } from '../../src/base/identity.ts'
 import type { Group } from '../../src/cluster/group/group.ts'
-import { giveUpDamage } from '../../src/cluster/node/repair-directory.ts'
+import { examineDirectory, giveUpDamage } from '../../src/cluster/node/repair-directory.ts'
 import { defineMap, defineQueue } from '../../src/index.ts'
 import { ShardSet } from '../../src/machine/shard/shard-set.ts'
 import type { Troupe } from '../../src/runtime/troupe.ts'
@@ -352,12 +352,31 @@ test('a node that an operator has made a cluster of its own starts from its imag
   await expectData([node])
 })
 
+test('`repair` gives nothing up for a damaged snapshot with an intact image, and the node soon writes the snapshot again', async () => {
+  await begin()
+  const [snapshot = ''] = filesOf(ALONE, 'snapshot')
+  await stop(ALONE, async (disk) => {
+    disk.flip(snapshot, 2000)
+    const examined = await examineDirectory({ disk, salt: 1 })
+    expect(examined).toMatchObject({ lost: [], covered: [{ shard: 0, file: snapshot }] })
+    await giveUpDamage({ disk, salt: 1 })
+  })
+  expect(await start(ALONE)).toEqual(['image'])
+  await expectData()
+  await scene.pass(70_000)
+  await stop(ALONE, async (disk) => {
+    expect(await examineDirectory({ disk, salt: 1 })).toMatchObject({ lost: [], covered: [] })
+  })
+})
+
 test('after an operator has given up a damaged snapshot, a node does not bring back its data from the image', async () => {
   await begin()
   const [snapshot = ''] = filesOf(ALONE, 'snapshot')
-  await stop(ALONE, (disk) => {
+  await stop(ALONE, async (disk) => {
     disk.flip(snapshot, 2000)
-    return giveUpDamage({ disk, salt: 1 })
+    disk.flip(largestCold(disk), 100)
+    expect(await examineDirectory({ disk, salt: 1 })).toMatchObject({ lost: [{ shard: 0 }] })
+    await giveUpDamage({ disk, salt: 1 })
   })
   const storage = scene.cluster.storageOf(ALONE)
   const computer = scene.application().computer

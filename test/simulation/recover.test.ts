@@ -1,6 +1,12 @@
 import { afterEach, expect, test } from 'vitest'
+import { required } from '../../src/base/assert.ts'
 import type { NodeId } from '../../src/base/identity.ts'
-import { crdt, defineMap, defineQueue } from '../../src/index.ts'
+import { planRecovery, type Recovery } from '../../src/cluster/node/recovery-plan.ts'
+import { examineDirectory, openData } from '../../src/cluster/node/repair-directory.ts'
+import { LOCAL_GROUP } from '../../src/host/local-log.ts'
+import { toPromise } from '../../src/host/to-promise.ts'
+import { crdt, defineMap, defineQueue, type Troupe } from '../../src/index.ts'
+import { ORIGIN } from '../../src/protocol/core.ts'
 import { Scene } from './scene.ts'
 
 const map = defineMap<number>('m')
@@ -8,6 +14,24 @@ const queue = defineQueue<number>('q')
 let scene: Scene
 
 afterEach(() => scene.close())
+
+/** Stops all nodes, and returns what `troupe recover` says about one. */
+async function planOf(node: NodeId): Promise<Recovery> {
+  let plan: Recovery | undefined
+  for (const each of scene.cluster.nodes) scene.cluster.crash(each)
+  await scene.cluster.storageOf(node).whileStopped(async (disk) => {
+    plan = await planRecovery({ disk, salt: 1 })
+  })
+  return required(plan, 'a plan')
+}
+
+/** Stops all nodes, and lets one go on alone. Returns an application of that node. */
+async function recovered(node: NodeId): Promise<Troupe> {
+  for (const each of scene.cluster.nodes) scene.cluster.crash(each)
+  await scene.cluster.recover(node)
+  scene.cluster.restart(node)
+  return scene.application([node]).troupe
+}
 
 test('after most nodes are lost, an operator can let one node continue as a cluster of its own, with its data and another identity', async () => {
   scene = await Scene.begin({ shards: 4 })
@@ -112,10 +136,11 @@ test.each(
     await scene.pass(500)
     for (const other of cluster.nodes) cluster.crash(other)
     await scene.pass(1000)
-    await cluster.recover(node)
-    cluster.restart(node)
-    const later = scene.application([node]).troupe
+    const { lostKeys } = await planOf(node)
+    const later = await recovered(node)
     expect((await scene.settled(later.map(events).get('a')))?.value).toBe(1)
+    if ((await scene.settled(later.map(events).get('z'))) === undefined)
+      expect(lostKeys).toMatchObject([{ from: { key: 'm' } }])
     await scene.settled(later.map(events).set('z', 2))
     await scene.settled(later.mergeMap(events, 'm'))
     for (const key of ['c', 'x']) await scene.settled(later.splitMap(events, key))
@@ -160,4 +185,103 @@ test('a node of the lost cluster does not join the recovered one by itself, even
     message: expect.stringContaining('To let the node join as a new one, empty its data directory'),
   })
   expect(cluster.status(node)?.members.map((member) => member.node)).toEqual([node])
+})
+
+const [N1, N2] = ['n1', 'n2'] as [NodeId, NodeId]
+
+test('`recover` shows earlier positions and an earlier last write for a node that has missed writes, although it ran last', async () => {
+  scene = await Scene.begin()
+  const { cluster } = scene
+  const { troupe } = scene.application()
+  await scene.settled(troupe.map(map).set('a', 1))
+  await scene.pass(500)
+  cluster.crash(N1)
+  await scene.settled(troupe.map(map).set('b', 1))
+  const ahead = await planOf(N2)
+  await scene.restart(N1, 1000)
+  const behind = await planOf(N1)
+  expect([behind.kept, ahead.kept]).toEqual([[0], [0]])
+  expect(Date.parse(behind.lastWrite ?? '')).toBeLessThan(Date.parse(ahead.lastWrite ?? ''))
+  expect(behind.positions[1]?.index).toBeLessThan(ahead.positions[1]?.index ?? 0)
+})
+
+test('`recover` does not count the shards that a new node was still copying as kept', async () => {
+  scene = await Scene.begin({ shards: 4 })
+  const { troupe } = scene.application()
+  await scene.settled(troupe.changeMoves({ bytesPerSecond: 65_536 }))
+  const texts = troupe.map(defineMap<string>('texts'))
+  const written = await scene.settled(
+    Promise.all(Array.from({ length: 60 }, (_, at) => texts.set(`k${at}`, 'x'.repeat(40_000)))),
+  )
+  const { id } = scene.cluster.roster.create()
+  scene.cluster.restart(id)
+  await scene.pass(3000)
+  const { groups } = await scene.settled(troupe.status())
+  expect(groups.filter(({ shard, move }) => shard !== 'meta' && move !== undefined)).not.toEqual([])
+  const { kept } = await planOf(id)
+  const later = (await recovered(id)).map(defineMap<string>('texts'))
+  const reads = written.flatMap(({ receipt }, at) => (kept.includes(Number(receipt.shard)) ? later.get(`k${at}`) : []))
+  expect((await scene.settled(Promise.all(reads))).filter((found) => found === undefined)).toEqual([])
+})
+
+test('`repair` names a damaged range shard, and `recover` names its keys', async () => {
+  scene = await Scene.begin({ delayMs: 1 })
+  const { cluster } = scene
+  const { troupe } = scene.application()
+  const events = defineMap<string>('events', { sharding: 'range' })
+  await scene.settled(troupe.map(events).set('z', 'marked value'))
+  await scene.settled(troupe.splitMap(events, 'm'))
+  await scene.pass(1000)
+  expect(await planOf(N1)).toMatchObject({ kept: [0, 1, 2], lostKeys: [] })
+  await cluster.storageOf(N1).whileStopped(async (disk) => {
+    for (const name of disk.list().filter((file) => file.startsWith('log-'))) {
+      const file = disk.open(name)
+      const at = Buffer.from(file.read(0, file.size)).lastIndexOf('marked value')
+      if (at >= 0) disk.flip(name, at)
+    }
+    expect(await examineDirectory({ disk, salt: 1 })).toMatchObject({ lost: [{ shard: 2 }] })
+  })
+  expect(await planOf(N1)).toMatchObject({ partial: [2], lostKeys: [{ from: { key: 'm' } }] })
+})
+
+test('a recovered node lacks the register writes that it has missed, and does not give out their revisions again', async () => {
+  scene = await Scene.begin()
+  const map = scene.application([N2]).troupe.map(flags)
+  await scene.settled(map.set('a', 1))
+  await scene.pass(500)
+  scene.cluster.crash(N1)
+  await scene.settled(map.set('missed', 1))
+  let last = 0n
+  for (const value of [2, 3, 4]) last = (await scene.settled(map.set('a', value))).revision
+  await scene.restart(N1, 1000)
+  expect(await planOf(N1)).toMatchObject({ registers: 1 })
+  const later = (await recovered(N1)).map(flags)
+  expect(await scene.settled(later.get('missed'))).toBeUndefined()
+  expect((await scene.settled(later.set('a', 5))).revision).toBeGreaterThan(last)
+})
+
+test('registers work after a recovery from a node whose store of registers was lost', async () => {
+  scene = await Scene.begin()
+  await scene.settled(scene.application().troupe.map(flags).set('a', 1))
+  await scene.pass(500)
+  scene.cluster.crash(N1)
+  await scene.cluster.storageOf(N1).whileStopped(async (disk) => {
+    const { log } = await openData({ disk, salt: 1 })
+    log.stage(LOCAL_GROUP.paxos, { type: 'snapshot', position: ORIGIN, chain: 0 })
+    await toPromise((done) => log.commit(done))
+  })
+  const later = (await recovered(N1)).map(flags)
+  await scene.settled(later.set('a', 2))
+  expect((await scene.settled(later.get('a')))?.value).toBe(2)
+})
+
+test('a node that has missed writes goes on alone from its snapshot', async () => {
+  scene = await Scene.begin({ logBytes: 64 * 1024 })
+  const texts = scene.application().troupe.map(defineMap<string>('texts'))
+  for (let at = 0; at < 100; at++) await scene.settled(texts.set(`k${at}`, 'x'.repeat(1000)))
+  await scene.pass(3000)
+  scene.cluster.crash(N1)
+  await scene.settled(texts.set('missed', ''))
+  const later = await recovered(N1)
+  expect(await scene.settled(later.maps())).toMatchObject([{ keys: 100 }])
 })

@@ -3,62 +3,33 @@
  * The new cluster has another identity, so that nodes of the old one, and their clients, never mix with it.
  */
 
-import { TroupeError } from '../../base/error.ts'
 import type { GroupId, NodeId } from '../../base/identity.ts'
 import { META_GROUP } from '../../base/identity.ts'
 import { BatchWriter } from '../../command/batch.ts'
 import { CharterFile } from '../../host/directory/charter-file.ts'
 import { nameFile } from '../../host/directory/data-directory.ts'
-import { LOCAL_GROUP, LocalLog } from '../../host/local-log.ts'
 import { LoggedStore } from '../../host/local-store.ts'
-import type { LogDevice, RecoveredGroup, SnapshotHeader } from '../../host/log-device.ts'
+import type { LogDevice } from '../../host/log-device.ts'
 import type { Disk } from '../../host/port.ts'
 import type { SnapshotFiles } from '../../host/snapshot/snapshot-files.ts'
 import { toPromise } from '../../host/to-promise.ts'
-import type { LogPosition } from '../../protocol/core.ts'
 import { encodeConfiguration } from '../../protocol/raft/configuration.ts'
 import type { Entry } from '../../protocol/raft/message.ts'
-import { allRanges, type FirstNode } from '../../sharding/ranges.ts'
+import type { FirstNode } from '../../sharding/ranges.ts'
 import type { ShardMap } from '../../sharding/shard-map.ts'
 import { listOf, type MemberList } from '../../wire/member.ts'
 import { type RecoveryRecord, recoveryCommands } from '../group/meta.ts'
-import { EMPTY, reaches } from '../group/recovered-log.ts'
+import { EMPTY } from '../group/recovered-log.ts'
 import { keepRegisters } from '../paxos/kept-registers.ts'
 import { type Charter, encodeCharter } from './charter.ts'
 import { assignments, withoutLostMoves } from './recover-ranges.ts'
 import { type IdleDirectory, openData, readOwner } from './repair-directory.ts'
-
-export interface Recovery {
-  readonly node: NodeId
-  /** The other members of the old cluster. */
-  readonly others: readonly string[]
-  /** The shards of which this node has a copy. It may lack the last writes, and keys that were moving. */
-  readonly kept: readonly number[]
-  /** The shards of which this node has no copy. They begin empty. */
-  readonly lost: readonly number[]
-}
+import { copiesOf, lastPositionOf, newerSnapshot, registersIn } from './stored-data.ts'
 
 export interface RecoveryOrder extends Pick<RecoveryRecord, 'user' | 'host'> {
   /** A new random name of the data directory. */
   readonly directory: string
   readonly now: number
-}
-
-/** Says what a recovery from this directory would keep and lose. Changes nothing. */
-export async function planRecovery(directory: IdleDirectory): Promise<Recovery> {
-  const { charter, identity } = readOwner(directory.disk)
-  const { node } = identity
-  const others = charter.members.members.map((member) => member.node).filter((other) => other !== node)
-  const { shardMap } = charter
-  const shards = [
-    ...(shardMap?.shards ?? []).entries(),
-    ...new Map(allRanges(shardMap?.ranges).map(({ shard, group }) => [shard as number, group] as const)),
-  ]
-  const placed = new Map(charter.shardMap?.groups.map(({ group, replicas }) => [group, replicas]))
-  const isHere = (group: GroupId): boolean => placed.get(group)?.includes(node) === true
-  const kept = shards.filter(([, group]) => isHere(group)).map(([shard]) => shard)
-  const lost = shards.filter(([, group]) => !isHere(group)).map(([shard]) => shard)
-  return { node, others, kept, lost }
 }
 
 /**
@@ -73,18 +44,24 @@ export async function recoverDirectory(directory: IdleDirectory, order: Recovery
   const { log, snapshots } = await openData(directory)
   const store = (next: Charter): Promise<void> =>
     toPromise((done) => new CharterFile(disk).replace(encodeCharter(next), done))
-  const changed = withoutOthers(charter, identity.node, name)
+  const copies = copiesOf(disk, { log, snapshots })
+  const settled = { ...charter, shardMap: charter.shardMap && withoutLostMoves(charter.shardMap, copies.whole) }
+  const changed = withoutOthers(settled, identity.node, name)
   const { membership } = changed
   const members = charter.members.members.map((member) =>
     member.node === identity.node ? { ...member, directory: name } : member,
   )
-  await store({ ...charter, membership, members: { ...charter.members, members } })
+  // A repeated recovery must find the same whole copies, although the directory has another name then.
+  const found = { caughtUp: [...copies.whole], left: (charter.shardMap?.groups ?? []).map(({ group }) => group) }
+  await store({ ...charter, ...found, membership, members: { ...charter.members, members } })
   await renameDirectory(disk, name)
-  const registers = registersIn(log, snapshots)
-  const acceptors = keepRegisters(new LoggedStore(registers), identity.node, directory.salt)
+  const registers = registersIn({ log, snapshots })
+  const acceptors = keepRegisters(new LoggedStore(registers), { node: identity.node, life: directory.salt }, now)
   registers.flush()
   const groups = [META_GROUP, ...(changed.shardMap?.groups ?? []).map((placed) => placed.group)]
-  const lastIndexes = Object.fromEntries(groups.map((group) => [group, lastIndexOf(log, snapshots, group)]))
+  const lastIndexes = Object.fromEntries(
+    groups.map((group) => [group, lastPositionOf({ log, snapshots }, group).index]),
+  )
   const record = { at: now, user, host, members: members.map(({ node }) => node), lastIndexes }
   for (const group of groups) {
     const commands =
@@ -95,15 +72,6 @@ export async function recoverDirectory(directory: IdleDirectory, order: Recovery
   await new Promise<void>((resolve) => log.close(resolve))
   await store(changed)
   return record
-}
-
-function registersIn(log: LogDevice, snapshots: SnapshotFiles): LocalLog {
-  const isIdle = (): never => {
-    throw new TroupeError('INTERNAL', 'a stopped node has no timers: please report this bug')
-  }
-  const scheduler = { at: isIdle, defer: isIdle }
-  const ports = { log, snapshots, scheduler, whenCommitted: isIdle, guard: isIdle }
-  return new LocalLog(ports, { group: LOCAL_GROUP.paxos, isVolatile: false })
 }
 
 /**
@@ -123,7 +91,7 @@ function withoutOthers(charter: Charter, node: NodeId, directory: string): Chart
   return {
     ...charter,
     membership: { founders, founded: true },
-    shardMap: charter.shardMap && ownedBy(withoutLostMoves(charter.shardMap, node), { node, directory }),
+    shardMap: charter.shardMap && ownedBy(charter.shardMap, { node, directory }),
     members: { ...listOf(founders), version: charter.members.version + LATER },
     incarnations: [],
     isOutdated: false,
@@ -176,34 +144,13 @@ const TERMS_LATER = 1024
 /** Appends a change of members to the log of a group, in a later term than all others of the old cluster. */
 function becomeOnlyVoter(log: LogDevice, snapshots: SnapshotFiles, { group, node, payload }: NewVoter): void {
   const recovered = log.recovered.get(group) ?? EMPTY
-  const snapshot = newerSnapshot(recovered, snapshots, group)
+  const snapshot = newerSnapshot({ log, snapshots }, group)
   if (snapshot !== undefined) log.stage(group, { type: 'snapshot', position: snapshot.position, chain: snapshot.chain })
-  const last = snapshot?.position ?? endOf(recovered)
+  const last = lastPositionOf({ log, snapshots }, group)
   const term = Math.max(recovered.term, last.term) + TERMS_LATER
   log.stage(group, { type: 'hard-state', term, vote: node })
   const configuration = encodeConfiguration({ incoming: [node], outgoing: [], learners: [] })
   const entries: Entry[] = [{ index: last.index + 1, term, kind: 'configuration', payload: configuration }]
   if (payload !== undefined) entries.push({ index: last.index + 2, term, kind: 'command', payload })
   log.stage(group, { type: 'entries', entries })
-}
-
-/** The index of the last entry of a group that a node has, in its log or in a snapshot that replaces the log. */
-function lastIndexOf(log: LogDevice, snapshots: SnapshotFiles, group: GroupId): number {
-  const recovered = log.recovered.get(group) ?? EMPTY
-  return (newerSnapshot(recovered, snapshots, group)?.position ?? endOf(recovered)).index
-}
-
-/** The header of a group's newest snapshot, if the log does not reach that snapshot. */
-function newerSnapshot(
-  recovered: RecoveredGroup,
-  snapshots: SnapshotFiles,
-  group: GroupId,
-): SnapshotHeader | undefined {
-  const snapshot = snapshots.newest(group)
-  snapshot?.close()
-  return snapshot === undefined || reaches(recovered, snapshot.header.position) ? undefined : snapshot.header
-}
-
-function endOf({ start, log }: RecoveredGroup): LogPosition {
-  return { index: start.index + log.length, term: log.at(-1)?.term ?? start.term }
 }

@@ -3,15 +3,14 @@
  * lost, and the node's shard map may not say how far the move had come.
  */
 
-import type { GroupId, NodeId } from '../../base/identity.ts'
+import type { GroupId } from '../../base/identity.ts'
 import { assignCommand, retakeCommand, sealCommand } from '../../command/interval.ts'
 import { withoutMove, withTaken } from '../../sharding/range-plan.ts'
 import { allRanges, intervalsOf, NO_RANGES } from '../../sharding/ranges.ts'
 import type { ShardMap } from '../../sharding/shard-map.ts'
 
-/** Ends the moves of which the node lacks a shard. Their keys belong to the shard that it has. */
-export function withoutLostMoves(map: ShardMap, node: NodeId): ShardMap {
-  const groups = new Set(map.groups.filter(({ replicas }) => replicas.includes(node)).map(({ group }) => group))
+/** Ends the moves of which the node lacks a shard. Their keys belong to the shard whose group is among `groups`. */
+export function withoutLostMoves(map: ShardMap, groups: ReadonlySet<GroupId>): ShardMap {
   const kept = new Set(allRanges(map.ranges).flatMap(({ shard, group }) => (groups.has(group) ? shard : [])))
   let settled = map
   for (const { number, source, shard } of map.ranges?.moves ?? []) {

@@ -2,15 +2,17 @@
 
 import { TroupeError } from '../../base/error.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../base/identity.ts'
+import { hasIntactImage } from '../../host/cold/intact-image.ts'
 import { CharterFile } from '../../host/directory/charter-file.ts'
 import { readIdentity, saltsOf } from '../../host/directory/data-directory.ts'
 import { isLocal } from '../../host/local-log.ts'
+import { readOnlyLog } from '../../host/log/read-only-log.ts'
 import { inspectLog, type LogOptions, openLog } from '../../host/log/write-ahead-log.ts'
 import type { LogDevice, Loss } from '../../host/log-device.ts'
 import type { Disk } from '../../host/port.ts'
 import { SnapshotFiles } from '../../host/snapshot/snapshot-files.ts'
 import { toPromise } from '../../host/to-promise.ts'
-import type { ShardMap } from '../../sharding/shard-map.ts'
+import { type ShardMap, shardsByGroup } from '../../sharding/shard-map.ts'
 import { type Charter, decodeCharter, encodeCharter } from './charter.ts'
 
 /** A shard that has lost writes. */
@@ -32,6 +34,8 @@ export interface ExaminedDirectory {
   /** The other members of the cluster, which may have the lost data. */
   readonly others: readonly string[]
   readonly lost: readonly LostWrites[]
+  /** The damaged snapshots that lose nothing, because the node starts from images. */
+  readonly covered: readonly Pick<LostWrites, 'shard' | 'file'>[]
 }
 
 /** A data directory that no node uses. */
@@ -45,19 +49,49 @@ export interface IdleDirectory {
 
 /** Reads everything in a data directory, and changes nothing. */
 export async function examineDirectory(directory: IdleDirectory): Promise<ExaminedDirectory> {
-  const { disk } = directory
-  const { charter, identity } = readOwner(disk)
-  const snapshots = new SnapshotFiles(disk)
-  snapshots.verify()
-  const { loss } = await inspectLog(optionsOf(directory, snapshots))
+  const { charter, identity } = readOwner(directory.disk)
+  const { loss, covered } = await readData(directory)
   const others = charter.members.members.map(({ node }) => node).filter((node) => node !== identity.node)
-  const lost = loss === undefined ? [] : lostWrites(loss, charter.shardMap)
+  const found = loss === undefined ? [] : lostWrites(loss, charter.shardMap)
+  const missing = missingWrites(charter).filter(({ shard }) => found.every((other) => other.shard !== shard))
   return {
     node: identity.node,
     cluster: identity.cluster,
     others,
-    lost: lost.length > 0 ? lost : missingWrites(charter),
+    lost: [...found, ...missing],
+    covered: [...covered].flatMap(([group, { details }]) =>
+      shardsOf(group, charter.shardMap).map((shard) => ({ shard, file: String(details.file) })),
+    ),
   }
+}
+
+interface CheckedSnapshots {
+  readonly snapshots: SnapshotFiles
+  /** The errors of the damaged snapshots that a start does not need, because their groups have images. */
+  readonly covered: ReadonlyMap<GroupId, TroupeError>
+}
+
+/** Reads the log and the snapshots of a directory, and changes nothing. */
+export async function readData(
+  directory: IdleDirectory,
+): Promise<CheckedSnapshots & { readonly log: LogDevice; readonly loss: Loss | undefined }> {
+  const checked = await checkSnapshots(directory)
+  const inspected = await inspectLog(optionsOf(directory, checked.snapshots))
+  return { ...checked, log: readOnlyLog(directory.disk, inspected), loss: inspected.loss }
+}
+
+/** Reads all snapshots. A damaged one counts as missing, unless the node can start from an image. */
+async function checkSnapshots(directory: IdleDirectory): Promise<CheckedSnapshots> {
+  const { disk } = directory
+  const snapshots = new SnapshotFiles(disk)
+  const covered = new Map<GroupId, TroupeError>()
+  let log: LogDevice | undefined
+  for (const [group, error] of snapshots.findDamaged()) {
+    log ??= readOnlyLog(disk, await inspectLog(optionsOf(directory, snapshots)))
+    if (await hasIntactImage(disk, group, { log, snapshots })) covered.set(group, error)
+    else snapshots.reject(group, error)
+  }
+  return { snapshots, covered }
 }
 
 /** Gives up everything that is damaged. The node then starts with what is left, and votes again. */
@@ -77,8 +111,7 @@ export async function openData(
   directory: IdleDirectory,
   accept?: (loss: Loss) => Promise<void>,
 ): Promise<{ readonly log: LogDevice; readonly snapshots: SnapshotFiles }> {
-  const snapshots = new SnapshotFiles(directory.disk)
-  snapshots.verify()
+  const { snapshots } = await checkSnapshots(directory)
   const log = await openLog({ ...optionsOf(directory, snapshots), ...(accept && { accept }) })
   snapshots.follow(log)
   return { log, snapshots }
@@ -107,10 +140,11 @@ function missingWrites({ isOutdated, damaged, shardMap }: Charter): readonly Los
   return damaged.flatMap(({ group }) => shardsOf(group, shardMap).map((shard) => ({ shard, ...place })))
 }
 
-function shardsOf(group: GroupId, shardMap: ShardMap | undefined): readonly (number | 'meta' | 'local')[] {
+function shardsOf(group: GroupId, shardMap: ShardMap | undefined): readonly LostWrites['shard'][] {
   if (group === META_GROUP) return ['meta']
   if (isLocal(group)) return ['local']
-  return [...(shardMap?.shards ?? []).entries()].filter(([, owner]) => owner === group).map(([shard]) => shard)
+  // Without its shard map, the node cannot tell which shards the group has.
+  return (shardMap && shardsByGroup(shardMap).get(group)) ?? ['all']
 }
 
 function lostWrites({ error, groups }: Loss, shardMap: ShardMap | undefined): readonly LostWrites[] {

@@ -10,7 +10,7 @@
 import type { NodeId } from '../../base/identity.ts'
 import type { Clock, Millis } from '../../base/time.ts'
 import type { Term } from '../../protocol/core.ts'
-import { type Acceptors, allAcceptors, hasLife } from '../../protocol/paxos/acceptors.ts'
+import { type Acceptors, allAcceptors, firstFloor, hasLife } from '../../protocol/paxos/acceptors.ts'
 import type { Groups } from '../group/groups.ts'
 import { appliedAcceptors, proposeAcceptors } from '../group/meta.ts'
 import { staying } from '../member/plan.ts'
@@ -72,7 +72,8 @@ export class AcceptorChanges {
     this.#since ??= clock.now()
     const isLate = clock.now() - this.#since > FIRST_MS
     const { members, memberList } = groups
-    return nextAcceptors({ acceptors, nodes: staying(memberList), members, reports: this.#reports, isLate })
+    const next = nextAcceptors({ acceptors, nodes: staying(memberList), members, reports: this.#reports, isLate })
+    return next === undefined || acceptors !== undefined ? next : { ...next, floor: firstFloor(clock.wallTime()) }
   }
 }
 

@@ -166,7 +166,7 @@ export class ColdFiles implements ColdStore {
 
   /** @param createBytes see `Disk.open` */
   #open(size: number, createBytes?: number): ColdFile {
-    const name = `cold-${size}`
+    const name = coldName(size)
     const file = this.#disk.open(name, createBytes)
     this.#files[size] = { name, file, blockBytes: roomOf(size), holders: [], vacant: [], checksums: [] }
     return this.#files[size]
@@ -248,6 +248,11 @@ export class ColdFiles implements ColdStore {
       { details: { file, offset } },
     )
   }
+}
+
+/** The name of the file for blocks of a size class. */
+export function coldName(size: number): string {
+  return `cold-${size}`
 }
 
 interface ColdFile {

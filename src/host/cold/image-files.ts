@@ -49,20 +49,17 @@ export class ImageFiles {
 
   /** Deletes the images that are outdated or damaged. Call this once, before any is opened. */
   async check(log: Pick<LogDevice, 'recovered' | 'chainAt'>, snapshots: Pick<SnapshotStore, 'newest'>): Promise<void> {
-    for (const { group, header } of this.#images.values()) {
-      const { index } = header.position
-      const snapshot = snapshots.newest(group)
-      snapshot?.close()
-      // An earlier state would delete pieces of large payloads that the snapshot needs.
-      const isNewest = snapshot !== undefined && snapshot.header.position.index <= index
-      if (!isNewest || !log.recovered.has(group) || log.chainAt(group, index) !== header.chain) this.remove(group)
-    }
+    for (const image of this.#images.values()) if (!isCurrent(image, log, snapshots)) this.remove(image.group)
     const damaged = await this.cold.findDamaged([...this.#unchecked.values()].flat())
     this.#unchecked.clear()
     for (const { group, blocks } of this.#images.values()) {
       if (blocks.some((block) => damaged.has(block)))
         this.discard(group, 'the cold files are damaged, or a power failure has lost their last writes')
     }
+  }
+
+  get isEmpty(): boolean {
+    return this.#images.size === 0
   }
 
   find(group: GroupId): Image | undefined {
@@ -165,6 +162,20 @@ export function makeRoomAfter(error: unknown, disk: Disk): boolean {
     for (const name of names) disk.remove(name)
   })
   return refusal === undefined && names.length > 0
+}
+
+/** Whether the log has the last entry of an image, and the snapshot is not newer. */
+export function isCurrent(
+  { group, header }: Pick<Image, 'group' | 'header'>,
+  log: Pick<LogDevice, 'recovered' | 'chainAt'>,
+  snapshots: Pick<SnapshotStore, 'newest'>,
+): boolean {
+  const { index } = header.position
+  const snapshot = snapshots.newest(group)
+  snapshot?.close()
+  // An earlier state would delete pieces of large payloads that the snapshot needs.
+  const isNewest = snapshot !== undefined && snapshot.header.position.index <= index
+  return isNewest && log.recovered.has(group) && log.chainAt(group, index) === header.chain
 }
 
 function nameOf({ group, header }: Image): string {

@@ -87,14 +87,20 @@ export class SnapshotFiles implements SnapshotStore {
     for (const name of this.#disk.list()) if (this.#isLeftOver(name)) this.#disk.remove(name)
   }
 
-  /** Reads all snapshots completely. Those that are damaged count as missing from now on. */
-  verify(): void {
+  /** Reads all snapshots completely, and returns the errors of those that are damaged. */
+  findDamaged(): ReadonlyMap<GroupId, TroupeError> {
+    const found = new Map<GroupId, TroupeError>()
     for (const [group, index] of this.#newest) {
       const error = this.#damageOf(group, index, true)
-      if (error === undefined) continue
-      this.#damaged.set(group, { index, error })
-      this.#newest.delete(group)
+      if (error !== undefined) found.set(group, error)
     }
+    return found
+  }
+
+  /** Lets the damaged snapshot of a group count as missing from now on. */
+  reject(group: GroupId, error: TroupeError): void {
+    this.#damaged.set(group, { index: required(this.#newest.get(group), 'a snapshot'), error })
+    this.#newest.delete(group)
   }
 
   discardDamaged(): void {

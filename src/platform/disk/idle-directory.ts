@@ -1,9 +1,8 @@
 /** Opens the data directory of a stopped node, to examine or repair it. */
 
 import { randomBytes } from 'node:crypto'
-import { existsSync, statSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { hostname, userInfo } from 'node:os'
-import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { TroupeError } from '../../base/error.ts'
 import type { IdleDirectory } from '../../cluster/node/repair-directory.ts'
@@ -32,12 +31,6 @@ export async function withIdleDirectory<Result>(
   } finally {
     await new Promise<void>((resolve) => disk.close(resolve))
   }
-}
-
-/** When a node last wrote to its log. */
-export function lastWriteIn(path: string, files: readonly string[]): Date {
-  const times = files.filter((name) => name.startsWith('log-')).map((name) => statSync(join(path, name)).mtimeMs)
-  return new Date(Math.max(0, ...times))
 }
 
 /** The user who runs this process, and the name of the machine. */

@@ -4,8 +4,9 @@ import { randomBytes } from 'node:crypto'
 import { setImmediate, setTimeout } from 'node:timers'
 import { crc32 } from 'node:zlib'
 import type { TroupeError } from '../../base/error.ts'
-import type { NodeId } from '../../base/identity.ts'
-import { acceptLoss, type CharterStore, replaceDamagedCharter } from '../../cluster/node/charter.ts'
+import type { GroupId, NodeId } from '../../base/identity.ts'
+import { acceptLoss, type CharterStore, decodeCharter, replaceDamagedCharter } from '../../cluster/node/charter.ts'
+import { catchDiskError } from '../../host/catch-disk-error.ts'
 import { ImageFiles, makeRoomAfter } from '../../host/cold/image-files.ts'
 import { describeLoss } from '../../host/describe-loss.ts'
 import { CharterFile } from '../../host/directory/charter-file.ts'
@@ -20,6 +21,7 @@ import { MemorySnapshots } from '../../host/snapshot/memory-snapshots.ts'
 import { SnapshotFiles } from '../../host/snapshot/snapshot-files.ts'
 import { toPromise } from '../../host/to-promise.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
+import { shardsByGroup } from '../../sharding/shard-map.ts'
 import { RealClock } from '../system/clock.ts'
 import { randomSeed } from '../system/random.ts'
 import { type Invitation, watchLock } from './directory-lock.ts'
@@ -155,7 +157,7 @@ async function diskStorage(
   const start = newStart()
   const identity = { ...(await claimDirectory(disk, { cluster: settings.cluster, node }, start)), directory }
   const snapshots = new SnapshotFiles(disk)
-  const images = openImages(disk, settings)
+  const images = openImages(disk, settings, charter)
   let log: LogDevice | undefined
   try {
     const check: LogOptions['check'] = (groups) => snapshots.check(groups)
@@ -204,11 +206,22 @@ function logOptionsOf(
   }
 }
 
-function openImages(disk: Disk, { notice }: StorageSettings): ImageFiles {
+/** Names the shards of a group, as `troupe repair` and `troupe status` do. */
+function shardsText(charter: CharterStore, group: GroupId): string {
+  let shards: readonly number[] | undefined
+  catchDiskError(() => {
+    const stored = charter.read()
+    const shardMap = stored && decodeCharter(stored).shardMap
+    shards = shardMap && shardsByGroup(shardMap).get(group)
+  })
+  return shards === undefined ? `group ${group}` : `shard ${shards.join(' and ')}`
+}
+
+function openImages(disk: Disk, { notice }: StorageSettings, charter: CharterStore): ImageFiles {
   const time = { clock: new RealClock(), scheduler: { defer: (task: () => void) => void setImmediate(task) } }
   return new ImageFiles(disk, time, (group, reason) =>
     notice?.(
-      `the node cannot use its image of group ${group}: ${reason}. Nothing is lost: the node loads the snapshot and ` +
+      `the node cannot use its image of ${shardsText(charter, group)}: ${reason}. Nothing is lost: the node loads the snapshot and ` +
         'the log instead, which takes longer.',
       'IMAGE_DISCARDED',
     ),

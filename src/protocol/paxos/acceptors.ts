@@ -1,6 +1,7 @@
 /** The acceptors of all registers. They change by joint quorums, and each change has its own epoch. */
 
 import type { NodeId } from '../../base/identity.ts'
+import type { WallMillis } from '../../base/time.ts'
 
 /**
  * A node that stores registers. If it loses them, and so forgets its promises, it becomes another acceptor with a new
@@ -22,6 +23,20 @@ export interface Acceptors {
   readonly next: readonly Acceptor[]
   /** At least the highest round of any register that was erased in earlier epochs. */
   readonly floor: number
+}
+
+/** The beginning of 2024. */
+const FIRST_TIME: WallMillis = 1_704_067_200_000
+const ROUNDS_PER_MS = 4
+/** Leaves enough rounds whose revisions are safe integers. The clock reaches it in 2089. */
+const HIGHEST_FIRST_FLOOR: number = 2 ** 43 - 2 ** 39
+
+/**
+ * The floor of the first acceptors. It follows the clock, so that a new cluster does not repeat the revisions that programs
+ * remember of an earlier one, unless a register of that one had more than 4,000 rounds a second for its whole life.
+ */
+export function firstFloor(now: WallMillis): number {
+  return Math.min(HIGHEST_FIRST_FLOOR, Math.max(0, Math.floor((now - FIRST_TIME) * ROUNDS_PER_MS)))
 }
 
 /** Whether the acceptors for which `has` is true are a quorum. */

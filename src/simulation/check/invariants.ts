@@ -50,6 +50,8 @@ export class Invariants {
   readonly #limits: ShardLimits
   readonly #hashed: number
   readonly #ledgers = new Map<GroupId, Ledger>()
+  /** The groups that have committed nothing since they forgot their history. Their snapshots are ahead of their ledgers. */
+  readonly #forgotten = new Set<GroupId>()
   readonly #seen = new Map<Group, Seen>()
   /** The log and votes that each node had on disk when it last stopped. */
   readonly #durable = new Map<NodeId, ReadonlyMap<GroupId, Durable>>()
@@ -168,8 +170,11 @@ export class Invariants {
 
   /** Notes that a stopped node becomes a new cluster, which forgets the history of each group of which it lacks entries. */
   continuesAlone(node: NodeId): void {
-    for (const [group, { decided }] of this.#ledgers)
-      if ((this.#reach.get(node)?.get(group) ?? -1) < decided) this.#ledgers.delete(group)
+    for (const [group, { decided }] of this.#ledgers) {
+      if ((this.#reach.get(node)?.get(group) ?? -1) >= decided) continue
+      this.#ledgers.delete(group)
+      this.#forgotten.add(group)
+    }
     this.restored(node)
   }
 
@@ -273,7 +278,8 @@ export class Invariants {
   #checkApplied(id: NodeId, group: Group, before: Seen | undefined): void {
     const { applied } = group
     const { decided } = this.#ledger(group.id)
-    if (applied.index > decided) {
+    if (group.isLeader && group.core.termAt(group.core.commit) === group.core.term) this.#forgotten.delete(group.id)
+    if (applied.index > decided && !this.#forgotten.has(group.id)) {
       throw new Violation(`${id} applied ${applied.index} of group ${group.id}, committed is ${decided}`)
     }
     const isDue = Math.floor(applied.index / DIGEST_EVERY) > Math.floor((before?.applied ?? 0) / DIGEST_EVERY)
