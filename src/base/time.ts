@@ -35,6 +35,15 @@ export interface Scheduler {
   at(at: Millis, task: () => void): Timer
   /** Calls `task` at the end of the event-loop turn: after all input that has already arrived, as a rule. */
   defer(task: () => void): void
+  /** Calls `task` at once, outside of the caller's `AsyncLocalStorage`. Timers and deferred tasks run outside it, too. */
+  detach?<Result>(task: () => Result): Result
+  /** Whether a test has replaced the timers. A late timer then says nothing about the event loop. */
+  readonly isFaked?: boolean
+}
+
+/** Calls `task` outside of the caller's async context, if the scheduler can do that. */
+export function detached<Result>(scheduler: Scheduler, task: () => Result): Result {
+  return scheduler.detach === undefined ? task() : scheduler.detach(task)
 }
 
 export interface TimePorts {

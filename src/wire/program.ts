@@ -6,17 +6,16 @@
  * number to programs and to other nodes. A node that relays an item replaces the number, and does not read the content.
  */
 
-import { type ByteReader, type ByteWriter, malformed } from '../base/bytes.ts'
+import { ByteReader, ByteWriter, malformed } from '../base/bytes.ts'
 
 export const ITEM = {
   /** A message to the program that the item names, or from that program. */
   message: 1,
-  /**
-   * The sender of this item has received this many more bytes (u32) of messages from the program that gets the item.
-   */
+  /** Confirms messages of the program that gets the item; see {@link Receipt}. */
   received: 2,
   /** The program has joined the others; see {@link ProgramFacts}. */
   joined: 3,
+  /** The content is {@link ROUTE_LOST} if only the route to the program is lost, so that it may return by another. */
   left: 4,
   /** All programs that joined before the receiver have been named. */
   ready: 5,
@@ -32,6 +31,8 @@ export const ITEM = {
 
 /** The size of an item's type and program number. */
 export const ITEM_HEAD_BYTES = 5
+
+export const ROUTE_LOST = 1
 
 export const MESSAGE_LIMIT_BYTES: number = 2 * 2 ** 20
 
@@ -56,6 +57,53 @@ export function writeFacts(writer: ByteWriter, facts: ProgramFacts): void {
 /** Reads the facts about a program. Copies `info`, because the facts are kept. */
 export function readFacts(reader: ByteReader): ProgramFacts {
   return { name: reader.text(), id: reader.text(), attempt: reader.u32(), info: reader.blob().slice() }
+}
+
+/**
+ * `[more u32, total u53, (session u32, other u32, from u53, home text)?]`. Programs before version 0.3.0 write and read
+ * only `more`. Their nodes relay no other type of item, so the greeting is a part of this one.
+ */
+export interface Receipt {
+  /** How many bytes of messages the sender has received since its last receipt. */
+  readonly more: number
+  /** How many it has received in the session. */
+  readonly total?: number
+  readonly greeting?: Greeting | undefined
+}
+
+/** The first thing that a program sends to another one on each new route. */
+export interface Greeting {
+  /** The sender's number for the session. */
+  readonly session: number
+  /** The receiver's number for the session; 0 if the sender does not know it yet. */
+  readonly other: number
+  /** How many bytes of the session come before the sender's next message. */
+  readonly from: number
+  /** The only node that the sender can use; `''` for a client, which can move to another node. */
+  readonly home: string
+}
+
+export function encodeReceipt({ more, total = 0, greeting }: Receipt): Uint8Array {
+  const writer = new ByteWriter(64)
+  writer.u32(more)
+  writer.u53(total)
+  if (greeting !== undefined) {
+    writer.u32(greeting.session)
+    writer.u32(greeting.other)
+    writer.u53(greeting.from)
+    writer.text(greeting.home)
+  }
+  return writer.take()
+}
+
+export function readReceipt(item: Uint8Array): Receipt {
+  const reader = new ByteReader(item, ITEM_HEAD_BYTES)
+  const more = reader.u32()
+  if (reader.remaining === 0) return { more }
+  const total = reader.u53()
+  if (reader.remaining === 0) return { more, total }
+  const greeting = { session: reader.u32(), other: reader.u32(), from: reader.u53(), home: reader.text() }
+  return { more, total, greeting }
 }
 
 export function writeHead(writer: ByteWriter, type: number, program: number): void {

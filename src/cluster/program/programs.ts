@@ -1,7 +1,7 @@
 /**
  * Tells the programs that use the cluster which other programs are connected, and relays their messages. A message is
  * lost only together with the connection of its sender or receiver, or of their nodes; then each side is told that the
- * other has left.
+ * other has left, and whether it may return by another route.
  */
 
 import { ByteReader, ByteWriter, malformed } from '../../base/bytes.ts'
@@ -11,6 +11,7 @@ import {
   ITEM,
   ITEM_HEAD_BYTES,
   programOf,
+  ROUTE_LOST,
   readFacts,
   renameProgram,
   writeFacts,
@@ -178,7 +179,7 @@ export class Programs {
     } else if (item[0] === ITEM.left) {
       const program = link.programs.get(number)
       link.programs.delete(number)
-      if (program !== undefined) this.#remove(program)
+      if (program !== undefined) this.#remove(program, item[ITEM_HEAD_BYTES] === ROUTE_LOST)
     } else if (item[0] === ITEM.alive) {
       const program = this.#byNumber.get(number)
       if (program instanceof LocalProgram) program.vouch()
@@ -207,7 +208,7 @@ export class Programs {
     const { name, id, attempt } = program.facts
     const former = this.#byId.get(id)
     if (former !== undefined && former.facts.attempt > attempt) return false
-    if (former !== undefined) this.#remove(former)
+    if (former !== undefined) this.#remove(former, true)
     const room = this.#rooms.get(name) ?? new Set()
     this.#rooms.set(name, room)
     const joined = this.#joined(program)
@@ -218,14 +219,16 @@ export class Programs {
     return true
   }
 
-  #remove(program: Program): void {
+  #remove(program: Program, mayReturn = false): void {
     if (!this.#byNumber.delete(program.number)) return
     const { name, id } = program.facts
     const room = this.#rooms.get(name)
     this.#byId.delete(id)
     room?.delete(program)
     if (room?.size === 0) this.#rooms.delete(name)
-    const left = this.#item(ITEM.left, program.number)
+    writeHead(this.#writer, ITEM.left, program.number)
+    if (mayReturn) this.#writer.u8(ROUTE_LOST)
+    const left = this.#writer.copy()
     for (const other of room ?? []) if (other instanceof LocalProgram) other.tell(left)
     if (program instanceof LocalProgram) {
       this.#locals.delete(program)
@@ -239,7 +242,7 @@ export class Programs {
   /** Tells this node's programs that those of another node have left. */
   #forget(link: NodeLink): void {
     link.session = undefined
-    for (const program of link.programs.values()) this.#remove(program)
+    for (const program of link.programs.values()) this.#remove(program, true)
     link.programs.clear()
   }
 

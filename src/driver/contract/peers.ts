@@ -55,7 +55,8 @@ export interface Membership {
  *
  * An engine promises that messages from one program to another arrive in order and at most once. If a message is lost,
  * both sides are told that the other has left, before anything later arrives. A program whose connections close is seen
- * to leave at once, and a silent one after 5 to 10 s.
+ * to leave at once, and a silent one after 5 to 10 s. An engine may keep two programs connected while it replaces a
+ * node between them.
  */
 export interface Peers {
   /** Joins the programs that have joined under the same name. The membership restores its connection by itself. */

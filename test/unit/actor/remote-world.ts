@@ -1,6 +1,7 @@
 /** Two programs at different nodes of a cluster, in virtual time. */
 
 import type { CompleteDriver } from '../../../src/driver/contract/complete.ts'
+import type { EntityDefinition } from '../../../src/entity/definition/entity.ts'
 import { createTroupe } from '../../../src/runtime/open-troupe.ts'
 import type { Troupe } from '../../../src/runtime/troupe.ts'
 import { Log } from '../../../src/telemetry/log/log.ts'
@@ -8,8 +9,8 @@ import { TestCluster } from '../cluster/cluster.ts'
 
 export interface RemoteWorld {
   readonly cluster: TestCluster
-  /** Opens a program at a node. */
-  readonly open: (node: string) => Opened
+  /** Opens a program at a node, or a client of all nodes. */
+  readonly open: (node?: string, entities?: readonly EntityDefinition[]) => Opened
   /** Advances virtual time until the promise settles, for at most a minute. */
   readonly settled: <Value>(promise: Promise<Value>) => Promise<Value>
 }
@@ -25,13 +26,13 @@ export async function openRemoteWorld(nodes: readonly string[] = ['n1', 'n2']): 
   await cluster.run(500)
   return {
     cluster,
-    open: (node) => {
-      const driver = cluster.applicationAt(node)
+    open: (node, entities = []) => {
+      const driver = node === undefined ? cluster.application(true) : cluster.applicationAt(node)
       const computer = cluster.computerOf(driver)
       const warnings: string[] = []
       const log = new Log({ wallTime: () => computer.wallTime() }, ({ message }) => warnings.push(message))
       const ports = { clock: computer, scheduler: computer, random: cluster.random.fork(), log }
-      return { troupe: createTroupe({ driver, ...ports }), driver, warnings }
+      return { troupe: createTroupe({ driver, entities, ...ports }), driver, warnings }
     },
     settled: async (promise) => {
       let isSettled = false

@@ -79,6 +79,8 @@ describe('programs at different nodes', () => {
     const cluster = new TestCluster(['n1', 'n2', 'n3'])
     const [ann, bob] = await pair(cluster)
     cluster.network.hangUp('n1' as NodeId, 'n2' as NodeId)
+    // The connection still carries frames until one of its nodes notices the break.
+    while (!cluster.events.some(({ type }) => type === 'disconnected')) await cluster.run(0.05)
     ann.say('bob', 'lost')
     bob.say('ann', 'lost')
     await cluster.run(3000)

@@ -1,12 +1,24 @@
 /** Joins other programs, through a stream to one node. */
 
 import { ByteReader, ByteWriter } from '../../../base/bytes.ts'
+import { atDeadline } from '../../../base/deadline.ts'
 import { Pace } from '../../../base/pace.ts'
 import { randomId } from '../../../base/random.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
-import { ITEM, ITEM_HEAD_BYTES, programOf, readFacts, writeFacts, writeHead } from '../../../wire/program.ts'
+import {
+  type Greeting,
+  ITEM,
+  ITEM_HEAD_BYTES,
+  programOf,
+  type Receipt,
+  ROUTE_LOST,
+  readFacts,
+  readReceipt,
+  writeFacts,
+  writeHead,
+} from '../../../wire/program.ts'
 import { NO_SHARD, OPERATION } from '../../../wire/request.ts'
-import type { Membership, PeerHandler, Peers } from '../../contract.ts'
+import type { Membership, Peer, PeerHandler, Peers } from '../../contract.ts'
 import type { Renewals } from '../deputy/deputy.ts'
 import type { BackoffPorts } from '../route/backoff.ts'
 import type { Router } from '../route/router.ts'
@@ -16,7 +28,7 @@ import { NativePeer } from './peer.ts'
 
 /** How often a program that sends nothing shows that it is alive. */
 const HEARTBEAT_MS: Millis = 1000
-/** How long a node keeps a silent program at least. */
+/** How long a node keeps a silent program at least. A session waits as long for a new route when a node is lost. */
 const SILENCE_MS: Millis = 5000
 /** The size of collected items from which on they are sent before the turn of the event loop ends. */
 const REQUEST_BYTES = 512 * 1024
@@ -49,8 +61,11 @@ class NativeMembership implements Membership, StreamHandler, Subscriber {
   readonly #router: Router
   readonly #ports: BackoffPorts
   readonly #stream: ShardStream
-  /** The other programs, by the numbers that the node has given them. */
-  readonly #peers = new Map<number, NativePeer>()
+  /** The other programs by their ids, and those with a route by the numbers that the node has given them. */
+  readonly #peers = new Map<string, NativePeer>()
+  readonly #routes = new Map<number, NativePeer>()
+  /** Whether this program can use another node when it loses its own. */
+  readonly #canMove: boolean
   readonly #outgoing = new ByteWriter(1024)
   readonly #pace = new Pace()
   readonly #leave = (): void => this.#flush()
@@ -58,6 +73,9 @@ class NativeMembership implements Membership, StreamHandler, Subscriber {
   readonly #renewals: Renewals | undefined
   #heartbeat: Timer | undefined
   #attempts = 0
+  #sessions = 0
+  /** The node of the stream, or of the lost one. */
+  #node = 'unknown'
   #isReady: () => void = () => {}
   #hasLeft: (error: unknown) => void = () => {}
   #isOver = false
@@ -67,6 +85,7 @@ class NativeMembership implements Membership, StreamHandler, Subscriber {
     this.#joining = joining
     this.#router = router
     this.#ports = ports
+    this.#canMove = router.options.direct
     this.#stream = new ShardStream({ operation: OPERATION.join, shard: NO_SHARD }, router, ports, this)
     this.ready = new Promise((resolve, reject) => {
       this.#isReady = resolve
@@ -89,40 +108,32 @@ class NativeMembership implements Membership, StreamHandler, Subscriber {
   }
 
   event(item: Uint8Array): void {
-    const { handler } = this.#joining
-    const number = programOf(item)
-    if (item[0] === ITEM.ready) {
-      this.#isReady()
-      return
-    }
-    if (item[0] === ITEM.joined) {
-      const { id, info } = readFacts(new ByteReader(item, ITEM_HEAD_BYTES))
-      const joined = new NativePeer({ id, info }, number, this.#write)
-      this.#peers.set(number, joined)
-      handler.joined(joined)
-      return
-    }
-    const peer = this.#peers.get(number)
-    if (peer === undefined) return
+    const route = programOf(item)
+    const peer = this.#routes.get(route)
     if (item[0] === ITEM.message) {
-      handler.received(peer, item.subarray(ITEM_HEAD_BYTES))
-      peer.hasReceived(item.length)
-    } else if (item[0] === ITEM.received) {
-      if (peer.confirmed(new ByteReader(item, ITEM_HEAD_BYTES).u32())) handler.hasRoom(peer)
-    } else if (item[0] === ITEM.left) {
-      this.#peers.delete(number)
-      peer.hasLeft = true
-      handler.left(peer)
+      if (peer?.admits(item.length) === true) this.#joining.handler.received(peer, item.subarray(ITEM_HEAD_BYTES))
+      return
     }
+    this.#node = this.#stream.node || this.#node
+    if (item[0] === ITEM.ready) this.#isReady()
+    else if (item[0] === ITEM.joined) this.#joined(readFacts(new ByteReader(item, ITEM_HEAD_BYTES)), route)
+    else if (peer === undefined) return
+    else if (item[0] === ITEM.received) this.#confirmed(peer, route, readReceipt(item))
+    else if (item[0] !== ITEM.left) return
+    else if (item[ITEM_HEAD_BYTES] === ROUTE_LOST && peer.greeting?.home === '') this.#await(peer)
+    else this.#drop(peer)
   }
 
   /** Handles the loss of the stream to the node. The stream opens again by itself, at this or another node. */
   lost(): void {
     this.#outgoing.length = 0
-    const lost = [...this.#peers.values()]
-    this.#peers.clear()
-    for (const peer of lost) peer.hasLeft = true
-    for (const peer of lost) if (!this.#isOver) this.#joining.handler.left(peer)
+    const peers = [...this.#routes.values()]
+    for (const peer of peers) this.#await(peer)
+    // A program that can use only the lost node has probably ended with it.
+    for (const peer of peers) {
+      const home = peer.greeting?.home
+      if (!this.#canMove || home === undefined || home === this.#node) this.#drop(peer)
+    }
   }
 
   leave(): void {
@@ -133,12 +144,50 @@ class NativeMembership implements Membership, StreamHandler, Subscriber {
     if (this.#renewals !== undefined) this.#renewals.isEnded = true
     this.#router.subscribers.delete(this)
     this.#stream.end()
-    for (const peer of this.#peers.values()) peer.hasLeft = true
+    for (const peer of this.#peers.values()) this.#drop(peer)
     this.#hasLeft(this.#router.closedError)
   }
 
   driverClosed(): void {
     this.leave()
+  }
+
+  #joined(facts: Pick<Peer, 'id' | 'info'>, route: number, greeting?: Greeting): void {
+    const known = this.#peers.get(facts.id)
+    const peer = known ?? new NativePeer(facts, ++this.#sessions, this.#write)
+    this.#peers.set(peer.id, peer)
+    this.#routes.set(route, peer)
+    if (greeting !== undefined) peer.greeted(greeting)
+    peer.connect(route, this.#canMove ? '' : this.#node)
+    if (known === undefined) this.#joining.handler.joined(peer)
+  }
+
+  #confirmed(peer: NativePeer, route: number, receipt: Receipt): void {
+    const { greeting } = receipt
+    if (greeting !== undefined && peer.greeting !== undefined && greeting.session !== peer.greeting.session) {
+      // The other program has given up the session, so messages may be lost.
+      this.#drop(peer)
+      if (!this.#isOver) this.#joined(peer, route, greeting)
+      return
+    }
+    if (greeting !== undefined) peer.greeted(greeting)
+    if (peer.confirmed(receipt)) this.#joining.handler.hasRoom(peer)
+  }
+
+  /** Keeps the session with a program whose route is lost, until there is a new route or the time is over. */
+  #await(peer: NativePeer): void {
+    this.#routes.delete(peer.route ?? 0)
+    peer.route = undefined
+    peer.patience = atDeadline(this.#ports, this.#ports.clock.now() + SILENCE_MS, () => this.#drop(peer))
+  }
+
+  #drop(peer: NativePeer): void {
+    if (peer.hasLeft) return
+    peer.hasLeft = true
+    peer.patience?.cancel()
+    this.#routes.delete(peer.route ?? 0)
+    this.#peers.delete(peer.id)
+    if (!this.#isOver) this.#joining.handler.left(peer)
   }
 
   #add(type: number, to: number, content: Uint8Array): void {

@@ -45,6 +45,11 @@ export class ShardStream implements StreamSink {
     return this.#id
   }
 
+  /** The node at which the stream is open; `''` if that is unknown. */
+  get node(): string {
+    return this.#link?.node ?? ''
+  }
+
   /** Whether the stream's node does not answer, and another one does. */
   get isStuck(): boolean {
     return this.#link?.isSilent === true && this.#router.linkTo(this.shard)?.isSilent === false
