@@ -14,7 +14,7 @@ export async function traceWork<Result>(
   work: () => Result | Promise<Result>,
   headers: RequestHeaders | undefined,
 ): Promise<Result> {
-  if (tracer?.isOn !== true) return work()
+  if (tracer?.mayTrace !== true) return work()
   const parent = headers === undefined ? tracer.scope : scopeOfRequest(headers)
   const start = (): SpanStart =>
     headers === undefined

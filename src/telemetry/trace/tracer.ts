@@ -230,17 +230,26 @@ export class Tracer implements SpanSink {
   }
 
   #toOutlet(spans: readonly SpanRecord[]): void {
-    if (this.#ports.outlet?.isWanted !== true) return
-    if (this.#finished.length === 0) this.#ports.scheduler.at(this.now + GATHER_MS, () => this.flush())
+    const { outlet } = this.#ports
+    if (outlet === undefined || outlet.isWanted === false) return
+    if (this.#finished.length === 0) this.#flushLater()
     this.#finished.push(...spans)
     if (this.#finished.length >= BATCH) this.flush()
+  }
+
+  /** Keeps up to a batch of spans until a node has said whether somebody collects them. */
+  #flushLater(): void {
+    this.#ports.scheduler.at(this.now + GATHER_MS, () => {
+      if (this.#finished.length > 0 && this.#ports.outlet?.isWanted === undefined) this.#flushLater()
+      else this.flush()
+    })
   }
 
   flush(): void {
     if (this.#finished.length === 0) return
     const spans = this.#finished
     this.#finished = []
-    this.#ports.outlet?.report(spans)
+    if (this.#ports.outlet?.isWanted === true) this.#ports.outlet.report(spans)
   }
 
   #wallTime(now: Millis): Millis {

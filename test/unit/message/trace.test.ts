@@ -22,10 +22,16 @@ interface Traced {
   readonly pass: (duration: number) => Promise<void>
 }
 
-function openTraced(isWanted = true): Traced {
+function openTraced(isWanted = true, knownAt = 0): Traced {
   const time = new EventQueue()
   const spans: SpanRecord[] = []
-  const exchange = { isWanted, report: (ended: readonly SpanRecord[]) => spans.push(...ended), collect: () => () => {} }
+  const exchange = {
+    get isWanted() {
+      return time.now() < knownAt ? undefined : isWanted
+    },
+    report: (ended: readonly SpanRecord[]) => spans.push(...ended),
+    collect: () => () => {},
+  }
   const driver = { ...memoryDriver({}, { clock: time, scheduler: time, planCron }), spans: exchange }
   const tracing = { service: 'shop', scopes: TRACE_SCOPES }
   const troupe = createTroupe({ driver, clock: time, scheduler: time, random: new SeededRandom(7), tracing })
@@ -257,3 +263,12 @@ test('the work for a change of a watch can continue the trace of the write', asy
   const named = (name: string) => spans.find((span) => span.name === name)
   expect(named('react')).toMatchObject({ traceId: named('POST /')?.traceId, parentId: named('set users')?.spanId })
 })
+
+test.each([true, false])(
+  'spans that end before a node has said whether it collects wait for that (%s)',
+  async (isWanted) => {
+    const { troupe, spans, pass } = openTraced(isWanted, 3000)
+    await Promise.all([troupe.trace('start-up', () => {}), pass(5000)])
+    expect(spans.map(({ name }) => name)).toEqual(isWanted ? ['start-up'] : [])
+  },
+)

@@ -173,13 +173,16 @@ class Bundle<Answer> {
   }
 
   #sendEach(body: Uint8Array, ports: BundlerPorts, timeout: Millis): void {
+    const whole = this.#name.timeout ?? DEFAULT_TIMEOUT_MS
     const head = body.subarray(0, this.#bounds[0])
     for (const [at, caller] of this.#callers.entries()) {
       const own = body.subarray(this.#bounds[at], this.#bounds[at + 1])
       const value = new Uint8Array(head.length + own.length)
       value.set(head)
       value.set(own, head.length)
-      ports.admit(this.#alone(caller, value), { timeout })
+      const operation = this.#alone(caller, value)
+      if (timeout < whole) operation.spent = Math.ceil(whole) - Math.ceil(timeout)
+      ports.admit(operation, { timeout })
     }
   }
 

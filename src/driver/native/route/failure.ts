@@ -14,10 +14,11 @@ export interface Reach {
 
 export function timeoutError(call: Operation<unknown>, reach: Reach): unknown {
   const operation = call.batch ?? call
+  const timeout = call.timeout + call.spent
   if (operation.mayHaveHappened) {
-    return unknownOutcome(operation, `no answer within ${call.timeout} ms`, undefined)
+    return unknownOutcome(operation, `no answer within ${timeout} ms`, undefined)
   }
-  const when = `within ${call.timeout} ms`
+  const when = `within ${timeout} ms`
   if (operation.delay !== undefined) {
     return new TroupeError('TIMEOUT', `${nameOf(operation)} gave no answer ${when}: ${operation.delay}`, {
       details: { shard: operation.shard },
@@ -33,7 +34,7 @@ export function timeoutError(call: Operation<unknown>, reach: Reach): unknown {
   if (operation.isLeaderless) {
     return new TroupeError(
       'NO_QUORUM',
-      `${nameOf(operation)} has had no leader for ${call.timeout} ms, because too few of its nodes can be reached: start missing nodes, or repair the network`,
+      `${nameOf(operation)} has had no leader for ${timeout} ms, because too few of its nodes can be reached: start missing nodes, or repair the network`,
       { details: { shard: operation.shard } },
     )
   }

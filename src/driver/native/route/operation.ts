@@ -191,6 +191,8 @@ export class Operation<Answer> {
   previous: Operation<unknown> | undefined
   next: Operation<unknown> | undefined
   timeout: Millis
+  /** The part of the caller's timeout that a refused bundle has used up. */
+  spent: Millis = 0
   deadline: Millis = 0
   /** When an operation without a deadline began. */
   endlessSince: Millis

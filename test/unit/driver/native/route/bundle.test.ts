@@ -142,7 +142,7 @@ test.each([
   expect(await values()).toEqual([0, 1])
 })
 
-test('the calls of a refused bundle have only the rest of their timeout', async () => {
+test('the calls of a refused bundle have only the rest of their timeout, and their errors name all of it', async () => {
   const { world, queue, engine, ended } = await prepare({ limit: 4096 })
   await ended(upTo(4095).map((at) => queue.send(at)))
   const begun = world.time.now()
@@ -151,6 +151,7 @@ test('the calls of a refused bundle have only the rest of their timeout', async 
   const errors = await ended(upTo(2).map((at) => queue.send(at, { timeout: 1000 })))
   expect(errors.map((error) => error?.code)).toEqual(['OUTCOME_UNKNOWN', 'OUTCOME_UNKNOWN'])
   expect(world.time.now() - begun).toBeLessThan(1100)
+  expect(errors[0]?.message).toContain('within 1000 ms')
 })
 
 test('a bundle that begins without a connection ends with its timeout', async () => {
