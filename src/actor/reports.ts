@@ -6,7 +6,7 @@ import type { Log } from '../telemetry/log/log.ts'
 import { describeReason, type ExitReason, isOrderly } from './process/exit-reason.ts'
 import type { Letter } from './process/letter.ts'
 import type { Process } from './process/process.ts'
-import type { ProgramObserver } from './process/program.ts'
+import type { KillCause, ProgramObserver } from './process/program.ts'
 import type { Target } from './process/target.ts'
 
 /** The time within which equal reports become one event of the log, with their number. */
@@ -15,6 +15,13 @@ const PAUSE_MS: Millis = 10_000
 const ORDINARY: ReadonlySet<unknown> = new Set(['normal', 'shutdown', 'killed', 'noproc', 'noconnection'])
 /** How many different reports are logged within this time at most. */
 const MOST_REPORTS = 50
+
+const KILL_CAUSES: Readonly<Record<KillCause, string>> = {
+  drain: 'the `timeout` of `drain` has passed: allow more time, or let handlers and `terminate` do less',
+  shutdown:
+    'the time `shutdown` of their supervisor has passed: allow more time, or let handlers and `terminate` do less',
+  signal: 'an exit signal came during the shutdown: give them `trapExits: true`, so that `terminate` runs',
+}
 
 interface ReportPorts {
   readonly clock: Clock
@@ -28,6 +35,8 @@ export class ActorReports implements ProgramObserver {
   readonly #repeated = new Map<string, number>()
   /** How many reports were left out because of the limit. */
   #omitted = 0
+  /** How many actors were killed just now, by cause and type. */
+  readonly #killed = new Map<string, number>()
 
   constructor(ports: ReportPorts) {
     this.#ports = ports
@@ -59,6 +68,20 @@ export class ActorReports implements ProgramObserver {
       const message = `${type} has crashed: ${this.#describe(reason)}`
       this.#report({ level: 'error', module: `actor:${type}`, code: 'ACTOR_CRASHED', message })
     } else this.#trace(type, 'ACTOR_ENDED', () => `${type} ${id} has ended: ${this.#describe(reason)}`)
+  }
+
+  /** Logs one event for the actors that end together. It waits for no timer, because the process may be about to end. */
+  killed(type: string, cause: KillCause): void {
+    const key = `${cause} ${type}`
+    const before = this.#killed.get(key) ?? 0
+    this.#killed.set(key, before + 1)
+    if (before > 0) return
+    void Promise.resolve().then(() => {
+      const count = this.#killed.get(key)
+      this.#killed.delete(key)
+      const message = `actors of the type ${type} have ended without their clean-up (${count}), because ${KILL_CAUSES[cause]}`
+      this.#report({ level: 'warn', module: `actor:${type}`, code: 'ACTOR_KILLED', message })
+    })
   }
 
   discarded(letter: Letter, { type }: Pick<Target, 'type'>, why: string): void {

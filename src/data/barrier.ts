@@ -2,6 +2,7 @@
 
 import { JoinedSignal } from '../base/aborts.ts'
 import { checkFunction, checkInteger } from '../base/argument.ts'
+import { atDeadline } from '../base/deadline.ts'
 import { isTroupeError, TroupeError } from '../base/error.ts'
 import { standing } from '../driver/contract/standing.ts'
 import type { CallOptions } from '../driver/contract.ts'
@@ -179,11 +180,11 @@ async function until<Value>(
   holds: (value: Value | undefined) => boolean,
   { signal, timeout }: CallOptions,
 ): Promise<void> {
-  const { clock, scheduler, aborts } = parts
+  const { clock, aborts } = parts
   const ending = new JoinedSignal(aborts, [signal])
   const late = (): void =>
     ending.abort(new TroupeError('TIMEOUT', `the latch or barrier '${key}' did not open in time: allow more time`))
-  const timer = timeout === undefined ? undefined : scheduler.at(clock.now() + timeout, late)
+  const timer = timeout === undefined ? undefined : atDeadline(parts, clock.now() + timeout, late)
   const call = { signal: ending.signal }
   try {
     while (!(await retryOutages(parts, call, () => changedUntil(map, key, holds, ending.signal))));

@@ -1,6 +1,7 @@
 /** Waits on behalf of a call, until it times out or is aborted, and repeats calls during an outage. */
 
 import { type Aborts, JoinedSignal } from '../base/aborts.ts'
+import { atDeadline, timeLeft } from '../base/deadline.ts'
 import { isTroupeError, type Outcome, TroupeError } from '../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type TimePorts } from '../base/time.ts'
 import type { CallOptions } from '../driver/contract.ts'
@@ -40,8 +41,9 @@ export async function within<Result>(
   promised: PromiseLike<Result>,
   what: string,
   { signal, deadline, outcome = 'failed' }: CallEnd,
-  { scheduler, aborts }: Pick<WaitingParts, 'scheduler' | 'aborts'>,
+  parts: WaitingParts,
 ): Promise<Result> {
+  const { aborts } = parts
   let end = (): void => {}
   const over = new Promise<never>((_, reject) => {
     const late = (): void =>
@@ -50,7 +52,7 @@ export async function within<Result>(
           outcome,
         }),
       )
-    const timer = deadline === undefined ? undefined : scheduler.at(deadline, late)
+    const timer = deadline === undefined ? undefined : atDeadline(parts, deadline, late)
     const aborted = (): void => reject(signal?.reason)
     if (signal?.aborted === true) aborted()
     else if (signal !== undefined) aborts.add(aborted, signal)
@@ -75,7 +77,7 @@ export async function afterwards<Value, Options extends CallOptions, Result>(
 ): Promise<Result> {
   const end = endOfCall(parts, options)
   const value = await within(promised, what, end, parts)
-  return use(value, { ...options, timeout: Math.max(0, end.deadline - parts.clock.now()) })
+  return use(value, { ...options, timeout: timeLeft(end.deadline, parts.clock.now()) })
 }
 
 /**

@@ -39,6 +39,7 @@ import { loadOpenTelemetry } from './otel/otel.ts'
 import { type ProgramMeters, processUsage, startCounting } from './otel/thread-meters.ts'
 import { tracingOf } from './otel/tracing.ts'
 import { reporter } from './reporter.ts'
+import { detach } from './system/async-context.ts'
 import { RealClock, RealScheduler } from './system/clock.ts'
 import { FakeableClock } from './system/fakeable-clock.ts'
 import { ProcessLog } from './system/process-log.ts'
@@ -99,6 +100,11 @@ export async function open(
   options: OpenOptions | DriverOptions | DriversOptions = {},
   hooks: OpenHooks = {},
 ): Promise<Troupe> {
+  // A Troupe serves all requests, also if the first of them opens it.
+  return detach(() => openTroupe(options, hooks))
+}
+
+async function openTroupe(options: OpenOptions | DriverOptions | DriversOptions, hooks: OpenHooks): Promise<Troupe> {
   refuseWhileImporting()
   const settings = withAbsolutePaths(parseOptions(options, process.env))
   const log = new ProcessLog(settings)

@@ -1,6 +1,7 @@
 /** Ends a Troupe: at once, or after its work is finished. */
 
 import type { Program } from '../actor/process/program.ts'
+import { stopActors } from '../actor/process/stop.ts'
 import type { Programs } from '../actor/remote/programs.ts'
 import type { Aborts } from '../base/aborts.ts'
 import { LONGEST_MS } from '../base/argument.ts'
@@ -13,7 +14,7 @@ import type { Working } from '../message/parts.ts'
 /** The parts of a Troupe that must end with it. */
 interface Running {
   readonly driver: Pick<CompleteDriver, 'settled' | 'close'>
-  readonly actors: Pick<Program, 'stop' | 'kill'>
+  readonly actors: Program
   readonly programs: Pick<Programs, 'leave'>
 }
 
@@ -92,7 +93,7 @@ export class Ending {
     const handled = [...this.workers].map((worker) => worker.drain({ timeout: Math.min(timeout, LONGEST_MS) }))
     this.end(closing())
     await Promise.allSettled(handled)
-    await waitAtMost(this.#ports, left(), actors.stop())
+    await stopActors(actors, left())
     await waitAtMost(this.#ports, left(), driver.settled())
     await drain?.(left())
   }

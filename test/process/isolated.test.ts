@@ -98,3 +98,16 @@ test('the start of an isolated actor fails with the error of its thread', async 
   const application = defineActor('application', { isolate: opening, state: () => 0, handlers: {} })
   await expect(troupe.spawn(application)).rejects.toMatchObject({ code: 'CONFLICT' })
 })
+
+test('an isolated actor gets its input and each message as they were when they were sent, also while it starts', async () => {
+  const reused = [1]
+  const starting = troupe.spawn(worker, { input: reused as never, name: 'one' })
+  const give = (value: number): unknown => {
+    reused[0] = value
+    return troupe.whereis<typeof worker>('one')?.call.give(reused)
+  }
+  const early = [give(2), give(3)]
+  const one = await starting
+  expect(await Promise.all([...early, give(4), give(5)])).toEqual([[2], [3], [4], [5]])
+  expect(await one.call.add(0)).toBe('10')
+})

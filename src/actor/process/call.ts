@@ -1,5 +1,6 @@
 /** Calls: messages whose sender waits for a reply, for a limited time. */
 
+import { atDeadline } from '../../base/deadline.ts'
 import type { Clock, Millis, Scheduler, Timer } from '../../base/time.ts'
 import { LETTER, Letter } from './letter.ts'
 
@@ -129,7 +130,7 @@ export class Line {
   }
 
   #arm(at: Millis): void {
-    this.#timer = this.#deadlines.scheduler.at(at, () => this.#expire())
+    this.#timer = atDeadline(this.#deadlines, at, () => this.#expire())
   }
 
   #expire(): void {

@@ -27,7 +27,7 @@ export class Letter {
   /** The handler for which a cast or call is meant; otherwise empty. */
   readonly name: string
   /** The message, or the arguments of a cast or call. */
-  readonly content: unknown
+  content: unknown
   /** The next letter of the mailbox, while this one is in it. */
   next: Letter | undefined = undefined
   /** The approximate size of the letter in the mailbox; 0 until it is known. */

@@ -1,6 +1,7 @@
 /** Processes without a definition: one function, which reads its mailbox itself. */
 
 import { checkDurationOrInfinity, checkFunction } from '../../base/argument.ts'
+import { atDeadline } from '../../base/deadline.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis, Timer } from '../../base/time.ts'
 import { Call } from './call.ts'
@@ -170,7 +171,7 @@ class PlainProcess extends Process {
       }
       this.#wait(receiver)
       if (timeout === Number.POSITIVE_INFINITY || this.#receiver !== receiver) return
-      receiver.timer = this.after(timeout, () => {
+      receiver.timer = atDeadline(this.world, this.world.clock.now() + timeout, () => {
         // A message may have come in time, while other processes had their turns.
         if (this.phase === 'scheduled') this.turn()
         if (this.#receiver !== receiver) return
@@ -178,7 +179,7 @@ class PlainProcess extends Process {
         reject(
           new TroupeError(
             'TIMEOUT',
-            `no matching message came for \`receive\` within ${timeout} ms: check what was sent, or allow more time`,
+            `no matching message came for \`receive\` of ${this.type} ${this.id} within ${timeout} ms: check what was sent, or allow more time`,
           ),
         )
       })

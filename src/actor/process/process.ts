@@ -131,6 +131,11 @@ export abstract class Process implements Target {
     return this.phase === 'ended'
   }
 
+  /** Whether the process has a clean-up that has not finished. */
+  get owesCleanUp(): boolean {
+    return false
+  }
+
   /** Prepares the process for its first letter. If this throws or rejects, the process has never run. */
   abstract start(input: unknown): unknown
 
@@ -184,6 +189,10 @@ export abstract class Process implements Target {
 
   unlink(other: Target): void {
     if (this.#links?.delete(other) === true) other.removeLink(this)
+  }
+
+  unlinkAll(others: ReadonlySet<Target>): void {
+    for (const other of this.#links ?? []) if (others.has(other)) this.unlink(other)
   }
 
   addLink(other: Target): void {
@@ -327,5 +336,6 @@ function fullError({ type, id }: Target): TroupeError {
   return new TroupeError(
     'OVERLOADED',
     `the mailbox of ${type} ${id} is full: send it fewer messages, or share the work among more actors`,
+    { details: { actor: id } },
   )
 }

@@ -3,7 +3,7 @@
 import { Aborts } from '../../base/aborts.ts'
 import { TroupeError } from '../../base/error.ts'
 import { type Random, randomId } from '../../base/random.ts'
-import type { Clock, Millis, Scheduler } from '../../base/time.ts'
+import { type Clock, detached, type Millis, type Scheduler } from '../../base/time.ts'
 import type { Log } from '../../telemetry/log/log.ts'
 import type { HandlerMeters } from '../../telemetry/metric/handler-meters.ts'
 import { OTHER } from '../../telemetry/metric/meters.ts'
@@ -12,10 +12,9 @@ import { type Call, Deadlines, type Party } from './call.ts'
 import { hopelessCall, waitingCalls, waitingCycle } from './deadlock.ts'
 import type { Blueprint, ProcessBody } from './definition.ts'
 import type { ExitReason } from './exit-reason.ts'
-import { LETTER, Letter } from './letter.ts'
+import type { Letter } from './letter.ts'
 import { Losses } from './lost-messages.ts'
 import type { Home, Isolate, Process, ProcessKind, Tally } from './process.ts'
-import { referenceTo } from './reference.ts'
 import type { Target } from './target.ts'
 
 /** How long processes run before the event loop gets a turn for input and timers. */
@@ -27,6 +26,12 @@ const TURN_MS: Millis = 4
 const STEPS_PER_LOOK = 32
 /** How many types of processes are counted by name. Applications may make a definition for each customer. */
 const MOST_TALLIES = 1000
+
+/**
+ * Why an actor has ended without its clean-up: the `timeout` of a drain or the `shutdown` of a child has passed, or an
+ * exit signal has ended it during a drain.
+ */
+export type KillCause = 'drain' | 'shutdown' | 'signal'
 
 /** Receives the events of a program's processes. */
 export interface ProgramObserver {
@@ -42,6 +47,8 @@ export interface ProgramObserver {
   gaveUp(supervisor: Process, child: string): void
   /** Called when a process has ended. `hasRun` is false if its start failed. */
   ended(process: Process, hasRun: boolean): void
+  /** Called in addition for an actor that could not clean up at an orderly stop. */
+  killed?(type: string, cause: KillCause): void
   /** Called when a message was lost, because nobody will handle it. */
   discarded(letter: Letter, target: Pick<Target, 'type'>, why: string): void
 }
@@ -109,6 +116,8 @@ export class Program implements Home {
   #turnTime = 0
   /** The messages to processes of this program that were lost. */
   readonly losses: Losses = new Losses()
+  /** Whether the program shuts down in an orderly way. */
+  isStopping = false
   #ends: Process[] = []
   #isAnnouncing = false
   #waiting: ReadonlyMap<Party, Call> | undefined = undefined
@@ -235,30 +244,20 @@ export class Program implements Home {
     this.#live.delete(process)
     if (process.name !== undefined) this.#names.delete(process.name)
     this.observer.ended(process, hasRun)
+    if (this.isStopping && hasRun && process.owesCleanUp && process.reason !== 'killed')
+      this.observer.killed?.(process.type, 'signal')
     this.#ends.push(process)
     if (this.#isAnnouncing) return
     // The end of one process can end others. A loop instead of recursion lets chains of links have any length.
     this.#isAnnouncing = true
-    for (let at = 0; at < this.#ends.length; at++) this.#ends[at]?.announceEnd()
+    // Listeners of signals run now, and must not see the async context of the code that has ended the process.
+    detached(this.scheduler, this.#announce)
     this.#ends = []
     this.#isAnnouncing = false
   }
 
-  /**
-   * Lets all actors end, newest first. An actor that another one has started ends together with that one. Resolves when
-   * no actor runs any more.
-   */
-  async stop(): Promise<void> {
-    // Actors can outlive the one that has started them. Each round ends at least the actors that have no parent any
-    // more.
-    while (this.#live.size > 0) {
-      for (const process of [...this.#live].reverse()) {
-        if (process.hasEnded || (process.parent !== undefined && this.#live.has(process.parent as Process))) continue
-        const ended = referenceTo(process).ended()
-        process.deliver(new Letter(LETTER.stop, '', 'shutdown'))
-        await ended
-      }
-    }
+  readonly #announce = (): void => {
+    for (let at = 0; at < this.#ends.length; at++) this.#ends[at]?.announceEnd()
   }
 
   /** Ends all actors at once, without clean-up. */
@@ -337,7 +336,7 @@ export class Program implements Home {
       this.#next++
       if (!process.hasEnded) {
         this.#context.current = process
-        process.turn()
+        detached(this.scheduler, this.#turn)
         this.#context.current = undefined
       }
       // `#continue` goes on in the next turn of the event loop.
@@ -347,6 +346,9 @@ export class Program implements Home {
     this.#next = 0
     this.#isAwake = false
   }
+
+  /** Each turn has an async context of its own, so that `enterWith` in a handler does not reach later ones. */
+  readonly #turn = (): void => this.#ready[this.#next - 1]?.turn()
 
   readonly #continue = (): void => {
     this.#turnBegan = undefined
@@ -358,11 +360,13 @@ export class Program implements Home {
   }
 }
 
-function timeoutError(call: Call, timeout: Millis): TroupeError {
+function timeoutError({ name, target }: Call, timeout: Millis): TroupeError {
+  const from = target === undefined ? '' : ` from ${target.type} ${target.id}`
   return new TroupeError(
     'TIMEOUT',
-    `no reply to \`${call.name}\` within ${timeout} ms: try again, or allow more time`,
+    `no reply to \`${name}\`${from} within ${timeout} ms: try again, or allow more time`,
     {
+      details: target === undefined ? {} : { actor: target.id },
       outcome: 'unknown',
     },
   )

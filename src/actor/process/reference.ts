@@ -1,6 +1,7 @@
 import { badArgument, checkDurationOrInfinity, refuseUnknownOptions } from '../../base/argument.ts'
 import { UNSTORABLE } from '../../base/simple-value.ts'
 import { DEFAULT_TIMEOUT_MS } from '../../base/time.ts'
+import { checkSignal } from '../../data/call.ts'
 import { nextStep } from '../../telemetry/trace/headers.ts'
 import { rpcStart } from '../../telemetry/trace/rpc.ts'
 import type { ActorCallOptions, ActorRef, Calls, Casts, Handlers } from './actor-ref.ts'
@@ -105,6 +106,8 @@ class Reference implements ActorRef, Sender {
   async stop(reason: ExitReason = 'normal', options: ActorCallOptions = NO_LIMIT): Promise<void> {
     const error = this.target.world.hopeless(this.target, 'stop')
     if (error !== undefined) throw error
+    checkOptions('stop', options)
+    options.signal?.throwIfAborted()
     const ended = this.ended(options)
     this.target.deliver(new Letter(LETTER.stop, '', reason))
     const actual = await ended
@@ -121,9 +124,11 @@ class Reference implements ActorRef, Sender {
       checkOptions('ended', options)
       // This call is never sent. It only gives the wait for the actor's end a time limit and a signal.
       const waiting = new Call('ended', [], resolve, reject)
+      waiting.target = target
       const monitor: Monitor = { target, down: (reason) => waiting.reply(reason) }
       waiting.onSettled(() => target.removeMonitor(monitor))
-      if (this.#limit(waiting, { ...NO_LIMIT, ...options })) target.addMonitor(monitor)
+      const { timeout = Number.POSITIVE_INFINITY } = options
+      if (this.#limit(waiting, { ...options, timeout })) target.addMonitor(monitor)
     })
   }
 
@@ -151,7 +156,7 @@ function checkOptions(name: string, options: ActorCallOptions): void {
   refuseUnknownOptions(name, options, CALL_OPTIONS)
   const { timeout, signal } = options
   if (timeout !== undefined) checkDurationOrInfinity('timeout', timeout)
-  if (signal !== undefined && !(signal instanceof AbortSignal)) throw badArgument('signal', 'an AbortSignal', signal)
+  checkSignal(signal)
 }
 
 /** Whether two exit reasons are equal: `['shutdown', 1]` equals another such array. */

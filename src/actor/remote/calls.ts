@@ -1,6 +1,6 @@
 /** The calls between this program and another one, in both directions. */
 
-import { TroupeError } from '../../base/error.ts'
+import { isTroupeError, type Outcome, TroupeError } from '../../base/error.ts'
 import { TurnoverMap } from '../../base/turnover.ts'
 import { Call } from '../process/call.ts'
 import type { ExitReason } from '../process/exit-reason.ts'
@@ -43,11 +43,11 @@ export class RemoteCalls {
   }
 
   /** Creates the local call that stands for a call from the other program. */
-  accept(number: number, name: string, given: readonly unknown[]): Call {
+  accept(number: number, name: string, given: readonly unknown[], target?: Target): Call {
     const call = new Call(
       name,
       given,
-      (value) => this.#reply(number, value),
+      (value) => this.#reply(number, value, name, target),
       (reason) => this.#fail(number, reason),
     )
     this.#theirs.set(number, call)
@@ -93,13 +93,17 @@ export class RemoteCalls {
     return pending
   }
 
-  #reply(number: number, value: unknown): void {
+  #reply(number: number, value: unknown, name: string, target: Target | undefined): void {
     if (!this.#theirs.delete(number)) return
     let content: Uint8Array
     try {
       content = this.#wire.encode(value)
+      if (!this.#wire.hasRoomFor(content)) throw fullError(this.#program)
     } catch (error) {
-      this.#sendFailure(number, error)
+      this.#sendFailure(
+        number,
+        target === undefined ? error : unsentError(error, `the reply to \`${name}\` from`, target, 'unknown'),
+      )
       return
     }
     this.#wire.begin(SIGNAL.reply).u32(number)
@@ -120,6 +124,28 @@ export class RemoteCalls {
     this.#last = (this.#last + 1) >>> 0
     return this.#own.has(this.#last) ? this.#nextNumber() : this.#last
   }
+}
+
+export function fullError(program: string): TroupeError {
+  return new TroupeError(
+    'OVERLOADED',
+    `too much data waits to be sent to the program ${program}: make fewer calls at a time, or send less`,
+  )
+}
+
+/**
+ * Adds the actor to the error of a call or reply that cannot be sent.
+ *
+ * @param subject the words before the actor, such as "the call of `add` to"
+ */
+export function unsentError(error: unknown, subject: string, { type, id }: Target, outcome: Outcome): unknown {
+  if (!isTroupeError(error, 'OVERLOADED', 'TOO_LARGE', 'UNSERIALIZABLE')) return error
+  const { code, message, details, cause } = error
+  return new TroupeError(code, `${subject} ${type} ${id} cannot be sent: ${message}`, {
+    details: { ...details, actor: id },
+    cause,
+    outcome,
+  })
 }
 
 /** The error of a request to a program that is out of reach. */

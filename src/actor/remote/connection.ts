@@ -2,7 +2,8 @@
 
 import { ByteReader } from '../../base/bytes.ts'
 import type { ValueCodec } from '../../base/codec.ts'
-import { isTroupeError, TroupeError } from '../../base/error.ts'
+import { atDeadline } from '../../base/deadline.ts'
+import { isTroupeError } from '../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type Timer } from '../../base/time.ts'
 import type { Peer } from '../../driver/contract.ts'
 import { decodeTrace, encodeTrace } from '../../telemetry/trace/headers.ts'
@@ -12,7 +13,7 @@ import { LETTER_BYTES, Letter, type LetterTrace } from '../process/letter.ts'
 import { Process } from '../process/process.ts'
 import { endedError, type Monitor, type Target, type World } from '../process/target.ts'
 import { Bonds } from './bonds.ts'
-import { lostError, RemoteCalls } from './calls.ts'
+import { fullError, lostError, RemoteCalls, unsentError } from './calls.ts'
 import type { Exports } from './exports.ts'
 import { type Carrier, RemoteProcess } from './remote-process.ts'
 import { type Questions, readNumber, readSender, SIGNAL, writeSender } from './signal.ts'
@@ -129,7 +130,7 @@ export class Connection implements Carrier {
       if (!this.#wire.hasRoom) throw fullError(this.program)
       content = this.#wire.encode(letter.content)
     } catch (error) {
-      if (call !== undefined) call.fail(error)
+      if (call !== undefined) call.fail(unsentError(error, `the call of \`${call.name}\` to`, to, 'failed'))
       else this.world.discard(letter, to, error instanceof Error ? error.message : 'it cannot be sent')
       return
     }
@@ -288,7 +289,7 @@ export class Connection implements Carrier {
     if (near !== undefined) {
       const trace = this.#trace(reader)
       const bytes = reader.remaining
-      const call = this.#calls.accept(number, reader.text(), this.#value(reader) as readonly unknown[])
+      const call = this.#calls.accept(number, reader.text(), this.#value(reader) as readonly unknown[], near)
       call.trace = trace
       call.bytes = LETTER_BYTES + bytes
       // Only a caller that this program knows can be part of a deadlock with its actors.
@@ -317,15 +318,7 @@ export class Connection implements Carrier {
   #canSend(): boolean {
     if (this.isOpen) return true
     if (!this.#mayWait) return false
-    const { clock, scheduler } = this.world
-    this.#patience ??= scheduler.at(clock.now() + PATIENCE_MS, () => this.close())
+    this.#patience ??= atDeadline(this.world, this.world.clock.now() + PATIENCE_MS, () => this.close())
     return true
   }
-}
-
-function fullError(program: string): TroupeError {
-  return new TroupeError(
-    'OVERLOADED',
-    `too much data waits to be sent to the program ${program}: send more slowly, or spread the messages over several programs`,
-  )
 }

@@ -4,6 +4,7 @@
  */
 
 import { refuseUnknownOptions } from '../../base/argument.ts'
+import { atDeadline } from '../../base/deadline.ts'
 import type { Millis, Timer } from '../../base/time.ts'
 import { CALL_OPTIONS, checkCall, checkSignal, NO_OPTIONS } from '../../data/call.ts'
 import { checkName } from '../../data/name.ts'
@@ -118,8 +119,8 @@ export class Groups implements Observer {
     far.connection = undefined
     far.isListed = true
     this.#listed()
-    const { clock, scheduler } = this.#programs.world
-    far.grace = scheduler.at(clock.now() + GRACE_MS, () => {
+    const { world } = this.#programs
+    far.grace = atDeadline(world, world.clock.now() + GRACE_MS, () => {
       for (const id of far.groups.keys()) this.#remove(program, id)
       this.#fars.delete(program)
     })
@@ -173,8 +174,7 @@ export class Groups implements Observer {
 
   /** Checks and copies a `meta`. It is encoded again for each program that joins, when no caller could get an error. */
   #copy(meta: unknown): unknown {
-    const { codec } = this.#programs
-    return codec.decode(codec.encode(meta, META_BYTES))
+    return this.#programs.copy(meta, META_BYTES)
   }
 
   #leave({ id, group }: Entry, target: Target): void {
@@ -212,11 +212,13 @@ export class Groups implements Observer {
     refuseUnknownOptions('group.broadcast', options, new Set(['except']))
     const { except } = options
     if (except !== undefined) targetOf(except, 'except')
-    await this.#ready(NO_OPTIONS)
+    // Send at once if possible, because the caller may change the message afterwards.
+    const copy = this.#isReady ? message : this.#programs.copyIfPossible(message)
+    if (!this.#isReady) await this.#ready(NO_OPTIONS)
     this.#tellChanges()
     const others = this.#groups.get(group)?.others
     if (others !== undefined && others.size > 0) {
-      const content = this.#programs.codec.encode(['broadcast', group, message, except] satisfies News)
+      const content = this.#programs.codec.encode(['broadcast', group, copy, except] satisfies News)
       for (const program of others.keys()) {
         const connection = this.#fars.get(program)?.connection
         if (connection?.hasRoom === true) connection.tell(SIGNAL.group, content)
@@ -270,9 +272,9 @@ export class Groups implements Observer {
 
   async #list(): Promise<void> {
     await this.#programs.join()
-    const { clock, scheduler } = this.#programs.world
+    const { world } = this.#programs
     await new Promise<void>((resolve) => {
-      const timer = scheduler.at(clock.now() + LISTING_MS, resolve)
+      const timer = atDeadline(world, world.clock.now() + LISTING_MS, resolve)
       this.#listed = () => {
         if ([...this.#fars.values()].some(({ isListed }) => !isListed)) return
         timer.cancel()

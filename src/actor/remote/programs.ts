@@ -4,7 +4,7 @@ import { badArgument } from '../../base/argument.ts'
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import { ValueCodec } from '../../base/codec.ts'
 import { TroupeError } from '../../base/error.ts'
-import type { Millis } from '../../base/time.ts'
+import { detached, type Millis } from '../../base/time.ts'
 import type { Membership, Peer, PeerHandler, Peers } from '../../driver/contract.ts'
 import { censusOf, findActors } from '../inspect/census.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
@@ -72,7 +72,7 @@ export class Programs implements PeerHandler {
       world: program,
       codec: this.codec,
       exports: this.#exports,
-      answer: (call) => void this.#answer(call),
+      answer: (call) => void detached(program.scheduler, () => this.#answer(call)),
       heard: (from, signal, news) => {
         if (signal === SIGNAL.offer) {
           this.#offers.set(from, news as readonly string[])
@@ -162,8 +162,23 @@ export class Programs implements PeerHandler {
     const { input, name, link } = options
     if (link !== undefined) throw badArgument('link', 'undefined with `on`', link, { remedy: 'call `self.link`' })
     if (typeof name === 'object') throw badArgument('name', 'a string with `on`', name)
+    const question = this.copy(['spawn', definition.name, input, name] as const)
     await this.join()
-    return (await this.ask(program, ['spawn', definition.name, input, name], timeout)) as ActorRef
+    return (await this.ask(program, question, timeout)) as ActorRef
+  }
+
+  /** Copies a value that is sent later, because its sender may change it meanwhile. */
+  copy<Value>(value: Value, limit?: number): Value {
+    return this.codec.decode(this.codec.encode(value, limit)) as Value
+  }
+
+  /** Like `copy`, but returns a value that cannot be sent as it is. Sending it then reports the error. */
+  copyIfPossible<Value>(value: Value): Value {
+    try {
+      return this.copy(value)
+    } catch {
+      return value
+    }
   }
 
   /** Whether the actor has not ended and its program is connected. */

@@ -5,10 +5,10 @@ import type { ValueCodec } from '../../base/codec.ts'
 import type { Peer } from '../../driver/contract.ts'
 import { describeReason, type ExitReason } from '../process/exit-reason.ts'
 
-/**
- * The most bytes of messages that wait for a program. Other signals, such as the end of a link, may exceed this limit.
- */
+/** The most bytes of messages and replies that wait for a program. */
 const WAITING_BYTES = 16 * 2 ** 20
+/** Replies and reasons up to this size may exceed the limit, because an error in their place would save little. */
+const SHORT_BYTES = 4096
 
 export class Wire {
   readonly #codec: ValueCodec
@@ -43,6 +43,11 @@ export class Wire {
     return this.#waitingBytes < WAITING_BYTES
   }
 
+  /** Whether this reply or reason may wait for the other program. */
+  hasRoomFor(content: Uint8Array): boolean {
+    return this.hasRoom || content.length <= SHORT_BYTES
+  }
+
   /**
    * Encodes the last part of a signal. Call this before `begin`, because encoding may run code of the application.
    * Throws `UNSERIALIZABLE` and `TOO_LARGE`.
@@ -51,15 +56,15 @@ export class Wire {
     return this.#codec.encode(value)
   }
 
-  /**
-   * Encodes an exit reason, like `encode`. A reason that cannot be encoded is replaced by an error that describes it.
-   */
+  /** Encodes an exit reason. A reason that cannot be encoded, or has no room, is replaced by an error that describes it. */
   encodeReason(reason: ExitReason): Uint8Array {
     try {
-      return this.#codec.encode(reason)
+      const content = this.#codec.encode(reason)
+      if (this.hasRoomFor(content)) return content
     } catch {
-      return this.#codec.encode(new Error(describeReason(reason)))
+      // Go on with the description.
     }
+    return this.#codec.encode(new Error(describeReason(reason)))
   }
 
   begin(type: number): ByteWriter {

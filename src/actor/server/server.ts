@@ -1,7 +1,7 @@
 /** A process with a state and handlers, like a GenServer of Erlang/OTP. */
 
 import { invalidArgument, unknownName } from '../../base/argument.ts'
-import type { Millis, Timer } from '../../base/time.ts'
+import { detached, type Millis, type Timer } from '../../base/time.ts'
 import { isPromise } from '../../data/waiting.ts'
 import { Call } from '../process/call.ts'
 import { type ExitReason, Rejection, readable, reasonOf } from '../process/exit-reason.ts'
@@ -55,6 +55,7 @@ export class Server extends Process implements Running {
   /** The reason with which the actor ends after the present function; undefined if it goes on. */
   #stop: { readonly reason: ExitReason } | undefined = undefined
   #thrown: { readonly value: unknown } | undefined = undefined
+  #isCleanedUp = false
 
   constructor(kind: ProcessKind, parent: Target | undefined, behaviour: Behaviour) {
     super(kind, parent)
@@ -93,10 +94,15 @@ export class Server extends Process implements Running {
         return
       }
       this.#idleMs = undefined
-      if (!this.#handle(letter)) return
+      const isAmongOthers = letter.kind === LETTER.call && (left < LETTERS_A_TURN || this.mailbox.count > 0)
+      if (!(isAmongOthers ? this.#handleApart(letter) : this.#handle(letter))) return
       if (this.mailbox.count > 0 && world.mustYield()) break
     }
     this.schedule()
+  }
+
+  override get owesCleanUp(): boolean {
+    return this.#behaviour.terminate !== undefined && !this.#isCleanedUp
   }
 
   get isAwaited(): boolean {
@@ -210,6 +216,11 @@ export class Server extends Process implements Running {
     }
   }
 
+  /** Handles a letter in an async context of its own, because a handler may change that of the turn. */
+  #handleApart(letter: Letter): boolean {
+    return detached(this.world.scheduler, () => this.#handle(letter))
+  }
+
   #serve(letter: Letter): boolean {
     const call = letter instanceof Call ? letter : undefined
     if (call?.isSettled === true) {
@@ -289,6 +300,7 @@ export class Server extends Process implements Running {
   #finish(reason: ExitReason, beforeEnd?: () => void): false {
     const { terminate } = this.#behaviour
     const end = (actual: ExitReason): void => {
+      this.#isCleanedUp = true
       beforeEnd?.()
       this.end(actual)
     }

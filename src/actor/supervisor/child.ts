@@ -52,6 +52,10 @@ export interface ChildRules {
   readonly significant: boolean
   /** How often the child was started. */
   starts: number
+  /** When the last start has succeeded. */
+  startedAt: Millis
+  /** How many restarts of the child have failed in a row. */
+  failures: number
 }
 
 /** A child in the list of its supervisor. */
@@ -60,8 +64,6 @@ export interface ChildEntry extends ChildRules {
   actor: ActorRef | undefined
   /** Whether the child's last start has failed and will be tried again. */
   isRestarting: boolean
-  /** How many starts of the child have failed in a row. */
-  failures: number
   /** The timer until the next attempt to start the child. */
   retry: Timer | undefined
 }
@@ -90,5 +92,6 @@ export function childRules(child: Child): ChildRules {
   checkChoice('restart', restart, RESTARTS)
   checkFlag('significant', significant)
   if (shutdown !== 'kill') checkDurationOrInfinity('shutdown', shutdown)
-  return { run, id, input: options.input, name: options.name, restart, shutdown, significant, starts: 0 }
+  const { input, name } = options
+  return { run, id, input, name, restart, shutdown, significant, starts: 0, startedAt: 0, failures: 0 }
 }

@@ -30,8 +30,8 @@ export interface SupervisorOptions {
   /** When the end of significant children ends the supervisor. Default `'never'`. */
   readonly autoShutdown?: AutoShutdown
   /**
-   * The pause before the next attempt after `failures` failed starts in a row, in milliseconds. Default: none, as in
-   * Erlang/OTP.
+   * The pause in milliseconds after `failures` failed restarts of a child in a row. A restart has also failed if the
+   * child ends again within `periodMs`. Default: none, as in Erlang/OTP.
    */
   readonly backOff?: (failures: number) => Millis
 }

@@ -16,6 +16,7 @@ import type { ExitSignal } from '../process/notice.ts'
 import { referenceTo, referredTarget } from '../process/reference.ts'
 import { type ActorDefinition, defineActor } from '../server/definition.ts'
 import type { ActorSelf } from '../server/self.ts'
+import { type BackOffRules, pauseAfterEnd } from './back-off.ts'
 import { type Child, type ChildRules, childRules } from './child.ts'
 import { Restarts } from './restarts.ts'
 import { shutDown } from './shutdown.ts'
@@ -33,8 +34,8 @@ export interface DynamicSupervisorOptions {
   /** How many children the supervisor may have at once. Default: no limit. */
   readonly maxChildren?: number
   /**
-   * The pause before the next attempt after `failures` failed starts of a child in a row, in milliseconds. Default: none,
-   * as in Erlang/OTP.
+   * The pause in milliseconds after `failures` failed restarts of a child in a row. A restart has also failed if the
+   * child ends again within `periodMs`. Default: none, as in Erlang/OTP.
    */
   readonly backOff?: (failures: number) => Millis
 }
@@ -75,7 +76,8 @@ export function defineDynamicSupervisor(
   checkIntegerOrInfinity('maxChildren', maxChildren, 0)
   checkFunction('backOff', backOff)
   const definition = defineActor(name, {
-    state: (_: undefined, self: Self) => new Children(self, new Restarts(intensity, periodMs), maxChildren, backOff),
+    state: (_: undefined, self: Self) =>
+      new Children(self, new Restarts(intensity, periodMs), maxChildren, { periodMs, backOff }),
     handlers: {
       start: (self, child: Child) => self.state.add(child),
       terminate: (self, actor: ActorRef) => self.state.terminate(actor),
@@ -94,16 +96,16 @@ class Children {
   readonly #self: Self
   readonly #restarts: Restarts
   readonly #limit: number
-  readonly #backOff: (failures: number) => Millis
+  readonly #rules: BackOffRules
   readonly #children = new Map<ActorRef, ChildRules>()
   /** The number of children whose last start has failed and will be tried again. */
   #restarting = 0
 
-  constructor(self: Self, restarts: Restarts, limit: number, backOff: (failures: number) => Millis) {
+  constructor(self: Self, restarts: Restarts, limit: number, rules: BackOffRules) {
     this.#self = self
     this.#restarts = restarts
     this.#limit = limit
-    this.#backOff = backOff
+    this.#rules = rules
   }
 
   list(): readonly ActorRef[] {
@@ -144,8 +146,10 @@ class Children {
     const child = from === undefined ? undefined : this.#children.get(from)
     if (from === undefined || child === undefined) return
     this.#children.delete(from)
-    if (child.restart === 'permanent' || (child.restart === 'transient' && !isOrderly(reason)))
-      await this.#recover(child)
+    if (child.restart === 'temporary' || (child.restart === 'transient' && isOrderly(reason))) return
+    const pause = pauseAfterEnd(this.#rules, child, reason, this.#self.now())
+    if (pause === 0) await this.#recover(child)
+    else this.#recoverAfter(pause, child)
   }
 
   /** Ends all children at the same time, each within its own time limit. */
@@ -155,17 +159,19 @@ class Children {
     await Promise.all(ending)
   }
 
-  /** @param failures how many starts of the child have failed in a row */
-  async #recover(child: ChildRules, failures = 0): Promise<void> {
+  async #recover(child: ChildRules): Promise<void> {
     if (!this.#restarts.add(this.#self.now())) {
       reportLimit(this.#self, child)
       this.#self.exit('shutdown')
     }
-    if (!('reason' in (await this.#start(child)))) return
+    if ('reason' in (await this.#start(child))) this.#recoverAfter(this.#rules.backOff(++child.failures), child)
+  }
+
+  #recoverAfter(pause: Millis, child: ChildRules): void {
     this.#restarting += 1
-    this.#self.after(this.#backOff(failures + 1), () => {
+    this.#self.after(pause, () => {
       this.#restarting -= 1
-      return this.#recover(child, failures + 1)
+      return this.#recover(child)
     })
   }
 

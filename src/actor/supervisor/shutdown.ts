@@ -2,7 +2,9 @@
 
 import { isTroupeError } from '../../base/error.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
-import type { Self } from '../process/self.ts'
+import type { Program } from '../process/program.ts'
+import { targetOf } from '../process/reference.ts'
+import { Self } from '../process/self.ts'
 import type { ChildRules } from './child.ts'
 
 /** Asks a child to end, kills it if it takes too long, and resolves after its end. */
@@ -14,6 +16,8 @@ export async function shutDown(self: Self, actor: ActorRef, shutdown: ChildRules
     await ended
   } catch (error) {
     if (!isTroupeError(error, 'TIMEOUT')) throw error
+    const { observer } = Self.processOf(self).world as Program
+    observer.killed?.(targetOf(actor, 'actor').type, 'shutdown')
     self.sendExit(actor, 'kill')
     await actor.ended()
   }

@@ -26,6 +26,7 @@ export async function startChild(
     const actor = await self.spawn(run, { input: input as never, ...(name === undefined ? {} : { name }) })
     const process = targetOf(actor, 'actor')
     if (process instanceof Process) process.restarts = child.starts - 1
+    child.startedAt = self.now()
     return { actor }
   } catch (thrown) {
     const reason = isTroupeError(thrown, 'ACTOR_ENDED') ? thrown.details.reason : thrown

@@ -6,6 +6,7 @@ import type { ActorRef } from '../process/actor-ref.ts'
 import { isOrderly } from '../process/exit-reason.ts'
 import type { ExitSignal } from '../process/notice.ts'
 import type { ActorSelf } from '../server/self.ts'
+import { pauseAfterEnd } from './back-off.ts'
 import type { ChildEntry, ChildRules } from './child.ts'
 import { Restarts } from './restarts.ts'
 import { shutDown } from './shutdown.ts'
@@ -111,7 +112,7 @@ export class Supervisor {
     if (child === undefined) return true
     child.actor = undefined
     const isOver = child.restart === 'temporary' || (child.restart === 'transient' && isOrderly(reason))
-    if (!isOver) return this.#recover(child)
+    if (!isOver) return this.#recoverAfter(pauseAfterEnd(this.#rules, child, reason, this.#self.now()), child)
     if (child.restart === 'temporary') this.#remove(child)
     return !this.#endsWith(child)
   }
@@ -132,13 +133,28 @@ export class Supervisor {
     }
     const failed = await this.#restartWith(child)
     if (failed === undefined) return true
-    const { child: next } = failed
-    next.isRestarting = true
-    next.failures += 1
-    // Let other messages be handled before the next attempt to start the child.
-    next.retry?.cancel()
-    next.retry = this.#self.after(this.#rules.backOff(next.failures), () => this.#tryAgain(next))
+    this.#tryAfter(this.#rules.backOff(++failed.child.failures), failed.child)
     return true
+  }
+
+  /** Recovers a child that has ended. The children that restart with it end before the pause. */
+  async #recoverAfter(pause: Millis, child: ChildEntry): Promise<GoesOn> {
+    if (pause === 0) return this.#recover(child)
+    if (this.#rules.strategy !== 'one-for-one') await this.#terminateAll(this.#children.slice(this.#firstWith(child)))
+    this.#tryAfter(pause, child)
+    return true
+  }
+
+  /** Lets other messages be handled before the next attempt to start the child. */
+  #tryAfter(pause: Millis, child: ChildEntry): void {
+    child.isRestarting = true
+    child.retry?.cancel()
+    child.retry = this.#self.after(pause, () => this.#tryAgain(child))
+  }
+
+  /** The position of the first child that restarts together with this one. */
+  #firstWith(child: ChildEntry): number {
+    return this.#rules.strategy === 'one-for-all' ? 0 : this.#children.indexOf(child)
   }
 
   async #tryAgain(child: ChildEntry): Promise<void> {
@@ -147,9 +163,8 @@ export class Supervisor {
   }
 
   async #restartWith(child: ChildEntry): Promise<FailedChild | undefined> {
-    const { strategy } = this.#rules
-    if (strategy === 'one-for-one') return this.#start(child)
-    const from = strategy === 'one-for-all' ? 0 : this.#children.indexOf(child)
+    if (this.#rules.strategy === 'one-for-one') return this.#start(child)
+    const from = this.#firstWith(child)
     const concerned = this.#children.slice(from)
     await this.#terminateAll(concerned)
     // Temporary children are not started again, so they leave the supervisor's list.
@@ -171,7 +186,6 @@ export class Supervisor {
     const started = await startChild(this.#self, child)
     if ('reason' in started) return { child, ...started }
     child.actor = started.actor
-    child.failures = 0
     if (started.actor === undefined && child.restart === 'temporary') this.#remove(child)
     return undefined
   }
@@ -218,7 +232,7 @@ interface FailedChild extends StartFailure {
 }
 
 function entryOf(rules: ChildRules): ChildEntry {
-  return { ...rules, actor: undefined, isRestarting: false, failures: 0, retry: undefined }
+  return { ...rules, actor: undefined, isRestarting: false, retry: undefined }
 }
 
 function isUp({ actor, isRestarting }: ChildEntry): boolean {

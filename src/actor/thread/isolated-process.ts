@@ -1,6 +1,7 @@
 /** An actor whose functions run in a thread of its own. To all others it is a process of this program. */
 
 import { isTroupeError } from '../../base/error.ts'
+import { detached } from '../../base/time.ts'
 import type { Peers } from '../../driver/contract.ts'
 import { Call } from '../process/call.ts'
 import { Exit, type ExitReason } from '../process/exit-reason.ts'
@@ -60,11 +61,10 @@ export class IsolatedProcess extends Process {
 
   async start(input: unknown): Promise<void> {
     const task = { module: this.#module, actor: this.type, program: this.id }
-    const thread = this.#startThread(task, (reason) => this.end(reason))
+    const thread = detached(this.world.scheduler, () => this.#startThread(task, (reason) => this.end(reason)))
     this.#thread = thread
     const programs = new Programs(this.world as Program, () => thread.peers, THREAD_MESSAGE_BYTES)
     this.#programs = programs
-    await programs.join()
     try {
       const started = await programs.spawn(this.id, { name: this.type }, { input }, Number.POSITIVE_INFINITY)
       const actor = targetOf(started, 'actor')
@@ -76,6 +76,17 @@ export class IsolatedProcess extends Process {
     } catch (thrown) {
       throw isTroupeError(thrown, 'ACTOR_ENDED') ? new Exit(thrown.details.reason) : thrown
     }
+  }
+
+  override deliver(letter: Letter): void {
+    if (this.phase === 'starting' && !letter.isNotice && this.#programs !== undefined)
+      letter.content = this.#programs.copyIfPossible(letter.content)
+    super.deliver(letter)
+  }
+
+  /** Passes a letter on at once, which copies it before its sender can change it. */
+  override schedule(): void {
+    this.turn()
   }
 
   started(): void {

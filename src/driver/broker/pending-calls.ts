@@ -4,8 +4,9 @@
  */
 
 import { performance } from 'node:perf_hooks'
-import { clearTimeout, setTimeout } from 'node:timers'
+import { clearTimeout, setImmediate, setTimeout } from 'node:timers'
 import { Aborts } from '../../base/aborts.ts'
+import { graceAfter } from '../../base/deadline.ts'
 import { LONGEST_TIMER_MS, type Millis } from '../../base/time.ts'
 import { TurnoverSet } from '../../base/turnover.ts'
 
@@ -72,7 +73,14 @@ export class PendingCalls<Call extends PendingCall> {
     clearTimeout(this.#timer)
     this.#timerAt = at
     const left = Math.max(0, at - performance.now())
-    this.#timer = setTimeout(() => this.#expire(), Math.min(left, LONGEST_TIMER_MS)).unref()
+    this.#timer = setTimeout(() => this.#readFirst(), Math.min(left, LONGEST_TIMER_MS)).unref()
+  }
+
+  /** Reads waiting replies before calls expire, because timers run before input after a blocked event loop. */
+  #readFirst(): void {
+    const now = performance.now()
+    const expire = (): void => void setImmediate(() => this.#expire())
+    this.#timer = setTimeout(expire, graceAfter(this.#timerAt, now)).unref()
   }
 
   #expire(): void {

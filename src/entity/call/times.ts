@@ -1,5 +1,6 @@
 /** Ends calls whose time is over. Most calls have the same timeout, so one timer serves all calls of a timeout. */
 
+import { atDeadline } from '../../base/deadline.ts'
 import type { Clock, Millis, Scheduler } from '../../base/time.ts'
 
 export interface Timed {
@@ -56,7 +57,7 @@ export class CallTimes {
 
   #watch(line: Line, { timeout, deadline }: Timed): void {
     line.isWatched = true
-    this.#ports.scheduler.at(deadline, () => this.#end(line, timeout))
+    atDeadline(this.#ports, deadline, () => this.#end(line, timeout))
   }
 
   #end(line: Line, timeout: Millis): void {

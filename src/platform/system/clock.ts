@@ -10,6 +10,7 @@ import {
   type Timer,
   type WallMillis,
 } from '../../base/time.ts'
+import { createDetached, detach } from './async-context.ts'
 
 /** The functions that time comes from: those of Node, or the globals, which a test may have replaced by fake timers. */
 export type TimeSource = Pick<typeof globalThis, 'clearTimeout' | 'setImmediate' | 'setTimeout'> & {
@@ -89,7 +90,16 @@ export class RealScheduler implements Scheduler {
   }
 
   defer(task: () => void): void {
-    this.#source.setImmediate(task)
+    const create = (): unknown => this.#source.setImmediate(task)
+    createDetached(create)
+  }
+
+  detach<Result>(task: () => Result): Result {
+    return detach(task)
+  }
+
+  get isFaked(): boolean {
+    return this.#source.setTimeout !== NODE.setTimeout
   }
 
   #arm(): void {
@@ -104,7 +114,7 @@ export class RealScheduler implements Scheduler {
     const now = this.#clock.now()
     const delay = Math.min(Math.max(0, Math.ceil(earliest - now)), LONGEST_TIMER_MS)
     this.#wakesAt = now + delay
-    this.#armed = this.#source.setTimeout(() => this.#run(), delay)
+    this.#armed = createDetached(() => this.#source.setTimeout(() => this.#run(), delay))
     this.#armed.unref()
   }
 

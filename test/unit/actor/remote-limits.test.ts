@@ -119,3 +119,51 @@ test('when a client aborts its call, the signal of the third handler in a chain 
   await cluster.run(100)
   expect([await called, String(last?.reason)]).toEqual(['Error: cancelled', 'Error: cancelled'])
 })
+
+test('replies to a program for which 16 MiB wait already become errors that name the actor, but short ones arrive', async () => {
+  const { open, settled, cluster } = await openRemoteWorld()
+  const [near, far] = [open('n1'), open('n2')]
+  const bytes = new Uint8Array(1_000_000)
+  const read = (_: unknown, length: number): Uint8Array => bytes.subarray(0, length)
+  const files = defineActor('files', { state: () => 0, handlers: { read } })
+  await settled(far.troupe.register('files', await far.troupe.spawn(files)))
+  const actor = await settled(near.troupe.lookup<typeof files>('files'))
+  await cluster.run(10)
+  const long = Promise.allSettled(Array.from({ length: 20 }, async () => actor?.call.read(bytes.length)))
+  expect(await settled(Promise.resolve(actor?.call.read(3)))).toHaveLength(3)
+  const ends = await long
+  expect(ends.filter(({ status }) => status === 'fulfilled')).toHaveLength(18)
+  const message = expect.stringContaining(`the reply to \`read\` from files ${actor?.id}`)
+  expect(ends.at(-1)).toMatchObject({ reason: { code: 'OVERLOADED', outcome: 'unknown', message } })
+})
+
+test('the errors of a late call and of one that is too large name the actor', async () => {
+  const { start, settled } = await scene()
+  const actor = await start()
+  const named = { message: expect.stringContaining(`store ${actor.id}`), details: { actor: actor.id } }
+  await expect(actor.call.give(new Uint8Array(2 ** 21))).rejects.toMatchObject({ code: 'TOO_LARGE', ...named })
+  const late = actor.with({ timeout: 5 }).call.wait()
+  await expect(settled(late)).rejects.toMatchObject({ code: 'TIMEOUT', ...named })
+  await expect(settled(actor.ended({ timeout: 5 }))).rejects.toMatchObject({ code: 'TIMEOUT', ...named })
+})
+
+test('broadcasts and the input of `spawnOn` reach another program as they were when they were sent', async () => {
+  const { open, settled, cluster } = await openRemoteWorld()
+  const [near, far] = [open('n1').troupe, open('n2').troupe]
+  const seen: unknown[] = []
+  const see = ([first]: readonly number[]): unknown => seen.push(first)
+  const reader = defineActor('reader', { state: see, handlers: {}, message: (_, list) => see(list as number[]) })
+  await settled(far.offer(reader))
+  await settled(far.group('room').join(await far.spawn(reader, { input: [0] })))
+  const [program] = await settled(near.programs())
+  const reused = [1]
+  const spawned = near.spawnOn(program?.id ?? '', reader, { input: reused })
+  for (const value of [2, 3]) {
+    reused[0] = value
+    const sent = near.group('room').broadcast(reused)
+    reused[0] = -1
+    await settled(Promise.all([spawned, sent]))
+  }
+  await cluster.run(10)
+  expect(seen).toEqual([0, 1, 2, 3])
+})

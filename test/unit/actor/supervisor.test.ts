@@ -85,3 +85,37 @@ test('a dynamic supervisor pauses longer after each failed start of a child', as
   expect(starts).toEqual([0, 0, 100, 300, 600])
   expect(await top.call.children()).toHaveLength(1)
 })
+
+test.each([
+  ['a supervisor', 'static'],
+  ['a dynamic supervisor', 'dynamic'],
+])(
+  '%s pauses longer each time a restarted function crashes soon, and not after it has run for long',
+  async (_, kind) => {
+    const { troupe, pass, time } = openWorld()
+    const starts: number[] = []
+    const worker = async (): Promise<void> => {
+      const lifetime = starts.push(time.now()) === 4 ? 2000 : 10
+      await new Promise<void>((done) => void time.at(time.now() + lifetime, done))
+      throw new Error('away')
+    }
+    const rules = { intensity: 10, periodMs: 1000, backOff: (failures: number) => 100 * failures }
+    if (kind === 'static') await troupe.spawn(defineSupervisor('top', { ...rules, children: [worker] }))
+    else await (await troupe.spawn(defineDynamicSupervisor('top', rules))).call.start(worker)
+    await pass(2500)
+    expect(starts).toEqual([0, 10, 120, 330, 2330, 2440])
+  },
+)
+
+test('the children that depend on a crashed one do not run during its pause', async () => {
+  const { troupe, pass } = openWorld()
+  const children = ['first', 'second'].map((name) => ({ run: steady, id: name, name }))
+  await troupe.spawn(defineSupervisor('top', { strategy: 'rest-for-one', backOff: () => 100, children }))
+  const running: boolean[] = []
+  for (const isCrash of [true, true, false]) {
+    if (isCrash) troupe.whereis('first')?.exit('away')
+    await pass(60)
+    running.push(troupe.whereis('second') !== undefined)
+  }
+  expect(running).toEqual([true, false, true])
+})

@@ -3,6 +3,7 @@
 import { JoinedSignal } from '../../../base/aborts.ts'
 import { badArgument } from '../../../base/argument.ts'
 import { equalBytes } from '../../../base/bytes.ts'
+import { atDeadline, timeLeft } from '../../../base/deadline.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../../base/time.ts'
 import { ANSWER_HEAD_BYTES, COMMAND, decodeCommandReply } from '../../../command/command.ts'
@@ -230,7 +231,7 @@ export class NativeLeases implements LeaseFacet {
     const { clock } = this.#parts.ports
     const deadline = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
     const end = new JoinedSignal(this.#parts.router.aborts, [lease.lost, options.signal])
-    const timing = this.#parts.ports.scheduler.at(deadline, () => end.abort(timeoutOf(asked.lock)))
+    const timing = atDeadline(this.#parts.ports, deadline, () => end.abort(timeoutOf(asked.lock)))
     try {
       const call = { signal: end.signal, timeout: Number.POSITIVE_INFINITY }
       // Until all members have level 3, a waiting client gets no notice of its own, so it watches every change of the
@@ -241,7 +242,7 @@ export class NativeLeases implements LeaseFacet {
       const onResumed = (): void =>
         void this.#claim(asked, call).catch((error: unknown) => isTroupeError(error, 'FENCED') && lease.ended())
       for await (const _ of this.#changes(asked.lock, news, call, onResumed)) {
-        const token = await this.#claim(asked, callOf(call, Math.max(0, deadline - clock.now())))
+        const token = await this.#claim(asked, callOf(call, timeLeft(deadline, clock.now())))
         if (token !== undefined) return token
       }
       throw timeoutOf(asked.lock)

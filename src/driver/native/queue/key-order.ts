@@ -4,6 +4,7 @@
  */
 
 import type { Aborts } from '../../../base/aborts.ts'
+import { atDeadline, timeLeft } from '../../../base/deadline.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { CallOptions, Fence, Sent } from '../../contract.ts'
@@ -81,13 +82,13 @@ export class KeyOrder {
       const aborted = (): void => fail(signal?.reason)
       const begin = (): Promise<Sent> => {
         leave()
-        const sent = send(
-          timeout === undefined ? options : { ...options, timeout: Math.max(0, deadline - clock.now()) },
-        )
+        const sent = send(timeout === undefined ? options : { ...options, timeout: timeLeft(deadline, clock.now()) })
         resolve(sent)
         return sent
       }
-      const timer = Number.isFinite(deadline) ? scheduler.at(deadline, () => fail(lateError())) : undefined
+      const timer = Number.isFinite(deadline)
+        ? atDeadline({ clock, scheduler }, deadline, () => fail(lateError()))
+        : undefined
       if (signal !== undefined) aborts.add(aborted, signal)
       const waiting = { isSlow, begin }
       later.add(waiting)

@@ -3,6 +3,7 @@
  * each of them then reads its result.
  */
 
+import { atDeadline, timeLeft } from '../../../base/deadline.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type Timer } from '../../../base/time.ts'
 import { RESULT_MAP, resultKey } from '../../../command/queue.ts'
@@ -45,19 +46,20 @@ export class Results {
     this.#watches.set(name, results)
     const waiter = results.join(resultKey(queue, number))
     try {
-      for (;;) {
+      // After a blocked event loop, news that came in time leads to one more look.
+      do {
         waiter.isWoken = false
-        const left = deadline - clock.now()
-        if (left <= 0)
-          throw new TroupeError(
-            'TIMEOUT',
-            `message ${id} of '${queue}' was not done when the timeout passed: ask for its result again`,
-          )
-        const found = await awaited.inspect({ ...options, timeout: left })
+        const now = clock.now()
+        const found = await awaited.inspect({ ...options, timeout: timeLeft(deadline, now) })
         if (found === undefined || found.state === 'done') return found?.result
         if (found.state === 'dead') throw deadLetter(queue, found)
+        if (now >= deadline) break
         await this.#sleep(waiter, deadline, options.signal)
-      }
+      } while (waiter.isWoken)
+      throw new TroupeError(
+        'TIMEOUT',
+        `message ${id} of '${queue}' was not done when the timeout passed: ask for its result again`,
+      )
     } finally {
       if (results.leave(waiter)) this.#watches.delete(name)
     }
@@ -75,7 +77,7 @@ export class Results {
       }
       const aborted = (): void => end(() => reject(signal?.reason))
       const wake = (): void => end(resolve)
-      const timer = this.#ports.scheduler.at(deadline, wake)
+      const timer = atDeadline(this.#ports, deadline, wake)
       waiter.wake = wake
       if (signal !== undefined) aborts.add(aborted, signal)
     })

@@ -1,6 +1,7 @@
 /** Ends operations whose timeout is over, with one timer for all of them. */
 
-import type { Clock, Millis, Scheduler, TimePorts, Timer } from '../../../base/time.ts'
+import { atDeadline } from '../../../base/deadline.ts'
+import type { Millis, TimePorts, Timer } from '../../../base/time.ts'
 import type { Operation } from './operation.ts'
 
 /** Operations with the same timeout, in the order of their deadlines, which is the order of their arrival. */
@@ -9,26 +10,20 @@ interface TimeoutList {
   last: Operation<unknown> | undefined
 }
 
-/** The delay from which on a late timer counts as delayed by a blocked event loop. */
-const LEAST_PAUSE_MS: Millis = 10
-const LONGEST_GRACE_MS: Millis = 1000
-
 /**
  * One doubly linked list for each timeout in use. Adding and removing cost a few assignments, because nearly all
  * operations finish long before their deadline.
  */
 export class Deadlines {
-  readonly #clock: Clock
-  readonly #scheduler: Scheduler
+  readonly #ports: TimePorts
   readonly #expired: (operation: Operation<unknown>) => void
   readonly #lists = new Map<Millis, TimeoutList>()
-  readonly #fire = (): void => this.#readFirst()
+  readonly #fire = (): void => this.#expire()
   #timer: Timer | undefined
   #firesAt: Millis = Number.POSITIVE_INFINITY
 
-  constructor({ clock, scheduler }: TimePorts, expired: (operation: Operation<unknown>) => void) {
-    this.#clock = clock
-    this.#scheduler = scheduler
+  constructor(ports: TimePorts, expired: (operation: Operation<unknown>) => void) {
+    this.#ports = ports
     this.#expired = expired
   }
 
@@ -40,7 +35,7 @@ export class Deadlines {
     const whole = Math.ceil(timeout)
     const list = this.#list(whole)
     operation.timeout = whole
-    const now = this.#clock.now()
+    const now = this.#ports.clock.now()
     operation.deadline = now + whole
     if (whole === Number.POSITIVE_INFINITY) operation.endlessSince = now
     operation.previous = list.last
@@ -85,24 +80,12 @@ export class Deadlines {
   #arm(at: Millis): void {
     this.#timer?.cancel()
     this.#firesAt = at
-    this.#timer = this.#scheduler.at(at, this.#fire)
-  }
-
-  /**
-   * Lets input be read before operations expire: after a blocked event loop, timers run before input. So all operations
-   * get as much more time as was lost.
-   */
-  #readFirst(): void {
-    const now = this.#clock.now()
-    const lost = Math.min(now - this.#firesAt, LONGEST_GRACE_MS)
-    const expire = (): void => this.#scheduler.defer(() => this.#expire())
-    if (lost < LEAST_PAUSE_MS) expire()
-    else this.#timer = this.#scheduler.at(now + lost, expire)
+    this.#timer = atDeadline(this.#ports, at, this.#fire)
   }
 
   /** Ends late operations, and sets the next timer. Usually the operation for which this timer was set has ended. */
   #expire(): void {
-    const now = this.#clock.now()
+    const now = this.#ports.clock.now()
     this.#firesAt = Number.POSITIVE_INFINITY
     let earliest = Number.POSITIVE_INFINITY
     for (const [timeout, list] of this.#lists) {

@@ -2,7 +2,7 @@
 
 import { isTroupeError, type TroupeError } from '../../../base/error.ts'
 import type { Random } from '../../../base/random.ts'
-import type { Millis, Timer } from '../../../base/time.ts'
+import { detached, type Millis, type Timer } from '../../../base/time.ts'
 import type { Channel } from '../../../wire/channel.ts'
 import type { Topology } from '../../../wire/topology.ts'
 import { Link, type LinkPorts } from './link.ts'
@@ -136,7 +136,7 @@ export class Links {
     const dial = this.#dials.get(address)
     if (this.#isClosed || dial?.link !== silent || dial.isRenewing) return
     dial.isRenewing = true
-    this.#ports.connect(address).then(
+    this.#connect(address).then(
       (channel) => {
         dial.isRenewing = false
         if (!silent.isSilent || dial.link !== silent) {
@@ -175,7 +175,7 @@ export class Links {
     this.#dials.set(address, dial)
     if (this.#isClosed || dial.isDialling || dial.link !== undefined || dial.pause !== undefined) return
     dial.isDialling = true
-    this.#ports.connect(address).then(
+    this.#connect(address).then(
       (channel) => this.#connected(address, dial, channel),
       (error: unknown) => {
         dial.isDialling = false
@@ -183,6 +183,11 @@ export class Links {
         this.#pause(address, dial)
       },
     )
+  }
+
+  /** A connection serves all callers, so its events must not have the async context of one. */
+  #connect(address: string): Promise<Channel> {
+    return detached(this.#ports.scheduler, () => this.#ports.connect(address))
   }
 
   #connected(address: string, dial: Dial, channel: Channel): void {

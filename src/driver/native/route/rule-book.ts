@@ -1,5 +1,6 @@
 /** Tells every shard the rules of a queue or topic before anything is sent that relies on them. */
 
+import { atDeadline } from '../../../base/deadline.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../../base/time.ts'
 import { fieldsOf } from '../../../command/differing.ts'
@@ -262,7 +263,9 @@ export async function waitFor(
         )
   let end = (): void => {}
   const ended = new Promise<void>((_, reject) => {
-    const timer = Number.isFinite(timeout) ? scheduler.at(clock.now() + timeout, () => reject(late())) : undefined
+    const timer = Number.isFinite(timeout)
+      ? atDeadline({ clock, scheduler }, clock.now() + timeout, () => reject(late()))
+      : undefined
     const aborted = (): void => reject(signal?.reason)
     if (signal !== undefined) aborts.add(aborted, signal)
     end = () => {
