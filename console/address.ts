@@ -10,6 +10,8 @@ export type Query = Readonly<Record<string, string | number | boolean | undefine
 interface Address {
   readonly page: string
   readonly query: URLSearchParams
+  /** Whether the query is UTF-8. If it is not, `query` has other names than the address. */
+  readonly isText: boolean
 }
 
 export const address = signal<Address>(read())
@@ -39,6 +41,11 @@ export function changeList(changes: Query): void {
   changeQuery({ after: undefined, offset: undefined, ...changes })
 }
 
+/** Names the thing that a page or an answer is about. Nothing that belongs to another thing may be shown for it. */
+export function subjectOf(query: URLSearchParams): string {
+  return JSON.stringify(['queue', 'map', 'kind', 'topic', 'id'].map((name) => query.get(name)))
+}
+
 /** Writes parameters as the query of an address. Undefined and empty values are left out. */
 export function queryText(query: Query): string {
   const given = Object.entries(query).filter(([, value]) => value !== undefined && value !== '')
@@ -47,5 +54,14 @@ export function queryText(query: Query): string {
 
 function read(): Address {
   const [page = '', query = ''] = location.hash.replace(/^#\/?/, '').split(/\?(.*)/s, 2)
-  return { page: page === '' ? 'overview' : page, query: new URLSearchParams(query) }
+  return { page: page === '' ? 'overview' : page, query: new URLSearchParams(query), isText: isText(query) }
+}
+
+function isText(query: string): boolean {
+  try {
+    for (const [bytes] of query.matchAll(/(?:%[0-9a-f]{2})+/gi)) decodeURIComponent(bytes)
+    return true
+  } catch {
+    return false
+  }
 }

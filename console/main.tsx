@@ -9,7 +9,8 @@ import './style/part.css'
 import './style/page.css'
 import { type ComponentType, render, type VNode } from 'preact'
 import { useEffect } from 'preact/hooks'
-import { address } from './address.ts'
+import { address, subjectOf } from './address.ts'
+import { notText } from './api/request.ts'
 import { isRefused, token } from './api/token.ts'
 import { Frame } from './frame.tsx'
 import { ActorsPage } from './page/actors.tsx'
@@ -26,6 +27,7 @@ import { TopicPage } from './page/topic.tsx'
 import { TopicsPage } from './page/topics.tsx'
 import { TracePage } from './page/trace.tsx'
 import { TracesPage } from './page/traces.tsx'
+import { Failed } from './part/failure.tsx'
 
 const PAGES: Readonly<Record<string, ComponentType>> = {
   overview: OverviewPage,
@@ -44,15 +46,11 @@ const PAGES: Readonly<Record<string, ComponentType>> = {
 }
 
 function Console(): VNode {
-  const { page } = address.value
+  const { page, query, isText } = address.value
   useEffect(() => scrollTo(0, 0), [page])
   if (token.value === undefined || isRefused.value) return <SignInPage />
   const Page = PAGES[page] ?? OverviewPage
-  return (
-    <Frame>
-      <Page key={page} />
-    </Frame>
-  )
+  return <Frame>{isText ? <Page key={page + subjectOf(query)} /> : <Failed error={notText('The address')} />}</Frame>
 }
 
 addEventListener('keydown', (event) => {

@@ -175,6 +175,7 @@ export type {
 export type {
   DeleteGroupOptions,
   PatternSubscribeOptions,
+  PeekedRecords,
   PublishOptions,
   TableView,
   TopicBatch,

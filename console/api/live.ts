@@ -6,6 +6,7 @@
 import { type Signal, signal } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
 import type { LiveEvent } from '../../src/server/answer.ts'
+import { subjectOf } from '../address.ts'
 import { readEvents } from './events.ts'
 import { ApiError, errorOf, send } from './request.ts'
 import { isRefused, token } from './token.ts'
@@ -58,10 +59,15 @@ let isChanging = false
 
 /**
  * Returns the present answer of a `GET` route, whose address is relative to `/api/`. After a change of `get`, the
- * former answer stays until the new one has come.
+ * former answer stays until the new one has come, unless it is about another thing, state or partition.
  */
 export function useLive<Answer>(get: string | undefined): Live<Answer> & { readonly isFormer: boolean } {
   const former = useRef<Live<unknown>>({})
+  const formerSubject = useRef('')
+  const query = new URLSearchParams(get?.split(/\?(.*)/s)[1])
+  const subject = `${subjectOf(query)} ${query.get('state')} ${query.get('partition')}`
+  if (subject !== formerSubject.current) former.current = {}
+  formerSubject.current = subject
   const live = get === undefined ? undefined : watch(get).live.value
   useEffect(() => (get === undefined ? undefined : use(get)), [get])
   const isThere = live?.answer !== undefined || live?.error !== undefined

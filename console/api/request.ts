@@ -52,8 +52,15 @@ export async function call<Answer>(
   query: Query = {},
   options: RequestOptions = {},
 ): Promise<Answer> {
+  // The browser would replace half of a character, and the action would get another name or value.
+  if ([...Object.values(query), options.body].some((text) => /\p{Surrogate}/u.test(String(text))))
+    throw notText('The input')
   const response = await send(method, `${path}?${queryText(query)}`, options)
   return (await response.json()) as Answer
+}
+
+export function notText(what: string): ApiError {
+  return new ApiError('INVALID_ARGUMENT', `${what} is not valid Unicode text. Correct it.`)
 }
 
 export function errorOf(answer: unknown, status?: number): ApiError {

@@ -78,7 +78,8 @@ function Workers({ workers }: Pick<QueueAnswer, 'workers'>): VNode {
 function Actions({ answer }: { readonly answer: QueueAnswer }): VNode {
   const { queue, isPaused, waiting, delayed, leased, dead } = answer
   const all = waiting + delayed + leased + dead
-  const facts = { Queue: queue, Filter: 'none', Messages: count(all) }
+  const facts = { Queue: queue, Filter: 'none' }
+  const selection = { queue, what: 'all' }
   const pause: Action = isPaused
     ? {
         label: 'Resume',
@@ -103,7 +104,8 @@ function Actions({ answer }: { readonly answer: QueueAnswer }): VNode {
         isDisabled={all === 0}
         action={{
           label: 'Remove messages',
-          question: `Remove ${counted(all, 'message')} for good?`,
+          question: (total) => `Remove ${counted(total, 'message')} for good?`,
+          selection,
           facts,
           path: 'queue/purge',
           query: { queue, what: 'all' },
@@ -114,7 +116,9 @@ function Actions({ answer }: { readonly answer: QueueAnswer }): VNode {
       <ActionButton
         action={{
           label: 'Delete the queue',
-          question: `Delete the queue with ${counted(all, 'message')}?`,
+          question: (total) => `Delete the queue with ${counted(total, 'message')}?`,
+          selection,
+          isWhole: true,
           facts: { ...facts, Rules: 'deleted too' },
           path: 'queue/delete',
           query: { queue },

@@ -2,7 +2,7 @@
 
 import type { VNode } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
-import type { ChangedSome, ClusterAnswer } from '../../src/server/answer.ts'
+import type { ChangedSome, ClusterAnswer, SelectionAnswer } from '../../src/server/answer.ts'
 import type { Query } from '../address.ts'
 import { useLive } from '../api/live.ts'
 import { type ApiError, call } from '../api/request.ts'
@@ -13,9 +13,13 @@ import { Failed } from './failure.tsx'
 export interface Action {
   /** The text of the button, such as `Send back 344`. */
   readonly label: string
-  /** A question such as `Send 344 dead letters back?` */
-  readonly question: string
-  /** The facts that the dialog shows: the queue, the filter, the number of messages. */
+  /** A question such as `Send 344 dead letters back?` A function gets the number of the `selection`. */
+  readonly question: string | ((total: number) => string)
+  /** The text of the dialog's button, if it differs from `label`. It gets the number of the `selection`. */
+  readonly answer?: (total: number) => string
+  /** The query of the messages that the action changes. The dialog counts them, and acts on no others. */
+  readonly selection?: Query
+  /** The facts that the dialog shows, such as the queue and the filter. */
   readonly facts: Readonly<Record<string, string>>
   /** Default `POST`. */
   readonly method?: 'DELETE'
@@ -27,6 +31,8 @@ export interface Action {
   readonly confirm?: string
   /** A parameter whose value the user has to type. */
   readonly asks?: { readonly label: string; readonly name: string }
+  /** Whether the server does the action at once or refuses it, so that it takes no `limit`. */
+  readonly isWhole?: boolean
   readonly isDangerous?: boolean
   readonly after?: () => void
 }
@@ -68,21 +74,24 @@ function Question({ action, close }: QuestionProps): VNode {
   const [isRunning, setIsRunning] = useState(false)
   const [progress, setProgress] = useState(0)
   const isStopped = useRef(false)
+  const selected = useSelection(action.selection, setError)
+  const total = selected?.total ?? 0
+  const isCounting = action.selection !== undefined && selected === undefined
   const { answer: cluster } = useLive<ClusterAnswer>('cluster')
-  useEffect(() => dialog.current?.showModal(), [])
+  useEffect(() => {
+    dialog.current?.showModal()
+    return () => {
+      isStopped.current = true
+    }
+  }, [])
   const run = async (): Promise<void> => {
     setIsRunning(true)
     try {
       const query = action.asks === undefined ? action.query : { ...action.query, [action.asks.name]: typed }
-      let [changed, after] = [0, undefined as string | undefined]
-      // Repeat the request, because the server works on each one for a few seconds only.
-      do {
-        const answer = await call<ChangedSome>(action.method ?? 'POST', action.path, { ...query, after })
-        changed += answer.changed
-        after = answer.next
+      const text = await perform({ ...action, query }, selected, (changed) => {
         setProgress(changed)
-      } while (after !== undefined && !isStopped.current)
-      const text = after === undefined ? action.done(changed) : `Stopped. ${action.done(changed)}`
+        return !isStopped.current
+      })
       setResult(text)
       announce(text)
       action.after?.()
@@ -91,19 +100,15 @@ function Question({ action, close }: QuestionProps): VNode {
     }
     setIsRunning(false)
   }
-  const isReady = !isRunning && (action.asks === undefined ? (action.confirm ?? typed) === typed : typed !== '')
+  const question = typeof action.question === 'string' ? action.question : action.question(total)
+  const facts = { Cluster: cluster?.cluster ?? '', ...action.facts, ...(selected && { Messages: count(total) }) }
+  const isReady =
+    !isRunning && !isCounting && (action.asks === undefined ? (action.confirm ?? typed) === typed : typed !== '')
   return (
-    <dialog
-      ref={dialog}
-      aria-labelledby="question"
-      onClose={() => {
-        isStopped.current = true
-        close()
-      }}
-    >
-      <h2 id="question">{result ?? action.question}</h2>
+    <dialog ref={dialog} aria-labelledby="question" onClose={close}>
+      <h2 id="question">{result ?? (isCounting ? 'Counting the messages…' : question)}</h2>
       <dl class="facts">
-        {Object.entries({ Cluster: cluster?.cluster ?? '', ...action.facts }).map(([name, value]) => (
+        {Object.entries(facts).map(([name, value]) => (
           <div key={name}>
             <dt>{name}</dt>
             <dd>{value}</dd>
@@ -132,10 +137,51 @@ function Question({ action, close }: QuestionProps): VNode {
             disabled={!isReady}
             onClick={() => void run()}
           >
-            {action.label}
+            {selected === undefined ? action.label : (action.answer?.(total) ?? action.label)}
           </button>
         )}
       </form>
     </dialog>
   )
+}
+
+/** Counts the messages of an action once. Returns undefined until all are counted. */
+function useSelection(query: Query | undefined, failed: (error: ApiError) => void): SelectionAnswer | undefined {
+  const [selected, setSelected] = useState<SelectionAnswer>()
+  useEffect(() => {
+    const stop = new AbortController()
+    const countAll = async (): Promise<void> => {
+      let all: SelectionAnswer | undefined
+      do {
+        const more = { ...query, after: all?.next, shown: all?.shown }
+        const some = await call<SelectionAnswer>('GET', 'selection', more, { signal: stop.signal })
+        all = { ...some, total: some.total + (all?.total ?? 0) }
+      } while (all.next !== undefined)
+      setSelected(all)
+    }
+    if (query !== undefined) countAll().catch((cause: unknown) => stop.signal.aborted || failed(cause as ApiError))
+    return () => stop.abort()
+  }, [query, failed])
+  return selected
+}
+
+/**
+ * Runs an action, and describes its result. Repeats the request, because the server works on each one for a few seconds.
+ *
+ * @param goesOn gets the number of changes so far, and returns false to stop
+ */
+async function perform(
+  action: Action,
+  selected: SelectionAnswer | undefined,
+  goesOn: (changed: number) => boolean,
+): Promise<string> {
+  let [changed, after] = [0, undefined as string | undefined]
+  do {
+    const limit = selected === undefined || action.isWhole ? undefined : selected.total - changed
+    const query = { ...action.query, shown: selected?.shown, limit, after }
+    const answer = await call<ChangedSome>(action.method ?? 'POST', action.path, query)
+    changed += answer.changed
+    after = answer.next
+  } while (goesOn(changed) && after !== undefined)
+  return after === undefined ? action.done(changed) : `Stopped. ${action.done(changed)}`
 }

@@ -22,6 +22,8 @@ export function Changes({ map, prefix }: { readonly map: string; readonly prefix
   useEffect(() => {
     const stop = new AbortController()
     const { signal } = stop
+    setChanges([])
+    setError(undefined)
     const follow = async (): Promise<void> => {
       const response = await send('GET', `watch?${queryText({ map, prefix })}`, { signal })
       for await (const change of readEvents(response, () => undefined)) {

@@ -99,11 +99,13 @@ interface EditorProps {
 function Editor({ map, kind, entry, done }: EditorProps): VNode {
   const [key, setKey] = useState(entry?.key ?? '')
   const [text, setText] = useState(entry === undefined ? '' : JSON.stringify(entry.value, null, 2))
+  // Keep the revision of the text in the editor, even if a newer entry arrives.
+  const [ifRevision] = useState(entry?.revision ?? '0')
   const [error, setError] = useState<ApiError>()
   const problem = problemOf(text)
   const save = async (): Promise<void> => {
     try {
-      await call('PUT', 'value', { map, kind, key, ifRevision: entry?.revision ?? '0' }, { body: text })
+      await call('PUT', 'value', { map, kind, key, ifRevision }, { body: text })
       announce(`${key} is saved.`)
       done()
     } catch (cause) {

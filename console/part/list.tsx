@@ -38,6 +38,11 @@ export function List<Item>({ title, get, nameOf, columns, none }: ListProps<Item
           <p class="total">{filter === '' ? count(all.length) : `${items.length} of ${all.length}`}</p>
         )}
       </header>
+      {answer !== undefined && answer.total > all.length && (
+        <p class="note">
+          The list and its filter cover only the first {count(all.length)} of {count(answer.total)}.
+        </p>
+      )}
       {answer !== undefined && error !== undefined && <Failed error={error} />}
       {answer === undefined ? (
         <Missing error={error} />

@@ -97,9 +97,10 @@ function DeadLetterActions({ queue, answer }: { readonly queue: string; readonly
     error && `error contains “${error}”`,
     reason && `reason ${reason}`,
   ].filter(Boolean)
-  const letters = `${least}${counted(total, 'dead letter')}`
+  const letters = (number: number): string => counted(number, 'dead letter')
   const common = {
-    facts: { Queue: queue, Filter: chosen.join(', ') || 'none', Messages: `${least}${count(total)}` },
+    facts: { Queue: queue, Filter: chosen.join(', ') || 'none' },
+    selection: { queue, what: 'dead', filter, reason, error },
     path: 'queue/redrive',
     query: { queue, filter, reason, error },
   }
@@ -111,7 +112,8 @@ function DeadLetterActions({ queue, answer }: { readonly queue: string; readonly
         action={{
           ...common,
           label: `Send back ${least}${count(total)}`,
-          question: `Send ${letters} back to the queue?`,
+          question: (number) => `Send ${letters(number)} back to the queue?`,
+          answer: (number) => `Send back ${count(number)}`,
           done: (changed) => `${counted(changed, 'message')} sent back.`,
         }}
       />
@@ -120,7 +122,7 @@ function DeadLetterActions({ queue, answer }: { readonly queue: string; readonly
         action={{
           ...common,
           label: 'Move',
-          question: `Move ${letters} to another queue?`,
+          question: (number) => `Move ${letters(number)} to another queue?`,
           asks: { label: 'Name of the other queue', name: 'to' },
           done: (changed) => `${counted(changed, 'message')} moved.`,
         }}
@@ -130,7 +132,7 @@ function DeadLetterActions({ queue, answer }: { readonly queue: string; readonly
         action={{
           ...common,
           label: 'Delete',
-          question: `Delete ${letters} for good?`,
+          question: (number) => `Delete ${letters(number)} for good?`,
           path: 'queue/purge',
           query: { ...common.query, what: 'dead' },
           isDangerous: true,
@@ -203,7 +205,8 @@ function Retry({ queue, id }: { readonly queue: string; readonly id: string }): 
         facts: { Queue: queue, Message: id },
         path: 'queue/retry',
         query: { queue, id },
-        done: (changed) => (changed === 0 ? 'The message is not there any more.' : 'The message waits for a worker.'),
+        done: (changed) =>
+          changed === 0 ? 'The message is gone, or a worker has it.' : 'The message waits for a worker.',
       }}
     />
   )

@@ -4,7 +4,7 @@ import { Packr, RESET_BUFFER_MODE } from 'msgpackr'
 import type { BytePool } from './byte-pool.ts'
 import { malformed } from './bytes.ts'
 import { DATE_PROTOTYPE, dateAt } from './date.ts'
-import { TroupeError } from './error.ts'
+import { isTroupeError, TroupeError } from './error.ts'
 import { VALUE_LIMIT_BYTES } from './limit.ts'
 import { NOT_SHORT, ShortValues } from './short-value.ts'
 import { SimpleCheck } from './simple-value.ts'
@@ -62,6 +62,20 @@ export class ValueCodec {
    * path of a part that cannot be stored, and `TOO_LARGE` above `limit` bytes.
    */
   encode(value: unknown, limit: number = this.#limit, pool?: BytePool): Uint8Array {
+    try {
+      return this.#encode(value, limit, pool)
+    } catch (cause) {
+      if (isTroupeError(cause)) throw cause
+      const why = cause instanceof Error ? cause.message : 'see `cause`'
+      throw new TroupeError(
+        'UNSERIALIZABLE',
+        `a part of the value cannot be read (${why}): remove getters and proxies that throw, and detached buffers`,
+        { cause },
+      )
+    }
+  }
+
+  #encode(value: unknown, limit: number, pool: BytePool | undefined): Uint8Array {
     const short = limit < SHORTEST_LIMIT ? undefined : this.#short.encode(value, MESSAGE_PACK)
     if (short !== undefined) return short
     if (isBytes(value)) return tagged(RAW, value, limit, pool)

@@ -128,7 +128,7 @@ export const ERROR_CODES: Readonly<Record<ErrorCode, CodeFacts>> = {
   ),
   NOT_FOUND: failed(
     false,
-    'The cluster has no such node or shard. In the HTTP API, also: the path, or the entry, message or dataset that the request names, does not exist. Correct the name or the address.',
+    'The cluster has no such node or shard, or the message whose result you wait for was removed. In the HTTP API, also: the path, or the entry, message or dataset that the request names, does not exist. Correct the name or the address.',
   ),
   WRONG_CLUSTER: failed(
     false,

@@ -24,3 +24,5 @@ export const VALUE_LIMIT_DEPTH = 128
 export const MEMBERS_LIMIT = 64
 /** The most reads and changes of a transaction together. */
 export const TRANSACTION_LIMIT = 1023
+/** The most arrays and objects in the body of an HTTP request. Parsing needs about 100 bytes of memory for each. */
+export const BODY_PARTS_LIMIT = 500_000

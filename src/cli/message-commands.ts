@@ -55,6 +55,8 @@ names it, and says from which line on nothing was sent.`,
       throw line.wrong(`'queue send' needs either VALUE ('-' for standard input) or --lines`)
     }
     if (line.has('delay') && line.has('at')) throw line.wrong('--delay and --at exclude each other')
+    if (line.has('lines') && line.has('deduplicate'))
+      throw line.wrong('--lines and --deduplicate exclude each other: all lines would count as one message')
     const options = sendOptions(line)
     return withClient(line, terminal, async (client) => {
       const queue = client.queue(existingQueue(line.parameter(0)))
@@ -90,14 +92,18 @@ Messages that are not due yet come last, with the time of their next attempt.`,
   ],
   run: withQueue(async (queue, line, terminal) => {
     const wanted = line.choice('state', STATES)
-    let left = line.count('limit') ?? PEEK_LIMIT
+    const limit = line.count('limit') ?? PEEK_LIMIT
+    // Read one more message, to learn whether the list is whole.
+    let left = limit + 1
     for (const state of wanted === undefined ? OPEN_STATES : [wanted]) {
       if (left === 0) break
       for await (const message of queue.peek({ ...callOptions(line), state, limit: left })) {
-        await terminal.print(line.has('json') ? json(message) : messageText(message))
         left -= 1
+        if (left > 0) await terminal.print(line.has('json') ? json(message) : messageText(message))
       }
     }
+    if (left === 0 && !line.has('limit'))
+      terminal.printError(`troupe: these are only the first ${limit} messages. Pass --limit N to see more`)
     const { dead } = wanted === undefined ? await queue.stats(callOptions(line)) : { dead: 0 }
     if (dead > 0)
       terminal.printError(`troupe: dead letters: ${dead}. See 'troupe queue peek ${queue.name} --state dead'`)

@@ -1,6 +1,6 @@
 /** Reads values and headers from the command line. */
 
-import { roundedNumber } from '../base/json.ts'
+import { checkNesting, roundedNumber } from '../base/json.ts'
 import type { Terminal } from './command.ts'
 import type { CommandLine, Flags } from './command-line.ts'
 import { ENCODING_FLAG, readInput } from './input.ts'
@@ -35,7 +35,7 @@ export function parseJson(
   text: string,
   { what, where = '' }: { readonly what: string; readonly where?: string },
 ): unknown {
-  const rounded = roundedNumber(text)
+  checkNesting(text, what)
   let value: unknown
   try {
     value = JSON.parse(text)
@@ -43,6 +43,7 @@ export function parseJson(
     const cause = error instanceof Error ? error.message : String(error)
     throw line.wrong(`${where}${what} must be JSON, got '${text.trim().slice(0, 40)}': ${cause}`)
   }
+  const rounded = roundedNumber(text)
   if (rounded === undefined) return value
   throw line.wrong(`${what}: a JSON number cannot hold ${rounded} exactly: put the number in quotes`)
 }

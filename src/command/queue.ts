@@ -174,3 +174,6 @@ export const QUEUE_SETTINGS: readonly (keyof QueueRules)[] = [
 /** The maximum number of keys with weights, and the highest weight. */
 export const KEY_WEIGHTS_LIMIT = 1000
 export const KEY_WEIGHT_LIMIT = 1000
+
+/** The number in the answer `absent` to `inspect` if the message was removed before it was done. */
+export const WAS_REMOVED = 1

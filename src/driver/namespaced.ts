@@ -29,6 +29,7 @@ import type {
   RecordBatch,
   Registers,
   Schedules,
+  SubscribeOptions,
   TopicAdmin,
   Topics,
   TransactionEffect,
@@ -199,8 +200,12 @@ function schedulesIn(names: Namespace, schedules: Schedules): Required<Schedules
 function topicsIn(names: Namespace, topics: Topics): Required<Topics> {
   return {
     publish: (topic, record, options) => topics.publish(topicIn(names, topic), record, fencedIn(names, options)),
-    subscribe: (topic, options) =>
-      mapped(topics.subscribe(topicIn(names, topic), options), (batch) => batchIn(names, batch)),
+    subscribe: (topic, options) => {
+      const onSkipped: SubscribeOptions['onSkipped'] = (skipped) =>
+        options.onSkipped?.({ ...skipped, topic: names.own(skipped.topic) ?? skipped.topic })
+      const batches = topics.subscribe(topicIn(names, topic), { ...options, onSkipped })
+      return mapped(batches, (batch) => batchIn(names, batch))
+    },
   }
 }
 

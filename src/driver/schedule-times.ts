@@ -2,8 +2,8 @@
 
 import { neverFires } from '../base/calendar.ts'
 import type { Millis, WallMillis } from '../base/time.ts'
-import { FIRING_HEADER, PLAN_LIMIT } from '../command/schedule.ts'
-import { JUST_PASSED_MICROS, PATIENCE_MICROS, PUNCTUAL_MICROS } from '../machine/schedule/entry.ts'
+import { FIRING_HEADER, JUST_PASSED_MICROS, PLAN_LIMIT } from '../command/schedule.ts'
+import { PATIENCE_MICROS, PUNCTUAL_MICROS } from '../machine/schedule/entry.ts'
 import type { OutgoingMessage, ScheduleRule } from './contract.ts'
 
 /** Returns the next times of a cron expression after a time, in microseconds. Throws if the expression is invalid. */

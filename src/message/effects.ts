@@ -4,20 +4,22 @@
  */
 
 import { checkDuration, invalidArgument, refuseUnknownOptions } from '../base/argument.ts'
-import { PARENT_HEADER } from '../base/headers.ts'
+import { PARENT_HEADER, REQUEST_HEADER } from '../base/headers.ts'
 import type { Millis } from '../base/time.ts'
 import { checkBound, checkKey, checkValue } from '../data/key.ts'
 import type { MapDefinition } from '../data/map.ts'
 import { checkDefinition, checkStrongMap } from '../data/name.ts'
 import { whenValid } from '../data/schema.ts'
 import type { Effect, TransactionEffect } from '../driver/contract.ts'
-import { checkHeaders, NO_HEADERS, outgoingMessage, PUBLISH_OPTIONS, SEND_OPTIONS } from './outgoing.ts'
+import { checkDueInTime, checkHeaders, NO_HEADERS, outgoingMessage, PUBLISH_OPTIONS, SEND_OPTIONS } from './outgoing.ts'
 import type { MessageParts } from './parts.ts'
 import type { QueueDefinition, SendOptions } from './queue.ts'
 import type { PublishOptions, TopicDefinition } from './topic.ts'
 
 const RESULT_OPTIONS: ReadonlySet<string> = new Set(['keep'])
 const RESULT_KEEP_MS: Millis = 24 * 3_600_000
+/** How long the result of a request is kept at least, so that its caller can still read it. */
+const REQUESTED_KEEP_MS: Millis = 60_000
 
 export type EntryCheck = (map: Pick<MapDefinition<unknown>, 'kind' | 'name' | 'consistency'>, key: string) => void
 
@@ -30,6 +32,7 @@ const checkHashedEntry: EntryCheck = (map, key) => {
 export class EffectBuffer {
   readonly checkEntry: EntryCheck
   readonly #codec: MessageParts['codec']
+  readonly #clock: MessageParts['clock']
   readonly #pending: (Effect | Promise<Effect>)[] = []
   /** The changes of maps by map and key. Only the last change of a key counts. */
   readonly #changes = new Map<string, Effect | Promise<Effect>>()
@@ -39,9 +42,10 @@ export class EffectBuffer {
   isAsync = false
 
   /** @param checkEntry throws for a key that the effects must not change */
-  constructor({ codec }: Pick<MessageParts, 'codec'>, checkEntry: EntryCheck = checkHashedEntry) {
+  constructor({ codec, clock }: Pick<MessageParts, 'codec' | 'clock'>, checkEntry: EntryCheck = checkHashedEntry) {
     this.checkEntry = checkEntry
     this.#codec = codec
+    this.#clock = clock
   }
 
   get isEmpty(): boolean {
@@ -51,6 +55,7 @@ export class EffectBuffer {
   send<Value, Input>(queue: QueueDefinition<Value, Input>, value: Input, options: SendOptions): void {
     refuseUnknownOptions('emit', options, SEND_OPTIONS)
     if (options.fence !== undefined) throw noFence('emit')
+    checkDueInTime(options, this.#clock)
     const message = outgoingMessage(queue, value, options, this.#codec)
     const { name, rules } = queue
     const effect = (sent: Awaited<typeof message>): Effect => ({ type: 'send', queue: { name, rules }, message: sent })
@@ -134,7 +139,8 @@ export class EffectBuffer {
     const result = this.#result ?? { type: 'result', value: this.#codec.encode(undefined), keep: RESULT_KEEP_MS }
     const parent = headers[PARENT_HEADER]
     if (parent !== undefined) this.#add({ type: 'arrive', parent, value: result.value })
-    this.#result = result
+    const least = headers[REQUEST_HEADER] === undefined ? 0 : REQUESTED_KEEP_MS
+    this.#result = { ...result, keep: Math.max(result.keep, least) }
   }
 
   /** Returns the latest change of a key, if there is one. */

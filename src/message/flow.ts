@@ -4,10 +4,12 @@ import { badArgument, checkChoice, checkInteger, invalidArgument, refuseUnknownO
 import type { ValueCodec } from '../base/codec.ts'
 import { TroupeError } from '../base/error.ts'
 import { CHILDREN_LIMIT } from '../base/limit.ts'
+import type { Millis } from '../base/time.ts'
 import { checkBound } from '../data/key.ts'
 import type { DeathReason, EndOfChild, Flows, IfDead, OutgoingChild, OutgoingFlow } from '../driver/contract.ts'
 import { decodeFailure, type FailureRecord } from './failure-record.ts'
-import { outgoingMessage, SEND_OPTIONS } from './outgoing.ts'
+import { checkDueInTime, outgoingMessage, SEND_OPTIONS } from './outgoing.ts'
+import type { MessageParts } from './parts.ts'
 import type { QueueDefinition, SendOptions } from './queue.ts'
 
 /** The most bytes of a flow's name. Each child carries the name. */
@@ -68,11 +70,14 @@ export function checkFlowName(name: string): void {
 }
 
 export class ChildList implements FlowChildren {
-  readonly #codec: ValueCodec
+  readonly #parts: Pick<MessageParts, 'codec' | 'clock'>
+  readonly #ttl: Millis | undefined
   readonly #children: Promise<OutgoingChild>[] = []
 
-  constructor(codec: ValueCodec) {
-    this.#codec = codec
+  /** @param ttl the time to live of the flow */
+  constructor(parts: Pick<MessageParts, 'codec' | 'clock'>, ttl: Millis | undefined) {
+    this.#parts = parts
+    this.#ttl = ttl
   }
 
   get send(): FlowChildren['send'] {
@@ -90,7 +95,10 @@ export class ChildList implements FlowChildren {
     checkChoice('ifDead', ifDead, IF_DEAD)
     if (options.fence !== undefined) throw invalidArgument('a child of a flow cannot have a `fence`: leave it out')
     checkInteger('the number of children', this.#children.length + 1, 1, CHILDREN_LIMIT)
-    const message = outgoingMessage(queue, value, options, this.#codec)
+    const { codec, clock } = this.#parts
+    checkDueInTime(options, clock)
+    if (this.#ttl !== undefined) checkDueInTime({ ...options, ttl: this.#ttl }, clock, "the flow's `ttl`")
+    const message = outgoingMessage(queue, value, options, codec)
     const { name, rules } = queue
     const child = (sent: Awaited<typeof message>): OutgoingChild => ({ queue: { name, rules }, message: sent, ifDead })
     const added = message instanceof Promise ? message.then(child) : Promise.resolve(child(message))

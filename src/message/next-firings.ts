@@ -1,10 +1,11 @@
 /** Computes the next times of schedules, which exist or are about to be set. */
 
 import { checkInteger, checkTime, refuseUnknownOptions } from '../base/argument.ts'
-import { CronTimes, planCron } from '../base/cron.ts'
+import { CronTimes } from '../base/cron.ts'
 import type { WallMillis } from '../base/time.ts'
 import { CALL_OPTIONS, checkCall } from '../data/call.ts'
-import type { CallOptions, ScheduleRule, ScheduleStatus } from '../driver/contract.ts'
+import type { CallOptions, ScheduleStatus } from '../driver/contract.ts'
+import { timesOf } from './firing-times.ts'
 import type { MessageParts } from './parts.ts'
 import { checkNames, ruleOf, type ScheduleTime } from './schedule.ts'
 
@@ -60,16 +61,4 @@ export function nextFiringsOf(
 function countOf({ count = DEFAULT_COUNT }: Pick<NextFiringsOptions, 'count'>): number {
   checkInteger('count', count, 1, MOST)
   return count
-}
-
-/** Computes the times of a schedule's rule after `after`. */
-function timesOf(rule: ScheduleRule['rule'], after: WallMillis, count: number): readonly WallMillis[] {
-  if ('at' in rule) return rule.at > after ? [rule.at].slice(0, count) : []
-  if ('cron' in rule) {
-    if (count === 0) return []
-    return planCron(rule.cron, rule.timeZone, Math.max(0, after) * 1000, count).map((micros) => micros / 1000)
-  }
-  const { every, from = after + every } = rule
-  const first = from > after ? from : from + (Math.floor((after - from) / every) + 1) * every
-  return Array.from({ length: count }, (_, at) => first + at * every)
 }

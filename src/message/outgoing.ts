@@ -14,6 +14,7 @@ import {
 } from '../base/argument.ts'
 import { TroupeError } from '../base/error.ts'
 import { encodeHeaders, HEADERS_LIMIT_BYTES, type Headers, LARGE_HEADER, PARENT_HEADER } from '../base/headers.ts'
+import type { Clock } from '../base/time.ts'
 import { youngCopy } from '../base/young-copy.ts'
 import { CALL_OPTIONS } from '../data/call.ts'
 import { checkBound, isWellFormed, malformedText } from '../data/key.ts'
@@ -53,6 +54,27 @@ export function outgoingMessage<Value, Input>(
   if (schema === undefined) return messageOf(envelope, codec.encode(value))
   return whenValid({ schema, codec }, value, `the message for '${name}'`, (valid) =>
     messageOf(envelope, codec.encode(valid)),
+  )
+}
+
+/** Refuses a `ttl` that ends before a message with these options is due. */
+export function checkDueInTime({ ttl, delay = 0, at }: SendOptions, clock: Clock, what = '`ttl`'): void {
+  if (ttl === undefined) return
+  checkDurationOrInfinity('ttl', ttl, LEAST_TTL_MS)
+  if (at === undefined) checkDuration('delay', delay, -LONGEST_MS)
+  else checkTime('at', at)
+  const wait = at === undefined ? delay : at - clock.wallTime()
+  if (wait < ttl) return
+  throw invalidArgument(
+    `${what} of ${ttl} ms ends before the message is due in ${Math.round(wait)} ms, so it could only expire. The \`ttl\` counts from the sending: add the delay to it`,
+  )
+}
+
+/** Refuses one deduplication id for several messages, which would count as one. */
+export function checkDeduplicated(count: number, { deduplicate }: SendOptions): void {
+  if (count < 2 || deduplicate === undefined) return
+  throw invalidArgument(
+    `\`deduplicate\` would give ${count} messages the same id, so they would count as one: call \`send\` with another id for each`,
   )
 }
 

@@ -14,6 +14,7 @@ import {
 } from '../base/argument.ts'
 import { isTroupeError, TroupeError } from '../base/error.ts'
 import { REQUEST_HEADER } from '../base/headers.ts'
+import { SENT_OPERATION } from '../base/known-outcome.ts'
 import { PAYLOAD_LIMIT_BYTES } from '../base/limit.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type WallMillis } from '../base/time.ts'
 import { CALL_OPTIONS, callOf, checkCall, checkFence, checkSignal, fencedCallOf, NO_OPTIONS } from '../data/call.ts'
@@ -45,10 +46,10 @@ import { ChildList, checkFlowName, checkIfDead, type FlowChildren, type FlowOpti
 import type { BatchHandler, BatchWorkOptions, Handler, Worker, WorkOptions } from './handler.ts'
 import type { InspectedQueueMessage, MessageName } from './inspected-message.ts'
 import { MessageReader } from './message-reader.ts'
-import { outgoingMessage, SEND_OPTIONS } from './outgoing.ts'
+import { checkDeduplicated, checkDueInTime, outgoingMessage, SEND_OPTIONS } from './outgoing.ts'
 import type { MessageParts } from './parts.ts'
 import type { QueueDefinition, RateLimit, SendOptions } from './queue.ts'
-import { receivedMessage } from './received.ts'
+import { receivedMessage, Unsettled } from './received.ts'
 import { decide } from './retry.ts'
 import { sendAll, type Words } from './send-all.ts'
 import type { PeekOptions, ReceivedMessage, ReceiveOptions, RedriveOptions, TroupeQueue } from './troupe-queue.ts'
@@ -86,6 +87,7 @@ export class QueueHandle<Value, Input> implements TroupeQueue<Value, Input> {
     try {
       checkCall('queue.send', options, SEND_OPTIONS)
       checkFence(options.fence)
+      checkDueInTime(options, this.#parts.clock)
       const { queues } = this.#parts.driver
       const message = outgoingMessage(this.#definition, value, options, this.#largeCodec)
       const call = fencedCallOf(options)
@@ -108,7 +110,7 @@ export class QueueHandle<Value, Input> implements TroupeQueue<Value, Input> {
     const { name = `${random.next()}${random.next()}`.replaceAll('0.', ''), ...sending } = options
     checkFlowName(name)
     checkFunction('children', children)
-    const list = new ChildList(codec)
+    const list = new ChildList(this.#parts, sending.ttl)
     if (isPromise(children(list) as unknown)) throw isAsync('children')
     const message = Promise.resolve(outgoingMessage(this.#definition, value, sending, codec))
     const { flows } = driver
@@ -136,13 +138,13 @@ export class QueueHandle<Value, Input> implements TroupeQueue<Value, Input> {
     } catch (error) {
       // The message was sent, and only the wait for its result has failed. If the error said "nothing has changed", the
       // caller would send the message again.
-      if (isTroupeError(error, 'DEAD_LETTER'))
+      if (isTroupeError(error, 'DEAD_LETTER', 'NOT_FOUND'))
         throw new TroupeError(error.code, error.message, { details: error.details, cause: error, outcome: 'unknown' })
       const why = error instanceof Error ? error.message : String(error)
       throw new TroupeError(
         'OUTCOME_UNKNOWN',
         `message ${id} was sent, but its result is not known yet (${why}): call queue.result('${id}')`,
-        { details: { message: id }, cause: error },
+        { details: { message: id, operationId: SENT_OPERATION }, cause: error },
       )
     }
   }
@@ -160,7 +162,10 @@ export class QueueHandle<Value, Input> implements TroupeQueue<Value, Input> {
     const { queues } = this.#parts.driver
     const call = fencedCallOf(options)
     // Read all values first, so that nothing is sent if the iterable throws.
-    return sendAll(Array.from(values), {
+    const all = Array.from(values)
+    checkDeduplicated(all.length, options)
+    checkDueInTime(options, this.#parts.clock)
+    return sendAll(all, {
       prepare: async (value) => this.#prepared(value, options),
       send: (message) => queues.send(this.#queue, message, call),
       words: WORDS,
@@ -188,11 +193,14 @@ export class QueueHandle<Value, Input> implements TroupeQueue<Value, Input> {
     const reader = new MessageReader(this.#definition, this.#parts, () => undefined)
     const signals = { ...(signal === undefined ? {} : { signal }), ...(draining === undefined ? {} : { draining }) }
     const consume = { ...signals, consumer, credit: prefetch, begins: true }
-    return mapStream(
-      () => this.#parts.driver.queues.consume(this.#queue, consume),
-      (delivered) => this.#received(delivered, reader, attemptTimeout),
-      orderlyEnd(this.#parts.ending),
-    )
+    const loop = (unsettled: Unsettled): AsyncIterable<ReceivedMessage<Value>> =>
+      mapStream(
+        () => this.#parts.driver.queues.consume(this.#queue, consume),
+        (delivered) =>
+          unsettled.isFull ? giveBack(delivered) : this.#received(delivered, { reader, unsettled }, attemptTimeout),
+        orderlyEnd(this.#parts.ending),
+      )
+    return { [Symbol.asyncIterator]: () => loop(new Unsettled(prefetch))[Symbol.asyncIterator]() }
   }
 
   async stats(options: CallOptions = NO_OPTIONS): Promise<QueueStats> {
@@ -202,7 +210,7 @@ export class QueueHandle<Value, Input> implements TroupeQueue<Value, Input> {
 
   peek(options: PeekOptions = NO_OPTIONS): AsyncIterable<InspectedQueueMessage> {
     checkCall('queue.peek', options, PEEK_OPTIONS)
-    const { state = 'waiting', limit = 100, after, ...call } = options
+    const { state = 'waiting', limit = Number.POSITIVE_INFINITY, after, ...call } = options
     checkIntegerOrInfinity('limit', limit, 0)
     checkChoice('state', state, STATES)
     if (after !== undefined) checkId(after)
@@ -352,14 +360,15 @@ export class QueueHandle<Value, Input> implements TroupeQueue<Value, Input> {
    */
   async #received(
     delivered: Delivery,
-    reader: MessageReader<Value, Input>,
+    { reader, unsettled }: { readonly reader: MessageReader<Value, Input>; readonly unsettled: Unsettled },
     attemptMs: Millis | undefined = delivered.attemptMs,
   ): Promise<ReceivedMessage<Value> | undefined> {
     try {
       await new Promise<void>((begun) => (delivered.begin === undefined ? begun() : delivered.begin(begun)))
       if (delivered.lost.aborted) return undefined
       const message = await reader.receive(delivered)
-      return message && receivedMessage(message, delivered, { ...this.#parts, definition: this.#definition, attemptMs })
+      const parts = { ...this.#parts, definition: this.#definition, attemptMs, unsettled }
+      return message && receivedMessage(message, delivered, parts)
     } catch (error) {
       const delay = await decide(this.#definition.retry, error, delivered.attempt, this.#parts)
       const record = encodeFailure(error)
@@ -398,6 +407,11 @@ export class QueueHandle<Value, Input> implements TroupeQueue<Value, Input> {
     const result = await flows.result(this.name, id, options)
     return result === undefined ? undefined : this.#parts.codec.decode(result)
   }
+}
+
+/** Returns a message that a burst has brought beyond the loop's `prefetch`. */
+function giveBack(delivered: Delivery): undefined {
+  delivered.release({}).catch(() => undefined)
 }
 
 function checkId(id: string): void {

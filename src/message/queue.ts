@@ -297,7 +297,8 @@ export interface SendOptions extends CallOptions {
    */
   readonly at?: WallMillis
   /**
-   * The time in milliseconds after which the message becomes a dead letter unless it is acknowledged. Default: never.
+   * The time in milliseconds after which the message becomes a dead letter unless it is acknowledged. It counts from
+   * the sending, so it must be longer than the delay. Default: never.
    */
   readonly ttl?: Millis
   /** The priority of the message, from 0 (the default) to 9. Higher priorities are delivered first. */

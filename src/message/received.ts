@@ -1,13 +1,13 @@
 /** A message that the application settles itself, with the time limit of its attempt. */
 
 import { checkDuration } from '../base/argument.ts'
-import type { ValueCodec } from '../base/codec.ts'
-import { PARENT_HEADER } from '../base/headers.ts'
+import { PARENT_HEADER, REQUEST_HEADER } from '../base/headers.ts'
 import { PROGRESS_LIMIT_BYTES } from '../base/limit.ts'
 import type { Millis, Timer } from '../base/time.ts'
 import { CALL_OPTIONS, callOf, checkCall, NO_OPTIONS } from '../data/call.ts'
 import type { CallOptions, Delivery } from '../driver/contract.ts'
 import { attemptTimeout, overrunError } from './attempt-limit.ts'
+import { EffectBuffer } from './effects.ts'
 import { encodeFailure } from './failure-record.ts'
 import type { MessageParts } from './parts.ts'
 import type { QueueDefinition, QueueMessage } from './queue.ts'
@@ -21,6 +21,23 @@ export interface ReceivedParts extends MessageParts {
   readonly definition: Pick<QueueDefinition<unknown>, 'name' | 'retry'>
   /** How long the message may stay unsettled; undefined or Infinity for no limit. */
   readonly attemptMs: Millis | undefined
+  readonly unsettled: Unsettled
+}
+
+/** The messages that a loop has received, and has not begun to settle. */
+export class Unsettled {
+  readonly deliveries: Set<Delivery> = new Set()
+  readonly #prefetch: number
+
+  constructor(prefetch: number) {
+    this.#prefetch = prefetch
+  }
+
+  get isFull(): boolean {
+    if (this.deliveries.size < this.#prefetch) return false
+    for (const delivered of this.deliveries) if (delivered.lost.aborted) this.deliveries.delete(delivered)
+    return this.deliveries.size >= this.#prefetch
+  }
 }
 
 export function receivedMessage<Value>(
@@ -30,7 +47,12 @@ export function receivedMessage<Value>(
 ): ReceivedMessage<Value> {
   const { codec, attemptMs = Number.POSITIVE_INFINITY } = parts
   const attempt = attemptMs === Number.POSITIVE_INFINITY ? undefined : new LimitedAttempt(delivered, attemptMs, parts)
-  const settle = (act: () => Promise<void>): Promise<void> => (attempt === undefined ? act() : attempt.settle(act))
+  const { deliveries } = parts.unsettled
+  deliveries.add(delivered)
+  const settle = (act: () => Promise<void>): Promise<void> => {
+    deliveries.delete(delivered)
+    return attempt === undefined ? act() : attempt.settle(act)
+  }
   const none: CallOptions = NO_OPTIONS
   const checked = (name: string, options: CallOptions): CallOptions => {
     checkCall(`message.${name}`, options, CALL_OPTIONS)
@@ -43,7 +65,7 @@ export function receivedMessage<Value>(
     },
     acknowledge: async (options = none) => {
       checked('acknowledge', options)
-      return settle(() => acknowledge(message, delivered, codec, options))
+      return settle(() => acknowledge(message, delivered, parts, options))
     },
     retry: async (error: unknown, options: CallOptions & { readonly delay?: Millis } = none) => {
       checkCall('message.retry', options, RETRY_OPTIONS)
@@ -128,19 +150,24 @@ class LimitedAttempt {
   async #fail(): Promise<void> {
     this.#overrun = attemptTimeout(this.#parts.definition.name, this.#limit)
     this.#controller.abort(this.#overrun)
+    this.#parts.unsettled.deliveries.delete(this.#delivered)
     const settle = await failing(this.#delivered, this.#overrun, this.#parts)
     await settleReliably(this.#parts, this.#delivered, () => settle({}))
   }
 }
 
-/** Acknowledges a message. If it is the child of a flow, the flow gets undefined as its result. */
+/** Acknowledges a message. A flow or a caller that waits for it gets undefined as its result. */
 function acknowledge(
   { headers }: Pick<ReceivedMessage<unknown>, 'headers'>,
   delivered: Delivery,
-  codec: ValueCodec,
+  parts: MessageParts,
   options: CallOptions,
 ): Promise<void> {
   const parent = headers[PARENT_HEADER]
-  if (parent === undefined) return delivered.acknowledge(options)
-  return commit(delivered, [{ type: 'arrive', parent, value: codec.encode(undefined) }], options)
+  if (parent !== undefined)
+    return commit(delivered, [{ type: 'arrive', parent, value: parts.codec.encode(undefined) }], options)
+  if (headers[REQUEST_HEADER] === undefined || delivered.commit === undefined) return delivered.acknowledge(options)
+  const effects = new EffectBuffer(parts)
+  effects.addResult(headers)
+  return effects.all().then((all) => commit(delivered, all, options))
 }

@@ -5,7 +5,7 @@ import type { Millis } from '../base/time.ts'
 import { youngCopy } from '../base/young-copy.ts'
 import { type StandardSchema, validate } from '../data/schema.ts'
 import { endOfCall, isPromise, pause, within } from '../data/waiting.ts'
-import type { ReadRecord, RecordBatch } from '../driver/contract.ts'
+import type { ReadRecord, RecordBatch, SkippedRecords } from '../driver/contract.ts'
 import type { MessageParts } from './parts.ts'
 import type { TopicRecord, TopicSubscribeOptions } from './topic.ts'
 
@@ -15,6 +15,8 @@ const FIRST_PAUSE_MS: Millis = 100
 const LONGEST_PAUSE_MS: Millis = 5000
 /** The least time between two warnings about skipped records. */
 const WARNING_MS: Millis = 10_000
+
+type ReaderOptions = Pick<TopicSubscribeOptions, 'signal' | 'group' | 'onInvalid' | 'onSkipped'>
 
 type Read<Value> = TopicRecord<Value> | undefined
 
@@ -26,23 +28,56 @@ interface Readable<Value> {
 export class RecordReader<Value> {
   readonly #definition: Readable<Value>
   readonly #parts: MessageParts
-  readonly #options: Pick<TopicSubscribeOptions, 'signal' | 'onInvalid'>
+  readonly #options: ReaderOptions
   /** The number of skipped records since the last warning. */
   #skipped = 0
   #quietUntil: Millis = Number.NEGATIVE_INFINITY
+  /** The number of deleted records since the last warning about them. */
+  #deleted = 0
+  #warnsOfDeletedAt: Millis = Number.NEGATIVE_INFINITY
+  /** The calls of `onSkipped` for which the next batch waits. */
+  #telling: Promise<unknown> | undefined
 
-  constructor(
-    definition: Readable<Value>,
-    parts: MessageParts,
-    options: Pick<TopicSubscribeOptions, 'signal' | 'onInvalid'>,
-  ) {
+  constructor(definition: Readable<Value>, parts: MessageParts, options: ReaderOptions) {
     this.#definition = definition
     this.#parts = parts
     this.#options = options
   }
 
-  /** Returns the records that can be read; a promise only if a schema is asynchronous or a record cannot be read. */
-  read({ records }: RecordBatch): readonly TopicRecord<Value>[] | Promise<readonly TopicRecord<Value>[]> {
+  /** Counts and reports records that the retention has deleted. */
+  readonly noteSkipped = (skipped: SkippedRecords): void => {
+    const { onSkipped } = this.#options
+    this.#parts.handlers?.skipped('deleted', skipped.topic, skipped.count)
+    if (onSkipped === undefined) this.#warnOfDeleted(skipped)
+    else {
+      this.#telling = Promise.resolve(this.#telling).then(() => onSkipped(skipped))
+      // The next batch reports the error.
+      this.#telling.catch(() => undefined)
+    }
+  }
+
+  #warnOfDeleted({ topic, partition, count, next }: SkippedRecords): void {
+    const { clock, log } = this.#parts
+    const { group } = this.#options
+    this.#deleted += count
+    if (clock.now() < this.#warnsOfDeletedAt) return
+    const reader = group === undefined ? 'a subscription' : `group '${group}'`
+    log?.add({
+      level: 'warn',
+      module: `topic:${topic}`,
+      code: 'COMPACTED',
+      message: `the retention of '${topic}' deleted ${this.#deleted} records before ${reader} read them, the latest before offset ${next} of partition ${partition}. Keep records longer or read faster, and pass onSkipped to handle the loss.`,
+    })
+    this.#deleted = 0
+    this.#warnsOfDeletedAt = clock.now() + WARNING_MS
+  }
+
+  /** Returns the records that can be read; a promise only if a schema or a report of skipped records takes time. */
+  read(batch: RecordBatch): readonly TopicRecord<Value>[] | Promise<readonly TopicRecord<Value>[]> {
+    const telling = this.#telling
+    this.#telling = undefined
+    if (telling !== undefined) return telling.then(() => this.read(batch))
+    const { records } = batch
     const read: (Read<Value> | Promise<Read<Value>>)[] = []
     let isAsync = false
     for (const record of records) {
@@ -108,6 +143,7 @@ export class RecordReader<Value> {
 
   async #skip(record: ReadRecord, error: unknown): Promise<void> {
     const { topic, partition, offset, time, key, headers } = record
+    this.#parts.handlers?.skipped('invalid', topic, 1)
     if (this.#options.onInvalid !== undefined) {
       await this.#options.onInvalid(error, { topic, partition, offset, time, key, headers })
       return

@@ -15,6 +15,7 @@ import { checkBound } from '../data/key.ts'
 import { whenValid } from '../data/schema.ts'
 import { afterwards } from '../data/waiting.ts'
 import type { CallOptions, ScheduleRule, ScheduleStatus } from '../driver/contract.ts'
+import { isSameTime, refusalOf } from './firing-times.ts'
 import { ownHeaders } from './outgoing.ts'
 import type { MessageParts } from './parts.ts'
 import type { QueueDefinition } from './queue.ts'
@@ -66,7 +67,7 @@ export type ScheduleTime =
    * from now.
    */
   | { readonly every: Millis; readonly from?: WallMillis }
-  /** The schedule fires once, at this time in milliseconds since 1970. */
+  /** The schedule fires once, at this time in milliseconds since 1970. A new schedule must not be in the past. */
   | { readonly at: WallMillis }
 
 /** Options of a schedule. */
@@ -134,9 +135,14 @@ export async function setSchedule<Value, Input>(
   const promised = Promise.resolve(
     whenValid({ schema, codec: parts.codec }, value, `the value of schedule '${id}'`, encode),
   )
-  await afterwards({ promised, what: `the schema of '${name}'` }, call, parts, (payload, left) =>
-    schedules.schedule({ name, rules }, id, { rule, until, missed, overlap, payload, headers }, left),
-  )
+  await afterwards({ promised, what: `the schema of '${name}'` }, call, parts, async (payload, left) => {
+    const refusal = refusalOf(rule, until, parts.clock.wallTime())
+    // A program sets its schedules at each start, also those that have ended since.
+    const isKnown = (known: ScheduleStatus): boolean =>
+      known.queue === name && known.id === id && isSameTime(known.rule, rule)
+    if (refusal !== undefined && !(await schedules.schedules(left)).some(isKnown)) throw refusal
+    return schedules.schedule({ name, rules }, id, { rule, until, missed, overlap, payload, headers }, left)
+  })
 }
 
 export async function removeSchedule(

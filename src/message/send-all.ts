@@ -1,6 +1,7 @@
 /** Sends any number of messages or records in order, and as many at a time as a driver accepts. */
 
 import { isTroupeError, TroupeError } from '../base/error.ts'
+import { UNKNOWABLE_OPERATION } from '../base/known-outcome.ts'
 import { VALUE_LIMIT_BYTES } from '../base/limit.ts'
 
 /** How many messages are validated together before the first of them is sent. */
@@ -85,6 +86,6 @@ function failureOf<Answer>(
   return new TroupeError(
     'OUTCOME_UNKNOWN',
     `only ${count} ${noun} were ${participle}, because one failed (${why}): ${verb} again only the values at whose index \`details.${participle}\` has undefined`,
-    { details: { ...details, [participle]: items }, cause: error },
+    { details: { operationId: UNKNOWABLE_OPERATION, ...details, [participle]: items }, cause: error },
   )
 }

@@ -1,5 +1,6 @@
 /** Keeps the newest value of each key of a topic in memory. */
 
+import { TroupeError } from '../base/error.ts'
 import { retryOutages, type WaitingParts, within } from '../data/waiting.ts'
 import type { CompleteDriver } from '../driver/contract/complete.ts'
 import type { CallOptions, NamedTopic } from '../driver/contract.ts'
@@ -73,7 +74,10 @@ class OpenTable<Value> implements TableView<Value> {
   }
 
   async #catchUp(): Promise<void> {
-    while (this.#missing.size > 0 && (await this.#read()));
+    while (this.#missing.size > 0) {
+      if (!(await this.#read()))
+        throw new TroupeError('CLOSED', 'the Troupe has closed before the table had all records: open a new one')
+    }
   }
 
   async #follow(): Promise<void> {

@@ -36,6 +36,7 @@ import { settleReliably } from './settlement.ts'
 import { openTable } from './table-view.ts'
 import type {
   DeleteGroupOptions,
+  PeekedRecords,
   PublishOptions,
   TableView,
   TopicBatch,
@@ -58,6 +59,7 @@ const SUBSCRIBE_OPTIONS: ReadonlySet<string> = new Set([
   'autoCommit',
   'expires',
   'onInvalid',
+  'onSkipped',
 ])
 
 export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
@@ -110,17 +112,18 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
 
   subscribe(options: TopicSubscribeOptions = NO_OPTIONS): AsyncIterable<TopicBatch<Value>> {
     refuseUnknownOptions('topic.subscribe', options, SUBSCRIBE_OPTIONS)
-    const { batch = 256, autoCommit = false, onInvalid, ...subscribe } = options
+    const { batch = 256, autoCommit = false, onInvalid, onSkipped, ...subscribe } = options
     checkInteger('batch', batch, 1)
     checkFlag('autoCommit', autoCommit)
     checkSignal(options.signal)
     if (onInvalid !== undefined) checkFunction('onInvalid', onInvalid)
+    if (onSkipped !== undefined) checkFunction('onSkipped', onSkipped)
     if (options.group !== undefined) this.#checkGroup(options.group)
     checkExpiry(options)
     if (options.from !== undefined) this.#checkPosition(options.from)
     const reader = new RecordReader(this.#definition, this.#parts, options)
     const batches = mapStream(
-      () => this.#parts.driver.topics.subscribe(this.#topic, { ...subscribe, batch }),
+      () => this.#parts.driver.topics.subscribe(this.#topic, { ...subscribe, batch, onSkipped: reader.noteSkipped }),
       (records) => batchOf(records, reader.read(records)),
       orderlyEnd(this.#parts.ending),
     )
@@ -131,7 +134,7 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
     return { [Symbol.asyncIterator]: () => new CommittingIterator(loops[Symbol.asyncIterator](), this.#parts) }
   }
 
-  async peek(options: TopicPeekOptions): Promise<readonly TopicRecord<Value>[]> {
+  async peek(options: TopicPeekOptions): Promise<PeekedRecords<Value>> {
     checkCall('topic.peek', options, PEEK_OPTIONS)
     const { partition, from = 0n, limit = 100, ...call } = options
     checkInteger('partition', partition, 0, this.#definition.rules.partitions - 1)
@@ -141,14 +144,16 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
     if (topicAdmin.read === undefined) {
       throw new TroupeError('UNSUPPORTED', `the driver '${name}' cannot peek at topics: use \`subscribe\``)
     }
-    const records = await topicAdmin.read(this.name, { partition, from, limit }, call)
-    return records.map(({ payload, ...record }) => {
+    const records = await topicAdmin.read(this.name, { partition, from, limit: limit + 1 }, call)
+    const page = records.slice(0, limit).map(({ payload, ...record }) => {
       try {
         return { ...record, value: (payload.length === 0 ? null : this.#parts.codec.decode(payload)) as Value }
       } catch (error) {
         return unreadable(record, error)
       }
     })
+    // The property is not enumerable, so that the page still equals a plain array.
+    return Object.defineProperty(page, 'next', { value: records[limit]?.offset })
   }
 
   async table(options: CallOptions = NO_OPTIONS): Promise<TableView<Value>> {

@@ -5,7 +5,7 @@ import type { MessageParts } from './parts.ts'
 import { type PatternSubscribeOptions, type TopicBatch, topicPattern } from './topic.ts'
 import { TopicHandle } from './topic-handle.ts'
 
-const PATTERN_OPTIONS: ReadonlySet<string> = new Set(['signal', 'from', 'batch'])
+const PATTERN_OPTIONS: ReadonlySet<string> = new Set(['signal', 'from', 'batch', 'onSkipped'])
 
 export function subscribePattern(
   parts: MessageParts,

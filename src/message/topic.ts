@@ -10,6 +10,7 @@ import type {
   PartitionStatus,
   Position,
   Published,
+  SkippedRecords,
   TopicRules,
 } from '../driver/contract.ts'
 
@@ -210,13 +211,19 @@ export interface TopicSubscribeOptions {
    * records.
    */
   readonly onInvalid?: (error: unknown, record: UnreadRecord) => unknown
+  /**
+   * Called when the retention has deleted records that this subscription had not read. If this function throws or
+   * rejects, the loop ends with that error before its next batch. Without it, a warning reports such records. Compacted
+   * topics and the drivers of other engines report none.
+   */
+  readonly onSkipped?: (skipped: SkippedRecords) => unknown
 }
 
 /** A record that could not be read, without its value. */
 export type UnreadRecord = Omit<TopicRecord<unknown>, 'value'>
 
 /** Options of a subscription to several topics, which has no group. */
-export type PatternSubscribeOptions = Pick<TopicSubscribeOptions, 'signal' | 'from' | 'batch'>
+export type PatternSubscribeOptions = Pick<TopicSubscribeOptions, 'signal' | 'from' | 'batch' | 'onSkipped'>
 
 /** Options of `topic.peek`. */
 export interface TopicPeekOptions extends CallOptions {
@@ -226,6 +233,12 @@ export interface TopicPeekOptions extends CallOptions {
   readonly from?: bigint
   /** The most records to show. Default 100. */
   readonly limit?: number
+}
+
+/** The records that `topic.peek` shows. */
+export type PeekedRecords<Value> = readonly TopicRecord<Value>[] & {
+  /** The option `from` for the following records; undefined if the partition has no more. */
+  readonly next?: bigint | undefined
 }
 
 /** Options of `topic.deleteGroup`. */
@@ -285,13 +298,13 @@ export interface TroupeTopic<Value, Input = Value> {
    */
   subscribe(options?: TopicSubscribeOptions): AsyncIterable<TopicBatch<Value>>
   /**
-   * Shows records of a partition, without waiting for further ones. Accessing the `value` of a record that cannot be
+   * Shows a page of a partition's records; its property `next` tells whether more follow. Accessing the `value` of a record that cannot be
    * read throws. Fails with `UNSUPPORTED` on a driver that can only subscribe.
    *
    * @example
    * for (const { offset, value } of await topic.peek({ partition: 0, limit: 10 })) console.log(offset, value)
    */
-  peek(options: TopicPeekOptions): Promise<readonly TopicRecord<Value>[]>
+  peek(options: TopicPeekOptions): Promise<PeekedRecords<Value>>
   /**
    * Opens a view of the newest value of each key. Resolves when the view holds everything that was published before the
    * call; without a `timeout` it waits without limit. When `signal` aborts, the view ends too.

@@ -37,10 +37,7 @@ export interface ReceivedMessage<Value> extends QueueMessage<Value> {
 export interface ReceiveOptions {
   /** Ends the loop when it aborts. The loop then throws the signal's reason. */
   readonly signal?: AbortSignal
-  /**
-   * The most messages that may be received and not yet settled. Default 1. A burst that reaches several nodes of a
-   * cluster at once can bring more.
-   */
+  /** The most messages that may be received and not yet settled. Default 1. */
   readonly prefetch?: number
   /** The name of the receiver in `stats`. Default `'receiver'`. */
   readonly consumer?: string
@@ -57,7 +54,7 @@ export interface ReceiveOptions {
 export interface PeekOptions extends CallOptions {
   /** The state of the messages to show; `'leased'` are those that workers have. Default `'waiting'`. */
   readonly state?: 'waiting' | 'delayed' | 'leased' | 'dead'
-  /** The most messages to show. Default 100. */
+  /** The most messages to show. Default: all. */
   readonly limit?: number
   /**
    * The id of the last message of the previous page, after which the new page begins. Default: from the first message.
@@ -108,7 +105,7 @@ export interface TroupeQueue<Value, Input = Value> {
    * Sends any number of messages with the same options, and in order if they have a key. After a failure the call sends
    * no further ones, but later messages may already be on their way. If none was sent, the call rejects with the first error, otherwise
    * with `OUTCOME_UNKNOWN`: `details.sent` then has the id of each sent message at the index of its value, and
-   * `undefined` at the others. Send only the others again.
+   * `undefined` at the others. Send only the others again. `deduplicate` is refused for more than one value.
    */
   sendAll(values: Iterable<Input>, options?: SendOptions): Promise<readonly Sent[]>
   /**
@@ -134,7 +131,8 @@ export interface TroupeQueue<Value, Input = Value> {
   /**
    * Waits until a message is done, and resolves with its result. The call resolves with undefined if the handler left
    * no result, or if the message is not known any more. Fails with `DEAD_LETTER` when the message becomes a dead
-   * letter, and with `TIMEOUT` when it is not done in time.
+   * letter, with `NOT_FOUND` when it is removed (and for an hour afterwards), and with `TIMEOUT` when it is not done in
+   * time.
    */
   result(id: MessageName, options?: CallOptions): Promise<unknown>
   /**
@@ -173,7 +171,8 @@ export interface TroupeQueue<Value, Input = Value> {
   inspect(id: MessageName, options?: CallOptions): Promise<InspectedQueueMessage | undefined>
   /**
    * Changes the time at which a message is delivered. A worker that has the message loses it. Resolves with false if
-   * the message does not exist, or is a flow that waits for its children.
+   * the message does not exist, or is a flow that waits for its children. A time after the end of the message's
+   * `ttl` is refused with `INVALID_ARGUMENT`.
    */
   move(id: MessageName, to: { readonly at: WallMillis }, options?: CallOptions): Promise<boolean>
   /**
@@ -204,7 +203,7 @@ export interface TroupeQueue<Value, Input = Value> {
    */
   delete(options?: CallOptions): Promise<number>
   /**
-   * Yields the dead letters, each with its reason and its first and last error. The same as `peek` with `state:
+   * Yields all dead letters, each with its reason and its first and last error. The same as `peek` with `state:
    * 'dead'`.
    */
   deadLetters(options?: CallOptions & { readonly limit?: number }): AsyncIterable<InspectedQueueMessage>

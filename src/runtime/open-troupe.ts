@@ -15,6 +15,7 @@ import { Aborts } from '../base/aborts.ts'
 import { badArgument, checkFunction, refuseUnknownOptions } from '../base/argument.ts'
 import { BytePool } from '../base/byte-pool.ts'
 import { ValueCodec } from '../base/codec.ts'
+import { knownOutcome } from '../base/known-outcome.ts'
 import { DEFAULT_DRAIN_MS, type Millis, type WallMillis } from '../base/time.ts'
 import { type Barrier, barrier, type Latch, latch, once } from '../data/barrier.ts'
 import { badFence, CALL_OPTIONS, checkCall, checkFence, NO_OPTIONS } from '../data/call.ts'
@@ -441,7 +442,7 @@ class OpenTroupe extends ClusterCalls implements Troupe {
     checkCall('troupe.outcome', options, CALL_OPTIONS)
     if (typeof operationId !== 'string')
       throw badArgument('operationId', 'the string in `error.details.operationId`', operationId)
-    return this.#driver.outcome(operationId, options)
+    return knownOutcome(operationId) ?? this.#driver.outcome(operationId, options)
   }
 
   async retire(options: RetireOptions = NO_OPTIONS): Promise<void> {

@@ -37,6 +37,7 @@ export interface Answers {
   'GET /api/queue': QueueAnswer
   'POST /api/queue/pause': Changed
   'POST /api/queue/resume': Changed
+  'GET /api/selection': SelectionAnswer
   'POST /api/queue/purge': ChangedSome
   'POST /api/queue/redrive': ChangedSome
   'POST /api/queue/retry': Changed
@@ -314,7 +315,17 @@ export interface Changed {
 
 /** The answer of an action on dead letters, which ends after a few seconds even if it is not finished. */
 export interface ChangedSome extends Changed {
-  /** Set if there are more dead letters. Repeat the request with this value as `after`. */
+  /** Set if there are more messages. Repeat the request with this value as `after`. */
+  readonly next?: string
+}
+
+/** The answer of `GET /api/selection`, which counts messages for a few seconds. */
+export interface SelectionAnswer {
+  /** How many messages this request has counted. */
+  readonly total: number
+  /** Names all counted messages. An action with this value as `shown` changes no message that came or died later. */
+  readonly shown: string
+  /** Set if more messages may fit. Repeat the request with this value as `after`, and with `shown`. */
   readonly next?: string
 }
 

@@ -91,13 +91,18 @@ export function texts(help: string): Field<readonly string[]> {
   }
 }
 
-/** Reads all parameters of a request, and refuses unknown ones. */
+/** Reads all parameters of a request, and refuses unknown and ambiguous ones. */
 export function readQuery<Given extends Fields>(fields: Given, query: URLSearchParams): ValuesOf<Given> {
   for (const name of query.keys()) {
-    if (!(name in fields)) throw invalidArgument(unknownName('there is no query parameter', name, Object.keys(fields)))
+    if (!Object.hasOwn(fields, name))
+      throw invalidArgument(unknownName('there is no query parameter', name, Object.keys(fields)))
   }
   const values = Object.entries(fields).map(([name, field]) => {
     const all = query.getAll(name)
+    if (field.schema.type !== 'array' && new Set(all).size > 1)
+      throw invalidArgument(
+        `the query parameter \`${name}\` must have one value, got ${all.length}: leave the others out`,
+      )
     return [name, field.read(all[0], name, all)]
   })
   return Object.fromEntries(values) as ValuesOf<Given>

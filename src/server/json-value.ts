@@ -3,8 +3,8 @@
 import { badArgument, invalidArgument } from '../base/argument.ts'
 import { type DateValue, dateAt, parseTime } from '../base/date.ts'
 import { TroupeError } from '../base/error.ts'
-import { roundedNumber } from '../base/json.ts'
-import { VALUE_LIMIT_DEPTH } from '../base/limit.ts'
+import { checkNesting, roundedNumber } from '../base/json.ts'
+import { BODY_PARTS_LIMIT, VALUE_LIMIT_DEPTH } from '../base/limit.ts'
 import type { JsonValue } from './answer.ts'
 
 type Buffers = new (buffer: ArrayBufferLike) => ArrayBufferView
@@ -50,6 +50,7 @@ export function parseJson(text: string): JsonValue {
 
 /** Rounds large numbers. */
 export function parseAnyJson(text: string): JsonValue {
+  checkNesting(text, 'the body', BODY_PARTS_LIMIT)
   try {
     return JSON.parse(text)
   } catch (cause) {

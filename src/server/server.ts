@@ -5,6 +5,7 @@ import { invalidArgument } from '../base/argument.ts'
 import { isTroupeError, TroupeError } from '../base/error.ts'
 import type { Clock, Millis, Timer } from '../base/time.ts'
 import { NAMESPACE_MARK } from '../driver/namespace.ts'
+import { readSearch } from './address.ts'
 import type { AuditItem, HealthAnswer } from './answer.ts'
 import type { HttpAnswer, HttpRequest } from './exchange.ts'
 import { failureAnswer, failureOf, jsonAnswer } from './failure.ts'
@@ -140,7 +141,6 @@ async function readForPage(
   { grants, namespace }: Identity,
   get: string,
 ): Promise<unknown> {
-  const request = { signal, lasting, header, query: new URLSearchParams(get.split(/\?(.*)/s)[1]), body: noBody }
   const read = (): Promise<never> =>
     Promise.reject(invalidArgument('the route GET /api/live cannot include a stream: read the stream by its own route'))
   try {
@@ -150,6 +150,7 @@ async function readForPage(
         'NOT_FOUND',
         `there is no route GET /api/${get.slice(0, 200)}: /openapi.json lists all routes`,
       )
+    const request = { signal, lasting, header, query: readSearch(get.split(/\?(.*)/s)[1] ?? ''), body: noBody }
     const asked = { request, grants, read, patience: LIVE_PATIENCE_MS }
     checkGrant(route, asked)
     const value = await route.run(ports.services().within(namespace), asked)

@@ -1,6 +1,6 @@
 /** Encodes subscriptions: streams of one partition's records from an offset on, with flow control by credit. */
 
-import type { ByteReader, ByteWriter } from '../base/bytes.ts'
+import { ByteReader, ByteWriter } from '../base/bytes.ts'
 
 export interface SubscribeRequest {
   readonly topic: string
@@ -12,6 +12,8 @@ export interface SubscribeRequest {
    * and created again since. Clients of version 0.1.0 leave it out.
    */
   readonly seen?: number | undefined
+  /** Whether the reader understands events about deleted records. Clients before version 0.3.0 do not. */
+  readonly hearsOfSkips?: boolean
 }
 
 export function writeSubscribeRequest(writer: ByteWriter, request: SubscribeRequest): void {
@@ -19,12 +21,16 @@ export function writeSubscribeRequest(writer: ByteWriter, request: SubscribeRequ
   writer.u32(request.partition)
   writer.u53(request.offset)
   writer.u32(request.creditBytes)
-  if (request.seen !== undefined) writer.u53(request.seen)
+  if (request.seen === undefined) return
+  writer.u53(request.seen)
+  if (request.hearsOfSkips === true) writer.u8(1)
 }
 
 export function readSubscribeRequest(reader: ByteReader): SubscribeRequest {
   const asked = { topic: reader.text(), partition: reader.u32(), offset: reader.u53(), creditBytes: reader.u32() }
-  return reader.remaining === 0 ? asked : { ...asked, seen: reader.u53() }
+  if (reader.remaining === 0) return asked
+  const seen = reader.u53()
+  return reader.remaining === 0 ? { ...asked, seen } : { ...asked, seen, hearsOfSkips: reader.u8() === 1 }
 }
 
 /**
@@ -46,4 +52,19 @@ export function writeSubscriptionEvent(writer: ByteWriter, event: SubscriptionEv
 
 export function readSubscriptionEvent(reader: ByteReader): SubscriptionEvent {
   return { next: reader.u53(), end: reader.u53(), records: reader.raw(reader.remaining) }
+}
+
+/** The length of the `records` of an event that counts deleted records instead. Each record is longer. */
+const SKIPPED_BYTES = 8
+
+/** Returns the `records` of an event which says that so many records before `next` were deleted. */
+export function encodeSkipped(count: number): Uint8Array {
+  const writer = new ByteWriter(SKIPPED_BYTES)
+  writer.u53(count)
+  return writer.take(0)
+}
+
+/** Returns how many deleted records an event counts; 0 if it has records. */
+export function skippedIn({ records }: SubscriptionEvent): number {
+  return records.length === SKIPPED_BYTES ? new ByteReader(records).u53() : 0
 }

@@ -75,6 +75,39 @@ describe.skipIf(browserPath === undefined)('the console', () => {
     expect((await client.queue(defineQueue('orders/eu')).stats()).dead).toBe(2)
   })
 
+  test('a dialog of the console leaves the letters that die and the messages that come while it is open', async () => {
+    const queue = client.queue(defineQueue('bounces'))
+    const die = async (count: number, dead: number): Promise<void> => {
+      await queue.sendAll(Array.from({ length: count }), { ttl: 1 })
+      await expect.poll(() => queue.stats(), { timeout: PATIENCE_MS }).toMatchObject({ dead })
+    }
+    const confirm = async (name: string, question: string, meanwhile: () => Promise<unknown>): Promise<void> => {
+      await page.getByRole('button', { name, exact: true }).click()
+      await seen(page, question)
+      await meanwhile()
+      await page.getByRole('dialog').getByRole('button', { name, exact: true }).click()
+      await page.getByRole('dialog').getByRole('button', { name: 'Close' }).click()
+    }
+    await die(3, 3)
+    await go(page, 'queue?queue=bounces&state=dead')
+    await confirm('Delete', 'Delete 3 dead letters for good?', () => die(4, 7))
+    await confirm('Remove messages', 'Remove 4 messages for good?', () => queue.send('new'))
+    expect(await queue.stats()).toMatchObject({ waiting: 1, dead: 0 })
+  })
+
+  test('the console shows nothing of one queue under the name of another, or of a name that is not UTF-8', async () => {
+    const isAboutOther = ({ pathname, search }: URL): boolean => pathname.includes('/api/') && search.includes('slow')
+    await go(page, 'queue?queue=orders%2Feu')
+    await page.getByRole('button', { name: 'Remove messages' }).waitFor({ timeout: PATIENCE_MS })
+    await page.route(isAboutOther, () => undefined)
+    await page.evaluate("location.hash = '#/queue?queue=slow'")
+    await page.getByRole('heading', { name: 'slow' }).waitFor({ timeout: PATIENCE_MS })
+    expect(await page.getByRole('button', { name: 'Remove messages' }).count()).toBe(0)
+    await page.unroute(isAboutOther)
+    await page.evaluate("location.hash = '#/map?map=people&key=M%FCller'")
+    await seen(page, 'The address is not valid Unicode text.')
+  })
+
   test("the console shows times in the reader's time zone, and one switch shows all of them in UTC", async () => {
     await go(page, 'queue?queue=orders%2Feu')
     const firing = page.getByRole('row', { name: 'nightly' }).locator('time').first()

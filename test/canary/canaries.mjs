@@ -29,6 +29,7 @@ import { IMAGE_CANARIES } from './image-canaries.mjs'
 import { LARGE_CANARIES } from './large-canaries.mjs'
 import { LIFETIME_CANARIES } from './lifetime-canaries.mjs'
 import { FOUNDING_CANARIES } from './loss-founding-canaries.mjs'
+import { LOSS_MESSAGES_CANARIES } from './loss-messages-canaries.mjs'
 import { MEMBERS_CANARIES } from './members-canaries.mjs'
 import { ORDER_CANARIES } from './order-canaries.mjs'
 import { PARTITION_CANARIES } from './partition-canaries.mjs'
@@ -64,6 +65,7 @@ export const CANARIES = [
   ...SHARE_CANARIES,
   ...TENANT_CANARIES,
   ...TOPIC_CANARIES,
+  ...LOSS_MESSAGES_CANARIES,
   ...WATCH_CANARIES,
   ...ENTITY_CANARIES,
   ...EVENTUAL_CANARIES,

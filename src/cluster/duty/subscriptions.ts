@@ -3,7 +3,7 @@
 import { ByteWriter } from '../../base/bytes.ts'
 import type { TopicFollower, TopicView } from '../../machine/table/leader-view.ts'
 import { REPLY } from '../../wire/request.ts'
-import { type SubscribeRequest, writeSubscriptionEvent } from '../../wire/subscription.ts'
+import { encodeSkipped, type SubscribeRequest, writeSubscriptionEvent } from '../../wire/subscription.ts'
 import type { Source } from '../stream/source.ts'
 
 /** The size of the records in one event of a subscription. */
@@ -88,6 +88,7 @@ class Subscription implements TopicFollower {
   isDeleted = false
   #offset: number
   readonly #seen: number | undefined
+  readonly #hearsOfSkips: boolean
   readonly #context: SubscriptionContext
 
   constructor(source: Source, id: number, request: SubscribeRequest, context: SubscriptionContext) {
@@ -98,6 +99,7 @@ class Subscription implements TopicFollower {
     this.creditBytes = request.creditBytes
     this.#offset = request.offset
     this.#seen = request.seen
+    this.#hearsOfSkips = request.hearsOfSkips === true
     this.#context = context
   }
 
@@ -117,7 +119,11 @@ class Subscription implements TopicFollower {
     const topics = this.#context.topics()
     const end = topics.end(topic, partition)
     while (this.creditBytes > 0 && this.#offset < end && !source.isCongested) {
-      const { records, next } = topics.read(topic, partition, this.#offset, EVENT_BYTES)
+      const dropped = this.#hearsOfSkips ? topics.dropped(topic, partition, this.#offset) : undefined
+      const { records, next } =
+        dropped === undefined
+          ? topics.read(topic, partition, this.#offset, EVENT_BYTES)
+          : { records: encodeSkipped(dropped.count), next: dropped.next }
       if (next <= this.#offset) return
       this.#offset = next
       this.creditBytes -= records.length + RECORD_BYTES

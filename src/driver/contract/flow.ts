@@ -66,7 +66,7 @@ export interface Flows {
   /**
    * Waits until a message is done, and resolves with its result. The call resolves with undefined if the handler left
    * no result, or if the message is not known any more. Rejects with `DEAD_LETTER` when the message becomes a dead
-   * letter, and with `TIMEOUT` when it is not done in time.
+   * letter, with `NOT_FOUND` when it was removed, and with `TIMEOUT` when it is not done in time.
    */
   result(queue: string, id: string, options: CallOptions): Promise<Uint8Array | undefined>
 }

@@ -72,6 +72,23 @@ export interface SubscribeOptions {
   readonly batch: number
   /** How long the group keeps its offsets while it has no members; default 30 days. */
   readonly expires?: Millis
+  /**
+   * Called when the subscription passes over records that the retention has deleted, before it yields a later record of
+   * the partition. It does not throw. An engine that cannot tell never calls it.
+   */
+  readonly onSkipped?: (skipped: SkippedRecords) => void
+}
+
+/** Records of a partition that the retention deleted before a subscription read them. */
+export interface SkippedRecords {
+  /** The topic of the records. */
+  readonly topic: string
+  /** The number of the partition, from 0. */
+  readonly partition: number
+  /** The number of the records. */
+  readonly count: number
+  /** The offset at which the subscription continues. */
+  readonly next: bigint
 }
 
 /** Consecutive records of one partition. */

@@ -89,12 +89,21 @@ export class MemoryReader implements AsyncIterator<RecordBatch, undefined> {
   /** Returns as many batches as the reader has requested, from its partitions in turn. */
   serve(): void {
     while (this.#inbox.isWaiting) {
+      for (const place of this.#places) this.#skipDropped(place)
       const at = this.#places.findIndex(({ partition, next }) => partition.read(next, 1).length > 0)
       const [place] = at < 0 ? [] : this.#places.splice(at, 1)
       if (place === undefined) return
       this.#places.push(place)
       this.#inbox.push(this.#batch(place))
     }
+  }
+
+  #skipDropped(place: Place): void {
+    const { partition } = place
+    const count = partition.droppedFrom(place.next)
+    if (count === 0) return
+    place.next += BigInt(count)
+    this.options.onSkipped?.({ topic: partition.topic, partition: partition.number, count, next: place.next })
   }
 
   #batch(place: Place): RecordBatch {

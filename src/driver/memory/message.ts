@@ -41,6 +41,9 @@ export interface Incoming {
 
 export class MemoryMessage {
   readonly number: number
+  /** The place among the messages of its key: its number, or a newer one if it has replaced another message. */
+  place: number
+  expiresAt: Millis
   readonly shard: number
   readonly key: string
   readonly payload: Uint8Array
@@ -79,8 +82,10 @@ export class MemoryMessage {
   turn = 0
   left = 0
 
-  constructor(number: number, { message, dueAt, shard }: Incoming, sentAt: WallMillis) {
+  constructor(number: number, { message, dueAt, expiresAt, shard }: Incoming, sentAt: WallMillis) {
     this.number = number
+    this.place = number
+    this.expiresAt = expiresAt
     this.shard = shard
     this.key = message.key
     this.payload = message.payload.slice()

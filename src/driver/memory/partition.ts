@@ -17,6 +17,7 @@ export class MemoryPartition {
   #next = 0n
   #newest: WallMillis | undefined
   #bytes = 0
+  #isCompacted = false
   /** The number of records that have a key. */
   #keyed = 0
   readonly #latest = new Map<string, bigint>()
@@ -63,6 +64,11 @@ export class MemoryPartition {
     return added
   }
 
+  /** Counts the records from this offset on that the retention has deleted. A compacted partition counts none. */
+  droppedFrom(offset: bigint): number {
+    return this.#isCompacted ? 0 : Math.max(0, Number(this.offsetOf('earliest') - offset))
+  }
+
   /** Returns up to `limit` records from this offset on. */
   read(offset: bigint, limit: number): readonly ReadRecord[] {
     const start = this.#position((record) => record.offset >= offset)
@@ -88,7 +94,8 @@ export class MemoryPartition {
   }
 
   /** Drops records above the limits of the topic, but never the newest one. */
-  limit({ keepBytes, keepCount }: TopicRules): void {
+  limit({ keepBytes, keepCount, compact }: TopicRules): void {
+    this.#isCompacted = compact
     while (this.#records.length > keepCount || (this.#bytes > keepBytes && this.#records.length > 1)) this.#drop(1)
   }
 

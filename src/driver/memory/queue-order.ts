@@ -11,8 +11,8 @@ const LOWEST_TURN = 64
 interface Lane {
   readonly name: string
   /**
-   * The messages of the lane, sorted by number if the queue's order is `'key'`, otherwise by priority and then by
-   * number.
+   * The messages of the lane, sorted by place if the queue's order is `'key'`, otherwise by priority and then by
+   * place.
    */
   readonly messages: MemoryMessage[]
   held: number
@@ -210,6 +210,6 @@ export class MemoryOrder {
   #isBefore(a: MemoryMessage, b: MemoryMessage | undefined): boolean {
     if (b === undefined) return false
     if (this.#rules.order === 'none' && a.priority !== b.priority) return a.priority > b.priority
-    return a.number < b.number
+    return a.place < b.place
   }
 }

@@ -1,7 +1,7 @@
 import type { TimePorts } from '../../base/time.ts'
 import type { Effect, EndOfChild, OutgoingMessage, QueueRules } from '../contract.ts'
 import type { MemoryCalls } from './calls.ts'
-import type { MemoryMessage } from './message.ts'
+import { dueTime, type Incoming, type MemoryMessage } from './message.ts'
 
 /** Executes the effects that are committed with an acknowledgement. */
 export interface EffectPort {
@@ -21,4 +21,17 @@ export interface QueueParts extends TimePorts {
   readonly holdsKey: (message: MemoryMessage) => boolean
   /** Returns the number for a new message. */
   readonly nextNumber: () => number
+  /** Remembers that a message was removed before it was done. */
+  readonly noteRemoval: (number: number) => void
+}
+
+/** Gives a message that is being sent its times and its shard. */
+export function incomingOf(
+  { clock, placeOf }: QueueParts,
+  rules: QueueRules,
+  message: OutgoingMessage,
+  beside?: number,
+): Incoming {
+  const shard = placeOf(rules, message, beside)
+  return { message, dueAt: dueTime(clock, message.delay), expiresAt: clock.now() + message.ttl, shard }
 }

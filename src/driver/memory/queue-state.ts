@@ -13,6 +13,7 @@ import type {
   RedriveFilter,
   Sent,
 } from '../contract.ts'
+import { movedBeyondTtl } from '../dead-letter.ts'
 import { staleDelivery } from '../refused.ts'
 import type { ConsumerOwner, MemoryConsumer } from './consumer.ts'
 import { countsOf } from './counts.ts'
@@ -21,7 +22,7 @@ import { type DeliveryOwner, MemoryDelivery } from './delivery.ts'
 import { type ChildNews, MemoryFlows } from './flows.ts'
 import { dueTime, type Incoming, type MemoryFlow, MemoryMessage, parentsOf, sentAs } from './message.ts'
 import { MemoryOrder } from './queue-order.ts'
-import type { QueueParts } from './queue-parts.ts'
+import { incomingOf, type QueueParts } from './queue-parts.ts'
 import { Waiters } from './waiters.ts'
 
 export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
@@ -37,7 +38,7 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
   /** Callers that wait for room, or for the end of the message with this number. */
   readonly waiters: Waiters<'room' | number> = new Waiters()
   readonly flows: MemoryFlows
-  /** Dead letters that died to make room for others, the oldest first. */
+  /** Dead letters that died to make room for others. */
   readonly #dropped = new Set<MemoryMessage>()
   #rules: QueueRules
   readonly #order: MemoryOrder
@@ -94,7 +95,7 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
   /** Sends the message of a flow, which is due once all children are done. */
   sendFlow(flow: MemoryFlow, message: OutgoingMessage): Sent {
     this.#makeRoom()
-    const added = this.#add({ ...this.#incoming(message), dueAt: Number.POSITIVE_INFINITY }, flow)
+    const added = this.#add({ ...incomingOf(this.#parts, this.#rules, message), dueAt: Number.POSITIVE_INFINITY }, flow)
     this.dispatch()
     return sentAs(added.number, false)
   }
@@ -121,7 +122,7 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
     const standing = earlier === undefined ? undefined : this.#meet(earlier, message)
     if (standing === undefined && !this.hasRoom && beside === undefined) return undefined
     if (standing === undefined) this.#makeRoom()
-    const number = standing ?? this.#add(this.#incoming(message, beside)).number
+    const number = standing ?? this.#add(incomingOf(this.#parts, this.#rules, message, beside)).number
     if (standing === undefined) this.#openWindow(message, number)
     if (beside === undefined) this.dispatch()
     return sentAs(number, standing !== undefined)
@@ -175,7 +176,8 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
   acknowledge(message: MemoryMessage): void {
     this.flows.tellDone(message.parents, message.result)
     // A message that the handler emitted may have pushed this one out of the full queue.
-    if (this.dead.has(message.number)) this.#forgetDead(message)
+    this.dead.delete(message.number)
+    this.#dropped.delete(message)
     this.#forget(message)
     this.flows.forget(message)
     this.#follow(message)
@@ -249,6 +251,7 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
     this.#forget(message)
     const again = this.deduplication.takeAgain(message)
     this.deduplication.forget(message)
+    this.#parts.noteRemoval(number)
     this.flows.tellRemoved([...parentsOf(message), ...(again === undefined ? [] : parentsOf(again.message))])
     this.flows.forget(message)
     this.dispatch()
@@ -265,9 +268,11 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
   move(number: number, dueAt: WallMillis): boolean {
     const message = this.live.get(number)
     if (message === undefined || message.isWaitingForChildren) return false
+    const due = dueTime(this.#parts.clock, { at: dueAt })
+    if (due >= message.expiresAt) throw movedBeyondTtl(this.#parts.name, message.id)
     this.#take(message, 'the message was moved')
     message.isRetried = false
-    message.dueAt = dueTime(this.#parts.clock, { at: dueAt })
+    message.dueAt = due
     this.#wait(message)
     this.dispatch()
     return true
@@ -284,6 +289,7 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
       this.dead.delete(message.number)
       message.death = undefined
       message.attempts = 0
+      message.expiresAt = Number.POSITIVE_INFINITY
       this.#dropped.delete(message)
       this.deduplication.restore(message)
       message.dueAt = message.isWaitingForChildren ? Number.POSITIVE_INFINITY : this.now()
@@ -344,7 +350,7 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
     if (known === undefined) return undefined
     // The message that was to be sent after this one is dropped, so its flow now waits for this one.
     if (again !== undefined) this.#adopt(number, again.message)
-    const incoming = this.#incoming(message)
+    const incoming = incomingOf(this.#parts, this.#rules, message)
     earlier.again = deduplication.mode === 'requeue' ? incoming : undefined
     if (deduplication.mode === 'requeue') return number
     const isReplaced = deduplication.mode === 'replace'
@@ -358,8 +364,9 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
     this.#take(known, 'the message was replaced')
     known.cancelTimers()
     const next = new MemoryMessage(known.number, incoming, this.#parts.clock.wallTime())
+    next.place = this.#parts.nextNumber()
     next.parents.push(...parentsOf(known))
-    this.#keep(next, incoming)
+    this.#keep(next)
   }
 
   /**
@@ -379,23 +386,14 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
 
   /** Counts a dead letter that the full queue has dropped. Deletes the oldest of these beyond the queue's limit. */
   #countDropped(message: MemoryMessage): void {
-    for (const oldest of this.#dropped.add(message)) {
-      if (this.#dropped.size <= this.#rules.limit) return
+    const excess = this.#dropped.add(message).size - this.#rules.limit
+    if (excess <= 0) return
+    for (const oldest of [...this.#dropped].sort((a, b) => a.number - b.number).slice(0, excess))
       this.#forgetDead(oldest)
-    }
   }
 
   #openWindow({ deduplication }: OutgoingMessage, number: number): void {
     this.deduplication.note(deduplication?.id, number, this.now() + (deduplication?.window ?? 0))
-  }
-
-  #incoming(message: OutgoingMessage, beside?: number): Incoming {
-    return {
-      message,
-      dueAt: dueTime(this.#parts.clock, message.delay),
-      expiresAt: this.now() + message.ttl,
-      shard: this.#parts.placeOf(this.#rules, message, beside),
-    }
   }
 
   /** With `drop-oldest`, lets the oldest messages make room for a new one. */
@@ -412,11 +410,12 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
     const added = new MemoryMessage(this.#parts.nextNumber(), incoming, this.#parts.clock.wallTime())
     added.flow = flow
     if (flow !== undefined) flow.message = added
-    this.#keep(added, incoming)
+    this.#keep(added)
     return added
   }
 
-  #keep(message: MemoryMessage, { expiresAt }: Incoming): void {
+  #keep(message: MemoryMessage): void {
+    const { expiresAt } = message
     this.live.set(message.number, message)
     message.life = this.#parts.scheduler.at(expiresAt, () => {
       this.#kill(message, 'expired')
@@ -507,6 +506,8 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
     message.cancelTimers()
     this.dead.delete(message.number)
     this.#dropped.delete(message)
+    this.deduplication.forget(message)
+    this.#parts.noteRemoval(message.number)
     this.flows.forget(message)
     this.flows.tellRemoved(parentsOf(message))
   }

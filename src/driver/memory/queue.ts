@@ -9,6 +9,7 @@ import { headerOf, parentOf } from '../../command/flow-parent.ts'
 import { DEFAULT_QUEUE_RULES } from '../../command/rules.ts'
 import { PARTS_LIMIT } from '../../command/transaction.ts'
 import { NO_RESULT, WAITING_FOR_CHILDREN } from '../../machine/queue/flow.ts'
+import { Removals } from '../../machine/queue/removals.ts'
 import { checkChildResult } from '../child-result.ts'
 import type {
   CallOptions,
@@ -32,7 +33,7 @@ import type {
   ScheduleStatus,
   Sent,
 } from '../contract.ts'
-import { deadLetter } from '../dead-letter.ts'
+import { deadLetter, removedMessage } from '../dead-letter.ts'
 import { checkUnused } from '../in-use.ts'
 import { KnownRules } from '../known-rules.ts'
 import { checkLargePayload } from '../large-payload.ts'
@@ -78,6 +79,7 @@ export class MemoryQueues implements QueueFacet, EffectPort {
   readonly #unlisted = new Set<string>()
   readonly #schedules: MemorySchedules
   readonly #knownRules = new KnownRules()
+  readonly #removals = new Removals()
   /** The number of the latest message of all queues, so that a deleted and recreated queue never reuses one. */
   #number = 0
 
@@ -108,7 +110,7 @@ export class MemoryQueues implements QueueFacet, EffectPort {
       if (name.rules !== undefined) this.#queue(name)
       if (options.fence !== undefined) this.#services.checkFence(options.fence, this.#named(name.name).shardOf(message))
       const queue = this.#queue(name)
-      const sent = queue.send(message)
+      const sent = this.#holdingNews(() => queue.send(message))
       if (sent !== undefined) return sent
       // The caller's rules decide whether it waits for room. A caller without rules uses those that the queue had at
       // first.
@@ -168,7 +170,11 @@ export class MemoryQueues implements QueueFacet, EffectPort {
       this.#calls.check(options)
       const dead = queue.dead.get(number)
       if (dead !== undefined) throw deadLetter(name, this.#inspected(dead))
-      if (!queue.live.has(number)) return queue.done.get(number)?.result
+      if (!queue.live.has(number)) {
+        this.#removals.advance(this.#ports.clock.now() * 1000)
+        if (!queue.done.has(number) && this.#removals.has(name, number)) throw removedMessage(name, id)
+        return queue.done.get(number)?.result
+      }
       const late = `message ${id} of '${name}' was not done when the timeout passed: ask for its result again`
       await this.#until((wake) => queue.waiters.add(number, wake), { end, late, options })
     }
@@ -267,9 +273,7 @@ export class MemoryQueues implements QueueFacet, EffectPort {
   }
 
   purge(name: string, what: 'waiting' | 'dead' | 'all', options: CallOptions): Promise<number> {
-    return this.#calls.answer(options, () => {
-      return this.#named(name).purge(what)
-    })
+    return this.#calls.answer(options, () => this.#holdingNews(() => this.#named(name).purge(what)))
   }
 
   delete(name: string, options: CallOptions): Promise<number> {
@@ -362,11 +366,14 @@ export class MemoryQueues implements QueueFacet, EffectPort {
     for (const effect of effects) {
       if (effect.type === 'set') keyValue.put(effect.map, effect.key, effect.value)
       else if (effect.type === 'delete') keyValue.remove(effect.map, effect.key)
-      else if (effect.type === 'send') this.#queue(effect.queue).send(effect.message, shard)
-      else if (effect.type === 'arrive') {
-        this.arrive(effect.parent, { state: 'done', result: effect.value.slice() })
-      } else if (effect.type === 'publish') topic.append(effect.topic, effect, number)
+      else if (effect.type === 'publish') topic.append(effect.topic, effect, number)
     }
+    this.#holdingNews(() => {
+      for (const effect of effects) {
+        if (effect.type === 'send') this.#queue(effect.queue).send(effect.message, shard)
+        else if (effect.type === 'arrive') this.arrive(effect.parent, { state: 'done', result: effect.value.slice() })
+      }
+    })
     for (const effect of effects) if (effect.type === 'send') this.#queue(effect.queue).dispatch()
   }
 
@@ -383,6 +390,7 @@ export class MemoryQueues implements QueueFacet, EffectPort {
 
   /** Runs a transaction. As in the engine, flows learn only after it that it has ended some of their children. */
   #holdingNews<Result>(transaction: () => Result): Result {
+    if (this.#heldNews !== undefined) return transaction()
     const held: (() => void)[] = []
     this.#heldNews = held
     try {
@@ -443,8 +451,9 @@ export class MemoryQueues implements QueueFacet, EffectPort {
     const placeOf: QueueParts['placeOf'] = (rules, message, beside) => places.ofMessage(name, rules, message, beside)
     const holdsKey = ({ isFiring, key }: MemoryMessage): boolean => !isFiring || this.#schedules.isOrdered(name, key)
     const nextNumber = (): number => ++this.#number
-    const parts = { name, ...this.#ports, calls: this.#calls, effects: this, placeOf, holdsKey, nextNumber }
-    return new MemoryQueueState(parts, DEFAULT_QUEUE_RULES)
+    const noteRemoval = (number: number): void => this.#removals.add(name, number, this.#ports.clock.now() * 1000)
+    const parts = { name, ...this.#ports, calls: this.#calls, effects: this, placeOf, holdsKey }
+    return new MemoryQueueState({ ...parts, nextNumber, noteRemoval }, DEFAULT_QUEUE_RULES)
   }
 
   #until(subscribe: (wake: () => void) => () => void, { end, late, options: { signal } }: Patience): Promise<void> {

@@ -1,12 +1,12 @@
 /** Flows, and the results of messages. */
 
 import { checkInteger } from '../../base/argument.ts'
-import { PARENT_HEADER } from '../../base/headers.ts'
+import { PARENT_HEADER, REQUEST_HEADER } from '../../base/headers.ts'
 import { CHILDREN_LIMIT } from '../../base/limit.ts'
 import { headerOf } from '../../command/flow-parent.ts'
 import { NO_RESULT, WAITING_FOR_CHILDREN } from '../../machine/queue/flow.ts'
 import type { CallOptions, Flows, OutgoingFlow, OutgoingMessage, Sent } from '../contract.ts'
-import { deadLetter } from '../dead-letter.ts'
+import { deadLetter, removedMessage } from '../dead-letter.ts'
 import { messageId, readMessageId } from '../message-id.ts'
 import { refusalOf } from './committing.ts'
 import type { Statement } from './database.ts'
@@ -79,10 +79,13 @@ export class PostgresFlows implements Flows {
       options,
       (signal) =>
         wakeups.during(topicOf('room', queue), async (bell) => {
-          for (;;) {
+          // The database keeps no trace of a removed message. But a request that is done always leaves a result.
+          for (let isRequest = false; ; ) {
             const message = await this.#messages.inspect(queue, id, { signal, timeout: Number.POSITIVE_INFINITY })
+            if (message === undefined && isRequest) throw removedMessage(queue, id)
             if (message === undefined || message.state === 'done') return message?.result
             if (message.state === 'dead') throw deadLetter(queue, message)
+            isRequest = message.headers[REQUEST_HEADER] !== undefined
             await bell.wait(signal)
             signal.throwIfAborted()
           }

@@ -3,10 +3,11 @@ import { KEY_LIMIT_BYTES } from '../../base/limit.ts'
 import type { LeaderMicros } from '../../command/batch.ts'
 import { writeOutcome } from '../../command/child-loss.ts'
 import { expectQueryEnd, STATUS } from '../../command/command.ts'
-import { QUEUE_QUERY } from '../../command/queue.ts'
+import { QUEUE_QUERY, WAS_REMOVED } from '../../command/queue.ts'
 import { encodeSettings, MESSAGE_STATES, writeOptional } from '../../command/queue-encode.ts'
+import type { QueueFacts } from './facts.ts'
 import { FLAG, PLACE } from './messages.ts'
-import { type QueueFacts, QueueState } from './state.ts'
+import { QueueState } from './state.ts'
 import { countsOf, NO_MESSAGES, oldestWaiting } from './survey.ts'
 import type { Uploads } from './uploads.ts'
 
@@ -118,7 +119,8 @@ function answerInspect(state: QueueState, reader: ByteReader, reply: ByteWriter)
   expectQueryEnd(reader)
   const slot = state.locate(id)
   const result = state.results.get(id)?.value
-  begin(reply, slot === -1 && result === undefined ? STATUS.absent : STATUS.ok)
+  const isGone = slot === -1 && result === undefined
+  begin(reply, isGone ? STATUS.absent : STATUS.ok, isGone && state.removals.has(state.name, id) ? WAS_REMOVED : 0)
   if (slot !== -1) {
     encodeMessage(reply, state, slot)
     reply.u53(diedOf(state, slot))
@@ -197,7 +199,7 @@ function encodeDone(reply: ByteWriter, id: number, result: Uint8Array): void {
   writeOptional(reply, result)
 }
 
-function begin(reply: ByteWriter, status: number): void {
+function begin(reply: ByteWriter, status: number, number = 0): void {
   reply.u8(status)
-  reply.u53(0)
+  reply.u53(number)
 }

@@ -5,6 +5,7 @@ import type { MachineLimits } from '../table/limits.ts'
 import type { BodyStore } from './bodies.ts'
 import type { LeaderNotices } from './order.ts'
 import type { ParentPorts } from './parents.ts'
+import type { Removals } from './removals.ts'
 import type { Uploads } from './uploads.ts'
 
 export interface QueueContext {
@@ -22,5 +23,6 @@ export interface QueueContext {
   readonly bodies: BodyStore
   readonly cold?: ColdStore | undefined
   readonly uploads: Uploads
+  readonly removals: Removals
   readonly limits: MachineLimits
 }

@@ -11,7 +11,7 @@ import type { QueueState } from './state.ts'
 export function executeForget(
   state: QueueState,
   reader: ByteReader,
-  { mode, outcome, end }: CommandExecution,
+  { mode, time, outcome, end }: CommandExecution,
 ): boolean {
   const id = reader.u53()
   const died = reader.u53()
@@ -24,6 +24,6 @@ export function executeForget(
   outcome.status = isThere ? STATUS.ok : mode === 'check' ? STATUS.fenced : STATUS.absent
   if (mode === 'check' || !isThere) return false
   outcome.revision = id
-  state.forget(slot)
+  state.forget(slot, time)
   return true
 }

@@ -279,11 +279,15 @@ function readMessageCommand(
     case QUEUE_COMMAND.move: {
       const key = reader.text(KEY_LIMIT_BYTES)
       const due = reader.u53()
-      return (slot) => state.move(slot, key === '' ? state.messages.keyOf(slot) : key, due, time)
+      return (slot) => {
+        // The message would expire before it is due.
+        if (state.isLossless && due > time && due >= state.messages.expires.get(slot)) outcome.status = STATUS.conflict
+        else state.move(slot, key === '' ? state.messages.keyOf(slot) : key, due, time)
+      }
     }
     case QUEUE_COMMAND.remove:
       return (slot) =>
-        state.messages.has(slot, FLAG.dead) ? state.forget(slot) : state.finish(slot, time, 'cancelled')
+        state.messages.has(slot, FLAG.dead) ? state.forget(slot, time) : state.finish(slot, time, 'cancelled')
     case QUEUE_COMMAND.revive:
       return (slot) => state.redrive(slot, time)
     case QUEUE_COMMAND.progress: {
@@ -363,7 +367,7 @@ export function purge(state: QueueState, what: number, limit: number, time: Lead
   const living = what === 1 ? [] : firstOf(state.live, limit)
   const dead = what === 0 ? [] : firstOf(state.dead, limit - living.length)
   for (const slot of living) state.finish(slot, time, 'cancelled')
-  for (const slot of dead) state.forget(slot)
+  for (const slot of dead) state.forget(slot, time)
   return living.length + dead.length
 }
 

@@ -29,7 +29,8 @@ import { findDeduplicated } from './firing.ts'
 import type { LeaderNotices } from './order.ts'
 import type { OutgoingMessage } from './read-message.ts'
 import { QueueRegistry } from './registry.ts'
-import { FrozenQueue, freezeUploads, frozenFacts, loadSection } from './snapshot.ts'
+import { Removals } from './removals.ts'
+import { FrozenQueue, freezeRemovals, freezeUploads, frozenFacts, loadSection } from './snapshot.ts'
 import { QueueState } from './state.ts'
 import { countsOf, NO_MESSAGES, oldestWaiting, sizesOf, totalOf } from './survey.ts'
 import { checkPiece, Uploads } from './uploads.ts'
@@ -100,6 +101,7 @@ export class QueueTable implements Table, QueueView {
       bodies: this.#bodies,
       cold,
       uploads: this.#uploads,
+      removals: new Removals(),
       limits,
     }
     this.#queues = new QueueRegistry(this.#context)
@@ -128,7 +130,7 @@ export class QueueTable implements Table, QueueView {
   }
 
   get dueAt(): LeaderMicros {
-    return Math.min(this.#queues.dueAt, this.#uploads.dueAt)
+    return Math.min(this.#queues.dueAt, this.#uploads.dueAt, this.#context.removals.dueAt)
   }
 
   run(task: Task): void {
@@ -165,6 +167,7 @@ export class QueueTable implements Table, QueueView {
   advance(time: LeaderMicros, level: Level = FIRST_LEVEL): void {
     this.#context.level = level
     this.#uploads.advance(time)
+    this.#context.removals.advance(time)
     for (const state of this.#queues.takeDue(time)) {
       state.advance(time)
       this.#settle(state, time)
@@ -286,13 +289,13 @@ export class QueueTable implements Table, QueueView {
   }
 
   freeze(): FrozenTable {
-    const uploads = freezeUploads(this.#uploads)
+    const shared = [...freezeUploads(this.#uploads), ...freezeRemovals(this.#context.removals)]
     const frozen = Array.from(this.#queues.all, (queue) =>
       queue instanceof QueueState ? new FrozenQueue(queue) : frozenFacts(queue),
     )
     return {
       *sections(): Generator<Uint8Array> {
-        yield* uploads
+        yield* shared
         for (const queue of frozen) yield* queue.sections()
       },
       release(): void {
@@ -307,7 +310,7 @@ export class QueueTable implements Table, QueueView {
       loaded = this.#queues.get(name) ?? this.#add(name)
       return loaded
     }
-    loadSection(section, this.#uploads, queueOf, renewal)
+    loadSection(section, this.#context, queueOf, renewal)
     if (loaded !== undefined) this.#settle(loaded, 0)
   }
 

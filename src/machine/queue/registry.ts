@@ -8,7 +8,8 @@ import type { QueueTraffic } from '../../command/measures.ts'
 import { QUEUE_SETTINGS } from '../../command/queue.ts'
 import type { QueueRules } from '../../command/rules.ts'
 import type { QueueContext } from './context.ts'
-import { type QueueFacts, QueueState } from './state.ts'
+import type { QueueFacts } from './facts.ts'
+import { QueueState } from './state.ts'
 
 /** How many recent settings are remembered, so that queues with equal settings share one object. */
 const SHARED_LIMIT = 8

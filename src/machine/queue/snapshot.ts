@@ -6,11 +6,14 @@ import { DEATHS } from '../../command/queue.ts'
 import { decodeSettings, encodeSettings, readOptional, writeOptional } from '../../command/queue-encode.ts'
 import { type FrozenTable, NO_RENEWAL, type Renewal } from '../table/table.ts'
 import { expectVersion } from '../table/version.ts'
+import type { QueueContext } from './context.ts'
+import type { QueueFacts } from './facts.ts'
 import { arrived, beginFlow, readFlow, withLoss, writeFlow } from './flow.ts'
 import { MessageRows } from './message-rows.ts'
 import { type Details, FLAG, type Messages, type NewMessage, NO_DETAILS } from './messages.ts'
+import type { Removals } from './removals.ts'
 import type { Result } from './results.ts'
-import type { QueueFacts, QueueState } from './state.ts'
+import type { QueueState } from './state.ts'
 import type { Uploads } from './uploads.ts'
 
 /** The format of sections that version 0.1.0 reads. */
@@ -24,9 +27,20 @@ const NEVER: number = Number.POSITIVE_INFINITY
 /**
  * Sections begin with `[version u8, kind u8, queue text]` and then have records. First come those of the uploads, whose
  * queue is `''`, and then those of each queue in this order. `extras` has what records of messages have no room for:
- * `[message's id u53, kind u8, content]`. `rates` has `[key text, fullAt u53]`; see `SpentRates`.
+ * `[message's id u53, kind u8, content]`. `rates` has `[key text, fullAt u53]`; see `SpentRates`. `removals` follow
+ * the uploads, and exist only from level 4 on.
  */
-const SECTION = { queue: 1, live: 2, dead: 3, windows: 4, results: 5, uploads: 6, extras: 7, rates: 8 } as const
+const SECTION = {
+  queue: 1,
+  live: 2,
+  dead: 3,
+  windows: 4,
+  results: 5,
+  uploads: 6,
+  extras: 7,
+  rates: 8,
+  removals: 9,
+} as const
 /**
  * The kinds of extra records. `result` `[child u16, blob]`: a child's result that had no room in the record of its
  * flow. `parent` `[text]`, `edition` `[u53]` and `place` `[u53]`: see `Details`. `loss` `[child u16, loss]`: see `Flow`.
@@ -203,6 +217,14 @@ export function freezeUploads(uploads: Uploads): readonly Uint8Array[] {
   return uploads.freeze((writer) => openSection(writer, SECTION.uploads, ''))
 }
 
+export function freezeRemovals(removals: Removals): readonly Uint8Array[] {
+  return removals.freeze((queue) => {
+    const writer = new ByteWriter()
+    openSection(writer, SECTION.removals, queue)
+    return writer
+  })
+}
+
 /** The messages at one moment. Copying whole columns is faster than collecting the used slots. */
 interface FrozenMessages
   extends Pick<Messages, 'due' | 'expires' | 'attempts' | 'deduplication' | 'details' | 'uploadOf'> {
@@ -301,7 +323,7 @@ function encodeResultRecord({ id, until, value }: Result): Uint8Array {
 /** Reads a section into the uploads, or into the queue that `queueOf` returns for its name. */
 export function loadSection(
   reader: ByteReader,
-  uploads: Uploads,
+  { uploads, removals }: Pick<QueueContext, 'uploads' | 'removals'>,
   queueOf: (name: string) => QueueState,
   renewal: Renewal = NO_RENEWAL,
 ): void {
@@ -312,6 +334,10 @@ export function loadSection(
   const name = reader.text(KEY_LIMIT_BYTES)
   if (kind === SECTION.uploads) {
     uploads.load(reader, age)
+    return
+  }
+  if (kind === SECTION.removals) {
+    removals.load(name, reader, age)
     return
   }
   const state = queueOf(name)

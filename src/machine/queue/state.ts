@@ -5,13 +5,14 @@ import type { LeaderMicros } from '../../command/batch.ts'
 import type { StoredLoss } from '../../command/child-loss.ts'
 import { differing } from '../../command/differing.ts'
 import { parentsIn } from '../../command/flow-parent.ts'
-import { CORRECTED_LEVEL } from '../../command/level.ts'
+import { CORRECTED_LEVEL, LOSSLESS_LEVEL } from '../../command/level.ts'
 import type { QueueTraffic } from '../../command/measures.ts'
 import { DEATHS, QUEUE_SETTINGS } from '../../command/queue.ts'
-import { DEFAULT_QUEUE_RULES, type QueueRules } from '../../command/rules.ts'
+import type { QueueRules } from '../../command/rules.ts'
 import type { QueueContext } from './context.ts'
 import { DeadList } from './dead-list.ts'
 import { Windows } from './deduplication.ts'
+import { NEW_QUEUE, type QueueFacts } from './facts.ts'
 import { isFiring } from './firing.ts'
 import { arrived, type Flow, flowNameOf, lost, WAITING_FOR_CHILDREN } from './flow.ts'
 import { IdList } from './ids.ts'
@@ -28,20 +29,6 @@ const ERROR_LIMIT_BYTES = 4096
 const DUE_LIMIT = 5000
 const NOBODY: Int32Array = new Int32Array(0)
 const NEVER: number = Number.POSITIVE_INFINITY
-
-const NEW: Omit<QueueFacts, 'name'> = { settings: DEFAULT_QUEUE_RULES, isPaused: false, hasRules: true, dropped: 0 }
-
-/** The properties of a queue, without its messages. */
-export interface QueueFacts {
-  readonly name: string
-  readonly settings: QueueRules
-  readonly isPaused: boolean
-  /** Whether somebody has set the queue's rules. */
-  readonly hasRules: boolean
-  /** The number of dead letters that were deleted to make room for others. */
-  readonly dropped: number
-  readonly traffic?: QueueTraffic
-}
 
 type Death = (typeof DEATHS)[number]
 /** How a message ends without becoming a dead letter. */
@@ -83,7 +70,7 @@ export class QueueState implements QueueFacts {
   readonly #context: QueueContext
   readonly #parents: Parents
 
-  constructor(name: string, context: QueueContext, facts: Omit<QueueFacts, 'name'> = NEW) {
+  constructor(name: string, context: QueueContext, facts: Omit<QueueFacts, 'name'> = NEW_QUEUE) {
     this.name = name
     this.settings = facts.settings
     this.isPaused = facts.isPaused
@@ -109,6 +96,15 @@ export class QueueState implements QueueFacts {
   /** Whether the entry that is being executed has a level that corrects mistakes of version 0.1.0. */
   get isCorrected(): boolean {
     return this.#context.level >= CORRECTED_LEVEL
+  }
+
+  /** Whether the entry that is being executed has a level that corrects mistakes of version 0.2.0. */
+  get isLossless(): boolean {
+    return this.#context.level >= LOSSLESS_LEVEL
+  }
+
+  get removals(): QueueContext['removals'] {
+    return this.#context.removals
   }
 
   get uploads(): Uploads {
@@ -231,8 +227,10 @@ export class QueueState implements QueueFacts {
    */
   finish(slot: number, time: LeaderMicros, end: End = 'done'): void {
     const isCancelled = end === 'cancelled'
-    if (isCancelled) this.order.revoke(slot)
-    else {
+    if (isCancelled) {
+      this.order.revoke(slot)
+      if (this.isLossless) this.removals.add(this.name, this.messages.idOf(slot), time)
+    } else {
       this.#spend(slot, time)
       this.#count('acknowledged')
     }
@@ -367,7 +365,7 @@ export class QueueState implements QueueFacts {
     if (this.isCorrected) this.#parents.tellDead(this.#parents.of(slot), slot, reason)
     const bounded = this.isCorrected ? this.#surplus : this.dead
     while (bounded.size > this.settings.limit) {
-      this.forget(bounded.first())
+      this.forget(bounded.first(), time)
       this.dropped++
     }
     if (successor === undefined) return
@@ -384,7 +382,10 @@ export class QueueState implements QueueFacts {
     this.#keepDead(slot)
   }
 
-  forget(slot: number): void {
+  /** Deletes a dead letter. Its deduplication id is free again: a duplicate would stand for work that never happens. */
+  forget(slot: number, time: LeaderMicros): void {
+    if (this.isLossless) this.windows.ended(this.messages.deduplication.get(slot), this.messages.idOf(slot), true)
+    if (this.isLossless) this.removals.add(this.name, this.messages.idOf(slot), time)
     this.#tellParents(slot, true)
     this.#removeDead(slot)
     this.#remove(slot)
@@ -418,7 +419,7 @@ export class QueueState implements QueueFacts {
     const { messages } = this
     for (let left = DUE_LIMIT; left > 0 && messages.dueHeap.dueAt <= time; left--) {
       const slot = messages.dueHeap.first()
-      if (messages.has(slot, FLAG.dead)) this.forget(slot)
+      if (messages.has(slot, FLAG.dead)) this.forget(slot, time)
       else if (messages.expires.get(slot) <= time) this.die(slot, 'expired', time)
       else this.#shift(slot, messages.dueOf(slot), 0)
     }

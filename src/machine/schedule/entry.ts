@@ -9,6 +9,7 @@ import {
   decodeTimes,
   encodeDefinition,
   encodeTimes,
+  JUST_PASSED_MICROS,
   MISSED_LIMIT,
   OVERLAPS,
   PLAN_LIMIT,
@@ -29,8 +30,6 @@ export const PUNCTUAL_MICROS: LeaderMicros = 1_000_000
  * cluster.
  */
 export const OF_THE_PAST: LeaderMicros = -1
-/** How long ago a single time may have passed when its schedule is set, because clocks differ and calls take time. */
-export const JUST_PASSED_MICROS: LeaderMicros = 60_000_000
 /**
  * How many planned times may be left before the leader plans more. Without a leader, only planned times can count as
  * missed.

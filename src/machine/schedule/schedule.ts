@@ -14,6 +14,7 @@ import {
   encodeScheduleStatuses,
   FIRING_HEADER,
   firingId,
+  JUST_PASSED_MICROS,
   PLAN_LIMIT,
   SCHEDULE_COMMAND,
   SCHEDULE_QUERY,
@@ -24,7 +25,7 @@ import type { ScheduleView, UnplannedSchedule } from '../table/leader-view.ts'
 import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
 import { type FrozenTable, type ShardServices, TABLE, type Table, type Task } from '../table/table.ts'
 import { expectVersion } from '../table/version.ts'
-import { JUST_PASSED_MICROS, OF_THE_PAST, PATIENCE_MICROS, PUNCTUAL_MICROS, Schedule } from './entry.ts'
+import { OF_THE_PAST, PATIENCE_MICROS, PUNCTUAL_MICROS, Schedule } from './entry.ts'
 
 const VERSION = 1
 /** The format of a schedule with fields that version 0.1.0 does not know. */

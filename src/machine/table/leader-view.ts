@@ -102,6 +102,12 @@ export interface TopicView {
     offset: number,
     limitBytes: number,
   ): { readonly records: Uint8Array; readonly count: number; readonly next: number }
+  /** Counts the records from `offset` on that the retention has deleted; undefined if there are none. */
+  dropped(
+    topic: string,
+    partition: number,
+    offset: number,
+  ): { readonly count: number; readonly next: number } | undefined
   /** Returns the offset that the next published record will get. */
   end(topic: string, partition: number): number
   /** Counts the records from an offset on. */

@@ -4,6 +4,7 @@ import type { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import type { HeapEntry } from '../../base/heap.ts'
 import type { LeaderMicros } from '../../command/batch.ts'
 import type { TopicRules } from '../../command/rules.ts'
+import type { TopicView } from '../table/leader-view.ts'
 import { RecordCompaction } from './record-compaction.ts'
 import { RecordLog } from './record-log.ts'
 
@@ -75,6 +76,16 @@ export class Partition {
   /** Drops records that are too old, if that is due. */
   advance(time: LeaderMicros): void {
     if (this.dueAt <= time) this.dropBefore(this.log.offsetAt(Math.max(0, time - this.#settings.keepMs * 1000)))
+  }
+
+  /**
+   * Counts the records from this offset on that the retention has deleted. A compacted partition counts none, because
+   * it cannot tell them from superseded ones.
+   */
+  droppedFrom(offset: number): ReturnType<TopicView['dropped']> {
+    const next = this.log.first
+    const count = next - Math.max(offset, this.origin?.offset ?? 0)
+    return count <= 0 || this.#settings.compact ? undefined : { count, next }
   }
 
   dropBefore(offset: number): void {

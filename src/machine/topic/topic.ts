@@ -131,13 +131,12 @@ export class TopicTable implements Table, TopicView {
   }
 
   read(topic: string, partition: number, offset: number, limitBytes: number): ReturnType<TopicView['read']> {
-    return (
-      this.#find(topic, partition)?.log.read(offset, limitBytes) ?? {
-        records: new Uint8Array(0),
-        count: 0,
-        next: offset,
-      }
-    )
+    const log = this.#find(topic, partition)?.log
+    return log?.read(offset, limitBytes) ?? { records: new Uint8Array(0), count: 0, next: offset }
+  }
+
+  dropped(topic: string, partition: number, offset: number): ReturnType<TopicView['dropped']> {
+    return this.#find(topic, partition)?.droppedFrom(offset)
   }
 
   end(topic: string, partition: number): number {

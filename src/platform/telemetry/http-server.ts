@@ -5,6 +5,7 @@ import type { Socket } from 'node:net'
 import { clearInterval, setInterval, setTimeout } from 'node:timers'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
+import { readHeader, readTarget } from '../../server/address.ts'
 import type { HttpAnswer, HttpRequest } from '../../server/exchange.ts'
 import { failureAnswer } from '../../server/failure.ts'
 import { bindServers } from '../network/listener.ts'
@@ -119,22 +120,20 @@ async function respond(
   })
   // Ignore errors of the response: a broken connection also closes it, and the code handles that.
   response.on('error', () => {})
-  const url = URL.canParse(`http://host${incoming.url}`) ? new URL(`http://host${incoming.url}`) : undefined
-  const path = url === undefined ? undefined : decoded(url.pathname)
-  if (url === undefined || path === undefined) {
-    response.writeHead(400).end()
-    return
-  }
-  const { status, headers, body, undo } = await answer({
-    method: incoming.method ?? '',
-    path,
-    query: url.searchParams,
-    header: (name) => incoming.headers[name]?.toString(),
-    arrivedAt: incoming.socket.localAddress ?? '',
-    signal: gone.signal,
-    lasting: lasting.signal,
-    body: (limit) => readBody(incoming, limit),
-  })
+  const ask = async (): Promise<HttpAnswer> =>
+    answer({
+      method: incoming.method ?? '',
+      ...readTarget(incoming.url ?? ''),
+      header: (name) => {
+        const bytes = incoming.headers[name]?.toString()
+        return bytes && readHeader(name, bytes)
+      },
+      arrivedAt: incoming.socket.localAddress ?? '',
+      signal: gone.signal,
+      lasting: lasting.signal,
+      body: (limit) => readBody(incoming, limit),
+    })
+  const { status, headers, body, undo } = await ask().catch(failureAnswer)
   // Close the connection after a body that was not read to its end: the rest would be taken for the next request.
   const isOver = lasting.signal.aborted || !incoming.complete
   for (const [name, value] of Object.entries(headers)) response.setHeader(name, value)
@@ -195,13 +194,4 @@ async function readBody(incoming: IncomingMessage, limit: number): Promise<Uint8
     chunks.push(chunk)
   }
   return Buffer.concat(chunks)
-}
-
-/** Decodes a path. Undefined for a malformed one. */
-function decoded(path: string): string | undefined {
-  try {
-    return decodeURIComponent(path)
-  } catch {
-    return undefined
-  }
 }

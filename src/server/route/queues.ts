@@ -1,14 +1,17 @@
 import { invalidArgument } from '../../base/argument.ts'
+import { TroupeError } from '../../base/error.ts'
 import type { NamedQueueStats } from '../../driver/contract.ts'
 import type { QueueItem } from '../answer.ts'
 import { notFound, QUEUE, queueNamed } from '../dataset.ts'
 import { choice, optionalText, text } from '../field.ts'
 import { isListed, listFields, pageOf } from '../list.ts'
 import { type Routes, route } from '../route.ts'
-import { changeSome, SELECTION_FIELDS } from '../selection.ts'
+import { changeSome, countSome, LIMIT, removeSome, SELECTION_FIELDS } from '../selection.ts'
+import { SHOWN, Shown } from '../shown.ts'
 import { scheduleItem } from './schedules.ts'
 
 const ADMIN = { right: 'admin', kind: 'queue', name: 'queue' } as const
+const WHAT = choice('Which messages: those that are not dead, the dead letters, or both.', 'waiting', 'dead', 'all')
 
 export const QUEUE_ROUTES: Routes = {
   'GET /api/queues': route({
@@ -59,21 +62,34 @@ export const QUEUE_ROUTES: Routes = {
       return { changed: 1 }
     },
   }),
+  'GET /api/selection': route({
+    summary: 'Counts messages, so that an action can change exactly these.',
+    access: { right: 'read', kind: 'queue', name: 'queue' },
+    query: { queue: QUEUE, what: WHAT, ...SELECTION_FIELDS },
+    answer: ({ troupe, clock }, { query, options }) =>
+      countSome(troupe.queue(queueNamed(query.queue)), query, options, clock),
+  }),
   'POST /api/queue/purge': route({
     summary: 'Removes messages for good.',
     access: ADMIN,
     query: {
       queue: QUEUE,
-      what: choice('Which messages: those that are not dead, the dead letters, or both.', 'waiting', 'dead', 'all'),
+      what: WHAT,
       ...SELECTION_FIELDS,
+      limit: LIMIT,
     },
     isAction: true,
     answer: async ({ troupe, clock }, { query: { queue: name, what, ...selection }, options }) => {
       const queue = troupe.queue(queueNamed(name))
       if (what === 'dead') return changeSome(selection, options, clock, (some) => queue.purge(what, some))
-      const given = Object.entries(selection).find(([, value]) => value !== undefined)
+      const { shown, after, limit, ...filters } = selection
+      const given = Object.entries(filters).find(([, value]) => value !== undefined)
       if (given !== undefined) throw invalidArgument(`\`${given[0]}\` selects dead letters: set \`what\` to 'dead'`)
-      return { changed: await queue.purge(what, options) }
+      if (shown !== undefined) return removeSome(queue, { ...selection, what }, options, clock)
+      if (after === undefined && limit === LIMIT.schema.default) return { changed: await queue.purge(what, options) }
+      throw invalidArgument(
+        "`after` and `limit` select dead letters or counted messages: set `what` to 'dead', or add `shown`",
+      )
     },
   }),
   'POST /api/queue/redrive': route({
@@ -83,6 +99,7 @@ export const QUEUE_ROUTES: Routes = {
       queue: QUEUE,
       to: optionalText('Move them to this queue, which must exist.'),
       ...SELECTION_FIELDS,
+      limit: LIMIT,
     },
     isAction: true,
     answer: async ({ troupe, clock }, { query: { queue: name, to, ...selection }, options, may }) => {
@@ -100,6 +117,8 @@ export const QUEUE_ROUTES: Routes = {
     isAction: true,
     answer: async ({ troupe, clock }, { query: { queue: name, id }, options }) => {
       const queue = troupe.queue(queueNamed(name))
+      // Moving a message would take it from its worker.
+      if ((await queue.inspect(id, options))?.state === 'leased') return { changed: 0 }
       if (await queue.move(id, { at: clock.wallTime() }, options)) return { changed: 1 }
       return { changed: await queue.redrive({ ...options, ids: [id] }) }
     },
@@ -107,11 +126,17 @@ export const QUEUE_ROUTES: Routes = {
   'POST /api/queue/delete': route({
     summary: 'Deletes a queue with its messages. It must have no workers and no schedules.',
     access: ADMIN,
-    query: { queue: QUEUE },
+    query: { queue: QUEUE, shown: SHOWN },
     isAction: true,
-    answer: async ({ troupe }, { query: { queue }, options }) => ({
-      changed: await troupe.queue(queueNamed(queue)).delete(options),
-    }),
+    answer: async ({ troupe }, { query: { queue: name, shown }, options }) => {
+      const queue = troupe.queue(queueNamed(name))
+      if (shown !== undefined && !(await new Shown('all', shown).isAll(queue, options)))
+        throw new TroupeError(
+          'CONFLICT',
+          `queue '${name}' has got new messages since they were counted: count them again`,
+        )
+      return { changed: await queue.delete(options) }
+    },
   }),
 }
 

@@ -413,7 +413,8 @@ export class Nemesis {
   #rot(): void {
     const victim = this.#victim
     const node = this.#founders[this.#scenario.seed % this.#founders.length]
-    if (node === undefined || !victim.isRunning(node)) return
+    // A single node has the only copy, which nothing could repair.
+    if (node === undefined || this.#founders.length < 2 || !victim.isRunning(node)) return
     this.#ports.trace.record(`fault rot ${node}`)
     victim.damage(node, (file) => file.startsWith('pieces-'))
   }

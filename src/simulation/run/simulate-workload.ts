@@ -19,6 +19,7 @@ import { lockWorkload } from '../workload/lock.ts'
 import { mixedWorkload } from '../workload/mixed.ts'
 import { queueWorkload } from '../workload/queue.ts'
 import { rangeWorkload } from '../workload/range.ts'
+import { removalWorkload } from '../workload/removal.ts'
 import { scheduleWorkload } from '../workload/schedule.ts'
 import { shareWorkload } from '../workload/share.ts'
 import { tenantWorkload } from '../workload/tenant.ts'
@@ -64,6 +65,7 @@ export const WORKLOADS = [
   'range',
   'tenant',
   'backup',
+  'removal',
 ] as const
 /** The name of a workload. */
 export type WorkloadName = (typeof WORKLOADS)[number]
@@ -87,6 +89,7 @@ const MAKERS: Readonly<Record<WorkloadName, (ports: WorkloadPorts) => Workload>>
   range: rangeWorkload,
   tenant: tenantWorkload,
   backup: backupWorkload,
+  removal: removalWorkload,
 }
 
 /** The workload and the seed of a simulated run, and settings that replace those drawn from the seed. */

@@ -40,6 +40,11 @@ export const METRICS = {
     help: 'Handler runs that ended with an error.',
     labels: ['kind', 'name'],
   },
+  troupe_skipped_records_total: {
+    type: 'counter',
+    help: 'Records of a topic that subscriptions passed over: deleted by the retention before they were read, or invalid.',
+    labels: ['reason', 'name'],
+  },
   troupe_actors: {
     type: 'gauge',
     help: 'Actors of a type that run in this program.',

@@ -4,11 +4,13 @@ import type { Millis } from '../../base/time.ts'
 import type { Family, Meters } from './meters.ts'
 
 type Kind = 'queue' | 'entity'
+type SkipReason = 'deleted' | 'invalid'
 
 export class HandlerMeters {
   readonly #durations: Readonly<Record<Kind, Family>>
   readonly #errors: Readonly<Record<Kind, Family>>
   readonly #actors: Family
+  readonly #skipped: Readonly<Record<SkipReason, Family>>
   readonly #meters: Meters
 
   constructor(meters: Meters) {
@@ -22,6 +24,13 @@ export class HandlerMeters {
     this.#durations = family('troupe_handler_duration_seconds')
     this.#errors = family('troupe_handler_errors_total')
     this.#actors = meters.family('troupe_actor_handler_duration_seconds')
+    const skipped = (reason: SkipReason): Family => meters.family('troupe_skipped_records_total', { reason })
+    this.#skipped = { deleted: skipped('deleted'), invalid: skipped('invalid') }
+  }
+
+  /** Counts records of a topic that a subscription has passed over. */
+  skipped(reason: SkipReason, topic: string, count: number): void {
+    this.#skipped[reason].of(topic).add(count)
   }
 
   /** Records the duration of one of the handlers of a type of actors. */

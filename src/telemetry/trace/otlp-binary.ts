@@ -4,6 +4,7 @@
  */
 
 import { invalidArgument } from '../../base/argument.ts'
+import { BODY_PARTS_LIMIT } from '../../base/limit.ts'
 
 type Kind = 'text' | 'id' | 'fixed64' | 'integer' | 'double' | 'boolean' | (() => Message)
 /** The members of a message by their numbers in Protocol Buffers. The name of a list ends in `[]`. */
@@ -41,18 +42,27 @@ const REQUEST: Message = { 1: ['resourceSpans[]', () => RESOURCE_SPANS] }
 /** How deep a message may be nested. A span has six levels, and the values of its attributes may have some more. */
 const MOST_LEVELS = 32
 const [VARINT, BITS_64, BYTES, BITS_32] = [0, 1, 2, 5]
-const DECODER = new TextDecoder()
+const DECODER = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 /** Reads a request with spans. Throws `INVALID_ARGUMENT` for anything but a message of Protocol Buffers. */
 export function parseOtlpTraces(bytes: Uint8Array): unknown {
   try {
-    return readMessage(bytes, REQUEST, 0)
+    return readMessage(bytes, REQUEST, 0, { left: BODY_PARTS_LIMIT })
   } catch (cause) {
-    throw invalidArgument('the body must be an `ExportTraceServiceRequest` in the binary form of OTLP', cause)
+    throw invalidArgument(
+      'the body must be an `ExportTraceServiceRequest` in the binary form of OTLP, with texts in UTF-8 and at most 500,000 parts',
+      cause,
+    )
   }
 }
 
-function readMessage(bytes: Uint8Array, message: Message, level: number): unknown {
+/** How many more messages a request may have. */
+interface Room {
+  left: number
+}
+
+function readMessage(bytes: Uint8Array, message: Message, level: number, room: Room): unknown {
+  if (room.left-- === 0) throw new RangeError(`the request must have at most ${BODY_PARTS_LIMIT} parts`)
   if (level > MOST_LEVELS) throw new RangeError(`the message must have at most ${MOST_LEVELS} levels`)
   const found: Record<string, unknown> = {}
   const input = new Input(bytes)
@@ -61,7 +71,7 @@ function readMessage(bytes: Uint8Array, message: Message, level: number): unknow
     const raw = input.field(tag & 7)
     const [name, kind] = message[tag >>> 3] ?? []
     if (name === undefined || kind === undefined) continue
-    const value = convert(raw, kind, level)
+    const value = convert(raw, kind, level, room)
     const list = name.endsWith('[]') ? name.slice(0, -2) : undefined
     if (list === undefined) found[name] = value
     else if (found[list] === undefined) found[list] = [value]
@@ -70,7 +80,7 @@ function readMessage(bytes: Uint8Array, message: Message, level: number): unknow
   return found
 }
 
-function convert(raw: bigint | Uint8Array, kind: Kind, level: number): unknown {
+function convert(raw: bigint | Uint8Array, kind: Kind, level: number, room: Room): unknown {
   if (typeof raw === 'bigint') {
     if (kind === 'fixed64') return String(raw)
     if (kind === 'integer') return String(BigInt.asIntN(64, raw))
@@ -79,7 +89,7 @@ function convert(raw: bigint | Uint8Array, kind: Kind, level: number): unknown {
   } else {
     if (kind === 'text') return DECODER.decode(raw)
     if (kind === 'id') return Array.from(raw, (byte) => byte.toString(16).padStart(2, '0')).join('')
-    if (typeof kind === 'function') return readMessage(raw, kind(), level + 1)
+    if (typeof kind === 'function') return readMessage(raw, kind(), level + 1, room)
   }
   throw new TypeError('a field has another type than in the definition of OTLP')
 }

@@ -323,3 +323,19 @@ test('a getter of a short object may encode another value', () => {
   }
   expect(roundTrip(value)).toEqual({ first: 'a', second: value.second })
 })
+
+test('a value that cannot be read is refused with UNSERIALIZABLE, and the codec still works', () => {
+  const detached = new Uint8Array(8)
+  structuredClone(detached.buffer, { transfer: [detached.buffer] })
+  const { proxy, revoke } = Proxy.revocable({}, {})
+  revoke()
+  const throwing = {
+    get name(): string {
+      throw new Error('mine')
+    },
+  }
+  const own = new ValueCodec()
+  for (const value of [throwing, [throwing], detached, { detached }, proxy])
+    expect(() => own.encode(value)).toThrow(expect.objectContaining({ code: 'UNSERIALIZABLE' }))
+  expect(own.decode(own.encode({ name: 'ann' }))).toEqual({ name: 'ann' })
+})

@@ -21,6 +21,8 @@ const TURN_MS: Millis = 100
  * more credit is owed, or if a node that needs credit has none.
  */
 const WORTH_MOVING = 16
+/** How long the end of a consumer waits for the answers to its acknowledgements. */
+const ENDING_MS: Millis = 2000
 /** A consumer is busy if it has used at least this fraction, 1/4, of its credit at once. */
 const BUSY_PART = 4
 
@@ -83,12 +85,25 @@ export class Consumption implements FeedSource, ConsumptionHandler {
     this.#parts.prepare().then(() => onReady(router, (shards) => this.#spread(shards), fail), fail)
   }
 
-  end(): void {
+  /** Resolves when the streams have ended, so that the queue can be deleted right afterwards. */
+  end(): Promise<void> {
     this.#isEnded = true
     this.#options.draining?.removeEventListener('abort', this.#drain)
     this.#timer?.cancel()
     this.#patience?.cancel()
-    for (const shard of this.#shards) shard.end()
+    return new Promise((resolve) => {
+      const { clock, scheduler } = this.#parts.ports
+      let left = this.#shards.length
+      let timer: Timer | undefined
+      const ended = (): void => {
+        if (--left > 0) return
+        timer?.cancel()
+        resolve()
+      }
+      for (const shard of this.#shards) shard.end(ended)
+      if (left === 0) resolve()
+      else timer = scheduler.at(clock.now() + ENDING_MS, resolve)
+    })
   }
 
   delivered(message: DeliveredMessage, now: Millis): void {

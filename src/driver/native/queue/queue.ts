@@ -2,8 +2,9 @@
 
 import type { ByteWriter } from '../../../base/bytes.ts'
 import { CronTimes } from '../../../base/cron.ts'
+import { isTroupeError } from '../../../base/error.ts'
 import { decodeCommandReply } from '../../../command/command.ts'
-import { QUEUE_COMMAND, QUEUE_QUERY } from '../../../command/queue.ts'
+import { QUEUE_COMMAND, QUEUE_QUERY, WAS_REMOVED } from '../../../command/queue.ts'
 import {
   decodeInspect,
   decodePeek,
@@ -44,6 +45,7 @@ import type {
   ScheduleStatus,
   Sent,
 } from '../../contract.ts'
+import { movedBeyondTtl, removedMessage } from '../../dead-letter.ts'
 import { checkUnused } from '../../in-use.ts'
 import { mergeConsumers } from '../../merge-consumers.ts'
 import { messageId, readMessageId } from '../../message-id.ts'
@@ -87,6 +89,11 @@ const QUEUES: ListQuery<string> = { encode: encodeQueues, decode: decodeQueues, 
 const SLICE = 5000
 
 type Submit = (operation: Operation<Done>) => Promise<Done>
+
+interface Place {
+  readonly shard: number
+  readonly number: number
+}
 
 interface Slices {
   readonly shard: number
@@ -168,7 +175,12 @@ export class NativeQueues implements QueueFacet {
 
   async result(queue: string, id: string, options: CallOptions): Promise<Uint8Array | undefined> {
     const place = await this.#place(id, options)
-    const inspect = (call: CallOptions) => this.#read(queue, place, call)
+    const inspect = async (call: CallOptions): Promise<InspectedMessage | undefined> => {
+      const answer = await this.#askInspect(queue, place, call)
+      const found = decodeInspect(answer)
+      if (decodeCommandReply(answer).revision === WAS_REMOVED) throw removedMessage(queue, id)
+      return found && present(found, place.shard)
+    }
     return this.#results.wait({ ...place, queue, id, inspect }, options)
   }
 
@@ -273,8 +285,11 @@ export class NativeQueues implements QueueFacet {
     const { shard, number } = await this.#place(id, options)
     const due = Math.max(0, Math.round(dueAt * 1000))
     const value = this.#bodies.write((writer) => encodeMove(writer, { queue, id: number }, '', due))
-    const { status } = await this.#router.submit(new Operation(MOVE, { shard, value }), options)
-    return status === 'ok'
+    try {
+      return (await this.#router.submit(new Operation(MOVE, { shard, value }), options)).status === 'ok'
+    } catch (error) {
+      throw isTroupeError(error, 'CONFLICT') ? movedBeyondTtl(queue, id) : error
+    }
   }
 
   remove(queue: string, id: string, options: CallOptions): Promise<boolean> {
@@ -376,14 +391,14 @@ export class NativeQueues implements QueueFacet {
     return status === 'ok'
   }
 
-  async #read(
-    queue: string,
-    { shard, number }: { readonly shard: number; readonly number: number },
-    options: CallOptions,
-  ): Promise<InspectedMessage | undefined> {
+  async #read(queue: string, place: Place, options: CallOptions): Promise<InspectedMessage | undefined> {
+    const found = decodeInspect(await this.#askInspect(queue, place, options))
+    return found && present(found, place.shard)
+  }
+
+  #askInspect(queue: string, { shard, number }: Place, options: CallOptions): Promise<Uint8Array> {
     const value = this.#bodies.write((writer) => encodeInspect(writer, queue, number))
-    const found = decodeInspect(await this.#router.submit(new Operation(ASK, { shard, value }), options))
-    return found === undefined ? undefined : present(found, shard)
+    return this.#router.submit(new Operation(ASK, { shard, value }), options)
   }
 
   /** Runs a command slice by slice, in all shards in parallel. Returns how many messages it has changed. */
@@ -421,7 +436,7 @@ export class NativeQueues implements QueueFacet {
     return Promise.all(groups.map((_, shard) => this.#router.submit(new Operation(verb, { shard, value }), options)))
   }
 
-  async #place(id: string, options: CallOptions): Promise<{ readonly shard: number; readonly number: number }> {
+  async #place(id: string, options: CallOptions): Promise<Place> {
     return readMessageId(id, (await this.#router.whenReady(options)).length)
   }
 }

@@ -102,7 +102,9 @@ export class QueueRuleBook {
    * one shard, as of some seconds ago.
    */
   async current(queue: NamedQueue, options: CallOptions): Promise<RuledQueue> {
-    return this.placed(await this.prepare(queue, options), options)
+    const ruled = await this.prepare(queue, options)
+    if (hasRules(queue)) this.#book.remind(queue.name)
+    return this.placed(ruled, options)
   }
 
   /** Checks, like `current`, whether a queue that `prepare` has returned is limited to one shard. */

@@ -127,12 +127,13 @@ export class ShardConsumer implements StreamHandler, Holder, Member, BeginningRe
   }
 
   /** The leader would refuse acknowledgements after the end of the stream, so the stream waits for their bundles. */
-  end(): void {
+  end(ended: () => void): void {
     this.#isEnded = true
     const tokens = new Set(Array.from(this.#messages, ({ token }) => token))
     this.router.bundler.afterBundles(this.shard, tokens, () => {
       this.#stream.credit(RELEASE_ALL)
       this.#stream.end()
+      ended()
     })
     this.grant(-this.credit)
     this.#lose(() => true)

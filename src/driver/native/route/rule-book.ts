@@ -24,6 +24,8 @@ interface Known {
   isDone: boolean
   /** When the rules must be sent again, because shards drop those of unused topics. */
   staleAt: Millis
+  /** When `remind` sends the rules again. */
+  remindsAt: Millis
   done: Promise<void>
   /** The calls that wait to be sent. Later calls must not overtake them. */
   waiting: number
@@ -43,6 +45,8 @@ const EARLIER_LIMIT = 16
 const WAITING_LIMIT = 65_536
 /** Half of the time after which shards drop unused rules; see `TOPIC_IDLE_MICROS`. */
 const FRESH_MS: Millis = TOPIC_IDLE_MICROS / 2000
+/** How often `remind` sends the rules at most. */
+const REMINDER_MS: Millis = 10_000
 /** How long to wait for an answer. One that takes longer may be lost. */
 export const ATTEMPT_MS: Millis = 3000
 const ATTEMPT: CallOptions = { timeout: ATTEMPT_MS }
@@ -100,6 +104,23 @@ export class RuleBook {
   }
 
   /**
+   * Like `renew`, for the effects of a transaction, whose answer does not tell that the rules are missing. No call waits
+   * for the reminder, and it is not repeated.
+   */
+  remind(name: string): void {
+    const known = this.#known.get(name)
+    const now = this.#ports.clock.now()
+    if (known === undefined || now < known.remindsAt) return
+    known.remindsAt = now + REMINDER_MS
+    const tell = (shard: number): Promise<Done> =>
+      this.#router.submit(new Operation(this.#kind.confirm, { shard, value: known.body }), ATTEMPT)
+    const tellAll = (): Promise<unknown> => Promise.all([...this.#router.shards.keys()].map(tell))
+    const home = this.#ports.home?.(name)
+    const told = home === undefined ? tellAll() : tell(home).then(tellAll)
+    told.catch(() => undefined)
+  }
+
+  /**
    * Sends the rules to all shards. Callers share the work, which continues until it succeeds, but each waits only as
    * long as its own timeout.
    *
@@ -152,6 +173,7 @@ export class RuleBook {
       isDone: false,
       waiting: 0,
       staleAt: Number.POSITIVE_INFINITY,
+      remindsAt: Number.POSITIVE_INFINITY,
       failure: undefined,
       done: Promise.resolve(),
     }
@@ -167,6 +189,7 @@ export class RuleBook {
       () => {
         entry.isDone = true
         entry.staleAt = this.#ports.clock.now() + FRESH_MS
+        entry.remindsAt = this.#ports.clock.now() + REMINDER_MS
       },
       () => {
         if (this.#known.get(name) === entry) this.#known.delete(name)

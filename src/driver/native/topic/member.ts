@@ -275,8 +275,8 @@ export class Member implements FeedSource, BatchHandler {
 
   #read(partition: number, from: Beginning): void {
     const shard = this.#parts.shardOf(this.#topic, partition)
-    const { batch } = this.#options
-    const place = { topic: this.#topic, partition, shard, from, partitions: this.#partitions, batch }
+    const { batch, onSkipped } = this.#options
+    const place = { topic: this.#topic, partition, shard, from, partitions: this.#partitions, batch, onSkipped }
     const reader = new PartitionReader(place, this.#parts.router, this.#parts.ports, this)
     this.#owned.set(partition, { reader, generation: this.#generation, open: undefined })
     reader.begin()

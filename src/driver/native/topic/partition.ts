@@ -5,8 +5,8 @@ import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { decodeRecords } from '../../../command/topic.ts'
 import { OPERATION } from '../../../wire/request.ts'
-import { readSubscriptionEvent, writeSubscribeRequest } from '../../../wire/subscription.ts'
-import type { CallOptions, ReadRecord, RecordBatch } from '../../contract.ts'
+import { readSubscriptionEvent, skippedIn, writeSubscribeRequest } from '../../../wire/subscription.ts'
+import type { CallOptions, ReadRecord, RecordBatch, SubscribeOptions } from '../../contract.ts'
 import type { BackoffPorts } from '../route/backoff.ts'
 import type { Router } from '../route/router.ts'
 import { ShardStream, type StreamHandler } from '../stream/shard-stream.ts'
@@ -34,6 +34,7 @@ export interface PartitionPlace {
   readonly partitions: number
   /** The most records in one batch. */
   readonly batch: number
+  readonly onSkipped?: SubscribeOptions['onSkipped']
 }
 
 export interface BatchHandler {
@@ -149,18 +150,22 @@ export class PartitionReader implements StreamHandler {
       offset: this.#next,
       creditBytes: Math.max(0, Math.min(MOST_ROOM_BYTES, ROOM_BYTES / this.#place.partitions) - this.#untaken),
       seen: this.#seen,
+      hearsOfSkips: true,
     })
   }
 
   event(bytes: Uint8Array): void {
-    const { next, end, records } = readSubscriptionEvent(new ByteReader(bytes))
+    const event = readSubscriptionEvent(new ByteReader(bytes))
+    const { next, end, records } = event
     if (next < this.#next || end === 0) {
       this.stop()
       this.#handler.deleted(this)
       return
     }
     this.heardAt = this.#ports.clock.now()
-    const all = decodeRecords(records)
+    const count = skippedIn(event)
+    if (count > 0) this.#place.onSkipped?.({ topic: this.topic, partition: this.partition, count, next: BigInt(next) })
+    const all = count > 0 ? [] : decodeRecords(records)
     if ((all[0]?.offset ?? next) < this.#next) {
       const found = `partition ${this.partition} of topic '${this.topic}' sent a record again`
       this.#router.invariants?.violated('order-per-key', found)

@@ -203,7 +203,8 @@ export class GrouplessSubscription implements FeedSource, BatchHandler {
   #readerOf(place: Omit<PartitionPlace, 'shard' | 'batch'>): PartitionReader {
     const { router, ports, shardOf } = this.#parts
     const shard = shardOf(place.topic, place.partition)
-    return new PartitionReader({ ...place, shard, batch: this.#options.batch }, router, ports, this)
+    const { batch, onSkipped } = this.#options
+    return new PartitionReader({ ...place, shard, batch, onSkipped }, router, ports, this)
   }
 }
 

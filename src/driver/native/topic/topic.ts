@@ -224,7 +224,7 @@ export class NativeTopics implements TopicFacet {
 
   /** Makes sure that all shards have the topic's rules. */
   async prepare({ name, rules }: NamedTopic, options: CallOptions): Promise<void> {
-    if (this.#rules.has(name, rules)) return
+    if (this.#rules.has(name, rules)) return this.#rules.remind(name)
     try {
       await this.#rules.publish(name, rules, (writer) => encodeTopicConfigure(writer, name, rules), options)
     } catch (error) {

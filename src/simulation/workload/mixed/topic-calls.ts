@@ -13,6 +13,7 @@ const SUBSCRIBE: OptionsOf<TopicSubscribeOptions> = {
   autoCommit: (actor) => actor.pick(true, false),
   expires: (actor) => actor.mostly([86_400_000, 23_000], [0, 2 ** 53]),
   onInvalid: () => () => {},
+  onSkipped: () => () => {},
 }
 
 const PEEK: OptionsOf<Omit<TopicPeekOptions, 'partition'>> = { from: () => 1n, limit: countOf }

@@ -35,6 +35,7 @@ const SHARED_LOCK: OptionsOf<ReadWriteLockOptions> = { ...LOCK, shared: (actor) 
 const CAMPAIGN: OptionsOf<CampaignOptions> = { ttl, candidate: (actor) => actor.pick('n1', 'n2'), with: place }
 const OBSERVE: OptionsOf<ObserveOptions> = { with: place }
 const PATTERN: OptionsOf<PatternSubscribeOptions> = {
+  onSkipped: () => () => {},
   from: (actor) => actor.pick('earliest', 'latest'),
   batch: (actor) => actor.pick(1, 100),
 }

@@ -16,6 +16,7 @@ import { DEFAULT_QUEUE_RULES } from '../../../../src/command/rules.ts'
 import { MemoryBodies } from '../../../../src/machine/queue/bodies.ts'
 import type { QueueContext } from '../../../../src/machine/queue/context.ts'
 import { QueueRegistry } from '../../../../src/machine/queue/registry.ts'
+import { Removals } from '../../../../src/machine/queue/removals.ts'
 import { QueueState } from '../../../../src/machine/queue/state.ts'
 import { Uploads } from '../../../../src/machine/queue/uploads.ts'
 import { MACHINE_LIMITS } from '../../../../src/machine/table/limits.ts'
@@ -49,6 +50,7 @@ function openRegistry(): QueueRegistry {
     isOrdered: () => false,
     notices: { revoked: [] },
     bodies: new MemoryBodies(),
+    removals: new Removals(),
     uploads: new Uploads(new MemoryPieces(), 1),
     limits: MACHINE_LIMITS,
   } satisfies QueueContext)

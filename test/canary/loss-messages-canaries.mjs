@@ -1,0 +1,34 @@
+/** Planted bugs that lose messages and records without a sign. Random seeds must find them; see `canaries.mjs`. */
+
+const REMOVAL = { seeds: 12, options: ['--workload', 'removal'] }
+
+export const LOSS_MESSAGES_CANARIES = [
+  {
+    name: 'unnoticed: take a removed message for one that is done',
+    file: 'driver/native/queue/queue.js',
+    find: 'decodeCommandReply(answer).revision === WAS_REMOVED',
+    replace: 'false',
+    ...REMOVAL,
+  },
+  {
+    name: 'unnoticed: end the loop over dead letters after 100',
+    file: 'message/queue-handle.js',
+    find: "state = 'waiting', limit = Number.POSITIVE_INFINITY",
+    replace: "state = 'waiting', limit = 100",
+    ...REMOVAL,
+  },
+  {
+    name: 'unnoticed: let a group pass over records that the retention has deleted',
+    file: 'driver/native/topic/partition.js',
+    find: 'hearsOfSkips: true',
+    replace: 'hearsOfSkips: false',
+    ...REMOVAL,
+  },
+  {
+    name: 'unnoticed: deduplicate against a deleted dead letter',
+    file: 'machine/queue/state.js',
+    find: 'this.windows.ended(this.messages.deduplication.get(slot), this.messages.idOf(slot), true)',
+    replace: 'void 0',
+    ...REMOVAL,
+  },
+]
