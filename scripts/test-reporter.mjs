@@ -7,11 +7,12 @@ import { writeFileSync } from 'node:fs'
 import { relative } from 'node:path'
 
 const STACK_LINES = 6
+const REASON_LINES = 24
 
 /**
  * @typedef {object} Count
  * @property {number} passed
- * @property {string[]} failed names of tests, of files and suites that could not run, and errors outside all tests
+ * @property {string[]} failed names of tests with their errors, of files and suites that could not run, and errors outside all tests
  * @property {string[]} skipped names of selected tests that did not run
  */
 
@@ -49,9 +50,9 @@ export default class TestReporter {
     for (const suite of file.children.allSuites())
       if (suite.errors().length > 0) count.failed.push(`${path}: ${suite.fullName}`)
     for (const test of file.children.allTests()) {
-      const { state } = test.result()
+      const { state, errors: [error] = [] } = test.result()
       if (state === 'passed') count.passed++
-      else if (state === 'failed') count.failed.push(`${path}: ${test.fullName}`)
+      else if (state === 'failed') count.failed.push(`${path}: ${test.fullName}\n${reasonOf(error)}`)
       else if (this.#isSelected(test)) count.skipped.push(`${path}: ${test.fullName}`)
     }
   }
@@ -63,6 +64,18 @@ export default class TestReporter {
     const hasTags = tagsFilter.every((filter) => test.tags.includes(filter.replace('!', '')) !== filter.startsWith('!'))
     return hasTags && (testNamePattern?.test(nameOf(test)) ?? true)
   }
+}
+
+/**
+ * The end of a long log must tell why a test has failed.
+ * @param {{ message: string, diff?: string } | undefined} error
+ */
+function reasonOf(error) {
+  const lines = `${error?.message}\n${error?.diff ?? ''}`.split('\n').filter((line) => line.trim() !== '')
+  return lines
+    .slice(0, REASON_LINES)
+    .map((line) => `    ${line.slice(0, 200)}`)
+    .join('\n')
 }
 
 /**

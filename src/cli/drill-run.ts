@@ -108,8 +108,8 @@ export class DrillRun {
     readonly conflicts: readonly string[]
   }> {
     const convergedMs = this.#since(async () => {
-      const found = await Promise.all(this.#nodes.map(({ client }) => client.troupe.map(EVENTUAL).get(SHARED, OPTIONS)))
-      return new Set(found.map((entry) => entry?.value)).size === 1
+      const views = await Promise.all(this.#nodes.map(viewOf))
+      return new Set(views).size === 1
     })
     const recovered = this.#nodes.map(({ client }) =>
       this.#since(async () => {
@@ -156,7 +156,9 @@ export class DrillRun {
 
   async #count(node: DrillNode, call: Call): Promise<void> {
     const outcome = this.#outcomes.get(node.name)?.[call]
-    if (outcome === undefined) return
+    // A write that arrives after the cut would settle the conflict.
+    const isLate = call === 'eventualWrite' && performance.now() + OPTIONS.timeout > this.#endedAt
+    if (outcome === undefined || isLate) return
     try {
       const ageMs = await this.#call(node, call, OPTIONS)
       // A call that has outlasted the cut says nothing about it.
@@ -201,4 +203,12 @@ export class DrillRun {
     }
     return keys
   }
+}
+
+/** The eventually consistent map as a node has it. Nodes can show the same winner before all have got the loser. */
+async function viewOf({ client }: DrillNode): Promise<string> {
+  const map = client.troupe.map(EVENTUAL)
+  const view = [(await map.get(SHARED, OPTIONS))?.value]
+  for await (const { key } of map.conflicts(OPTIONS)) view.push(key)
+  return view.join('\n')
 }
