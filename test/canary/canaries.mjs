@@ -30,6 +30,7 @@ import { LARGE_CANARIES } from './large-canaries.mjs'
 import { LIFETIME_CANARIES } from './lifetime-canaries.mjs'
 import { FOUNDING_CANARIES } from './loss-founding-canaries.mjs'
 import { LOSS_MESSAGES_CANARIES } from './loss-messages-canaries.mjs'
+import { LOSS_RESCUE_CANARIES } from './loss-rescue-canaries.mjs'
 import { MEMBERS_CANARIES } from './members-canaries.mjs'
 import { ORDER_CANARIES } from './order-canaries.mjs'
 import { PARTITION_CANARIES } from './partition-canaries.mjs'
@@ -70,6 +71,7 @@ export const CANARIES = [
   ...ENTITY_CANARIES,
   ...EVENTUAL_CANARIES,
   ...FOUNDING_CANARIES,
+  ...LOSS_RESCUE_CANARIES,
   ...RANGE_CANARIES,
   ...REGISTER_CANARIES,
   ...CLIENT_FAULTS,

@@ -143,7 +143,7 @@ export const COLD_CANARIES = [
   {
     name: 'start from an image whose last entry the log has lost',
     file: 'host/cold/image-files.js',
-    find: ' || log.chainAt(group, index) !== header.chain',
+    find: ' && log.chainAt(group, index) === header.chain',
     replace: '',
     suite: IMAGE_FILES,
   },

@@ -121,7 +121,7 @@ export const REGISTER_CANARIES = [
   {
     name: 'leave a node that goes on alone without its place as an acceptor',
     file: 'cluster/paxos/kept-registers.js',
-    find: 'storeLife(store, life);',
+    find: 'storeLife(store, acceptor.life);',
     replace: '',
     suite: REGISTERS,
   },

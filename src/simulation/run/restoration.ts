@@ -17,13 +17,18 @@ const CRASH_MS: Millis = 100
 const DELIVERY_MS: Millis = 5000
 const LONGEST_MS: Millis = 120_000
 
-/** Returns the first failure; undefined if the backup keeps its promises. */
-export async function checkRestoration(scenario: Scenario, backup: SavedBackup): Promise<unknown> {
+/**
+ * Returns the first failure; undefined if the backup keeps its promises.
+ *
+ * @param laterMs how long the old cluster has run. The clocks of the new one begin after that.
+ */
+export async function checkRestoration(scenario: Scenario, backup: SavedBackup, laterMs: Millis): Promise<unknown> {
   const cluster = new SimulatedCluster({ ...scenario, nodes: 3, faults: [], network: QUIET })
   const { queue, nodes } = cluster
   const random = cluster.fork()
   const victim = required(nodes[random.below(nodes.length)], 'a node')
   try {
+    cluster.onNode = { started: (node) => cluster.stepClock(node, laterMs), stopped() {} }
     cluster.start()
     await cluster.run(START_MS)
     queue.at(START_MS + random.next() * CRASH_MS, () => {
@@ -47,7 +52,8 @@ async function recoverAlone(cluster: SimulatedCluster, survivor: NodeId): Promis
   cluster.restart(survivor)
 }
 
-async function runAlone(cluster: SimulatedCluster, program: Program): Promise<void> {
+/** Runs a program until it returns. */
+export async function runAlone(cluster: SimulatedCluster, program: Program): Promise<void> {
   const programs = new Programs(cluster, [program])
   programs.start()
   await cluster.run(cluster.queue.now() + LONGEST_MS, () => programs.running.length === 0)

@@ -43,6 +43,7 @@ import {
 } from '../world/scenario.ts'
 import { catchUp } from './catch-up.ts'
 import { checkDamage } from './damage.ts'
+import { checkRescue } from './rescue.ts'
 import { checkRestoration } from './restoration.ts'
 
 /** The workloads of `simulateWorkload`. The function `simulate` has another one, for maps. */
@@ -174,7 +175,9 @@ export async function simulateWorkload(options: WorkloadOptions): Promise<Worklo
     cluster.close()
   }
   if (cluster.failure === undefined) judge(cluster, workload)
-  for (const backup of workload.backups?.() ?? []) cluster.failure ??= await checkRestoration(scenario, backup)
+  for (const backup of workload.backups?.() ?? [])
+    cluster.failure ??= await checkRestoration(scenario, backup, queue.now())
+  if (workload.backups !== undefined) cluster.failure ??= await checkRescue(scenario)
   return {
     ok: cluster.failure === undefined,
     failure: describeFailure(cluster.failure),

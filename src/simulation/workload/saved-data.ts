@@ -3,8 +3,9 @@
 import { crdt } from '../../data/crdt-catalogue.ts'
 import { defineMap } from '../../data/map.ts'
 import { defineQueue, type QueueDefinition } from '../../message/queue.ts'
-import { defineTopic } from '../../message/topic.ts'
+import { defineTopic, type TopicRecord } from '../../message/topic.ts'
 import type { Troupe } from '../../runtime/troupe.ts'
+import { attempt } from './attempt.ts'
 
 export const CALL = { timeout: 5000 } as const
 /** Makes a message so large that it is sent in several pieces. */
@@ -13,7 +14,7 @@ const MOST_READ = 10_000
 
 const steps = defineMap<number>('steps')
 const parcels = defineQueue<readonly [number, string]>('parcels')
-const events = defineTopic<number>('events', { partitions: 2 })
+const events = defineTopic<number>('events', { partitions: 2, compact: true })
 const flags = defineMap<number>('flags', { consensus: 'paxos' })
 const notes = defineMap<number>('notes', { consistency: 'eventual', merge: 'keep-both' })
 const titles = defineMap<number>('titles', { consistency: 'eventual', merge: 'last-writer-wins' })
@@ -21,6 +22,9 @@ const posts = defineMap('posts', {
   consistency: 'eventual',
   merge: crdt.object({ isOpen: crdt.flag(), votes: crdt.map(crdt.counter()) }),
 })
+/** Each write has a key of its own in this map, so that a missing write shows. */
+const marks = defineMap<number>('marks', { consistency: 'eventual', merge: 'last-writer-wins' })
+const counts = defineMap<number>('counts', { consensus: 'paxos' })
 /** Workers pass these messages on from shard to shard, so that some are under way when a backup begins. */
 export const tokens: QueueDefinition<number> = defineQueue<number>('tokens', { maxAttempts: 1000 })
 
@@ -28,7 +32,7 @@ export const tokens: QueueDefinition<number> = defineQueue<number>('tokens', { m
 export function storeStep(troupe: Troupe, step: number): Promise<unknown> {
   if (step % 3 === 0) return troupe.map(steps).set(`${step}`, step, CALL)
   if (step % 3 === 1) return troupe.queue(parcels).send([step, PADDING], CALL)
-  return troupe.topic(events).publish(step, CALL)
+  return troupe.topic(events).publish(step, { key: `${step}`, ...CALL })
 }
 
 /** Changes the maps that have no leader. Programs at other nodes change the same keys, which causes conflicts. */
@@ -45,6 +49,50 @@ export function changeLeaderless(troupe: Troupe, number: number): Promise<unknow
     },
     CALL,
   )
+}
+
+export function mark(troupe: Troupe, key: string): Promise<unknown> {
+  return troupe.map(marks).set(key, 1, CALL)
+}
+
+export async function readMarks(troupe: Troupe): Promise<ReadonlySet<string>> {
+  const found = new Set<string>()
+  for await (const { key } of troupe.map(marks).scan(CALL)) found.add(key)
+  return found
+}
+
+/** Adds one to a register. */
+export function count(troupe: Troupe): Promise<{ readonly value: number; readonly revision: bigint }> {
+  return troupe.map(counts).update('count', (value = 0) => value + 1, CALL)
+}
+
+/**
+ * Checks that a table, the lags of batches and the lag of a group agree with the records of the topic. Publishes a record
+ * again in between, which follows the offsets that a restoration leaves out.
+ */
+export async function judgeTopic(troupe: Troupe): Promise<readonly string[]> {
+  const topic = troupe.topic(events)
+  const peek = (partition: number): Promise<readonly TopicRecord<number>[]> =>
+    topic.peek({ partition, limit: MOST_READ, ...CALL })
+  const old = [...(await peek(0)), ...(await peek(1))]
+  const [first] = old
+  if (first === undefined) return []
+  const opened = await attempt(topic.table(CALL))
+  if (opened.outcome !== 'ok') return [`the table of the topic fails with ${opened.code}`]
+  const broken = opened.value.size === new Set(old.map(({ key }) => key)).size ? [] : ['the table lacks keys']
+  await opened.value.close()
+  await topic.publish(first.value, { key: first.key, ...CALL })
+  await topic.reset('readers', 'earliest', CALL)
+  const left = [(await peek(0)).length, (await peek(1)).length]
+  const lags = (await topic.groups(CALL))[0]?.partitions.map(({ lagRecords }) => lagRecords)
+  if (lags?.join() !== left.join()) broken.push(`a group lags by [${lags?.join(' ')}] of [${left.join(' ')}] records`)
+  for await (const { partition, records, lag } of topic.subscribe({ from: 'earliest', batch: 2 })) {
+    left[partition] = (left[partition] ?? 0) - records.length
+    if (lag.records !== left[partition])
+      return [...broken, `a batch lags by ${lag.records} of ${left[partition]} records`]
+    if (left.every((records) => records === 0)) break
+  }
+  return broken
 }
 
 /** Reads the stored steps, in their order and each once. */

@@ -64,6 +64,11 @@ export function clocksLie({ faults }: Scenario): boolean {
   return faults.includes('clock') || (faults.includes('clocks') && RESTARTS.some((fault) => faults.includes(fault)))
 }
 
+/** Whether faults set the wall clocks of nodes, by up to an hour. */
+export function hasSteppedClocks({ faults }: Scenario): boolean {
+  return faults.includes('clock') || faults.includes('clocks')
+}
+
 /** The error codes of calls that exceed a limit. With small limits they are expected, and the call succeeds later. */
 export function refusalsOf({ limits }: Scenario): readonly string[] {
   return limits === undefined ? [] : ['FULL']
