@@ -24,8 +24,8 @@ export function Records({
   const { query } = address.value
   const partition = partitions.find((each) => `${each.partition}` === query.get('partition')) ?? partitions[0]
   const [isOpen, setIsOpen] = useState(false)
-  const { first = 0, end = 0 } = partition ?? {}
-  const latest = Math.max(first, end - LIMIT)
+  const { first = 0, end = 0, records = 0 } = partition ?? {}
+  const latest = records <= LIMIT ? first : end - LIMIT
   const given = query.get('offset')
   const offset = given === null ? latest : Math.min(end - 1, Math.max(first, Number(given)))
   const payloads = isOpen || undefined

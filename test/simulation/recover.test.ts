@@ -285,3 +285,12 @@ test('a node that has missed writes goes on alone from its snapshot', async () =
   const later = await recovered(N1)
   expect(await scene.settled(later.maps())).toMatchObject([{ keys: 100 }])
 })
+
+test('`recover` refuses a node that has joined, but does not know the shards yet', async () => {
+  scene = await Scene.begin({ delayMs: 5 })
+  const site = scene.cluster.roster.create()
+  scene.cluster.restart(site.id)
+  await scene.until(scene.now + 5000, () => site.running?.node.isFounded === true)
+  await scene.pass(3)
+  await expect(planOf(site.id)).rejects.toMatchObject({ message: expect.stringContaining('has not got any data') })
+})

@@ -2,11 +2,11 @@
 
 import { dateAt } from '../../base/date.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../base/identity.ts'
-import { type KeyInterval, withInterval, withoutInterval } from '../../base/key-interval.ts'
+import { FIRST_POINT, type KeyInterval, withInterval, withoutInterval } from '../../base/key-interval.ts'
 import { LoggedStore } from '../../host/local-store.ts'
 import type { LogPosition } from '../../protocol/core.ts'
 import { Registers } from '../../protocol/paxos/acceptor.ts'
-import { allRanges, intervalsOf, NO_RANGES } from '../../sharding/ranges.ts'
+import { allRanges, intervalsOf } from '../../sharding/ranges.ts'
 import { type ShardMap, shardsByGroup } from '../../sharding/shard-map.ts'
 import { withoutLostMoves } from './recover-ranges.ts'
 import { type IdleDirectory, readData, readOwner } from './repair-directory.ts'
@@ -63,7 +63,9 @@ export async function planRecovery(directory: IdleDirectory): Promise<Recovery> 
 
 /** Returns the keys that the shard map gives to a shard whose copy does not own them, because it has missed a move. */
 function lostKeysOf({ ranges }: ShardMap, whole: ReadonlySet<GroupId>, data: StoredData): readonly KeyInterval[] {
-  const { shards, moves } = ranges ?? NO_RANGES
+  // A node that was still copying the meta group may not know that the cluster has such maps.
+  if (ranges === undefined) return whole.has(META_GROUP) ? [] : [{ from: FIRST_POINT, until: undefined }]
+  const { shards, moves } = ranges
   let lost: readonly KeyInterval[] = []
   const groups = new Map(allRanges(ranges).map(({ shard, group }) => [shard, group]))
   const owned = new Map(

@@ -3,7 +3,7 @@
 import { ByteReader } from '../../base/bytes.ts'
 import { TroupeError } from '../../base/error.ts'
 import { FrameReader } from '../../base/frame.ts'
-import type { GroupId, NodeId } from '../../base/identity.ts'
+import { type GroupId, META_GROUP, type NodeId } from '../../base/identity.ts'
 import type { KeyInterval } from '../../base/key-interval.ts'
 import { BatchReader, type LeaderMicros, readNamed } from '../../command/batch.ts'
 import { catchDiskError } from '../../host/catch-disk-error.ts'
@@ -34,7 +34,7 @@ export interface Copies {
 const READ_BYTES = 64 * 1024
 
 /**
- * Finds the groups of which a directory has data.
+ * Finds the groups of which a directory has data. Throws `NOT_FOUND` if the node does not even know the shards.
  *
  * @param damaged the groups that have lost entries, beside those that the charter names
  */
@@ -42,7 +42,10 @@ export function copiesOf(disk: Disk, data: StoredData, damaged: readonly GroupId
   const { charter, identity } = readOwner(disk)
   const { shardMap, membership, members, left, caughtUp } = charter
   const [whole, partial] = [new Set<GroupId>(), new Set<GroupId>()]
-  if (shardMap === undefined) return { whole, partial }
+  if (shardMap === undefined) {
+    const message = `${identity.node} has not got any data of its cluster yet: recover from another node, or restore a backup`
+    throw new TroupeError('NOT_FOUND', message)
+  }
   const layout = { shards: shardMap.shards.length, groups: new Set(shardMap.shards).size }
   const founders = membership.founders.map(({ node }) => node as NodeId)
   const stored = nameFile(disk).read(false)
@@ -50,13 +53,14 @@ export function copiesOf(disk: Disk, data: StoredData, damaged: readonly GroupId
     ? new TextDecoder().decode(stored)
     : members.members.find(({ node }) => node === identity.node)?.directory
   const isOwn = ({ directory }: { readonly directory: string }): boolean => directory === name
-  const founded = membership.founders.some(isOwn) ? createShardMap(layout, founders).groups : []
+  const meta = { group: META_GROUP, replicas: founders }
+  const founded = membership.founders.some(isOwn) ? [meta, ...createShardMap(layout, founders).groups] : []
   const begun = [
     ...founded.filter(({ replicas }) => replicas.includes(identity.node)),
     ...allRanges(shardMap.ranges).filter(({ first }) => first.some(isOwn)),
   ].map(({ group }) => group)
   const broken = [...damaged, ...charter.damaged.map(({ group }) => group)]
-  for (const { group } of shardMap.groups) {
+  for (const { group } of [meta, ...shardMap.groups]) {
     if (lastPositionOf(data, group).index === 0) continue
     const isWhole = (begun.includes(group) && !left.includes(group)) || caughtUp.includes(group)
     if (isWhole && !broken.includes(group)) whole.add(group)
