@@ -132,9 +132,11 @@ export type {
   EntityHandlers,
   EntitySelf,
   EntityView,
+  TimerFailure,
   TimerMessage,
   TimerOptions,
 } from './entity/definition/entity.ts'
+export type { DeepReadonly, DefinedSelf, InputFit, TimerFit } from './entity/definition/timer-types.ts'
 export type { DeadLetterFilter, DeadLetterOptions, DeadLetterProgress } from './message/dead-letters.ts'
 export type { FailureRecord } from './message/failure-record.ts'
 export type { ChildOutcome, FlowChildOptions, FlowChildren, FlowOptions } from './message/flow.ts'

@@ -22,6 +22,7 @@ import type { Troupe } from '../runtime/troupe.ts'
 import type { TroupeWith } from '../runtime/troupe-with.ts'
 import type { Channel } from '../wire/channel.ts'
 import { actorThreads } from './actor/actor-threads.ts'
+import { ASYNC_CONTEXTS } from './actor/async-contexts.ts'
 import { CONTEXT, trackProcesses } from './actor/process-context.ts'
 import { importing } from './actor/thread-task.ts'
 import { startDeputyThread, ThreadDeputy } from './deputy/thread-deputy.ts'
@@ -315,7 +316,7 @@ function keepAlive(log: ProcessLog, counting: ProgramMeters, part?: { close(): P
 type ProgramPorts = Required<
   Pick<
     TroupeParts,
-    'clock' | 'scheduler' | 'random' | 'log' | 'tracing' | 'trackProcesses' | 'handling' | 'startThread'
+    'clock' | 'scheduler' | 'random' | 'log' | 'tracing' | 'trackProcesses' | 'contexts' | 'handling' | 'startThread'
   >
 > & { readonly warn: (message: string) => void }
 
@@ -327,6 +328,7 @@ function programPorts(log: ProcessLog): ProgramPorts {
     random: new SeededRandom(randomSeed()),
     log,
     trackProcesses,
+    contexts: ASYNC_CONTEXTS,
     handling: () => watchEventLoop(CONTEXT, log),
     startThread: actorThreads(log),
     tracing: tracingOf(process.env),

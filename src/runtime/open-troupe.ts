@@ -46,11 +46,11 @@ import type {
   NamedTopic,
   OperationOutcome,
 } from '../driver/contract.ts'
-import { Entities } from '../entity/call/entities.ts'
+import { Entities, type EntityParts } from '../entity/call/entities.ts'
 import type { EntityCollection } from '../entity/definition/collection.ts'
 import type { EntityDefinition, EntityHandle, EntityHandlers } from '../entity/definition/entity.ts'
+import { NO_CONTEXTS } from '../entity/run/context.ts'
 import { readNextFirings } from '../message/next-firings.ts'
-import type { MessageParts } from '../message/parts.ts'
 import type { QueueDefinition } from '../message/queue.ts'
 import { QueueHandle } from '../message/queue-handle.ts'
 import { allQueueStats } from '../message/queue-stats.ts'
@@ -94,7 +94,7 @@ const DRAIN_OPTIONS: ReadonlySet<string> = new Set(['timeout'])
 class OpenTroupe extends ClusterCalls implements Troupe {
   readonly #driver: CompleteDriver
   readonly #tracer: Tracer | undefined
-  readonly #handleParts: HandleParts & MessageParts
+  readonly #handleParts: HandleParts & EntityParts
   readonly #ending: Ending
   readonly #actors: Program
   readonly #programs: Programs
@@ -137,6 +137,7 @@ class OpenTroupe extends ClusterCalls implements Troupe {
       misfits: new Map(),
       log: parts.log,
       handling: parts.handling,
+      contexts: parts.contexts ?? NO_CONTEXTS,
       succession: parts.troupes && new Succession(parts.troupes, parts.namespace ?? '', (name) => this.#stopOf(name)),
     }
     this.#health = new HealthChecks({

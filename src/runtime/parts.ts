@@ -4,6 +4,7 @@ import type { Millis, TimePorts } from '../base/time.ts'
 import type { Predecessor } from '../data/succession.ts'
 import type { Driver, FacetDriver } from '../driver/contract.ts'
 import type { EntityDefinition } from '../entity/definition/entity.ts'
+import type { AsyncContexts } from '../entity/run/context.ts'
 import type { Log } from '../telemetry/log/log.ts'
 import type { TracerPorts } from '../telemetry/trace/tracer.ts'
 import type { MetricSource } from './metrics.ts'
@@ -31,6 +32,8 @@ export interface TroupeParts extends TimePorts {
   readonly handling?: () => void
   /** Finds out which actor's code runs; see `ActorPorts`. */
   readonly trackProcesses?: ActorPorts['trackProcesses']
+  /** Gives the handlers of entities the async contexts of their callers. */
+  readonly contexts?: AsyncContexts
   /** Starts threads for isolated actors; see `ActorPorts`. */
   readonly startThread?: ActorPorts['startThread']
   /**

@@ -23,6 +23,26 @@ async function read(
   return { values: found.map(({ n }) => n), nodes: [...new Set(found.map(({ node }) => node))].sort() }
 }
 
+test("an entity's code runs in the async context of its own caller or in none, and a forgotten promise ends only its run", async () => {
+  const { stdout, stderr } = await new OsProcess(process.execPath, [join(root, 'test/process/entity-contexts.mjs')])
+    .ended
+  expect(stderr).toBe('')
+  expect(JSON.parse(stdout)).toEqual({
+    seen: [
+      'ann: ann',
+      'bob: bob',
+      'eve: eve',
+      'far 1: none',
+      'far 2: none',
+      'hook: none',
+      'last: none',
+      'listener: waiter',
+      'timer: none',
+    ],
+    after: ['during the run', 'PROMISE_FORGOTTEN', 'alive', 4],
+  })
+})
+
 describe('entities of three nodes', () => {
   const directory = mkdtempSync(join(tmpdir(), 'troupe-entity-'))
   afterAll(async () => {

@@ -125,6 +125,7 @@ export class MemoryMessage {
   }
 
   note(error: Uint8Array): void {
+    if (error.length === 0) return
     this.firstError ??= error
     this.lastError = error
   }

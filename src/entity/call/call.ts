@@ -2,14 +2,16 @@
 
 import type { ValueCodec } from '../../base/codec.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
-import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis, type WallMillis } from '../../base/time.ts'
 import type { CallOptions } from '../../driver/contract.ts'
 import type { TraceScope } from '../../telemetry/trace/scope.ts'
 import { RETRY_MS } from '../peer/answered.ts'
 import type { OutgoingCall } from '../peer/network.ts'
 import type { Abortable, DueTimer, Order, Request } from '../run/request.ts'
 import type { AwaitedCall, EntityRun } from '../run/run.ts'
+import type { StepCall } from '../run/steps.ts'
 import type { Input } from '../state/copy.ts'
+import { named } from './named.ts'
 import type { Timed } from './times.ts'
 
 /** How a call reaches the program that runs the called entity. */
@@ -24,12 +26,15 @@ export interface Route {
   runOf(id: string): EntityRun | undefined
   /** Gives the call its number, unless it has one already. */
   number(call: EntityCall): void
+  /** Tells the program that runs the entity that it may forget the step after this delay. */
+  settle(call: EntityCall, step: string, delay: Millis): void
   /** The id of this program. */
   readonly program: string
   readonly codec: ValueCodec
   /** The name of the entity's definition. */
   readonly entity: string
   now(): Millis
+  wallTime(): WallMillis
 }
 
 export interface Asked {
@@ -39,6 +44,8 @@ export interface Asked {
   readonly due?: DueTimer | undefined
   readonly order?: Order | undefined
   readonly trace?: TraceScope | undefined
+  readonly since?: WallMillis | undefined
+  readonly context: unknown
   /** Whether the call changes nothing, so that it can be repeated. */
   readonly isQuery: boolean
 }
@@ -61,14 +68,15 @@ export const NO_SHARD = -1
 /** Stands for the run of a call that has left this program. `Route.ended` tells the other program to stop it. */
 const ELSEWHERE: Abortable = Object.freeze({ abort: () => {} })
 
-export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall {
+export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall, StepCall {
   readonly id: string
   readonly handler: string
   readonly due: DueTimer | undefined
   readonly order: Order | undefined
   readonly trace: TraceScope | undefined
   readonly isQuery: boolean
-  readonly callers: readonly string[]
+  readonly step: string | undefined
+  readonly context: unknown
   readonly signal: AbortSignal | undefined
   readonly timeout: Millis
   readonly deadline: Millis
@@ -85,6 +93,10 @@ export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall {
   earlier: Timed | undefined
   later: Timed | undefined
   isRepeat = false
+  since: WallMillis | undefined
+  mayLinger = false
+  /** Whether an earlier run of the caller may have made this step. */
+  readonly #isRepeatedStep: boolean
   readonly #madeAt: Millis
   readonly #input: Input
   readonly #route: Route
@@ -106,15 +118,26 @@ export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall {
     this.timeout = options.timeout ?? DEFAULT_TIMEOUT_MS
     this.#madeAt = route.now()
     this.deadline = this.#madeAt + this.timeout
-    this.callers = caller?.callers ?? NOBODY
+    this.context = asked.context
     this.#route = route
     this.#caller = caller
     this.result = new Promise((resolve, reject) => {
       this.#resolve = resolve
       this.#reject = reject
     })
+    this.step = asked.isQuery ? undefined : caller?.stepping().begin(this)
+    this.since = asked.since ?? caller?.request.since
+    this.#isRepeatedStep = this.step !== undefined && this.since !== undefined
     caller?.wait(this)
     this.aborted = this.signal && (() => this.#giveUp(this.signal?.reason))
+  }
+
+  get callers(): readonly string[] {
+    return this.#caller?.callers ?? NOBODY
+  }
+
+  settle(delay: Millis): void {
+    if (this.step !== undefined) this.#route.settle(this, this.step, delay)
   }
 
   identify(): NonNullable<Request['origin']> {
@@ -150,7 +173,7 @@ export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall {
   }
 
   resolve(result: unknown): void {
-    if (this.#end()) this.#resolve?.(result)
+    if (this.#end(false)) this.#resolve?.(result)
   }
 
   answer(encoded: Uint8Array): void {
@@ -158,19 +181,32 @@ export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall {
   }
 
   reject(error: unknown): void {
-    const isUnsure = this.#isRepeatedChange && isTroupeError(error, ...REFUSALS)
-    if (this.#end()) this.#reject?.(isUnsure ? this.#unknown(error) : error)
+    const { entity } = this.#route
+    if (!isTroupeError(error, ...REFUSALS)) this.#fail(named(error, entity, this.id))
+    else if (this.#isRepeatedChange) this.#fail(named(this.#unknown(error), entity, this.id))
+    else this.#fail(named(this.#isRepeatedStep ? withUnknownOutcome(error) : error, entity, this.id))
+  }
+
+  #fail(error: unknown): void {
+    if (this.#end(true)) this.#reject?.(error)
   }
 
   moved(): void {
-    this.#run = undefined
+    this.#leaveRun()
     if (!this.isOver) this.#route.seek(this)
   }
 
   lost(): void {
     this.isRepeat = true
-    this.#run = undefined
+    this.mayLinger = true
+    this.#leaveRun()
     if (!this.isOver) this.#route.send(this)
+  }
+
+  /** Notes that a run of this call may have begun, and made steps. */
+  #leaveRun(): void {
+    if (this.#run !== undefined) this.since ??= this.#route.wallTime() - (this.#route.now() - this.#madeAt)
+    this.#run = undefined
   }
 
   isOf(route: Route): boolean {
@@ -181,6 +217,7 @@ export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall {
   mayRun(): boolean {
     this.isPlaced = true
     if (this.#isRepeatedChange && this.#route.now() - this.#madeAt > RETRY_MS) this.reject(this.#unknown(undefined))
+    if (this.step !== undefined && this.#caller?.isLost === true) this.reject(this.#unknown(callerMoved()))
     return !this.isOver
   }
 
@@ -200,7 +237,7 @@ export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall {
       ? ': try again, or allow more time'
       : `. No running program was found that lists the entity in the option \`entities\` of open`
     this.#giveUp(
-      new TroupeError('TIMEOUT', `${this.name} did not answer '${this.handler}' within ${this.timeout} ms${hint}`),
+      new TroupeError('TIMEOUT', `${this.name} did not answer '${this.#title}' within ${this.timeout} ms${hint}`),
     )
   }
 
@@ -210,25 +247,41 @@ export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall {
    */
   #giveUp(reason: unknown): void {
     const run = this.#run
-    const mayHappen = (run !== undefined || this.isRepeat) && !this.isQuery
-    this.reject(mayHappen ? this.#unknown(reason) : reason)
+    const mayHappen = (run !== undefined || this.isRepeat || this.#isRepeatedStep) && !this.isQuery
+    this.mayLinger = true
+    if (mayHappen) this.reject(this.#unknown(reason))
+    else if (reason === this.signal?.reason) this.#fail(reason)
+    else this.reject(reason)
     run?.abort(reason)
+  }
+
+  get #title(): string {
+    return this.order ?? this.due?.timer ?? this.handler
   }
 
   #unknown(cause: unknown): TroupeError {
     return new TroupeError(
       'OUTCOME_UNKNOWN',
-      `${this.name} may have carried out '${this.handler}', but its answer did not come in time: read the entity to see`,
+      `${this.name} may have carried out '${this.#title}', but its answer did not come in time: read the entity to see`,
       { cause },
     )
   }
 
   /** Ends the call. Returns false if the call has ended before. */
-  #end(): boolean {
+  #end(hasFailed: boolean): boolean {
     if (this.isOver) return false
     this.isOver = true
     this.#caller?.awaited?.delete(this)
     this.#route.ended(this)
+    if (this.step !== undefined) this.#caller?.steps?.ended(this.step, this, hasFailed)
     return true
   }
+}
+
+function withUnknownOutcome({ code, message, cause, details }: TroupeError): TroupeError {
+  return new TroupeError(code, message, { cause, details, outcome: 'unknown' })
+}
+
+function callerMoved(): TroupeError {
+  return new TroupeError('LEASE_LOST', 'another program has taken over the calling entity, and runs its handler again')
 }

@@ -8,11 +8,12 @@ import type { MessageParts, Working } from '../../message/parts.ts'
 import type { EntityCollection } from '../definition/collection.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import { EntityNetwork } from '../peer/network.ts'
+import type { AsyncContexts } from '../run/context.ts'
 import type { EntityRun } from '../run/run.ts'
 import { StoredEntities } from './collection.ts'
 import { type AnyHandle, type HandleMaker, handleMaker } from './handle.ts'
 import { otherDefinition, Realm } from './realm.ts'
-import { workOffTimers } from './timer-worker.ts'
+import { TimerWorker } from './timer-worker.ts'
 import { CallTimes } from './times.ts'
 
 const MICROS = 1000
@@ -22,6 +23,7 @@ const DRAIN_STEP_MS: Millis = 10
 export interface EntityParts extends MessageParts {
   /** Aborts when the driver closes. */
   readonly closed: AbortSignal
+  readonly contexts: AsyncContexts
 }
 
 interface Known {
@@ -45,7 +47,8 @@ export class Entities implements Working {
     for (const definition of definitions) {
       const { realm } = this.#of(definition)
       realm.open().catch(() => {})
-      workOffTimers(definition, realm, parts)
+      // Begin in an empty context: the application may open its Troupe while it serves a request.
+      parts.contexts.run(undefined, () => new TimerWorker(definition, realm, parts).begin())
       const ended = parts.succession?.add(`entity ${definition.name}`, () => {
         ended?.()
         return this.#resign(definition.name, realm)
@@ -108,9 +111,9 @@ export class Entities implements Working {
     return known
   }
 
-  #next(cron: { readonly cron: string; readonly timeZone: string }, after: WallMillis): WallMillis {
+  #next(cron: { readonly cron: string; readonly timeZone: string }, after: WallMillis): WallMillis | undefined {
     this.#cronTimes.check(cron.cron, cron.timeZone)
-    const [next = Number.POSITIVE_INFINITY] = this.#cronTimes.next(cron, after * MICROS, { fewest: 1, most: 1 })
-    return next / MICROS
+    const [next] = this.#cronTimes.next(cron, after * MICROS, { fewest: 1, most: 1 })
+    return next === undefined ? undefined : next / MICROS
   }
 }

@@ -1,6 +1,8 @@
 /** Makes the handles through which programs call entities. */
 
-import { CALL_OPTIONS, callOf, checkCall, NO_OPTIONS } from '../../data/call.ts'
+import { refuseUnknownOptions } from '../../base/argument.ts'
+import type { WallMillis } from '../../base/time.ts'
+import { CALL_OPTIONS, callOf, checkCall, checkSignal, NO_OPTIONS } from '../../data/call.ts'
 import type { CallOptions } from '../../driver/contract.ts'
 import type { EntityDefinition, EntityHandle, EntityHandlers } from '../definition/entity.ts'
 import type { DueTimer, Order, Request } from '../run/request.ts'
@@ -11,7 +13,11 @@ export type AnyHandle = EntityHandle<EntityHandlers<never>, EntityHandlers<never
 
 export interface Caller {
   call(
-    asked: Pick<Request, 'id' | 'handler' | 'input'> & { readonly due?: DueTimer; readonly order?: Order },
+    asked: Pick<Request, 'id' | 'handler' | 'input'> & {
+      readonly due?: DueTimer
+      readonly order?: Order
+      readonly since?: WallMillis | undefined
+    },
     options: CallOptions,
     run: EntityRun | undefined,
   ): Promise<unknown>
@@ -43,7 +49,11 @@ class Handle {
   }
 
   with(options: CallOptions): Handle {
-    checkCall('entity.with', options, CALL_OPTIONS)
+    // Leave the signal out: if it has aborted, the calls reject, as those of maps do.
+    refuseUnknownOptions('entity.with', options, CALL_OPTIONS)
+    const { signal, ...others } = options
+    checkSignal(signal)
+    checkCall('entity.with', others, CALL_OPTIONS)
     return new this.#maker(this.#maker, this.#caller, { id: this.#id, run: this.#run, options: callOf(options) })
   }
 

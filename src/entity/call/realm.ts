@@ -3,7 +3,7 @@
 import { LONGEST_MS } from '../../base/argument.ts'
 import type { ValueCodec } from '../../base/codec.ts'
 import { TroupeError } from '../../base/error.ts'
-import type { Millis, Timer } from '../../base/time.ts'
+import type { Millis, Timer, WallMillis } from '../../base/time.ts'
 import { isTransient, pause } from '../../data/waiting.ts'
 import type { Shards } from '../../driver/contract.ts'
 import type { MessageParts } from '../../message/parts.ts'
@@ -18,6 +18,7 @@ import { callSpan, traceOfCall } from '../run/trace.ts'
 import { Input } from '../state/copy.ts'
 import { EntityCall, NO_SHARD, type Route } from './call.ts'
 import type { Caller } from './handle.ts'
+import { named } from './named.ts'
 import type { CallTimes } from './times.ts'
 
 const AGAIN_MS: Millis = 200
@@ -75,6 +76,10 @@ export class Realm implements Route, Caller, Resident {
     return this.#realm.parts.clock.now()
   }
 
+  wallTime(): WallMillis {
+    return this.#realm.parts.clock.wallTime()
+  }
+
   get isDone(): boolean {
     return this.#ownership?.isDone !== false
   }
@@ -85,18 +90,20 @@ export class Realm implements Route, Caller, Resident {
 
   call(...[asked, options, run]: Parameters<Caller['call']>): Promise<unknown> {
     const { queries } = this.#definition
-    const { id, handler, due, order } = asked
+    const { id, handler, due, order, since } = asked
+    if (options.signal?.aborted === true) return Promise.reject(options.signal.reason)
     let input: Input
     try {
       input = asked.input.length === 0 ? this.#noInput : new Input(asked.input, this.codec)
     } catch (error) {
-      return Promise.reject(error)
+      return Promise.reject(named(error, this.entity, id))
     }
     const isQuery = Object.hasOwn(queries, handler)
-    const { tracer } = this.#realm.parts
+    const { tracer, contexts } = this.#realm.parts
     const span = callSpan(tracer, this.entity, { handler, due, order })
     const trace = traceOfCall(tracer, span)
-    const call = new EntityCall(this, { id, handler, input, due, order, trace, isQuery }, options, run)
+    const context = due === undefined ? contexts.capture() : undefined
+    const call = new EntityCall(this, { id, handler, input, due, order, trace, since, context, isQuery }, options, run)
     this.#realm.times.add(call)
     if (call.signal !== undefined && call.aborted !== undefined) this.#realm.parts.aborts.add(call.aborted, call.signal)
     this.send(call)
@@ -153,6 +160,10 @@ export class Realm implements Route, Caller, Resident {
 
   number(call: EntityCall): void {
     this.#realm.network.number(call)
+  }
+
+  settle({ shard }: EntityCall, step: string, delay: Millis): void {
+    this.#realm.network.settle(this.entity, shard, step, delay)
   }
 
   ended(call: EntityCall): void {
@@ -321,7 +332,7 @@ function unreachable(entity: string): TroupeError {
   return new TroupeError(
     'UNREACHABLE',
     `no program that runs entity '${entity}' could be reached: check the network between the programs`,
-    { details: { entity } },
+    { details: { entity, isSought: true } },
   )
 }
 

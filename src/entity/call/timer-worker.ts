@@ -1,12 +1,17 @@
-/** Brings due timers to their entities. */
+/**
+ * Brings due timers to their entities. The worker decides when a timer becomes a dead letter, and not the queue: the
+ * entity must learn of it first, to call its hook and to set the next time of a cron expression.
+ */
 
 import { isTroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
+import { encodeFailure, type FailureRecord, failureRecord } from '../../message/failure-record.ts'
+import type { HandlerRun } from '../../message/handler-run.ts'
 import type { MessageParts } from '../../message/parts.ts'
 import { QueueHandle } from '../../message/queue-handle.ts'
 import { decide } from '../../message/retry.ts'
-import type { EntityDefinition } from '../definition/entity.ts'
-import type { DueTimer } from '../run/request.ts'
+import { postpone, settleReliably } from '../../message/settlement.ts'
+import type { EntityDefinition, TimerMessage } from '../definition/entity.ts'
 import type { Caller } from './handle.ts'
 
 /** How long the handler of a timer may run. */
@@ -15,39 +20,141 @@ const TIMER_MS: Millis = 300_000
 const TIMERS_AT_ONCE = 64
 /** How long a worker looks for the program that runs the entity, before another worker may try. */
 const OUTAGE_MS: Millis = 20_000
+/** The pause before the timer of an entity that cannot be loaded, or a hook that has failed, is tried again. */
+const AGAIN_MS: Millis = 5000
+/** How often the hook is tried again. Then the timer goes on without it. */
+const HOOK_RETRIES = 3
+const LOST: FailureRecord = Object.freeze({
+  name: 'WorkerLost',
+  message: 'the program of each attempt has ended, or has lost its connection',
+})
+const NO_ERROR = new Uint8Array(0)
 
-export function workOffTimers(definition: EntityDefinition, caller: Caller, parts: MessageParts): void {
-  const { timers, name } = definition
-  const { clock } = parts
-  const fire = (id: string, due: DueTimer): Promise<unknown> =>
-    caller.call({ id, handler: '', input: [], due }, { timeout: TIMER_MS }, undefined)
-  /**
-   * Calls the entity through outages. An outage is no failure of the handler, so it costs no attempt unless it lasts.
-   */
-  const fireThroughOutage = async (id: string, due: DueTimer): Promise<void> => {
+/** A due timer, as this worker has it. */
+interface Firing {
+  readonly id: string
+  readonly timer: TimerMessage
+  readonly run: HandlerRun
+}
+
+export class TimerWorker {
+  readonly #definition: EntityDefinition
+  readonly #caller: Caller
+  readonly #parts: MessageParts
+  readonly #queue: QueueHandle<TimerMessage, TimerMessage>
+
+  constructor(definition: EntityDefinition, caller: Caller, parts: MessageParts) {
+    this.#definition = definition
+    this.#caller = caller
+    this.#parts = parts
+    this.#queue = new QueueHandle(definition.timers, parts)
+  }
+
+  begin(): void {
+    this.#queue.work(({ key, value }, run) => this.#handle({ id: key, timer: value, run: run as HandlerRun }), {
+      concurrency: TIMERS_AT_ONCE,
+      consumer: 'entities',
+    })
+  }
+
+  async #handle(firing: Firing): Promise<void> {
+    const { run } = firing
+    const isSpent = run.attempt > this.#definition.timerAttempts
+    try {
+      await (isSpent ? this.#bury(firing) : this.#fire(firing, false, [run.attempt]))
+      if (!isSpent) return
+    } catch (error) {
+      if (run.isLost || this.#parts.ending.aborted) throw error
+      run.failure = error
+      const waits = this.#isUnloadable(error, firing.id) || (isSpent && this.#isOutage(error, firing.id))
+      const isPostponed = waits && (await postpone(this.#parts, run.delivered, AGAIN_MS, noteOf(error, isSpent)))
+      if (!isPostponed) await (isSpent ? this.#retry(firing, AGAIN_MS, NO_ERROR) : this.#fail(firing, error))
+    }
+    run.end(new Error('the message of the timer is settled'))
+    throw run.signal.reason
+  }
+
+  async #fail(firing: Firing, error: unknown): Promise<void> {
+    const { delivered, attempt } = firing.run
+    const { timers, timerAttempts } = this.#definition
+    const record = encodeFailure(error)
+    const decision = await decide(timers.retry, error, attempt, this.#parts)
+    if (decision !== 'reject' && attempt < timerAttempts) return this.#retry(firing, decision, record)
+    try {
+      await this.#skip(firing, failureRecord(error))
+    } catch {
+      return this.#retry(firing, AGAIN_MS, record)
+    }
+    // The next delivery makes the dead letter, so that the letter counts this attempt and has the reason 'attempts'.
+    if (decision !== 'reject') return this.#retry(firing, 0, record)
+    await this.#settle(firing, () => delivered.reject('rejected', record, {}))
+  }
+
+  /** Makes the dead letter after the last attempt, whose program may have ended before it told the entity. */
+  async #bury(firing: Firing): Promise<void> {
+    const { delivered, attempt } = firing.run
+    const hasHook = attempt <= this.#definition.timerAttempts + HOOK_RETRIES
+    await this.#skip(firing, hasHook ? ((await this.#queue.inspect(delivered.id))?.lastError ?? LOST) : undefined)
+    await this.#settle(firing, () => delivered.reject('attempts', NO_ERROR, {}))
+  }
+
+  /** Tells the entity that the timer has failed for good. Without `error`, the entity does not call its hook. */
+  async #skip(firing: Firing, error: FailureRecord | undefined): Promise<void> {
+    const { name, timerAttempts } = this.#definition
+    const { log } = this.#parts
+    const attempts = Math.min(firing.run.attempt, timerAttempts)
+    try {
+      await this.#fire(firing, true, error === undefined ? [attempts] : [attempts, error])
+    } catch (failure) {
+      const message = `entity '${name}' has not taken note of a failed timer: check its \`onTimerFailed\`. The error: ${log?.describe(failure)}`
+      log?.add({ level: 'warn', module: `entity:${name}`, code: 'TIMER_HOOK_FAILED', message })
+      throw failure
+    }
+  }
+
+  /** Calls the entity through outages. An outage is no failure of the handler, so it costs no attempt unless it lasts. */
+  async #fire({ id, timer, run }: Firing, isSkipped: boolean, input: readonly unknown[]): Promise<void> {
+    const { clock } = this.#parts
     const end = clock.now() + OUTAGE_MS
+    const since = run.attempt > 1 ? run.delivered.sentAt : undefined
+    const asked = { id, handler: '', input, due: { ...timer, isSkipped }, since }
     for (;;) {
       try {
-        await fire(id, due)
+        await this.#caller.call(asked, { timeout: TIMER_MS }, undefined)
         return
       } catch (error) {
-        const isOutage = isTroupeError(error, 'UNREACHABLE') && error.details.entity === name
-        if (!isOutage || clock.now() > end) throw error
+        if (!this.#isOutage(error, id) || clock.now() > end) throw error
       }
     }
   }
-  new QueueHandle(timers, parts).work(
-    async ({ key, value }, { attempt }) => {
-      try {
-        await fireThroughOutage(key, value)
-      } catch (error) {
-        const isDead =
-          attempt >= (timers.rules?.maxAttempts ?? 0) ||
-          (await decide(timers.retry, error, attempt, parts)) === 'reject'
-        if (isDead) await fire(key, { ...value, isSkipped: true })
-        throw error
-      }
-    },
-    { concurrency: TIMERS_AT_ONCE, consumer: 'entities' },
-  )
+
+  #retry(firing: Firing, delay: Millis, record: Uint8Array): Promise<void> {
+    firing.run.retryDelay = delay
+    return this.#settle(firing, () => firing.run.delivered.retry(delay, record, {}))
+  }
+
+  /** Ignores a failure, because the queue then delivers the message again. */
+  #settle({ run }: Firing, settle: () => Promise<void>): Promise<void> {
+    return settleReliably(this.#parts, run.delivered, settle).catch(() => undefined)
+  }
+
+  /** Whether no program that runs the entity was found. */
+  #isOutage(error: unknown, id: string): boolean {
+    return isTroupeError(error, 'UNREACHABLE') && error.details.isSought === true && this.#isOwn(error.details, id)
+  }
+
+  /** Whether the entity cannot be loaded. Its timers then wait for a repair or a corrected deploy. */
+  #isUnloadable(error: unknown, id: string): boolean {
+    if (!isTroupeError(error, 'DATA_DAMAGED', 'VERSION_SKEW') || !this.#isOwn(error.details, id)) return false
+    return error.details.revision !== undefined || error.details.version !== undefined
+  }
+
+  #isOwn(details: Readonly<Record<string, unknown>>, id: string): boolean {
+    return details.entity === this.#definition.name && details.id === id
+  }
+}
+
+/** After the last attempt, the message keeps the error of the handler. */
+function noteOf(error: unknown, isSpent: boolean): Uint8Array {
+  return isSpent ? NO_ERROR : encodeFailure(error)
 }

@@ -1,9 +1,17 @@
-import { badArgument, checkDuration, checkFunction, checkInteger, refuseUnknownOptions } from '../../base/argument.ts'
+import {
+  badArgument,
+  checkDuration,
+  checkFunction,
+  checkInteger,
+  checkIntegerOrInfinity,
+  refuseUnknownOptions,
+} from '../../base/argument.ts'
 import type { Millis } from '../../base/time.ts'
 import { checkName, placedName } from '../../data/name.ts'
 import { defineQueue } from '../../message/queue.ts'
 import type { RetryPolicy } from '../../message/retry.ts'
-import type { EntityDefinition, EntityHandlers, EntitySelf, EntityView, TimerMessage } from './entity.ts'
+import type { EntityDefinition, EntityHandlers, EntityView, TimerFailure, TimerMessage } from './entity.ts'
+import type { DefinedSelf } from './timer-types.ts'
 
 /** Options of an entity. Write `state` first, because TypeScript infers the type of `self` from it. */
 export interface EntityOptions<State, Handlers, Queries, Event = never> {
@@ -42,6 +50,11 @@ export interface EntityOptions<State, Handlers, Queries, Event = never> {
    * The pause before a failed timer is tried again. Default: `exponentialDelay` from one second with a jitter of 0.2.
    */
   readonly timerRetry?: RetryPolicy
+  /**
+   * Runs like a handler after the last attempt of a timer has failed, and takes effect once. Use it to note the failure
+   * in the state, to undo earlier calls, or to set the timer again.
+   */
+  readonly onTimerFailed?: (self: NoInfer<DefinedSelf<State, Event, Handlers>>, failure: TimerFailure) => unknown
 }
 
 const OPTIONS: ReadonlySet<string> = new Set([
@@ -55,9 +68,12 @@ const OPTIONS: ReadonlySet<string> = new Set([
   'idle',
   'timerAttempts',
   'timerRetry',
+  'onTimerFailed',
 ])
 /** Names that handlers cannot have. With a method `then`, a handle would look like a promise. */
 const RESERVED = ['with', 'then']
+/** The deliveries of a timer's message after the last attempt, in which its worker tells the entity of the failure. */
+const SPARE_DELIVERIES = 10
 const IDLE_MS: Millis = 60_000
 const NO_HANDLERS: Readonly<Record<never, never>> = Object.freeze({})
 
@@ -76,10 +92,19 @@ const NO_HANDLERS: Readonly<Record<never, never>> = Object.freeze({})
  */
 export function defineEntity<
   State,
-  Handlers extends EntityHandlers<EntitySelf<State, Event>>,
+  Handlers extends EntityHandlers<DefinedSelf<State, Event, Known & Record<Names, unknown>>>,
   Queries extends EntityHandlers<EntityView<State>> = Readonly<Record<never, never>>,
   Event = never,
->(name: string, options: EntityOptions<State, Handlers, Queries, Event>): EntityDefinition<Handlers, Queries> {
+  // TypeScript needs the type of `self` before it can infer `Handlers`. By then it knows only the names of the handlers,
+  // and the types of those that declare their `self`.
+  Names extends PropertyKey = string,
+  Known = unknown,
+>(
+  name: string,
+  options: EntityOptions<State, Handlers, Queries, Event> & {
+    readonly handlers: { readonly [Name in Names]?: unknown } & { readonly [Name in keyof Known]: Known[Name] }
+  },
+): EntityDefinition<Handlers, Queries> {
   checkName('the name of an entity', name)
   if (name.length > 96) throw badArgument('the name of an entity', 'at most 96 characters', name)
   refuseUnknownOptions('defineEntity', options, OPTIONS)
@@ -93,11 +118,14 @@ export function defineEntity<
     idle = IDLE_MS,
     timerAttempts = 5,
     timerRetry,
+    onTimerFailed,
   } = options
   const queries = options.queries ?? (NO_HANDLERS as Queries)
   checkFunction('state', state)
   if (upgrade !== undefined) checkFunction('upgrade', upgrade)
   if (apply !== undefined) checkFunction('apply', apply)
+  if (onTimerFailed !== undefined) checkFunction('onTimerFailed', onTimerFailed)
+  checkIntegerOrInfinity('timerAttempts', timerAttempts, 1)
   checkInteger('version', version, 1, 2 ** 32 - 1)
   checkDuration('idle', idle, 1)
   checkHandlers('handlers', handlers)
@@ -106,7 +134,8 @@ export function defineEntity<
   if (both !== undefined) throw badArgument('queries', 'names that `handlers` does not have', both)
   const retry = timerRetry === undefined ? {} : { retry: timerRetry }
   const placed = placement ?? `troupe/entity/${name}`
-  const timers = { placement: placed, order: 'none', maxAttempts: timerAttempts, ...retry } as const
+  const maxAttempts = timerAttempts < 2 ** 31 ? timerAttempts + SPARE_DELIVERIES : timerAttempts
+  const timers = { placement: placed, order: 'none', maxAttempts, ...retry } as const
   return {
     kind: 'entity',
     name,
@@ -118,6 +147,8 @@ export function defineEntity<
     version,
     upgrade,
     apply,
+    timerAttempts,
+    onTimerFailed,
     idle,
   }
 }

@@ -1,6 +1,7 @@
 import type { Millis, WallMillis } from '../../base/time.ts'
 import type { MapDefinition } from '../../data/map.ts'
 import type { CallOptions } from '../../driver/contract.ts'
+import type { FailureRecord } from '../../message/failure-record.ts'
 import type { QueueDefinition, SendOptions } from '../../message/queue.ts'
 import type { PublishOptions, TopicDefinition } from '../../message/topic.ts'
 
@@ -45,6 +46,10 @@ export interface EntityDefinition<
   readonly upgrade: ((state: never, from: number) => unknown) | undefined
   /** Returns the state after an event, for entities that keep events. */
   readonly apply: ((state: never, event: never) => unknown) | undefined
+  /** How often the handler of a timer may fail. */
+  readonly timerAttempts: number
+  /** The hook that follows the last failed attempt of a timer. */
+  readonly onTimerFailed: ((self: never, failure: TimerFailure) => unknown) | undefined
   /** After how long without a call an entity leaves the memory, in milliseconds. */
   readonly idle: Millis
 }
@@ -81,6 +86,20 @@ export interface TimerOptions {
   readonly input?: readonly unknown[]
 }
 
+/** A timer whose last attempt has failed. */
+export interface TimerFailure {
+  /** The name of the timer. */
+  readonly timer: string
+  /** The handler that the timer has called. */
+  readonly handler: string
+  /** The arguments that the handler got after `self`. */
+  readonly input: readonly unknown[]
+  /** The number of attempts. */
+  readonly attempts: number
+  /** The latest error of the attempts. */
+  readonly error: FailureRecord
+}
+
 /** The access of a read-only handler to its entity. */
 export interface EntityView<State> {
   /** The id of the entity. */
@@ -91,7 +110,7 @@ export interface EntityView<State> {
 
 /**
  * The access of a handler to its entity. Everything that a handler changes and emits takes effect together when it
- * returns, or not at all if it throws. The caller gets its reply after that.
+ * returns, or not at all if it throws. The caller gets its reply after that. Calls of other entities commit by themselves.
  *
  * A handler can use `self` only until it has returned. Later uses throw.
  */
@@ -105,6 +124,8 @@ export interface EntitySelf<State, Event = never> {
   state: State
   /** Records an event, and changes `state` as the definition's `apply` says. Only for entities that store events. */
   apply(event: Event): void
+  /** The number of the attempt of a timer, 1 for the first. In a call, it is always 1. */
+  readonly attempt: number
   /** Aborts when the caller gives up, and when this program must stop running the entity. */
   readonly signal: AbortSignal
   /**
@@ -138,11 +159,15 @@ export interface EntitySelf<State, Event = never> {
   clearTimer(name: string): boolean
   /** The names of the entity's timers. */
   readonly timers: readonly string[]
-  /** Deletes the entity with its timers. The next call begins with a new state. */
+  /**
+   * Deletes the entity with its timers. The next call begins with a new state. The handler may still read `state`, but
+   * fails if it changes it. Assigning `state`, recording an event or setting a timer begins the entity anew.
+   */
   destroy(): void
   /**
-   * Calls another entity. Use this method in handlers instead of `troupe.entity`, so that entities that wait for each
-   * other get an error with their names, and not a timeout.
+   * Calls another entity. Such a call takes effect once, even if this run is repeated. It commits by itself, and stays
+   * if this handler throws afterwards. Entities that wait for each other get an error with their names. Calls through
+   * `troupe.entity` have neither protection.
    */
   entity<Handlers extends EntityHandlers<never>, Queries extends EntityHandlers<never>>(
     definition: EntityDefinition<Handlers, Queries>,

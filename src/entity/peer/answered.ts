@@ -1,7 +1,9 @@
 /** Knows which calls of other programs need not be remembered any more. */
 
 import type { Clock, Millis } from '../../base/time.ts'
+import { isStep } from '../run/repeat.ts'
 import { KEEP_MS, type StoredCall } from '../state/record.ts'
+import { SettledSteps } from './settled.ts'
 
 /**
  * Up to which age a call is sent again after the loss of the entity's program. The age counts from the start of the
@@ -17,11 +19,13 @@ interface Caller {
 }
 
 export class AnsweredCalls {
+  readonly steps: SettledSteps
   readonly #clock: Clock
   readonly #callers = new Map<string, Caller>()
 
   constructor(clock: Clock) {
     this.#clock = clock
+    this.steps = new SettledSteps(clock)
   }
 
   joined(program: string): void {
@@ -43,7 +47,9 @@ export class AnsweredCalls {
   /** Returns the calls that may still be sent again. */
   unanswered(calls: readonly StoredCall[]): readonly StoredCall[] {
     if (calls.length === 0) return calls
-    return calls.filter(({ program, number }) => {
+    return calls.filter((call) => {
+      if (isStep(call)) return this.steps.isNeeded(call, calls.length)
+      const { program, number } = call
       let caller = this.#callers.get(program)
       if (caller === undefined) {
         // The caller is unknown: it was lost before this program began to run the entity, or may still join.

@@ -13,7 +13,7 @@ import { Directory } from './directory.ts'
 import { OpenCalls } from './open-calls.ts'
 import { type Offer, OtherProgram, type ProgramInfo, type Sent } from './program.ts'
 import { ReceivedCall, type ReceiverParts } from './received-call.ts'
-import { ANSWER, type CallNames, readCall, SIGNAL, writeCall } from './signal.ts'
+import { ANSWER, type CallNames, NO_ORIGIN, readCall, readOrigin, SIGNAL, writeCall, writeOrigin } from './signal.ts'
 
 /** The name under which the programs join each other. */
 const ROOM = 'entities'
@@ -43,7 +43,7 @@ export interface Resident {
 
 export interface OutgoingCall
   extends Sent,
-    Pick<Request, 'id' | 'handler' | 'callers' | 'due' | 'order' | 'trace' | 'isRepeat'> {
+    Pick<Request, 'id' | 'handler' | 'callers' | 'due' | 'order' | 'trace' | 'isRepeat' | 'step' | 'since'> {
   readonly encodedInput: Uint8Array
   /** The number of the call; 0 until something needs it. */
   number: number
@@ -130,6 +130,10 @@ export class EntityNetwork implements PeerHandler {
       const left = Math.max(1, call.deadline - this.#parts.clock.now())
       to.sent.set(call.number, call)
       call.sentTo = to
+      if (call.step !== undefined || call.since !== undefined) {
+        writeOrigin(to.begin(SIGNAL.origin), call)
+        to.end()
+      }
       writeCall(to.begin(SIGNAL.call), { oldest, left, definition: name, encodedInput }, call)
       to.end()
     } catch (error) {
@@ -144,6 +148,13 @@ export class EntityNetwork implements PeerHandler {
     if (sentTo?.sent.delete(call.number) !== true) return
     sentTo.begin(SIGNAL.cancel).u53(call.number)
     sentTo.end()
+  }
+
+  /** Tells the program that runs a shard that it may forget a step after a delay. */
+  settle(definition: string, shard: number, step: string, delay: Millis): void {
+    const owner = this.directory.ownerOf(definition, shard)
+    if (owner === undefined) this.#answered.steps.add(step, delay)
+    else tellPlace(owner.program, SIGNAL.settled, step, delay)
   }
 
   readonly unanswered: AnsweredCalls['unanswered'] = (calls) => {
@@ -220,6 +231,8 @@ export class EntityNetwork implements PeerHandler {
       if (signal === SIGNAL.call) this.#call(program, reader)
       else if (signal === SIGNAL.answer) this.#answer(program, reader)
       else if (signal === SIGNAL.cancel) program.received.get(reader.u53())?.abort(new Error('the caller has given up'))
+      else if (signal === SIGNAL.origin) program.origin = readOrigin(reader)
+      else if (signal === SIGNAL.settled) this.#answered.steps.add(reader.text(), reader.u32())
       else if (signal === SIGNAL.near) this.#near(program, reader)
       else this.#place(signal, program, reader)
     }
@@ -256,6 +269,7 @@ export class EntityNetwork implements PeerHandler {
     this.#lastNames = { definition: signal.definition, handler: signal.handler }
     this.#answered.heard(program.id, signal.oldest)
     const call = new ReceivedCall(program, signal, this.#parts)
+    program.origin = NO_ORIGIN
     const resident = this.#residentOf(signal.definition)
     program.received.set(signal.number, call)
     if (resident === undefined) call.moved()

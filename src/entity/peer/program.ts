@@ -5,6 +5,7 @@ import { TroupeError } from '../../base/error.ts'
 import { TurnoverMap } from '../../base/turnover.ts'
 import type { Peer } from '../../driver/contract.ts'
 import type { Abortable } from '../run/request.ts'
+import { type CallOrigin, NO_ORIGIN } from './signal.ts'
 
 /** How many bytes may wait for a program that is slow to receive. */
 const WAITING_BYTES = 16 * 2 ** 20
@@ -46,6 +47,8 @@ export class OtherProgram {
   readonly sent: TurnoverMap<number, Sent> = new TurnoverMap()
   /** Calls of the other program that have not ended, by number. */
   readonly received: TurnoverMap<number, Abortable> = new TurnoverMap()
+  /** The origin of the next call of the other program. */
+  origin: CallOrigin = NO_ORIGIN
   readonly #peer: Peer
   readonly #writer = new ByteWriter(1024)
   /** Where the present signal (a message to the other program) begins in the buffer. */
@@ -59,9 +62,13 @@ export class OtherProgram {
     this.offers = new Map(offers.map((offer) => [offer.name, offer]))
   }
 
+  get hasRoom(): boolean {
+    return this.#waitingBytes <= WAITING_BYTES
+  }
+
   /** Throws `OVERLOADED` if too many calls wait for the program. */
   checkRoom(): void {
-    if (this.#waitingBytes <= WAITING_BYTES) return
+    if (this.hasRoom) return
     throw new TroupeError(
       'OVERLOADED',
       `more than ${WAITING_BYTES} bytes wait to be sent to another program: wait until some calls have finished`,

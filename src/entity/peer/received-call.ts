@@ -1,11 +1,15 @@
 /** A call that another program has sent to an entity of this one. */
 
 import type { ValueCodec } from '../../base/codec.ts'
+import { TroupeError } from '../../base/error.ts'
 import type { Clock, Millis } from '../../base/time.ts'
 import { failureRecord } from '../../message/failure-record.ts'
 import type { Abortable, DueTimer, Order, Request } from '../run/request.ts'
 import type { OtherProgram } from './program.ts'
 import { ANSWER, type CallSignal, SIGNAL } from './signal.ts'
+
+/** Replies up to this size are sent even to a program that is slow to receive, because an error is not much smaller. */
+const SMALL_BYTES = 4096
 
 export interface ReceiverParts {
   readonly clock: Clock
@@ -23,6 +27,9 @@ export class ReceivedCall implements Request, Abortable {
   readonly trace: Request['trace']
   readonly isRepeat: boolean
   readonly origin: NonNullable<Request['origin']>
+  readonly step: Request['step']
+  readonly since: Request['since']
+  readonly context: undefined
   readonly #input: Uint8Array
   readonly #from: OtherProgram
   readonly #number: number
@@ -39,6 +46,9 @@ export class ReceivedCall implements Request, Abortable {
     this.order = signal.order
     this.trace = signal.trace
     this.isRepeat = signal.isRepeat
+    this.step = from.origin.step
+    // Programs of version 0.2.0 say only that the call is a repeat.
+    this.since = from.origin.since ?? (signal.isRepeat ? 0 : undefined)
     this.origin = { program: from.id, number: signal.number }
     // Copy the input: the signal is a view of a frame, and the call may wait for long.
     this.#input = signal.encodedInput.slice()
@@ -77,7 +87,15 @@ export class ReceivedCall implements Request, Abortable {
   }
 
   answer(encoded: Uint8Array): void {
-    this.#answer(ANSWER.done, encoded)
+    if (encoded.length <= SMALL_BYTES || this.#from.hasRoom) this.#answer(ANSWER.done, encoded)
+    else
+      this.reject(
+        new TroupeError(
+          'OVERLOADED',
+          'the reply was dropped, because too many bytes wait for the calling program: make fewer calls at once',
+          { outcome: this.#run === undefined ? 'failed' : 'unknown' },
+        ),
+      )
   }
 
   reject(error: unknown): void {

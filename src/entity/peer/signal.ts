@@ -15,8 +15,20 @@ import type { DueTimer, Order, Request } from '../run/request.ts'
  * - `near` `[definition text, count u32, (shard u32) …]`: all shards that are near the sender.
  * - `call` see {@link CallSignal}. `answer` `[number u53, answer u8, content]`. `cancel` `[number u53]`: the caller has
  *   given up.
+ * - `origin` `[step text, 0 u32, since f64]` belongs to the call that follows; see {@link CallOrigin}. `settled` `[step
+ *   text, delay u32]`: the receiver may forget a step. Version 0.2.0 ignores both, because they begin like `owns`.
  */
-export const SIGNAL = { owns: 1, wants: 2, take: 3, call: 4, answer: 5, cancel: 6, near: 7 } as const
+export const SIGNAL = {
+  owns: 1,
+  wants: 2,
+  take: 3,
+  call: 4,
+  answer: 5,
+  cancel: 6,
+  near: 7,
+  origin: 16,
+  settled: 17,
+} as const
 
 /**
  * The kinds of answers. `done`: the content is the result. `failed`: the content is the error. `moved`: the call had no
@@ -73,6 +85,24 @@ export function writeCall(
     writer.u8(due.isSkipped === true ? 1 : 0)
   }
   writer.raw(encodedInput)
+}
+
+/** The run from which a call comes, and since when earlier runs may have made it. */
+export type CallOrigin = Pick<Request, 'step' | 'since'>
+
+export const NO_ORIGIN: CallOrigin = Object.freeze({ step: undefined, since: undefined })
+
+export function writeOrigin(writer: ByteWriter, { step = '', since = Number.NaN }: CallOrigin): void {
+  writer.text(step)
+  writer.u32(0)
+  writer.f64(since)
+}
+
+export function readOrigin(reader: ByteReader): CallOrigin {
+  const step = reader.text()
+  reader.u32()
+  const since = reader.f64()
+  return { step: step === '' ? undefined : step, since: Number.isNaN(since) ? undefined : since }
 }
 
 export type CallNames = Pick<CallSignal, 'definition' | 'handler'>

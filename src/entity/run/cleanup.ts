@@ -4,10 +4,11 @@
  */
 
 import type { ValueCodec } from '../../base/codec.ts'
+import type { Millis } from '../../base/time.ts'
 import type { OutgoingMessage, TransactionEffect } from '../../driver/contract.ts'
 import { outgoingMessage } from '../../message/outgoing.ts'
 import type { EntityDefinition, TimerMessage } from '../definition/entity.ts'
-import { type EntityRecord, isPresent, KEEP_MS } from '../state/record.ts'
+import { type EntityRecord, isPresent } from '../state/record.ts'
 import type { DueTimer } from './request.ts'
 
 /** Ids up to this length fit into a deduplication id together with a mark. */
@@ -18,13 +19,13 @@ export function cleanupOf(
   record: EntityRecord,
   id: string,
   { timers }: EntityDefinition,
-  codec: ValueCodec,
+  { codec, delay }: { readonly codec: ValueCodec; readonly delay: Millis },
 ): TransactionEffect | undefined {
   const value = messageOf(record)
   if (value === undefined) return undefined
   const once = id.length > SHORT_ID ? {} : { deduplicate: { id: `${id}\0`, mode: 'debounce', window: 0 } as const }
   // The queue has no schema, so the message is no promise.
-  const message = outgoingMessage(timers, value, { key: id, delay: KEEP_MS, ...once }, codec) as OutgoingMessage
+  const message = outgoingMessage(timers, value, { key: id, delay, ...once }, codec) as OutgoingMessage
   return { type: 'send', queue: { name: timers.name, rules: timers.rules }, message }
 }
 

@@ -18,10 +18,19 @@ export function cycleOf(callers: readonly string[], called: AwaitedCall): readon
     if (last === undefined || seen.has(last.name)) continue
     seen.add(last.name)
     const from = callers.indexOf(last.name)
-    if (from >= 0) return [...callers.slice(from), ...path.map(({ name }) => name)]
+    // This program cannot see the runs of other programs, so it believes that they still wait.
+    const isWaiting =
+      from >= 0 && ((last !== called && last.run === undefined) || waitsFor(last, callers[from + 1] ?? called.name))
+    if (isWaiting) return [...callers.slice(from), ...path.map(({ name }) => name)]
     for (const next of last.run?.awaited ?? []) paths.push([...path, next])
   }
   return undefined
+}
+
+/** A handler that has returned waits no more, although a call that it has left behind still names its entity. */
+function waitsFor({ run }: AwaitedCall, name: string): boolean {
+  for (const call of run?.awaited ?? []) if (call.name === name) return true
+  return false
 }
 
 export function cycleError(cycle: readonly string[]): TroupeError {

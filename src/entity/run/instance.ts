@@ -1,6 +1,5 @@
 /** A live entity: runs its handlers one after the other, and commits the changes of each run. */
 
-import { equalBytes } from '../../base/bytes.ts'
 import type { ValueCodec } from '../../base/codec.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { Ring } from '../../base/ring.ts'
@@ -11,9 +10,9 @@ import type { CompleteDriver } from '../../driver/contract/complete.ts'
 import type { TransactionEffect } from '../../driver/contract.ts'
 import { tracedEffects } from '../../message/settlement-trace.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
-import { copyTree, freeze } from '../state/frozen.ts'
-import { readState, withEvents } from '../state/journal.ts'
-import { type EntityRecord, isPresent, isStored, NO_TIMERS, type StoredCall } from '../state/record.ts'
+import { copyTree, findParts, freeze, frozenCopy, type View } from '../state/frozen.ts'
+import { readState } from '../state/journal.ts'
+import { type EntityRecord, isPresent, isStored, KEEP_MS, STEP_KEEP_MS, type StoredCall } from '../state/record.ts'
 import {
   type Found,
   isUnreadable,
@@ -28,10 +27,11 @@ import { cleanupOf, isCleanup } from './cleanup.ts'
 import { cycleError, cycleOf } from './cycle.ts'
 import type { GroupCommit } from './group-commit.ts'
 import { failureOf } from './outcome.ts'
-import { storedCall, withCall } from './repeat.ts'
-import { copyFor, pass } from './reply.ts'
+import { isStep, withRequest } from './repeat.ts'
+import { copyFor, pass, type Reply } from './reply.ts'
 import type { Request } from './request.ts'
 import { type Before, EntityRun, type RunParts } from './run.ts'
+import type { NextState } from './run-state.ts'
 import { callable, taskOf, unknownHandler } from './task.ts'
 import { type Failure, traceRun } from './trace.ts'
 
@@ -43,7 +43,6 @@ const GRACE_MS: Millis = 1000
 const FIRST_PAUSE_MS: Millis = 1000
 const LONGEST_PAUSE_MS: Millis = 60_000
 
-const NOTHING = new Uint8Array(0)
 const NO_EFFECTS: readonly TransactionEffect[] = Object.freeze([])
 
 /** The place where an entity runs: its shard in this program. */
@@ -74,13 +73,6 @@ interface Quarantine {
   readonly pause: Millis
 }
 
-/** A state that is decoded and read-only. */
-interface View {
-  readonly state: unknown
-  /** Whether `copyTree` can copy the state. */
-  readonly isTree: boolean
-}
-
 /** The effects of one run, and the entity after it. */
 interface Change {
   readonly effects: readonly TransactionEffect[]
@@ -105,6 +97,8 @@ export class Instance implements Before {
   /** Counts the calls of `forget`, so that the result of a load that began before one is not kept. */
   #forgotten = 0
   #initial: Uint8Array | undefined
+  /** The objects of the state of an entity that keeps events. */
+  #parts: WeakSet<object> | undefined
   #waiting: Ring<Request> | undefined
   /** The commit under way, if it has effects that others can see before its answer arrives here. */
   #emitting: Promise<unknown> | undefined
@@ -134,7 +128,7 @@ export class Instance implements Before {
       return
     }
     if (!isKnown) {
-      void (this.#isTraced ? this.#traced(request, () => this.#answer(request)) : this.#answer(request))
+      void this.#begin(request, () => this.#answer(request))
       return
     }
     if (this.#isBusy) this.#wait(request)
@@ -168,18 +162,25 @@ export class Instance implements Before {
   async #work(first: Request): Promise<void> {
     this.#isBusy = true
     for (let request: Request | undefined = first; request !== undefined; request = this.#waiting?.shift())
-      if (!request.isOver)
-        await (this.#isTraced ? this.#traced(request, () => this.#serve(request)) : this.#serve(request))
+      if (!request.isOver) await this.#begin(request, this.#serve.bind(this, request))
     this.#isBusy = false
     this.#waiting = undefined
   }
 
-  get #isTraced(): boolean {
-    return this.#ground.parts.tracer?.isOn === true
+  #begin(request: Request, work: () => Promise<Failure | undefined>): Promise<unknown> {
+    const { tracer } = this.#ground.parts
+    if (tracer?.isOn !== true) return this.enter(request, work)
+    return this.enter(request, () => traceRun(tracer, this.definition.name, request, work))
   }
 
-  #traced(request: Request, work: () => Promise<Failure | undefined>): Promise<void> {
-    return traceRun(this.#ground.parts.tracer, this.definition.name, request, work)
+  enter<Result>(request: Request, work: () => Result): Result {
+    const { contexts, log } = this.#ground.parts
+    return contexts.run(request.context, work, (reason) => {
+      if (this.run?.request === request && this.run.fail(reason)) return
+      const { name } = this.definition
+      const message = `a promise that a handler of entity '${name}' has left behind was rejected: await all work in the handler. The error: ${log?.describe(reason)}`
+      log?.add({ level: 'error', module: `entity:${name}`, code: 'PROMISE_FORGOTTEN', message })
+    })
   }
 
   /**
@@ -223,7 +224,7 @@ export class Instance implements Before {
       // The caller may have given up while the entity was loaded.
       if (request.isOver) return undefined
       if (isCleanup(request.due, stored.record)) return await this.#cleanUp(request)
-      const task = taskOf(request, stored.record, this.definition, this.#ground.parts.codec)
+      const task = taskOf(request, stored.record, this.definition, this.#ground.parts)
       if (task === undefined) return undefined
       run = new EntityRun(this.#ground.parts, this, request)
       this.run = run
@@ -232,14 +233,18 @@ export class Instance implements Before {
       began = clock.now()
       let result = task.handler(run, ...task.input)
       if (isPromise(result)) result = await this.#settled(result, run)
+      run.end()
       handlers?.ended('entity', name, clock.now() - began, false)
       began = undefined
       const reply = copyFor(request, result, this.#ground.parts.codec)
+      const next = run.nextState()
       const emitted = run.hasEffects ? tracedEffects(this.#ground.parts.tracer, await run.effects()) : NO_EFFECTS
-      const change = this.#change(run, emitted, storedCall(request, reply))
+      const change = this.#change(run, next, emitted, reply)
       const committed = change && this.#commit(change, request)
       if (emitted.length > 0) this.#emitting = committed?.catch(() => {})
-      if (committed === undefined ? this.#ground.isHeld : await committed) pass(request, reply)
+      const isDone = committed === undefined ? this.#ground.isHeld : await committed
+      if (isDone) run.steps?.settle(request.since === undefined)
+      if (isDone) pass(request, reply)
       else request.moved()
       return undefined
     } catch (error) {
@@ -247,6 +252,8 @@ export class Instance implements Before {
       // A handler that fails after the loss of the shard was told to stop, so the next program runs it again.
       if (began !== undefined && !this.#ground.isHeld) request.moved()
       else this.#refuse(request, error)
+      // A timer or another run may make a failed call again much later. Other callers do so only if the answer is lost.
+      if (this.isHeld && request.due === undefined && request.step === undefined) run?.steps?.settle(false)
       return { error }
     } finally {
       run?.end()
@@ -256,9 +263,11 @@ export class Instance implements Before {
     }
   }
 
-  /** Removes the record that a deletion has left. */
+  /** Removes the record that a deletion has left, or waits once more if runs may still repeat their steps. */
   async #cleanUp(request: Request): Promise<undefined> {
-    if (await this.#commit(this.#changeTo({ ...this.#record, calls: [] }), request)) request.resolve(undefined)
+    const calls = this.#ground.unanswered(this.#record.calls.filter(isStep))
+    const change = this.#changeTo({ ...this.#record, calls }, NO_EFFECTS, undefined, STEP_KEEP_MS)
+    if (await this.#commit(change, request)) request.resolve(undefined)
     else request.moved()
     return undefined
   }
@@ -279,53 +288,41 @@ export class Instance implements Before {
     const abandoned = new Promise<never>((_, reject) => {
       const abandonSoon = (reason: unknown): void => void scheduler.at(clock.now() + GRACE_MS, () => reject(reason))
       run.onAbort = abandonSoon
+      run.onFailure = reject
     })
     return Promise.race([result, abandoned])
   }
 
-  /** Collects the effects of a run; undefined if it had none. */
-  #change(run: EntityRun, emitted: readonly TransactionEffect[], call: StoredCall | undefined): Change | undefined {
+  /**
+   * Collects the effects of a run; undefined if it had none. A run with steps always stores its call, so that it is not
+   * repeated after the called entities have forgotten the steps.
+   */
+  #change(
+    run: EntityRun,
+    next: NextState | undefined,
+    emitted: readonly TransactionEffect[],
+    reply: Reply,
+  ): Change | undefined {
     const record = this.#record
-    const { state, view } = this.#stateAfter(run, record)
-    const timers = run.isDestroyed ? NO_TIMERS : run.timersAfter
-    const isSame = state === record.state && timers === record.timers
-    if ((isSame || (run.isDestroyed && !isPresent(record))) && emitted.length === 0) return undefined
-    const present = this.#ground.unanswered(record.calls)
-    const calls = call === undefined ? present : withCall(present, call)
-    return this.#changeTo({ version: record.version, state, timers, calls }, emitted, view)
+    const timers = run.timersAfter
+    // An entity with timers must exist, so a change of its timers stores the initial state if there is none yet.
+    const state = next?.state ?? (timers === record.timers ? record.state : this.encodedState)
+    if (state.length === 0 && next !== undefined) this.#initial = undefined
+    const isSame = state.length === 0 ? !isPresent(record) : state === record.state && timers === record.timers
+    if (isSame && emitted.length === 0 && run.steps === undefined) {
+      if (next !== undefined) this.#view = undefined
+      return undefined
+    }
+    const calls = withRequest(this.#ground.unanswered(record.calls), run.request, reply, this.#ground.parts)
+    return this.#changeTo({ version: record.version, state, timers, calls }, emitted, next ? next.view : this.#view)
   }
 
-  #changeTo(record: EntityRecord, emitted = NO_EFFECTS, view?: View): Change {
+  #changeTo(record: EntityRecord, emitted: readonly TransactionEffect[], view?: View, delay = KEEP_MS): Change {
     const { definition, parts } = this.#ground
     const { effect, bytes } = storing(this.#base, record, { map: definition.map, id: this.id })
-    const cleanup = cleanupOf(record, this.id, definition, parts.codec)
+    const cleanup = cleanupOf(record, this.id, definition, { codec: parts.codec, delay })
     const others = cleanup === undefined ? emitted : [...emitted, cleanup]
     return { effects: others.length === 0 ? [effect] : [...others, effect], bytes, record, view }
-  }
-
-  /** Returns the encoded state after the run; the same object as before if the state has not changed. */
-  #stateAfter(run: EntityRun, record: EntityRecord): { readonly state: Uint8Array; readonly view: View | undefined } {
-    const after = run.end()
-    if (run.isDestroyed) {
-      this.#initial = undefined
-      return { state: NOTHING, view: undefined }
-    }
-    const former = this.#encodedState(record)
-    // An entity with timers must exist, so a change of its timers stores the initial state if there is none yet.
-    const unchanged = { state: run.timersAfter === record.timers ? record.state : former, view: this.#view }
-    if (after === undefined) return unchanged
-    const { codec } = this.#ground.parts
-    if (run.events.length > 0) {
-      const state = withEvents(former, run.events, () => codec.encode(after.state))
-      return { state, view: { state: after.state, isTree: false } }
-    }
-    // If an entity keeps events, only `repair` changes its state without one.
-    if (this.definition.apply !== undefined && after.state === this.#view?.state) return unchanged
-    const state = codec.encode(after.state)
-    // If work that the handler left behind changes the state now, it throws, so no such change is lost or committed.
-    const isTree = freeze(after.state)
-    if (equalBytes(state, former)) return unchanged
-    return { state, view: isTree ? { state: after.state, isTree } : undefined }
   }
 
   /** Commits the changes of a run. Returns false if this program does not run the entity any more. */
@@ -394,7 +391,7 @@ export class Instance implements Before {
       this.#loading = undefined
       this.#quarantine = undefined
       this.#stored = stored
-      if (decoded !== undefined) this.#view = { state: decoded.state, isTree: freeze(decoded.state) }
+      if (decoded !== undefined) this.#view = this.#asView(decoded.state)
       return stored
     } catch (error) {
       return this.#notLoaded(error, isCurrent)
@@ -422,9 +419,26 @@ export class Instance implements Before {
     return this.#record.timers
   }
 
-  copyState(): unknown {
-    const record = this.#record
-    return this.#view?.isTree === true ? copyTree(this.#view.state) : this.#decoded(record)
+  get isHeld(): boolean {
+    return this.#ground.isHeld
+  }
+
+  copyState(made: Set<object>): unknown {
+    if (this.#view?.isTree === true) return copyTree(this.#view.state, made)
+    const state = this.#decoded(this.#record)
+    findParts(state, made)
+    return state
+  }
+
+  frozen(state: unknown): unknown {
+    this.#parts ??= new WeakSet()
+    return frozenCopy(state, this.#parts, this.#ground.parts.codec)
+  }
+
+  #asView(state: unknown): View {
+    return this.definition.apply === undefined
+      ? { state, isTree: freeze(state) }
+      : { state: this.frozen(state), isTree: false }
   }
 
   get view(): unknown {
@@ -433,8 +447,7 @@ export class Instance implements Before {
 
   #viewOf(record: EntityRecord): View {
     if (this.#view !== undefined) return this.#view
-    const state = this.#decoded(record)
-    const view = { state, isTree: freeze(state) }
+    const view = this.#asView(this.#decoded(record))
     if (record === this.#stored?.record) this.#view = view
     return view
   }
@@ -466,11 +479,19 @@ export class Instance implements Before {
     return this.#unread
   }
 
+  get encodedState(): Uint8Array {
+    return this.#encodedState(this.#record)
+  }
+
   /** Creates the state of an entity that does not exist, and remembers it to see whether a handler changes it. */
   #encodedState(record: EntityRecord): Uint8Array {
     if (isPresent(record)) return record.state
-    const { definition, parts } = this.#ground
-    this.#initial ??= parts.codec.encode(synchronous(definition.state(this.id), '`state`', definition.name))
+    this.#initial ??= this.firstState()
     return this.#initial
+  }
+
+  firstState(): Uint8Array {
+    const { definition, parts } = this.#ground
+    return parts.codec.encode(synchronous(definition.state(this.id), '`state`', definition.name))
   }
 }

@@ -7,8 +7,10 @@ import type { Request } from './request.ts'
 /** A result as its caller gets it. */
 export type Reply = { readonly encoded: Uint8Array } | { readonly copy: unknown }
 
-export function copyFor({ origin }: Request, result: unknown, codec: ValueCodec): Reply {
-  return origin === undefined ? { copy: copyOf(result, codec) } : { encoded: codec.encode(result) }
+export function copyFor({ origin, step }: Request, result: unknown, codec: ValueCodec): Reply {
+  return origin === undefined && step === undefined
+    ? { copy: copyOf(result, codec) }
+    : { encoded: codec.encode(result) }
 }
 
 export function pass(request: Request, reply: Reply): void {

@@ -1,5 +1,6 @@
 /** A call as the program that runs the entity sees it. */
 
+import type { WallMillis } from '../../base/time.ts'
 import type { TraceScope } from '../../telemetry/trace/scope.ts'
 import type { StoredCall } from '../state/record.ts'
 
@@ -8,8 +9,8 @@ export interface DueTimer {
   readonly timer: string
   readonly number: number
   /**
-   * Whether the handler of the timer has failed too often. The timer is then skipped: one with a cron expression gets
-   * its next time.
+   * Whether the handler of the timer has failed too often. The timer is then skipped: the entity calls its hook, and
+   * a cron expression gets its next time.
    */
   readonly isSkipped?: boolean
 }
@@ -27,7 +28,10 @@ export interface Request {
   readonly id: string
   /** The name of the handler or query. For a due timer, the entity's record has this name. */
   readonly handler: string
-  /** The arguments of the call: a new copy at each access, so that no run sees changes of an earlier one. */
+  /**
+   * The arguments of the call: a new copy at each access, so that no run sees changes of an earlier one. A timer has
+   * the number of its attempt here, and a skipped one also the error for the hook.
+   */
   readonly input: readonly unknown[]
   readonly due: DueTimer | undefined
   /** The command of an operator, which runs instead of a handler. */
@@ -40,6 +44,12 @@ export interface Request {
   readonly origin: Pick<StoredCall, 'program' | 'number'> | undefined
   /** Whether the call was sent before to a program that may have carried it out. */
   readonly isRepeat: boolean
+  /** The id of a call that the run of another entity has made; see `Steps`. */
+  readonly step: string | undefined
+  /** The earliest time at which the same call may have run before; undefined if it has not. */
+  readonly since: WallMillis | undefined
+  /** The async context of a caller in this program; see `AsyncContexts`. */
+  readonly context: unknown
   /** Returns `origin`. A call of this program gets its id only now. */
   identify(): NonNullable<Request['origin']>
   /** Whether the caller has given up. */

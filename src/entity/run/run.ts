@@ -20,20 +20,22 @@ import type { MessageParts } from '../../message/parts.ts'
 import type { QueueDefinition, SendOptions } from '../../message/queue.ts'
 import type { PublishOptions, TopicDefinition } from '../../message/topic.ts'
 import type { EntityDefinition, EntityHandle, EntityHandlers, EntitySelf, TimerOptions } from '../definition/entity.ts'
-import { freeze } from '../state/frozen.ts'
 import type { StoredTimer } from '../state/record.ts'
-import { nextState } from '../state/synchronous.ts'
+import type { AsyncContexts } from './context.ts'
 import type { Request } from './request.ts'
+import { type FormerState, type NextState, RunState } from './run-state.ts'
+import { Steps } from './steps.ts'
 
 const TIMER_OPTIONS: ReadonlySet<string> = new Set(['delay', 'at', 'cron', 'timeZone', 'handler', 'input'])
 /** How many messages of timers a deletion removes: half of the effects that one transaction can have. */
 const MOST_CLEARED = 512
 const TIMER_NAME = /^[^\0]{1,128}$/
 
-export interface RunParts extends Pick<MessageParts, 'codec' | 'clock' | 'handlers' | 'tracer'> {
+export interface RunParts extends Pick<MessageParts, 'codec' | 'clock' | 'handlers' | 'tracer' | 'log'> {
+  readonly contexts: AsyncContexts
   readonly random: Random
-  /** Returns the first time of a cron expression that is later than `after`. */
-  readonly nextTime: (cron: { readonly cron: string; readonly timeZone: string }, after: WallMillis) => WallMillis
+  /** Returns the first time of a cron expression that is later than `after`; undefined if it has none. */
+  readonly nextTime: (cron: { readonly cron: string; readonly timeZone: string }, after: WallMillis) => WallMillis | undefined
   /** Returns a handle whose calls name the entities that wait for them. */
   readonly call: (
     definition: EntityDefinition,
@@ -51,16 +53,14 @@ export interface AwaitedCall {
 }
 
 /** The state and timers that the entity had before the run. */
-export interface Before {
+export interface Before extends FormerState {
   readonly id: string
-  readonly name: string
-  readonly definition: EntityDefinition
   readonly timers: ReadonlyMap<string, StoredTimer>
   readonly exists: boolean
-  /** Returns a new copy of the state, or creates the state. */
-  copyState(): unknown
-  /** The state, read-only. */
-  readonly view: unknown
+  /** Whether this program still runs the entity. */
+  readonly isHeld: boolean
+  /** Runs code of the application in the async context of the request. */
+  enter<Result>(request: Request, work: () => Result): Result
 }
 
 export class EntityRun implements EntitySelf<unknown> {
@@ -70,48 +70,45 @@ export class EntityRun implements EntitySelf<unknown> {
   awaited: Set<AwaitedCall> | undefined = undefined
   /** Called when the run must stop, with the reason. */
   onAbort: ((reason: unknown) => void) | undefined
+  /** Called when the run has failed, although its handler may go on. */
+  onFailure: ((reason: unknown) => void) | undefined
+  /** The calls of handlers of other entities; undefined if the run has made none. */
+  steps: Steps | undefined
   /** The timers after the run, as a new map if the handler changed them. */
   timersAfter: ReadonlyMap<string, StoredTimer>
-  isDestroyed = false
+  readonly request: Request
   readonly #parts: RunParts
   readonly #before: Before
-  readonly #request: Pick<Request, 'callers' | 'due' | 'handler' | 'identify'>
-  /** The events that the handler has recorded, encoded. */
-  readonly events: Uint8Array[] = []
-  #state: unknown
-  #hasState = false
+  readonly #state: RunState
   #timers: Map<string, StoredTimer> | undefined
   #isOver = false
   #effects: EffectBuffer | undefined
   #abort: AbortController | undefined
   #reason: unknown
 
-  constructor(parts: RunParts, before: Before, request: Pick<Request, 'callers' | 'due' | 'handler' | 'identify'>) {
+  constructor(parts: RunParts, before: Before, request: Request) {
     this.#parts = parts
     this.definition = before.definition
     this.#before = before
     this.id = before.id
     this.timersAfter = before.timers
-    this.#request = request
+    this.request = request
+    this.#state = new RunState(before, parts.codec)
   }
 
-  /** The entities that wait for this run, with its own entity as the last one. */
+  /** The entities that wait for this run, with its own entity as the last one. An ended run waits for nothing. */
   get callers(): readonly string[] {
-    return [...this.#request.callers, this.#before.name]
+    return this.#isOver ? [] : [...this.request.callers, this.#before.name]
   }
 
   /** The handler that was called; `''` for a timer. */
   get handler(): string {
-    return this.#request.handler
+    return this.request.handler
   }
 
   get state(): unknown {
     this.#check('state')
-    if (!this.#hasState) {
-      this.#state = this.definition.apply === undefined ? this.#before.copyState() : this.#before.view
-      this.#hasState = true
-    }
-    return this.#state
+    return this.#state.read()
   }
 
   set state(state: unknown) {
@@ -125,24 +122,23 @@ export class EntityRun implements EntitySelf<unknown> {
 
   /** Replaces the whole state of the entity. */
   replace(state: unknown): void {
-    this.#state = state
-    this.#hasState = true
+    this.#state.replace(state)
   }
 
   apply(event: unknown): void {
-    const { state } = this
-    const { name, apply } = this.definition
-    if (apply === undefined)
-      throw invalidArgument(
-        `entity '${name}' stores no events: define it with \`apply\`, or change \`self.state\` instead`,
-      )
-    const { codec } = this.#parts
-    const encoded = codec.encode(event)
-    // Apply the decoded event, as loading the entity does later.
-    const next = nextState(apply(state as never, codec.decode(encoded) as never), '`apply`', name)
-    freeze(next)
-    this.events.push(encoded)
-    this.#state = next
+    this.#check('apply')
+    this.#state.apply(event)
+  }
+
+  get attempt(): number {
+    const { due, input } = this.request
+    // Programs of version 0.2.0 do not send the attempt.
+    return due === undefined ? 1 : Number(input[0] ?? 1)
+  }
+
+  /** Whether another program may repeat this run, because this one has lost the entity before the commit. */
+  get isLost(): boolean {
+    return !this.#before.isHeld && this.steps?.isSettled !== true
   }
 
   get exists(): boolean {
@@ -162,10 +158,22 @@ export class EntityRun implements EntitySelf<unknown> {
 
   idempotencyKey(effect: string): string {
     this.#check('idempotencyKey')
-    const { due } = this.#request
-    if (due !== undefined) return idempotencyKeyOf(this.definition.name, due.number.toString(36), effect)
-    const { program, number } = this.#request.identify()
-    return idempotencyKeyOf(this.definition.name, `${program}.${number}`, effect)
+    return idempotencyKeyOf(this.definition.name, this.#identity, effect)
+  }
+
+  /** A text that is the same whenever this run is repeated. */
+  get #identity(): string {
+    const { due, step } = this.request
+    if (due !== undefined) return due.number.toString(36)
+    if (step !== undefined) return step
+    const { program, number } = this.request.identify()
+    return `${program}.${number}`
+  }
+
+  /** Returns the steps of this run, because it makes one. The hook of a timer has other steps than its handler. */
+  stepping(): Steps {
+    this.steps ??= new Steps(`${this.#before.name}\0${this.#identity}\0${this.request.due?.isSkipped === true}`)
+    return this.steps
   }
 
   emit<Value, Input>(queue: QueueDefinition<Value, Input>, value: Input, options: SendOptions = NO_OPTIONS): void {
@@ -206,6 +214,7 @@ export class EntityRun implements EntitySelf<unknown> {
     const slot = this.timersAfter.get(name)?.slot ?? 0
     const timer = { handler, input: codec.encode([...input]), slot, ...repeated }
     this.#set(name, timer, this.#timeOf(options, clock.wallTime()))
+    this.#state.revive()
   }
 
   clearTimer(name: string): boolean {
@@ -219,24 +228,25 @@ export class EntityRun implements EntitySelf<unknown> {
     return true
   }
 
-  /** Notes that this run handles the timer, or skips it: removes the timer, or sets its next time. */
+  /** Notes that this run handles the timer, or skips it: sets its next time, removes it, or marks it as dead. */
   fired(name: string, isSkipped = false): void {
     const timer = this.timersAfter.get(name)
-    if (timer?.cron !== undefined) {
-      const { number: _number, at = 0, ...rest } = timer
-      const after = Math.max(at, this.#parts.clock.wallTime())
-      const slot = rest.slot + (isSkipped ? 1 : 0)
-      this.#set(name, { ...rest, slot }, { at: this.#parts.nextTime(timer.cron, after) })
-      return
-    }
-    this.#changedTimers().delete(name)
+    if (timer === undefined) return
+    const { number, handler, input, cron, at = 0 } = timer
+    // The message of a skipped timer becomes a dead letter, so the next message must not replace it.
+    const rest = { handler, input, slot: timer.slot + (isSkipped ? 1 : 0) }
+    const next = cron && this.#parts.nextTime(cron, Math.max(at, this.#parts.clock.wallTime()))
+    if (cron !== undefined && next !== undefined) this.#set(name, { ...rest, cron }, { at: next })
+    else if (isSkipped) this.#changedTimers().set(name, { ...rest, number, isDead: true })
+    else this.#changedTimers().delete(name)
   }
 
   destroy(): void {
     // The messages of further timers stay until they are due, and then have no effect.
     const timers = this.timers.slice(0, MOST_CLEARED)
     for (const timer of timers) this.clearTimer(timer)
-    this.isDestroyed = true
+    this.#changedTimers().clear()
+    this.#state.destroy()
   }
 
   entity<Handlers extends EntityHandlers<never>, Queries extends EntityHandlers<never>>(
@@ -248,6 +258,7 @@ export class EntityRun implements EntitySelf<unknown> {
   }
 
   wait(call: AwaitedCall): void {
+    if (this.#isOver) return
     this.awaited ??= new Set()
     this.awaited.add(call)
   }
@@ -255,17 +266,30 @@ export class EntityRun implements EntitySelf<unknown> {
   /** Stops the run, because the caller has given up, or the program must stop running the entity. */
   abort(reason: unknown): void {
     this.#reason = reason ?? new Error('the caller has given up')
-    this.#abort?.abort(this.#reason)
+    const abort = this.#abort
+    // The listeners are code of the handler, but the present context may be that of any caller.
+    if (abort !== undefined) this.#before.enter(this.request, () => abort.abort(this.#reason))
     this.onAbort?.(this.#reason)
   }
 
-  /**
-   * Ends the run, because the handler has returned or thrown. Returns the state; undefined if the handler never read
-   * it.
-   */
-  end(): { readonly state: unknown } | undefined {
+  /** Fails the run, because a promise of its handler has rejected unhandled. Returns false if the run has ended. */
+  fail(reason: unknown): boolean {
+    if (this.#isOver || this.onFailure === undefined) return false
+    this.onFailure(reason)
+    this.onAbort = undefined
+    this.abort(reason)
+    return true
+  }
+
+  /** Ends the run, because the handler has returned or thrown. */
+  end(): void {
     this.#isOver = true
-    return this.#hasState ? { state: this.#state } : undefined
+    this.awaited = undefined
+  }
+
+  /** Returns the state after a handler that has returned; undefined if the handler has not changed it. */
+  nextState(): NextState | undefined {
+    return this.#state.end()
   }
 
   /** Returns the messages, records and changes of maps that the handler has emitted. */
@@ -305,7 +329,11 @@ export class EntityRun implements EntitySelf<unknown> {
   ): { readonly delay: Millis } | { readonly at: WallMillis } {
     const given = [delay, at, cron].filter((time) => time !== undefined)
     if (given.length !== 1) throw invalidArgument('a timer needs exactly one of `delay`, `at` and `cron`')
-    if (cron !== undefined) return { at: this.#parts.nextTime({ cron, timeZone }, now) }
+    if (cron !== undefined) {
+      const first = this.#parts.nextTime({ cron, timeZone }, now)
+      if (first === undefined) throw badArgument('cron', 'an expression with a time in the future', cron)
+      return { at: first }
+    }
     if (at !== undefined) {
       checkTime('at', at)
       return { at }
@@ -324,7 +352,7 @@ export class EntityRun implements EntitySelf<unknown> {
     if (!this.#isOver) return
     throw new TroupeError(
       'CLOSED',
-      `\`self.${use}\` was used after the handler had returned: await all work in the handler, or call the entity again`,
+      `${this.#before.name}: \`self.${use}\` was used after the handler had returned: await all work in the handler, or call the entity again`,
     )
   }
 }

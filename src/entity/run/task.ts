@@ -1,12 +1,11 @@
 /** Finds the function that an entity runs for a request. */
 
-import type { ValueCodec } from '../../base/codec.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import type { EntityRecord } from '../state/record.ts'
 import { answerAgain } from './repeat.ts'
 import type { Request } from './request.ts'
-import type { EntityRun } from './run.ts'
+import type { EntityRun, RunParts } from './run.ts'
 
 type Callable = (self: unknown, ...input: readonly unknown[]) => unknown
 
@@ -19,23 +18,31 @@ interface Task {
 export function taskOf(
   request: Request,
   record: EntityRecord,
-  { name, handlers }: EntityDefinition,
-  codec: ValueCodec,
+  { name, handlers, onTimerFailed }: EntityDefinition,
+  parts: RunParts,
 ): Task | undefined {
-  if (answerAgain(request, record.calls)) return undefined
+  if (answerAgain(request, record.calls, parts, name)) return undefined
   const { due, handler, order } = request
   if (order !== undefined) return { handler: order === 'delete' ? destroy : replace, input: request.input }
   if (due === undefined) return { handler: callable(handlers[handler]), input: request.input }
   const timer = record.timers.get(due.timer)
   const isSkipped = due.isSkipped === true
   // If the numbers differ, the timer was cleared, set again, or has been handled already.
-  if (timer?.number !== due.number || (isSkipped && timer.cron === undefined)) {
+  if (timer?.number !== due.number || (isSkipped && timer.isDead === true)) {
     request.resolve(undefined)
     return undefined
   }
-  if (isSkipped) return NO_TASK
+  const input = parts.codec.decode(timer.input) as readonly unknown[]
+  if (isSkipped) {
+    const [attempts, error] = request.input
+    if (onTimerFailed === undefined || error === undefined) return NO_TASK
+    return {
+      handler: callable(onTimerFailed),
+      input: [{ timer: due.timer, handler: timer.handler, input, attempts, error }],
+    }
+  }
   if (!Object.hasOwn(handlers, timer.handler)) throw unknownHandler(name, timer.handler)
-  return { handler: callable(handlers[timer.handler]), input: codec.decode(timer.input) as readonly unknown[] }
+  return { handler: callable(handlers[timer.handler]), input }
 }
 
 const NO_TASK: Task = Object.freeze({ handler: () => undefined, input: [] })

@@ -2,6 +2,9 @@
 
 import type { ValueCodec } from '../../base/codec.ts'
 
+/** Longer texts go through the codec, so that its limit also holds within a program. */
+const SHORT_TEXT = 65_536
+
 /** Copies a value. Throws `UNSERIALIZABLE` if the value cannot be sent to another program. */
 export function copyOf(value: unknown, codec: ValueCodec): unknown {
   return isPrimitive(value) ? value : codec.decode(codec.encode(value))
@@ -31,6 +34,7 @@ export class Input {
 }
 
 function isPrimitive(value: unknown): boolean {
+  if (typeof value === 'string') return value.length <= SHORT_TEXT
   const type = typeof value
   return value === null || (type !== 'object' && type !== 'function' && type !== 'symbol')
 }

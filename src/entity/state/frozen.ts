@@ -1,8 +1,19 @@
-/** Makes states read-only, and copies them. */
+/** Makes states read-only, and copies them. No object of the application is frozen, or becomes part of a state. */
+
+import type { ValueCodec } from '../../base/codec.ts'
+
+type Parts = Record<string, unknown>
+
+/** A state that is decoded and read-only. */
+export interface View {
+  readonly state: unknown
+  /** Whether `copyTree` can copy the state. */
+  readonly isTree: boolean
+}
 
 /**
- * Makes plain objects and arrays read-only, with all that they contain. Maps, sets, dates and typed arrays stay as they
- * are, because they cannot be frozen.
+ * Makes the plain objects and arrays of a decoded value read-only, with all that they contain. Maps, sets, dates and
+ * typed arrays stay as they are, because they cannot be frozen.
  *
  * Returns whether the value is a tree of plain objects, arrays and primitives. Then `copyTree` copies it as the codec
  * would, and much faster.
@@ -16,17 +27,92 @@ export function freeze(value: unknown): boolean {
     for (const part of value.values()) freeze(part)
     return false
   }
-  let isTree = Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype
+  let isTree = isPlain(value)
   for (const name in value) {
-    if (!freeze((value as Readonly<Record<string, unknown>>)[name]) || name === '__proto__') isTree = false
+    if (!freeze((value as Parts)[name]) || name === '__proto__') isTree = false
   }
   return isTree
 }
 
-export function copyTree(value: unknown): unknown {
+/** @param made gets the objects of the copy */
+export function copyTree(value: unknown, made: Set<object>): unknown {
   if (typeof value !== 'object' || value === null) return value
-  if (Array.isArray(value)) return value.map(copyTree)
-  const copy: Record<string, unknown> = {}
-  for (const name in value) copy[name] = copyTree((value as Readonly<Record<string, unknown>>)[name])
+  const copy = Array.isArray(value) ? value.map((part) => copyTree(part, made)) : {}
+  if (!Array.isArray(value)) for (const name in value) (copy as Parts)[name] = copyTree((value as Parts)[name], made)
+  made.add(copy)
   return copy
+}
+
+/** Adds the plain objects and arrays of a decoded value to `found`. */
+export function findParts(value: unknown, found: Set<object>): void {
+  if (typeof value !== 'object' || value === null || !isPlain(value) || found.has(value)) return
+  found.add(value)
+  for (const part of Object.values(value)) findParts(part, found)
+}
+
+/**
+ * Ends a handler's access to its state: freezes the objects that the handler was given, and replaces the others with
+ * frozen copies, because they may belong to the application. Returns undefined if the state is no tree.
+ *
+ * @param own the objects that the handler was given; this function changes the set
+ */
+export function seal(state: unknown, own: Set<object>): View | undefined {
+  const copied = new Set<object>()
+  let isTree = true
+  const visit = (value: unknown): unknown => {
+    if (typeof value !== 'object' || value === null) return value
+    if (!isPlain(value) || Object.isFrozen(value) || copied.has(value) || Object.hasOwn(value, '__proto__')) {
+      isTree = false
+      return value
+    }
+    const isOwn = own.delete(value)
+    if (!isOwn) copied.add(value)
+    const sealed = (isOwn ? value : shallowCopy(value)) as Parts
+    for (const name in sealed) {
+      const part = sealed[name]
+      // Unlike an assignment, `Reflect.set` does not throw if the handler has made the property read-only.
+      if (typeof part === 'object' && !Reflect.set(sealed, name, visit(part))) isTree = false
+    }
+    return Object.freeze(sealed)
+  }
+  const sealed = visit(state)
+  return isTree ? { state: sealed, isTree } : undefined
+}
+
+/**
+ * Returns a read-only copy of a result of `apply`, which may contain objects of the application.
+ *
+ * @param own the parts of earlier copies, which need no copy; this function adds the new ones
+ */
+export function frozenCopy(state: unknown, own: WeakSet<object>, codec: ValueCodec): unknown {
+  const copies = new Map<object, object>()
+  const visit = (value: unknown): unknown => {
+    if (typeof value !== 'object' || value === null || own.has(value)) return value
+    const known = copies.get(value)
+    if (known !== undefined) return known
+    const isOrdinary = Array.isArray(value) || Object.prototype.toString.call(value) === '[object Object]'
+    const copy = isOrdinary ? shallowCopy(value) : builtInCopy(value, codec)
+    copies.set(value, copy)
+    if (isOrdinary) for (const name of Object.keys(copy)) (copy as Parts)[name] = visit((copy as Parts)[name])
+    else if (value instanceof Map) for (const [key, part] of value) (copy as typeof value).set(visit(key), visit(part))
+    else if (value instanceof Set) for (const part of value) (copy as typeof value).add(visit(part))
+    own.add(copy)
+    return ArrayBuffer.isView(copy) ? copy : Object.freeze(copy)
+  }
+  return visit(state)
+}
+
+/** The copy of a map or set is empty. */
+function builtInCopy(value: object, codec: ValueCodec): object {
+  if (value instanceof Map) return new Map()
+  return value instanceof Set ? new Set() : (codec.decode(codec.encode(value)) as object)
+}
+
+function shallowCopy(value: object): object {
+  if (Array.isArray(value)) return value.slice()
+  return isPlain(value) ? { ...value } : Object.setPrototypeOf({ ...value }, Object.getPrototypeOf(value))
+}
+
+function isPlain(value: object): boolean {
+  return Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype
 }

@@ -14,10 +14,13 @@ export interface StoredTimer {
   readonly cron?: { readonly cron: string; readonly timeZone: string }
   /** When a timer with `cron` fires next. */
   readonly at?: WallMillis
+  /** Whether the last firing has failed for good. The timer stays, so that its dead letter can be redriven. */
+  readonly isDead?: boolean
 }
 
 /**
  * A committed call of another program. If its reply is lost, the program sends the same call again and gets this reply.
+ * A step of a run is stored in the same form: `program` is its id with a hash of its input, and `number` its time.
  */
 export interface StoredCall {
   readonly program: string
@@ -28,6 +31,9 @@ export interface StoredCall {
 
 /** How long the calls of a lost program or a deleted entity are stored: longer than callers may repeat them. */
 export const KEEP_MS: Millis = 600_000
+
+/** How long a step is stored whose run has not ended well. A timer may be tried again for so long. */
+export const STEP_KEEP_MS: Millis = 30 * 24 * 3_600_000
 
 export interface EntityRecord {
   /** The version of the definition that wrote the state. */
@@ -44,12 +50,13 @@ export const NO_TIMERS: EntityRecord['timers'] = Object.freeze(new Map())
 const FIRST_VERSION = 1
 /** The first byte of a record with more than a state. Encoded values begin with a lower byte. */
 const FORMAT = 16
+const DEAD = -1
 
 /**
  * Encodes a record. One that has only a state of version 1 is that state itself, so that `troupe.map` can read it too.
  * Any other record is `[format u8, version u32, timers u32, (name text, number u53, handler text, input blob, slot u32,
  * cron text, time zone text, at f64)*, state blob, (program text, number u53, reply blob)*]`. Without `cron`, the text
- * is empty.
+ * is empty, and `at` is -1 for a dead timer.
  */
 export function encodeRecord({ version, state, timers, calls }: EntityRecord): Uint8Array {
   if (version === FIRST_VERSION && timers.size === 0 && calls.length === 0) return state
@@ -100,7 +107,7 @@ function writeTimer(writer: ByteWriter, name: string, timer: StoredTimer): void 
   writer.u32(timer.slot)
   writer.text(timer.cron?.cron ?? '')
   writer.text(timer.cron?.timeZone ?? '')
-  writer.f64(timer.at ?? 0)
+  writer.f64(timer.isDead === true ? DEAD : (timer.at ?? 0))
 }
 
 function readTimers(reader: ByteReader): EntityRecord['timers'] {
@@ -115,5 +122,6 @@ function readTimer(reader: ByteReader): StoredTimer {
   const timer = { number: reader.u53(), handler: reader.text(), input: reader.blob(), slot: reader.u32() }
   const cron = { cron: reader.text(), timeZone: reader.text() }
   const at = reader.f64()
-  return cron.cron === '' ? timer : { ...timer, cron, at }
+  if (cron.cron !== '') return { ...timer, cron, at }
+  return at === DEAD ? { ...timer, isDead: true } : timer
 }

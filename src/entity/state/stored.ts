@@ -122,7 +122,7 @@ export function storing(
   if (bytes.length > VALUE_LIMIT_BYTES)
     throw new TroupeError(
       'TOO_LARGE',
-      `the state, timers and recent replies of entity '${id}' must have at most ${VALUE_LIMIT_BYTES} bytes together, got ${bytes.length}: divide them among several entities`,
+      `the state, timers and recent replies of the entity must have at most ${VALUE_LIMIT_BYTES} bytes together, got ${bytes.length}: divide them among several entities`,
     )
   const hunks = differences(former.bytes, bytes)
   return { effect: { type: 'set', map, key: id, value: bytes, ifRevision, hunks }, bytes: kept(bytes) }

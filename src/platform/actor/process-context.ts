@@ -1,24 +1,27 @@
 /**
  * Knows at each moment which actor's code runs, even after an `await`. So a promise that an actor forgot ends this
- * actor, and not the program, when it rejects.
+ * actor, and not the program, when it rejects. The handlers of entities have the same protection.
  */
 
 import v8 from 'node:v8'
 import { Process } from '../../actor/process/process.ts'
 import type { ProcessContext } from '../../actor/process/program.ts'
 import type { Target } from '../../actor/process/target.ts'
+import type { Forgotten } from '../../entity/run/context.ts'
 import { RUNTIME } from '../system/runtime.ts'
 
 const OWNER = Symbol('actor')
 
-/** A promise that an actor has made. */
-type Owned = Promise<unknown> & { [OWNER]?: Target | undefined }
+/** A promise that an actor or the handler of an entity has made. */
+type Owned = Promise<unknown> & { [OWNER]?: Target | Forgotten | undefined }
 
 export const CONTEXT: ProcessContext = { current: undefined }
+/** Gets the forgotten promises of the entity whose code runs. */
+let guard: Forgotten | undefined
 let isTracking = false
 
 /**
- * Begins to track promises, at the first actor of the program. `AsyncLocalStorage` could do the same, but it makes each
+ * Begins to track promises, at the first actor or entity of the program. `AsyncLocalStorage` could do the same, but it makes each
  * promise several times slower on Node 20 and 22.
  */
 export function trackProcesses(): ProcessContext {
@@ -27,22 +30,41 @@ export function trackProcesses(): ProcessContext {
   isTracking = true
   v8.promiseHooks.createHook({
     init(promise: Owned) {
-      if (CONTEXT.current !== undefined) promise[OWNER] = CONTEXT.current
+      const owner = CONTEXT.current ?? guard
+      if (owner !== undefined) promise[OWNER] = owner
     },
     before(promise: Owned) {
-      CONTEXT.current = promise[OWNER]
+      const owner = promise[OWNER]
+      CONTEXT.current = typeof owner === 'function' ? undefined : owner
+      guard = typeof owner === 'function' ? owner : undefined
     },
     after() {
       CONTEXT.current = undefined
+      guard = undefined
     },
   })
   process.on('unhandledRejection', handleRejection)
   return CONTEXT
 }
 
+/** Runs work whose promises belong to no actor. `forgotten` gets their unhandled rejections. */
+export function guarded<Result>(work: () => Result, forgotten: Forgotten | undefined): Result {
+  const { current } = trackProcesses()
+  const outer = guard
+  CONTEXT.current = undefined
+  guard = forgotten
+  try {
+    return work()
+  } finally {
+    CONTEXT.current = current
+    guard = outer
+  }
+}
+
 function handleRejection(reason: unknown, promise: Owned): void {
   const owner = promise[OWNER]
   if (owner instanceof Process) owner.end(reason)
+  else if (typeof owner === 'function') owner(reason)
   else if (process.listenerCount('unhandledRejection') === 1 && !isTolerant()) throw asError(reason)
 }
 

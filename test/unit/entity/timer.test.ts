@@ -25,6 +25,7 @@ function alarmIn({ time }: ReturnType<typeof openWorld>) {
         self.setTimer(name, { delay, handler: 'ring', input }),
       setBroken: (self) => self.setTimer('broken', { delay: MINUTE, handler: 'break' }),
       setDaily: (self, handler: string) => self.setTimer('daily', { cron: '0 3 * * *', handler }),
+      // @ts-expect-error programs in JavaScript learn of the mistake only when they run
       setUnknown: (self) => self.setTimer('unknown', { delay: 1 }),
       clear: (self, name: string) => self.clearTimer(name),
       destroy: (self) => self.destroy(),
