@@ -35,7 +35,10 @@ export interface RunParts extends Pick<MessageParts, 'codec' | 'clock' | 'handle
   readonly contexts: AsyncContexts
   readonly random: Random
   /** Returns the first time of a cron expression that is later than `after`; undefined if it has none. */
-  readonly nextTime: (cron: { readonly cron: string; readonly timeZone: string }, after: WallMillis) => WallMillis | undefined
+  readonly nextTime: (
+    cron: { readonly cron: string; readonly timeZone: string },
+    after: WallMillis,
+  ) => WallMillis | undefined
   /** Returns a handle whose calls name the entities that wait for them. */
   readonly call: (
     definition: EntityDefinition,
