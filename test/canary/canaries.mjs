@@ -31,6 +31,7 @@ import { LIFETIME_CANARIES } from './lifetime-canaries.mjs'
 import { FOUNDING_CANARIES } from './loss-founding-canaries.mjs'
 import { LOSS_MESSAGES_CANARIES } from './loss-messages-canaries.mjs'
 import { LOSS_RESCUE_CANARIES } from './loss-rescue-canaries.mjs'
+import { LOSS_RUNS_CANARIES } from './loss-runs-canaries.mjs'
 import { MEMBERS_CANARIES } from './members-canaries.mjs'
 import { ORDER_CANARIES } from './order-canaries.mjs'
 import { PARTITION_CANARIES } from './partition-canaries.mjs'
@@ -69,6 +70,7 @@ export const CANARIES = [
   ...LOSS_MESSAGES_CANARIES,
   ...WATCH_CANARIES,
   ...ENTITY_CANARIES,
+  ...LOSS_RUNS_CANARIES,
   ...EVENTUAL_CANARIES,
   ...FOUNDING_CANARIES,
   ...LOSS_RESCUE_CANARIES,

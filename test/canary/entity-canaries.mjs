@@ -7,7 +7,7 @@ export const ENTITY_CANARIES = [
   {
     name: 'run the call of an entity again that was carried out',
     file: 'entity/run/task.js',
-    find: 'answerAgain(request, record.calls)',
+    find: 'answerAgain(request, record.calls, parts, name)',
     replace: 'false',
     suite: 'test/unit/entity/programs.test.ts',
   },
@@ -63,8 +63,8 @@ export const ENTITY_CANARIES = [
   {
     name: 'end a cron timer when one of its firings becomes a dead letter',
     file: 'entity/call/timer-worker.js',
-    find: 'if (isDead)',
-    replace: 'if (false)',
+    find: 'await this.#fire(firing, true, error === undefined ? [attempts] : [attempts, error]);',
+    replace: '',
     suite: TIMERS,
   },
   {

@@ -35,6 +35,8 @@ export interface Route {
   readonly entity: string
   now(): Millis
   wallTime(): WallMillis
+  /** Runs a task at the end of this turn of the event loop. */
+  defer(task: () => void): void
 }
 
 export interface Asked {
@@ -181,6 +183,14 @@ export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall, St
   }
 
   reject(error: unknown): void {
+    // A handler that returns in this turn does not wait for its call, so the call closes no cycle.
+    if (isTroupeError(error, 'DEADLOCK') && error.details.entity === undefined && this.#caller !== undefined) {
+      this.#run = undefined
+      this.#route.defer(() => (this.callers.length === 0 ? this.moved() : this.#refuse(error)))
+    } else this.#refuse(error)
+  }
+
+  #refuse(error: unknown): void {
     const { entity } = this.#route
     if (!isTroupeError(error, ...REFUSALS)) this.#fail(named(error, entity, this.id))
     else if (this.#isRepeatedChange) this.#fail(named(this.#unknown(error), entity, this.id))

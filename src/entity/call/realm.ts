@@ -80,6 +80,10 @@ export class Realm implements Route, Caller, Resident {
     return this.#realm.parts.clock.wallTime()
   }
 
+  defer(task: () => void): void {
+    this.#realm.parts.scheduler.defer(task)
+  }
+
   get isDone(): boolean {
     return this.#ownership?.isDone !== false
   }

@@ -9,6 +9,7 @@ import { Programs } from '../cluster/program.ts'
 import { ProgramNemesis } from '../cluster/program-nemesis.ts'
 import { Nemesis } from '../fault/nemesis.ts'
 import { backupWorkload } from '../workload/backup.ts'
+import { bankWorkload } from '../workload/bank.ts'
 import { deletionWorkload } from '../workload/deletion.ts'
 import { drainWorkload } from '../workload/drain.ts'
 import { emptiedWorkload } from '../workload/emptied.ts'
@@ -67,6 +68,7 @@ export const WORKLOADS = [
   'tenant',
   'backup',
   'removal',
+  'bank',
 ] as const
 /** The name of a workload. */
 export type WorkloadName = (typeof WORKLOADS)[number]
@@ -86,6 +88,7 @@ const MAKERS: Readonly<Record<WorkloadName, (ports: WorkloadPorts) => Workload>>
   mixed: mixedWorkload,
   emptied: emptiedWorkload,
   entity: entityWorkload,
+  bank: bankWorkload,
   eventual: eventualWorkload,
   range: rangeWorkload,
   tenant: tenantWorkload,

@@ -203,13 +203,18 @@ test.for([1, 2])('a handler that has returned closes no cycle, with %i programs'
     state: () => 0,
     handlers: {
       ...confirm,
-      place: (self): void => void ends.push(self.entity(shop, 's').prepare()),
+      place: async (self, delay: number): Promise<void> => {
+        await sleep(delay)
+        ends.push(self.entity(shop, 's').prepare())
+      },
       note: () => sleep(2000),
     },
   })
   const troupe = programs === 1 ? open(order, shop) : open(order)
   if (programs === 2) open(shop)
-  await until(troupe.entity(order, 'o').place())
+  // The second call reaches the shop while the shop waits for the order.
+  await until(troupe.entity(order, 'o').place(0))
+  await until(troupe.entity(order, 'o').place(600))
   await until(troupe.entity(order, 'o').note())
-  expect(await until(Promise.all(ends))).toEqual(['confirmed'])
+  expect(await until(Promise.all(ends))).toEqual(['confirmed', 'confirmed'])
 })
