@@ -32,6 +32,7 @@ import { FOUNDING_CANARIES } from './loss-founding-canaries.mjs'
 import { LOSS_MESSAGES_CANARIES } from './loss-messages-canaries.mjs'
 import { LOSS_RESCUE_CANARIES } from './loss-rescue-canaries.mjs'
 import { LOSS_RUNS_CANARIES } from './loss-runs-canaries.mjs'
+import { LOSS_OWNER_CANARIES } from './loss-owner-canaries.mjs'
 import { MEMBERS_CANARIES } from './members-canaries.mjs'
 import { ORDER_CANARIES } from './order-canaries.mjs'
 import { PARTITION_CANARIES } from './partition-canaries.mjs'
@@ -71,6 +72,7 @@ export const CANARIES = [
   ...WATCH_CANARIES,
   ...ENTITY_CANARIES,
   ...LOSS_RUNS_CANARIES,
+  ...LOSS_OWNER_CANARIES,
   ...EVENTUAL_CANARIES,
   ...FOUNDING_CANARIES,
   ...LOSS_RESCUE_CANARIES,

@@ -38,6 +38,10 @@ export interface ProgramContext {
   /** The exact virtual time in milliseconds, without the error of any computer's clock. */
   readonly now: () => Millis
   readonly sleep: (duration: Millis) => Promise<void>
+  /** Blocks the program's event loop, as a computation does. Its other threads continue. */
+  readonly block: (duration: Millis) => Promise<void>
+  /** Opens another Troupe, which runs these entities. */
+  readonly open: (entities: readonly EntityDefinition[]) => Troupe
 }
 
 /** One program through all its starts. */
@@ -148,6 +152,11 @@ export class Programs {
       ending: state.ending.signal,
       now: () => queue.now(),
       sleep: (duration) => new Promise((resolve) => void computer.at(computer.now() + duration, resolve)),
+      block: (duration) => computer.block(duration),
+      open: (definitions) => {
+        const ports = { clock: computer, scheduler: computer, random: random.fork() }
+        return createTroupe({ driver: this.#cluster.connect(computer, state.beside), ...ports, entities: definitions })
+      },
     }
     computer.defer(() => void this.#run(state, computer, () => state.program.run(troupe, context)))
   }

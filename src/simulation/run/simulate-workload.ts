@@ -11,6 +11,7 @@ import { Nemesis } from '../fault/nemesis.ts'
 import { backupWorkload } from '../workload/backup.ts'
 import { bankWorkload } from '../workload/bank.ts'
 import { deletionWorkload } from '../workload/deletion.ts'
+import { deployWorkload } from '../workload/deploy.ts'
 import { drainWorkload } from '../workload/drain.ts'
 import { emptiedWorkload } from '../workload/emptied.ts'
 import { entityWorkload } from '../workload/entity.ts'
@@ -63,6 +64,7 @@ export const WORKLOADS = [
   'mixed',
   'emptied',
   'entity',
+  'deploy',
   'eventual',
   'range',
   'tenant',
@@ -89,6 +91,7 @@ const MAKERS: Readonly<Record<WorkloadName, (ports: WorkloadPorts) => Workload>>
   emptied: emptiedWorkload,
   entity: entityWorkload,
   bank: bankWorkload,
+  deploy: deployWorkload,
   eventual: eventualWorkload,
   range: rangeWorkload,
   tenant: tenantWorkload,
@@ -201,7 +204,8 @@ export async function simulateWorkload(options: WorkloadOptions): Promise<Worklo
 function adapt(drawn: Scenario, options: WorkloadOptions, random: SeededRandom): Scenario {
   const { faults, virtualSeconds, workload } = options
   const more: FaultKind[] = PROGRAM_FAULTS.filter(() => random.next() < 0.5)
-  const isQuiet = drawn.faults.length === 0 && random.next() < 0.5
+  // Most promises of the workload `deploy` hold only without faults.
+  const isQuiet = (drawn.faults.length === 0 || workload === 'deploy') && random.next() < 0.5
   if (workload === 'queue' && drawn.nodes > 2 && random.next() < 0.4) more.push(PIECE_FAULT)
   if ((workload === 'lock' || workload === 'share') && random.next() < 0.4) more.push(EXILE_FAULT)
   // Draw this last, so that small limits do not change the rest of the scenario.

@@ -9,6 +9,16 @@ const MUTEX = { permits: 1, of: 1, ttl: 3000, lockDelay: 0, wait: true, value: b
 const PLAIN = { headers: {}, delay: 0, ttl: Number.POSITIVE_INFINITY, priority: 0, deduplication: undefined }
 
 describe('the locks of a cluster', () => {
+  test('a lease without keys ends when its driver closes', async () => {
+    const cluster = new TestCluster(['n1'])
+    const driver = cluster.application(true)
+    const leasing = driver.leases.lease({ ttl: 2000 })
+    await cluster.run(2000)
+    const { lost } = await leasing
+    void driver.close()
+    expect(lost.reason).toMatchObject({ code: 'LEASE_LOST' })
+  })
+
   test('a released lock goes to the next waiting client with a greater token, and old tokens are fenced', {
     tags: 'long',
   }, async () => {

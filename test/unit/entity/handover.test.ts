@@ -1,7 +1,9 @@
 import { expect, test } from 'vitest'
+import { required } from '../../../src/base/assert.ts'
+import { TroupeError } from '../../../src/base/error.ts'
 import { defineEntity } from '../../../src/entity/definition/define.ts'
 import type { EntitySelf } from '../../../src/entity/definition/entity.ts'
-import { openWorld, replacing } from './world.ts'
+import { type EntityWorld, openWorld, replacing } from './world.ts'
 
 const IDS = Array.from({ length: 40 }, (_, at) => `id-${at}`)
 
@@ -79,4 +81,99 @@ test('after the loss of a program, each of its entities is loaded once, also if 
   }
   expect(loads.length).toBeGreaterThan(0)
   expect(loads).toEqual([...new Set(loads)])
+})
+
+/** An entity whose handler `wait` takes the given time, and notes each of its runs as `id program`. */
+function sleeperAt(program: string, { sleep }: EntityWorld, runs: string[]) {
+  return defineEntity('sleeper', {
+    state: () => 0,
+    handlers: {
+      wait: async ({ id }, duration: number) => {
+        runs.push(`${id} ${program}`)
+        await sleep(duration)
+        return program
+      },
+    },
+  })
+}
+
+test.each(['joins', 'drains'])(
+  'when a program %s, a slow handler runs once, its neighbours answer, and its shard moves afterwards',
+  async (event) => {
+    const world = openWorld()
+    const { open, until, pass, time } = world
+    const runs: string[] = []
+    const first = open(sleeperAt('first', world, runs))
+    const caller = open()
+    const sleeper = sleeperAt('caller', world, [])
+    const ids = IDS.slice(0, 12)
+    const callAll = (prefix: string, duration: number) =>
+      Promise.all(ids.map((id) => caller.entity(sleeper, `${prefix}${id}`).with({ timeout: 60_000 }).wait(duration)))
+    const slow = callAll('slow-', 14_000)
+    await pass(100)
+    open(sleeperAt('next', world, runs))
+    if (event === 'drains') void first.drain({ timeout: 30_000 })
+    for (let round = 0; round < 6; round++) {
+      const began = time.now()
+      await until(callAll('', 0))
+      expect(time.now() - began).toBeLessThan(700)
+      await pass(2000)
+    }
+    expect(await until(slow)).toEqual(ids.map(() => 'first'))
+    expect(runs.filter((run) => run.startsWith('slow-'))).toHaveLength(ids.length)
+    await pass(1000)
+    expect(await until(callAll('slow-', 0))).toContain('next')
+  },
+)
+
+test('a program drains although slow calls keep coming, and none of them runs twice', async () => {
+  const world = openWorld()
+  const { open, until, pass, time } = world
+  const runs: string[] = []
+  const first = open(sleeperAt('first', world, runs))
+  const caller = open()
+  const sleeper = sleeperAt('caller', world, [])
+  await pass(100)
+  const shards = await until(required(world.driver.transactions, 'transactions').shards(sleeper.map, {}))
+  const ids = Array.from({ length: 1000 }, (_, at) => `${at}`).filter((id) => shards.shardOf(id) === 0)
+  const calls: Promise<string>[] = []
+  let drainedAt = Number.POSITIVE_INFINITY
+  for (const [at, id] of ids.slice(0, 30).entries()) {
+    calls.push(caller.entity(sleeper, id).with({ timeout: 60_000 }).wait(2000))
+    await pass(400)
+    if (at !== 0) continue
+    open(sleeperAt('next', world, runs))
+    void first.drain({ timeout: 60_000 }).then(() => (drainedAt = time.now()))
+  }
+  await until(Promise.all(calls))
+  expect(runs).toHaveLength(30)
+  expect(drainedAt).toBeLessThan(6000)
+})
+
+test('while two releases run, each calls the handler that the other one lacks, on the same entities', async () => {
+  const { open, until, pass } = openWorld()
+  const before = defineEntity('cart', { state: () => 0, handlers: { empty: (self) => ++self.state } })
+  const after = defineEntity('cart', { state: () => 0, handlers: { clear: (self) => ++self.state } })
+  const [old, next] = [open(before), open(after)]
+  await pass(1000)
+  const ids = IDS.slice(0, 8)
+  for (let round = 1; round <= 2; round++) {
+    const calls = ids.map((id) => Promise.all([old.entity(before, id).empty(), next.entity(after, id).clear()]))
+    for (const counts of await until(Promise.all(calls))) expect(Math.max(...counts)).toBe(2 * round)
+  }
+})
+
+test('if the engine refuses the locks of entities, callers get its error, and entities run once it gives them', async () => {
+  let refusal: TroupeError | undefined = new TroupeError('UNSUPPORTED', 'no locks today')
+  const { open, until, pass } = openWorld((driver) => {
+    const lease = required(driver.lease, 'leases')
+    const acquire: typeof lease.acquire = (...given) => (refusal ? Promise.reject(refusal) : lease.acquire(...given))
+    return { lease: replacing(lease, { acquire }) }
+  })
+  const counter = defineEntity('counter', { state: () => 0, handlers: { add: (self) => ++self.state } })
+  const one = open(counter).entity(counter, 'one')
+  await expect(until(one.add())).rejects.toBe(refusal)
+  refusal = undefined
+  await pass(1500)
+  expect(await until(one.add())).toBe(1)
 })

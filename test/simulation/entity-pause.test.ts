@@ -1,0 +1,90 @@
+import { expect, test } from 'vitest'
+import type { NodeId } from '../../src/base/identity.ts'
+import type { Millis } from '../../src/base/time.ts'
+import { defineEntity } from '../../src/index.ts'
+import { createTroupe } from '../../src/runtime/open-troupe.ts'
+import { Computer } from '../../src/simulation/world/computer.ts'
+import { Scene } from './scene.ts'
+
+const PATIENT = { timeout: 200_000 }
+
+/** Starts a program that runs a counter, and notes its name in `runs` when a handler begins to compute. */
+function startHost(scene: Scene, name: string, nodes: readonly NodeId[], runs: string[] = []) {
+  const { cluster } = scene
+  const computer = new Computer(cluster.queue, name)
+  const counter = defineEntity('counter', {
+    state: () => 0,
+    handlers: {
+      add: (self) => ++self.state,
+      compute: async (_, duration: Millis) => {
+        runs.push(name)
+        await computer.block(duration)
+        return name
+      },
+    },
+    queries: { get: (self) => self.state, owner: () => name },
+  })
+  const ports = { clock: computer, scheduler: computer, random: cluster.fork() }
+  const troupe = createTroupe({ driver: cluster.connect(computer, nodes), ...ports, entities: [counter] })
+  return { computer, troupe, one: troupe.entity(counter, 'one').with(PATIENT) }
+}
+
+/** Starts two programs, and returns the one that runs the entity and the other one. */
+async function startHosts(scene: Scene, nodesOf: (at: number) => readonly NodeId[], runs?: string[]) {
+  const a = startHost(scene, 'a', nodesOf(0), runs)
+  const b = startHost(scene, 'b', nodesOf(1), runs)
+  await scene.pass(2000)
+  const name = await scene.settled(a.one.owner())
+  return name === 'a' ? { name, owner: a, other: b } : { name, owner: b, other: a }
+}
+
+test.each(['its own node', 'all nodes'])(
+  'a handler that computes for 30 s runs once in a program that uses %s, which keeps its entities',
+  async (way) => {
+    const scene = await Scene.begin()
+    const runs: string[] = []
+    const { nodes } = scene.cluster
+    const nodesOf = (at: number) => (way === 'all nodes' ? nodes : scene.followers.slice(at, at + 1))
+    const { name, other } = await startHosts(scene, nodesOf, runs)
+    const computed = other.one.compute(30_000)
+    await scene.pass(10_000)
+    if (way === 'all nodes') await scene.restart(scene.leader, 3000)
+    expect(await scene.settled(computed)).toBe(name)
+    expect(runs).toEqual([name])
+    scene.close()
+  },
+)
+
+test('a program that hangs loses its entities after a minute, and later answers no query from its old state', async () => {
+  const scene = await Scene.begin({ nodes: 1 })
+  const { owner, other } = await startHosts(scene, () => scene.cluster.nodes)
+  await scene.settled(owner.one.add())
+  const began = scene.now
+  const read = owner.computer.block(80_000).then(() => owner.one.get())
+  expect(await scene.settled(other.one.add())).toBe(2)
+  expect(scene.now - began).toBeGreaterThan(59_000)
+  expect(scene.now - began).toBeLessThan(62_000)
+  expect(await scene.settled(read)).toBe(2)
+  scene.close()
+})
+
+test('a program that is suspended while its event loop is blocked loses its entities within two seconds', async () => {
+  const scene = await Scene.begin({ nodes: 1 })
+  const { owner, other } = await startHosts(scene, () => scene.cluster.nodes)
+  void owner.computer.block(30_000)
+  await scene.pass(5000)
+  owner.computer.pause()
+  const began = scene.now
+  await scene.settled(other.one.add())
+  expect(scene.now - began).toBeLessThan(2000)
+  scene.close()
+})
+
+test('a program that runs entities loses its ordinary locks if it blocks its event loop for their `ttl`', async () => {
+  const scene = await Scene.begin({ nodes: 1 })
+  const { computer, troupe } = startHost(scene, 'a', scene.cluster.nodes)
+  const lock = await scene.settled(troupe.lock('nightly', { ttl: 2000 }))
+  await scene.settled(computer.block(2500))
+  expect(lock.signal.aborted).toBe(true)
+  scene.close()
+})
