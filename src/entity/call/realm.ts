@@ -222,7 +222,7 @@ export class Realm implements Route, Caller, Resident {
 
   /** Hands all entities over to other programs, if there are any. */
   leave(): void {
-    if (this.#ownership?.hasRivals === true) this.#ownership.end()
+    this.#ownership?.leave()
   }
 
   /** Gives up all entities for good, because a reloaded module runs them from now on. */

@@ -90,6 +90,7 @@ export class Ownership {
   #lostAt: Millis = Number.NEGATIVE_INFINITY
   #asking: Timer | undefined
   #isBegun = false
+  #isLeaving = false
   #isEnding = false
 
   constructor(parts: OwnershipParts) {
@@ -121,6 +122,7 @@ export class Ownership {
   joined(rival: Rival): void {
     this.#rivals.set(rival.id, rival)
     this.#update()
+    if (this.#isLeaving) this.end()
   }
 
   left(id: string): void {
@@ -179,7 +181,7 @@ export class Ownership {
 
   /** Why no program runs the shard: the engine refuses its lock to this program, and there is no other one. */
   failureOf(shard: number): { readonly error: unknown } | undefined {
-    return this.hasRivals ? undefined : this.#failures.get(shard)
+    return this.#hasRivals ? undefined : this.#failures.get(shard)
   }
 
   /** Whether this program has nothing left to do here: no handler runs, and after `end`, no shard is left. */
@@ -187,8 +189,15 @@ export class Ownership {
     return this.territories.every((territory) => territory === undefined || (!this.#isEnding && territory.isIdle))
   }
 
+  /** Hands all shards over as soon as there is another program that runs the definition. */
+  leave(): void {
+    this.#isLeaving = true
+    if (this.#hasRivals) this.end()
+  }
+
   /** Hands all shards of this program over to other programs. */
   end(): void {
+    if (this.#isEnding) return
     this.#isEnding = true
     for (const wait of this.#waits.values()) wait.abort()
     for (const [shard, territory] of this.territories.entries())
@@ -206,7 +215,7 @@ export class Ownership {
     if (await territory.leave(to, isUrgent)) this.#parts.opened(shard, territory)
   }
 
-  get hasRivals(): boolean {
+  get #hasRivals(): boolean {
     return this.#rivals.size > 0
   }
 

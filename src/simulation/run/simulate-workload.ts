@@ -210,11 +210,12 @@ function adapt(drawn: Scenario, options: WorkloadOptions, random: SeededRandom):
   if ((workload === 'lock' || workload === 'share') && random.next() < 0.4) more.push(EXILE_FAULT)
   // Draw this last, so that small limits do not change the rest of the scenario.
   const isSmall = options.small ?? (faults === undefined && random.next() < 0.3)
+  const isFlawless = workload === 'deploy' && (faults?.length === 0 || (faults === undefined && isQuiet))
   return {
     ...drawn,
     faults: faults ?? (isQuiet ? [] : [...drawn.faults, ...more]),
     virtualSeconds: virtualSeconds ?? Math.ceil(drawn.virtualSeconds / 2),
-    network: { ...drawn.network, mode: 'stream' },
+    network: isFlawless ? { ...QUIET, delayMs: drawn.network.delayMs } : { ...drawn.network, mode: 'stream' },
     ...(workload === 'backup' ? { compareMs: COMPARE_MS } : {}),
     ...(isSmall ? { limits: drawSmallLimits(random, REFUSED.has(workload)) } : {}),
   }

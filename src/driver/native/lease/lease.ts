@@ -38,6 +38,7 @@ import type { Subscriber } from '../route/router-options.ts'
 import { watch } from '../stream/watch.ts'
 import { KnownLock } from './known-lock.ts'
 import { type LeaseParts, SessionLease } from './session-lease.ts'
+import { Turnstile } from './turnstile.ts'
 
 const ACQUIRE = commandVerb(LEASE_COMMAND.acquire)
 const ACQUIRED: Measured = { kind: 'lock', operation: 'acquire' }
@@ -56,9 +57,11 @@ const TRANSIENT = [...PLACE_LOST, 'NO_QUORUM', 'UNREACHABLE', 'OVERLOADED', 'TIM
 export class NativeLeases implements LeaseFacet {
   readonly #parts: LeaseParts
   readonly #known = new Map<string, KnownLock>()
+  readonly #turnstile: Turnstile
 
   constructor(router: Router, ports: BackoffPorts) {
     this.#parts = { router, ports, bodies: new Bodies() }
+    this.#turnstile = new Turnstile(ports.scheduler)
   }
 
   acquire(name: string, options: AcquireOptions): Promise<Hold> {
@@ -111,6 +114,7 @@ export class NativeLeases implements LeaseFacet {
   }
 
   async #acquireOnce(name: string, options: AcquireOptions, known: KnownLock): Promise<Hold> {
+    await new Promise<void>((resolve) => this.#turnstile.pass(resolve))
     const call = callOf(options)
     await this.#parts.router.whenReady(call)
     const { permits, of, wait, value, lockDelay, ttl, pauseLimit } = options
@@ -231,7 +235,8 @@ export class NativeLeases implements LeaseFacet {
     const { clock } = this.#parts.ports
     const deadline = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
     const end = new JoinedSignal(this.#parts.router.aborts, [lease.lost, options.signal])
-    const timing = atDeadline(this.#parts.ports, deadline, () => end.abort(timeoutOf(asked.lock)))
+    const giveUp = (): void => end.abort(timeoutOf(asked.lock))
+    const timing = atDeadline(this.#parts.ports, deadline, () => this.#turnstile.pass(giveUp))
     try {
       const call = { signal: end.signal, timeout: Number.POSITIVE_INFINITY }
       // Until all members have level 3, a waiting client gets no notice of its own, so it watches every change of the
