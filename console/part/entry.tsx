@@ -64,6 +64,9 @@ export function Entry({ map, kind, entryKey, close }: EntryProps): VNode {
       ) : (
         <>
           <Value value={entry.value} />
+          {entry.others !== undefined && (
+            <p class="note">This is the newest of {entry.others.length + 1} values in conflict. Saving replaces all.</p>
+          )}
           {kind !== 'eventual' && <p class="note">Revision {entry.revision}</p>}
         </>
       )}
@@ -82,11 +85,16 @@ function deletionOf(
     facts: { Map: map, Key: key },
     method: 'DELETE',
     path: 'value',
-    query: { map, kind, key, ifRevision: revision },
+    query: { map, kind, key, ...conditionOf(kind, revision) },
     done: (changed) => (changed === 0 ? 'The key was not there any more.' : 'The key is deleted.'),
     isDangerous: true,
     after,
   }
+}
+
+/** An eventually consistent map has no revisions, and refuses a condition. */
+function conditionOf(kind: string, ifRevision: string): { readonly ifRevision?: string } {
+  return kind === 'eventual' ? {} : { ifRevision }
 }
 
 interface EditorProps {
@@ -105,7 +113,7 @@ function Editor({ map, kind, entry, done }: EditorProps): VNode {
   const problem = problemOf(text)
   const save = async (): Promise<void> => {
     try {
-      await call('PUT', 'value', { map, kind, key, ifRevision }, { body: text })
+      await call('PUT', 'value', { map, kind, key, ...conditionOf(kind, ifRevision) }, { body: text })
       announce(`${key} is saved.`)
       done()
     } catch (cause) {

@@ -18,9 +18,7 @@ export function mapNamed(client: Client, line: CommandLine, name: string): KindM
   const given = line.text('kind') ?? 'strong'
   const kind = MAP_KINDS.find((name) => name === given)
   if (kind === undefined) throw line.wrong(`--kind must be ${MAP_KINDS.join(', ')}, got ${given}`)
-  const place = placeOf(name)
-  if (kind !== 'strong' && place.placement !== undefined) throw line.wrong(`only strong maps have a placement`)
-  return mapOfKind(openerOf(client), kind, place)
+  return mapOfKind(openerOf(client), kind, placeOf(name))
 }
 
 export function openerOf(client: Client): MapOpener {

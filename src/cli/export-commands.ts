@@ -29,8 +29,8 @@ const PAGE = 256
 
 export const VALUES_NOTE = `Values that JSON lacks have the forms of the HTTP API, such as {"$date":"2026-01-31T12:00:00Z"} or
 {"$bytes":"AQI="}: 'troupe import' restores them exactly.`
-const MERGED_NOTE = `Of conflicting values in an eventually consistent map, the newest is exported. Values made by \`crdt\` cannot be
-exported: 'troupe backup' saves them.`
+const MERGED_NOTE = `If a key of an eventually consistent map has values in conflict, "value" is the newest, and "others" lists the rest.
+Values made by \`crdt\` cannot be exported: 'troupe backup' saves them.`
 const MOMENT_NOTE = 'An export is no backup: changes that are made meanwhile can be missing.'
 
 const exportMap: Command = {
@@ -49,8 +49,8 @@ const exportMap: Command = {
     return withClient(line, terminal, async (client) => {
       const name = await fullMapName(client, line, terminal, { name: line.parameter(0), isChanged: false })
       for await (const entry of mapNamed(client, line, name).scan(options)) {
-        const { key } = entry
-        await printRecord(line, terminal, `the key '${key}'`, () => recordLine({ key, value: entry.value }))
+        const { key, others } = entry
+        await printRecord(line, terminal, `the key '${key}'`, () => recordLine({ key, value: entry.value, others }))
       }
       return EXIT.done
     })

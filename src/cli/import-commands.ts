@@ -27,13 +27,24 @@ const importMap: Command = {
   parameters: ['MAP'],
   flags: { ...KIND_FLAG, ...FLAGS },
   examples: [['troupe import map users < users.jsonl', 'each line is {"key":"ann","value":…}']],
-  notes: ['A key that exists gets the new value. The other keys of the map stay.', LINES_NOTE, VALUES_NOTE],
+  notes: [
+    'A key that exists gets the new value. The other keys of the map stay.',
+    'With --kind eventual, a line can also have "others": the values that are in conflict with its value.',
+    LINES_NOTE,
+    VALUES_NOTE,
+  ],
   run: (line, terminal) =>
-    importLines(line, terminal, ['key', 'value'], async (client) => {
-      const name = await fullMapName(client, line, terminal, { name: line.parameter(0), isChanged: true })
-      const map = mapNamed(client, line, name)
-      return ({ value, options }) => map.set(options.key ?? '', value, callOptions(line))
-    }),
+    importLines(
+      line,
+      terminal,
+      line.text('kind') === 'eventual' ? ['key', 'value', 'others'] : ['key', 'value'],
+      async (client) => {
+        const name = await fullMapName(client, line, terminal, { name: line.parameter(0), isChanged: true })
+        const map = mapNamed(client, line, name)
+        return ({ value, others, options }) =>
+          map.set(options.key ?? '', value, { ...callOptions(line), ...(others && { others }) })
+      },
+    ),
 }
 
 const importQueue: Command = {

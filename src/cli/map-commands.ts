@@ -1,8 +1,8 @@
 /** `troupe maps` and `troupe map …`: list, read, write and watch maps. */
 
-import type { MapChange, MapEntry, TroupeMap, Versioned } from '../data/map.ts'
+import type { MapChange, TroupeMap, Versioned } from '../data/map.ts'
 import { defineMap } from '../data/map.ts'
-import { hasCrdtValue } from '../data/map-kind.ts'
+import { hasCrdtValue, type KindEntry } from '../data/map-kind.ts'
 import { checkName, placeOf } from '../data/name.ts'
 import type { Written } from '../driver/contract.ts'
 import { CLIENT_FLAGS, CREDENTIAL_FLAGS, callOptions, withClient } from './client-command.ts'
@@ -27,7 +27,7 @@ const PREFIX_FLAG: Flags = { prefix: { value: 'TEXT', help: 'only keys that begi
 
 const SHOWN_AS = `Texts are printed as they are, other values as JSON. Values that JSON lacks (dates, sets, bytes)
 are printed as Node prints them. With --json, bytes become base64, sets and maps become lists, and revisions become
-texts of digits.`
+texts of digits. If a key has values in conflict, the newest one is printed, and --json has the rest in "others".`
 
 const list: Command = {
   name: 'maps',
@@ -40,9 +40,10 @@ const list: Command = {
   examples: [['troupe maps', 'one line per map']],
   notes: [
     'A map exists while it has keys.',
-    `The full name of a map with \`sharding\` has a suffix, as in events@+range. Commands that only read also accept the
-short name events, unless a map with keys has that name. Commands that write or delete refuse a short name. To write to
-an empty map that is sharded by hash beside events@+range, call it events@+hash.`,
+    `The full name of a map with \`sharding\` or a placement has a suffix, as in events@+range or credits@shop. Commands
+that only read also accept the short name events, unless a map with keys has that name. Commands that write or delete
+refuse a short name, and all refuse the name of an eventual or Paxos map without --kind. To reach an empty map that is
+sharded by hash beside these, call it events@+hash.`,
   ],
   run: (line, terminal) =>
     withClient(line, terminal, async (client) => {
@@ -183,21 +184,26 @@ function withMap(
     return withClient(line, terminal, async (client: Client) => {
       const full = await fullMapName(client, line, terminal, given)
       const { name, ...place } = placeOf(full)
-      if (!line.has('kind')) return use(client.map(defineMap(name, place)), line, terminal)
+      if ((line.text('kind') ?? 'strong') === 'strong') return use(client.map(defineMap(name, place)), line, terminal)
       // Such a map refuses the options that it does not have.
-      return use(Object.assign(mapNamed(client, line, full), { name }) as AnyMap, line, terminal)
+      return use(Object.assign(mapNamed(client, line, full), { name: full }) as AnyMap, line, terminal)
     })
   }
 }
 
 async function getValue(map: AnyMap, line: CommandLine, terminal: Terminal): Promise<number> {
   const key = line.parameter(1)
-  const found: Versioned<unknown> | undefined = await map.get(key, { ...callOptions(line), ...readOption(line) })
+  const found: (Versioned<unknown> & Pick<KindEntry, 'others'>) | undefined = await map.get(key, {
+    ...callOptions(line),
+    ...readOption(line),
+  })
   if (line.has('json')) {
     const { value, revision, receipt } = found ?? { value: null, revision: 0n, receipt: undefined }
-    await terminal.print(json({ map: map.name, key, value, revision, receipt }))
-  } else if (found !== undefined) await terminal.print(show(found.value))
-  else terminal.printError(`'${key}' has no value in ${map.name}`)
+    await terminal.print(json({ map: map.name, key, value, others: found?.others, revision, receipt }))
+  } else if (found !== undefined) {
+    await terminal.print(show(found.value))
+    noteOthers({ key, ...found }, terminal)
+  } else terminal.printError(`'${key}' has no value in ${map.name}`)
   return found === undefined ? EXIT.failed : EXIT.done
 }
 
@@ -206,7 +212,11 @@ async function setValue(map: AnyMap, line: CommandLine, terminal: Terminal): Pro
   const value = await givenValue(line, 2, terminal)
   const written = await map.set(key, value, { ...callOptions(line), ...ifRevisionOption(line) })
   await terminal.print(
-    line.has('json') ? json({ map: map.name, key, ...plain(written) }) : `revision ${written.revision}`,
+    line.has('json')
+      ? json({ map: map.name, key, ...plain(written) })
+      : written.revision === 0n
+        ? 'written'
+        : `revision ${written.revision}`,
   )
   return EXIT.done
 }
@@ -214,9 +224,9 @@ async function setValue(map: AnyMap, line: CommandLine, terminal: Terminal): Pro
 async function deleteKey(map: AnyMap, line: CommandLine, terminal: Terminal): Promise<number> {
   const key = line.parameter(1)
   const { existed, ...written } = await map.delete(key, { ...callOptions(line), ...ifRevisionOption(line) })
+  const at = written.revision === 0n ? '' : ` at revision ${written.revision}`
   if (line.has('json')) await terminal.print(json({ map: map.name, key, existed, ...plain(written) }))
-  else
-    await terminal.print(existed ? `deleted at revision ${written.revision}` : `'${key}' had no value in ${map.name}`)
+  else await terminal.print(existed ? `deleted${at}` : `'${key}' had no value in ${map.name}`)
   return EXIT.done
 }
 
@@ -237,13 +247,15 @@ async function scanMap(map: AnyMap, line: CommandLine, terminal: Terminal): Prom
   for await (const entry of entries) {
     const { key } = entry
     if (hasCrdtValue(entry)) await terminal.print(line.has('json') ? json({ key }) : row(key, '(crdt value)'))
-    else await terminal.print(line.has('json') ? json(entry) : entryText(entry))
+    else await terminal.print(line.has('json') ? json(entry) : row(key, show(entry.value)))
+    if (!line.has('json')) noteOthers(entry, terminal)
   }
   return EXIT.done
 }
 
-function entryText({ key, value }: MapEntry<unknown>): string {
-  return row(key, show(value))
+function noteOthers({ key, others }: KindEntry, terminal: Terminal): void {
+  if (others !== undefined)
+    terminal.printError(`troupe: '${key}' has ${others.length + 1} values in conflict: --json prints all of them`)
 }
 
 async function watchMap(map: AnyMap, line: CommandLine, terminal: Terminal): Promise<number> {

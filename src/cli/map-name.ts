@@ -3,17 +3,15 @@
 import { unknownName } from '../base/argument.ts'
 import { isTroupeError } from '../base/error.ts'
 import { DIRECTORY_PLACEMENT, HASH_RANGE_PLACEMENT, isRanged, RANGE_PLACEMENT } from '../base/ranged-name.ts'
+import { HASH_PLACEMENT, type Twin, twinsOf } from '../data/map-twins.ts'
 import { placeOf } from '../data/name.ts'
 import { ALL_NAMESPACES, Namespace } from '../driver/namespace.ts'
 import { callOptions, clientOptions } from './client-command.ts'
 import type { Client, Terminal } from './command.ts'
 import type { CommandLine } from './command-line.ts'
+import { openerOf } from './dataset.ts'
 
-/** Marks the name of a map that is sharded by hash, so that it is not taken for a short name. */
-const HASH_PLACEMENT = '+hash'
 const SHARDINGS = [HASH_PLACEMENT, HASH_RANGE_PLACEMENT, RANGE_PLACEMENT, DIRECTORY_PLACEMENT]
-/** How long to wait for the list of maps. The list needs all shards, but a command may need only one. */
-const PATIENCE_MS = 2000
 
 /** A map's name as a command has received it. */
 export interface GivenMap {
@@ -22,7 +20,7 @@ export interface GivenMap {
   readonly isChanged: boolean
 }
 
-/** Returns the full name of a map. A name is short only if no map with keys has it, and a sharded map begins with it. */
+/** Returns the full name of a map. A name is short only if no map with keys has it, and another map begins with it. */
 export async function fullMapName(
   client: Client,
   line: CommandLine,
@@ -34,13 +32,15 @@ export async function fullMapName(
   if (placement?.startsWith('+') === true && !isRanged(given))
     throw line.wrong(unknownName('there is no sharding', placement, SHARDINGS))
   if (placement !== undefined || (line.text('kind') ?? 'strong') !== 'strong') return given
-  const names = await namesOfMaps(client, line, terminal)
-  const sharded = names.filter((other) => isRanged(other) && placeOf(other).name === name).sort()
-  const [first, second] = sharded
-  if (first === undefined || names.includes(name)) return name
-  if (second === undefined && !isChanged) return first
+  const twins = (await twinsNamed(client, line, terminal, name)).filter(
+    ({ kind }) => kind === 'strong' || !line.has('kind'),
+  )
+  const [first, second] = twins
+  if (first === undefined) return name
+  if (second === undefined && first.kind === 'strong' && !isChanged) return first.name
+  const meant = twins.map((twin) => (twin.kind === 'strong' ? twin.name : `${twin.name} --kind ${twin.kind}`))
   throw line.wrong(
-    `the map ${name} has no keys: write ${sharded.join(' or ')} if you mean that map, or ${name}@${HASH_PLACEMENT} for the empty one`,
+    `the map ${name} has no keys: write ${meant.join(' or ')} if you mean that map, or ${name}@${HASH_PLACEMENT} for the empty one`,
   )
 }
 
@@ -50,17 +50,19 @@ export function storedMapName(map: string, line: CommandLine, terminal: Terminal
   return namespace === ALL_NAMESPACES ? map : new Namespace(namespace).full(map)
 }
 
-/** Lists the maps with keys. Returns none if the cluster has no sharded maps, or cannot list them now. */
-async function namesOfMaps(client: Client, line: CommandLine, terminal: Terminal): Promise<readonly string[]> {
-  const options = { timeout: Math.min(PATIENCE_MS, callOptions(line).timeout ?? PATIENCE_MS) }
-  let hasRanges = false
+/** Returns none if the cluster cannot list its maps now. */
+async function twinsNamed(
+  client: Client,
+  line: CommandLine,
+  terminal: Terminal,
+  name: string,
+): Promise<readonly Twin[]> {
   try {
-    hasRanges = (await client.status(options)).groups.some(({ from }) => from !== undefined)
-    return hasRanges ? (await client.maps(options)).map(({ name }) => name) : []
+    return await twinsOf({ ...openerOf(client), maps: (options) => client.maps(options) }, name, callOptions(line))
   } catch (error) {
     if (!isTroupeError(error)) throw error
-    if (hasRanges)
-      terminal.printError(`troupe: cannot list the maps (${error.code}), so a sharded map needs its full name`)
+    if (isTroupeError(error, 'NO_QUORUM', 'TIMEOUT'))
+      terminal.printError(`troupe: cannot list the maps (${error.code}), so ${name} means the plain map of this name`)
     return []
   }
 }

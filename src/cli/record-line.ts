@@ -15,7 +15,7 @@ import { parseJson } from './value.ts'
 const CODEC = new ValueCodec()
 
 /** The members that a line can have. Each kind of dataset has some of them. */
-export type Field = 'key' | 'value' | 'headers' | 'priority' | 'at'
+export type Field = 'key' | 'value' | 'others' | 'headers' | 'priority' | 'at'
 
 /** The members besides the value. */
 export interface RecordOptions {
@@ -28,6 +28,8 @@ export interface RecordOptions {
 /** A line that was read. */
 export interface RecordLine {
   readonly value: unknown
+  /** The older values of a key whose values are in conflict. */
+  readonly others?: readonly unknown[]
   readonly options: RecordOptions
   /** Whether the value may be sent in pieces, so that later messages could overtake it. */
   readonly isLarge: boolean
@@ -38,10 +40,14 @@ export interface RecordLine {
  *
  * @throws TroupeError `UNSERIALIZABLE` for a value that would be another one after an import
  */
-export function recordLine({ value, ...fields }: Partial<Record<Field, unknown>>): string {
+export function recordLine({ value, others, ...fields }: Partial<Record<Field, unknown>>): string {
+  return json({ ...fields, value: carried(value), ...(Array.isArray(others) ? { others: others.map(carried) } : {}) })
+}
+
+function carried(value: unknown): JsonValue {
   const written = toJson(value)
   const imported = CODEC.decode(CODEC.encode(fromJson(written), Number.POSITIVE_INFINITY))
-  if (isDeepStrictEqual(imported, value)) return json({ ...fields, value: written })
+  if (isDeepStrictEqual(imported, value)) return written
   throw notCarried('it has a value that JSON Lines cannot represent, such as an array with holes')
 }
 
@@ -72,7 +78,7 @@ function readFields(given: unknown, fields: ReadonlySet<string>): Omit<RecordLin
   if (unknown !== undefined) throw invalidArgument(unknownName('a line cannot have the member', unknown, fields))
   const [needed = ''] = fields
   if (!(needed in given)) throw invalidArgument(`a line must have the member "${needed}"`)
-  const { key, at, headers, priority, value } = given as Readonly<Partial<Record<Field, JsonValue>>>
+  const { key, at, headers, priority, value, others } = given as Readonly<Partial<Record<Field, JsonValue>>>
   const options = {
     ...(key === undefined ? {} : { key: textOf('key', key) }),
     ...(at === undefined ? {} : { at: timeOf(at) }),
@@ -80,7 +86,9 @@ function readFields(given: unknown, fields: ReadonlySet<string>): Omit<RecordLin
     ...(headers === undefined ? {} : { headers: headers as Readonly<Record<string, string>> }),
     ...(priority === undefined ? {} : { priority: priority as number }),
   }
-  return { value: fromJson(value ?? null), options }
+  if (others === undefined) return { value: fromJson(value ?? null), options }
+  if (!Array.isArray(others)) throw badArgument('others', 'a list of values', others)
+  return { value: fromJson(value ?? null), others: others.map((other) => fromJson(other)), options }
 }
 
 function textOf(name: Field, json: JsonValue): string {

@@ -46,14 +46,14 @@ export function readToken(token: string | undefined): readonly Dot[] {
   return changes
 }
 
-/** The last change of each item, for a token. */
+/** The last change of each item, for a token or a context. */
 export function changesOf(items: readonly EventualItem[]): readonly Dot[] {
   return items.map(({ life, number, count }) => ({ life, number: count?.latest ?? number }))
 }
 
 /** Makes a context for a write that replaces these items. */
 export function contextOf(map: string, key: string, items: readonly EventualItem[]): string {
-  return `${placeOf(map, key)}:${textOf(items)}`
+  return `${placeOf(map, key)}:${textOf(changesOf(items))}`
 }
 
 /** @throws TroupeError `INVALID_ARGUMENT` for a text that is no context of this key */

@@ -1,6 +1,7 @@
 /** The types of values that can be changed on several nodes at once, because their changes can be merged (CRDTs). */
 
 import { badArgument, checkInteger } from '../base/argument.ts'
+import { KIND } from '../driver/contract/eventual-parts.ts'
 import type { EventualItem, EventualStep } from '../driver/contract.ts'
 import { isWellFormed, malformedText } from './key.ts'
 
@@ -90,6 +91,8 @@ export type FieldDrafts<Fields extends CrdtFields> = {
 }
 
 const END = '\0'
+/** The path of an element below its set; see `nameOf`. */
+const ELEMENT = new RegExp(`^(s[^${END}]*|[ni][-+.e\\d]+|btrue|bfalse)${END}$`)
 
 /** The path of a part with this name. No path of a part begins with that of another one beside it. */
 export function below(path: string, name: string): string {
@@ -120,12 +123,30 @@ export function registerAt(pointer: string): Crdt<unknown, RegisterDraft<unknown
   return { read: (parts) => register.read({ ...parts, path }), draft: (target) => register.draft({ ...target, path }) }
 }
 
+/** Thrown by `Crdt.read` for a value that was written with another type. */
+export class OtherType extends Error {}
+
+/** Returns the items at a place that fit a type. Throws if the place has only others: a reader must not make a value up. */
+function ownItems({ items, path }: CrdtParts, fits: (item: EventualItem) => boolean): readonly EventualItem[] {
+  const present = items.filter((item) => item.path.startsWith(path))
+  const own = present.filter(fits)
+  if (own.length === 0 && present.length > 0) throw new OtherType('the value was written with another `merge`')
+  return own
+}
+
+/** Like `ownItems`, for a type whose items have its own path and one of these kinds. */
+function itemsAt(parts: CrdtParts, ...kinds: readonly number[]): readonly EventualItem[] {
+  return ownItems(parts, ({ path, kind }) => path === parts.path && kinds.includes(kind))
+}
+
+/** Like `ownItems`, for a type whose parts have names. */
+function itemsBelow(parts: CrdtParts): readonly EventualItem[] {
+  return ownItems(parts, ({ path }) => path !== parts.path)
+}
+
 export const COUNTER: Crdt<number, CounterDraft> = {
-  read: ({ items, path }) =>
-    items.reduce(
-      (sum, { path: at, count }) => (at === path && count !== undefined ? sum + count.sum - count.deletedSum : sum),
-      0,
-    ),
+  read: (parts) =>
+    itemsAt(parts, KIND.count).reduce((sum, { count }) => sum + (count?.sum ?? 0) - (count?.deletedSum ?? 0), 0),
   draft: ({ steps, path }) => ({
     add(by = 1) {
       checkInteger('by', by, Number.MIN_SAFE_INTEGER)
@@ -135,7 +156,7 @@ export const COUNTER: Crdt<number, CounterDraft> = {
 }
 
 export const FLAG: Crdt<boolean, FlagDraft> = {
-  read: ({ items, path }) => items.some((item) => item.path === path),
+  read: (parts) => itemsAt(parts, KIND.member).length > 0,
   draft: ({ steps, path }) => ({
     enable: () => void steps.push({ type: 'add', path }),
     disable: () => void steps.push({ type: 'remove', path }),
@@ -144,10 +165,10 @@ export const FLAG: Crdt<boolean, FlagDraft> = {
 
 export function setOf<Element extends SetElement>(): Crdt<ReadonlySet<Element>, SetDraft<Element>> {
   return {
-    read: ({ items, path }) =>
+    read: (parts) =>
       new Set(
-        items
-          .flatMap((item) => nameBelow(path, item) ?? [])
+        ownItems(parts, ({ kind, path }) => kind === KIND.member && ELEMENT.test(path.slice(parts.path.length)))
+          .flatMap((item) => nameBelow(parts.path, item) ?? [])
           .sort()
           .map((name) => elementOf(name) as Element),
       ),
@@ -183,9 +204,9 @@ function elementOf(name: string): SetElement {
 
 export function registerOf<Value>(): Crdt<Value | undefined, RegisterDraft<Value>> {
   return {
-    read({ items, path, codec }) {
-      const newest = newestFirst(items.filter((item) => item.path === path))[0]
-      return newest === undefined ? undefined : (codec.decode(newest.value) as Value)
+    read(parts) {
+      const newest = newestFirst(itemsAt(parts, KIND.value, KIND.newest))[0]
+      return newest === undefined ? undefined : (parts.codec.decode(newest.value) as Value)
     },
     draft: ({ steps, path, codec }) => ({
       set(value) {
@@ -207,7 +228,7 @@ export function mapOf<Value, Draft>(type: Crdt<Value, Draft>): Crdt<ReadonlyMap<
   return {
     read({ items, path, codec }) {
       const parts = new Map<string, EventualItem[]>()
-      for (const item of items) {
+      for (const item of itemsBelow({ items, path, codec })) {
         const name = nameBelow(path, item)
         if (name === undefined) continue
         const known = parts.get(name)
@@ -234,10 +255,12 @@ export function objectOf<Fields extends CrdtFields>(fields: Fields): Crdt<FieldV
   const types = Object.entries(fields)
   for (const [name, type] of types) checkCrdt(`the type of the field '${name}'`, type)
   return {
-    read: (parts) =>
-      Object.fromEntries(
-        types.map(([name, type]) => [name, type.read({ ...parts, path: below(parts.path, name) })]),
-      ) as FieldValues<Fields>,
+    read(parts) {
+      const items = itemsBelow(parts)
+      return Object.fromEntries(
+        types.map(([name, type]) => [name, type.read({ ...parts, items, path: below(parts.path, name) })]),
+      ) as FieldValues<Fields>
+    },
     draft: (target) =>
       Object.fromEntries(
         types.map(([name, type]) => [name, type.draft({ ...target, path: below(target.path, name) })]),

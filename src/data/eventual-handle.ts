@@ -6,7 +6,7 @@ import { checkWhole, isLeftOut, KIND, timeOfStamp } from '../driver/contract/eve
 import type { EventualItem, EventualMaps, EventualOptions, EventualStep, EventualWritten } from '../driver/contract.ts'
 import { CALL_OPTIONS, callOf, checkCall, NO_OPTIONS } from './call.ts'
 import { changesOf, contextOf, readContext, readToken, tokenOf, WriteTokens } from './change-text.ts'
-import { type CrdtTarget, newestFirst, pointerOf } from './crdt.ts'
+import { type CrdtTarget, newestFirst, OtherType, pointerOf } from './crdt.ts'
 import type {
   ConflictingValue,
   CrdtMap,
@@ -38,7 +38,8 @@ const READ: ReadonlySet<string> = new Set([...CALL, 'receipt'])
 const WRITE: ReadonlySet<string> = new Set([...CALL, 'context'])
 const SCAN: ReadonlySet<string> = new Set([...CALL, 'prefix', 'from', 'until', 'limit'])
 
-type Parts = Pick<HandleParts, 'driver' | 'codec' | 'pool'>
+type Parts = HandleParts
+type Steps = readonly EventualStep[]
 type AnyDefinition<Value, Input> =
   | EventualMapDefinition<Value, Input>
   | KeepBothMapDefinition<Value, Input>
@@ -57,26 +58,34 @@ abstract class Handle<Value, Input> {
   protected readonly definition: AnyDefinition<Value, Input>
   readonly #maps: EventualMaps
   readonly #tokens = new WriteTokens()
-  readonly #pool: Parts['pool']
+  readonly #parts: Parts
 
-  constructor(definition: AnyDefinition<Value, Input>, { driver, codec, pool }: Parts) {
+  constructor(definition: AnyDefinition<Value, Input>, parts: Parts) {
     this.name = definition.name
     this.definition = definition
-    this.codec = codec
-    this.#pool = pool
-    this.#maps = driver.eventualMaps
+    this.codec = parts.codec
+    this.#parts = parts
+    this.#maps = parts.driver.eventualMaps
   }
 
   async delete(key: string, options: EventualWriteOptions = NO_OPTIONS): Promise<EventualDeletion> {
     checkKey(key)
     checkCall('map.delete', options, WRITE)
-    const { merge } = this.definition
-    const isNewest = merge === 'last-writer-wins'
-    const remove: EventualStep = isNewest ? { type: 'newest', value: undefined } : { type: 'remove', path: '' }
-    // With a context, delete only the values that the caller has read.
-    const steps = options.context === undefined || isNewest || typeof merge === 'object' ? [remove] : []
-    const { change, receipt, hasFound } = await this.#send(key, steps, options)
+    const { change, receipt, hasFound } = await this.#delete(key, options)
     return { token: this.#tokens.of(options.after, change), receipt, existed: hasFound }
+  }
+
+  /** With a context, deletes only the values that the caller has read. */
+  #delete(key: string, options: EventualWriteOptions): Promise<EventualWritten> {
+    const { merge } = this.definition
+    const step: EventualStep =
+      merge === 'last-writer-wins' ? { type: 'newest', value: undefined } : { type: 'remove', path: '' }
+    if (options.context === undefined) return this.#send(key, [step], options)
+    const read = readContext(this.name, key, options.context)
+    if (read.length === 0 || merge === 'keep-both' || typeof merge === 'function') return this.#send(key, [], options)
+    if (merge === 'last-writer-wins') return this.#send(key, [step], options)
+    // The node needs the sums of the counters that were read.
+    return this.#send(key, [step], { ...options, after: tokenOf(options.after, read) })
   }
 
   conflicts(options: EventualMapScanOptions = NO_OPTIONS): AsyncIterable<MapConflict<Value>> {
@@ -111,14 +120,22 @@ abstract class Handle<Value, Input> {
     }
   }
 
-  protected write(key: string, steps: readonly EventualStep[], options: EventualWriteOptions): Promise<EventualResult> {
+  protected write(key: string, steps: Steps | Promise<Steps>, options: EventualWriteOptions): Promise<EventualResult> {
     return this.#send(key, steps, options).then(({ change, receipt }) => ({
       token: this.#tokens.of(options.after, change),
       receipt,
     }))
   }
 
-  #send(key: string, steps: readonly EventualStep[], options: EventualWriteOptions): Promise<EventualWritten> {
+  /** Sends a write once its value is checked, and after the earlier writes of the key. */
+  #send(key: string, value: Steps | Promise<Steps>, options: EventualWriteOptions): Promise<EventualWritten> {
+    const { writes } = this.#parts
+    if (!(value instanceof Promise) && writes.isFree(this.name, key)) return this.#sendNow(key, value, options)
+    const write = { map: this.name, key, value, options }
+    return writes.enter(write, this.#parts, (steps, left) => this.#sendNow(key, steps, left))
+  }
+
+  #sendNow(key: string, steps: Steps, options: EventualWriteOptions): Promise<EventualWritten> {
     const context = readContext(this.name, key, options.context)
     return this.#maps.write(this.name, key, { steps, context }, callWith(options))
   }
@@ -143,34 +160,34 @@ abstract class Handle<Value, Input> {
 
   /** Decodes the whole value of a key. Refuses a part of a `crdt` value. */
   protected valueOf(key: string, item: EventualItem): Promise<Value> {
-    return item.path === '' ? this.#decode(key, item) : Promise.reject(this.#otherType(key))
+    return item.path === '' ? this.#decode(key, item) : Promise.reject(this.otherType(key))
   }
 
   /** Decodes a value, and checks it by the schema. */
   async #decode(key: string, item: EventualItem): Promise<Value> {
     const { value } = item
     checkWhole(this.name, key, [item])
-    if (value.length === 0) throw this.#otherType(key)
+    if (value.length === 0) throw this.otherType(key)
     const decoded = this.codec.decode(value)
     const { schema } = this.definition
     if (schema === undefined) return decoded as Value
     return validate(schema, decoded, `the stored value of '${key}'`)
   }
 
-  /** Checks a value by the schema, and encodes it. */
-  protected bytesOf(key: string, value: Input): Uint8Array | Promise<Uint8Array> {
+  /** Checks a value by the schema, and returns the step that writes it. */
+  protected stepsOf(key: string, value: Input, type: 'newest' | 'replace' | 'beside'): Steps | Promise<Steps> {
     const { schema } = this.definition
-    if (schema === undefined) return this.#encode(key, value)
+    if (schema === undefined) return [stepOf(type, this.#encode(key, value))]
     const gate = { schema, codec: this.codec }
-    return whenValid(gate, value, `the value for '${key}'`, (valid) => this.#encode(key, valid))
+    return whenValid(gate, value, `the value for '${key}'`, (valid) => [stepOf(type, this.#encode(key, valid))])
   }
 
   #encode(key: string, value: unknown): Uint8Array {
     checkValue(key, value)
-    return this.codec.encode(value, undefined, this.#pool)
+    return this.codec.encode(value, undefined, this.#parts.pool)
   }
 
-  #otherType(key: string): TroupeError {
+  protected otherType(key: string): TroupeError {
     return new TroupeError(
       'CONFLICT',
       `the key '${key}' has a value of another type, because the map '${this.name}' was defined with another \`merge\`: use one definition everywhere`,
@@ -217,24 +234,12 @@ export class EventualHandle<Value, Input> extends Handle<Value, Input> implement
     try {
       checkKey(key)
       checkCall('map.set', options, WRITE)
-      const bytes = this.bytesOf(key, value)
-      return bytes instanceof Promise
-        ? bytes.then((late) => this.#set(key, late, options))
-        : this.#set(key, bytes, options)
+      // A write with a context keeps the values that the writer has not read.
+      const merged = options.context === undefined ? 'replace' : 'beside'
+      return this.write(key, this.stepsOf(key, value, this.#merge === 'last-writer-wins' ? 'newest' : merged), options)
     } catch (error) {
       return Promise.reject(error)
     }
-  }
-
-  #set(key: string, bytes: Uint8Array, options: EventualWriteOptions): Promise<EventualResult> {
-    if (this.#merge === 'last-writer-wins') return this.write(key, [{ type: 'newest', value: bytes }], options)
-    // A write with a context keeps the values that the writer has not read.
-    const isBlind = options.context === undefined
-    return this.write(
-      key,
-      [isBlind ? { type: 'replace', path: '', value: bytes } : { type: 'beside', value: bytes }],
-      options,
-    )
   }
 
   scan(options: EventualMapScanOptions = NO_OPTIONS): AsyncIterable<{ readonly key: string; readonly value: Value }> {
@@ -296,7 +301,7 @@ export class KeepBothHandle<Value, Input> extends Handle<Value, Input> implement
   async set(key: string, value: Input, options: EventualWriteOptions = NO_OPTIONS): Promise<EventualResult> {
     checkKey(key)
     checkCall('map.set', options, WRITE)
-    return this.write(key, [{ type: 'beside', value: await this.bytesOf(key, value) }], options)
+    return this.write(key, this.stepsOf(key, value, 'beside'), options)
   }
 
   scan(
@@ -351,8 +356,16 @@ export class CrdtHandle<Value, Draft> extends Handle<Value, never> implements Cr
 
   #value(items: readonly EventualItem[], key: string): Value {
     checkWhole(this.name, key, items)
-    return this.#type.read({ items, path: '', codec: this.codec })
+    try {
+      return this.#type.read({ items, path: '', codec: this.codec })
+    } catch (error) {
+      throw error instanceof OtherType ? this.otherType(key) : error
+    }
   }
+}
+
+function stepOf(type: 'newest' | 'replace' | 'beside', value: Uint8Array): EventualStep {
+  return type === 'replace' ? { type, path: '', value } : { type, value }
 }
 
 function callWith(options: EventualCallOptions): EventualOptions {

@@ -58,7 +58,8 @@ import { validate, whenValid } from './schema.ts'
 import { mapStream, orderlyEnd } from './stream.ts'
 import { unreadable } from './unreadable.ts'
 import type { UpdateQueues, UpdateSlot } from './update-queue.ts'
-import { afterwards, type CallEnd, endOfCall, isPromise, type WaitingParts, within } from './waiting.ts'
+import { type CallEnd, endOfCall, isPromise, type WaitingParts, within } from './waiting.ts'
+import { ALL_KEYS, type WriteLines } from './write-lines.ts'
 
 const GET_OPTIONS: ReadonlySet<string> = new Set([...READ_OPTIONS, 'receipt'])
 const SCAN_OPTIONS: ReadonlySet<string> = new Set([
@@ -90,6 +91,7 @@ export interface HandleParts extends WaitingParts {
    */
   readonly closed: AbortSignal
   readonly updates: Pick<UpdateQueues, 'enter' | 'guesses'>
+  readonly writes: WriteLines
   /** Whether an update begins with the value that this program wrote last, instead of reading the key. */
   readonly isGuessing?: boolean
 }
@@ -153,11 +155,9 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     try {
       checkKeyOf(this.name, key)
       checkWrite('map.set', options)
-      if (this.#schema === undefined) return this.#write(key, this.#encode(key, value), options)
+      if (this.#schema === undefined) return this.#inTurn(key, this.#encode(key, value), options)
       const bytes = this.#checked(key, value, (valid) => this.#encode(key, valid))
-      if (!(bytes instanceof Promise)) return this.#write(key, bytes, options)
-      const checked = { promised: bytes, what: `the schema of '${this.name}'` }
-      return afterwards(checked, options, this.#parts, (late, left) => this.#write(key, late, left))
+      return this.#inTurn(key, bytes, options)
     } catch (error) {
       return Promise.reject(error)
     }
@@ -169,7 +169,7 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     try {
       checkKeyOf(this.name, key)
       checkWrite('map.delete', options)
-      return this.#write(key, undefined, options)
+      return this.#inTurn(key, undefined, options)
     } catch (error) {
       return Promise.reject(error)
     }
@@ -177,7 +177,9 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
 
   async clear(options: CallOptions = NO_OPTIONS): Promise<number> {
     checkCall('map.clear', options, CALL_OPTIONS)
-    if (this.#maps.clear !== undefined) return this.#maps.clear(this.name, options)
+    const clear = this.#maps.clear?.bind(this.#maps)
+    const write = { map: this.name, key: ALL_KEYS, value: undefined, options }
+    if (clear !== undefined) return this.#parts.writes.enter(write, this.#parts, (_, left) => clear(this.name, left))
     const { name } = this.#parts.driver
     throw new TroupeError('UNSUPPORTED', `the driver '${name}' cannot clear a map with one call: delete each key`)
   }
@@ -197,6 +199,9 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     const guesses = this.#parts.isGuessing === true ? this.#parts.updates.guesses : undefined
     const line = `${this.name}\0${key}`
     let conflict: unknown
+    const { writes } = this.#parts
+    if (!writes.isFree(this.name, key))
+      await writes.enter({ map: this.name, key, value: undefined, options }, this.#parts, () => Promise.resolve())
     let slot = await this.#slot(key, end)
     try {
       for (;;) {
@@ -262,6 +267,18 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
       (change) => this.#changed(change, { signal: watch.signal }),
       orderlyEnd(this.#ending),
     )
+  }
+
+  /** Writes a key once its value is checked, and after the earlier writes of the key. */
+  #inTurn(
+    key: string,
+    value: Uint8Array | Promise<Uint8Array> | undefined,
+    options: AnyWriteOptions,
+  ): Promise<Accepted> {
+    const { writes } = this.#parts
+    if (!(value instanceof Promise) && writes.isFree(this.name, key)) return this.#write(key, value, options)
+    const write = { map: this.name, key, value, options }
+    return writes.enter(write, this.#parts, (bytes, left) => this.#write(key, bytes, left))
   }
 
   /** Writes a key, or deletes it if `value` is undefined. */

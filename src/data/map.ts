@@ -123,7 +123,6 @@ export function defineMap<Schema extends StandardSchema>(
   name: string,
   options: MapSchemaOptions<Schema & SelfFitting<Schema>>,
 ): MapDefinition<OutputOf<Schema>, InputOf<Schema>>
-export function defineMap<Value = unknown>(name: string, options?: MapOptions): MapDefinition<Value>
 export function defineMap<Value, Draft>(
   name: string,
   options: EventualMapOptions<Crdt<Value, Draft>>,
@@ -147,6 +146,12 @@ export function defineMap<Schema extends StandardSchema>(
     'last-writer-wins' | MergeFunction<NoInfer<OutputOf<Schema>>>
   >,
 ): EventualMapDefinition<OutputOf<Schema>, InputOf<Schema>>
+export function defineMap<Value = unknown>(name: string, options?: MapOptions): MapDefinition<Value>
+// The compiler explains a wrong option by the last signature. So the usual one comes again.
+export function defineMap<Schema extends StandardSchema>(
+  name: string,
+  options: MapSchemaOptions<Schema & SelfFitting<Schema>>,
+): MapDefinition<OutputOf<Schema>, InputOf<Schema>>
 export function defineMap(name: string, options: AnyOptions = {}): object {
   checkName('the name of a map', name)
   refuseUnknownOptions('defineMap', options, DEFINITION_OPTIONS)

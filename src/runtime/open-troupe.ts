@@ -36,6 +36,7 @@ import { readSequencer } from '../data/sequencer.ts'
 import { endingQuietly } from '../data/stream.ts'
 import { type HandlerName, Succession } from '../data/succession.ts'
 import { UpdateQueues } from '../data/update-queue.ts'
+import { WriteLines } from '../data/write-lines.ts'
 import type { CompleteDriver } from '../driver/contract/complete.ts'
 import type {
   CallOptions,
@@ -131,6 +132,7 @@ class OpenTroupe extends ClusterCalls implements Troupe {
       clock: parts.clock,
       aborts,
       updates: new UpdateQueues(),
+      writes: new WriteLines(),
       ending: this.signal,
       closed: this.#ending.closed,
       workers: this.#ending.workers,

@@ -246,6 +246,8 @@ export interface EntryItem {
   readonly revision: string
   /** The value of the entry. A list has it only if the request asked for payloads with `payloads=true`. */
   readonly value?: JsonValue
+  /** The older values of a key whose values are in conflict, the newest first. Programs may read or merge all of them. */
+  readonly others?: readonly JsonValue[]
 }
 
 export interface WrittenAnswer {

@@ -1,15 +1,18 @@
 /** Finds the dataset that a request names. */
 
-import { TroupeError } from '../base/error.ts'
+import { invalidArgument } from '../base/argument.ts'
+import { isTroupeError, TroupeError } from '../base/error.ts'
 import type { EventualMap } from '../data/eventual-map.ts'
 import { defineMap, type MapDefinition } from '../data/map.ts'
 import { eventualMap, type KindMap, MAP_KINDS, type MapKind, mapOfKind } from '../data/map-kind.ts'
+import { HASH_PLACEMENT, twinsOf } from '../data/map-twins.ts'
 import { placeOf } from '../data/name.ts'
 import type { CallOptions } from '../driver/contract.ts'
 import { defineQueue, type QueueDefinition } from '../message/queue.ts'
 import { defineTopic, type TopicDefinition } from '../message/topic.ts'
 import type { Troupe } from '../runtime/troupe.ts'
 import { choice, type Field, flag, text } from './field.ts'
+import type { Call } from './route.ts'
 
 export const PAYLOADS: ReturnType<typeof flag> = flag('Whether to show values, headers and errors of the application.')
 
@@ -17,10 +20,43 @@ export const MAP: ReturnType<typeof text> = text('The name of the map, with `@` 
 export const QUEUE: ReturnType<typeof text> = text('The name of the queue, with `@` and its placement if it has one.')
 export const TOPIC: ReturnType<typeof text> = text('The name of the topic, with `@` and its placement if it has one.')
 
-export const KIND: Field<MapKind> = choice('How programs define the map.', ...MAP_KINDS)
+const KINDS = choice('How programs define the map.', ...MAP_KINDS)
+export const KIND: Field<MapKind | undefined> = {
+  ...KINDS,
+  read: (given, ...rest) => (given === undefined ? undefined : KINDS.read(given, ...rest)),
+}
 
-export function mapOf(troupe: Troupe, { map, kind }: { readonly map: string; readonly kind: MapKind }): KindMap {
-  return mapOfKind(troupe, kind, placeOf(map))
+interface GivenMap {
+  readonly map: string
+  readonly kind?: MapKind | undefined
+}
+
+export function mapOf(troupe: Troupe, { map, kind = 'strong' }: GivenMap): KindMap {
+  return kind === 'strong' ? (troupe.map(mapNamed(map)) as KindMap) : mapOfKind(troupe, kind, placeOf(map))
+}
+
+/**
+ * Refuses a name without a kind and a placement, if only other maps of this name have keys. The request would find an
+ * empty map, or create one.
+ */
+export async function refuseShortName(
+  troupe: Troupe,
+  { query: { map, kind }, options, may }: Pick<Call<GivenMap>, 'query' | 'options' | 'may'>,
+): Promise<void> {
+  if (kind !== undefined || map.includes('@')) return
+  // Take the name as it is while the cluster cannot list its maps.
+  const twins = await twinsOf(troupe, map, options).catch((error: unknown) => {
+    if (!isTroupeError(error)) throw error
+    return []
+  })
+  const meant = twins
+    .filter(({ name }) => may('read', 'map', name))
+    .map((twin) => (twin.kind === 'strong' ? `map=${twin.name}` : `kind=${twin.kind}`))
+  if (meant.length === 0) return
+  const empty = `map=${encodeURIComponent(`${map}@${HASH_PLACEMENT}`)}`
+  throw invalidArgument(
+    `the map '${map}' has no keys: pass ${meant.join(' or ').replaceAll('+', '%2B')} if you mean that map, or ${empty} for the empty one`,
+  )
 }
 
 export function eventualNamed(troupe: Troupe, map: string): EventualMap<unknown> {
@@ -29,7 +65,7 @@ export function eventualNamed(troupe: Troupe, map: string): EventualMap<unknown>
 
 export function mapNamed(given: string): MapDefinition<unknown, unknown> {
   const { name, ...place } = placeOf(given)
-  return defineMap(name, place)
+  return defineMap(name, place.placement === HASH_PLACEMENT ? {} : place)
 }
 
 /** Returns a queue's definition that leaves the rules of the queue as they are. */

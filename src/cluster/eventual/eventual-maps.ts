@@ -50,6 +50,10 @@ const SETTLE_MS: Millis = 2000
 const BEHIND = 'this node has not received the changes that `after` names'
 const NOT_COMPARED =
   'all members must answer before eventually consistent maps are restored: start the missing ones, and restore again'
+const BLOCKED = refusal(
+  'TIMEOUT',
+  'an earlier write to the same key still waits for changes of other nodes: try again, or allow more time',
+)
 const LOST = refusal(
   'CONFLICT',
   'no member of the cluster has the changes that `after` names, so they are lost: read without `after`, and go on with the new token',
@@ -64,6 +68,10 @@ export interface EventualPorts extends TimePorts {
   /** Sends a frame to another node. False if there is no room for it. */
   send(to: NodeId, frame: Uint8Array): boolean
   members(): readonly NodeId[]
+  /** Whether this node has founded the cluster, and so has never lacked the data of the others. */
+  isFounder(): boolean
+  /** Whether the log was damaged, and has begun empty. */
+  readonly hasLost: boolean
   isAlive(node: NodeId): boolean
   /** Whether this node is near its memory limit. */
   isFull(): boolean
@@ -90,6 +98,8 @@ interface Asked extends Pending {
 }
 
 interface Waiting extends Pending {
+  /** For a write, the name of its key. */
+  readonly written: string | undefined
   readonly request: EventualRequest
   readonly since: Millis
   readonly deadline: Millis
@@ -106,6 +116,8 @@ export class EventualMaps {
   #unsynced: (Pending & { readonly written: WrittenAnswer })[] = []
   readonly #answered = new ByteWriter()
   #waiting: Waiting[] = []
+  /** The keys of the waiting writes of each client. Its later writes to these keys wait behind them. */
+  readonly #blocked = new Map<ReplyTarget, Set<string>>()
   #timer: Timer | undefined
   #storing: Timer | undefined
   readonly #frame = new BufferView()
@@ -113,7 +125,7 @@ export class EventualMaps {
   #currentAt: Millis = Number.NEGATIVE_INFINITY
   /**
    * The earlier life (run) of this node that it continues, once it has received all changes of that life. Undefined
-   * before the node's first write.
+   * before the node's first write, or until a node that has joined later has got the data of the others.
    */
   #home: number | undefined
   readonly #startedAt: Millis
@@ -149,6 +161,24 @@ export class EventualMaps {
     return this.#replica.seen.size === 0
   }
 
+  /** Whether this node has joined later or lost its log, and has not got the data of the other members yet. */
+  get isLacking(): boolean {
+    if (this.#home !== undefined || (this.#ports.isFounder() && !this.#ports.hasLost)) return false
+    const { self } = this.#ports
+    const members = this.#ports.members()
+    const isCompared = (node: NodeId): boolean => node === self || this.isConfirmedBy([node], this.#startedAt)
+    // One comparison does not suffice, because the other node may be new too.
+    const hasMajority = members.includes(self) && members.filter(isCompared).length * 2 > members.length
+    if (!hasMajority || members.some((node) => this.#ports.isAlive(node) && !isCompared(node))) return true
+    this.#makeHome()
+    return false
+  }
+
+  #makeHome(): void {
+    this.#home = this.#replica.life
+    this.#journal.home = this.#home
+  }
+
   /** Whether these nodes have every change that this one had at a time. */
   isConfirmedBy(nodes: readonly NodeId[], at: Millis): boolean {
     return this.#exchange.confirmedAt(nodes) >= at
@@ -156,7 +186,9 @@ export class EventualMaps {
 
   connected(node: NodeId): void {
     this.#exchange.connected(node, this.#ports.clock.now())
-    this.#exchange.review(this.#ports.clock.now())
+    const { isLacking } = this
+    this.#exchange.review(this.#ports.clock.now(), isLacking)
+    if (isLacking) this.#arm()
   }
 
   disconnected(node: NodeId): void {
@@ -214,14 +246,15 @@ export class EventualMaps {
     const { source, id, request } = asked
     const { now } = time
     if (request.type === 'write' && isLate(request.until, time)) this.#acknowledge(asked, lateAnswer(time))
-    else if (this.#hasAllFor(request) && !this.#mustSettle(request, now)) this.#answer(asked, request, time)
+    else if (this.#hasAllFor(request) && !this.#mustSettle(request, now) && !this.#isBlocked(asked))
+      this.#answer(asked, request, time)
     else if (this.#waiting.length >= WAITING_LIMIT) {
       const message = `${WAITING_LIMIT} calls wait for changes of other nodes already: wait until some have finished`
       source.reply(id, REPLY.refused, refusal('OVERLOADED', message))
     } else {
       // Copy the request, because it would keep its whole frame in memory.
       const kept = readEventualRequest(asked.bytes.slice())
-      this.#waiting.push({ source, id, request: kept, since: now, deadline: now + request.waitMs })
+      this.#wait({ source, id, request: kept, written: keyOf(kept), since: now, deadline: now + request.waitMs })
       this.#arm()
       const ports = this.#ports
       ports.scheduler.at(now + request.waitMs, () => ports.guard(() => ports.schedule()))
@@ -288,10 +321,7 @@ export class EventualMaps {
 
   #write(request: Extract<EventualRequest, { type: 'write' | 'load' }>, time: Time): WrittenAnswer {
     const { now } = time
-    if (this.#home === undefined) {
-      this.#home = this.#replica.life
-      this.#journal.home = this.#home
-    }
+    if (this.#home === undefined) this.#makeHome()
     const { dot, stamp, hasFound, change } =
       request.type === 'write'
         ? this.#replica.write(request.write, time)
@@ -318,19 +348,22 @@ export class EventualMaps {
     const { now } = time
     const waiting = this.#waiting
     this.#waiting = []
+    this.#blocked.clear()
     const completeAt = this.#confirmedAt
     for (const one of waiting) {
       const { request, source, id, since, deadline } = one
       // Changes that are still missing after a comparison with all members are lost.
       const isComplete = since < completeAt
       const { seen } = this.#replica
+      const isBlocked = this.#isBlocked(one)
       if (request.type === 'read' && request.without !== undefined) this.#answerCompared(one, request.without, time)
-      else if (this.#mustSettle(request, now)) this.#waiting.push(one)
+      else if (isBlocked && now >= deadline) source.reply(id, REPLY.refused, BLOCKED)
+      else if (isBlocked || this.#mustSettle(request, now)) this.#wait(one)
       else if (this.#hasAllFor(request)) this.#answer(one, request, time)
       else if (isComplete && request.after.every((dot) => seen.has(dot))) this.#answer(one, request, time)
       else if (isComplete) source.reply(id, REPLY.refused, LOST)
       else if (now >= deadline) source.reply(id, REPLY.refused, this.#behind(request))
-      else this.#waiting.push(one)
+      else this.#wait(one)
     }
   }
 
@@ -350,6 +383,16 @@ export class EventualMaps {
       this.#exchange.compareSince(one.since, time.now)
       this.#ports.schedule()
     }
+  }
+
+  #wait(one: Waiting): void {
+    const { source, written } = one
+    this.#waiting.push(one)
+    if (written !== undefined) this.#blocked.set(source, (this.#blocked.get(source) ?? new Set<string>()).add(written))
+  }
+
+  #isBlocked({ source, request }: Pick<Asked, 'source' | 'request'>): boolean {
+    return this.#blocked.size > 0 && this.#blocked.get(source)?.has(keyOf(request) ?? '') === true
   }
 
   /** Whether this node can answer without further changes of other nodes. */
@@ -407,7 +450,7 @@ export class EventualMaps {
   }
 
   #review(now: Millis): void {
-    this.#exchange.review(now, this.#waiting.length > 0)
+    this.#exchange.review(now, this.isLacking || this.#waiting.length > 0)
     this.#settle()
     this.#currentAt = Math.max(this.#currentAt, Math.min(now, this.#confirmedAt))
     this.#replica.review(now, Math.min(now, this.#confirmedAt))
@@ -424,6 +467,11 @@ function neededForBackup(missing: readonly string[], without: readonly string[])
       'consistent maps. Start the missing nodes, allow more time, or leave such writes out with ' +
       `--without ${[...without, ...missing].join(',')}`,
   )
+}
+
+/** Names the key of a write; undefined for other requests. */
+function keyOf(request: EventualRequest): string | undefined {
+  return request.type === 'write' ? `${request.write.map}\0${request.write.key}` : undefined
 }
 
 function needsMemory(step: EventualStep): boolean {

@@ -44,6 +44,11 @@ const STRANDED = refusal(
   'this node is leaving the cluster, and reaches no member that stays: connect to another node',
 )
 
+const LACKING = refusal(
+  'UNREACHABLE',
+  'this node has not got the eventually consistent maps from the other members yet: try again, or connect to another node',
+)
+
 export class Leaderless {
   readonly #ports: LeaderlessPorts
   readonly #logs: readonly LocalLog[]
@@ -60,10 +65,10 @@ export class Leaderless {
     this.#ports = ports
     this.#self = node
     const isVolatile = settings.durability === 'memory'
-    const newLog = (group: GroupId, options = {}): LocalLog => {
-      const isDamaged = ports.introductions.charter.damaged.some((replica) => replica.group === group)
-      return new LocalLog({ ...ports.node, ...ports }, { group, isVolatile, isDamaged, ...options })
-    }
+    const isDamaged = (group: GroupId): boolean =>
+      ports.introductions.charter.damaged.some((replica) => replica.group === group)
+    const newLog = (group: GroupId, options = {}): LocalLog =>
+      new LocalLog({ ...ports.node, ...ports }, { group, isVolatile, isDamaged: isDamaged(group), ...options })
     // Eventually consistent maps get as much log as all shards together, and registers an eighth of that.
     const log = newLog(LOCAL_GROUP.eventual, { bytesBetween: compaction.bytesBetween })
     const registers = newLog(LOCAL_GROUP.paxos, { bytesBetween: compaction.bytesBetween / 8 })
@@ -76,6 +81,8 @@ export class Leaderless {
       life: starts.at(-1) ?? hashText(directory) * 2 ** 20 + generation,
       log,
       hashSecret: settings.hashSecret,
+      hasLost: isDamaged(LOCAL_GROUP.eventual),
+      isFounder: () => ports.introductions.charter.membership.founders.some((one) => one.directory === directory),
       isFull: () => ports.node.memory?.isFull === true,
       conflicted: (keys) => ports.node.meters?.conflicted(keys),
       repaired: (keys) => ports.node.meters?.repaired(keys),
@@ -88,6 +95,7 @@ export class Leaderless {
       store: new LoggedStore(registers),
       durability: settings.durability,
       send: (to, frame) => ports.sendPaxos(to, frame),
+      unusedAt: () => this.#acceptors.unusedAt,
       isFull: () => ports.node.memory?.isFull === true,
     })
     this.#acceptors = new AcceptorChanges({ ...ports.node, ...ports, registers: this.#registers })
@@ -163,6 +171,7 @@ export class Leaderless {
     // Refuse the request if this node was removed from the cluster, because nobody would get its changes.
     else if (this.#ports.groups.hasLeft) source.reply(request.id, REPLY.refused, LEFT)
     else if (this.#isStranded) source.reply(request.id, REPLY.refused, STRANDED)
+    else if (this.#eventual.isLacking) source.reply(request.id, REPLY.refused, LACKING)
     else this.#eventual.request(source, request)
     return true
   }

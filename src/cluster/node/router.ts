@@ -444,7 +444,8 @@ export class Router {
     const owner = this.#ownerFor(source, request)
     if (owner === undefined) return
     const group = this.#ports.groups.get(owner)
-    if (group === undefined || group.failure !== undefined) {
+    // A replica that is new, or has lost data, would take keys for absent.
+    if (group === undefined || group.failure !== undefined || group.core.isNew || group.core.isRecovering) {
       this.#forward(source, request, owner)
       return
     }

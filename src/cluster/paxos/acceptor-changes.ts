@@ -45,6 +45,16 @@ export class AcceptorChanges {
     this.#reports.set(report.node, report)
   }
 
+  /** The last time at which the meta group certainly had agreed on no acceptors; -Infinity if none is known. */
+  get unusedAt(): Millis {
+    const { groups, clock } = this.#ports
+    const { meta } = groups
+    if (meta === undefined || meta.failure !== undefined) return Number.NEGATIVE_INFINITY
+    meta.execute()
+    const isKnown = Number.isFinite(meta.ageMs) && appliedAcceptors(meta) === undefined
+    return isKnown ? meta.core.currentAt(meta.applied.index, clock.now()) : Number.NEGATIVE_INFINITY
+  }
+
   /** Follows the meta group, and takes the next step for which this node is responsible. Returns whether more follow. */
   review(): boolean {
     const { groups, registers } = this.#ports

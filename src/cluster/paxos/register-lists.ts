@@ -1,7 +1,7 @@
 /** Answers calls that list registers with their values. */
 
 import { ByteWriter } from '../../base/bytes.ts'
-import type { Clock } from '../../base/time.ts'
+import type { Millis, TimePorts } from '../../base/time.ts'
 import type { KeyPage } from '../../protocol/paxos/listing.ts'
 import type { Paxos } from '../../protocol/paxos/paxos.ts'
 import type { Outcome } from '../../protocol/paxos/request.ts'
@@ -16,8 +16,15 @@ const PAGE_REGISTERS = 100
 /** The most keys of an answer without values, which has at most 4 KiB for each. */
 const PAGE_KEYS = 1000
 
-interface ListPorts {
-  readonly clock: Clock
+/** How often a node without acceptors looks whether it knows that there are none. */
+const LOOK_MS: Millis = 20
+/** The most calls that wait for that. */
+const WAITING_LIMIT = 1024
+
+interface ListPorts extends TimePorts {
+  /** The last time at which the cluster certainly had no acceptors; -Infinity if this node knows of no such time. */
+  unusedAt(): Millis
+  readonly guard: (task: () => void) => void
   /** Asks for a call of `flush` at the end of this turn of the event loop. */
   readonly schedule: () => void
 }
@@ -25,15 +32,16 @@ interface ListPorts {
 export class RegisterLists {
   readonly #core: Paxos
   readonly #ports: ListPorts
+  #waiting = 0
 
   constructor(core: Paxos, ports: ListPorts) {
     this.#core = core
     this.#ports = ports
   }
 
-  answer(source: ReplyTarget, id: number, call: RegisterListCall): void {
+  answer(source: ReplyTarget, id: number, call: RegisterListCall, since: Millis = this.#ports.clock.now()): void {
     const now = this.#ports.clock.now()
-    const deadline = now + call.waitMs
+    const deadline = since + call.waitMs
     const refuse = (): void => source.reply(id, REPLY.refused, NO_QUORUM)
     const done = (outcome: KeyPage | 'no-quorum'): void => {
       if (outcome === 'no-quorum') refuse()
@@ -49,16 +57,22 @@ export class RegisterLists {
       writeRegisterPage(writer, { registers, next })
       source.reply(id, REPLY.answered, writer.take())
     }
-    // Without acceptors, no register was ever written.
-    if (this.#core.acceptors === undefined) {
-      answered({ keys: [], next: undefined }, [])
-      return
-    }
-    this.#core.list(
-      { ...call, limit: Math.min(call.limit, call.isBare ? PAGE_KEYS : PAGE_REGISTERS), deadline, done },
-      now,
-    )
+    const limit = Math.min(call.limit, call.isBare ? PAGE_KEYS : PAGE_REGISTERS)
+    if (this.#core.acceptors !== undefined) this.#core.list({ ...call, limit, deadline, done }, now)
+    // Without acceptors, no register was ever written. But this node may just not have heard of them.
+    else if (this.#ports.unusedAt() >= since) answered({ keys: [], next: undefined }, [])
+    else if (now >= deadline || this.#waiting >= WAITING_LIMIT) refuse()
+    else this.#later(() => this.answer(source, id, call, since))
     this.#ports.schedule()
+  }
+
+  #later(task: () => void): void {
+    const { clock, scheduler, guard } = this.#ports
+    this.#waiting++
+    scheduler.at(clock.now() + LOOK_MS, () => {
+      this.#waiting--
+      guard(task)
+    })
   }
 
   /** Reads the registers. Calls `done` with those that have a value; with undefined if one could not be read. */

@@ -35,6 +35,8 @@ export interface RegistersPorts extends TimePorts {
   send(to: NodeId, frame: Uint8Array): boolean
   members(): readonly NodeId[]
   isAlive(node: NodeId): boolean
+  /** The last time at which the cluster certainly had no acceptors; -Infinity if this node knows of no such time. */
+  unusedAt(): Millis
   /** Whether this node is near its memory limit. */
   isFull(): boolean
   /** Asks for a call of `flush` at the end of this turn of the event loop. */

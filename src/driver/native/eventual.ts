@@ -2,12 +2,10 @@
 
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import { isTroupeError } from '../../base/error.ts'
-import { type Clock, DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
+import type { Clock } from '../../base/time.ts'
 import type { MapSize } from '../../command/status.ts'
 import { type Dot, readDots } from '../../protocol/causality/dot.ts'
-import type { Stamp } from '../../protocol/causality/hybrid-clock.ts'
 import type { Page, Selection } from '../../protocol/eventual/reading.ts'
-import type { Write } from '../../protocol/eventual/step.ts'
 import {
   type EventualCall,
   readItems,
@@ -31,7 +29,7 @@ import type {
   KeyRange,
   Receipt,
 } from '../contract.ts'
-import { conditionOf, type ToldTime, WriteRequest } from './eventual-request.ts'
+import { conditionOf, NodeTimes, WriteRequest } from './eventual-request.ts'
 import { type Asked, Operation, type Verb } from './route/operation.ts'
 import type { Router } from './route/router.ts'
 
@@ -71,8 +69,12 @@ const WRITE: Verb<WrittenAnswer> = {
   ...COMMON,
   isWrite: true,
   isSentOnce: true,
-  encode: (writer, { request, startedAt }) => request?.encode(writer, startedAt),
-  decode: (bytes) => readWritten(new ByteReader(bytes)),
+  encode: (writer, { request }) => request?.encode(writer),
+  decode(bytes, { request }) {
+    const answer = readWritten(new ByteReader(bytes))
+    if (request instanceof WriteRequest) request.answered(answer)
+    return answer
+  },
   measured: { kind: 'map', operation: 'set' },
 }
 
@@ -80,29 +82,15 @@ const PAGE_ENTRIES = 1000
 /** A change that no node has ever made. */
 const NO_CHANGE: Dot = { life: 0, number: 1 }
 
-/**
- * How long a write may be under way, at least. A node that gets it later does not execute it, and the write is sent again
- * with twice the time.
- */
-const FRESH_MS: Millis = 500
-
 export class NativeEventualMaps implements EventualMaps {
   readonly #router: Router
-  readonly #clock: Clock
+  readonly #times: NodeTimes
   readonly #writer = new ByteWriter()
-  #told: ToldTime = { time: 0, at: 0 }
-  /** How long the last write took, so that a busy node need not refuse the next ones. */
-  #lastMs: Millis = 0
-  /**
-   * The highest stamp that a node has given this program. Sent with each write, it lets the next write win, also through
-   * another node.
-   */
-  #shown: Stamp = 0
   #receipt: Receipt = { guarantee: 'eventual', shard: NO_SHARD, ageMs: 0, durability: 'memory', copies: 1 }
 
   constructor(router: Router, clock: Clock) {
     this.#router = router
-    this.#clock = clock
+    this.#times = new NodeTimes(clock)
   }
 
   async read(map: string, key: string, options: EventualReadOptions): Promise<EventualFound> {
@@ -117,43 +105,22 @@ export class NativeEventualMaps implements EventualMaps {
     { steps, context }: EventualWrite,
     options: EventualOptions,
   ): Promise<EventualWritten> {
-    return this.#send({ map, key, context, steps, shown: this.#shown }, options, Math.max(FRESH_MS, 2 * this.#lastMs))
-  }
-
-  /** Sends a write, and again with twice the time if it was under way for longer than `freshMs`. */
-  #send(write: Write, options: EventualOptions, freshMs: Millis): Promise<EventualWritten> {
-    const request = new WriteRequest(write, options, this.#told, freshMs)
-    const operation = new Operation(WRITE, { map: write.map, key: write.key, request })
+    const times = this.#times
+    const request = new WriteRequest({ map, key, context, steps, shown: times.shown }, options, times)
+    const operation = new Operation(WRITE, { map, key, request })
     // `router.submit` with `then` would cost a second promise for each write.
     return new Promise((resolve, reject) => {
-      const answered = ({ change, stamp, time, hasFound }: WrittenAnswer): void => {
-        const isLate = change.number === 0
-        // Writes that a node executes together have the same time, so only the first answer updates it.
-        if (isLate || time !== this.#told.time) this.#heard(time, operation.startedAt)
-        this.#shown = Math.max(this.#shown, stamp)
-        resolve(isLate ? this.#repeat(write, options, freshMs) : { change, hasFound, receipt: this.#written })
-      }
+      const answered = ({ change, hasFound }: WrittenAnswer): void =>
+        resolve({ change, hasFound, receipt: this.#written })
       const failed = (error: unknown): void => {
         // Give the next write a later time than this one, which may still take effect.
-        if (isTroupeError(error, 'OUTCOME_UNKNOWN'))
-          this.#shown = Math.max(this.#shown, request.until(operation.startedAt))
+        if (isTroupeError(error, 'OUTCOME_UNKNOWN')) times.shown = Math.max(times.shown, request.until)
         reject(error)
       }
       operation.resolve = answered
       operation.reject = failed
       this.#router.admit(operation, options)
     })
-  }
-
-  #heard(time: Stamp, sentAt: Millis): void {
-    this.#told = { time, at: this.#clock.now() }
-    this.#lastMs = this.#told.at - sentAt
-  }
-
-  /** Sends a write again that has come too late. */
-  #repeat(write: Write, options: EventualOptions, freshMs: Millis): Promise<EventualWritten> {
-    const timeout = Math.max(1, (options.timeout ?? DEFAULT_TIMEOUT_MS) - this.#lastMs)
-    return this.#send({ ...write, shown: this.#shown }, { ...options, timeout }, 2 * freshMs)
   }
 
   /** The receipt of writes. One object for all, because most callers do not read it. */

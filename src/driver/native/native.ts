@@ -57,11 +57,13 @@ import { NativeRegisters } from './registers.ts'
 import { Bodies, commandVerb } from './route/body.ts'
 import { fenceOf } from './route/fence.ts'
 import type { Connect } from './route/links.ts'
+import { onReady } from './route/on-ready.ts'
 import { Operation, type Verb } from './route/operation.ts'
 import { Router } from './route/router.ts'
 import { submitAs } from './route/submit-as.ts'
 import { orderedKey } from './route/write-order.ts'
 import { askStatus } from './status.ts'
+import type { WatchedPlace } from './stream/spread.ts'
 import { watch } from './stream/watch.ts'
 import { NativeTopics } from './topic/topic.ts'
 import { NativeSpans } from './trace/spans.ts'
@@ -240,14 +242,23 @@ class NativeMaps implements Maps, Watches {
     return new PagedScan(pages, options.signal)
   }
 
-  /** Writes a change of a map in one transaction with its fence. */
-  async #fenced(
+  /** Writes a change of a map in one transaction with its fence, before the writes that are called later. */
+  #fenced(
     change: ChangeEffect,
     options: WriteOptions,
     verbs = FENCED,
   ): Promise<Written & { readonly existed: boolean }> {
+    return new Promise((resolve, reject) =>
+      onReady(this.#router, () => resolve(this.#sendFenced(change, options, verbs)), reject, options),
+    )
+  }
+
+  async #sendFenced(
+    change: ChangeEffect,
+    options: WriteOptions,
+    verbs: typeof FENCED,
+  ): Promise<Written & { readonly existed: boolean }> {
     const { fence } = options
-    await this.#router.whenReady(options)
     const shard = this.#router.shardOf(change.map, change.key)
     const guard = fence === undefined ? [] : [fenceOf(this.#router, fence, shard)]
     const value = this.#bodies.transaction([...guard, changePart(change)])
@@ -269,8 +280,9 @@ class NativeMaps implements Maps, Watches {
 
   watch(map: string, range: KeyRange, options: WatchOptions): AsyncIterable<Change> {
     const ready = (): Promise<void> => this.#ranged.whenReady({ timeout: Number.POSITIVE_INFINITY })
+    const revisionOf = (part: WatchedPlace): Promise<number | undefined> => this.#ranged.revisionOf(part)
     const watchStored = (stored: KeyRange): AsyncIterable<Change> =>
-      watch(this.#router, { ...this.#ports, ready }, { map, ...stored }, options)
+      watch(this.#router, { ...this.#ports, ready, revisionOf }, { map, ...stored }, options)
     return isHashRanged(map) ? watchSlots(watchStored, range) : watchStored(range)
   }
 }

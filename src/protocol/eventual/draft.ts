@@ -42,8 +42,9 @@ export function differenceOf(write: Write, before: Present, origin: Origin): Dif
   const { key, context, steps } = write
   checkType(write, before.items)
   const draft = new Draft(before, steps, origin)
-  draft.settle(context)
+  draft.settle(context, key)
   for (const step of steps) draft.execute(step)
+  draft.dropUncovered()
   draft.check(key)
   return { added: [...draft.added], removed: draft.removed, hasFound: draft.hasFound }
 }
@@ -71,25 +72,44 @@ class Draft {
     if (steps.length > 0) for (const item of before.items) this.#places.add(item)
   }
 
-  /** Removes the items that the writer has read. */
-  settle(context: readonly Dot[]): void {
+  /** Removes the items that the writer has read. A context names the part of a counter by its last change. */
+  settle(context: readonly Dot[], key: string): void {
     if (context.length === 0) return
     this.#hasContext = true
-    const held = new Map(this.#before.items.map((item) => [`${item.life}.${item.number}`, item]))
+    const { items } = this.#before
+    const held = new Map(items.map((item) => [`${item.life}.${item.count?.latest ?? item.number}`, item]))
     for (const { life, number } of context) {
       const item = held.get(`${life}.${number}`)
+      held.delete(`${life}.${number}`)
       if (item === undefined) this.removed.push({ life, number })
-      else if (item.count === undefined) {
+      else if (item.count !== undefined) this.#erase(item)
+      else {
         this.#remove(item)
         this.hasFound = true
       }
     }
+    const wasRead = (item: EventualItem): boolean =>
+      context.some(({ life, number }) => life === item.life && number >= item.number)
+    if (![...held.values()].some((item) => item.count !== undefined && !isDead(item) && wasRead(item))) return
+    throw new TroupeError(
+      'CONFLICT',
+      `a counter of the key '${key}' has changed since the read that gave the \`context\`: read the key again`,
+    )
+  }
+
+  /** Removes the values that had lost against a deletion which this write has removed, so that they do not return. */
+  dropUncovered(): void {
+    const deletion = newestOf([...this.#dropped].filter(({ kind }) => kind === KIND.deletion))
+    if (deletion === undefined) return
+    for (const item of this.#before.items)
+      if (competes(item) && !this.#dropped.has(item) && isNewer(deletion, item)) this.#remove(item)
   }
 
   execute(step: EventualStep): void {
     switch (step.type) {
       case 'newest':
-        this.#setNewest(step.value)
+        if (step.value === undefined && this.#hasContext) this.#deleteRead()
+        else this.#setNewest(step.value)
         break
       case 'beside':
         this.#setBeside(step.value)
@@ -103,7 +123,8 @@ class Draft {
         this.#add(KIND.member, step.path)
         break
       case 'remove':
-        for (const item of this.#places.below(step.path)) this.#erase(item)
+        // With a context, only the items that were read go.
+        if (!this.#hasContext) for (const item of this.#places.below(step.path)) this.#erase(item)
         break
       case 'count':
         this.#count(step.path, step.by)
@@ -127,18 +148,29 @@ class Draft {
   }
 
   /**
+   * Deletes the winner if the writer has read it. The deletion gets the winner's time, so that it hides older values,
+   * and loses against newer ones that have not arrived yet.
+   */
+  #deleteRead(): void {
+    const winner = newestOf(this.#before.items)
+    if (winner !== undefined && this.#dropped.has(winner)) this.#setNewest(undefined, winner.stamp)
+  }
+
+  /**
    * Replaces the present winner, unless the writer has named other items: then it has not read the winner. Older losers
    * stay for people to read, as long as they stay losers and there is room. A value that the writer has not read, from
    * a clock far ahead, stays as well, and wins.
    */
-  #setNewest(value: Uint8Array | undefined): void {
+  #setNewest(value: Uint8Array | undefined, stamp: Stamp = this.#origin.stamp): void {
     const present = this.#places.below('')
     const winner = newestOf(present)
     this.hasFound ||= winner?.kind === KIND.newest
     if (winner !== undefined && !this.#hasContext) this.#remove(winner)
     // Values that were written when the map had another `merge` must not return after a deletion.
-    for (const item of present) if (!competes(item)) this.#erase(item)
-    const item = this.#add(value === undefined ? KIND.deletion : KIND.newest, '', value)
+    for (const item of present) if (!competes(item) && !this.#hasContext) this.#erase(item)
+    const kind = value === undefined ? KIND.deletion : KIND.newest
+    const item = { ...this.#newItem(kind, '', { number: this.#origin.next(), value: value ?? NO_BYTES }), stamp }
+    this.#put(item)
     const losers = this.#places.at('').filter((held) => held !== item && competes(held))
     const replaced = newestOf([...this.#dropped])
     const mustYield = (loser: EventualItem): boolean =>

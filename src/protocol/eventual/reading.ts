@@ -125,7 +125,10 @@ export function checkWhole(map: string, key: string, items: readonly EventualIte
 /** The items that make up a value, without deletions. A deletion also hides the values that have lost against it. */
 function partsOf({ items }: Entry, isNewest: boolean): readonly EventualItem[] {
   const newest = newestOf(items)
-  if (isNewest && newest?.kind === KIND.newest) return [newest]
-  const isDeleted = newest?.kind === KIND.deletion
-  return items.filter((item) => !isDead(item) && !(isDeleted && item.kind === KIND.newest))
+  // A value that was written with another `merge` may be newer, so the reader needs all of them.
+  if (isNewest && newest?.kind === KIND.newest && !items.some(({ kind }) => kind === KIND.value)) return [newest]
+  const deletion = newestOf(items.filter(({ kind }) => kind === KIND.deletion))
+  const isDeleted = (item: EventualItem): boolean =>
+    item.kind === KIND.newest && deletion !== undefined && isNewer(deletion, item)
+  return items.filter((item) => !isDead(item) && !isDeleted(item))
 }

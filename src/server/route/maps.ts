@@ -1,12 +1,10 @@
 import { badArgument } from '../../base/argument.ts'
 import type { MapConflict } from '../../data/eventual-map.ts'
 import { endOfPrefix } from '../../data/key.ts'
-import type { MapKind } from '../../data/map-kind.ts'
-import { hasCrdtValue } from '../../data/map-kind.ts'
-import { placeOf } from '../../data/name.ts'
+import { hasCrdtValue, type KindEntry } from '../../data/map-kind.ts'
 import { settleConflict } from '../../data/settle.ts'
 import type { ConflictItem, EntryChange, EntryItem, JsonValue } from '../answer.ts'
-import { eventualNamed, KIND, MAP, mapNamed, mapOf, notFound, PAYLOADS } from '../dataset.ts'
+import { eventualNamed, KIND, MAP, mapNamed, mapOf, notFound, PAYLOADS, refuseShortName } from '../dataset.ts'
 import { type Field, integer, optionalText, text } from '../field.ts'
 import { fromJson, toJson } from '../json-value.ts'
 import { isListed, listFields, pageOf } from '../list.ts'
@@ -16,7 +14,9 @@ import { type Routes, route } from '../route.ts'
 const KEY = text('The key.')
 const PREFIX: Field<string> = { ...optionalText('Only keys with this prefix.'), read: (given = '') => given }
 const IF_REVISION: Field<bigint | undefined> = {
-  ...optionalText('The revision that the entry must have; 0 if the key must be absent.'),
+  ...optionalText(
+    'The revision that the entry must have; 0 if the key must be absent. Not for eventually consistent maps.',
+  ),
   read: (given, name) => {
     if (given === undefined || /^\d{1,19}$/.test(given)) return given === undefined ? undefined : BigInt(given)
     throw badArgument(name, 'the `revision` of an answer', given)
@@ -49,12 +49,16 @@ export const MAP_ROUTES: Routes = {
     summary: 'Lists the entries of a map in the order of their keys.',
     access: { right: 'read', kind: 'map', name: 'map' },
     query: { map: MAP, kind: KIND, ...KEYS, payloads: PAYLOADS },
-    answer: ({ troupe }, { query, options }) =>
-      keysOf(
+    answer: async ({ troupe }, call) => {
+      const { query, options } = call
+      const page = await keysOf(
         query,
         (range) => mapOf(troupe, query).scan({ ...options, ...range }),
         (entry) => entryItem(entry, query.payloads),
-      ),
+      )
+      if (page.items.length === 0) await refuseShortName(troupe, call)
+      return page
+    },
   }),
   'GET /api/conflicts': route({
     summary: 'Lists the keys of an eventually consistent map whose values are in conflict.',
@@ -80,7 +84,7 @@ export const MAP_ROUTES: Routes = {
     body: (json) => fromJson(json as JsonValue),
     isAction: true,
     answer: async ({ troupe }, { query, body, options }) => {
-      const changed = await settleConflict(troupe, { ...query, map: placeOf(query.map).name, value: body }, options)
+      const changed = await settleConflict(troupe, { ...query, value: body }, options)
       if (changed === 0) throw notFound('the key has no values in conflict')
       return { changed }
     },
@@ -89,11 +93,12 @@ export const MAP_ROUTES: Routes = {
     summary: 'Reads a key.',
     access: { right: 'read', kind: 'map', name: 'map' },
     query: { map: MAP, kind: KIND, key: KEY },
-    answer: async ({ troupe }, { query, options }) => {
-      const { key } = query
-      const found = await mapOf(troupe, query).get(key, options)
-      if (found === undefined) throw notFound('the map has no such key')
-      return { key, revision: `${found.revision}`, value: toJson(found.value) }
+    answer: async ({ troupe }, call) => {
+      const { key } = call.query
+      const found = await mapOf(troupe, call.query).get(key, call.options)
+      if (found !== undefined) return entryItem({ key, ...found }, true)
+      await refuseShortName(troupe, call)
+      throw notFound('the map has no such key')
     },
   }),
   'PUT /api/value': route({
@@ -102,7 +107,9 @@ export const MAP_ROUTES: Routes = {
     query: { map: MAP, kind: KIND, key: KEY, ifRevision: IF_REVISION, context: CONTEXT },
     body: (json) => fromJson(json as JsonValue),
     isAction: true,
-    answer: async ({ troupe }, { query, body, options }) => {
+    answer: async ({ troupe }, call) => {
+      const { query, body, options } = call
+      await refuseShortName(troupe, call)
       const { revision } = await mapOf(troupe, query).set(query.key, body, { ...options, ...conditionOf(query) })
       return { revision: `${revision}` }
     },
@@ -112,7 +119,9 @@ export const MAP_ROUTES: Routes = {
     access: { right: 'write', kind: 'map', name: 'map' },
     query: { map: MAP, kind: KIND, key: KEY, ifRevision: IF_REVISION, context: CONTEXT },
     isAction: true,
-    answer: async ({ troupe }, { query, options }) => {
+    answer: async ({ troupe }, call) => {
+      const { query, options } = call
+      await refuseShortName(troupe, call)
       const { existed } = await mapOf(troupe, query).delete(query.key, { ...options, ...conditionOf(query) })
       return { changed: existed ? 1 : 0 }
     },
@@ -122,9 +131,10 @@ export const MAP_ROUTES: Routes = {
     access: { right: 'admin', kind: 'map', name: 'map' },
     query: { map: MAP },
     isAction: true,
-    answer: async ({ troupe }, { query: { map }, options }) => ({
-      changed: await troupe.map(mapNamed(map)).clear(options),
-    }),
+    answer: async ({ troupe }, call) => {
+      await refuseShortName(troupe, call)
+      return { changed: await troupe.map(mapNamed(call.query.map)).clear(call.options) }
+    },
   }),
   'GET /api/watch': route({
     summary: 'Streams the changes of a map from now on.',
@@ -178,30 +188,25 @@ async function* changes(
     yield { type: change.type, ...entryItem(change, payloads && change.type === 'set') }
 }
 
-function entryItem(
-  entry: { readonly key: string; readonly revision: bigint; readonly value?: unknown },
-  payloads: boolean,
-): EntryItem {
+function entryItem(entry: Omit<KindEntry, 'value'> & { readonly value?: unknown }, payloads: boolean): EntryItem {
   const item = { key: entry.key, revision: `${entry.revision}` }
-  return payloads && !hasCrdtValue(entry) ? { ...item, value: toJson(entry.value) } : item
+  if (!payloads || hasCrdtValue(entry)) return item
+  const others = entry.others?.map((other) => toJson(other))
+  return { ...item, value: toJson(entry.value), ...(others && { others }) }
 }
 
 interface ConditionQuery {
-  readonly kind: MapKind
   readonly ifRevision: bigint | undefined
   readonly context: string | undefined
 }
 
-/**
- * Returns the condition of a write. An eventually consistent map has no revisions: its entries have the revision 0,
- * which is no condition there.
- */
-function conditionOf({ kind, ifRevision, context }: ConditionQuery): {
+/** Returns the condition of a write. A map refuses one that its kind does not have. */
+function conditionOf({ ifRevision, context }: ConditionQuery): {
   readonly ifRevision?: bigint
   readonly context?: string
 } {
   return {
-    ...(ifRevision === undefined || (kind === 'eventual' && ifRevision === 0n) ? {} : { ifRevision }),
+    ...(ifRevision === undefined ? {} : { ifRevision }),
     ...(context === undefined ? {} : { context }),
   }
 }

@@ -35,6 +35,8 @@ class Node {
       scheduler: time,
       send: () => true,
       members: () => this.members,
+      hasLost: false,
+      isFounder: () => true,
       isAlive: () => true,
       isFull: () => this.isFull,
       conflicted: () => undefined,

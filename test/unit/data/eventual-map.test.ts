@@ -195,3 +195,84 @@ describe('an eventually consistent map', () => {
     await expect(sets.change('a', (set) => set.add('\ud800'))).rejects.toThrow('the element of a set must be')
   })
 })
+
+describe('a map whose writers disagree', () => {
+  const mapWith = (merge: unknown) =>
+    troupe.map(defineMap<unknown>('map', { consistency: 'eventual', merge: merge as 'last-writer-wins' }))
+  const type = crdt.object({ tags: crdt.set<string>(), likes: crdt.counter() })
+
+  test('with last-writer-wins, a deletion with a context keeps a newer value, and uncovers no older one', async () => {
+    const map = mapWith('last-writer-wins')
+    const read = async (): Promise<{ context: string }> => ({ context: (await map.get('a'))?.context ?? '' })
+    await map.set('a', 'read')
+    const old = await read()
+    await map.set('a', 'unread')
+    expect((await map.delete('a', old)).existed).toBe(false)
+    expect((await map.get('a'))?.value).toBe('unread')
+    await map.set('a', 'winner', old)
+    expect((await map.delete('a', await read())).existed).toBe(true)
+    expect(await map.get('a')).toBeUndefined()
+    const absent = await map.get('b', { receipt: true })
+    await map.set('b', 'unread')
+    await map.delete('b', { context: absent.context })
+    expect((await map.get('b'))?.value).toBe('unread')
+  })
+
+  test('a deletion with a context keeps newer parts of a `crdt` value, and is refused if a counter has changed', async () => {
+    const map = troupe.map(defineMap('map', { consistency: 'eventual', merge: type }))
+    const read = async (): Promise<{ context: string }> => ({ context: (await map.get('a'))?.context ?? '' })
+    await map.change('a', ({ tags }) => tags.add('read'))
+    await map.change('a', ({ likes }) => likes.add(1))
+    const old = await read()
+    await map.change('a', ({ likes }) => likes.add(1))
+    await expect(map.delete('a', old)).rejects.toMatchObject({ code: 'CONFLICT' })
+    const fresh = await read()
+    await map.change('a', ({ tags }) => tags.add('unread'))
+    await map.delete('a', fresh)
+    expect((await map.get('a'))?.value).toEqual({ tags: new Set(['unread']), likes: 0 })
+  })
+
+  test.each(['keep-both', 'last-writer-wins'])('no deleted loser returns after a write with %s', async (merge) => {
+    const [newest, both] = [mapWith('last-writer-wins'), mapWith('keep-both')]
+    await newest.set('a', 'first')
+    const { context = '' } = (await newest.get('a')) ?? {}
+    for (const value of ['loser', 'winner']) await newest.set('a', value, { context })
+    await newest.delete('a')
+    await mapWith(merge).set('a', 'new')
+    expect(await both.get('a')).toMatchObject({ values: ['new'] })
+  })
+
+  test('last-writer-wins returns the newest value, also if a writer with keep-both has added it', async () => {
+    await mapWith('last-writer-wins').set('a', 'old')
+    await mapWith('keep-both').set('a', 'new')
+    expect((await mapWith('last-writer-wins').get('a'))?.value).toBe('new')
+  })
+
+  test('no type of `crdt` makes a value up from that of another type', async () => {
+    await mapWith('last-writer-wins').set('plain', false)
+    await troupe
+      .map(defineMap('map', { consistency: 'eventual', merge: type }))
+      .change('object', ({ likes }) => likes.add())
+    const others = [crdt.counter(), crdt.flag(), crdt.set(), crdt.map(crdt.flag()), crdt.object({ likes: crdt.flag() })]
+    for (const other of others)
+      for (const key of ['plain', 'object'])
+        await expect(mapWith(other).get(key)).rejects.toMatchObject({ code: 'CONFLICT', details: { key } })
+    expect((await mapWith(crdt.register()).get('plain'))?.value).toBe(false)
+  })
+})
+
+describe.each([
+  {},
+  { consensus: 'paxos' },
+  { consistency: 'eventual', merge: 'last-writer-wins' },
+  { consistency: 'eventual', merge: 'keep-both' },
+])('a map with %j', (options: object) => {
+  test.each([
+    ['no schema', undefined],
+    ['an asynchronous schema', z.string().refine(async () => true)],
+  ])('a deletion does not overtake an earlier write with %s', async (_, schema) => {
+    const map = troupe.map(defineMap('map', { ...options, schema } as object))
+    await Promise.all([map.set('a', 'value'), map.delete('a')])
+    expect(await map.get('a')).toBeUndefined()
+  })
+})

@@ -9,6 +9,7 @@ import { defineMap } from '../../../src/data/map.ts'
 import { MapHandle } from '../../../src/data/map-handle.ts'
 import type { StandardSchema } from '../../../src/data/schema.ts'
 import { UpdateQueues } from '../../../src/data/update-queue.ts'
+import { WriteLines } from '../../../src/data/write-lines.ts'
 import { completeDriver } from '../../../src/driver/contract/complete.ts'
 import type { Driver, KeyValueFacet } from '../../../src/driver/contract.ts'
 import { memoryDriver } from '../../../src/driver/memory/memory.ts'
@@ -44,6 +45,7 @@ function handleOf<Value, Input>(
     scheduler: new EventQueue(),
     aborts,
     updates: new UpdateQueues(),
+    writes: new WriteLines(),
     ending,
     closed: ending,
   })
@@ -240,6 +242,7 @@ describe('update', () => {
       scheduler: new EventQueue(),
       aborts,
       updates: new UpdateQueues(),
+      writes: new WriteLines(),
       ending,
       closed: ending,
     }

@@ -70,6 +70,24 @@ describe('maps', () => {
     expect(left[0]?.values[0]).not.toHaveProperty('value')
   })
 
+  test('the HTTP API shows all values of a key, keeps conditions, and reaches only the map that is named', async () => {
+    const api = await TestApi.open()
+    const notes = api.troupe.map(defineMap<string>('notes', { consistency: 'eventual', merge: 'keep-both' }))
+    await notes.set('a', 'read')
+    const { context = '' } = (await notes.get('a')) ?? {}
+    await notes.set('a', 'unread')
+    const all = { value: 'unread', others: ['read'] }
+    expect(await api.get('GET /api/value', '?map=notes&kind=eventual&key=a')).toMatchObject(all)
+    expect((await api.get('GET /api/entries', '?map=notes&kind=eventual&payloads=true')).items).toMatchObject([all])
+    for (const place of ['notes', 'notes@shop&kind=eventual', 'notes&kind=eventual&ifRevision=0']) {
+      expect(await api.ask(`PUT /api/value?key=a&map=${place}`, { body: 2 })).toMatchObject({ status: 400 })
+      expect(await api.ask(`DELETE /api/value?key=a&map=${place}`)).toMatchObject({ status: 400 })
+    }
+    expect(await api.ask('GET /api/entries?map=notes')).toMatchObject({ status: 400 })
+    await api.get('PUT /api/value', `?map=notes&kind=eventual&key=a&context=${context}`, '"new"')
+    expect((await notes.get('a'))?.values).toEqual(['new', 'unread'])
+  })
+
   test('the HTTP API lists each key of a map with the given prefix once, and shows values only if the request asks for them', async () => {
     const keys = ['a', 'b/1', 'b/2', 'b/3', 'c']
     for (const key of keys) await api.troupe.map(users).set(key, `value of ${key}`)

@@ -1,26 +1,34 @@
 /** Reads, deletes and finds the keys of maps that are sharded by ranges. */
 
+import { isTroupeError } from '../../../base/error.ts'
 import { boundsOf } from '../../../base/key-interval.ts'
 import { compareKeys } from '../../../base/key-order.ts'
+import type { Millis } from '../../../base/time.ts'
 import { COMMAND, type Page, type ScanQuery } from '../../../command/command.ts'
 import { partsOf } from '../../../sharding/ranges.ts'
+import { allEnded, inSteps, type Step } from '../../contract/steps.ts'
 import type { CallOptions, KeyRange, ScanOptions } from '../../contract.ts'
 import { type Bodies, commandVerb } from '../route/body.ts'
 import { Moved, Operation, RANGES_READY, READY } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
+import type { WatchedPlace } from '../stream/spread.ts'
 import { FirstRange } from './first-range.ts'
 import { despiteMoves } from './moving.ts'
 import { readPage } from './page.ts'
 import type { Pages } from './paged.ts'
+import { DELETE } from './record.ts'
 import { missingOf, PAGE_BYTES, PAGE_ENTRIES, type RangePage } from './scan.ts'
 
-/** How often a map is cleared while others write to it. */
-const MOST_ROUNDS = 10
+/** How long a watch that begins waits for the revision of a shard whose keys it does not watch. */
+const REVISION_MS: Millis = 1000
+const ALL: KeyRange = { from: '', until: '' }
 const CLEAR = commandVerb(COMMAND.clear)
 
 export class RangedMaps {
   readonly #router: Router
   readonly #firstRange: FirstRange
+  /** The questions for the revisions of shards that are under way. Watches that begin together share them. */
+  readonly #asked = new Map<number, Promise<number | undefined>>()
 
   constructor(router: Router) {
     this.#router = router
@@ -66,25 +74,70 @@ export class RangedMaps {
     }
   }
 
-  /** Deletes all keys of a map, and resolves with their number. */
+  /** Deletes all keys of a map, and resolves with their number. Each shard is cleared once, so later writes stay. */
   async clear(bodies: Bodies, map: string, options: CallOptions): Promise<number> {
     await this.#afterWrites(map, options)
     await this.whenReady(options)
+    const parts = await despiteMoves(this.#router.options, options, () =>
+      Promise.all(
+        partsOf(this.#router.lanes.ranges, { map, ...ALL }).map(async (part) => {
+          const place = { map, ...boundsOf(map, part), shard: part.shard }
+          return { ...place, revision: await this.#revision(place, options) }
+        }),
+      ),
+    )
     const value = bodies.write((writer) => writer.text(map))
-    let count = 0
-    // Keys that move to another shard meanwhile can miss the command. So repeat it until there are none.
-    for (let round = 0; round < MOST_ROUNDS; round++) {
-      for (const { shard } of partsOf(this.#router.lanes.ranges, { map, from: '', until: '' })) {
-        try {
-          count += (await this.#router.submit(new Operation(CLEAR, { shard, value }), options)).revision
-        } catch (error) {
-          if (!(error instanceof Moved)) throw error
-        }
+    const clear = async (shard: number): Promise<number> =>
+      (await this.#router.submit(new Operation(CLEAR, { shard, value }), options).catch(ignoreMoved))?.revision ?? 0
+    return inSteps(async (step) => {
+      const counts = await allEnded([...new Set(parts.map(({ shard }) => shard))].map((shard) => step(clear(shard))))
+      for (const part of parts) {
+        const hasMoved = (await this.#revision(part, options).catch(ignoreMoved)) === undefined
+        if (hasMoved) counts.push(await this.#deleteOlder(part, options, step))
       }
-      const first = await this.scan(map, { from: '', until: '' }, { ...options, reverse: false, limit: 1 }).next()
-      if (first.done === true) break
+      return counts.reduce((total, count) => total + count, 0)
+    })
+  }
+
+  /** Deletes the keys that have missed a `clear` because they moved: those that have not changed since `revision`. */
+  async #deleteOlder(
+    { map, from, until, revision }: WatchedPlace & { readonly revision: number },
+    options: CallOptions,
+    step: Step,
+  ): Promise<number> {
+    let count = 0
+    const all = { ...options, reverse: false, limit: Number.POSITIVE_INFINITY }
+    for await (const entries of this.scan(map, { from, until }, all)) {
+      const deletions = entries
+        .filter((entry) => entry.revision <= revision)
+        .map(async ({ key, revision: ifRevision }) => {
+          try {
+            await step(this.#router.submit(new Operation(DELETE, { map, key, ifRevision }), options))
+            count++
+          } catch (error) {
+            if (!isTroupeError(error, 'CONFLICT')) throw error
+          }
+        })
+      await allEnded(deletions)
     }
     return count
+  }
+
+  /** Resolves with the present revision of a shard; with undefined if the shard does not answer soon. */
+  revisionOf(place: WatchedPlace): Promise<number | undefined> {
+    const asked =
+      this.#asked.get(place.shard) ??
+      this.#revision(place, { timeout: REVISION_MS })
+        .catch(() => undefined)
+        .finally(() => this.#asked.delete(place.shard))
+    this.#asked.set(place.shard, asked)
+    return asked
+  }
+
+  /** Resolves with the present revision of a shard. Rejects with `Moved` if the shard does not have these keys. */
+  async #revision({ shard, map, from, until }: WatchedPlace, options: CallOptions): Promise<number> {
+    const query = { map, from, until, reverse: false, limit: 1, byteLimit: PAGE_BYTES }
+    return (await readPage(this.#router, shard, query, options)).revision
   }
 
   /** Reads the next entries of a range from the first of its shards, which may have none; undefined for an empty range. */
@@ -123,6 +176,10 @@ export class RangedMaps {
     operation.ordered = this.#router.order.keysOf(map)
     return this.#router.submit(operation, options)
   }
+}
+
+function ignoreMoved(error: unknown): undefined {
+  if (!(error instanceof Moved)) throw error
 }
 
 /**

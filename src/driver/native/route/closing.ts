@@ -2,10 +2,13 @@
 
 import type { Millis } from '../../../base/time.ts'
 import type { Admission } from './admission.ts'
+import type { Backoff } from './backoff.ts'
 import { closedError, closeError } from './failure.ts'
+import type { Lanes } from './lanes.ts'
 import type { Links } from './links.ts'
 import type { Operation } from './operation.ts'
 import type { RouterOptions, Subscriber } from './router-options.ts'
+import type { Sessions } from './sessions.ts'
 
 /** How long a closing driver waits until the cluster has confirmed the end of its leases. */
 const CLOSE_TIMEOUT_MS: Millis = 1000
@@ -15,8 +18,10 @@ interface ClosingPorts extends Pick<RouterOptions, 'clock' | 'scheduler' | 'fail
   readonly links: Links
   readonly subscribers: ReadonlySet<Subscriber>
   reject(operation: Operation<unknown>, error: unknown): void
-  /** Ends the pauses and the sessions of all shards. */
-  endLanes(): void
+  readonly lanes: Lanes
+  readonly sessions: Sessions
+  /** The pause of operations whose keys move. */
+  readonly replacing: Backoff
 }
 
 export class Closing {
@@ -42,6 +47,16 @@ export class Closing {
     this.#shut?.()
   }
 
+  /** Ends the pauses and the sessions of all shards. */
+  #endLanes(): void {
+    const { lanes, sessions, links, replacing } = this.#ports
+    replacing.cancel()
+    for (const lane of lanes.all) {
+      lane.pause?.cancel()
+      sessions.end(lane, lane.openLink ?? links.any())
+    }
+  }
+
   #close(closed: () => void): void {
     const { admission, links, subscribers, clock, scheduler, failed } = this.#ports
     const abandon = (operation: Operation<unknown>): void =>
@@ -56,7 +71,7 @@ export class Closing {
       this.isShut = true
       for (const operation of admission.operations()) abandon(operation)
       admission.stop()
-      this.#ports.endLanes()
+      this.#endLanes()
       links.close()
       closed()
     }

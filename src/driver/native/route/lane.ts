@@ -75,14 +75,16 @@ export class Lane {
     return this.openLink.node !== this.owner.leader || this.owner.leader === from
   }
 
-  /** Notes which group owns the shard, and who leads it. */
-  follow(owner: ShardOwner): void {
-    this.owner = owner
+  /** Notes which group owns the shard, and who leads it. Returns whether that is a new leader. */
+  follow(owner: ShardOwner): boolean {
+    const term = this.termOf(owner)
+    this.owner = owner.leader === '' ? { ...owner, term } : owner
     const { copies } = owner
     if (copies > 0 && copies !== this.receipt.copies) this.receipt = { ...this.receipt, copies }
+    return owner.leader !== '' && owner.term > term
   }
 
-  /** Notes that an operation was sent over this link. Writes that are sent only once have no order. */
+  /** Notes that an operation was sent over this link. `Waves` orders the writes that are sent only once. */
   sent({ verb, number, requestId }: Operation<unknown>, link: Link): void {
     if (!verb.isWrite || verb.isSentOnce === true || number < this.#lastCall) return
     this.#lastLink = link

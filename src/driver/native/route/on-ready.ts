@@ -1,5 +1,6 @@
-/** Lets a stream begin as soon as the shards are known. */
+/** Lets a stream or a write begin as soon as the shards are known. */
 
+import type { CallOptions } from '../../contract.ts'
 import { Operation, READY } from './operation.ts'
 import type { Router } from './router.ts'
 
@@ -8,9 +9,10 @@ export function onReady(
   router: Pick<Router, 'admit'>,
   ready: (shards: readonly number[]) => void,
   failed: (error: unknown) => void,
+  options: CallOptions = { timeout: Number.POSITIVE_INFINITY },
 ): void {
   const operation = new Operation(READY, {})
   operation.resolve = ready
   operation.reject = failed
-  router.admit(operation, { timeout: Number.POSITIVE_INFINITY })
+  router.admit(operation, options)
 }

@@ -104,7 +104,11 @@ export interface Carrier {
 export interface LazyRequest {
   /** About how many bytes the request has. */
   readonly length: number
-  encode(writer: ByteWriter, startedAt: Millis): void
+  encode(writer: ByteWriter): void
+  /** Called before the request is sent as the first of a wave; see `Waves`. */
+  lead(): void
+  /** Joins the wave of an earlier request. Returns false if it is too late for that. */
+  follow(first: LazyRequest | undefined): boolean
 }
 
 /** The parts of an operation that its verb reads. All have the same shape: unused parts keep their defaults. */

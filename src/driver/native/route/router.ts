@@ -11,6 +11,7 @@ import { isOtherCluster, type ShardOwner, type Topology } from '../../../wire/to
 import type { CallOptions } from '../../contract.ts'
 import { Admission } from './admission.ts'
 import { Backoff, MOVE_GROWTH } from './backoff.ts'
+import type { BatchPorts } from './batch.ts'
 import { Bundler } from './bundle.ts'
 import { Closing } from './closing.ts'
 import { closedError, readRefusal, replacedCluster, timeoutError, unknownOutcome } from './failure.ts'
@@ -22,6 +23,7 @@ import { detach, inOrder, Operation, RANGES_READY, READY, SendAgain, takeAll, wa
 import { OperationMeters } from './operation-meters.ts'
 import type { RouterOptions, Subscriber } from './router-options.ts'
 import { Sessions } from './sessions.ts'
+import { Waves } from './waves.ts'
 import { WriteOrder } from './write-order.ts'
 
 /** How often in a row a node may name another one as the leader before the operation pauses. */
@@ -43,6 +45,7 @@ export class Router implements LinkHandler {
   readonly bundler: Bundler
   readonly #admission: Admission
   readonly #links: Links
+  readonly #waves: Waves
   readonly lanes: Lanes = new Lanes()
   /** Operations that wait for the topology. */
   readonly #waiting = new Set<Operation<unknown>>()
@@ -56,12 +59,14 @@ export class Router implements LinkHandler {
     this.sessions = new Sessions(options)
     this.meters = options.meters && new OperationMeters(options.meters, options.clock)
     this.invariants = options.meters && new Invariants(options.meters, options.log)
-    this.order = new WriteOrder(options, {
+    const ports: BatchPorts = {
       admit: (transaction) => this.#admission.add(transaction, Number.POSITIVE_INFINITY),
       send: (operation) => this.#place(operation),
       settle: (operation, answer) => this.#settle(operation, answer),
       reject: (operation, error) => this.reject(operation, error),
-    })
+    }
+    this.order = new WriteOrder(options, ports)
+    this.#waves = new Waves({ ...ports, scheduler: options.scheduler })
     this.bundler = new Bundler({
       ...options,
       isOn: () => this.sessions.level >= CORRECTED_LEVEL && !this.isClosed,
@@ -85,7 +90,9 @@ export class Router implements LinkHandler {
       links: this.#links,
       subscribers: this.subscribers,
       reject: (operation, error) => this.reject(operation, error),
-      endLanes: () => this.#endLanes(),
+      lanes: this.lanes,
+      sessions: this.sessions,
+      replacing: this.#replacing,
     })
     this.#dial()
   }
@@ -179,14 +186,6 @@ export class Router implements LinkHandler {
     return this.#closing.begin()
   }
 
-  #endLanes(): void {
-    this.#replacing.cancel()
-    for (const lane of this.lanes.all) {
-      lane.pause?.cancel()
-      this.sessions.end(lane, lane.openLink ?? this.#links.any())
-    }
-  }
-
   leaving(): void {
     this.bundler.send()
   }
@@ -205,10 +204,12 @@ export class Router implements LinkHandler {
     }
     operation.source?.answered()
     this.lanes.of(operation).answered()
+    if (operation.verb.isSentOnce === true) this.#waves.answered(operation)
     this.#settle(operation, answer)
   }
 
   notAnswered(link: Link, operation: Operation<unknown>, reply: Reply): void {
+    this.#waves.refused(operation)
     if (reply.status === REPLY.notLeader) {
       const leader = new ByteReader(reply.bytes).text()
       detach(operation)
@@ -263,6 +264,7 @@ export class Router implements LinkHandler {
     this.#links.renew(link)
     this.#links.tryAnother()
     if (this.#links.any()?.isSilent !== false) return
+    this.#waves.abandon(link)
     for (const operation of link.operations()) {
       if (operation.verb.isSentOnce === true) continue
       operation.isExposed = true
@@ -298,29 +300,28 @@ export class Router implements LinkHandler {
 
   /** Finds the shard of a new operation, and sends it there. */
   #place(operation: Operation<unknown>): void {
-    if (operation.verb.isForAnyNode === true) {
-      this.#dispatch(operation, this.lanes.anywhere)
-      return
-    }
-    if (!this.lanes.isKnown) {
+    if (operation.verb.isForAnyNode === true) this.#follow(operation, this.lanes.anywhere)
+    else if (!this.lanes.isKnown) {
       operation.isLeaderless = this.#links.open.some(({ node }) => node !== '')
       wait(operation, this.#waiting)
-      return
-    }
-    if (operation.verb === READY || operation.verb === RANGES_READY) {
+    } else if (operation.verb === READY || operation.verb === RANGES_READY) {
       if (operation.verb === READY || this.lanes.ranges.length > 0) this.#settle(operation, this.shards)
       else wait(operation, this.#waiting)
-      return
-    }
+    } else this.#toShard(operation)
+  }
+
+  #toShard(operation: Operation<unknown>): void {
     if (!operation.isBound) operation.shard = this.shardOf(operation.map, operation.key)
     const lane = this.lanes.at(operation.shard)
-    if (lane === undefined) {
-      if (operation.shard === NO_SHARD) wait(operation, this.#waiting)
-      else this.reject(operation, badArgument('the shard', 'a shard of this cluster', operation.shard))
-      return
-    }
-    operation.receipt = lane.receipt
-    // A write must not overtake earlier ones that wait for a connection or a leader.
+    if (lane !== undefined) {
+      operation.receipt = lane.receipt
+      this.#follow(operation, lane)
+    } else if (operation.shard === NO_SHARD) wait(operation, this.#waiting)
+    else this.reject(operation, badArgument('the shard', 'a shard of this cluster', operation.shard))
+  }
+
+  /** A write must not overtake earlier ones that wait for a connection or a leader. */
+  #follow(operation: Operation<unknown>, lane: Lane): void {
     if (operation.verb.isWrite && lane.parked.size > 0) this.#park(operation, lane)
     else this.#dispatch(operation, lane)
   }
@@ -333,6 +334,7 @@ export class Router implements LinkHandler {
       this.#park(operation, lane)
       return
     }
+    if (operation.verb.isSentOnce === true && this.#waves.holds(operation, link)) return
     const needsSession = operation.verb.isWrite && operation.verb.isSentOnce !== true
     if (needsSession && operation.source === undefined) lane.assignSession(operation, this.sessions)
     if (operation.source !== undefined) operation.acknowledged = operation.source.acknowledged
@@ -401,7 +403,7 @@ export class Router implements LinkHandler {
     const lane = this.lanes.of(operation)
     if (!error.isExpired) {
       if (error.isMoved) this.#replace(operation, error)
-      else this.#park(operation, lane)
+      else if (!this.#waves.takeBack(operation)) this.#park(operation, lane)
       return
     }
     if (operation.source !== undefined) operation.source.isRetired = true
@@ -421,13 +423,12 @@ export class Router implements LinkHandler {
    */
   #replace(operation: Operation<unknown>, moved: SendAgain): void {
     this.meters?.redirected(operation)
-    if (operation.isBound) {
-      this.reject(operation, moved)
-      return
+    if (operation.isBound) this.reject(operation, moved)
+    else {
+      operation.delay = 'its keys are moving to another shard'
+      wait(operation, this.#waiting)
+      this.#replacing.retry(() => this.#resume())
     }
-    operation.delay = 'its keys are moving to another shard'
-    wait(operation, this.#waiting)
-    this.#replacing.retry(() => this.#resume())
   }
 
   #settle(operation: Operation<unknown>, answer: unknown): void {
@@ -451,6 +452,7 @@ export class Router implements LinkHandler {
     operation.parked?.delete(operation)
     operation.parked = undefined
     this.#admission.ended(operation)
+    if (operation.verb.isSentOnce === true) this.#waves.ended(operation)
     if (operation.ordered !== undefined) this.order.ended(operation, operation.ordered)
     if (operation.source !== undefined && (isUnknown || operation.isExposed)) operation.source.hasUnknownOutcome = true
     if (!isUnknown) operation.source?.settle(operation.sequence)
@@ -469,12 +471,10 @@ export class Router implements LinkHandler {
   /** Stores what a node says about the leader of a shard. Returns whether there is a new leader. */
   #learn(lane: Lane, owner: ShardOwner | undefined, from: string): boolean {
     if (owner === undefined || !lane.believes(owner, from)) return false
-    const { leader } = owner
-    const term = lane.termOf(owner)
-    lane.follow(leader === '' ? { ...owner, term } : owner)
-    lane.link = this.options.direct ? this.#links.byNode(leader) : undefined
-    if (leader !== '' && lane.pause !== undefined) this.#unpark(lane)
-    return leader !== '' && owner.term > term
+    const isNew = lane.follow(owner)
+    lane.link = this.options.direct ? this.#links.byNode(owner.leader) : undefined
+    if (owner.leader !== '' && lane.pause !== undefined) this.#unpark(lane)
+    return isNew
   }
 
   /** Sends operations that wait for an old leader to the new leader, too: the old one may never answer. */

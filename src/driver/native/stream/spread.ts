@@ -4,9 +4,13 @@ import type { Selection } from '../../../command/change.ts'
 import { invalidCursor } from '../../cursor.ts'
 import { Cursor, readCursor } from './cursor.ts'
 
-/** The part of a watch in one shard. */
-export interface WatchPart extends Selection {
+/** Keys that lie in one shard. */
+export interface WatchedPlace extends Selection {
   readonly shard: number
+}
+
+/** The part of a watch in one shard. */
+export interface WatchPart extends WatchedPlace {
   /** The revision after which changes are reported; undefined means from now on. */
   readonly after: number | undefined
 }
@@ -17,6 +21,10 @@ export interface Spread {
   readonly parts: readonly WatchPart[]
   /** Notes that the consumer has taken all changes of a part up to a revision. */
   advance(part: WatchPart, revision: number): void
+  /** The keys of the map in other shards than those of the parts, if the cursor still needs their revisions. */
+  readonly unknown?: readonly WatchedPlace[]
+  /** Lets the cursor reach a revision for the keys of a shard that are not watched: a watch of them may resume from it. */
+  pass?(shard: number, revision: number): void
   /** Returns the parts that follow one whose shard has given away some of its keys; undefined if it goes on. */
   divide(part: WatchPart, through: number | undefined): readonly WatchPart[] | undefined
   /** The text from which another watch can go on. */

@@ -13,7 +13,7 @@ import type { Subscriber } from '../route/router-options.ts'
 import { align, joinOf } from './join.ts'
 import { RangeSpread } from './range-spread.ts'
 import { type Chunk, ShardWatch, type ShardWatchHandler } from './shard-watch.ts'
-import { HashSpread, type Spread, type WatchedRange, type WatchPart } from './spread.ts'
+import { HashSpread, type Spread, type WatchedPlace, type WatchedRange, type WatchPart } from './spread.ts'
 
 /**
  * How many bytes of changes may wait for the consumer, divided among the shards. Each shard may exceed its part by one
@@ -39,6 +39,8 @@ interface ResumingOptions extends WatchOptions {
 interface WatchPorts extends BackoffPorts {
   /** Resolves once the cluster has shards for range-sharded maps. */
   readonly ready?: () => Promise<void>
+  /** Resolves with the present revision of a range shard; with undefined if the shard does not answer. */
+  readonly revisionOf?: (place: WatchedPlace) => Promise<number | undefined>
 }
 
 interface Waiting {
@@ -55,8 +57,8 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
   readonly #waiting: Waiting[] = []
   /** The watches of the parts, in the order of `Spread.parts`. */
   #shards: readonly ShardWatch[] = []
-  /** The shards whose part of the watch was not open yet. */
-  readonly #missing = new Set<ShardWatch>()
+  /** The parts of the watch that were not open yet, and the other keys whose revisions the cursor still lacks. */
+  readonly #missing = new Set<ShardWatch | WatchedPlace>()
   /** The parts that have taken the place of others, and were not open yet. */
   readonly #moved = new WeakSet<ShardWatch>()
   #spread: Spread | undefined
@@ -183,7 +185,16 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
     this.#hashShards = shards
     this.#shards = this.#spread.parts.map((part) => this.#watchOf(part))
     for (const shardWatch of this.#shards) this.#missing.add(shardWatch)
+    for (const place of this.#spread.unknown ?? []) void this.#locate(place)
     for (const shardWatch of this.#shards) shardWatch.begin()
+  }
+
+  async #locate(place: WatchedPlace): Promise<void> {
+    this.#missing.add(place)
+    const revision = await this.#ports.revisionOf?.(place)
+    if (!this.#missing.delete(place) || this.#state !== 'open') return
+    if (revision !== undefined) this.#spread?.pass?.(place.shard, revision)
+    this.#stand()
   }
 
   #watchOf(part: WatchPart): ShardWatch {
@@ -195,6 +206,11 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
   /** Handles a part that is open for the first time. */
   #stood(from: ShardWatch): void {
     this.#spread?.advance(from.part, from.through)
+    if (this.#options.from === undefined) this.#spread?.pass?.(from.part.shard, from.through)
+    this.#stand()
+  }
+
+  #stand(): void {
     const { onStanding } = this.#options
     if (this.#missing.size === 0 && onStanding !== undefined) {
       Promise.resolve()
@@ -248,6 +264,7 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
     this.#taken++
     // The cursor is that of the change, not of the watch: a watch of other keys may resume from it.
     this.#spread?.advance(chunk.from.part, change.revision)
+    this.#spread?.pass?.(chunk.from.part.shard, change.revision)
     if (this.#taken === chunk.changes.length) {
       this.#chunks.shift()
       this.#taken = 0

@@ -23,6 +23,7 @@ function start(store: Store): PaxosRegisters {
     send: () => true,
     members: () => [self],
     isAlive: () => true,
+    unusedAt: () => 0,
     isFull: () => false,
     schedule: () => {},
     guard: (task) => task(),
