@@ -154,6 +154,7 @@ test.each(['range', 'directory', 'hash-range'] as const)(
     const { troupe } = scene.application()
     const definition = defineMap<number>('events', { sharding })
     const map = troupe.map(definition)
+    await scene.settled(map.set('a/first', 0))
     await scene.settled<unknown>(
       sharding === 'hash-range' ? troupe.resizeMap(definition, 2) : troupe.splitMap(definition, 'm/'),
     )

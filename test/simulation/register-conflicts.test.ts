@@ -92,7 +92,8 @@ test('the HTTP API settles the conflicts of registers within a `crdt` value', as
   const seen = { context: items[0]?.context }
   expect(await settle('/title', '"News"', seen)).toMatchObject({ status: 200, body: { changed: 2 } })
   expect(await settle(NOTE, '"outdated"', seen)).toMatchObject({ status: 409 })
-  expect(await settle(NOTE, '"both"', { map: 'posts@home' })).toMatchObject({ status: 200, body: { changed: 2 } })
+  expect(await settle(NOTE, '"both"', { map: 'posts@home' })).toMatchObject({ status: 400 })
+  expect(await settle(NOTE, '"both"')).toMatchObject({ status: 200, body: { changed: 2 } })
   expect(await settle('/title', '"Later"')).toMatchObject({ status: 404 })
   await expectSettled()
 })
