@@ -29,6 +29,7 @@ import { IMAGE_CANARIES } from './image-canaries.mjs'
 import { LARGE_CANARIES } from './large-canaries.mjs'
 import { LIFETIME_CANARIES } from './lifetime-canaries.mjs'
 import { FOUNDING_CANARIES } from './loss-founding-canaries.mjs'
+import { LOSS_MAPS_CANARIES } from './loss-maps-canaries.mjs'
 import { LOSS_MESSAGES_CANARIES } from './loss-messages-canaries.mjs'
 import { LOSS_OWNER_CANARIES } from './loss-owner-canaries.mjs'
 import { LOSS_RESCUE_CANARIES } from './loss-rescue-canaries.mjs'
@@ -78,6 +79,7 @@ export const CANARIES = [
   ...LOSS_RESCUE_CANARIES,
   ...RANGE_CANARIES,
   ...REGISTER_CANARIES,
+  ...LOSS_MAPS_CANARIES,
   ...CLIENT_FAULTS,
   ...CREDIT_FAULTS,
   ...DIRECTORIES_FAULTS,

@@ -41,7 +41,7 @@ test.each([1, 2, 3])('more nodes than a cluster needs form exactly one under the
   expect((await simulateFounding(seed)).failure, `npm run sim -- --workload founding --seed ${seed}`).toBeUndefined()
 })
 
-test.each([7, 8])('the memory driver and the engine answer the random calls of seed %i alike', async (seed) => {
+test.each([7, 8, 9])('the memory driver and the engine answer the random calls of seed %i alike', async (seed) => {
   const found = await compare(drawProgram(seed, 25))
   expect(found && describeDifference(found)).toBeUndefined()
 })

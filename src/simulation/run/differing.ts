@@ -19,6 +19,7 @@ import { SimulatedCluster } from '../cluster/cluster.ts'
 import { Actor, Consumers, Memories } from '../workload/mixed/actor.ts'
 import { contentsOf } from '../workload/mixed/contents.ts'
 import { Habits } from '../workload/mixed/habits.ts'
+import { KindCalls } from '../workload/mixed/kind-calls.ts'
 import { act } from '../workload/mixed/troupe-calls.ts'
 import { Computer } from '../world/computer.ts'
 import { drawScenario, QUIET } from '../world/scenario.ts'
@@ -68,6 +69,9 @@ const TIMINGS: readonly Timing[] = [
 ]
 /** The share of slots (groups of calls) with a crash. */
 const CRASHES = 0.15
+
+/** Each seed that this number divides makes only calls on maps, of every kind. */
+const MAPS_EVERY = 9
 
 /** The sizes of payloads and their pieces, as in production. */
 const SIZES = { whole: VALUE_LIMIT_BYTES, piece: 120 * 1024 } as const
@@ -293,6 +297,7 @@ class Side {
   readonly #computer: Computer
   readonly #actor: Actor
   readonly #normalizer = new Normalizer()
+  readonly #kinds: KindCalls | undefined
   #texts: string[] = []
   #answers: string[] = []
   #news: string[] = []
@@ -318,6 +323,7 @@ class Side {
       broken: (text: string) => void this.#answers.push(`the ${name} driver breaks a promise: ${text}`),
     }
     this.#actor = new Actor(parts, random)
+    this.#kinds = seed % MAPS_EVERY === 0 ? new KindCalls() : undefined
   }
 
   /** Makes these calls, one every `everyMs`. Without calls, reads everything that is left instead. */
@@ -353,7 +359,8 @@ class Side {
     const number = ++this.#made
     let end: unknown
     try {
-      end = await act(this.#actor.drawing(random))
+      const actor = this.#actor.drawing(random)
+      end = await (this.#kinds === undefined ? act(actor) : this.#kinds.act(actor))
     } catch (error) {
       end = error
     }

@@ -18,6 +18,7 @@ import { entityWorkload } from '../workload/entity.ts'
 import { eventualWorkload } from '../workload/eventual.ts'
 import { lifetimeWorkload } from '../workload/lifetime.ts'
 import { lockWorkload } from '../workload/lock.ts'
+import { mapsWorkload } from '../workload/maps.ts'
 import { mixedWorkload } from '../workload/mixed.ts'
 import { queueWorkload } from '../workload/queue.ts'
 import { rangeWorkload } from '../workload/range.ts'
@@ -71,6 +72,7 @@ export const WORKLOADS = [
   'backup',
   'removal',
   'bank',
+  'maps',
 ] as const
 /** The name of a workload. */
 export type WorkloadName = (typeof WORKLOADS)[number]
@@ -96,6 +98,7 @@ const MAKERS: Readonly<Record<WorkloadName, (ports: WorkloadPorts) => Workload>>
   range: rangeWorkload,
   tenant: tenantWorkload,
   backup: backupWorkload,
+  maps: mapsWorkload,
   removal: removalWorkload,
 }
 
