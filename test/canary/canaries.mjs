@@ -28,6 +28,7 @@ import { FAULTS as WORKERS_FAULTS } from './fault/workers.mjs'
 import { IMAGE_CANARIES } from './image-canaries.mjs'
 import { LARGE_CANARIES } from './large-canaries.mjs'
 import { LIFETIME_CANARIES } from './lifetime-canaries.mjs'
+import { LOSS_ACTORS_CANARIES } from './loss-actors-canaries.mjs'
 import { FOUNDING_CANARIES } from './loss-founding-canaries.mjs'
 import { LOSS_MAPS_CANARIES } from './loss-maps-canaries.mjs'
 import { LOSS_MESSAGES_CANARIES } from './loss-messages-canaries.mjs'
@@ -49,6 +50,7 @@ import { WATCH_CANARIES } from './watch-canaries.mjs'
 
 export const CANARIES = [
   ...ACTOR_CANARIES,
+  ...LOSS_ACTORS_CANARIES,
   ...BACKUP_CANARIES,
   ...COLD_CANARIES,
   ...IMAGE_CANARIES,

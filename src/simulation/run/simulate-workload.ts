@@ -8,6 +8,7 @@ import { SimulatedCluster } from '../cluster/cluster.ts'
 import { Programs } from '../cluster/program.ts'
 import { ProgramNemesis } from '../cluster/program-nemesis.ts'
 import { Nemesis } from '../fault/nemesis.ts'
+import { actorWorkload } from '../workload/actor.ts'
 import { backupWorkload } from '../workload/backup.ts'
 import { bankWorkload } from '../workload/bank.ts'
 import { deletionWorkload } from '../workload/deletion.ts'
@@ -73,6 +74,7 @@ export const WORKLOADS = [
   'removal',
   'bank',
   'maps',
+  'actor',
 ] as const
 /** The name of a workload. */
 export type WorkloadName = (typeof WORKLOADS)[number]
@@ -100,6 +102,7 @@ const MAKERS: Readonly<Record<WorkloadName, (ports: WorkloadPorts) => Workload>>
   backup: backupWorkload,
   maps: mapsWorkload,
   removal: removalWorkload,
+  actor: actorWorkload,
 }
 
 /** The workload and the seed of a simulated run, and settings that replace those drawn from the seed. */
@@ -138,6 +141,9 @@ export interface WorkloadResult {
 
 /** The workloads whose programs expect refused calls. */
 const REFUSED: ReadonlySet<WorkloadName> = new Set(['mixed', 'emptied', 'queue', 'topic'])
+
+/** The faults of nodes in three of four seeds of the workload `actor`. */
+const ACTOR_FAULTS: readonly (readonly FaultKind[])[] = [[], ['restart'], ['restart']]
 
 /** How long a run lasts before the first fault. */
 const CALM_MS: Millis = 2000
@@ -211,12 +217,14 @@ function adapt(drawn: Scenario, options: WorkloadOptions, random: SeededRandom):
   const isQuiet = (drawn.faults.length === 0 || workload === 'deploy') && random.next() < 0.5
   if (workload === 'queue' && drawn.nodes > 2 && random.next() < 0.4) more.push(PIECE_FAULT)
   if ((workload === 'lock' || workload === 'share') && random.next() < 0.4) more.push(EXILE_FAULT)
+  // Links between programs must outlast orderly restarts of nodes, but not all other faults.
+  const ofNodes = workload === 'actor' && faults === undefined ? ACTOR_FAULTS[random.below(4)] : undefined
   // Draw this last, so that small limits do not change the rest of the scenario.
   const isSmall = options.small ?? (faults === undefined && random.next() < 0.3)
-  const isFlawless = workload === 'deploy' && (faults?.length === 0 || (faults === undefined && isQuiet))
+  const isFlawless = ofNodes !== undefined || (workload === 'deploy' && (faults?.length === 0 || (faults === undefined && isQuiet)))
   return {
     ...drawn,
-    faults: faults ?? (isQuiet ? [] : [...drawn.faults, ...more]),
+    faults: faults ?? (isQuiet ? [] : [...(ofNodes ?? drawn.faults), ...more]),
     virtualSeconds: virtualSeconds ?? Math.ceil(drawn.virtualSeconds / 2),
     network: isFlawless ? { ...QUIET, delayMs: drawn.network.delayMs } : { ...drawn.network, mode: 'stream' },
     ...(workload === 'backup' ? { compareMs: COMPARE_MS } : {}),

@@ -20,6 +20,8 @@ export class Computer implements Clock, Scheduler, EventOwner {
   #isPaused = false
   /** How many calls of `block` have not ended. */
   #blocks = 0
+  /** The input that was sent to a blocked event loop. Node runs its timers first when the block ends. */
+  readonly #input = new WeakSet<() => void>()
   readonly #threads: Computer[] = []
   #busyUntil: Millis = 0
 
@@ -72,6 +74,7 @@ export class Computer implements Clock, Scheduler, EventOwner {
 
   /** Runs a task on this computer at an exact virtual time. */
   atTrue(at: Millis, task: () => void): Timer {
+    if (this.#blocks > 0) this.#input.add(task)
     return this.#queue.schedule(at, task, this)
   }
 
@@ -131,7 +134,8 @@ export class Computer implements Clock, Scheduler, EventOwner {
     if (this.#isPaused || this.#blocks > 0) return
     const held = this.#held ?? []
     this.#held = undefined
-    for (const task of held) this.defer(task)
+    for (const task of held) if (!this.#input.has(task)) this.defer(task)
+    for (const task of held) if (this.#input.has(task)) this.defer(task)
   }
 
   /** Turns the computer off, so that it runs no tasks any more. */

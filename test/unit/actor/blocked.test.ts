@@ -46,13 +46,12 @@ test('each kind of wait accepts a reply that it finds only after its event loop 
       () => [name],
     ),
   )
-  const computer = cluster.computerOf(driver)
-  computer.pause()
+  await cluster.run(0.01)
+  void cluster.computerOf(driver).block(900)
   there?.send('hello')
   far.queue(jobs).work(() => 1)
   const done = Promise.all([held.release(), far.latch('go', 1).countDown()])
   await cluster.run(900)
-  computer.resume()
   await done
   expect((await settled(Promise.all(ends))).flat()).toEqual([])
 })
