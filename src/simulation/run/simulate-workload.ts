@@ -221,7 +221,8 @@ function adapt(drawn: Scenario, options: WorkloadOptions, random: SeededRandom):
   const ofNodes = workload === 'actor' && faults === undefined ? ACTOR_FAULTS[random.below(4)] : undefined
   // Draw this last, so that small limits do not change the rest of the scenario.
   const isSmall = options.small ?? (faults === undefined && random.next() < 0.3)
-  const isFlawless = ofNodes !== undefined || (workload === 'deploy' && (faults?.length === 0 || (faults === undefined && isQuiet)))
+  const isFlawless =
+    ofNodes !== undefined || (workload === 'deploy' && (faults?.length === 0 || (faults === undefined && isQuiet)))
   return {
     ...drawn,
     faults: faults ?? (isQuiet ? [] : [...(ofNodes ?? drawn.faults), ...more]),

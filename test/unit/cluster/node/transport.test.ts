@@ -3,6 +3,9 @@ import type { GroupId, NodeId } from '../../../../src/base/identity.ts'
 import type { NodeLiveness } from '../../../../src/cluster/node/liveness.ts'
 import { Transport, type TransportHandler } from '../../../../src/cluster/node/transport.ts'
 import type { Network } from '../../../../src/host/port.ts'
+import { defineQueue } from '../../../../src/message/queue.ts'
+import { defineTopic } from '../../../../src/message/topic.ts'
+import { createTroupe } from '../../../../src/runtime/open-troupe.ts'
 import { FRAME } from '../../../../src/wire/request.ts'
 import { TestCluster } from '../cluster.ts'
 import { SlowIntroductions } from '../slow-introductions.ts'
@@ -65,26 +68,30 @@ test('a node disconnects a peer that it does not trust yet and that sends more t
   expect(connected).toEqual([true, true, false])
 })
 
-test('a watch begins although its node forwards it before the leader trusts that node', async () => {
+test('a watch, a consumer and a subscription begin although their node forwards them before the leader trusts that node', async () => {
   const introductions = new SlowIntroductions()
   const cluster = new TestCluster(['n1', 'n2', 'n3'], 1, { network: introductions.network })
   await cluster.run(4000)
   const leader = cluster.nodes[0]?.groups.get(1 as GroupId)?.leader ?? ''
   const slow = leader === 'n1' ? 'n2' : 'n1'
   introductions.begin(cluster, (node) => (node === slow ? 20 : 0))
-  const { maps, watches } = cluster.applicationAt(slow)
-  await Promise.all([maps.set('m', 'k', Uint8Array.of(1), {}), cluster.run(500)])
+  const driver = cluster.applicationAt(slow)
+  const computer = cluster.computerOf(driver)
+  const troupe = createTroupe({ driver, clock: computer, scheduler: computer, random: cluster.random.fork() })
+  const [queue, topic] = [troupe.queue(defineQueue('jobs')), troupe.topic(defineTopic('news'))]
+  await Promise.all([queue.send(1), topic.publish(1), cluster.run(500)])
   cluster.events.length = 0
   cluster.network.hangUp(slow as NodeId, leader as NodeId)
   while (cluster.events.filter(({ type }) => type === 'connected').length < 2) await cluster.run(1)
   await cluster.run(2)
-  let hasBegun = false
-  const onStanding = (): void => {
-    hasBegun = true
-  }
-  void watches.watch('m', { from: '', until: '' }, { onStanding })[Symbol.asyncIterator]().next()
+  const begun = new Set<string>()
+  const onStanding = (): void => void begun.add('watch')
+  void driver.watches.watch('m', { from: '', until: '' }, { onStanding })[Symbol.asyncIterator]().next()
+  queue.work(() => void begun.add('consumer'))
+  const batches = topic.subscribe({ from: 'earliest' })[Symbol.asyncIterator]()
+  void batches.next().then(() => begun.add('subscription'))
   await cluster.run(8000)
-  expect(hasBegun).toBe(true)
+  expect(begun).toEqual(new Set(['watch', 'consumer', 'subscription']))
 })
 
 test('a node confirms requests later if its connection has no room, although the peer can send no further request', () => {
