@@ -1,11 +1,13 @@
 /** The messages from a program's thread to its deputy. The deputy sends only one: that it is ready. */
 
 import type { MessagePort } from 'node:worker_threads'
-import type { Errand } from '../../driver/native/deputy/deputy.ts'
-import type { ClientSettings } from '../client-driver.ts'
+import type { Errand } from '../../driver/native/route/deputy.ts'
+import type { CredentialSettings } from '../network/credentials.ts'
 
 /** How a deputy in a thread of its own reaches the cluster: as a client, or through the door of a data directory. */
-export type Way = ClientSettings | { readonly directory: string }
+export type Way =
+  | (CredentialSettings & { readonly connect: readonly string[]; readonly cluster: string | undefined })
+  | { readonly directory: string }
 
 /** The data with which the thread of a deputy starts. */
 export interface DeputyData {

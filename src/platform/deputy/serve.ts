@@ -3,7 +3,7 @@
 import type { MessagePort } from 'node:worker_threads'
 import { SeededRandom } from '../../base/random.ts'
 import type { Millis } from '../../base/time.ts'
-import { runErrand } from '../../driver/native/deputy/errand.ts'
+import { runErrand } from '../../driver/native/lease/errand.ts'
 import { Router } from '../../driver/native/route/router.ts'
 import type { RouterOptions } from '../../driver/native/route/router-options.ts'
 import type { Channel } from '../../wire/channel.ts'

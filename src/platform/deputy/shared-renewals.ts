@@ -2,12 +2,12 @@
 
 import { hrtime } from 'node:process'
 import type { Clock, Millis } from '../../base/time.ts'
-import type { Renewals } from '../../driver/native/deputy/deputy.ts'
+import type { Renewals } from '../../driver/native/route/deputy.ts'
 
 const CELL = { sentAt: 0, answeredAt: 1, deputyAt: 2, isEnded: 3 } as const
 const NANOS = 1e6
 /** The clock that all threads have in common. Fake timers that a test installs later do not replace it. */
-const { bigint: processNanos } = hrtime
+const processNanos = hrtime.bigint.bind(hrtime)
 
 /**
  * Converts times between the clock of this thread and that of the process. A thread may be interrupted between the two

@@ -1,8 +1,8 @@
 /** The deputy of a simulated program: another thread of its computer, which starts when it is first needed. */
 
 import type { Millis } from '../../base/time.ts'
-import type { Deputy, Errand, Renewals } from '../../driver/native/deputy/deputy.ts'
-import { runErrand } from '../../driver/native/deputy/errand.ts'
+import { runErrand } from '../../driver/native/lease/errand.ts'
+import type { Deputy, Errand, Renewals } from '../../driver/native/route/deputy.ts'
 import { Router } from '../../driver/native/route/router.ts'
 import type { RouterOptions } from '../../driver/native/route/router-options.ts'
 import type { Computer } from '../world/computer.ts'

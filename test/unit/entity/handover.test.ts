@@ -172,7 +172,10 @@ test('if the engine refuses the locks of entities, callers get its error, and en
   })
   const counter = defineEntity('counter', { state: () => 0, handlers: { add: (self) => ++self.state } })
   const one = open(counter).entity(counter, 'one')
-  await expect(until(one.add())).rejects.toBe(refusal)
+  await expect(until(one.add())).rejects.toMatchObject({
+    code: 'UNSUPPORTED',
+    message: "counter 'one': no locks today",
+  })
   refusal = undefined
   await pass(1500)
   expect(await until(one.add())).toBe(1)

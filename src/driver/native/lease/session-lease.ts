@@ -5,13 +5,13 @@ import { randomId } from '../../../base/random.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
 import { encodeGrant, encodeLease, LEASE_COMMAND } from '../../../command/lease.ts'
 import type { CallOptions } from '../../contract.ts'
-import type { Renewals } from '../deputy/deputy.ts'
-import { KEEP_ALIVE } from '../deputy/errand.ts'
 import type { BackoffPorts } from '../route/backoff.ts'
 import { type Bodies, commandVerb, type Done } from '../route/body.ts'
+import type { Renewals } from '../route/deputy.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import type { Subscriber } from '../route/router-options.ts'
+import { KEEP_ALIVE } from './errand.ts'
 
 const GRANT = commandVerb(LEASE_COMMAND.grant)
 /** A lease may be revoked twice, so the command needs no session and may be sent again. */

@@ -3,7 +3,7 @@ import type { Random } from '../../../base/random.ts'
 import type { TimePorts } from '../../../base/time.ts'
 import type { Log } from '../../../telemetry/log/log.ts'
 import type { Meters } from '../../../telemetry/metric/meters.ts'
-import type { Deputy } from '../deputy/deputy.ts'
+import type { Deputy } from './deputy.ts'
 import type { Connect } from './links.ts'
 
 export interface RouterOptions extends TimePorts {

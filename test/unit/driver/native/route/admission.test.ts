@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { KEEP_ALIVE } from '../../../../../src/driver/native/deputy/errand.ts'
+import { KEEP_ALIVE } from '../../../../../src/driver/native/lease/errand.ts'
 import { Admission } from '../../../../../src/driver/native/route/admission.ts'
 import { ASK } from '../../../../../src/driver/native/route/body.ts'
 import { Operation } from '../../../../../src/driver/native/route/operation.ts'

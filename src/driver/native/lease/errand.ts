@@ -4,9 +4,9 @@ import { ByteReader, ByteWriter } from '../../../base/bytes.ts'
 import { encodeLease } from '../../../command/lease.ts'
 import { OPERATION } from '../../../wire/request.ts'
 import { leaderVerb } from '../route/body.ts'
+import type { Errand, Renewals, Renewed } from '../route/deputy.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
-import type { Errand, Renewals, Renewed } from './deputy.ts'
 
 /** Extends a lease. The answer lists the lease if it does not exist any more. */
 export const KEEP_ALIVE: Verb<boolean> = {
