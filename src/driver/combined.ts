@@ -128,6 +128,11 @@ function connectionOf(engines: Engines, own: Driver | FacetDriver | undefined): 
     connect: async (options) => {
       await Promise.all(engines.map(async (engine) => engine.connect?.(options)))
     },
+    ping: async (options) => {
+      const ask = async (engine: Engines[number]): Promise<unknown> =>
+        engine.ping?.(options) ?? (engine === status ? undefined : engine.status?.(options))
+      await Promise.all(engines.map(ask))
+    },
     outcome: async (operationId, options) => {
       const answers = await Promise.allSettled(engines.map(async (engine) => engine.outcome?.(operationId, options)))
       let refusal: unknown

@@ -158,7 +158,10 @@ export interface DrainResult {
 
 /** A worker of a queue. It runs until it is drained or closed, by itself or with its Troupe. */
 export interface Worker extends AsyncDisposable {
-  /** Resolves when the worker has ended. Rejects if it can no longer read the queue; a warning reports that too. */
+  /**
+   * Resolves when the worker has ended. Rejects if it can no longer read the queue; the log and `troupe.health` report
+   * that too. An outage or a denial does not end a worker.
+   */
   readonly ended: Promise<void>
   /**
    * Takes no new messages, waits until handlers have finished or `timeout` milliseconds have passed (default 25,000),

@@ -10,6 +10,7 @@ import type { CompleteDriver } from '../driver/contract/complete.ts'
 import type { Log } from '../telemetry/log/log.ts'
 import type { HandlerMeters } from '../telemetry/metric/handler-meters.ts'
 import type { Tracer } from '../telemetry/trace/tracer.ts'
+import type { WorkerTroubles } from './worker-troubles.ts'
 
 /** A message that did not fit the schema of this process. */
 export interface Misfit {
@@ -36,6 +37,7 @@ export interface MessageParts extends WaitingParts {
   readonly workers: Set<Working>
   /** The messages that do not fit a schema of this process, by queue and id. */
   readonly misfits: Map<string, Misfit>
+  readonly troubles: WorkerTroubles
   readonly handlers?: HandlerMeters | undefined
   /** Makes spans. Undefined if this program cannot make any. */
   readonly tracer?: Tracer | undefined

@@ -12,6 +12,7 @@ import {
   invalidArgument,
   refuseUnknownOptions,
 } from '../base/argument.ts'
+import { DENIAL_MS } from '../base/denial.ts'
 import { isTroupeError, TroupeError } from '../base/error.ts'
 import { REQUEST_HEADER } from '../base/headers.ts'
 import { SENT_OPERATION } from '../base/known-outcome.ts'
@@ -48,6 +49,7 @@ import type { InspectedQueueMessage, MessageName } from './inspected-message.ts'
 import { MessageReader } from './message-reader.ts'
 import { checkDeduplicated, checkDueInTime, outgoingMessage, SEND_OPTIONS } from './outgoing.ts'
 import type { MessageParts } from './parts.ts'
+import { PatientConsumer } from './patient-consumer.ts'
 import type { QueueDefinition, RateLimit, SendOptions } from './queue.ts'
 import { receivedMessage, Unsettled } from './received.ts'
 import { decide } from './retry.ts'
@@ -193,9 +195,10 @@ export class QueueHandle<Value, Input> implements TroupeQueue<Value, Input> {
     const reader = new MessageReader(this.#definition, this.#parts, () => undefined)
     const signals = { ...(signal === undefined ? {} : { signal }), ...(draining === undefined ? {} : { draining }) }
     const consume = { ...signals, consumer, credit: prefetch, begins: true }
+    const start = (): AsyncIterable<Delivery> => this.#parts.driver.queues.consume(this.#queue, consume)
     const loop = (unsettled: Unsettled): AsyncIterable<ReceivedMessage<Value>> =>
       mapStream(
-        () => this.#parts.driver.queues.consume(this.#queue, consume),
+        () => new PatientConsumer(this.#parts, this.name, start, DENIAL_MS),
         (delivered) =>
           unsettled.isFull ? giveBack(delivered) : this.#received(delivered, { reader, unsettled }, attemptTimeout),
         orderlyEnd(this.#parts.ending),

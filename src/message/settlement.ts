@@ -3,6 +3,7 @@
  * once.
  */
 
+import { DENIAL_MS, Denials, isDenial } from '../base/denial.ts'
 import { isTroupeError, TroupeError } from '../base/error.ts'
 import type { Millis } from '../base/time.ts'
 import { NO_OPTIONS } from '../data/call.ts'
@@ -12,6 +13,8 @@ import type { MessageParts } from './parts.ts'
 
 const UNANSWERED = ['TIMEOUT', 'OUTCOME_UNKNOWN', 'NO_QUORUM', 'UNREACHABLE', 'OVERLOADED'] as const
 const AGAIN_MS: Millis = 200
+/** Stands for the queue of a delivery, which does not tell it. */
+const ANY_QUEUE = ''
 
 /**
  * Repeats `settle` until it is answered or the lease is over, since an unsettled message would wait for the end of its
@@ -29,13 +32,19 @@ export async function settleReliably(
   isPassing: (error: unknown) => boolean = () => false,
 ): Promise<void> {
   const doubts: TroupeError[] = []
+  let denials: Denials | undefined
   try {
     for (;;) {
       try {
         await settle()
         return
       } catch (error) {
-        if (!isTroupeError(error, ...UNANSWERED) && !isPassing(error)) throw error
+        if (isDenial(error)) {
+          denials ??= new Denials()
+          if (denials.note(parts.clock.now()) >= DENIAL_MS) throw error
+          const reason = `${error.code}: a worker may not settle a message, and tries again: ${error.message}`
+          parts.troubles.note(ANY_QUEUE, reason, parts.clock.now() + 5 * AGAIN_MS)
+        } else if (!isTroupeError(error, ...UNANSWERED) && !isPassing(error)) throw error
         if (isTroupeError(error, 'OUTCOME_UNKNOWN')) doubts.push(error)
       }
       await pause(parts, AGAIN_MS, delivered.lost)

@@ -24,6 +24,7 @@ import { HandlerRun } from './handler-run.ts'
 import { HandlerTrace } from './handler-trace.ts'
 import { MessageReader } from './message-reader.ts'
 import type { MessageParts } from './parts.ts'
+import { PatientConsumer } from './patient-consumer.ts'
 import type { QueueDefinition, QueueMessage } from './queue.ts'
 import { decide } from './retry.ts'
 import { postpone, settleReliably } from './settlement.ts'
@@ -116,6 +117,7 @@ export class QueueWorker<Value, Input> implements Worker {
     this.#prefetch = prefetch
     this.#reader = new MessageReader(definition, parts, (error, delivered) => this.#reportFailure(error, delivered))
     this.#deliveries = this.#consume()
+    parts.troubles.clear(definition.name)
     this.ended = this.#read()
     this.ended.catch((error: unknown) => {
       this.#hasFailed = true
@@ -163,7 +165,12 @@ export class QueueWorker<Value, Input> implements Worker {
     return result
   }
 
-  async close(): Promise<void> {
+  close(): Promise<void> {
+    if (this.#hasFailed) this.#parts.troubles.clear(this.#definition.name)
+    return this.#close()
+  }
+
+  async #close(): Promise<void> {
     this.#parts.workers.delete(this)
     this.#draining.abort()
     if (!this.#ending.signal.aborted) this.#ending.abort(new Error('the worker has ended'))
@@ -184,9 +191,10 @@ export class QueueWorker<Value, Input> implements Worker {
     const { name, rules } = this.#definition
     const { consumer = 'worker' } = this.#options
     const credit = this.#concurrency * this.#size + this.#prefetch
-    return this.#parts.driver.queues
-      .consume({ name, rules }, { consumer, credit, begins: true, draining: this.#draining.signal })
-      [Symbol.asyncIterator]()
+    const options = { consumer, credit, begins: true, draining: this.#draining.signal }
+    const consume = (): AsyncIterable<Delivery> => this.#parts.driver.queues.consume({ name, rules }, options)
+    // A worker outlasts any denial, because no caller would learn of its end.
+    return new PatientConsumer(this.#parts, name, consume, Number.POSITIVE_INFINITY)
   }
 
   /** Reads the queue until the worker ends, also through outages and overload. */
@@ -222,12 +230,9 @@ export class QueueWorker<Value, Input> implements Worker {
   #warnOfEnd(error: unknown): void {
     const { name, message, code = name } = failureRecord(error)
     const queue = this.#definition.name
-    this.#parts.log?.add({
-      level: 'error',
-      module: `queue:${queue}`,
-      code,
-      message: `the worker of queue '${queue}' has ended, and takes no more messages: ${message}`,
-    })
+    const text = `the worker of queue '${queue}' has ended, and takes no more messages: ${message}`
+    this.#parts.log?.add({ level: 'error', module: `queue:${queue}`, code, message: text })
+    this.#parts.troubles.note(queue, `${code}: ${text}`)
   }
 
   #take(delivered: Delivery): void {
@@ -331,7 +336,7 @@ export class QueueWorker<Value, Input> implements Worker {
 
   /** Closes a worker that can no longer read its queue, once it has handled the messages that it has. */
   #closeIfFailed(): void {
-    if (this.#hasFailed && this.#running.size === 0 && !this.#waiting.some(isHeld)) void this.close()
+    if (this.#hasFailed && this.#running.size === 0 && !this.#waiting.some(isHeld)) void this.#close()
   }
 
   async #release(delivered: Delivery): Promise<void> {

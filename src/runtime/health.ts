@@ -6,16 +6,17 @@ import type { Millis } from '../base/time.ts'
 import { isServing } from '../command/status.ts'
 import { pause, type WaitingParts } from '../data/waiting.ts'
 import type { CallOptions, ClusterStatus, GroupStatus } from '../driver/contract.ts'
+import type { WorkerTroubles } from '../message/worker-troubles.ts'
 
 /** The result of `troupe.health`. */
 export interface Health {
   /**
-   * Whether this program can be used: its node has started, and it is not about to end. This says nothing about the
-   * other nodes, so use it for readiness checks: when the cluster has lost its quorum, requests that need no Troupe
-   * still work.
+   * Whether this program can be used: its node has started, no worker has failed for good, and it is not about to end.
+   * This says nothing about the other nodes, so use it for readiness checks: when the cluster has lost its quorum,
+   * requests that need no Troupe still work.
    */
   readonly isReady: boolean
-  /** Whether writes succeed in all shards. */
+  /** Whether writes succeed in all shards and engines, and no engine denies a worker its queue. */
   readonly isWritable: boolean
   /**
    * The reasons why `isReady` or `isWritable` is false. Each is a sentence that begins with a code, such as `NO_QUORUM
@@ -49,6 +50,8 @@ export interface HealthPorts extends WaitingParts {
   /** Aborts when the Troupe begins to close. */
   readonly ending: AbortSignal
   readonly status: (options: CallOptions) => Promise<ClusterStatus>
+  readonly ping: (options: CallOptions) => Promise<void>
+  readonly troubles: WorkerTroubles
   /** Lets the health checks of the HTTP server fail. Returns whether somebody uses these checks. */
   retire(): boolean
 }
@@ -63,18 +66,21 @@ export class HealthChecks {
   }
 
   async ask(options: CallOptions): Promise<Health> {
-    const { clock, ending, status } = this.#ports
+    const { clock, ending, status, ping, troubles } = this.#ports
     this.#askedAt = clock.now()
     if (this.#isRetired || ending.aborted) {
       return { isReady: false, isWritable: false, reasons: ['CLOSED: this program is about to end.'] }
     }
-    try {
-      const problems = writeProblems(await status({ timeout: PATIENCE_MS, ...options }))
-      return { isReady: true, isWritable: problems.length === 0, reasons: problems.map(({ message }) => message) }
-    } catch (error) {
-      const { code, message } = isTroupeError(error) ? error : { code: 'INTERNAL', message: String(error) }
-      return { isReady: false, isWritable: false, reasons: [`${code}: ${message}`] }
-    }
+    const call = { timeout: PATIENCE_MS, ...options }
+    const [cluster, engines] = await Promise.allSettled([status(call), ping(call)])
+    const { ended, denied } = troubles.present()
+    const failures = [cluster, engines].flatMap((answer) =>
+      answer.status === 'rejected' ? reasonOf(answer.reason) : [],
+    )
+    const problems = cluster.status === 'fulfilled' ? writeProblems(cluster.value).map(({ message }) => message) : []
+    const unwritable = [...new Set(failures), ...problems, ...denied]
+    const isReady = cluster.status === 'fulfilled' && ended.length === 0
+    return { isReady, isWritable: unwritable.length === 0, reasons: [...unwritable, ...ended] }
   }
 
   async retire(options: RetireOptions): Promise<void> {
@@ -85,6 +91,10 @@ export class HealthChecks {
     const isProbed = this.#ports.retire() || this.#ports.clock.now() - this.#askedAt < PROBED_MS
     if (isProbed) await pause(this.#ports, notice)
   }
+}
+
+function reasonOf(error: unknown): string {
+  return isTroupeError(error) ? `${error.code}: ${error.message}` : `INTERNAL: ${String(error)}`
 }
 
 export function writeProblems({ members, groups }: ClusterStatus): readonly WriteProblem[] {

@@ -69,6 +69,7 @@ import { TopicHandle } from '../message/topic-handle.ts'
 import { subscribePattern } from '../message/topic-pattern.ts'
 import { type TenantTransaction, type Transaction, transact, transactForTenant } from '../message/transaction.ts'
 import type { TroupeQueue } from '../message/troupe-queue.ts'
+import { WorkerTroubles } from '../message/worker-troubles.ts'
 import type { LogLevel } from '../telemetry/log/event.ts'
 import { HandlerMeters } from '../telemetry/metric/handler-meters.ts'
 import { traceWork } from '../telemetry/trace/traced-work.ts'
@@ -137,6 +138,7 @@ class OpenTroupe extends ClusterCalls implements Troupe {
       closed: this.#ending.closed,
       workers: this.#ending.workers,
       misfits: new Map(),
+      troubles: new WorkerTroubles(parts.clock),
       log: parts.log,
       handling: parts.handling,
       contexts: parts.contexts ?? NO_CONTEXTS,
@@ -145,6 +147,7 @@ class OpenTroupe extends ClusterCalls implements Troupe {
     this.#health = new HealthChecks({
       ...this.#handleParts,
       status: (options) => this.#driver.status(options),
+      ping: async (options) => this.#driver.ping?.(options),
       retire: () => parts.retire?.() ?? false,
     })
     this.#actors = createProgram({ ...parts, tracer: this.#tracer, handlers: this.#handleParts.handlers })

@@ -33,6 +33,11 @@ export abstract class EngineServer {
     await this.#process?.end(signal)
   }
 
+  /** Lets the server read its settings again. */
+  protected reload(): void {
+    this.#process?.kill('SIGHUP')
+  }
+
   /** Stops the server with SIGSTOP. Its connections stay open. */
   async suspend(): Promise<void> {
     if (this.#process !== undefined) await suspend(this.#process)

@@ -1,7 +1,8 @@
 import { createServer } from 'node:http'
+import { createServer as createHttp2Server } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { TroupeError } from '../../src/base/error.ts'
 import { defineMap } from '../../src/data/map.ts'
 import type { FacetName } from '../../src/driver/contract.ts'
@@ -15,6 +16,7 @@ import type { Fields } from '../../src/driver/etcd/protobuf.ts'
 import { open } from '../../src/platform/open.ts'
 import { endAll, until } from '../process/os-process.ts'
 import { conform } from './conform.ts'
+import { expectToOutlast } from './denial.ts'
 import { EtcdServer, hasEtcd } from './etcd-server.ts'
 import { WeakLine } from './weak-line.ts'
 
@@ -63,6 +65,37 @@ describe.skipIf(!hasEtcd)('the etcd driver (these tests are skipped without etcd
     server.control('compact', `${last.revision}`)
     const changes = driver.watches.watch('compacted', { from: '', until: '' }, { from: revision })
     await expect(changes[Symbol.asyncIterator]().next()).rejects.toMatchObject({ code: 'COMPACTED' })
+  })
+
+  test('calls and watches leave a member of etcd that has no leader', async () => {
+    // Without `hasleader`, such a member lets a request wait.
+    const cutOff = createHttp2Server().on('stream', (stream, { hasleader }) => {
+      stream.on('error', () => {}).resume()
+      const refusal = { ':status': 200, 'grpc-status': '14', 'grpc-message': 'etcdserver: no leader' }
+      if (hasleader === 'true') stream.respond(refusal, { endStream: true })
+    })
+    await new Promise<void>((resolve) => cutOff.listen(0, '127.0.0.1', resolve))
+    const addresses = [`http://127.0.0.1:${(cutOff.address() as AddressInfo).port}`, server.address]
+    const [writer, watcher] = [etcd(addresses), etcd(addresses)]
+    onTestFinished(async () => {
+      await Promise.all([writer.close(), watcher.close()])
+      cutOff.close()
+    })
+    const { revision } = await writer.maps.set('cut', 'a', new Uint8Array(1), {})
+    const changes = watcher.watches.watch('cut', { from: '', until: '' }, { from: revision - 1n })
+    expect((await changes[Symbol.asyncIterator]().next()).value).toMatchObject({ key: 'a' })
+  })
+
+  test('a scan shows each binary key of another program in etcd once', async () => {
+    for (let byte = 0xc0; byte < 0xe0; byte++) {
+      const key = Buffer.concat([Buffer.from('troupe/maps/binary/'), Buffer.of(byte)]).toString('base64')
+      await fetch(`${server.address}/v3/kv/put`, { method: 'POST', body: JSON.stringify({ key, value: 'AQc=' }) })
+    }
+    const keys: string[] = []
+    for await (const { key } of driver.maps.scan('binary', { from: '', until: '' }, { reverse: false, limit: 100 }))
+      keys.push(key)
+    expect([keys.length, new Set(keys).size]).toEqual([32, 32])
+    expect((await driver.maps.get('binary', keys[7] ?? '', {})).value).toEqual(Uint8Array.of(1, 7))
   })
 })
 
@@ -150,7 +183,7 @@ describe.skipIf(!hasEtcd)('failures of etcd (these tests are skipped without etc
     await changes.return?.()
   })
 
-  test('`open` rejects if etcd refuses the password, and a driver logs in again when its login has expired', async () => {
+  test('`open` rejects if etcd refuses the password, and calls and watches log in again when their login has expired', async () => {
     const server = await start('--auth-token-ttl', '2')
     server.control('user', 'add', 'root:secret')
     server.control('user', 'grant-role', 'root', 'root')
@@ -164,11 +197,46 @@ describe.skipIf(!hasEtcd)('failures of etcd (these tests are skipped without etc
       return 'secret'
     }
     const troupe = await connect(server.address, { username: 'root', password })
+    const line = await WeakLine.to(server.address)
+    ends.push(() => line.close())
+    const watcher = await connect(line.address, { username: 'root', password: 'secret' })
+    const changes = watcher.map(notes).watch({ from: 0n })[Symbol.asyncIterator]()
+    await troupe.map(notes).set('first', 'note')
+    await changes.next()
     const before = logins
     await until(async () => {
       await sleep(2500)
       await troupe.map(notes).set('a', 'note')
       return logins > before
+    })
+    // The token of the watcher is older, so it has expired too.
+    line.cut()
+    await troupe.map(notes).set('last', 'note')
+    while ((await changes.next()).value?.key !== 'last');
+  })
+
+  test('a watch in etcd outlasts a denial, and reports it', async () => {
+    const server = await start('--bcrypt-cost', '4')
+    const root = (words: string): string => server.control('--user', 'root:secret', ...words.split(' '))
+    const steps = [
+      'user add root:secret',
+      'user add app:secret',
+      'user grant-role root root',
+      'user grant-role app root',
+    ]
+    for (const words of [...steps, 'auth enable']) server.control(...words.split(' '))
+    const line = await WeakLine.to(server.address)
+    ends.push(() => line.close())
+    await expectToOutlast({
+      loops: ['watch'],
+      denied: etcd(line.address, { username: 'app', password: 'secret' }),
+      other: etcd(server.address, { username: 'root', password: 'secret' }),
+      deny() {
+        root('user revoke-role app root')
+        // etcd checks the rights of a watch only when it begins.
+        line.cut()
+      },
+      allow: () => root('user grant-role app root'),
     })
   })
 

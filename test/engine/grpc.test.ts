@@ -20,7 +20,7 @@ test('a gRPC connection is idle, and sends no more pings, once the last stream o
   const address = new URL(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
   const connection = await GrpcConnection.open(address, {}, new AbortController().signal)
   const reader = new AbortController()
-  const call = { method: '/watch', body: EMPTY, token: undefined, signal: reader.signal }
+  const call = { method: '/watch', body: EMPTY, metadata: {}, signal: reader.signal }
   expect(await connection.open(call).next()).toMatchObject({ done: false })
   expect(connection.isIdle).toBe(false)
   reader.abort()

@@ -3,7 +3,20 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import {
+  type AclEntry,
+  AclOperationTypes,
+  AclPermissionTypes,
+  AclResourceTypes,
+  type Admin,
+  Kafka,
+  logLevel,
+  ResourcePatternTypes,
+} from 'kafkajs'
+import type { NamedTopic } from '../../src/driver/contract.ts'
+import { KafkaCluster } from '../../src/driver/kafka/cluster.ts'
 import { kafka } from '../../src/driver/kafka/kafka.ts'
+import { createTopic } from '../../src/driver/kafka/protocol/topic-calls.ts'
 import { freePorts, OsProcess, root } from '../process/os-process.ts'
 import { EngineServer } from './engine-server.ts'
 import { WeakLine } from './weak-line.ts'
@@ -59,6 +72,9 @@ export class KafkaServer extends EngineServer {
       'share.coordinator.state.topic.min.isr': '1',
       'group.initial.rebalance.delay.ms': '0',
       'auto.create.topics.enable': 'false',
+      'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+      'allow.everyone.if.no.acl.found': 'true',
+      'super.users': 'User:ANONYMOUS',
       ...settings,
     }
     const lines = Object.entries(all).map(([name, value]) => `${name}=${value}`)
@@ -85,6 +101,34 @@ export class KafkaServer extends EngineServer {
     this.line.close()
   }
 
+  async administer<Result>(use: (admin: Admin) => Promise<Result>): Promise<Result> {
+    const admin = new Kafka({ brokers: [this.address], logLevel: logLevel.NOTHING }).admin()
+    return use(admin).finally(() => admin.disconnect())
+  }
+
+  /** Creates a topic with settings that the driver does not choose. */
+  async create({ name, rules }: NamedTopic, settings: Readonly<Record<string, string>>): Promise<void> {
+    const [host = '', port] = this.address.split(':')
+    const cluster = new KafkaCluster([{ host, port: Number(port) }], {
+      clientId: 'test',
+      tls: undefined,
+      login: undefined,
+    })
+    const wanted = { name, partitions: rules.partitions, replicas: 1, settings }
+    await cluster.run({}, 'create a topic', (signal) => cluster.ask('controller', createTopic(wanted), signal))
+    cluster.close()
+  }
+
+  async grow(topic: string, count: number): Promise<void> {
+    await this.administer((admin) => admin.createPartitions({ topicPartitions: [{ topic, count }] }))
+  }
+
+  /** Returns the number of members of a group; 0 while it divides its partitions. */
+  async membersOf(id: string): Promise<number> {
+    const [group] = (await this.administer((admin) => admin.describeGroups([id])).catch(() => undefined))?.groups ?? []
+    return group?.state === 'Stable' ? group.members.length : 0
+  }
+
   get #settingsFile(): string {
     return join(this.directory, 'server.properties')
   }
@@ -109,4 +153,17 @@ export class KafkaServer extends EngineServer {
     await driver.close()
     return isReady
   }
+}
+
+/** Returns the rules that deny `ann` these topics and groups. The id of a group contains `@`. */
+export function denialsOf(names: readonly string[]): AclEntry[] {
+  return names.map((resourceName) => ({
+    resourceType: resourceName.includes('@') ? AclResourceTypes.GROUP : AclResourceTypes.TOPIC,
+    resourceName,
+    resourcePatternType: ResourcePatternTypes.LITERAL,
+    principal: 'User:ann',
+    host: '*',
+    operation: AclOperationTypes.ALL,
+    permissionType: AclPermissionTypes.DENY,
+  }))
 }

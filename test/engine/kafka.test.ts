@@ -5,16 +5,15 @@ import { CompressionTypes, Kafka, logLevel, Partitioners } from 'kafkajs'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { isTroupeError } from '../../src/base/error.ts'
 import type { FacetName, Feature, NamedTopic, RecordBatch, SubscribeOptions } from '../../src/driver/contract.ts'
-import { KafkaCluster } from '../../src/driver/kafka/cluster.ts'
 import { type KafkaDriver, type KafkaOptions, type KafkaQueueDriver, kafka } from '../../src/driver/kafka/kafka.ts'
-import { createTopic } from '../../src/driver/kafka/protocol/topic-calls.ts'
 import { defineQueue } from '../../src/message/queue.ts'
 import { fixedDelay } from '../../src/message/retry.ts'
 import { defineTopic, type TopicDefinition } from '../../src/message/topic.ts'
 import { open } from '../../src/platform/open.ts'
 import { endAll, until } from '../process/os-process.ts'
 import { conform } from './conform.ts'
-import { hasKafka, KafkaServer, PASSWORD } from './kafka-server.ts'
+import { expectToOutlast } from './denial.ts'
+import { denialsOf, hasKafka, KafkaServer, PASSWORD } from './kafka-server.ts'
 import { outputOfPage } from './page.ts'
 
 /** From version 22.15 on. */
@@ -72,20 +71,6 @@ describe.skipIf(!hasKafka)('the Kafka driver (these tests are skipped without Ka
   function newTopic(partitions = 4): TopicDefinition<unknown> {
     count += 1
     return defineTopic(`topic-${count}`, { partitions })
-  }
-
-  /** Creates a topic with settings that the driver does not choose. */
-  async function create(topic: NamedTopic, settings: Readonly<Record<string, string>>): Promise<void> {
-    const [host = '', port] = server.address.split(':')
-    const cluster = new KafkaCluster([{ host, port: Number(port) }], {
-      clientId: 'test',
-      tls: undefined,
-      login: undefined,
-    })
-    const { name, rules } = topic
-    const wanted = { name, partitions: rules.partitions, replicas: 1, settings }
-    await cluster.run({}, 'create a topic', (signal) => cluster.ask('controller', createTopic(wanted), signal))
-    cluster.close()
   }
 
   /** Collects what a subscription reads, and commits it. */
@@ -211,14 +196,42 @@ describe.skipIf(!hasKafka)('the Kafka driver (these tests are skipped without Ka
     await expect.poll(() => readers.map(hasRead)).toEqual([true, true, true, true])
   })
 
+  test("a Kafka group that began at 'latest' reads the partitions that were added while it had no member", async () => {
+    const [driver, topic] = [connect(), newTopic(1)]
+    const options = { group: 'g', from: 'latest', batch: 100 } as const
+    await send(driver, topic, 'too early')
+    const first = driver.topics.subscribe(topic, options)[Symbol.asyncIterator]()
+    void first.next()
+    await until(async () => (await driver.topicAdmin.groups(topic.name, {}))[0]?.partitions[0]?.committed === 1n)
+    await first.return?.()
+    await server.grow(topic.name, 3)
+    const grown = defineTopic(topic.name, { partitions: 3 })
+    await until(() => succeeds(driver.topicAdmin.partitions(grown, {})))
+    const [later, sent] = [connect(), Array.from({ length: 20 }, (_, at) => `${at}`)]
+    await Promise.all(sent.map((text) => send(later, grown, text)))
+    const found = collect(later, grown, options)
+    await until(() => found.length >= sent.length)
+    expect(found.toSorted()).toEqual(sent.toSorted())
+  })
+
+  test('a worker, a subscription and a group in Kafka outlast a denial, and report it', async () => {
+    const names = ['queue.denied', 'denied-events', 'g@denied-events']
+    const options = { minInSyncReplicas: 1, queues: { partitions: 1 }, sessionTimeout: 1000 }
+    await expectToOutlast({
+      loops: ['worker', 'subscription', 'group'],
+      denied: kafka({ ...options, brokers: server.lockedAddress, login: { username: 'ann', password: PASSWORD } }),
+      other: kafka({ ...options, brokers: server.address }),
+      deny: () => server.administer((admin) => admin.createAcls({ acl: denialsOf(names) })),
+      allow: () => server.administer((admin) => admin.deleteAcls({ filters: denialsOf(names) })),
+    })
+  })
+
   test('publishers also use partitions that are added to a Kafka topic later, and lose no record', async () => {
     const driver = connect()
     const topic = newTopic(1)
     const found = collect(driver, topic, { from: 'earliest' })
-    const admin = new Kafka({ brokers: [server.address], logLevel: logLevel.NOTHING }).admin()
-    ends.push(() => admin.disconnect())
-    await Promise.all([admin.connect(), send(driver, topic, '0')])
-    await admin.createPartitions({ topicPartitions: [{ topic: topic.name, count: 3 }] })
+    await send(driver, topic, '0')
+    await server.grow(topic.name, 3)
     const used = new Set<number>()
     let sent = 1
     while (used.size < 3) {
@@ -244,6 +257,8 @@ describe.skipIf(!hasKafka)('the Kafka driver (these tests are skipped without Ka
         { concurrency: 10 },
       )
     }
+    // A worker that joins later would take over partitions, and run their messages again.
+    await until(async () => (await server.membersOf(`workers@queue.${jobs.name}`)) === 2)
     await one.queue(jobs).sendAll([1, 2, 3, 4, 5, 6])
     await until(() => ended === 6)
     expect(runs.toSorted((a, b) => a - b)).toEqual([1, 2, 3, 4, 5, 6])
@@ -384,7 +399,7 @@ describe.skipIf(!hasKafka)('the Kafka driver (these tests are skipped without Ka
   test('a record that exceeds the size limit of its topic in Kafka fails, and the other records of its batch are stored', async () => {
     const driver = connect()
     const topic = newTopic(1)
-    await create(topic, { 'max.message.bytes': '20000' })
+    await server.create(topic, { 'max.message.bytes': '20000' })
     const sizes = [...Array(50).fill(1000), 30_000, 1000]
     const publish = (size: number) =>
       driver.topics.publish(topic, { key: 'k', payload: Buffer.alloc(size, 'a'), headers: {} }, {})
@@ -398,7 +413,7 @@ describe.skipIf(!hasKafka)('the Kafka driver (these tests are skipped without Ka
   async function throughCompression(codec: string): Promise<{ readonly sent: string[]; readonly found: string[] }> {
     const driver = connect()
     const topic = newTopic(1)
-    await create(topic, { 'compression.type': codec })
+    await server.create(topic, { 'compression.type': codec })
     const sent = Array.from({ length: 300 }, (_, at) => `${at} `.repeat(at))
     const records = sent.map((text) => ({ key: 'k', payload: Buffer.from(text), headers: {} }))
     await Promise.all(records.map((record) => driver.topics.publish(topic, record, {})))

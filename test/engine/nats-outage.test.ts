@@ -9,6 +9,7 @@ import { defineQueue } from '../../src/message/queue.ts'
 import { defineTopic } from '../../src/message/topic.ts'
 import { open } from '../../src/platform/open.ts'
 import { endAll, until } from '../process/os-process.ts'
+import { expectAway, expectToOutlast } from './denial.ts'
 import { hasNats, hasNatsVersion, NatsServer, type NatsServerOptions } from './nats-server.ts'
 import { WeakLine } from './weak-line.ts'
 
@@ -170,6 +171,75 @@ describe.skipIf(!hasNats)('failures of NATS (these tests are skipped without nat
     const letter = (await letters.next()).value
     expect(letter?.headers).toMatchObject({ 'troupe-death': 'attempts', 'troupe-attempts': '2' })
     await Promise.all([letters.return?.(), messages.return?.(), waiting])
+  })
+
+  test('a worker, a subscription and a group in NATS outlast a denial, and report it', async () => {
+    const [all, none] = ['{ publish: ">", subscribe: ">" }', '{ publish: "none", subscribe: "none" }']
+    const users = `{ user: other, password: secret }, { user: app, password: secret, permissions: ${all} }`
+    const server = await start({ lines: [`authorization { users: [${users}] }`] })
+    await expectToOutlast({
+      loops: ['worker', 'subscription', 'group'],
+      denied: nats(server.address, { durability: 'os', username: 'app', password: 'secret' }),
+      other: nats(server.address, { durability: 'os', username: 'other', password: 'secret' }),
+      deny: () => server.change(all, none),
+      allow: () => server.change(none, all),
+    })
+  })
+
+  test.each([{ max_msgs: 10 }, { max_bytes: 2000 }, { max_msgs_per_subject: 10 }])(
+    'if an operator gives the stream of a queue the limit %j, `send` rejects with FULL, and no message is lost',
+    async (limit) => {
+      const server = await start()
+      const [one, two] = [await connect(server.address), await connect(server.address)]
+      await one.queue(jobs).send('first')
+      const { config } = await server.ask('STREAM.INFO.troupe-queues-jobs')
+      await server.ask('STREAM.UPDATE.troupe-queues-jobs', { ...config, ...limit })
+      // A round trip lets the announcement of the new limit arrive.
+      await one.queue(jobs).stats()
+      const send = async (at: number): Promise<string> => {
+        await (at % 2 === 0 ? one : two).queue(jobs).send(`${at}`, { timeout: 60_000 })
+        return `${at}`
+      }
+      const results = await Promise.allSettled(Array.from({ length: 40 }, (_, at) => send(at)))
+      const refusals = results.flatMap((result) => (result.status === 'rejected' ? [result.reason.code] : []))
+      expect(new Set(refusals)).toEqual(new Set(['FULL']))
+      const sent = ['first', ...results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))]
+      const done = work(one)
+      await until(() => done.length === sent.length)
+      expect(done.toSorted()).toEqual(sent.toSorted())
+      await one.queue(jobs).send('later')
+    },
+  )
+
+  test('a worker gets the bytes of another program from NATS, whatever the first one is, and the health says when NATS is away', async () => {
+    const server = await start()
+    const troupe = await connect(server.address)
+    const done = work(troupe)
+    await troupe.queue(jobs).send('ours')
+    const values = [[1, 7], [2, 6, 97, 110, 110], [0, 1], []].map((bytes) => Uint8Array.from(bytes))
+    for (const value of values) await server.publish('troupe.queues.jobs', value)
+    await until(() => done.length > 1)
+    expect(done[1]).toEqual(values[0])
+    await until(async () => (await troupe.queue(jobs).stats()).leased === 0 && done.length > values.length)
+    expect(done).toEqual(['ours', ...values])
+    await server.kill()
+    await expectAway(troupe)
+  })
+
+  test('a worker leaves a server of NATS that is cut off from its cluster', async () => {
+    const [cutOff, healthy] = [await start({ jetstream: ['enabled: false'] }), await start()]
+    await cutOff.answer('$JS.API.>', '{"error":{"err_code":10008,"description":"temporarily unavailable"}}')
+    const line = await WeakLine.to(cutOff.address)
+    const driver = nats(line.address.replace('http', 'nats'), { durability: 'os' })
+    ends.push(
+      () => line.close(),
+      () => driver.close(),
+    )
+    await expect(driver.connect?.({ timeout: 60_000 })).rejects.toMatchObject({ code: 'NO_QUORUM' })
+    line.leadTo(healthy.address)
+    await (await connect(healthy.address)).queue(jobs).send('there')
+    const messages = driver.queues.consume(jobs, { consumer: 'c', credit: 1 })[Symbol.asyncIterator]()
+    expect((await messages.next()).value).toMatchObject({ id: '1' })
   })
 
   test('`open` rejects if NATS refuses the login, and the password function is called for each connection', async () => {

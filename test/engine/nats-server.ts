@@ -1,7 +1,7 @@
 /** A NATS server with JetStream on free loopback ports, with its data in a directory of its own. */
 
 import { spawnSync } from 'node:child_process'
-import { writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { connect as connectNats, type Msg } from '@nats-io/transport-node'
@@ -42,6 +42,7 @@ export interface NatsServerOptions {
 
 interface JetStreamAnswer {
   readonly total?: number
+  readonly config?: object
   /** A stored message, with its content in base64. */
   readonly message?: { readonly data: string }
 }
@@ -75,6 +76,12 @@ export class NatsServer extends EngineServer {
     return server
   }
 
+  /** Replaces a text in the configuration of the running server. */
+  change(text: string, next: string): void {
+    writeFileSync(this.#settings, readFileSync(this.#settings, 'utf8').replace(text, next))
+    this.reload()
+  }
+
   /** Sends a request to the API of JetStream, and returns its answer. */
   async ask(name: string, request: object = {}): Promise<JetStreamAnswer> {
     const connection = await connectNats({ servers: this.address })
@@ -106,7 +113,7 @@ export class NatsServer extends EngineServer {
     return { first }
   }
 
-  async publish(subject: string, text: string): Promise<void> {
+  async publish(subject: string, text: string | Uint8Array): Promise<void> {
     const connection = await connectNats({ servers: this.address })
     connection.publish(subject, text)
     await connection.flush()

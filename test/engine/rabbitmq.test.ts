@@ -8,6 +8,7 @@ import { defineTopic } from '../../src/message/topic.ts'
 import { open } from '../../src/platform/open.ts'
 import { endAll, until } from '../process/os-process.ts'
 import { conform } from './conform.ts'
+import { expectAway, expectToOutlast } from './denial.ts'
 import { outputOfPage } from './page.ts'
 import { hasRabbitmq, RabbitmqServer } from './rabbitmq-server.ts'
 import { WeakLine } from './weak-line.ts'
@@ -298,6 +299,49 @@ describe.skipIf(!hasRabbitmq)('the rabbitmq driver (these tests are skipped with
     await (await connect()).queue(jobs).send(3)
     await until(() => seen.includes(3))
     await weak.send(4)
+  })
+
+  test('a worker and a subscription in RabbitMQ outlast a denial, and report it', async () => {
+    const permit = (pattern: string): string =>
+      `rabbit_auth_backend_internal:set_permissions(<<"app">>, <<"/">>, <<".*">>, <<".*">>, <<"${pattern}">>, <<"test">>)`
+    server.control(
+      'eval',
+      `rabbit_auth_backend_internal:add_user(<<"app">>, <<"secret">>, <<"test">>), ${permit('.*')}.`,
+    )
+    const line = await WeakLine.to(server.address.replace('amqp:', 'http:'))
+    ends.push(() => line.close())
+    await expectToOutlast({
+      loops: ['worker', 'subscription'],
+      denied: rabbitmq(line.address.replace('http:', 'amqp:'), { username: 'app', password: 'secret' }),
+      other: rabbitmq(server.address),
+      deny() {
+        server.control('eval', `${permit('^$')}.`)
+        // RabbitMQ checks the rights of a consumer only when it begins.
+        line.cut()
+      },
+      allow: () => server.control('eval', `${permit('.*')}.`),
+    })
+  })
+
+  test('the health says when RabbitMQ is away', async () => {
+    const line = await WeakLine.to(server.address.replace('amqp:', 'http:'))
+    const troupe = await connect({}, line.address.replace('http:', 'amqp:'))
+    line.close()
+    await expectAway(troupe)
+  })
+
+  test('a reader that begins at a time gets the new records of other programs, whatever their `timestamp` is', async () => {
+    const topic = (await connect()).topic(defineTopic<string>('stamped', { partitions: 1 }))
+    await topic.publish('old')
+    const from = { time: Date.now() + 1 }
+    const channel = await program().acquire()
+    await channel.confirmSelect()
+    await channel.basicPublish({ routingKey: 'stamped-0', timestamp: 1 }, 'theirs')
+    await channel.close()
+    await topic.publish('ours')
+    const batches = topic.subscribe({ from })[Symbol.asyncIterator]()
+    expect((await batches.next()).value?.records[0]?.value).toBe('theirs')
+    await batches.return?.()
   })
 
   test('`open` rejects if RabbitMQ refuses the login or does not answer, and the password function is called for each connection', async () => {

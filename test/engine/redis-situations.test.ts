@@ -5,6 +5,7 @@ import { defineQueue } from '../../src/message/queue.ts'
 import { defineTopic } from '../../src/message/topic.ts'
 import { open } from '../../src/platform/open.ts'
 import { endAll, until } from '../process/os-process.ts'
+import { expectAway, expectToOutlast } from './denial.ts'
 import { hasRedis, RedisServer } from './redis-server.ts'
 import { WeakLine } from './weak-line.ts'
 
@@ -239,6 +240,38 @@ describe.skipIf(!hasRedis)('situations of Redis (these tests are skipped without
     await troupe.map(notes).set('a', '1', { ifRevision: 0n })
     await until(() => runs.size === 24)
     expect(servers.every((server) => server.control('dbsize') !== '0')).toBe(true)
+  })
+
+  test('a worker, a watch, a subscription and a group in Redis outlast a denial, and report it', async () => {
+    const server = await start('--user', 'app', 'on', '>secret', '~*', '&*', '+@all')
+    await expectToOutlast({
+      loops: ['worker', 'watch', 'subscription', 'group'],
+      denied: redis(server.address, { username: 'app', password: 'secret' }),
+      other: redis(server.address),
+      deny: () => server.control('acl', 'setuser', 'app', 'resetkeys'),
+      allow: () => server.control('acl', 'setuser', 'app', 'allkeys'),
+    })
+  })
+
+  test('the health says when Redis may evict keys, and when it is away', async () => {
+    const server = await start()
+    const troupe = await connect(server.address)
+    server.control('config', 'set', 'maxmemory-policy', 'allkeys-lru')
+    expect((await troupe.health({ timeout: 60_000 })).reasons).toEqual([expect.stringContaining('allkeys-lru')])
+    await server.kill()
+    await expectAway(troupe)
+  })
+
+  test('after Redis has lost the records of a topic, a subscription reads the new ones', async () => {
+    const server = await start()
+    const topic = (await connect(server.address)).topic(defineTopic<string>('lost', { partitions: 1 }))
+    await topic.publishAll(['a', 'b', 'c'])
+    const batches = topic.subscribe({ from: 'earliest' })[Symbol.asyncIterator]()
+    await batches.next()
+    server.control('flushall')
+    await topic.publish('new')
+    expect((await batches.next()).value?.records).toMatchObject([{ value: 'new' }])
+    await batches.return?.()
   })
 
   test('`open` rejects if no Redis answers at the address', async () => {

@@ -4,6 +4,7 @@ import { type SqsOptions, sqs } from '../../src/driver/sqs/sqs.ts'
 import { defineQueue, type QueueOptions } from '../../src/message/queue.ts'
 import { open } from '../../src/platform/open.ts'
 import { until } from '../process/os-process.ts'
+import { expectAway, expectToOutlast } from './denial.ts'
 import { type Rule, SqsProxy } from './sqs-proxy.ts'
 import { localSqs, SqsServer } from './sqs-server.ts'
 import { WeakLine } from './weak-line.ts'
@@ -262,6 +263,30 @@ test('a queue cannot change its `order` in SQS', async () => {
   await troupe.queue(defineQueue<string>(name)).send('a')
   const changed = troupe.queue(defineQueue<string>(name, { order: 'none' }))
   await expect(changed.send('b')).rejects.toMatchObject({ code: 'CONFLICT' })
+})
+
+test('a worker in SQS outlasts an expired token, reports it, and asks for new credentials', async () => {
+  let logins = 0
+  const credentials = async () => ({ accessKeyId: `test${logins++}`, secretAccessKey: 'test' })
+  await expectToOutlast({
+    loops: ['worker'],
+    denied: sqs({ ...localSqs(proxy.address), credentials }),
+    other: sqs(localSqs(server.address)),
+    deny() {
+      logins = 0
+      proxy.rule = async () => ({ status: 403, fields: { __type: 'ExpiredToken', message: 'expired' } })
+    },
+    allow() {
+      proxy.rule = undefined
+    },
+  })
+  expect(logins).toBeGreaterThan(0)
+})
+
+test('the health says when SQS is away', async () => {
+  const troupe = await connect()
+  proxy.close()
+  await expectAway(troupe)
 })
 
 test('`open` rejects if nothing answers at the endpoint of SQS', async () => {

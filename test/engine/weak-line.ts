@@ -37,8 +37,13 @@ export class WeakLine {
     for (const socket of this.#sockets) socket.removeAllListeners('data').resume()
   }
 
-  close(): void {
+  /** Breaks the present connections. */
+  cut(): void {
     for (const socket of this.#sockets) socket.destroy()
+  }
+
+  close(): void {
+    this.cut()
     this.#server.close()
   }
 

@@ -23,6 +23,7 @@ import {
   shareOf,
   without,
 } from './group-state.ts'
+import { Patience } from './patience.ts'
 
 /** How often a member shows that it lives. */
 const BEAT_MS: Millis = 1000
@@ -58,6 +59,7 @@ export class GroupMember {
   readonly #id = randomUUID()
   readonly #options: GroupOptions
   readonly #record: GroupRecord
+  readonly #patience: Patience
   /** Aborts when this member begins to leave. */
   readonly #ending = new AbortController()
   /** Aborts when this member gives up changing the state. */
@@ -76,6 +78,7 @@ export class GroupMember {
   constructor(options: GroupOptions) {
     this.#options = options
     this.#record = new GroupRecord(options.store)
+    this.#patience = new Patience(`group '${options.group}' of '${options.topic}'`)
   }
 
   /** Takes part until `leave` is called. Rejects with `CLOSED` if the group was deleted. */
@@ -88,6 +91,7 @@ export class GroupMember {
       const state = await this.#change((present) => this.#turn(present))
       if (state === undefined || signal.aborted) return
       this.#group = state.id
+      this.#patience.begin()
       clearTimeout(this.#session)
       this.#session = setTimeout(() => this.#lose([...this.#own]), from + SESSION_MS - performance.now()).unref()
       this.#apply(state)
@@ -123,7 +127,8 @@ export class GroupMember {
   }
 
   #change(change: Change): Promise<GroupState | undefined> {
-    const changed = this.#changes.then(() => this.#record.change(this.#giveUp.signal, change))
+    const { signal } = this.#giveUp
+    const changed = this.#changes.then(() => this.#patience.through(() => this.#record.change(signal, change), signal))
     this.#changes = changed.catch(() => undefined)
     return changed
   }

@@ -1,5 +1,6 @@
 /** Asks the application for a password or token. */
 
+import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import { type Calls, orAborted } from './calls.ts'
 
@@ -14,4 +15,11 @@ const LATE = `the function that returns the password or token has not answered w
 export async function secretOf(secret: Secret, calls: Calls): Promise<string> {
   if (typeof secret !== 'function') return secret
   return calls.run({ timeout: ANSWER_MS }, (signal) => orAborted(Promise.resolve(secret()), signal), LATE)
+}
+
+/** Throws the error of a function for a secret as a refused login, which workers and subscriptions outlast. */
+export function failedSecret(cause: unknown): never {
+  if (isTroupeError(cause)) throw cause
+  const message = 'the function that returns the password or token has failed: see `cause`'
+  throw new TroupeError('UNAUTHENTICATED', message, { cause })
 }

@@ -10,13 +10,13 @@ import type { Driver } from './first.ts'
 export interface CompleteDriver extends Facets, CompleteConnection {}
 
 /**
- * All members of `Connection`, also those that a driver may omit. Only `spans` and `measures` stay optional, because
- * without them there is nothing to report, and the flag `borrowsValues`.
+ * All members of `Connection`, also those that a driver may omit. Only `spans`, `measures` and `ping` stay optional,
+ * because without them there is nothing to report, and the flag `borrowsValues`.
  */
 type CompleteConnection = Required<
-  Omit<Connection, 'connect' | 'lacks' | 'emulates' | 'borrowsValues' | 'spans' | 'measures'>
+  Omit<Connection, 'connect' | 'lacks' | 'emulates' | 'borrowsValues' | 'spans' | 'measures' | 'ping'>
 > &
-  Pick<Connection, 'borrowsValues' | 'spans' | 'measures'>
+  Pick<Connection, 'borrowsValues' | 'spans' | 'measures' | 'ping'>
 
 interface FacetPlace<Name extends FacetName> {
   /** The member of the first driver contract that is or contains the facet. */
@@ -158,6 +158,7 @@ export function completeDriver(
   }
   const connection: CompleteConnection = {
     name,
+    ...(driver.ping && { ping: driver.ping.bind(driver) }),
     ...(driver.spans === undefined ? {} : { spans: driver.spans }),
     outcome: async (operationId, options) => {
       if (driver.outcome !== undefined) return driver.outcome(operationId, options)

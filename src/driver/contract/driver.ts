@@ -80,6 +80,11 @@ export interface Connection {
    * cancelled, so that `'not-committed'` is final. Omit this method if the engine cannot tell.
    */
   outcome?(operationId: string, options: CallOptions): Promise<OperationOutcome>
+  /**
+   * Asks the engine whether it accepts writes now, for `troupe.health`. Reject within the `timeout` if it does not. Omit
+   * this method if `status` tells that.
+   */
+  ping?(options: CallOptions): Promise<void>
   /** Describes the cluster for people and tools. Omit this method if the engine has no members. */
   status?(options: CallOptions): Promise<ClusterStatus>
   /** Exchanges spans between programs, for tracing. Omit this property if the engine cannot carry spans. */

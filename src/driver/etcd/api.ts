@@ -2,9 +2,13 @@
 
 import { Fields, type Message } from './protobuf.ts'
 
-/** The methods that the driver calls, and whether each changes something. */
+/**
+ * The methods that the driver calls, and whether each changes something. A member without a leader answers only the
+ * local ones.
+ */
 export const METHODS = {
   range: { path: '/etcdserverpb.KV/Range', isWrite: false },
+  localRange: { path: '/etcdserverpb.KV/Range', isWrite: false, isLocal: true },
   put: { path: '/etcdserverpb.KV/Put', isWrite: true },
   transaction: { path: '/etcdserverpb.KV/Txn', isWrite: true },
   /** An unused lease ends by itself, so a repeated request does no harm. */
@@ -12,8 +16,8 @@ export const METHODS = {
   renewLease: { path: '/etcdserverpb.Lease/LeaseKeepAlive', isWrite: false },
   revokeLease: { path: '/etcdserverpb.Lease/LeaseRevoke', isWrite: false },
   watch: { path: '/etcdserverpb.Watch/Watch', isWrite: false },
-  members: { path: '/etcdserverpb.Cluster/MemberList', isWrite: false },
-  status: { path: '/etcdserverpb.Maintenance/Status', isWrite: false },
+  members: { path: '/etcdserverpb.Cluster/MemberList', isWrite: false, isLocal: true },
+  status: { path: '/etcdserverpb.Maintenance/Status', isWrite: false, isLocal: true },
   authenticate: { path: '/etcdserverpb.Auth/Authenticate', isWrite: false },
 } as const
 export type Method = (typeof METHODS)[keyof typeof METHODS]

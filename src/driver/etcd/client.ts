@@ -11,7 +11,7 @@ import { Calls, orAborted } from '../broker/calls.ts'
 import { secretOf } from '../broker/secret.ts'
 import type { CallOptions } from '../contract.ts'
 import { METHODS, type Method } from './api.ts'
-import { GrpcConnection, GrpcError } from './grpc.ts'
+import { type GrpcCall, GrpcConnection, GrpcError } from './grpc.ts'
 import { encodeMessage, Fields, type Message } from './protobuf.ts'
 import { type Refusal, refusalOf } from './refusal.ts'
 
@@ -75,12 +75,14 @@ export class EtcdClient {
     let last: Refusal | undefined
     for (let pause = FIRST_PAUSE_MS; ; pause = Math.min(pause * 2, LONGEST_PAUSE_MS)) {
       if (signal.aborted) throw reasonOf(signal, last)
+      let connection: GrpcConnection | undefined
       try {
-        const connection = this.#open ?? (await orAborted(this.#connect(), signal))
-        const token = await this.#tokenFor(method, signal)
-        return new Fields(await connection.request({ method: method.path, body, token, signal }))
+        if (this.#open === undefined) await orAborted(this.#connect(), signal)
+        const metadata = metadataOf(method, await this.#tokenFor(method, signal))
+        connection = this.#open ?? (await orAborted(this.#connect(), signal))
+        return new Fields(await connection.request({ method: method.path, body, metadata, signal }))
       } catch (error) {
-        const refusal = this.#refusalOf(error)
+        const refusal = this.#refusalOf(error, connection)
         if (refusal.isUnclear && method.isWrite) throw unclear(signal.aborted ? signal.reason : refusal.error)
         if (signal.aborted) throw reasonOf(signal, last)
         if (refusal.remedy === 'none' || (refusal.remedy === 'login' && last?.remedy === 'login')) throw refusal.error
@@ -92,13 +94,20 @@ export class EtcdClient {
 
   /** Opens a stream, and yields its answers. */
   async *stream(method: Method, request: Message, signal: AbortSignal): AsyncGenerator<Buffer, void> {
+    let connection: GrpcConnection | undefined
     try {
-      const connection = this.#open ?? (await orAborted(this.#connect(), signal))
-      const token = await this.#tokenFor(method, signal)
-      yield* connection.open({ method: method.path, body: encodeMessage(request), token, signal })
+      if (this.#open === undefined) await orAborted(this.#connect(), signal)
+      const metadata = metadataOf(method, await this.#tokenFor(method, signal))
+      connection = this.#open ?? (await orAborted(this.#connect(), signal))
+      yield* connection.open({ method: method.path, body: encodeMessage(request), metadata, signal })
     } catch (error) {
-      throw this.#refusalOf(error).error
+      throw this.#refusalOf(error, connection).error
     }
+  }
+
+  /** Lets the next request log in again. */
+  forgetLogin(): void {
+    this.#token = undefined
   }
 
   close(): void {
@@ -155,16 +164,23 @@ export class EtcdClient {
     return answer.text(2)
   }
 
-  #refusalOf(error: unknown): Refusal {
+  #refusalOf(error: unknown, connection: GrpcConnection | undefined): Refusal {
     if (error instanceof GrpcError) {
       const refusal = refusalOf(error)
-      if (refusal.remedy === 'login') this.#token = undefined
+      if (refusal.remedy === 'login') this.forgetLogin()
+      if (refusal.error.code === 'NO_QUORUM') this.#leave(connection)
       if (error.status !== undefined) return refusal
       return { error: this.#unreachable(error), remedy: 'again', isUnclear: error.wasSent }
     }
     // The connection or the login failed, or the signal has aborted: the request was not sent.
     const isPassing = !isTroupeError(error) || error.retryable
     return { error: error as TroupeError, remedy: isPassing ? 'again' : 'none', isUnclear: false }
+  }
+
+  /** Goes on to the next member, because this one may be cut off from the others. */
+  #leave(connection: GrpcConnection | undefined): void {
+    if (this.#open === connection) this.#open = undefined
+    connection?.retire()
   }
 
   #unreachable(cause: unknown): TroupeError {
@@ -175,6 +191,11 @@ export class EtcdClient {
       { details: { addresses }, cause },
     )
   }
+}
+
+/** With `hasleader`, a member without a leader refuses the request, and ends its streams. Otherwise they would wait. */
+function metadataOf(method: Method, token: string | undefined): GrpcCall['metadata'] {
+  return { ...(token !== undefined && { token }), ...(!('isLocal' in method) && { hasleader: 'true' }) }
 }
 
 /**

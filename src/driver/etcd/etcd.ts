@@ -10,7 +10,7 @@ import { EtcdLeases } from './leases.ts'
 import { EtcdLocks } from './locks.ts'
 import { EtcdMaps } from './maps.ts'
 import { Names } from './names.ts'
-import { checkEtcd, etcdStatus } from './status.ts'
+import { checkEtcd, etcdStatus, pingEtcd } from './status.ts'
 import { EtcdWatches } from './watches.ts'
 
 /** Options of the driver for etcd. */
@@ -50,6 +50,7 @@ export function etcd(addresses: string | readonly string[], options: EtcdOptions
     elections: locks,
     leases: new EtcdLeases(client, names, keeper),
     connect: (call) => checkEtcd(client, names, call),
+    ping: (call) => pingEtcd(client, names, call),
     status: (call) => etcdStatus(client, call),
     async close() {
       await keeper.close()

@@ -1,8 +1,10 @@
-/** Follows the changes of a range of keys, through all failures of connections. */
+/** Follows the changes of a range of keys, through all failures of connections, and through short denials. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
+import { isDenial } from '../../base/denial.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
+import type { Patience } from '../broker/patience.ts'
 import { type KeyEvent, METHODS, type Range, type WatchAnswer, watchAnswer, watchRequest } from './api.ts'
 import type { EtcdClient } from './client.ts'
 import { GrpcError } from './grpc.ts'
@@ -12,13 +14,14 @@ interface FollowOptions {
   /** The revision after which the changes begin; undefined for the present one. */
   readonly after: bigint | undefined
   readonly signal: AbortSignal
+  readonly patience: Patience
   /** Called once, when no later change can be missed. */
   readonly onStanding?: (() => unknown) | undefined
 }
 
 const FIRST_PAUSE_MS: Millis = 50
 const LONGEST_PAUSE_MS: Millis = 2000
-/** The errors that do not pass by themselves, so that the watch ends. */
+/** The errors that another connection does not end. */
 const FINAL = ['COMPACTED', 'FORBIDDEN', 'UNAUTHENTICATED', 'UNSUPPORTED', 'CLOSED'] as const
 
 /**
@@ -28,17 +31,28 @@ const FINAL = ['COMPACTED', 'FORBIDDEN', 'UNAUTHENTICATED', 'UNSUPPORTED', 'CLOS
 export async function* follow(
   client: EtcdClient,
   range: Range,
-  { after, signal, onStanding }: FollowOptions,
+  { after, signal, onStanding, patience }: FollowOptions,
 ): AsyncGenerator<KeyEvent, void> {
   let revision = after
   let stands = onStanding
+  let hasNewLogin = false
   for (let pause = FIRST_PAUSE_MS; ; pause = Math.min(pause * 2, LONGEST_PAUSE_MS)) {
     const start = revision === undefined ? undefined : revision + 1n
     const answers = client.stream(METHODS.watch, watchRequest(range, start), signal)
+    const read = (): Promise<WatchAnswer | undefined> =>
+      next(answers, signal).catch((error: unknown) => {
+        if (!isDenial(error) || (hasNewLogin && !patience.bears(error))) throw error
+        // etcd refuses a watch with an expired token as if its user had no rights.
+        client.forgetLogin()
+        hasNewLogin = true
+        return undefined
+      })
     try {
-      for (let answer = await next(answers, signal); answer !== undefined; answer = await next(answers, signal)) {
+      for (let answer = await read(); answer !== undefined; answer = await read()) {
         if (answer.isFirst) {
           pause = FIRST_PAUSE_MS
+          hasNewLogin = false
+          patience.begin()
           await stands?.()
           stands = undefined
         }

@@ -16,7 +16,7 @@ export interface GrpcCall {
   /** The path of the method, such as `/etcdserverpb.KV/Range`. */
   readonly method: string
   readonly body: Uint8Array
-  readonly token: string | undefined
+  readonly metadata: Readonly<Record<string, string>>
   readonly signal: AbortSignal
 }
 
@@ -118,14 +118,19 @@ export class GrpcConnection {
     this.#session.destroy()
   }
 
+  /** Accepts no more calls, and closes when the open ones have ended. */
+  retire(): void {
+    this.#session.close()
+  }
+
   /** Whether no call is open. */
   get isIdle(): boolean {
     return this.#openCalls === 0
   }
 
-  #begin({ method, body, token, signal }: GrpcCall): Begun {
+  #begin({ method, body, metadata, signal }: GrpcCall): Begun {
     signal.throwIfAborted()
-    const stream = this.#stream(method, token)
+    const stream = this.#stream(method, metadata)
     const abort = (): void => stream.close(constants.NGHTTP2_CANCEL)
     signal.addEventListener('abort', abort)
     this.#openCalls++
@@ -138,10 +143,10 @@ export class GrpcConnection {
     return { stream, end: new EndOfCall(stream) }
   }
 
-  #stream(method: string, token: string | undefined): ClientHttp2Stream {
+  #stream(method: string, metadata: GrpcCall['metadata']): ClientHttp2Stream {
     const headers = { ':method': 'POST', ':path': method, 'content-type': 'application/grpc', te: 'trailers' }
     try {
-      return this.#session.request(token === undefined ? headers : { ...headers, token })
+      return this.#session.request({ ...headers, ...metadata })
     } catch (cause) {
       throw new GrpcError('the connection to etcd is closing, and accepts no more calls', { cause, wasSent: false })
     }

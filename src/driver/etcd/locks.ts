@@ -4,6 +4,7 @@
  */
 
 import { isTroupeError, TroupeError } from '../../base/error.ts'
+import { Patience } from '../broker/patience.ts'
 import type { AcquireOptions, CallOptions, Elections, Hold, LockStatus, Locks } from '../contract.ts'
 import { EndableIterator } from '../endable-iterator.ts'
 import { otherPermits } from '../in-use.ts'
@@ -37,6 +38,7 @@ interface Attempt {
   /** The key of the waiter. */
   readonly at: string
   readonly signal: AbortSignal
+  readonly patience: Patience
 }
 
 /** The errors after which a process that waits for a lock can line up again. */
@@ -56,11 +58,12 @@ export class EtcdLocks implements Locks, Elections {
   acquire(name: string, options: AcquireOptions): Promise<Hold> {
     const names = this.#names.lock(name)
     const late = `the lock '${name}' was still held when the timeout passed: try again, or allow more time`
+    const patience = new Patience(`the request for '${name}'`)
     const attempt = async (signal: AbortSignal): Promise<Hold> => {
       for (;;) {
         const lease = await this.#keeper.grant(options.ttl, 0, signal)
         try {
-          return await this.#lineUp({ name, names, options, lease, signal, at: names.waiter(`${lease.id}`) })
+          return await this.#lineUp({ name, names, options, lease, signal, patience, at: names.waiter(`${lease.id}`) })
         } catch (error) {
           void lease.end().catch(() => {})
           signal.throwIfAborted()
@@ -68,7 +71,7 @@ export class EtcdLocks implements Locks, Elections {
         }
       }
     }
-    return this.#client.run(options, attempt, late)
+    return this.#client.run(options, (signal) => patience.through(() => attempt(signal), signal), late)
   }
 
   verify(name: string, token: bigint, options: CallOptions): Promise<boolean> {
@@ -100,10 +103,14 @@ export class EtcdLocks implements Locks, Elections {
 
   async *#states(name: string, signal: AbortSignal): AsyncGenerator<LockStatus, void> {
     const names = this.#names.lock(name)
+    const patience = new Patience(`the observer of '${name}'`)
     for (;;) {
-      const answer = await this.#client.send(METHODS.range, rangeRequest(names.all), signal)
+      const answer = await patience.read(
+        () => this.#client.send(METHODS.range, rangeRequest(names.all), signal),
+        signal,
+      )
       yield lockStatus(name, lockState(names, keysOf(answer)))
-      await this.#change([names.all], revisionOf(answer), signal)
+      await this.#change([names.all], revisionOf(answer), { signal, patience })
     }
   }
 
@@ -128,7 +135,11 @@ export class EtcdLocks implements Locks, Elections {
         if (!options.wait)
           throw new TroupeError('LOCKED', `the lock '${attempt.name}' is held: try again later, or wait for it`)
         const previous = before.at(-1)?.at
-        await this.#change([only(at), previous === undefined ? names.holders : only(previous)], answer.revision, signal)
+        await this.#change(
+          [only(at), previous === undefined ? names.holders : only(previous)],
+          answer.revision,
+          attempt,
+        )
         answer = await this.#commit({ conditions: [], steps: [read], otherwise: [] }, signal)
       } else if (own.changed < state.lastGrant) {
         // Try again: the fencing token would be lower than that of an earlier grant.
@@ -199,10 +210,16 @@ export class EtcdLocks implements Locks, Elections {
   }
 
   /** Resolves after the next change of a lock's keys in one of the ranges. */
-  async #change(ranges: readonly Range[], after: bigint, signal: AbortSignal): Promise<void> {
+  async #change(
+    ranges: readonly Range[],
+    after: bigint,
+    { signal, patience }: Pick<Attempt, 'signal' | 'patience'>,
+  ): Promise<void> {
     const end = this.#client.follow(signal)
     try {
-      await Promise.race(ranges.map((range) => follow(this.#client, range, { after, signal: end.signal }).next()))
+      await Promise.race(
+        ranges.map((range) => follow(this.#client, range, { after, signal: end.signal, patience }).next()),
+      )
     } finally {
       end.abort(undefined)
       end.release()

@@ -59,7 +59,7 @@ export class EtcdMaps implements Maps {
     const isLocal = options.read === 'local'
     return this.#client.run(options, async (signal) => {
       const request = rangeRequest(this.#names.mapFolder(map) + key, { isLocal })
-      const [found] = keysOf(await this.#client.send(METHODS.range, request, signal))
+      const [found] = keysOf(await this.#client.send(isLocal ? METHODS.localRange : METHODS.range, request, signal))
       const receipt = isLocal ? LOCAL : RECEIPT
       return found === undefined
         ? { value: undefined, receipt }

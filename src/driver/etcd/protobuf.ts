@@ -1,6 +1,7 @@
 /** Encodes and decodes Protocol Buffers without a schema: fields have numbers, and the caller knows their types. */
 
 import { malformed } from '../../base/bytes.ts'
+import { bytesOfText, textOfBytes } from '../broker/binary-text.ts'
 
 /** The fields of a message, each with its number. Empty ones may be undefined. */
 export type Message = readonly (readonly [field: number, value: Value])[]
@@ -24,7 +25,7 @@ export function encodeMessage(message: Message): Buffer {
 }
 
 function bytesOf(value: string | Uint8Array | Message): Uint8Array {
-  if (typeof value === 'string') return Buffer.from(value, 'utf8')
+  if (typeof value === 'string') return bytesOfText(value)
   return value instanceof Uint8Array ? value : encodeMessage(value)
 }
 
@@ -67,7 +68,7 @@ export class Fields {
   }
 
   text(field: number): string {
-    return this.bytes(field).toString('utf8')
+    return textOfBytes(this.bytes(field))
   }
 
   message(field: number): Fields {

@@ -1,6 +1,6 @@
 /** Reads a range of keys page by page, in both directions. */
 
-import { compareKeys } from '../../base/key-order.ts'
+import { bytesOfText } from '../broker/binary-text.ts'
 import type { CallOptions, ReadOptions, ScanOptions } from '../contract.ts'
 import { keysOf, METHODS, type Range, rangeRequest, type StoredKey } from './api.ts'
 import type { EtcdClient } from './client.ts'
@@ -38,10 +38,11 @@ async function* forwards(
   options: ReadOptions & { readonly limit?: number },
 ): AsyncGenerator<StoredKey> {
   const isLocal = options.read === 'local'
+  const method = isLocal ? METHODS.localRange : METHODS.range
   let size = FIRST_PAGE
-  for (let next = from; compareKeys(next, until) < 0; ) {
+  for (let next = from; Buffer.compare(bytesOfText(next), bytesOfText(until)) < 0; ) {
     const request = rangeRequest({ from: next, until }, { limit: size, isLocal })
-    const page = keysOf(await client.run(options, (signal) => client.send(METHODS.range, request, signal)))
+    const page = keysOf(await client.run(options, (signal) => client.send(method, request, signal)))
     let bytes = 0
     for (const stored of page) {
       options.signal?.throwIfAborted()

@@ -67,3 +67,8 @@ export function etcdStatus(client: EtcdClient, options: CallOptions): Promise<Cl
 function hostOf(address: string): string {
   return URL.canParse(address) ? new URL(address).host : address
 }
+
+/** Rejects unless a member with a quorum answers, and lets this user read the driver's keys. */
+export async function pingEtcd(client: EtcdClient, names: Names, options: CallOptions): Promise<void> {
+  await client.run(options, (signal) => client.send(METHODS.range, rangeRequest(names.maps), signal))
+}

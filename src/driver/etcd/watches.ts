@@ -1,3 +1,4 @@
+import { Patience } from '../broker/patience.ts'
 import type { Change, KeyRange, Watches, WatchOptions } from '../contract.ts'
 import { invalidCursor } from '../cursor.ts'
 import { EndableIterator } from '../endable-iterator.ts'
@@ -45,8 +46,9 @@ export class EtcdWatches implements Watches {
       hasStarted()
       return options.onStanding?.()
     }
+    const following = { ...options, onStanding, after: start.after, patience: new Patience(`the watch of '${map}'`) }
     try {
-      for await (const event of follow(this.#client, range, { ...options, onStanding, after: start.after })) {
+      for await (const event of follow(this.#client, range, following)) {
         const revision = event.stored.changed
         place = { revision, count: revision === place.revision ? place.count + 1 : 1 }
         const isSeen = revision === start.seen.revision && place.count <= start.seen.count

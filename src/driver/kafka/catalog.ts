@@ -10,11 +10,13 @@ import { checkInSync, type Replication } from './durability.ts'
 import { kafkaTopic } from './names.ts'
 import { isRefusal, KafkaRefusal } from './protocol/refusal.ts'
 import { type ClusterMetadata, createTopic, readSettings, type TopicMetadata } from './protocol/topic-calls.ts'
-import { settingsOf } from './rules.ts'
+import { RULE_SETTINGS, settingsOf, warnOfDeletion } from './rules.ts'
 
 export interface WantedTopic extends NamedTopic {
   /** Whether an existing topic may have another number of partitions than the rules say. */
   readonly isFlexible?: boolean
+  /** Whether Kafka must keep each record until the driver deletes it, because it is a message of a queue. */
+  readonly keepsAll?: boolean
 }
 
 /** A topic that exists and keeps the promises of the driver. */
@@ -34,7 +36,7 @@ const OPEN_MS: Millis = 10_000
 const PAUSE_MS: Millis = 50
 /** How often the driver looks for new partitions of a topic that it publishes to. */
 const GROWTH_MS: Millis = 5000
-const CHECKED = ['max.message.bytes', 'min.insync.replicas', 'cleanup.policy', 'flush.messages'] as const
+const CHECKED = ['max.message.bytes', 'min.insync.replicas', 'flush.messages', ...RULE_SETTINGS] as const
 
 /** An open topic, with the facts that the driver must look up again. */
 interface Entry {
@@ -82,7 +84,7 @@ export class TopicCatalog {
   }
 
   /** Begins to open a topic. All callers share one attempt. It has its own time limit, because their signals differ. */
-  #begin(topic: NamedTopic): Promise<OpenTopic> {
+  #begin(topic: WantedTopic): Promise<OpenTopic> {
     const call = (signal: AbortSignal): Promise<OpenTopic> => this.#check(topic, signal)
     const opening = this.#cluster.run({ timeout: OPEN_MS }, `open topic '${topic.name}'`, call)
     this.#opening.set(topic.name, opening)
@@ -106,7 +108,7 @@ export class TopicCatalog {
     entry.topic = { ...entry.topic, partitions: partitions.length }
   }
 
-  async #check({ name, rules }: NamedTopic, signal: AbortSignal): Promise<OpenTopic> {
+  async #check({ name, rules, keepsAll }: WantedTopic, signal: AbortSignal): Promise<OpenTopic> {
     const kafkaName = kafkaTopic(name)
     const { partitions } = await this.#findOrCreate(kafkaName, rules, signal)
     const asked = { kind: 'topic', names: [kafkaName], settings: CHECKED } as const
@@ -114,6 +116,7 @@ export class TopicCatalog {
     const inSync = Number(settings?.get('min.insync.replicas') ?? 1)
     const replicas = Math.min(...partitions.map((partition) => partition.replicas.length))
     if (replicas > 1) checkInSync(`topic '${kafkaName}'`, inSync, this.#replication)
+    if (keepsAll === true && settings !== undefined) warnOfDeletion(kafkaName, settings)
     const isSynced = settings?.get('flush.messages') === '1'
     return {
       name: kafkaName,

@@ -20,6 +20,8 @@ export type Target = 'any' | 'controller' | { readonly group: string } | Address
 
 const FIRST_PAUSE_MS: Millis = 20
 const LONGEST_PAUSE_MS: Millis = 500
+/** How often the driver asks a second broker which brokers are up. */
+const COMPARE_MS: Millis = 5000
 /** How often the driver warns of errors that it does not know. */
 const WARN_MS: Millis = 60_000
 
@@ -39,6 +41,8 @@ export class KafkaCluster {
   #controller = -1
   /** The position of the broker to ask next, among the given addresses and the known brokers, if any can answer. */
   #next = 0
+  #comparisons = 0
+  #comparedAt: Millis = Number.NEGATIVE_INFINITY
   #warnedAt: Millis = Number.NEGATIVE_INFINITY
 
   constructor(seeds: readonly Address[], access: Access) {
@@ -154,6 +158,7 @@ export class KafkaCluster {
       if (topic.error === 0) this.#topics.set(topic.name, topic)
       else this.#topics.delete(topic.name)
     }
+    void this.#compare()
     return metadata
   }
 
@@ -240,6 +245,27 @@ export class KafkaCluster {
         () => {},
       )
     }
+  }
+
+  /**
+   * Asks a second broker which brokers are up, and believes the one that names fewer. A broker that is cut off from the
+   * others still names itself as a leader, and its readers would get no records and no error.
+   */
+  async #compare(): Promise<void> {
+    const now = performance.now()
+    if (this.#brokers.size < 2 || now < this.#comparedAt + COMPARE_MS) return
+    this.#comparedAt = now
+    const others = [...this.#brokers.values()].filter((broker) => broker !== this.#anyBroker())
+    const other = others[this.#comparisons++ % others.length]
+    if (other === undefined) return
+    const ask = (signal: AbortSignal): Promise<ClusterMetadata> => this.ask(other, describeTopics([]), signal)
+    // Ignore a failure, because the next comparison asks another broker.
+    const { brokers = [] } = (await this.run({ timeout: COMPARE_MS }, 'name the brokers', ask).catch(() => {})) ?? {}
+    const at = brokers.findIndex(({ host, port }) => host === other.host && port === other.port)
+    if (at < 0 || [...this.#brokers.keys()].every((known) => brokers.some(({ id }) => id === known))) return
+    this.#brokers = new Map(brokers.map((broker) => [broker.id, broker]))
+    this.#next = at
+    this.#coordinators.clear()
   }
 
   async #addressOf(target: Target, signal: AbortSignal): Promise<Address> {

@@ -1,6 +1,7 @@
 /** Reads partitions ahead of the application: each leader gets a request that waits for new records. */
 
 import type { Millis } from '../../base/time.ts'
+import type { Patience } from '../broker/patience.ts'
 import { type KafkaCluster, pause } from './cluster.ts'
 import { isSamePlace, type Place } from './protocol/call.ts'
 import type { Decompressors } from './protocol/compression.ts'
@@ -22,6 +23,8 @@ export interface Cursor {
   bytes: number
   /** Whether the application takes no records of this partition for now. */
   isPaused: boolean
+  /** Whether the leader has said that the partition does not have `next`. */
+  isOutOfRange: boolean
 }
 
 export interface FetcherEvents {
@@ -29,6 +32,8 @@ export interface FetcherEvents {
   readonly arrived: () => void
   /** Called when a partition cannot be read any more. */
   readonly failed: (place: Place, error: unknown) => void
+  /** Lets the fetcher wait for the end of short denials. Without it, a denial is a failure. */
+  readonly patience?: Patience | undefined
 }
 
 /** How long a broker waits for the first record of a request. */
@@ -63,7 +68,7 @@ export class Fetcher {
   }
 
   add(place: Place, offset: bigint): Cursor {
-    const cursor = { place, next: offset, end: offset, records: [], bytes: 0, isPaused: false }
+    const cursor = { place, next: offset, end: offset, records: [], bytes: 0, isPaused: false, isOutOfRange: false }
     this.#cursors.add(cursor)
     this.#pump()
     return cursor
@@ -142,12 +147,15 @@ export class Fetcher {
 
   /** Adds the records that a broker has returned for a partition. Returns whether the partition could be read. */
   #receive(cursor: Cursor, fetched: FetchedPartition): boolean {
+    cursor.isOutOfRange = false
     if (fetched.error !== 0) {
       const refusal = new KafkaRefusal(fetched.error)
+      cursor.isOutOfRange = refusal.code === 'OFFSET_OUT_OF_RANGE'
       this.#cluster.warn(refusal, `read topic '${cursor.place.topic}'`)
-      if (refusal.code !== 'OFFSET_OUT_OF_RANGE' && !refusal.isPassing) this.#fail(cursor, refusal)
+      if (!cursor.isOutOfRange && !refusal.isPassing) this.#fail(cursor, refusal)
       return false
     }
+    this.#events.patience?.begin()
     try {
       const { records, end } = readBatches(fetched, cursor.next, this.#decompressors)
       cursor.end = fetched.end
@@ -165,6 +173,7 @@ export class Fetcher {
   }
 
   #fail(cursor: Cursor, error: unknown): void {
+    if (this.#events.patience?.bears(error) === true) return
     this.#cursors.delete(cursor)
     this.#events.failed(cursor.place, error)
   }
@@ -183,7 +192,7 @@ export class Fetcher {
           for (const cursor of own) if (this.#cursors.has(cursor)) this.#fail(cursor, refusal)
         }
         await this.#correct(
-          cursors.filter((cursor) => this.#cursors.has(cursor)),
+          cursors.filter((cursor) => cursor.isOutOfRange && this.#cursors.has(cursor)),
           ending,
         )
       })
@@ -207,7 +216,10 @@ export class Fetcher {
     return performance.now() - since >= GONE_MS ? refusal : undefined
   }
 
-  /** Goes on with the oldest record if the next one is gone, or if the partition has lost its newest records. */
+  /**
+   * Goes on with the oldest record if the next one is gone, or if the partition has lost its newest records. The offsets
+   * alone do not prove that: a reader may have passed them while the answer was on its way.
+   */
   async #correct(cursors: readonly Cursor[], signal: AbortSignal): Promise<void> {
     const places = cursors.map(({ place }) => place)
     const oldest = await this.#cluster.askLeaders(places, (led) => findOffsets(led, EARLIEST), signal)
@@ -216,7 +228,14 @@ export class Fetcher {
       const isSame = (place: Place): boolean => isSamePlace(place, cursor.place)
       const [first, end] = [oldest.find(isSame), newest.find(isSame)]
       if (first === undefined || end === undefined || first.error !== 0 || end.error !== 0) continue
+      if (!cursor.isOutOfRange) continue
+      if (cursor.next < first.offset) warnOfLoss(cursor, first.offset)
       if (cursor.next < first.offset || cursor.next > end.offset) cursor.next = first.offset
     }
   }
+}
+
+function warnOfLoss({ place, next }: Cursor, first: bigint): void {
+  const message = `Kafka has deleted the offsets ${next} to ${first - 1n} of partition ${place.partition} of '${place.topic}' before they were read: raise the retention of the topic, or read faster`
+  process.emitWarning(message, { type: 'TroupeWarning', code: 'TROUPE_KAFKA' })
 }

@@ -7,6 +7,7 @@ import { clearTimeout, setTimeout } from 'node:timers'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import { orAborted } from '../broker/calls.ts'
+import type { Patience } from '../broker/patience.ts'
 import { assignInTurn } from './assignment.ts'
 import { type KafkaCluster, pause } from './cluster.ts'
 import type { Place } from './protocol/call.ts'
@@ -30,6 +31,8 @@ export interface MemberOptions {
   readonly places: readonly Place[]
   /** After how long without a sign of life the group gives the member's partitions to others. */
   readonly sessionMs: Millis
+  /** Lets the member wait for the end of short denials. */
+  readonly patience?: Patience | undefined
 }
 
 export interface MemberEvents {
@@ -43,10 +46,12 @@ export interface MemberEvents {
 }
 
 /** The refusals that mean that the group changed while the request was on its way. */
-const OUTDATED = ['ILLEGAL_GENERATION', 'UNKNOWN_MEMBER_ID', 'REBALANCE_IN_PROGRESS'] as const
+export const OUTDATED = ['ILLEGAL_GENERATION', 'UNKNOWN_MEMBER_ID', 'REBALANCE_IN_PROGRESS'] as const
 /** How long the group waits for members that do not join it again. */
 const REBALANCE_MS: Millis = 15_000
 const LEAVE_MS: Millis = 2000
+/** The pause after a denial. */
+const DENIED_MS: Millis = 500
 
 export class GroupMember {
   readonly #cluster: KafkaCluster
@@ -83,6 +88,10 @@ export class GroupMember {
         await this.#stay()
       } catch (error) {
         if (signal.aborted) return
+        if (this.#options.patience?.bears(error) === true) {
+          await pause(DENIED_MS, signal)
+          continue
+        }
         if (!isRefusal(error, ...OUTDATED)) throw error
         if (isRefusal(error, 'REBALANCE_IN_PROGRESS')) continue
         this.#lose()

@@ -1,15 +1,17 @@
 /** Reads partitions as a member of a consumer group, whose members share them. */
 
 import type { Millis } from '../../base/time.ts'
+import type { Patience } from '../broker/patience.ts'
 import type { Position } from '../contract.ts'
 import { groupDeleted } from '../in-use.ts'
-import type { TopicCatalog, WantedTopic } from './catalog.ts'
+import type { OpenTopic, TopicCatalog, WantedTopic } from './catalog.ts'
 import { type KafkaCluster, pause } from './cluster.ts'
-import { GroupDeleted, GroupMember } from './group-member.ts'
+import { GroupDeleted, GroupMember, OUTDATED } from './group-member.ts'
 import { kafkaGroup } from './names.ts'
 import { findPosition } from './position.ts'
 import { isSamePlace, type Place } from './protocol/call.ts'
-import { committedOffsets, type GroupOffset } from './protocol/group-calls.ts'
+import { commitOffsets, committedOffsets, type GroupOffset, nobodyIn } from './protocol/group-calls.ts'
+import { isRefusal } from './protocol/refusal.ts'
 import type { ClusterMetadata } from './protocol/topic-calls.ts'
 import { LOOK_MS, placesIn, placesOf } from './topic-source.ts'
 
@@ -31,6 +33,8 @@ export interface GroupOptions {
   readonly sessionMs: Millis
   /** A name for the connections that no other reader has. */
   readonly purpose: string
+  /** Lets the member wait for the end of short denials. Without it, a denial is a failure. */
+  readonly patience?: Patience
 }
 
 export class GroupSource {
@@ -38,8 +42,8 @@ export class GroupSource {
   readonly #catalog: TopicCatalog
   readonly #options: GroupOptions
   #member: GroupMember | undefined
-  /** The partitions that the topics had at the beginning. Later ones are read from their first record on. */
-  #first: readonly Place[] = []
+  /** The offsets at which a new group begins, if another member was faster and may not have committed them. */
+  #starts: readonly GroupOffset[] = []
   /** Aborts when the partitions change while the offsets of new ones are on their way, and is then replaced. */
   #loading = new AbortController()
 
@@ -49,15 +53,17 @@ export class GroupSource {
     this.#options = options
   }
 
+  get patience(): Patience | undefined {
+    return this.#options.patience
+  }
+
   /** Tells the reader which partitions to read, until `end` is called. */
   async run(reader: GroupReader, signal: AbortSignal): Promise<void> {
-    const { topics, from, purpose, sessionMs } = this.#options
+    const { topics, purpose, sessionMs, patience } = this.#options
     const open = await Promise.all(topics.map((topic) => this.#catalog.open(topic, signal)))
     const places = open.flatMap(placesOf)
-    this.#first = places
     const group = kafkaGroup(open[0]?.name ?? '', this.#options.group)
-    // Find the offset first, because one beyond the end must fail before the group exists.
-    if (typeof from === 'object') await this.#positions(group, places, signal)
+    await this.#found(group, places, signal)
     signal.throwIfAborted()
     const events = {
       assigned: (own: readonly Place[]) => this.#assign(reader, group, own),
@@ -66,12 +72,8 @@ export class GroupSource {
         reader.lose(() => true)
       },
     }
-    this.#member = new GroupMember(this.#cluster, `${purpose}-member`, { group, places, sessionMs }, events)
-    void this.#look(
-      open.map(({ name }) => name),
-      this.#member,
-      signal,
-    )
+    this.#member = new GroupMember(this.#cluster, `${purpose}-member`, { group, places, sessionMs, patience }, events)
+    void this.#look(open, this.#member, signal)
     await this.#member.run().catch((error: unknown) => {
       throw error instanceof GroupDeleted ? groupDeleted(topics[0]?.name ?? '', this.#options.group) : error
     })
@@ -84,13 +86,34 @@ export class GroupSource {
 
   /** @param offsets see {@link GroupMember.commit} */
   async commit(offsets: () => readonly GroupOffset[], signal: AbortSignal): Promise<void> {
-    await this.#member?.commit(offsets, signal)
+    await this.#patiently(async () => this.#member?.commit(offsets, signal), signal)
+  }
+
+  #patiently<Result>(call: () => Promise<Result>, signal: AbortSignal): Promise<Result> {
+    return this.patience?.through(call, signal) ?? call()
+  }
+
+  /**
+   * Commits where a new group begins, for all partitions at once. So a partition without an offset was added later, and
+   * the group reads it from its first record.
+   */
+  async #found(group: string, places: readonly Place[], signal: AbortSignal): Promise<void> {
+    const { from } = this.#options
+    if (from === 'earliest') return
+    const known = await this.#cluster.ask({ group }, committedOffsets(group, places), signal)
+    if (known.some(({ offset }) => offset >= 0n)) return
+    const starts = await findPosition(this.#cluster, places, from, signal)
+    await this.#cluster.ask({ group }, commitOffsets(nobodyIn(group), starts), signal).catch((error: unknown) => {
+      if (!isRefusal(error, ...OUTDATED)) throw error
+      this.#starts = starts
+    })
   }
 
   /** Lets the member share new partitions when the topics have got some. */
-  async #look(names: readonly string[], member: GroupMember, signal: AbortSignal): Promise<void> {
+  async #look(open: readonly OpenTopic[], member: GroupMember, signal: AbortSignal): Promise<void> {
+    const names = open.map(({ name }) => name)
     const describe = (ending: AbortSignal): Promise<ClusterMetadata> => this.#cluster.describe(names, ending)
-    for (let count = this.#first.length; !signal.aborted; await pause(LOOK_MS, signal)) {
+    for (let count = open.flatMap(placesOf).length; !signal.aborted; await pause(LOOK_MS, signal)) {
       const found = await this.#cluster.run({ signal }, 'find new partitions', describe).catch(() => undefined)
       const places = found?.topics.every(({ error }) => error === 0) === true ? found.topics.flatMap(placesIn) : []
       if (places.length > count) member.share(places)
@@ -111,34 +134,34 @@ export class GroupSource {
   }
 
   /**
-   * Reads new partitions from their committed offsets. A new group commits the offsets at which it begins, so that they
-   * do not change.
+   * Reads new partitions from their committed offsets. Commits the beginning of those without one, so that the group
+   * exists.
    */
   async #begin(reader: GroupReader, group: string, places: readonly Place[]): Promise<void> {
     const { signal } = this.#loading
-    if (places.length === 0) return
-    const { committed, begun } = await this.#positions(group, places, signal)
+    if (places.length === 0) {
+      this.patience?.begin()
+      return
+    }
+    const { committed, begun } = await this.#patiently(() => this.#positions(group, places, signal), signal)
     const offsets = (): readonly GroupOffset[] => {
       signal.throwIfAborted()
       return begun
     }
-    await this.#member?.commit(offsets, signal)
+    await this.commit(offsets, signal)
     signal.throwIfAborted()
     for (const place of [...committed, ...begun]) reader.read(place)
   }
 
-  /** Returns the committed offsets of partitions, and those at which a new group begins. */
+  /** Returns the committed offsets of partitions, and those at which the others begin. */
   async #positions(group: string, places: readonly Place[], signal: AbortSignal): Promise<Positions> {
     const known = await this.#cluster.ask({ group }, committedOffsets(group, places), signal)
     const committed = known.filter(({ offset }) => offset >= 0n)
     const isIn = (some: readonly Place[]) => (place: Place) => some.some((other) => isSamePlace(place, other))
     const fresh = places.filter((place) => !isIn(committed)(place))
-    const first = fresh.filter(isIn(this.#first))
-    const later = fresh.filter((place) => !first.includes(place))
-    const begun = [
-      ...(await findPosition(this.#cluster, first, this.#options.from, signal)),
-      ...(await findPosition(this.#cluster, later, 'earliest', signal)),
-    ]
+    const first = this.#starts.filter(isIn(fresh))
+    const later = fresh.filter((place) => !isIn(first)(place))
+    const begun = [...first, ...(await findPosition(this.#cluster, later, 'earliest', signal))]
     return { committed, begun }
   }
 }

@@ -180,7 +180,7 @@ export class QueueReader implements GroupReader {
       const lane = this.#lanes.find(({ cursor }) => cursor === taken.cursor)
       const { place } = taken.cursor
       for (const record of lane === undefined ? [] : taken.records) {
-        const letter = readLetter(this.#parts.format.fromKafka(record, place.topic, place.partition), record)
+        const letter = readLetter(this.#parts.format, record, place)
         const entry = lane?.add(record.offset, letter)
         if (entry !== undefined) this.#offer(entry)
       }

@@ -115,7 +115,12 @@ export class KafkaQueues implements Queues {
     const keepMs: Millis = kind === 'dead' ? (this.#rules.get(queue) ?? DEFAULT_QUEUE_RULES).deadKeepMs : NO_LIMIT
     const rules = { partitions: this.#partitions, keepMs, keepBytes: NO_LIMIT, keepCount: NO_LIMIT, compact: false }
     const at = queue.lastIndexOf(NAMESPACE_MARK) + 1
-    return { name: `${queue.slice(0, at)}${kind}.${queue.slice(at)}`, rules, isFlexible: true }
+    return {
+      name: `${queue.slice(0, at)}${kind}.${queue.slice(at)}`,
+      rules,
+      isFlexible: true,
+      keepsAll: kind !== 'dead',
+    }
   }
 }
 

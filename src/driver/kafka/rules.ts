@@ -34,3 +34,11 @@ export function rulesOf(partitions: number, settings: ReadonlyMap<string, string
     compact: policy.includes('compact'),
   }
 }
+
+/** Warns if the settings of a queue's topic let Kafka delete messages that wait. */
+export function warnOfDeletion(topic: string, settings: ReadonlyMap<string, string>): void {
+  const { keepMs, keepBytes, compact } = rulesOf(1, settings)
+  if (!compact && !Number.isFinite(Math.min(keepMs, keepBytes))) return
+  const message = `Kafka may delete messages of '${topic}' that no worker has handled: give this topic \`retention.ms=-1\`, \`retention.bytes=-1\` and \`cleanup.policy=delete\``
+  process.emitWarning(message, { type: 'TroupeWarning', code: 'TROUPE_KAFKA' })
+}

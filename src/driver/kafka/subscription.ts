@@ -1,6 +1,7 @@
 /** Runs a subscription: passes on the records of its partitions in batches. */
 
 import { TroupeError } from '../../base/error.ts'
+import type { Patience } from '../broker/patience.ts'
 import type { RecordBatch, SubscribeOptions } from '../contract.ts'
 import { batchLost } from '../in-use.ts'
 import { Inbox } from '../inbox.ts'
@@ -23,6 +24,7 @@ export interface ReadingParts {
 
 /** Decides which partitions a subscription reads. */
 export interface Source {
+  readonly patience: Patience | undefined
   /**
    * Calls `read` and `lose` until the signal aborts. If this function rejects, the subscription ends with that error.
    */
@@ -65,6 +67,7 @@ export class Subscription implements AsyncIterator<RecordBatch, undefined> {
     this.#source = source
     this.#fetcher = new Fetcher(parts.cluster, purpose, parts.decompressors, {
       arrived: () => this.#serve(),
+      patience: source.patience,
       failed: (place, error) => {
         if (isRefusal(error, 'UNKNOWN_TOPIC_OR_PARTITION')) this.dropTopic(place.topic)
         else this.fail(parts.cluster.errorOf(error, `read '${ownTopic(place.topic)}'`))

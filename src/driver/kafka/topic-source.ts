@@ -2,6 +2,7 @@
 
 import { isTroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
+import { Patience } from '../broker/patience.ts'
 import type { NamedTopic, Position } from '../contract.ts'
 import { matchesPattern } from '../topic-pattern.ts'
 import type { OpenTopic, TopicCatalog } from './catalog.ts'
@@ -17,6 +18,7 @@ export const LOOK_MS: Millis = 2000
 
 export class TopicSource implements Source {
   readonly isPattern: boolean
+  readonly patience: Patience
   readonly #cluster: KafkaCluster
   readonly #catalog: TopicCatalog
   readonly #topic: NamedTopic
@@ -24,6 +26,7 @@ export class TopicSource implements Source {
 
   constructor(cluster: KafkaCluster, catalog: TopicCatalog, topic: NamedTopic, from: Position) {
     this.isPattern = /[*>]/.test(topic.name)
+    this.patience = patienceOf(cluster, topic.name)
     this.#cluster = cluster
     this.#catalog = catalog
     this.#topic = topic
@@ -40,9 +43,10 @@ export class TopicSource implements Source {
           await this.#read(subscription, places, from, ending)
         })
         from = 'earliest'
+        if (subscription.places.length === 0) this.patience.begin()
       } catch (error) {
         // Look for the topic again, because a topic that was just deleted has no leaders to ask.
-        if (!isTroupeError(error) || !error.retryable) throw error
+        if (!(isTroupeError(error) && error.retryable) && !this.patience.bears(error)) throw error
       }
       await pause(LOOK_MS, signal)
     }
@@ -63,6 +67,10 @@ export class TopicSource implements Source {
   #matches(topic: TopicMetadata): boolean {
     return isReadable(topic) && matchesPattern(this.#topic.name, ownTopic(topic.name))
   }
+}
+
+export function patienceOf(cluster: KafkaCluster, topic: string): Patience {
+  return new Patience(`the subscription to '${topic}'`, (error) => cluster.errorOf(error, `read '${topic}'`))
 }
 
 export function placesOf({ name: topic, partitions }: Pick<OpenTopic, 'name' | 'partitions'>): readonly Place[] {

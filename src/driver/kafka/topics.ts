@@ -14,7 +14,7 @@ import type { TopicCatalog } from './catalog.ts'
 import { GroupSource } from './group-source.ts'
 import type { Publisher } from './publisher.ts'
 import { type ReadingParts, type Source, Subscription } from './subscription.ts'
-import { TopicSource } from './topic-source.ts'
+import { patienceOf, TopicSource } from './topic-source.ts'
 
 export interface TopicParts extends ReadingParts {
   readonly catalog: TopicCatalog
@@ -65,9 +65,8 @@ export class KafkaTopics implements Topics {
 
   #sourceOf(topic: NamedTopic, { group, from }: SubscribeOptions, purpose: string): Source {
     const { cluster, catalog, sessionMs } = this.#parts
-    if (group !== undefined) {
-      return new GroupSource(cluster, catalog, { group, topics: [topic], from: from ?? 'earliest', sessionMs, purpose })
-    }
-    return new TopicSource(cluster, catalog, topic, from ?? 'latest')
+    if (group === undefined) return new TopicSource(cluster, catalog, topic, from ?? 'latest')
+    const options = { group, topics: [topic], from: from ?? 'earliest', sessionMs, purpose }
+    return new GroupSource(cluster, catalog, { ...options, patience: patienceOf(cluster, topic.name) })
   }
 }

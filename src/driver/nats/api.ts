@@ -8,12 +8,15 @@ import type { Deadline } from './deadline.ts'
 
 /** The codes of JetStream's errors to which the driver reacts. */
 export const ERRORS = {
+  unavailable: 10008,
   consumerNotFound: 10014,
   noMessage: 10037,
   nameInUse: 10058,
   streamNotFound: 10059,
   wrongSequence: 10071,
   noJetStream: 10076,
+  /** The sequence cannot be compared yet, because the servers are storing another message. */
+  unsettledSequence: 10164,
 } as const
 
 const HINTS: Readonly<Record<number, readonly [ErrorCode, string]>> = {
@@ -86,7 +89,12 @@ export class JetStream {
     const reply = await this.client.request({ subject, payload, effect: 'read' }, deadline)
     if (reply === undefined)
       throw new JetStreamRefusal({ err_code: ERRORS.noJetStream, description: 'no server has JetStream' })
-    return answerOf<Answer>(reply)
+    try {
+      return answerOf<Answer>(reply)
+    } catch (error) {
+      if (error instanceof JetStreamRefusal && error.number === ERRORS.unavailable) this.client.leave()
+      throw error
+    }
   }
 
   /**

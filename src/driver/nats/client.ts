@@ -15,6 +15,8 @@ const LONGEST_PAUSE_MS: Millis = 1000
 /** How long the first attempt waits for a reply. A later reply may be lost. Further attempts wait longer. */
 const REPLY_MS: Millis = 1000
 const LONGEST_REPLY_MS: Millis = 2000
+/** The least time between two changes of the server. During an election, no server is better than another. */
+const STAY_MS: Millis = 5000
 /** The status of a reply if nobody listens on the subject of the request. */
 const NO_RESPONDERS = 503
 
@@ -41,8 +43,12 @@ export class NatsClient {
   #package: NatsPackage | undefined
   #server: ServerInfo | undefined
   #isClosed = false
+  #leftAt: Millis = Number.NEGATIVE_INFINITY
+  /** The `host:port` of the server that the next connection avoids. */
+  #avoided: string | undefined
   #opening: Promise<Link> | undefined
   #link: Link | undefined
+  readonly #listeners = new Map<string, (subject: string) => void>()
 
   constructor(addresses: readonly string[], login: NatsLogin) {
     this.#addresses = addresses
@@ -59,6 +65,11 @@ export class NatsClient {
   headers(): MsgHdrs {
     if (this.#package === undefined) throw notConnected()
     return this.#package.headers()
+  }
+
+  /** Tells a listener the subject of each message that matches the pattern, on all connections that open later. */
+  listen(pattern: string, listener: (subject: string) => void): void {
+    this.#listeners.set(pattern, listener)
   }
 
   /** Runs a call of the application, and turns its failure into an error of the driver contract. */
@@ -122,6 +133,15 @@ export class NatsClient {
     }
   }
 
+  /** Goes on to another server, because this one may be cut off from the others. */
+  leave(): void {
+    const now = performance.now()
+    if (this.#link?.isOpen !== true || now < this.#leftAt + STAY_MS) return
+    this.#leftAt = now
+    this.#avoided = this.#link.connection.getServer()
+    void this.#link.connection.close()
+  }
+
   async close(): Promise<void> {
     this.#isClosed = true
     this.calls.close()
@@ -144,9 +164,17 @@ export class NatsClient {
 
   async #dial(): Promise<Link> {
     this.#package ??= await loadPackage()
-    const servers = [...this.#addresses, ...this.#others]
+    const all = [...this.#addresses, ...this.#others]
+    const others = all.filter((address) => address.replace(/^\w+:\/\/|\/$/g, '') !== this.#avoided)
+    const servers = others.length > 0 ? others : all
+    this.#avoided = undefined
     const connection = await openConnection(this.#package, servers, this.#login, this.calls)
     const link = new Link(connection, `_INBOX.${randomBytes(12).toString('hex')}`)
+    for (const [pattern, listener] of this.#listeners) {
+      connection.subscribe(pattern, {
+        callback: (error, message) => void (error === null && listener(message.subject)),
+      })
+    }
     this.#server = connection.info
     this.#others = (connection.info?.connect_urls ?? []).filter((url) => !this.#addresses.includes(url))
     this.#link = link

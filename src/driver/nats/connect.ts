@@ -4,7 +4,7 @@ import type { NatsConnection, NodeConnectionOptions } from '@nats-io/transport-n
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Calls } from '../broker/calls.ts'
-import { type Secret, secretOf } from '../broker/secret.ts'
+import { failedSecret, type Secret, secretOf } from '../broker/secret.ts'
 import { missingClient } from '../refused.ts'
 
 /** How the driver for NATS logs in. */
@@ -64,7 +64,7 @@ export async function openConnection(
     timeout: DIAL_MS,
     pingInterval: PING_MS,
     maxPingOut: 2,
-    ...(await secretsOf(nats, login, calls)),
+    ...(await secretsOf(nats, login, calls).catch(failedSecret)),
     ...(tls && { tls: { ...tls } }),
   }
   try {

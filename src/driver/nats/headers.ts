@@ -37,10 +37,10 @@ export function readKey(from: MsgHdrs | undefined): string {
   return key.startsWith('"') ? String(parsed(key)) : key
 }
 
-/** Returns the headers of the application, also those of programs that do not use Troupe. */
+/** Returns the headers of the application, also those of programs that do not use Troupe. Joins repeated ones. */
 export function readHeaders(from: MsgHdrs | undefined): Readonly<Record<string, string>> {
   if (from === undefined) return {}
-  const plain = Array.from(from, ([name, [value = '']]) => [name, value] as const)
+  const plain = Array.from(from, ([name, values]) => [name, values.join(', ')] as const)
   const headers = Object.fromEntries(plain.filter(([name]) => !RESERVED.test(name)))
   const others = from.get(OTHERS)
   return others === '' ? headers : { ...headers, ...(parsed(others) as object) }

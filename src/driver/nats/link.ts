@@ -101,6 +101,8 @@ export class Link {
         this.#forget(waiting)
         waiting.reject(new TroupeError('FORBIDDEN', text))
       }
+      // The server has ended the subscription for good, so only a new connection can get replies.
+      if (isInbox) void this.connection.close()
     }
   }
 

@@ -28,6 +28,8 @@ export interface Origin {
   readonly deliveries: number
   /** The position of the message in its stream. */
   readonly sequence: string
+  /** The number of this delivery among those of its consumer, from 1. */
+  readonly number: number
   readonly time: WallMillis
   /** How many messages follow this one for the same consumer. */
   readonly pending: number
@@ -172,6 +174,7 @@ export function originOf({ reply = '' }: Msg): Origin {
   return {
     deliveries: Number(parts[first]),
     sequence: parts[first + 1] ?? '',
+    number: Number(parts[first + 2]),
     time: Math.floor(Number(parts[first + 3]) / 1e6),
     pending: Number(parts[first + 4]),
   }

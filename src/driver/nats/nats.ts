@@ -122,6 +122,7 @@ export function nats(servers: string | readonly string[], options: NatsOptions =
           await client.until(deadline, (signal) => checkDurability(monitors, signal))
         }
       }),
+    ping: (call) => client.run(call, (deadline) => checkServer(api, deadline)),
     async close() {
       await Promise.all([topics.close(), queues.close()])
       await client.close()

@@ -1,51 +1,43 @@
 /** Translates between Troupe's values and the messages of NATS, which other programs read and write too. */
 
 import type { Msg, MsgHdrs } from '@nats-io/transport-node'
-import { JsonValues } from '../json-value.ts'
+import { type Mark, MarkedValues } from '../broker/marked-values.ts'
+import { ID } from './headers.ts'
+import { MESSAGE_ID } from './publisher.ts'
 
-/** The first byte of an encoded `Uint8Array`, and of the formats of other values. */
-const BYTES = 0
-const FORMATS: readonly (number | undefined)[] = [1, 2]
-
-/**
- * The header that says how to read a message if its first byte does not show that: `bytes` for a `Uint8Array`, and
- * `payload` for an encoded value.
- */
+/** The header that says how to read a message. */
 const MARK = 'Troupe-Value'
+/** Matches the ids that version 0.2.0 gives to messages and to dead letters. */
+const OWN_ID = /^([\w-]{16}|dead-\d+)$/
 
 export class Payloads {
-  readonly #isJson: boolean
-  readonly #json = new JsonValues()
+  readonly #values: MarkedValues
 
   /** @param codec `'json'`: other programs can read the values */
   constructor(codec: 'troupe' | 'json') {
-    this.#isJson = codec === 'json'
+    this.#values = new MarkedValues(codec)
   }
 
   /** Returns the content of a message for a value, and may mark the message in its headers. */
   write(payload: Uint8Array, headers: MsgHdrs): Uint8Array {
-    const [format] = payload
-    if (format === BYTES) {
-      headers.set(MARK, 'bytes')
-      return payload.subarray(1)
-    }
-    if (!FORMATS.includes(format)) {
-      headers.set(MARK, 'payload')
-      return payload
-    }
-    return this.#isJson ? this.#json.toJson(payload) : payload
+    const { value, mark } = this.#values.write(payload)
+    if (mark !== '') headers.set(MARK, mark)
+    return value
   }
 
   /** Returns the content for a copy of a received message, with the same bytes, and marks the copy as the original. */
-  copy({ data, headers }: Msg, into: MsgHdrs): Uint8Array {
-    const mark = headers?.get(MARK) ?? ''
+  copy(message: Msg, into: MsgHdrs): Uint8Array {
+    const mark = this.#markOf(message)
     if (mark !== '') into.set(MARK, mark)
-    return data
+    return message.data
   }
 
-  read({ data, headers }: Msg): Uint8Array {
-    const mark = headers?.get(MARK) ?? ''
-    if (mark === 'payload' || (mark === '' && FORMATS.includes(data[0]))) return data
-    return mark === 'bytes' ? this.#json.fromBytes(data) : this.#json.fromJson(data)
+  read(message: Msg): Uint8Array {
+    return this.#values.read(message.data, this.#markOf(message))
+  }
+
+  #markOf({ data, headers }: Msg): Mark {
+    const isOwn = headers !== undefined && (OWN_ID.test(headers.get(MESSAGE_ID)) || headers.has(ID))
+    return this.#values.markOf(data, headers?.get(MARK), !isOwn)
   }
 }

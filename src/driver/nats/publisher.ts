@@ -20,11 +20,17 @@ export interface Outgoing {
   readonly headers: MsgHdrs
 }
 
-/** Throws if the message is too large for the server. `reserve` is the room for headers that the message gets later. */
-export function checkSize(api: JetStream, { payload, headers }: Omit<Outgoing, 'subject'>, reserve = 512): void {
-  const most = api.client.server.max_payload - reserve
+/** Returns the bytes of a message with its headers. */
+export function sizeOf({ payload, headers }: Omit<Outgoing, 'subject'>): number {
   let bytes = payload.length
   for (const [name, values] of headers) for (const value of values) bytes += name.length + Buffer.byteLength(value) + 4
+  return bytes
+}
+
+/** Throws if the message is too large for the server. `reserve` is the room for headers that the message gets later. */
+export function checkSize(api: JetStream, message: Omit<Outgoing, 'subject'>, reserve = 512): void {
+  const most = api.client.server.max_payload - reserve
+  const bytes = sizeOf(message)
   if (bytes <= most) return
   throw new TroupeError(
     'TOO_LARGE',

@@ -23,7 +23,7 @@ import { ID, SENT, writeHeaders } from './headers.ts'
 import { type Bury, type MessageParts, NatsMessage, originOf, type Taken } from './message.ts'
 import type { Payloads } from './payloads.ts'
 import { checkSize, MESSAGE_ID, type Outgoing, publish } from './publisher.ts'
-
+import { QueueLimits } from './queue-limits.ts'
 import type { QueuePlace, QueuePlaces, WantedQueue } from './queue-places.ts'
 import { Returns } from './returns.ts'
 import { WorkerFeed } from './worker-feed.ts'
@@ -49,6 +49,7 @@ export class NatsQueues implements Queues {
   readonly #places: QueuePlaces
   readonly #receipt: Receipt
   readonly #returns: Returns
+  readonly #limits: QueueLimits
   readonly #parts: MessageParts
   readonly #consumers = new Consumers()
   readonly members: Members = new Members()
@@ -57,6 +58,7 @@ export class NatsQueues implements Queues {
     this.#api = api
     this.#places = places
     this.#receipt = receipt
+    this.#limits = new QueueLimits(api)
     this.#returns = new Returns(api)
     this.#parts = { client: api.client, bury: this.#bury, returned: this.#returns, payloads }
   }
@@ -72,7 +74,7 @@ export class NatsQueues implements Queues {
       const later = laterThan(message.delay)
       const id = later === undefined ? undefined : this.#schedule(place, headers, later)
       const subject = id === undefined ? place.subject : `${place.later}.${id}`
-      const stored = await this.#publish(queue, { subject, payload, headers }, deadline)
+      const stored = await this.#publish(queue, place, { subject, payload, headers }, deadline)
       return { id: id ?? `${stored.sequence}`, isDuplicate: stored.isDuplicate, receipt: this.#receipt }
     }
     return client.run(options, (deadline) => backlog.during(message.payload, () => send(deadline)))
@@ -129,11 +131,12 @@ export class NatsQueues implements Queues {
     return id
   }
 
-  #publish(queue: WantedQueue, message: Outgoing, deadline: Deadline): Promise<Stored> {
-    return publish(this.#api, message, deadline, async () => {
+  #publish(queue: WantedQueue, place: QueuePlace, message: Outgoing, deadline: Deadline): Promise<Stored> {
+    const again = async (): Promise<string> => {
       this.#places.forget(queue.name)
       return (await this.#places.find(queue, deadline)).stream
-    })
+    }
+    return this.#limits.admit(place, message, deadline, () => publish(this.#api, message, deadline, again))
   }
 
   /**
@@ -143,7 +146,7 @@ export class NatsQueues implements Queues {
     this.#api.client.run(options, async (deadline) => {
       const { name, rules } = message.place
       const queue = { name: `${name}.dead`, keepMs: rules.deadKeepMs }
-      const { subject } = await this.#places.find(queue, deadline)
+      const place = await this.#places.find(queue, deadline)
       const headers = this.#api.client.headers()
       writeHeaders(headers, message.key, {
         ...message.headers,
@@ -152,10 +155,10 @@ export class NatsQueues implements Queues {
         'troupe-error': new TextDecoder().decode(error.subarray(0, ERROR_BYTES)),
       })
       // Give the dead letter an id. If its reply is lost, the message dies again, and the stream knows the letter
-      // already.
-      headers.set(MESSAGE_ID, `dead-${message.sequence}`)
+      // already. The id has the time, because a queue that was created again repeats its sequences.
+      headers.set(MESSAGE_ID, `dead-${message.sequence}-${message.sentAt}`)
       const payload = this.#parts.payloads.copy(message.original, headers)
-      await this.#publish(queue, { subject, payload, headers }, deadline)
+      await this.#publish(queue, place, { subject: place.subject, payload, headers }, deadline)
     })
 }
 

@@ -7,6 +7,7 @@ import { randomBytes } from 'node:crypto'
 import type { Msg } from '@nats-io/transport-node'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
+import { Patience } from '../broker/patience.ts'
 import type { NamedTopic, Position, ReadRecord, RecordBatch, SubscribeOptions } from '../contract.ts'
 import { Inbox } from '../inbox.ts'
 import { checkOffset } from '../offset.ts'
@@ -49,6 +50,7 @@ export class Subscription implements AsyncIterator<RecordBatch, undefined> {
   readonly #options: SubscriptionOptions
   readonly #over = new AbortController()
   readonly #inbox: Inbox<RecordBatch>
+  readonly #patience: Patience
   /** The position that the reader has asked for. */
   #from: Position
   #start: Start | undefined
@@ -61,6 +63,7 @@ export class Subscription implements AsyncIterator<RecordBatch, undefined> {
     this.#places = places
     this.#topic = topic
     this.#options = options
+    this.#patience = new Patience(`the subscription to '${topic.name}'`)
     this.#from = options.from ?? 'latest'
     const { signal } = options
     const aborted = (): void => this.fail(signal?.reason)
@@ -109,7 +112,7 @@ export class Subscription implements AsyncIterator<RecordBatch, undefined> {
         if (await this.#follow(await this.#api.client.connect(deadline), place, deadline)) wait = PAUSE_MS
       } catch (error) {
         // Try again later if the server is out of reach, or refuses for now.
-        if (!isPassing(error)) throw error
+        if (!isPassing(error) && !this.#patience.bears(error)) throw error
       }
       this.#places.forget(this.#topic.name)
       await pause(wait, signal)
@@ -138,8 +141,15 @@ export class Subscription implements AsyncIterator<RecordBatch, undefined> {
     const start = this.#last === 0 ? (this.#start ?? { deliver_policy: 'all' }) : atSequence(this.#last + 1)
     const config = readerConfig(`${subject}.${this.#options.partition ?? '*'}`, start)
     await createConsumer(this.#api, stream, config, deadline)
+    this.#patience.begin()
     const messages: Msg[] = []
-    const requests = new Requests(link, { stream, consumer: config.name }, (message) => void messages.push(message))
+    let count = 0
+    const requests: Requests = new Requests(link, { stream, consumer: config.name }, (message) => {
+      // Begin again after a gap: NATS drops messages between servers that lose their connection.
+      if (originOf(message).number !== count + 1) return requests.stop()
+      count += 1
+      messages.push(message)
+    })
     const stop = (): void => requests.stop()
     this.#over.signal.addEventListener('abort', stop, { once: true })
     try {

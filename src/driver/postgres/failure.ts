@@ -35,9 +35,13 @@ const KINDS: readonly Kind[] = [
   { states: ['57014'], code: 'OVERLOADED', hint: 'raise `statement_timeout`' },
   { states: ['53100'], code: 'OVERLOADED', hint: 'free some space on the disk of the server' },
   { states: ['53', '57P03'], code: 'OVERLOADED', hint: 'raise `max_connections`, or wait until the server is ready' },
+  { states: ['55000'], code: 'UNREACHABLE', hint: 'let the database accept connections' },
   { states: ['54000'], code: 'TOO_LARGE', hint: 'a key above 2,600 bytes must be compressible: choose a shorter one' },
   { states: ['08', '57P'], code: 'UNREACHABLE', hint: 'check the server', isUnclear: true },
 ]
+
+/** Matches the codes of PostgreSQL. None begins with E, as `EPIPE` of the network does. */
+const SQLSTATE = /^(?!E)[0-9A-Z]{5}$/
 
 /** Errors of `pg` itself that no further attempt can end. */
 const CLIENT_ERRORS: readonly { readonly pattern: RegExp; readonly code: ErrorCode; readonly text: string }[] = [
@@ -60,7 +64,7 @@ const CLIENT_ERRORS: readonly { readonly pattern: RegExp; readonly code: ErrorCo
 export function failureOf(error: unknown, { mayHaveHappened }: { readonly mayHaveHappened: boolean }): TroupeError {
   if (isTroupeError(error)) return mayHaveHappened && error.code === 'TIMEOUT' ? unclear(error) : error
   const { code: state, message } = error as { readonly code?: unknown; readonly message?: string }
-  if (typeof state !== 'string' || !/^[0-9A-Z]{5}$/.test(state)) {
+  if (typeof state !== 'string' || !SQLSTATE.test(state)) {
     if (mayHaveHappened) return unclear(error)
     const cause = CLIENT_ERRORS.find(({ pattern }) => pattern.test(message ?? ''))
     if (cause !== undefined) return new TroupeError(cause.code, cause.text, { cause: error })

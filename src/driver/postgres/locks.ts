@@ -4,6 +4,8 @@
 
 import { performance } from 'node:perf_hooks'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
+import type { Millis } from '../../base/time.ts'
+import { Patience } from '../broker/patience.ts'
 import type { AcquireOptions, CallOptions, Elections, Hold, LockStatus, Locks } from '../contract.ts'
 import { EndableIterator } from '../endable-iterator.ts'
 import { otherPermits } from '../in-use.ts'
@@ -94,9 +96,13 @@ export class PostgresLocks implements Locks, Elections {
   async *#observe(name: string, signal: AbortSignal): AsyncGenerator<LockStatus, void> {
     const topic = topicOf('lock', name)
     const bell = this.#wakeups.add(topic)
+    const patience = new Patience(`the observer of '${name}'`)
     try {
       for (let last = ''; ; ) {
-        const candidates = await this.#database.run<Candidate>(STATUS, [bytesOf(name)], signal)
+        const candidates = await patience.read(
+          () => this.#database.run<Candidate>(STATUS, [bytesOf(name)], signal),
+          signal,
+        )
         const state = candidates.map(({ token }) => token ?? 'waits').join()
         if (last !== `=${state}`) yield statusOf(name, candidates)
         last = `=${state}`
@@ -115,9 +121,14 @@ export class PostgresLocks implements Locks, Elections {
     { bell, signal }: { readonly bell: Bell; readonly signal: AbortSignal },
   ): Promise<Hold> {
     const values = [holder, bytesOf(name), permits, of, value, Math.ceil(ttl), Math.ceil(lockDelay), wait]
+    const patience = new Patience(`the request for '${name}'`)
+    let sentAt: Millis = 0
+    const ask = (): Promise<{ token: bigint | null; other: bigint | null }[]> => {
+      sentAt = performance.now()
+      return this.#database.run(ACQUIRE, values, signal)
+    }
     for (;;) {
-      const sentAt = performance.now()
-      const [row] = await this.#database.run<{ token: bigint | null; other: bigint | null }>(ACQUIRE, values, signal)
+      const [row] = await patience.read(ask, signal)
       const { token = null, other = null } = row ?? {}
       if (other !== null) throw otherPermits(name, Number(other))
       if (token !== null) {

@@ -19,7 +19,7 @@ import { DefinedQueues } from './queue-rules.ts'
 import { PostgresQueues } from './queues.ts'
 import { PostgresSchedules } from './schedules.ts'
 import { prepareSchema } from './schema/schema.ts'
-import { checkSettings } from './settings.ts'
+import { checkSettings, checkWritable } from './settings.ts'
 import { AS_ENCODED, asJson } from './stored-values.ts'
 import { Tender } from './tender.ts'
 import { Wakeups } from './wakeups.ts'
@@ -134,6 +134,7 @@ export function postgres(url: string, options: PostgresOptions = {}): PostgresDr
         tender.start()
         void schedules.run()
       }),
+    ping: (call) => database.call(call, (signal) => checkWritable(database, signal)),
     async close() {
       tender.stop()
       await Promise.all([queues.close(), keeper.close()])

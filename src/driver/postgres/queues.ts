@@ -98,10 +98,12 @@ export class PostgresQueues implements Queues {
     const { database } = this.#parts
     // A queue with a consumer cannot be deleted, so the consumer must be known before it gets a message.
     await this.#findLost(presence)
-    const attending = this.#attend(presence, feed.signal)
+    const over = new AbortController()
+    const attending = this.#attend(presence, over.signal)
     try {
       await this.#fetch(presence, feed)
     } finally {
+      over.abort()
       await attending
       await database.call({ timeout: PAUSE_MS }, (signal) => database.run(LEAVE, [presence.id], signal)).catch(() => {})
     }

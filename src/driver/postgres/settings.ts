@@ -67,3 +67,10 @@ export async function checkSettings(database: Database, signal: AbortSignal): Pr
     )
   }
 }
+
+/** Rejects unless the server answers and accepts writes. */
+export async function checkWritable(database: Database, signal: AbortSignal): Promise<void> {
+  const [row] = await database.run<{ value: string }>(ASK, [['transaction_read_only']], signal)
+  if (row?.value !== 'on') return
+  throw new TroupeError('NO_QUORUM', 'PostgreSQL is read-only: check that the address leads to the primary')
+}

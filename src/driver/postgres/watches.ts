@@ -1,6 +1,7 @@
 /** Provides watches of maps in PostgreSQL. They read the table of changes, which keeps the changes for a while. */
 
 import { TroupeError } from '../../base/error.ts'
+import { Patience } from '../broker/patience.ts'
 import type { Change, KeyRange, Watches, WatchOptions } from '../contract.ts'
 import { invalidCursor } from '../cursor.ts'
 import { EndableIterator } from '../endable-iterator.ts'
@@ -50,10 +51,13 @@ export class PostgresWatches implements Watches {
     const bell = this.#wakeups.add(topic)
     try {
       let at = from === undefined ? await this.#starts.add(map, this.#newest(map, signal)) : revisionOf(from)
+      const patience = new Patience(`the watch of '${map}'`)
+      if (from === undefined) patience.begin()
       await onStanding?.()
       for (;;) {
         const until = range.until === '' ? null : bytesOf(range.until)
-        const page = await this.#database.run<StoredChange>(NEXT, [map, at, bytesOf(range.from), until], signal)
+        const values = [map, at, bytesOf(range.from), until]
+        const page = await patience.read(() => this.#database.run<StoredChange>(NEXT, values, signal), signal)
         let isIdle = true
         for (const { revision, key, value } of page) {
           if (revision === null) throw compacted(map, at)

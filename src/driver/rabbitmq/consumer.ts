@@ -14,6 +14,7 @@ import type { Envelopes } from './envelope.ts'
 import { type Origin, RabbitmqMessage } from './held-message.ts'
 import type { Link, Session } from './link.ts'
 import type { Post } from './post.ts'
+import { denialOf } from './refusal.ts'
 import type { Destination, Topology } from './topology.ts'
 
 const FIRST_PAUSE_MS: Millis = 50
@@ -54,7 +55,8 @@ export async function consume(
       pause = FIRST_PAUSE_MS
       if ((await channel.serve(feed, parts.envelopes, options)) === 'idle') continue
     } catch (error) {
-      if (isTroupeError(error, ...FINAL)) throw error
+      const refusal = denialOf(error, `queue '${queue}'`) ?? error
+      if (isTroupeError(refusal, ...FINAL)) throw refusal
     }
     if (!signal.aborted) {
       // Look for the queue again, because it may have been deleted.

@@ -1,9 +1,11 @@
 /** Translates between Troupe's messages and those of RabbitMQ, which other programs read and write too. */
 
+import { isUtf8 } from 'node:buffer'
 import { createHash, randomBytes } from 'node:crypto'
 import type { AsyncMessage, HeaderFields } from 'rabbitmq-client'
 import { badArgument } from '../../base/argument.ts'
 import type { WallMillis } from '../../base/time.ts'
+import { textOfBytes } from '../broker/binary-text.ts'
 import type { DeathReason } from '../contract.ts'
 import { JsonValues } from '../json-value.ts'
 import { bodyOf, JSON_TYPE, OWN_TYPE, TEXT_TYPE } from './body.ts'
@@ -101,7 +103,7 @@ export class Envelopes {
       key: textOf(headers[KEY] ?? ''),
       payload: this.#payloadOf(message, body),
       headers: ownHeaders(headers),
-      attempt: Number(headers[ATTEMPT] ?? 1),
+      attempt: Number(headers[ATTEMPT]) || 1,
       sentAt: timeOf(messageId) ?? ((message.timestamp ?? 0) * 1000 || Date.now()),
     }
   }
@@ -116,7 +118,8 @@ export class Envelopes {
 
   #payloadOf({ contentType }: AsyncMessage, body: Buffer): Uint8Array {
     if (contentType === OWN_TYPE) return body
-    return this.#json.fromJson(contentType === TEXT_TYPE ? Buffer.from(JSON.stringify(body.toString())) : body)
+    const isText = contentType === TEXT_TYPE && isUtf8(body)
+    return this.#json.fromJson(isText ? Buffer.from(JSON.stringify(body.toString())) : body)
   }
 }
 
@@ -133,7 +136,9 @@ export function continued(
   address: Address,
 ): Letter {
   const kept = KEPT.filter((name) => message[name] !== undefined).map((name) => [name, message[name]])
-  const headers = Object.entries(message.headers ?? {}).filter(([name]) => !BROKERS.test(name) && name !== ATTEMPT)
+  // Leave out the further queues, which have their copies already.
+  const isKept = (name: string): boolean => !BROKERS.test(name) && !ROUTING.has(name) && name !== ATTEMPT
+  const headers = Object.entries(message.headers ?? {}).filter(([name]) => isKept(name))
   const more = {
     ...(attempt !== undefined && { [ATTEMPT]: attempt }),
     ...(death !== undefined && { [DEATH]: death, [ERROR]: Buffer.from(error ?? []).toString() }),
@@ -153,7 +158,8 @@ export function continued(
   }
 }
 
-function timeOf(id = ''): WallMillis | undefined {
+/** Returns when this driver has sent a message; undefined if another program has sent it. */
+export function timeOf(id = ''): WallMillis | undefined {
   const [, time] = OWN_ID.exec(id) ?? []
   return time === undefined ? undefined : Number.parseInt(time, 36)
 }
@@ -163,8 +169,9 @@ function ownHeaders(headers: Readonly<Record<string, unknown>>): Readonly<Record
   return names.length === 0 ? {} : Object.fromEntries(names.map((name) => [name, textOf(headers[name])]))
 }
 
-/** Turns a header into a text, because other programs also use numbers, tables and lists. */
+/** Turns a header into a text, because other programs also use bytes, numbers, tables and lists. */
 function textOf(value: unknown): string {
+  if (Buffer.isBuffer(value)) return textOfBytes(value)
   return typeof value === 'string' ? value : JSON.stringify(value)
 }
 

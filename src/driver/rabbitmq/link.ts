@@ -3,13 +3,14 @@
 import { Socket } from 'node:net'
 import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises'
 import type { Channel, Connection } from 'rabbitmq-client'
+import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import { type Calls, orAborted } from '../broker/calls.ts'
 import { secretOf } from '../broker/secret.ts'
 import { missingClient } from '../refused.ts'
 import { connectionOptions, type RabbitmqLogin, shownAddress } from './address.ts'
 import { keepBytes } from './body.ts'
-import { dialError } from './refusal.ts'
+import { dialError, textOf } from './refusal.ts'
 
 const FIRST_PAUSE_MS: Millis = 50
 const LONGEST_PAUSE_MS: Millis = 2000
@@ -25,6 +26,8 @@ export class Session {
   readonly ended: Promise<void>
   /** The reason that RabbitMQ gives for accepting no messages from this connection; undefined if it accepts them. */
   blocked: string | undefined
+  /** When RabbitMQ last confirmed a message on this connection. */
+  confirmedAt: Millis = Number.NEGATIVE_INFINITY
   readonly #connection: Connection
   readonly #end: AbortController
   readonly #channels = new Set<Channel>()
@@ -80,6 +83,17 @@ export class Session {
       socket.cork()
     }
     return this.#gathered
+  }
+
+  /** Rejects unless RabbitMQ answers, and accepts messages from this connection. */
+  async ping(): Promise<void> {
+    if (this.blocked !== undefined) {
+      throw new TroupeError('OVERLOADED', `RabbitMQ accepts no messages (${this.blocked}): free its memory or disk`)
+    }
+    const channel = await this.channel().catch((cause: unknown) => {
+      throw new TroupeError('UNREACHABLE', `RabbitMQ does not answer (${textOf(cause)}): check that it runs`, { cause })
+    })
+    void channel.close()
   }
 
   /** Calls `unblocked` when RabbitMQ accepts messages again, until the channel closes. */

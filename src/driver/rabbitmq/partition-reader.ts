@@ -5,10 +5,11 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { AsyncMessage, Channel } from 'rabbitmq-client'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
+import { Patience } from '../broker/patience.ts'
 import type { ReadRecord } from '../contract.ts'
-import type { Envelopes } from './envelope.ts'
+import { type Envelopes, timeOf } from './envelope.ts'
 import type { Link } from './link.ts'
-import { codeOf } from './refusal.ts'
+import { codeOf, denialOf } from './refusal.ts'
 import { type Partition, type Streams, streamOf } from './streams.ts'
 
 const FIRST_PAUSE_MS: Millis = 50
@@ -43,6 +44,7 @@ export class PartitionReader {
   readonly #place: Partition
   readonly #start: Start
   readonly #arrived: () => void
+  readonly #patience: Patience
   #waiting: Waiting[] = []
   /** The offset after the last record; undefined before the first one. */
   #next: bigint | undefined
@@ -55,6 +57,7 @@ export class PartitionReader {
     this.#place = place
     this.#start = start
     this.#arrived = arrived
+    this.#patience = new Patience(`the subscription to '${place.topic.name}'`)
     if (typeof start === 'object' && 'offset' in start) this.#next = start.offset
   }
 
@@ -80,7 +83,8 @@ export class PartitionReader {
         if (this.#received > received) pause = FIRST_PAUSE_MS
         if (end === 'idle') continue
       } catch (error) {
-        if (isTroupeError(error)) throw error
+        const refusal = denialOf(error, `topic '${this.#place.topic.name}'`) ?? error
+        if (isTroupeError(refusal) && !this.#patience.bears(refusal)) throw refusal
         if (codeOf(error) === 'NOT_FOUND') this.#parts.streams.forget()
       }
       await sleep(pause, undefined, { signal }).catch(() => undefined)
@@ -101,6 +105,7 @@ export class PartitionReader {
       const queue = streamOf(this.#place)
       await channel.basicConsume({ queue, arguments: { 'x-stream-offset': this.#from() } }, receive)
       this.#startedAt ??= performance.now()
+      this.#patience.begin()
       const end = await ended
       if (failure !== undefined) throw failure
       return end
@@ -160,7 +165,7 @@ export class PartitionReader {
       return undefined
     }
     const { key, payload, headers, sentAt } = this.#parts.envelopes.unpack(message)
-    if (this.#isTooOld(sentAt)) {
+    if (this.#isTooOld(timeOf(message.messageId))) {
       done()
       return undefined
     }
@@ -171,8 +176,11 @@ export class PartitionReader {
     return undefined
   }
 
-  /** Whether a record is from before the time at which reading begins: RabbitMQ also delivers some of those. */
-  #isTooOld(time: WallMillis): boolean {
+  /**
+   * Whether a record is from before the time at which reading begins: RabbitMQ also delivers some of those. Records of
+   * other programs never count as too old, because their `timestamp` has whole seconds and may mean anything.
+   */
+  #isTooOld(time: WallMillis = Number.POSITIVE_INFINITY): boolean {
     return (
       this.#next === undefined && typeof this.#start === 'object' && 'time' in this.#start && time < this.#start.time
     )

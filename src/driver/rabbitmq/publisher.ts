@@ -30,6 +30,9 @@ export type Resend = (left: Millis) => Promise<void>
 const FIRST_PAUSE_MS: Millis = 50
 const LONGEST_PAUSE_MS: Millis = 1000
 
+/** How long RabbitMQ may confirm nothing until a call that times out ends its channel. */
+const SILENCE_MS: Millis = 8000
+
 interface Sending extends PendingCall {
   readonly letter: Letter
   readonly resolve: (sent?: Promise<void>) => void
@@ -61,6 +64,8 @@ export class Publisher {
   #confirmed: Sending[] = []
   #settled: (() => void)[] = []
   #failure: string | undefined
+  /** When the first message was written since RabbitMQ last answered one. */
+  #silentSince: Millis | undefined
   #pause: Millis = FIRST_PAUSE_MS
   readonly #ended = new AbortController()
 
@@ -137,6 +142,7 @@ export class Publisher {
       this.#session = session
       this.#channel = channel
       this.#failure = undefined
+      this.#silentSince = undefined
       this.#pause = FIRST_PAUSE_MS
       this.#writeAll()
     } catch (error) {
@@ -161,6 +167,7 @@ export class Publisher {
     if (!channel.active || this.#session?.blocked !== undefined) return
     const { envelope, body } = sending.letter
     sending.isSent = true
+    this.#silentSince ??= performance.now()
     void this.#session?.gather()
     channel.basicPublish(envelope, body).then(
       () => this.#confirm(sending),
@@ -182,6 +189,8 @@ export class Publisher {
   }
 
   #settle(confirmed: readonly Sending[]): void {
+    if (this.#session !== undefined) this.#session.confirmedAt = performance.now()
+    this.#silentSince = undefined
     for (const each of confirmed) {
       if (this.#returned.size > 0 && this.#returned.delete(each.letter.envelope.messageId)) this.#sendAgain(each)
       else if (this.#forget(each)) each.resolve()
@@ -194,6 +203,7 @@ export class Publisher {
 
   #fail(sending: Sending, error: unknown): void {
     const code = codeOf(error)
+    this.#silentSince = undefined
     if (code === 'NACK') {
       this.#end(sending, full(sending.letter.envelope.routingKey))
       return
@@ -232,6 +242,19 @@ export class Publisher {
 
   #expire(sending: Sending): void {
     this.#end(sending, sending.isSent ? unanswered(sending, undefined, this.#why) : this.#unsent())
+    if (sending.isSent) this.#leaveIfSilent()
+  }
+
+  /**
+   * Closes a channel on which RabbitMQ confirms nothing, as after the death of a leader. If the other channels are silent
+   * too, the node may be cut off: the next connection goes to the next address.
+   */
+  #leaveIfSilent(): void {
+    const [since, session] = [this.#silentSince, this.#session]
+    if (since === undefined || performance.now() - since < SILENCE_MS || session === undefined || this.#why !== '')
+      return
+    this.#silentSince = undefined
+    void (session.confirmedAt > since ? this.#channel?.close() : session.close())
   }
 
   /** The reason why RabbitMQ accepts no messages at present, as a part of a sentence. */

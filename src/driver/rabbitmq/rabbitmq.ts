@@ -17,6 +17,7 @@ import { RabbitmqTopics } from './topics.ts'
 import { Topology } from './topology.ts'
 
 const CONNECT_MS = 10_000
+const LATE = 'RabbitMQ does not answer: check its address'
 
 /** Options of the driver for RabbitMQ. */
 export interface RabbitmqOptions extends RabbitmqLogin {
@@ -88,7 +89,11 @@ export function rabbitmq(addresses: string | readonly string[], options: Rabbitm
     topics,
     async connect(call) {
       const open = (signal: AbortSignal): Promise<unknown> => orAborted(sending.session(), signal)
-      await calls.run({ timeout: CONNECT_MS, ...call }, open, 'RabbitMQ does not answer: check its address')
+      await calls.run({ timeout: CONNECT_MS, ...call }, open, LATE)
+    },
+    async ping(call) {
+      const ask = async (): Promise<void> => (await sending.session()).ping()
+      await calls.wait(call, ask, LATE)
     },
     async settled() {
       await Promise.all([publisher.settled(), streamPublishers.settled()])

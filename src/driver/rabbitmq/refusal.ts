@@ -55,6 +55,11 @@ export function requestError(cause: unknown, what: string): TroupeError | undefi
   }
 }
 
+/** Returns the error of a request for which the user lacks a right; undefined for other errors. */
+export function denialOf(cause: unknown, what: string): TroupeError | undefined {
+  return codeOf(cause) === 'ACCESS_REFUSED' ? requestError(cause, what) : undefined
+}
+
 export function textOf(error: unknown): string {
   return error instanceof Error ? error.message || codeOf(error) : String(error)
 }

@@ -139,7 +139,10 @@ export class RedisLink {
       const nodes = 'nodes' in client ? client.nodes('master') : [client]
       const learn = (node: Redis): Promise<unknown>[] =>
         this.#options.programs.map(({ text }) => node.script('LOAD', text))
-      await Promise.all(nodes.flatMap(learn))
+      await Promise.all(nodes.flatMap(learn)).catch((error: unknown) => {
+        client.disconnect()
+        throw error
+      })
       this.#present = client
       return client
     })

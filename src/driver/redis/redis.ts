@@ -94,6 +94,7 @@ export function redis(addresses: string | readonly string[], options: RedisOptio
     topics,
     topicAdmin: new RedisTopicAdmin(link, names, topics),
     connect: (call) => settings.check(call),
+    ping: (call) => settings.ping(call),
     async close() {
       await Promise.all([queues.close(), topics.close()])
       bells.close()

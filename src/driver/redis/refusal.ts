@@ -35,13 +35,18 @@ const KINDS: readonly Kind[] = [
     isPassing: true,
   },
   { pattern: /\bOOM\b/, code: 'OVERLOADED', hint: 'let workers catch up, or raise `maxmemory`' },
+  { pattern: /\bMISCONF\b/, code: 'OVERLOADED', hint: 'let Redis write to its disk again' },
   {
     pattern: /WRONGPASS|NOAUTH|invalid username-password/i,
     code: 'UNAUTHENTICATED',
     hint: 'check `username` and `password`',
     needsConnection: true,
   },
-  { pattern: /NOPERM/, code: 'FORBIDDEN', hint: 'let the user run scripts on the keys of the driver' },
+  {
+    pattern: /NOPERM|ACL failure|user executing the script/,
+    code: 'FORBIDDEN',
+    hint: 'let the user run scripts on the keys of the driver',
+  },
 ]
 
 /**

@@ -32,16 +32,19 @@ export class Settings {
           `this Redis has version ${version}: upgrade it to ${LEAST_VERSION} or later`,
         )
       }
-      const policy = /maxmemory_policy:(\S+)/.exec(info)?.[1]
-      if (policy === undefined) warnOfPolicy()
-      else if (policy !== 'noeviction') {
-        throw new TroupeError(
-          'UNSUPPORTED',
-          `Redis has \`maxmemory-policy ${policy}\` and may delete data: run \`CONFIG SET maxmemory-policy noeviction\`, or use another Redis`,
-        )
-      }
+      if (!info.includes('maxmemory_policy:')) warnOfPolicy()
+      checkPolicy(info)
       if (/aof_enabled:1/.test(info)) this.receipt = { ...this.receipt, durability: await this.#syncs(signal) }
     })
+  }
+
+  /** Rejects unless Redis answers and accepts writes, and if an operator has allowed it to delete keys meanwhile. */
+  async ping(options: CallOptions): Promise<void> {
+    const info = await this.#link.run(options, (signal) => this.#infoOf(signal))
+    checkPolicy(info)
+    if (info.includes('role:slave') && !info.includes('cluster_enabled:1')) {
+      throw new TroupeError('UNREACHABLE', 'this Redis is a replica: check that the address leads to the primary')
+    }
   }
 
   /** Asks Redis for its settings and state. Returns an empty text if the user may not ask. */
@@ -64,6 +67,15 @@ export class Settings {
       throw error
     }
   }
+}
+
+function checkPolicy(info: string): void {
+  const [, policy = 'noeviction'] = /maxmemory_policy:(\S+)/.exec(info) ?? []
+  if (policy === 'noeviction') return
+  throw new TroupeError(
+    'UNSUPPORTED',
+    `Redis has \`maxmemory-policy ${policy}\` and may delete data: run \`CONFIG SET maxmemory-policy noeviction\`, or use another Redis`,
+  )
 }
 
 function warnOfPolicy(): void {

@@ -6,6 +6,7 @@ import type { Millis } from '../../base/time.ts'
 import type { StoredText, TextStore } from '../broker/group-record.ts'
 import type { Start } from '../broker/group-state.ts'
 import { GroupSubscription } from '../broker/group-subscription.ts'
+import { Patience } from '../broker/patience.ts'
 import { warnOfChanges } from '../broker/rules-warning.ts'
 import type {
   CallOptions,
@@ -48,6 +49,8 @@ interface Parts {
 interface Page {
   readonly records: readonly ReadRecord[]
   readonly lag: RecordBatch['lag']
+  /** The offset that the next record of the partition will get. */
+  readonly end: number
 }
 
 export class RedisTopics implements Topics {
@@ -111,7 +114,7 @@ export class RedisTopics implements Topics {
     const [end, waited, found] = listOf(reply)
     const records = listOf(found).map((each) => recordOf(topic, partition ?? 0, each))
     const next = Number(records.at(-1)?.offset ?? -1n) + 1
-    return { records, lag: { records: Math.max(0, numberOf(end) - next), ms: numberOf(waited) } }
+    return { records, end: numberOf(end), lag: { records: Math.max(0, numberOf(end) - next), ms: numberOf(waited) } }
   }
 
   /** Runs a program that does no harm if Redis executes it twice. */
@@ -176,6 +179,14 @@ export class RedisTopics implements Topics {
     signal: AbortSignal,
   ): AsyncGenerator<RecordBatch, void> {
     const next = new Map((await starts()).entries())
+    const patience = new Patience(`the subscription to '${name}'`)
+    const read = async (partition: number): Promise<Page & { readonly partition: number }> => {
+      const from = next.get(partition) ?? 0
+      const page = await patience.read(() => this.page(name, [partition, from, batch], signal), signal)
+      // Begin again if Redis has lost records: the next ones get offsets that this reader has passed.
+      if (page.end < from) next.set(partition, 0)
+      return { partition, ...page }
+    }
     let [wake, isDeleted] = [(): void => undefined, false]
     const leave = await this.#parts.bells.listen(`${this.#parts.names.topic(name)}:bell`, (news) => {
       isDeleted ||= news === 'x'
@@ -186,12 +197,7 @@ export class RedisTopics implements Topics {
         const rung = new Promise<void>((resolve) => {
           wake = resolve
         })
-        const pages = await Promise.all(
-          partitions.map(async (partition) => ({
-            partition,
-            ...(await this.page(name, [partition, next.get(partition) ?? 0, batch], signal)),
-          })),
-        )
+        const pages = await Promise.all(partitions.map(read))
         const found = pages.filter(({ records }) => records.length > 0)
         for (const { partition, records, lag } of found) {
           next.set(partition, Number(records.at(-1)?.offset) + 1)

@@ -5,6 +5,7 @@ import { TroupeError } from '../../base/error.ts'
 import { isInRange } from '../../base/key-order.ts'
 import type { Millis } from '../../base/time.ts'
 import { orAborted } from '../broker/calls.ts'
+import { Patience } from '../broker/patience.ts'
 import type { Change, KeyRange, Watches, WatchOptions } from '../contract.ts'
 import { invalidCursor } from '../cursor.ts'
 import { EndableIterator } from '../endable-iterator.ts'
@@ -45,6 +46,8 @@ export class RedisWatches implements Watches {
     signal: AbortSignal,
   ): AsyncGenerator<Change, void> {
     let at = from === undefined ? await this.#starts.add(map, this.#newest(map, signal)) : startOf(from)
+    const patience = new Patience(`the watch of '${map}'`)
+    if (from === undefined) patience.begin()
     let wake = (): void => undefined
     const leave = await this.#bells.listen(`${this.#names.map(map)}:bell`, () => wake())
     try {
@@ -53,7 +56,7 @@ export class RedisWatches implements Watches {
         const rung = new Promise<void>((resolve) => {
           wake = resolve
         })
-        const { last, entries } = await this.#after(map, at, signal)
+        const { last, entries } = await patience.read(() => this.#after(map, at, signal), signal)
         at = last
         for (const entry of entries) {
           const change = changeOf(entry)

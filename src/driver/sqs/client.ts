@@ -51,6 +51,8 @@ const CONNECT_MS: Millis = 3000
 const MOST_CONNECTIONS = 1000
 const FIRST_PAUSE_MS: Millis = 50
 const LONGEST_PAUSE_MS: Millis = 2000
+/** The least time between two requests for new credentials. */
+const RENEW_MS: Millis = 1000
 const LATE = 'SQS did not answer within the `timeout` of the call: check SQS, or allow more time'
 
 /** The error of a single attempt to send a request. */
@@ -67,6 +69,7 @@ export class SqsClient {
   readonly #access: SqsAccess
   readonly #calls = new Calls()
   #loading: Promise<Clients> | undefined
+  #renewedAt: Millis = Number.NEGATIVE_INFINITY
 
   constructor(access: SqsAccess) {
     this.#access = access
@@ -131,7 +134,9 @@ export class SqsClient {
       return await this.#calls.wait(limit, send, 'no answer came', (reason) => end.abort(reason))
     } catch (error) {
       if (signal?.aborted === true || isTroupeError(error, 'CLOSED')) throw error
-      throw new FailedAttempt(refusalOf(factsOf(error)))
+      const refusal = refusalOf(factsOf(error))
+      if (refusal.error.code === 'UNAUTHENTICATED') this.#renewLogin(sqs)
+      throw new FailedAttempt(refusal)
     }
   }
 
@@ -143,6 +148,15 @@ export class SqsClient {
       },
       () => undefined,
     )
+  }
+
+  /** Asks for new credentials. The SDK keeps those without an `expiration` for ever. */
+  #renewLogin({ config }: SQS): void {
+    const now = performance.now()
+    if (now < this.#renewedAt + RENEW_MS) return
+    this.#renewedAt = now
+    // Ignore a failure, because the next refusal asks again.
+    config.credentials({ forceRefresh: true }).catch(() => undefined)
   }
 
   #load(): Promise<Clients> {

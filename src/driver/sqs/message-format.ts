@@ -4,6 +4,7 @@ import { createHash, randomUUID } from 'node:crypto'
 import type { Message, MessageAttributeValue, SendMessageBatchRequestEntry } from '@aws-sdk/client-sqs'
 import { TroupeError } from '../../base/error.ts'
 import type { Headers } from '../../base/headers.ts'
+import { textOfBytes } from '../broker/binary-text.ts'
 import type { OutgoingMessage } from '../contract.ts'
 import type { JsonValues } from '../json-value.ts'
 
@@ -66,9 +67,10 @@ export function decodeMessage(
 ): Pick<OutgoingMessage, 'key' | 'payload' | 'headers'> {
   const { [OWN]: given, ...others } = MessageAttributes
   const own = ownOf(given)
-  const texts = Object.entries(others).flatMap(([name, { StringValue }]) =>
-    StringValue === undefined ? [] : [[name, StringValue] as const],
-  )
+  const texts = Object.entries(others).flatMap(([name, { StringValue, BinaryValue }]) => {
+    const text = BinaryValue === undefined ? StringValue : textOfBytes(Buffer.from(BinaryValue))
+    return text === undefined ? [] : [[name, text] as const]
+  })
   const { MessageGroupId: group = '' } = Attributes
   return {
     key: own.key ?? (group.startsWith(KEYLESS) ? '' : group),

@@ -66,6 +66,7 @@ export function sqs(options: SqsOptions = {}): SqsDriver {
     queues,
     queueAdmin: new SqsQueueAdmin(client, book, queues.members),
     connect: (call) => client.check(call),
+    ping: (call) => client.check(call),
     async close() {
       await queues.close()
       client.close()

@@ -13,3 +13,16 @@ test('a Troupe with several drivers gets the outcome of an operation from the dr
   expect(await combined.outcome?.('id', {})).toBe('committed')
   expect(await combineDrivers({ queues: refusing }).outcome?.('id', {})).toBe('unknown')
 })
+
+test.each(['ping', 'status'])(
+  'a Troupe with several drivers is not well if `%s` of a later one rejects',
+  async (method) => {
+    const engine = (members: object): FacetDriver => ({ name: 'engine', close: async () => undefined, ...members })
+    const away = new TroupeError('UNREACHABLE', 'away')
+    const drivers = {
+      maps: engine({ status: async () => ({}) }),
+      topics: engine({ [method]: () => Promise.reject(away) }),
+    }
+    await expect(combineDrivers(drivers).ping?.({})).rejects.toBe(away)
+  },
+)

@@ -10,3 +10,12 @@ test.each([
   const bytes = new TextEncoder().encode(text)
   expect(new ValueCodec().decode(new JsonValues().fromJson(bytes))).toEqual(bytes)
 })
+
+test('an integer in JSON becomes a bigint if a number would change its digits', () => {
+  const text =
+    '{"id":12345678901234567890,"all":[-9007199254740993,1e21,100000000000000000000,0.12345678901234567,"\\"9007199254740993"]}'
+  expect(new ValueCodec().decode(new JsonValues().fromJson(new TextEncoder().encode(text)))).toEqual({
+    id: 12345678901234567890n,
+    all: [-9007199254740993n, 1e21, 1e20, Number('0.12345678901234567'), '"9007199254740993'],
+  })
+})

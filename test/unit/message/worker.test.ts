@@ -5,14 +5,11 @@ import { TroupeError } from '../../../src/base/error.ts'
 import { SeededRandom } from '../../../src/base/random.ts'
 import { defineMap } from '../../../src/data/map.ts'
 import { mapStream } from '../../../src/data/stream.ts'
-import type { Delivered, InspectedMessage, QueueFacet } from '../../../src/driver/contract.ts'
+import type { Delivered, InspectedMessage } from '../../../src/driver/contract.ts'
 import { defineQueue } from '../../../src/message/queue.ts'
 import { fixedDelay, type RetryPolicy } from '../../../src/message/retry.ts'
 import { createTroupe } from '../../../src/runtime/open-troupe.ts'
-import type { Troupe } from '../../../src/runtime/troupe.ts'
-import type { LogEvent } from '../../../src/telemetry/log/event.ts'
-import { Log } from '../../../src/telemetry/log/log.ts'
-import { openWorld, settle, type World } from './world.ts'
+import { openWithQueues, openWorld, settle } from './world.ts'
 
 interface Order {
   readonly to?: string
@@ -22,26 +19,6 @@ interface Order {
 function schemaOf(validate: (value: unknown) => unknown) {
   const judge = validate as () => { readonly value: Order }
   return { '~standard': { version: 1, vendor: 'test', validate: judge } } as const
-}
-
-/** A Troupe on the world's driver, with some calls of its queues replaced. */
-function openWithQueues(
-  { driver, time }: World,
-  replace: (queues: QueueFacet) => Partial<QueueFacet>,
-  show?: (event: LogEvent) => void,
-): Troupe {
-  const { queue } = driver
-  if (queue === undefined) throw new Error('the memory driver has queues')
-  const replaced = replace(queue)
-  const facet = new Proxy(queue, {
-    get: (target, name) => Reflect.get(replaced, name) ?? Reflect.get(target, name, target).bind(target),
-  })
-  const ports = { clock: time, scheduler: time, random: new SeededRandom(7) }
-  return createTroupe({
-    driver: { ...driver, queue: facet },
-    ...ports,
-    log: new Log({ wallTime: () => time.wallTime() }, show),
-  })
 }
 
 const failing = (): Promise<never> => Promise.reject(new Error('connect ECONNREFUSED'))
@@ -305,6 +282,7 @@ describe('a worker', () => {
     expect(warnings).toEqual([
       "UNSUPPORTED: the worker of queue 'jobs' has ended, and takes no more messages: no queues here",
     ])
+    expect(await troupe.health()).toEqual({ isReady: false, isWritable: true, reasons: warnings })
     let drains = 0
     Object.assign(worker, { drain: async () => drains++ })
     await troupe.drain()

@@ -1,11 +1,12 @@
 /** A Troupe on the memory driver, in virtual time that a test advances. */
 
 import { SeededRandom } from '../../../src/base/random.ts'
-import type { Driver } from '../../../src/driver/contract.ts'
+import type { Driver, QueueFacet } from '../../../src/driver/contract.ts'
 import { memoryDriver } from '../../../src/driver/memory/memory.ts'
 import { createTroupe } from '../../../src/runtime/open-troupe.ts'
 import type { Troupe } from '../../../src/runtime/troupe.ts'
 import { EventQueue } from '../../../src/simulation/world/event-queue.ts'
+import type { LogEvent } from '../../../src/telemetry/log/event.ts'
 import { Log } from '../../../src/telemetry/log/log.ts'
 
 export interface World {
@@ -32,6 +33,26 @@ export function openWorld(): World {
   const log = new Log({ wallTime: () => time.wallTime() }, ({ message }) => warnings.push(message))
   const troupe = createTroupe({ driver, clock: time, scheduler: time, random: new SeededRandom(7), log })
   return { troupe, driver, time, warnings, pass: (duration) => pass(time, duration) }
+}
+
+/** A Troupe on the world's driver, with some calls of its queues replaced. */
+export function openWithQueues(
+  { driver, time }: World,
+  replace: (queues: QueueFacet) => Partial<QueueFacet>,
+  show?: (event: LogEvent) => void,
+): Troupe {
+  const { queue } = driver
+  if (queue === undefined) throw new Error('the memory driver has queues')
+  const replaced = replace(queue)
+  const facet = new Proxy(queue, {
+    get: (target, name) => Reflect.get(replaced, name) ?? Reflect.get(target, name, target).bind(target),
+  })
+  const ports = { clock: time, scheduler: time, random: new SeededRandom(7) }
+  return createTroupe({
+    driver: { ...driver, queue: facet },
+    ...ports,
+    log: new Log({ wallTime: () => time.wallTime() }, show),
+  })
 }
 
 export async function pass(time: EventQueue, duration: number): Promise<void> {

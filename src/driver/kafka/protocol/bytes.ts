@@ -166,11 +166,6 @@ export class KafkaReader {
   }
 
   /** Returns bytes as text, without a buffer of their own. */
-  rawText(length: number): string {
-    const at = this.#skip(length)
-    return this.#bytes.toString('utf8', at, at + length)
-  }
-
   blob(): Buffer {
     return this.raw(Math.max(0, this.int32()))
   }

@@ -4,6 +4,7 @@ import { createHash, createHmac, pbkdf2 as pbkdf2WithCallback, randomBytes, timi
 import { promisify } from 'node:util'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
+import { failedSecret } from '../../broker/secret.ts'
 import type { Call } from './call.ts'
 import { accept } from './refusal.ts'
 
@@ -59,7 +60,11 @@ export async function logIn(login: KafkaLogin, ask: Ask): Promise<Millis> {
 }
 
 async function reveal(secret: string | (() => string | Promise<string>)): Promise<string> {
-  return typeof secret === 'function' ? await secret() : secret
+  try {
+    return typeof secret === 'function' ? await secret() : secret
+  } catch (cause) {
+    return failedSecret(cause)
+  }
 }
 
 function handshake(mechanism: string): Call<void> {

@@ -4,6 +4,7 @@ import { malformed } from '../../../base/bytes.ts'
 import { crc32c } from '../../../base/crc.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { WallMillis } from '../../../base/time.ts'
+import { textOfBytes } from '../../broker/binary-text.ts'
 import { KafkaReader, type KafkaWriter, sizeOfVarint } from './bytes.ts'
 import { type Decompressors, decompress } from './compression.ts'
 
@@ -21,14 +22,21 @@ export interface KafkaHeader {
   readonly value: Uint8Array
 }
 
-/** A record that was read. Its key and headers are decoded as UTF-8. */
+/** A record that was read. Its key and headers are texts; see `textOfBytes`. */
 export interface FetchedRecord {
   readonly offset: bigint
   readonly time: WallMillis
   readonly key: string | undefined
   readonly value: Buffer | undefined
+  /** The last header of each name. */
   readonly headers: Readonly<Record<string, string>>
+  /** The headers before the last one of their name, if a name repeats. */
+  readonly earlier?: readonly (readonly [name: string, value: string])[]
+  /** Set if the producer had no id, or a transaction. The producers of this driver have an id and no transactions. */
+  readonly isForeign?: true
 }
+
+type Mutable<Fields> = { -readonly [Name in keyof Fields]: Fields[Name] }
 
 const NO_HEADERS: FetchedRecord['headers'] = Object.freeze({})
 
@@ -231,7 +239,7 @@ function recordsIn(batch: BatchHead, content: Buffer): readonly FetchedRecord[] 
   const records: FetchedRecord[] = []
   const text = (): string | undefined => {
     const length = reader.varint()
-    return length < 0 ? undefined : reader.rawText(length)
+    return length < 0 ? undefined : textOfBytes(reader.raw(length))
   }
   for (let left = batch.count; left > 0; left--) {
     const size = reader.varint()
@@ -249,8 +257,16 @@ function recordsIn(batch: BatchHead, content: Buffer): readonly FetchedRecord[] 
     if (offset < batch.base || offset > batch.last) throw malformed(`a record has the offset ${offset}`)
     // An assignment would lose a header with the name `__proto__`.
     const headers = count === 0 ? NO_HEADERS : Object.fromEntries(given)
-    records.push({ offset, time: batch.appendedAt ?? batch.time + delay, key, value, headers })
+    const record: Mutable<FetchedRecord> = { offset, time: batch.appendedAt ?? batch.time + delay, key, value, headers }
+    if (batch.producer < 0n || batch.isTransaction) record.isForeign = true
+    if (count > 1 && Object.keys(headers).length < count) record.earlier = earlierOf(given)
+    records.push(record)
   }
   if (reader.remaining > 0) throw malformed(`a batch has more than its ${batch.count} records`)
   return records
+}
+
+function earlierOf(headers: readonly (readonly [string, string])[]): readonly (readonly [string, string])[] {
+  const last = new Map(headers.map(([name], at) => [name, at]))
+  return headers.filter(([name], at) => last.get(name) !== at)
 }

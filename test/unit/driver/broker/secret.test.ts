@@ -35,3 +35,10 @@ test.each<[string, (password: Password) => FacetDriver]>([
     await Promise.all([driver.close(), late.close()])
   },
 )
+
+test('if the function for the password of NATS throws, the login counts as refused, which subscriptions outlast', async () => {
+  const cause = new Error('the token service is down')
+  const driver = nats('nats://127.0.0.1:1', { username: 'ann', password: () => Promise.reject(cause) })
+  await expect(driver.connect?.({ timeout: 60_000 })).rejects.toMatchObject({ code: 'UNAUTHENTICATED', cause })
+  await driver.close()
+})

@@ -36,3 +36,23 @@ test('when a reader of Kafka loses the partition whose records have filled its b
   await expect.poll(() => small.records.length).toBe(1)
   fetcher.close()
 })
+
+test('a reader of Kafka does not begin again when it has passed the end that a slow answer names', async () => {
+  const broken = Promise.reject(new Error('the connection was lost'))
+  broken.catch(() => {})
+  const offsets: bigint[] = []
+  const connect = vi.fn<() => Promise<unknown>>().mockReturnValueOnce(broken)
+  connect.mockImplementation(() => new Promise(() => offsets.push(cursor.next)))
+  const cluster = {
+    leaderOf: () => LEADER,
+    connect,
+    disconnect: () => {},
+    run: (_options: object, _what: string, call: () => unknown) => call(),
+    describe: async () => ({ topics: [] }),
+    askLeaders: async (places: readonly object[]) => places.map((place) => ({ ...place, error: 0, offset: 3n })),
+  }
+  const fetcher = new Fetcher(cluster as unknown as KafkaCluster, 'test', {}, { arrived: () => {}, failed: () => {} })
+  const cursor = fetcher.add(SMALL, 5n)
+  await expect.poll(() => offsets).toEqual([5n])
+  fetcher.close()
+})

@@ -6,14 +6,15 @@ import { type DeliveryParts, KafkaDelivery } from '../../../../src/driver/kafka/
 import { type Entry, QueueLane } from '../../../../src/driver/kafka/queue-lane.ts'
 import { readLetter } from '../../../../src/driver/kafka/queue-letter.ts'
 import type { QueueReader } from '../../../../src/driver/kafka/queue-reader.ts'
+import { RecordFormat } from '../../../../src/driver/kafka/record-format.ts'
 
 const PLACE = { topic: 'queue.jobs', partition: 0 }
-const CURSOR: Cursor = { place: PLACE, next: 0n, end: 0n, records: [], bytes: 0, isPaused: false }
+const CURSOR: Cursor = { place: PLACE, next: 0n, end: 0n, records: [], bytes: 0, isPaused: false, isOutOfRange: false }
 const NO_ERROR = new Uint8Array(0)
 
 function letterOf(offset: bigint, payload: Uint8Array = NO_ERROR) {
   const record = { offset, time: 0, key: 'k', headers: {} }
-  return readLetter({ ...PLACE, ...record, payload }, { ...record, value: undefined })
+  return readLetter(new RecordFormat('troupe'), { ...record, value: Buffer.from(payload) }, PLACE)
 }
 
 let lane: QueueLane

@@ -54,6 +54,16 @@ describe('messages in RabbitMQ', () => {
     expect(envelopes.unpack(message).id).toBe(envelopes.unpack(message).id)
   })
 
+  test('a text of another program in RabbitMQ that is no UTF-8 arrives as its bytes', () => {
+    const { payload } = envelopes.unpack(received({ body: Buffer.from('é', 'latin1'), contentType: 'text/plain' }))
+    expect(codec.decode(payload)).toEqual(Uint8Array.of(0xe9))
+  })
+
+  test('a message that the RabbitMQ driver sends again does not go to the queues of its header CC again', () => {
+    const { envelope } = continued(received({ headers: { CC: ['audit'] } }), '1', { attempt: 2 }, ADDRESS)
+    expect(envelope.headers).not.toHaveProperty('CC')
+  })
+
   test.each(['CC', 'BCC', 'a'.repeat(256)])(
     'the header name %s is refused, because RabbitMQ would not carry it',
     (name) => {

@@ -1,5 +1,5 @@
 import { EventEmitter } from 'node:events'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { Backlog } from '../../../../src/driver/broker/backlog.ts'
 import type { Link } from '../../../../src/driver/rabbitmq/link.ts'
 import { type Letter, Publisher } from '../../../../src/driver/rabbitmq/publisher.ts'
@@ -37,3 +37,30 @@ test('a message that RabbitMQ returns as undeliverable is sent again, even if an
   await Promise.all(sent)
   expect(again).toEqual(['returned'])
 })
+
+test.each([
+  ['channel', Number.POSITIVE_INFINITY],
+  ['session', 0],
+] as const)(
+  'a `publish` that RabbitMQ never confirms rejects with OUTCOME_UNKNOWN, and ends its silent %s',
+  async (silent, confirmedAt) => {
+    const close = { channel: vi.fn<() => void>(), session: vi.fn<() => void>() }
+    const channel = Object.assign(new TestChannel(), { close: close.channel })
+    const session = {
+      channel: async () => channel,
+      gather: () => {},
+      onUnblocked: () => {},
+      close: close.session,
+      confirmedAt,
+    }
+    const link = { closing: new AbortController().signal, session: async () => session } as unknown as Link
+    const publisher = new Publisher({ link, backlog: new Backlog('RabbitMQ') }, () => undefined)
+    const now = vi.spyOn(performance, 'now').mockReturnValue(1000)
+    onTestFinished(() => now.mockRestore())
+    const unconfirmed = publisher.send(letter('first'), { timeout: 1 }, async () => {})
+    while (channel.confirm.length === 0) await new Promise(setImmediate)
+    now.mockReturnValue(11_000)
+    await expect(unconfirmed).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
+    expect(Object.entries(close).flatMap(([name, { mock }]) => mock.calls.map(() => name))).toEqual([silent])
+  },
+)
