@@ -6,7 +6,9 @@ import { conformance } from '../../src/driver/conformance/suite.ts'
 import type { FacetDriver, FacetName, Feature } from '../../src/driver/contract.ts'
 import { defineQueue } from '../../src/message/queue.ts'
 import { fixedDelay } from '../../src/message/retry.ts'
+import { defineTopic } from '../../src/message/topic.ts'
 import { open } from '../../src/platform/open.ts'
+import type { Troupe } from '../../src/runtime/troupe.ts'
 import { until } from '../process/os-process.ts'
 import { COMMON_FIELDS, fieldsOn } from './handler-fields.ts'
 
@@ -82,4 +84,15 @@ async function handleOrders(driver: FacetDriver): Promise<{ readonly ann: number
   await until(() => billed.length >= 4 && failures.length >= 3)
   const ann = billed.filter(([key]) => key === 'ann').map(([, total]) => total)
   return { ann: isOrdered ? ann : ann.sort((a, b) => a - b), failures: failures.sort((a, b) => a - b) }
+}
+
+/** Returns what a group learns that begins at offset 1 of a topic which has kept only the offsets 3 and 4. */
+export async function skippedOn(driver: FacetDriver): Promise<readonly unknown[]> {
+  await using troupe = (await open({ driver })) as Troupe
+  const topic = troupe.topic(defineTopic<number>('short', { partitions: 1, retention: { count: 2 } }))
+  for (const value of [0, 1, 2, 3, 4]) await topic.publish(value)
+  const skipped: unknown[] = []
+  const from = { offsets: new Map([[0, 1n]]) }
+  for await (const _ of topic.subscribe({ group: 'g', from, onSkipped: (records) => skipped.push(records) })) break
+  return skipped
 }

@@ -1,8 +1,8 @@
-import { afterAll, beforeAll, describe } from 'vitest'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import type { FacetName, Feature } from '../../src/driver/contract.ts'
 import { type NatsDriver, nats } from '../../src/driver/nats/nats.ts'
 import { endAll } from '../process/os-process.ts'
-import { conform } from './conform.ts'
+import { conform, skippedOn } from './conform.ts'
 import { hasNats, NatsServer } from './nats-server.ts'
 
 /** The facets of a driver that NATS does not support. */
@@ -27,4 +27,8 @@ describe.skipIf(!hasNats)('the NATS driver (these tests are skipped without nats
   })
 
   conform({ driver: () => driver, connect, lacked: LACKED })
+
+  test('a group in NATS reports the records that the retention deleted before it read them', async () => {
+    expect(await skippedOn(connect())).toEqual([{ topic: 'short', partition: 0, count: 2, next: 3n }])
+  })
 })

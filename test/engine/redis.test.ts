@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import type { FacetName, Feature } from '../../src/driver/contract.ts'
 import { type RedisDriver, redis } from '../../src/driver/redis/redis.ts'
 import { endAll } from '../process/os-process.ts'
-import { conform } from './conform.ts'
+import { conform, skippedOn } from './conform.ts'
 import { outputOfPage } from './page.ts'
 import { hasRedis, RedisServer } from './redis-server.ts'
 
@@ -27,6 +27,10 @@ describe.skipIf(!hasRedis)('the driver for Redis (these tests are skipped withou
   })
 
   conform({ driver: () => driver, connect: () => redis(server.address), lacked: LACKED })
+
+  test('a group in Redis reports the records that the retention deleted before it read them', async () => {
+    expect(await skippedOn(redis(server.address))).toEqual([{ topic: 'short', partition: 0, count: 2, next: 3n }])
+  })
 
   test('the program of the guide page about Redis runs', async () => {
     const output = await outputOfPage('redis', {

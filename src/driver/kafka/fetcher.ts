@@ -32,6 +32,8 @@ export interface FetcherEvents {
   readonly arrived: () => void
   /** Called when a partition cannot be read any more. */
   readonly failed: (place: Place, error: unknown) => void
+  /** Called when Kafka has deleted the records from the offset `from` up to `next` before they were read. */
+  readonly skipped?: (place: Place, from: bigint, next: bigint) => void
   /** Lets the fetcher wait for the end of short denials. Without it, a denial is a failure. */
   readonly patience?: Patience | undefined
 }
@@ -229,13 +231,8 @@ export class Fetcher {
       const [first, end] = [oldest.find(isSame), newest.find(isSame)]
       if (first === undefined || end === undefined || first.error !== 0 || end.error !== 0) continue
       if (!cursor.isOutOfRange) continue
-      if (cursor.next < first.offset) warnOfLoss(cursor, first.offset)
+      if (cursor.next < first.offset) this.#events.skipped?.(cursor.place, cursor.next, first.offset)
       if (cursor.next < first.offset || cursor.next > end.offset) cursor.next = first.offset
     }
   }
-}
-
-function warnOfLoss({ place, next }: Cursor, first: bigint): void {
-  const message = `Kafka has deleted the offsets ${next} to ${first - 1n} of partition ${place.partition} of '${place.topic}' before they were read: raise the retention of the topic, or read faster`
-  process.emitWarning(message, { type: 'TroupeWarning', code: 'TROUPE_KAFKA' })
 }

@@ -49,6 +49,7 @@ export class QueueReader implements GroupReader {
     this.#isOrdered = isOrdered
     this.#fetcher = new Fetcher(parts.cluster, purpose, parts.decompressors, {
       arrived: () => this.#wake?.(),
+      skipped: warnOfLoss,
       failed: ({ topic }, error) => this.fail(parts.cluster.errorOf(error, `read '${ownTopic(topic)}'`)),
     })
   }
@@ -243,4 +244,9 @@ function lost({ cursor }: QueueLane): TroupeError {
   const { topic, partition } = cursor.place
   const message = `this worker has lost partition ${partition} of '${topic}': stop working on its messages`
   return new TroupeError('FENCED', message)
+}
+
+function warnOfLoss({ topic, partition }: Place, from: bigint, next: bigint): void {
+  const message = `Kafka has deleted the messages ${from} to ${next - 1n} of partition ${partition} of '${topic}' before a worker read them: remove the retention of this topic`
+  process.emitWarning(message, { type: 'TroupeWarning', code: 'TROUPE_KAFKA' })
 }

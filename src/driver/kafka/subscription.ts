@@ -68,6 +68,8 @@ export class Subscription implements AsyncIterator<RecordBatch, undefined> {
     this.#fetcher = new Fetcher(parts.cluster, purpose, parts.decompressors, {
       arrived: () => this.#serve(),
       patience: source.patience,
+      skipped: ({ topic, partition }, from, next) =>
+        options.onSkipped?.({ topic: ownTopic(topic), partition, count: Number(next - from), next }),
       failed: (place, error) => {
         if (isRefusal(error, 'UNKNOWN_TOPIC_OR_PARTITION')) this.dropTopic(place.topic)
         else this.fail(parts.cluster.errorOf(error, `read '${ownTopic(place.topic)}'`))

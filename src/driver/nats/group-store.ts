@@ -57,6 +57,7 @@ export class GroupStore implements TextStore {
 
   async #ensure(deadline: Deadline): Promise<void> {
     if (this.#exists) return
+    await this.#streams.api.client.connect(deadline)
     const wanted = {
       name: this.#stream,
       subjects: [`${this.#streams.names.groups(this.#topic).subject}.*`],

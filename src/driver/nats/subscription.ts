@@ -10,7 +10,7 @@ import type { Millis, WallMillis } from '../../base/time.ts'
 import { Patience } from '../broker/patience.ts'
 import type { NamedTopic, Position, ReadRecord, RecordBatch, SubscribeOptions } from '../contract.ts'
 import { Inbox } from '../inbox.ts'
-import { checkOffset } from '../offset.ts'
+import { checkOffset, reportGap } from '../offset.ts'
 import { ERRORS, type JetStream, JetStreamRefusal } from './api.ts'
 import { Deadline, pause } from './deadline.ts'
 import { readHeaders, readKey } from './headers.ts'
@@ -175,11 +175,14 @@ export class Subscription implements AsyncIterator<RecordBatch, undefined> {
     }
   }
 
-  #push(messages: readonly Msg[], { name }: TopicPlace): void {
+  #push(messages: readonly Msg[], { name, partitions }: TopicPlace): void {
     const batches = new Map<number, ReadRecord[]>()
     let pending = 0
     for (const message of messages) {
       const { sequence, time, pending: left } = originOf(message)
+      // Only with one partition does a gap in the stream mean that records are gone.
+      if (partitions === 1)
+        reportGap(this.#options, { topic: name, partition: 0 }, BigInt(this.#last), BigInt(sequence) - 1n)
       this.#last = Number(sequence)
       pending = left
       const partition = Number(message.subject.slice(message.subject.lastIndexOf('.') + 1))

@@ -100,8 +100,7 @@ export class NatsTopics implements Topics {
     const { calls } = this.#api.client
     const read = (partition: number, from: Start, signal: AbortSignal): AsyncIterable<RecordBatch> => {
       const position = typeof from === 'number' ? { offsets: new Map([[partition, BigInt(from)]]) } : from
-      const { batch } = options
-      return { [Symbol.asyncIterator]: () => this.#read(topic, { batch, signal, from: position }, partition) }
+      return { [Symbol.asyncIterator]: () => this.#read(topic, { ...options, signal, from: position }, partition) }
     }
     const { from = 'earliest' } = options
     const starts = (signal: AbortSignal): Promise<readonly Start[]> => this.starts(topic, from, signal)

@@ -6,7 +6,8 @@ import type { AsyncMessage, Channel } from 'rabbitmq-client'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import { Patience } from '../broker/patience.ts'
-import type { ReadRecord } from '../contract.ts'
+import type { ReadRecord, SubscribeOptions } from '../contract.ts'
+import { reportGap } from '../offset.ts'
 import { type Envelopes, timeOf } from './envelope.ts'
 import type { Link } from './link.ts'
 import { codeOf, denialOf } from './refusal.ts'
@@ -27,7 +28,7 @@ const SECOND_MS: Millis = 1000
 /** The position at which a reader begins: at the oldest record, at the end, at a time, or at an offset. */
 export type Start = 'earliest' | 'latest' | { readonly time: WallMillis } | { readonly offset: bigint }
 
-export interface ReaderParts {
+export interface ReaderParts extends Pick<SubscribeOptions, 'onSkipped'> {
   readonly link: Link
   readonly streams: Streams
   readonly envelopes: Envelopes
@@ -169,6 +170,7 @@ export class PartitionReader {
       done()
       return undefined
     }
+    reportGap(this.#parts, { topic: topic.name, partition }, this.#next ?? 0n, offset)
     this.#next = offset + 1n
     this.#received++
     this.#waiting.push({ record: { topic: topic.name, partition, offset, time: sentAt, key, payload, headers }, done })

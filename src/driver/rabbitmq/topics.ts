@@ -79,7 +79,7 @@ export class RabbitmqTopics implements Topics {
   #join(topic: NamedTopic, group: string, options: SubscribeOptions): GroupSubscription {
     const read = (partition: number, next: Start, signal: AbortSignal): AsyncIterable<RecordBatch> => {
       const from = typeof next === 'number' ? { offsets: new Map([[partition, BigInt(next)]]) } : next
-      return { [Symbol.asyncIterator]: () => this.#read(topic, { batch: options.batch, signal, from }, partition) }
+      return { [Symbol.asyncIterator]: () => this.#read(topic, { ...options, signal, from }, partition) }
     }
     const store = new GroupLog(this.#parts, topic, group)
     const { calls } = this.#parts
@@ -137,7 +137,7 @@ class Subscription implements AsyncIterator<RecordBatch, undefined> {
     this.#changed = changed
     this.#readers = partitions.map((partition) => {
       const start = startOf(options.from ?? 'latest', partition)
-      return new PartitionReader(parts, { topic, partition }, start, () => this.#serveSoon())
+      return new PartitionReader({ ...options, ...parts }, { topic, partition }, start, () => this.#serveSoon())
     })
   }
 

@@ -23,7 +23,7 @@ import type {
 import { EndableIterator } from '../endable-iterator.ts'
 import { otherPartitions } from '../in-use.ts'
 import { KnownRules } from '../known-rules.ts'
-import { checkOffset } from '../offset.ts'
+import { checkOffset, reportGap } from '../offset.ts'
 import { partitionOf } from '../partition.ts'
 import { closed } from '../refused.ts'
 import type { Bells } from './bells.ts'
@@ -90,7 +90,7 @@ export class RedisTopics implements Topics {
       [Symbol.asyncIterator]: () => {
         if (group !== undefined) return this.#join(topic, group, options)
         const read = (end: AbortSignal): AsyncGenerator<RecordBatch, void> =>
-          this.#read({ topic, partitions: all, batch: options.batch }, () => this.starts(topic, from, end), end)
+          this.#read({ ...options, topic, partitions: all }, () => this.starts(topic, from, end), end)
         return new EndableIterator(this.#parts.link, signal, read)
       },
     }
@@ -154,9 +154,13 @@ export class RedisTopics implements Topics {
   }
 
   #join(topic: NamedTopic, group: string, options: SubscribeOptions): GroupSubscription {
-    const { batch, from = 'earliest' } = options
+    const { from = 'earliest' } = options
     const read = (partition: number, next: Start, signal: AbortSignal): AsyncIterable<RecordBatch> =>
-      this.#read({ topic, partitions: [partition], batch }, async () => new Map([[partition, Number(next)]]), signal)
+      this.#read(
+        { ...options, topic, partitions: [partition] },
+        async () => new Map([[partition, Number(next)]]),
+        signal,
+      )
     const subscription = new GroupSubscription(
       {
         topic: topic.name,
@@ -174,10 +178,15 @@ export class RedisTopics implements Topics {
   }
 
   async *#read(
-    { topic: { name }, partitions, batch }: Reading,
+    reading: Reading,
     starts: () => Promise<readonly number[] | ReadonlyMap<number, number>>,
     signal: AbortSignal,
   ): AsyncGenerator<RecordBatch, void> {
+    const {
+      topic: { name },
+      partitions,
+      batch,
+    } = reading
     const next = new Map((await starts()).entries())
     const patience = new Patience(`the subscription to '${name}'`)
     const read = async (partition: number): Promise<Page & { readonly partition: number }> => {
@@ -185,6 +194,7 @@ export class RedisTopics implements Topics {
       const page = await patience.read(() => this.page(name, [partition, from, batch], signal), signal)
       // Begin again if Redis has lost records: the next ones get offsets that this reader has passed.
       if (page.end < from) next.set(partition, 0)
+      reportGap(reading, { topic: name, partition }, BigInt(from), page.records[0]?.offset ?? 0n)
       return { partition, ...page }
     }
     let [wake, isDeleted] = [(): void => undefined, false]
@@ -233,11 +243,9 @@ export class RedisTopics implements Topics {
   }
 }
 
-interface Reading {
+interface Reading extends Pick<SubscribeOptions, 'batch' | 'onSkipped'> {
   readonly topic: NamedTopic
   readonly partitions: readonly number[]
-  /** The most records of a batch. */
-  readonly batch: number
 }
 
 /** @param entry the id of a record in its stream, then names and values of its fields */

@@ -8,6 +8,15 @@ const LEADER = { host: 'broker', port: 9092 }
 const LARGE = { topic: 'orders', partition: 0 }
 const SMALL = { topic: 'orders', partition: 1 }
 
+/** A cluster whose partitions begin and end at offset 3. */
+const LOOKING = {
+  leaderOf: () => LEADER,
+  disconnect: () => {},
+  run: (_options: object, _what: string, call: () => unknown) => call(),
+  describe: async () => ({ topics: [] }),
+  askLeaders: async (places: readonly object[]) => places.map((place) => ({ ...place, error: 0, offset: 3n })),
+}
+
 function batchOf(value: Uint8Array): Buffer {
   const out = new KafkaWriter()
   writeBatch(out, [{ key: undefined, value, headers: [], time: 1 }], { producer: 7n, epoch: 0, first: 0 })
@@ -43,16 +52,27 @@ test('a reader of Kafka does not begin again when it has passed the end that a s
   const offsets: bigint[] = []
   const connect = vi.fn<() => Promise<unknown>>().mockReturnValueOnce(broken)
   connect.mockImplementation(() => new Promise(() => offsets.push(cursor.next)))
-  const cluster = {
-    leaderOf: () => LEADER,
-    connect,
-    disconnect: () => {},
-    run: (_options: object, _what: string, call: () => unknown) => call(),
-    describe: async () => ({ topics: [] }),
-    askLeaders: async (places: readonly object[]) => places.map((place) => ({ ...place, error: 0, offset: 3n })),
-  }
+  const cluster = { ...LOOKING, connect }
   const fetcher = new Fetcher(cluster as unknown as KafkaCluster, 'test', {}, { arrived: () => {}, failed: () => {} })
   const cursor = fetcher.add(SMALL, 5n)
   await expect.poll(() => offsets).toEqual([5n])
+  fetcher.close()
+})
+
+test('a reader of Kafka reports the offsets that were deleted before it read them', async () => {
+  const answers = [{ ...SMALL, error: 1, end: 9n, aborted: [], bytes: Buffer.alloc(0) }]
+  const send = (): Promise<unknown> =>
+    answers.length === 0 ? new Promise(() => {}) : Promise.resolve(answers.splice(0))
+  const cluster = { ...LOOKING, warn: () => {}, connect: async () => ({ send }) }
+  const skipped = vi.fn<() => void>()
+  const fetcher = new Fetcher(
+    cluster as unknown as KafkaCluster,
+    'test',
+    {},
+    { arrived: () => {}, failed: () => {}, skipped },
+  )
+  const cursor = fetcher.add(SMALL, 1n)
+  await expect.poll(() => cursor.next).toBe(3n)
+  expect(skipped.mock.calls).toEqual([[SMALL, 1n, 3n]])
   fetcher.close()
 })
