@@ -2,7 +2,7 @@
 
 const small = ['--workload', 'backup', '--nodes', '3']
 const calm = [...small, '--faults', 'transfer', '--seconds', '3']
-const partitions = [...small, '--faults', 'partition,crash', '--seconds', '8']
+const partitions = [...small, '--faults', 'partition', '--seconds', '8']
 
 export const LOSS_RESCUE_CANARIES = [
   {
@@ -19,7 +19,7 @@ export const LOSS_RESCUE_CANARIES = [
     find: 'next + topics.countFrom(topic, partition, next)',
     replace: 'end',
     options: calm,
-    seeds: 3,
+    seeds: 6,
   },
   {
     name: 'begin the revisions of restored registers anew',
@@ -27,7 +27,7 @@ export const LOSS_RESCUE_CANARIES = [
     find: 'firstFloor(clock.wallTime())',
     replace: '0',
     options: calm,
-    seeds: 3,
+    seeds: 6,
   },
   {
     name: 'let a recovery claim the shards that a new node has not copied',

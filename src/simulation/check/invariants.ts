@@ -59,6 +59,8 @@ export class Invariants {
   readonly #reach = new Map<NodeId, ReadonlyMap<GroupId, LogIndex>>()
   /** How far the logs reached on disks that were lost. */
   readonly #lost = new Map<NodeId, ReadonlyMap<GroupId, LogIndex>>()
+  /** The log of each node when it last stopped. */
+  readonly #stoppedLogs = new Map<NodeId, WatchedLog>()
   readonly #running = new Map<NodeId, Inspected>()
   readonly #damaged = new Set<NodeId>()
   /** Nodes whose disk was replaced by an older copy, and that have not caught up yet. */
@@ -106,6 +108,7 @@ export class Invariants {
     if (inspected.log.isAhead) this.#coverage.reached('recovered-less-than-staged')
     const groups = [...inspected.node.groups.keys()]
     this.#durable.set(id, new Map(inspected.log.groups))
+    this.#stoppedLogs.set(id, inspected.log)
     this.#reach.set(id, new Map(groups.map((group) => [group, onDisk(inspected, group)])))
     for (const group of inspected.node.groups.values()) this.#seen.delete(group)
     this.#running.delete(id)
@@ -170,8 +173,11 @@ export class Invariants {
 
   /** Notes that a stopped node becomes a new cluster, which forgets the history of each group of which it lacks entries. */
   continuesAlone(node: NodeId): void {
-    for (const [group, { decided }] of this.#ledgers) {
-      if ((this.#reach.get(node)?.get(group) ?? -1) >= decided) continue
+    const log = this.#stoppedLogs.get(node)
+    for (const [group, ledger] of this.#ledgers) {
+      const isLong = (this.#reach.get(node)?.get(group) ?? -1) >= ledger.decided
+      // A deposed leader can have other entries in the place of the committed ones.
+      if (isLong && ledger.has({ chainAt: (index) => log?.chainAt(group, index) }, ledger.decided)) continue
       this.#ledgers.delete(group)
       this.#forgotten.add(group)
     }

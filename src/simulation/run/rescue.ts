@@ -84,8 +84,22 @@ function writer(known: Known): Program {
   }
 }
 
-/** Creates a program that moves keys and changes a register. */
-function mover(known: Known): Program {
+/** Creates a program that keeps changing a register. */
+function changer(known: Known): Program {
+  return {
+    name: 'changer',
+    async run(troupe, { random, sleep }) {
+      for (;;) {
+        const written = await attempt(troupe.map(flags).set('a', 1, CALL))
+        if (written.outcome === 'ok') known.revision = written.value.revision
+        await sleep(random.below(200))
+      }
+    },
+  }
+}
+
+/** Creates a program that keeps splitting and merging a map. */
+function mover(): Program {
   return {
     name: 'mover',
     async run(troupe, { random, sleep }) {
@@ -93,8 +107,6 @@ function mover(known: Known): Program {
         const key = required(KEYS[1 + random.below(3) * 4], 'a key')
         const move = random.next() < 0.6 ? troupe.splitMap(ranged, key, CALL) : troupe.mergeMap(ranged, key, CALL)
         await attempt(move, 'CONFLICT')
-        const written = await attempt(troupe.map(flags).set('a', 1, CALL))
-        if (written.outcome === 'ok') known.revision = written.value.revision
         await sleep(random.below(200))
       }
     },
@@ -106,14 +118,14 @@ async function loseAllButOne(cluster: SimulatedCluster, known: Known): Promise<N
   const { queue, trace, coverage, roster, scenario } = cluster
   const random = cluster.fork()
   const nemesis = new Nemesis(cluster, scenario, { queue, trace, coverage, random: random.fork() })
-  const programs = new Programs(cluster, [mover(known)])
+  const programs = new Programs(cluster, [changer(known), mover()])
   programs.start()
   nemesis.start()
   await cluster.run(queue.now() + random.next() * LONGEST_FAULTS_MS)
   const added = random.next() < 0.5 ? roster.add() : undefined
   await cluster.run(queue.now() + random.next() * JOINING_MS)
   nemesis.stop([])
-  programs.kill('mover')
+  for (const name of programs.running) programs.kill(name)
   const sites = roster.present.filter(({ stage, isReplaced }) => stage !== 'leaving' && !isReplaced)
   const survivor = added ?? required(sites[random.below(sites.length)], 'a node').id
   for (const site of roster.sites.values()) {

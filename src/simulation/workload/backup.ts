@@ -49,7 +49,7 @@ interface Log {
   counted: number
   revision: bigint
   readonly hasSteppedClocks: boolean
-  readonly backups: SavedBackup[]
+  readonly backups: (SavedBackup & { readonly before: Before })[]
   readonly history: { readonly steps: number; readonly blocks: number }[]
   isAudited: boolean
 }
@@ -87,7 +87,7 @@ export function backupWorkload({ random, scenario }: WorkloadPorts): Workload {
     ],
     needsAll: true,
     isDone: () => log.isAudited,
-    judge: () => [],
+    judge: () => judgeFiles(log),
     // The simulation restores one random backup from the time of the faults, and the last backup.
     backups: () => log.backups.filter((_, at, { length }) => at === length - 1 || at === chosen % (length - 1)),
     history: log.history,
@@ -107,8 +107,9 @@ async function change(
   log: Log,
   { name, number }: { readonly name: string; readonly number: number },
 ): Promise<void> {
-  await mark(troupe, `${name}/${number}`)
-  log.marks.push(`${name}/${number}`)
+  const key = `<${name} ${number}>`
+  await mark(troupe, key)
+  log.marks.push(key)
   await changeLeaderless(troupe, number)
   if (number % 4 > 0) return
   const { value, revision } = await count(troupe)
@@ -158,7 +159,17 @@ async function save({ driver }: ProgramContext, log: Log, leaderless: Leaderless
   const bytes = [TITLE]
   for await (const block of driver.backups.blocks(CALL)) bytes.push(encoder.encode(block))
   log.history.push({ steps: before.steps, blocks: bytes.length - 1 })
-  log.backups.push({ bytes, judge: (troupe, subject) => judge(troupe, subject, before, log) })
+  log.backups.push({ bytes, before, judge: (troupe, subject) => judge(troupe, subject, before, log) })
+}
+
+/** Searches all backups for the eventually consistent keys, because the simulation restores only two of them. */
+function judgeFiles({ backups, lastMarks }: Log): readonly string[] {
+  const decoder = new TextDecoder()
+  return backups.flatMap(({ bytes, before }, at) => {
+    const text = bytes.map((block) => decoder.decode(block)).join('')
+    const missing = before.marks.filter((key) => lastMarks.has(key) && !text.includes(key))
+    return missing.length === 0 ? [] : [`backup ${at + 1} lacks the acknowledged keys ${missing.join(' ')}`]
+  })
 }
 
 async function judge(troupe: Troupe, subject: Restored, before: Before, log: Log): Promise<readonly string[]> {
