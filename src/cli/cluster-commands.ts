@@ -239,9 +239,10 @@ function agreedMembers({ cluster, membersVersion: version = 0, members: all }: C
 }
 
 function memberTable({ members: all, groups }: ClusterStatus): string {
-  const rows = all.map(({ node, address, state, generation, isLeaving }) => {
+  const rows = all.map(({ node, address, state, generation, isLeaving, isDiskFull }) => {
     const leads = groups.filter((group) => group.leader === node).length
-    return [node, address, isLeaving ? `${state}, leaving` : state, String(generation), String(leads)]
+    const states = [state, ...(isLeaving ? ['leaving'] : []), ...(isDiskFull ? ['disk full'] : [])]
+    return [node, address, states.join(', '), String(generation), String(leads)]
   })
   return columns([['NODE', 'ADDRESS', 'STATE', 'GENERATION', 'LEADS'], ...rows])
 }

@@ -28,7 +28,7 @@ const ENGINES: ReadonlySet<number> = new Set([
 ])
 
 /**
- * Commands that add data. A node near its memory limit refuses them, except in a handler's commit, whose
+ * Commands that add data. A node that lacks memory or disk space refuses them, except in a handler's commit, whose
  * acknowledgement frees memory.
  */
 const GROWING: ReadonlySet<number> = new Set([

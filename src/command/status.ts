@@ -70,6 +70,8 @@ export interface MemberStatus {
   readonly generation: number
   /** Whether the node leaves the cluster, as soon as other nodes have its data. Undefined means no. */
   readonly isLeaving?: boolean
+  /** Whether the disk of the node is full, so that writes which add data to it are refused. Undefined means no. */
+  readonly isDiskFull?: boolean
 }
 
 /** A Raft group as the answering node sees it. */

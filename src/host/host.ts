@@ -34,6 +34,8 @@ export interface Hosted<Message, Request, Output, Write, Event> {
  */
 export interface CommitLog {
   readonly isDirty: boolean
+  /** See `LogRoom.claim`. */
+  readonly room?: { claim(): boolean } | undefined
   commit(done: (error: Error | undefined) => void): void
 }
 
@@ -279,8 +281,13 @@ export class Host<Message, Request, Output, Write, Event> {
   }
 
   #startCommit(): void {
+    this.#committingSince ??= this.#ports.clock.now()
+    // Without room the writes wait, as for a slow disk. A later turn tries again.
+    if (this.#ports.log.room?.claim() === false) {
+      if (!this.#ports.log.isDirty) this.#committingSince = undefined
+      return
+    }
     this.#isCommitting = true
-    this.#committingSince = this.#ports.clock.now()
     const batch = this.#staging
     this.#inFlight = batch
     this.#staging = emptyBatch(batch.number + 1)

@@ -7,7 +7,8 @@ import { ByteReader, ByteWriter } from '../base/bytes.ts'
 import type { GroupId } from '../base/identity.ts'
 import type { Scheduler } from '../base/time.ts'
 import { type LogIndex, type LogPosition, ORIGIN } from '../protocol/core.ts'
-import type { LogDevice, SnapshotStore } from './log-device.ts'
+import { lacksRoom } from './disk-full.ts'
+import type { Holding, LogDevice, SnapshotStore } from './log-device.ts'
 
 /** The numbers under which a node stores the data of protocols without Raft groups. No shard map contains them. */
 export const LOCAL_GROUP: { readonly paxos: GroupId; readonly eventual: GroupId } = {
@@ -44,6 +45,8 @@ export interface LocalLogPorts {
   readonly whenCommitted: (task: () => void) => void
   /** Runs a task, and stops the node if the task throws. */
   readonly guard: (task: () => void) => void
+  /** Whether the disk is so full that only `save` writes snapshots. Default: never. */
+  readonly isDiskFull?: () => boolean
 }
 
 export interface LocalLogOptions {
@@ -78,7 +81,9 @@ const NO_DATA: LoggedData = { bytes: 0, replay: () => undefined, records: () => 
  * replaces it, so that at most twice as much is written as the changes need. A snapshot that omits changed data waits
  * until the log has grown by the size of the data once more.
  */
-export class LocalLog {
+export class LocalLog implements Holding {
+  readonly isWell = true
+  saved: Holding['saved'] = { bytes: 0, dataBytes: 0 }
   readonly #ports: LocalLogPorts
   readonly #options: LocalLogOptions
   #data: LoggedData = NO_DATA
@@ -140,7 +145,7 @@ export class LocalLog {
   /** Writes a snapshot if the log has become long, the data has shrunk, or only this group keeps old segments. */
   review(): void {
     this.flush()
-    if (this.#isWriting || this.#isStopped || this.#last === this.#snapshotEnd) return
+    if (this.#isWriting || this.#isStopped || this.#last === this.#snapshotEnd || this.#ports.isDiskFull?.()) return
     const { bytesBetween = 16 * 1024 * 1024, group } = this.#options
     const { bytes, omitsChanged = false } = this.#data
     const excess = this.#loggedBytes - Math.max(bytesBetween, bytes)
@@ -150,6 +155,19 @@ export class LocalLog {
       this.#planned ??= this.#plan()
       if (!omitsChanged || excess > bytes) this.#save(this.#planned)
     }
+  }
+
+  get dataBytes(): number {
+    return this.#data.bytes
+  }
+
+  get isSaving(): boolean {
+    return this.#isWriting
+  }
+
+  save(hasShrunk: boolean): void {
+    this.flush()
+    if (!this.#isWriting && (hasShrunk || this.#last > this.#snapshotEnd)) this.#save(this.#plan())
   }
 
   stop(): void {
@@ -175,6 +193,7 @@ export class LocalLog {
       }
       this.#snapshotEnd = snapshot.header.position.index
       this.#savedBytes = this.#data.bytes
+      this.saved = { bytes: snapshot.bytes, dataBytes: this.#savedBytes }
       snapshot.close()
     }
     const recovered = log.recovered.get(group)
@@ -214,10 +233,13 @@ export class LocalLog {
     this.#planned = undefined
     this.#savedBytes = this.#data.bytes
     this.#isWriting = true
+    let bytes = 0
     const finished = (error: Error | undefined): void => {
       if (this.#isStopped) return
-      if (error !== undefined) throw error
       this.#isWriting = false
+      if (lacksRoom(error)) return
+      if (error !== undefined) throw error
+      this.saved = { bytes, dataBytes: this.#savedBytes }
       this.#snapshotEnd = position.index
       this.#loggedBytes -= loggedBytes
       log.compact(group, position)
@@ -229,6 +251,7 @@ export class LocalLog {
         chunk.blob(next.value)
         if (chunk.length >= TURN_BYTES) break
       }
+      bytes += chunk.length
       writer.write(chunk.lend())
       if (next.done !== true) scheduler.defer(() => guard(step))
       // The snapshot may have changes that the log does not have on disk yet, and must not be ahead of it.

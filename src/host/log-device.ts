@@ -54,7 +54,43 @@ export interface Loss {
   readonly groups: readonly DamagedGroup[] | undefined
 }
 
+/** The use of the disk by a log. */
+export interface LogRoom {
+  /** How many bytes the log has written since the node started. */
+  readonly loggedBytes: number
+  /** The size of the next commit. */
+  readonly stagedBytes: number
+  /** The size of the log's files, without the room for further writes. */
+  readonly usedBytes: number
+  /** Whether the next commit waits for room on the disk. The log tries again after its next `review`. */
+  readonly isBlocked: boolean
+  /** Allocates the room for the next commit. Returns false if there is none: then the commit must wait. */
+  claim(): boolean
+  /** Lets the next commit begin a small file, and keeps no spare files until that is full. */
+  shrink(): void
+}
+
+/** Data that a node keeps as a snapshot and a part of its log: a replica, or a local store. */
+export interface Holding {
+  /** About the size of the data. */
+  readonly dataBytes: number
+  /** The size of the snapshot, and `dataBytes` at its time. */
+  readonly saved: { readonly bytes: number; readonly dataBytes: number }
+  /** Whether the data is loaded, so that it can be saved. */
+  readonly isWell: boolean
+  /** Whether the work for `save` is still under way. */
+  readonly isSaving: boolean
+  /**
+   * Replaces this part of the log by a snapshot, soon.
+   *
+   * @param hasShrunk whether to write a snapshot even if the log has nothing new
+   */
+  save(hasShrunk: boolean): void
+}
+
 export interface LogDevice {
+  /** Undefined unless the log is on a disk with a reserve. */
+  readonly room?: LogRoom | undefined
   /** The groups in the log, as they were when it was opened. */
   readonly recovered: ReadonlyMap<GroupId, RecoveredGroup>
   /** Copies a write to the next batch. The write can be read back at once, and is durable after the next `commit`. */
@@ -101,6 +137,8 @@ export interface LogDevice {
 
 /** Stores snapshots: the state of a group at a position of its log, each in one checksummed file. */
 export interface SnapshotStore {
+  /** How many bytes the snapshots have that are being written to a disk. */
+  readonly unfinishedBytes?: number
   /**
    * Returns the newest complete snapshot of the group. Throws `DATA_DAMAGED` with file and offset when it is damaged.
    */
@@ -142,7 +180,10 @@ export interface StoredSnapshot {
 export interface SnapshotWriter {
   /** Copies the bytes. */
   write(chunk: Uint8Array): void
-  /** Makes the snapshot durable and visible, deletes the older one, then calls `done`. */
+  /**
+   * Makes the snapshot durable and visible, deletes the older one, then calls `done`. If the error `lacksRoom`, the
+   * snapshot was abandoned.
+   */
   finish(done: (error: Error | undefined) => void): void
   abandon(): void
 }

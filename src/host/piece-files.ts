@@ -3,6 +3,7 @@
 import type { GroupId } from '../base/identity.ts'
 import { MemoryPieces, type Piece, type PieceStore } from '../machine/table/pieces.ts'
 import { catchDiskError } from './catch-disk-error.ts'
+import { catchLackOfRoom } from './disk-full.ts'
 import type { LogDevice } from './log-device.ts'
 import type { Disk, DiskFile, Done } from './port.ts'
 
@@ -12,7 +13,7 @@ export interface PieceStores {
   of(group: GroupId): PieceStore
   /**
    * Makes the group's pieces durable. A snapshot must not become visible before that: once it covers the entries that
-   * brought the pieces, these entries are never executed again.
+   * brought the pieces, these entries are never executed again. The error `lacksRoom` if a piece is not on the disk yet.
    */
   sync(group: GroupId, done: Done): void
   close(): void
@@ -79,6 +80,8 @@ class GroupPieces implements PieceStore {
   #dirty = new Set<number>()
   /** The uploads that the last sync has not finished. A snapshot and an image may ask for a sync at the same time. */
   #syncing = new Set<number>()
+  /** The pieces for which the disk had no room. The log keeps them until a sync has written them, and so limits them. */
+  #unwritten: { readonly upload: number; readonly offset: number; readonly bytes: Uint8Array }[] = []
 
   constructor(group: GroupId, files: OpenFiles, log: Durability, used: () => void) {
     this.#group = group
@@ -94,22 +97,30 @@ class GroupPieces implements PieceStore {
 
   put(upload: number, offset: number, bytes: Uint8Array): number {
     this.#used()
+    this.#write(upload, offset, bytes)
+    return this.#files.disk.crc32(bytes)
+  }
+
+  /** Writes a piece, or keeps it in memory and returns the error if the disk lacks room. */
+  #write(upload: number, offset: number, bytes: Uint8Array): Error | undefined {
     const hasFile = this.#uploads.has(upload) || this.#doomed.delete(upload)
     const name = this.#name(upload)
-    const file = this.#files.open(name, !hasFile || this.#files.isGone(name))
     this.#uploads.add(upload)
     this.#dirty.add(upload)
-    file.write(offset, bytes)
-    return this.#files.disk.crc32(bytes)
+    const refusal = catchLackOfRoom(() =>
+      this.#files.open(name, !hasFile || this.#files.isGone(name)).write(offset, bytes),
+    )
+    if (refusal !== undefined) this.#unwritten.push({ upload, offset, bytes: new Uint8Array(bytes) })
+    return refusal
   }
 
   get({ upload, offset, length, crc }: Piece): Uint8Array | undefined {
     if (!this.#uploads.has(upload)) return undefined
     this.#used()
-    let bytes: Uint8Array | undefined
+    let bytes = this.#unwritten.findLast((piece) => piece.upload === upload && piece.offset === offset)?.bytes
     // A piece that the disk cannot read counts as damaged: another replica has it.
     catchDiskError(() => {
-      bytes = this.#files.open(this.#name(upload), false).read(offset, length)
+      bytes ??= this.#files.open(this.#name(upload), false).read(offset, length)
     })
     return bytes?.length === length && this.#files.disk.crc32(bytes) === crc ? bytes : undefined
   }
@@ -121,6 +132,7 @@ class GroupPieces implements PieceStore {
   delete(upload: number): void {
     if (!this.#uploads.delete(upload)) return
     this.#dirty.delete(upload)
+    this.#unwritten = this.#unwritten.filter((piece) => piece.upload !== upload)
     const deletion = ++this.#deletions
     this.#doomed.set(upload, deletion)
     this.#log.whenDurable(() => {
@@ -136,6 +148,15 @@ class GroupPieces implements PieceStore {
   }
 
   sync(done: Done): void {
+    const refusal = this.#unwritten
+      .splice(0)
+      .map(({ upload, offset, bytes }) => this.#write(upload, offset, bytes))
+      .find((error) => error !== undefined)
+    if (refusal === undefined) this.#syncFiles(done)
+    else done(refusal)
+  }
+
+  #syncFiles(done: Done): void {
     const dirty = new Set([...this.#syncing, ...this.#dirty])
     this.#syncing = dirty
     this.#dirty = new Set()

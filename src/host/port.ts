@@ -14,6 +14,8 @@ export type Done = (error: Error | undefined) => void
  */
 export interface Disk {
   list(): readonly string[]
+  /** The size of the disk, and the room that this process may still use. Both are Infinity if the disk does not tell. */
+  space(): { readonly freeBytes: number; readonly totalBytes: number }
   /** Opens a file. With `createBytes` the file is created or emptied, and durably filled with that many zeros. */
   open(name: string, createBytes?: number): DiskFile
   /**

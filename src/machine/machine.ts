@@ -73,6 +73,8 @@ export interface Machine {
   readonly backlogBytes: number
   /** About the size of the maps in a snapshot. */
   readonly mapBytes: number
+  /** About the size of the maps, queues and topics in a snapshot. */
+  readonly savedBytes: number
   /** The size of the keys and values of maps in the cold store. An image spares the next start from loading them. */
   readonly coldMapBytes: number
   /** Deletes everything that is not in memory. The machine must not be used any more. */
@@ -101,6 +103,7 @@ export type GroupMachine = Pick<
   | 'beginRestore'
   | 'backlogBytes'
   | 'mapBytes'
+  | 'savedBytes'
   | 'coldMapBytes'
   | 'chill'
   | 'discard'

@@ -7,7 +7,7 @@ import type { Millis } from '../base/time.ts'
 import { type ClusterStatus, isServing } from '../command/status.ts'
 import { isTransient } from '../data/waiting.ts'
 import { formatAddress } from '../runtime/address.ts'
-import { namesOf, writeProblems } from '../runtime/health.ts'
+import { namesOf, shardProblems } from '../runtime/health.ts'
 import type { Settings } from '../runtime/options.ts'
 import type { Troupe } from '../runtime/troupe.ts'
 import type { Log } from '../telemetry/log/log.ts'
@@ -70,7 +70,7 @@ export class FirstContact {
         if (!isTransient(error)) throw error
         return status
       })
-      if (status !== undefined && status.groups.length > 1 && writeProblems(status).length === 0) return
+      if (status !== undefined && status.groups.length > 1 && shardProblems(status).length === 0) return
       if (!this.#isWaiting) break
       await this.#pause(async () => describe(await this.#missing(status), status))
     }
@@ -122,6 +122,6 @@ export class FirstContact {
 
 function describe(missing: readonly string[], status: ClusterStatus | undefined): string {
   if (missing.length > 0) return `no answer comes from ${namesOf(missing)}`
-  const [problem] = status === undefined ? [] : writeProblems(status)
+  const [problem] = status === undefined ? [] : shardProblems(status)
   return problem?.message.replace(/\.$/, '') ?? 'its first start needs all nodes that `join` or `founders` names'
 }

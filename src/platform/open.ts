@@ -8,6 +8,7 @@ import { SeededRandom } from '../base/random.ts'
 import { type CombinedDriver, combineDrivers, type Drivers } from '../driver/combined.ts'
 import type { Driver, FacetDriver } from '../driver/contract.ts'
 import { nativeDriver } from '../driver/native/native.ts'
+import { isDiskFull } from '../host/disk-full.ts'
 import { formatAddress } from '../runtime/address.ts'
 import { createTroupe } from '../runtime/open-troupe.ts'
 import {
@@ -25,8 +26,9 @@ import { actorThreads } from './actor/actor-threads.ts'
 import { ASYNC_CONTEXTS } from './actor/async-contexts.ts'
 import { CONTEXT, trackProcesses } from './actor/process-context.ts'
 import { importing } from './actor/thread-task.ts'
+
 import { startDeputyThread, ThreadDeputy } from './deputy/thread-deputy.ts'
-import { isDiskFull } from './disk/disk-error.ts'
+
 import { openNoteFile } from './disk/note-file.ts'
 import { exitCodeOf } from './engine/engine.ts'
 import { bugMessage } from './engine/message.ts'

@@ -32,7 +32,7 @@ export interface RetireOptions {
 }
 
 export interface WriteProblem {
-  /** The code of the problem: `NO_QUORUM`, `NO_LEADER` or `SHARD_FAILED`. */
+  /** The code of the problem: `NO_QUORUM`, `NO_LEADER`, `SHARD_FAILED` or `DISK_FULL`. */
   readonly code: string
   readonly message: string
 }
@@ -97,7 +97,14 @@ function reasonOf(error: unknown): string {
   return isTroupeError(error) ? `${error.code}: ${error.message}` : `INTERNAL: ${String(error)}`
 }
 
-export function writeProblems({ members, groups }: ClusterStatus): readonly WriteProblem[] {
+export function writeProblems(status: ClusterStatus): readonly WriteProblem[] {
+  const full = status.members.filter(({ isDiskFull }) => isDiskFull === true).map(({ node }) => node)
+  const message = `DISK_FULL node ${namesOf(full)}: writes that add data are refused. Delete data, or make room on the disk.`
+  return [...shardProblems(status), ...(full.length === 0 ? [] : [{ code: 'DISK_FULL', message }])]
+}
+
+/** The problems that stop all calls of a shard. */
+export function shardProblems({ members, groups }: ClusterStatus): readonly WriteProblem[] {
   const down = new Set(members.filter((member) => !isServing(member)).map(({ node }) => node))
   const hasQuorum = ({ replicas }: GroupStatus): boolean =>
     replicas.length === 0 || replicas.filter((node) => !down.has(node)).length * 2 > replicas.length

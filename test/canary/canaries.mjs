@@ -35,6 +35,7 @@ import { LOSS_MESSAGES_CANARIES } from './loss-messages-canaries.mjs'
 import { LOSS_OWNER_CANARIES } from './loss-owner-canaries.mjs'
 import { LOSS_RESCUE_CANARIES } from './loss-rescue-canaries.mjs'
 import { LOSS_RUNS_CANARIES } from './loss-runs-canaries.mjs'
+import { DISK_CANARIES } from './loss-disk-canaries.mjs'
 import { MEMBERS_CANARIES } from './members-canaries.mjs'
 import { ORDER_CANARIES } from './order-canaries.mjs'
 import { PARTITION_CANARIES } from './partition-canaries.mjs'
@@ -53,6 +54,7 @@ export const CANARIES = [
   ...LOSS_ACTORS_CANARIES,
   ...BACKUP_CANARIES,
   ...COLD_CANARIES,
+  ...DISK_CANARIES,
   ...IMAGE_CANARIES,
   ...CONSENSUS_CANARIES,
   ...MEMBERS_CANARIES,

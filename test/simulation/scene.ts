@@ -21,6 +21,8 @@ export interface SceneOptions {
   readonly seed?: number
   /** The size of the log at which groups are compacted. Default: 4 MiB. */
   readonly logBytes?: number
+  /** The size of each disk, on which its node then holds a reserve. Default: no limit. */
+  readonly diskBytes?: number
   /** The level of the version that all nodes start with. Default: the current one. */
   readonly level?: number
   /** The speed of each node's clock. Default: all are exact. */
@@ -50,7 +52,7 @@ export class Scene {
     const { nodes = 3, shards = 1, seed = 5, logBytes = 4 * 1024 * 1024, level, clockRates, delayMs } = options
     const drawn = drawScenario(seed, { nodes, shards, faults: [] }, new SeededRandom(seed))
     const limits = { segmentBytes: logBytes / 4, logBytes, appendBytes: DEFAULT_LIMITS.appendBytes }
-    const rates = clockRates === undefined ? {} : { clockRates }
+    const rates = { ...(clockRates && { clockRates }), ...(options.diskBytes && { diskBytes: options.diskBytes }) }
     const network = delayMs === undefined ? QUIET : { ...QUIET, delayMs: [delayMs, delayMs] as const }
     this.cluster = new SimulatedCluster({ ...drawn, ...limits, ...rates, network, syncMs: options.syncMs ?? [0.1, 1] })
     this.random = new SeededRandom(seed + 1)

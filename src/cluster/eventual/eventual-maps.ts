@@ -75,6 +75,8 @@ export interface EventualPorts extends TimePorts {
   isAlive(node: NodeId): boolean
   /** Whether this node is near its memory limit. */
   isFull(): boolean
+  /** Returns the refusal of a write that adds so many bytes, if a disk has no room for them. */
+  readonly diskRefusal?: (bytes: number) => Uint8Array | undefined
   /** Called regularly with the number of keys whose values are in conflict. */
   conflicted(keys: number): void
   /** Called when a comparison has brought changes of keys that this node had missed. */
@@ -223,7 +225,10 @@ export class EventualMaps {
   request(source: ReplyTarget, { id, bytes }: Request): void {
     const request = readEventualRequest(bytes, this.#frame)
     const asked = { source, id, request, bytes }
-    if (request.type === 'write' && request.write instanceof PlainWrite) {
+    const refused = request.type === 'write' ? this.#ports.diskRefusal?.(bytes.length) : undefined
+    if (refused !== undefined && request.type === 'write' && request.write.steps.some(needsMemory))
+      source.reply(id, REPLY.refused, refused)
+    else if (request.type === 'write' && request.write instanceof PlainWrite) {
       this.#replica.entries.expect(request.write.name)
       if (this.#gathered.push(asked) === MOST_PREFETCHED) this.#beginGathered()
       this.#ports.schedule()

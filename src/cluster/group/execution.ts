@@ -30,6 +30,8 @@ export interface NodeMeters {
   conflicted(keys: number): void
   /** Called when a comparison with another node has brought changes of eventually consistent maps. */
   repaired(keys: number): void
+  /** Called regularly with the room for new data on the node's disk. */
+  diskMeasured(spareBytes: number, isFull: boolean): void
   /** Counts the hints of eventually consistent maps for nodes that are away. */
   hinted(event: HintEvent, hints: number): void
 }

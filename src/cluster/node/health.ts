@@ -117,8 +117,26 @@ export class Health {
   }
 }
 
-/** Lists the groups of a node for `HealthPorts.groups`. */
-export function groupLeaders(groups: Groups): ReturnType<HealthPorts['groups']> {
+interface NodeParts extends Pick<HealthPorts, 'clock' | 'scheduler' | 'self'> {
+  readonly groups: Groups
+  readonly transport: { isTrusted(node: NodeId): boolean }
+  observe(event: HealthEvent): void
+}
+
+/** @param isEnding whether the node drains or has stopped. It hands over on purpose then, and its peers may stop, too. */
+export function newHealth(parts: NodeParts, isEnding: () => boolean): Health {
+  return new Health({
+    ...parts,
+    members: () => parts.groups.members,
+    isConnected: (node) => parts.transport.isTrusted(node),
+    groups: () => groupLeaders(parts.groups),
+    report: (event) => {
+      if (!isEnding()) parts.observe(event)
+    },
+  })
+}
+
+function groupLeaders(groups: Groups): ReturnType<HealthPorts['groups']> {
   return [...groups.all.values()].map(({ id, core }) => ({
     id,
     leader: core.leader,

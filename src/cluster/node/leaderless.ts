@@ -5,6 +5,7 @@ import type { GroupId, NodeId } from '../../base/identity.ts'
 import type { Millis } from '../../base/time.ts'
 import { LOCAL_GROUP, LocalLog } from '../../host/local-log.ts'
 import { LoggedStore } from '../../host/local-store.ts'
+import type { Holding } from '../../host/log-device.ts'
 import { FRAME, OPERATION, REPLY, type Request } from '../../wire/request.ts'
 import { EventualMaps } from '../eventual/eventual-maps.ts'
 import type { Groups } from '../group/groups.ts'
@@ -15,6 +16,7 @@ import { PaxosRegisters } from '../paxos/registers.ts'
 import { DEFAULT_COMPACTION } from '../snapshot/snapshotter.ts'
 import { LEFT, leaderHint, refusal } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
+import type { DiskBudget } from './disk-budget.ts'
 import type { Introductions } from './introductions.ts'
 import type { NodePorts } from './ports.ts'
 import type { NodeSettings } from './settings.ts'
@@ -26,6 +28,7 @@ export interface LeaderlessPorts {
   /** Sends messages about Paxos registers to another node. False if there is no room for them. */
   sendPaxos(to: NodeId, frame: Uint8Array): boolean
   readonly groups: Groups
+  readonly disk: Pick<DiskBudget, 'isFull' | 'refusalForAll'>
   readonly introductions: Pick<Introductions, 'charter' | 'isFounded'>
   isAlive(node: NodeId): boolean
   /** Sends a request to the leader of the meta group. */
@@ -67,8 +70,9 @@ export class Leaderless {
     const isVolatile = settings.durability === 'memory'
     const isDamaged = (group: GroupId): boolean =>
       ports.introductions.charter.damaged.some((replica) => replica.group === group)
+    const isDiskFull = (): boolean => ports.disk.isFull
     const newLog = (group: GroupId, options = {}): LocalLog =>
-      new LocalLog({ ...ports.node, ...ports }, { group, isVolatile, isDamaged: isDamaged(group), ...options })
+      new LocalLog({ ...ports.node, ...ports, isDiskFull }, { group, isVolatile, isDamaged: isDamaged(group), ...options })
     // Eventually consistent maps get as much log as all shards together, and registers an eighth of that.
     const log = newLog(LOCAL_GROUP.eventual, { bytesBetween: compaction.bytesBetween })
     const registers = newLog(LOCAL_GROUP.paxos, { bytesBetween: compaction.bytesBetween / 8 })
@@ -84,6 +88,7 @@ export class Leaderless {
       hasLost: isDamaged(LOCAL_GROUP.eventual),
       isFounder: () => ports.introductions.charter.membership.founders.some((one) => one.directory === directory),
       isFull: () => ports.node.memory?.isFull === true,
+      diskRefusal: (bytes) => ports.disk.refusalForAll(bytes),
       conflicted: (keys) => ports.node.meters?.conflicted(keys),
       repaired: (keys) => ports.node.meters?.repaired(keys),
       hinted: (event, hints) => ports.node.meters?.hinted(event, hints),
@@ -97,6 +102,7 @@ export class Leaderless {
       send: (to, frame) => ports.sendPaxos(to, frame),
       unusedAt: () => this.#acceptors.unusedAt,
       isFull: () => ports.node.memory?.isFull === true,
+      diskRefusal: (bytes) => ports.disk.refusalForAll(bytes),
     })
     this.#acceptors = new AcceptorChanges({ ...ports.node, ...ports, registers: this.#registers })
   }
@@ -104,6 +110,11 @@ export class Leaderless {
   /** The eventually consistent maps, for figures and checks. */
   get eventual(): EventualMaps {
     return this.#eventual
+  }
+
+  /** The stores, as the sweeps of the disk see them. */
+  get holdings(): readonly Holding[] {
+    return this.#logs
   }
 
   /** The Paxos registers, for figures and checks. */

@@ -22,6 +22,8 @@ export interface NodeView {
   readonly acceptors: Acceptors | undefined
   /** The state of a member, as this node sees it. */
   state(node: NodeId): Exclude<MemberStatus['state'], 'starting'>
+  /** Whether a member refuses writes, because its disk is full. */
+  isDiskFull(node: NodeId): boolean
   /** Whether each replica of a member has had all writes of its group at some time since the member started. */
   hasCaughtUp(node: NodeId): boolean
 }

@@ -19,7 +19,9 @@ import { replicaPorts } from '../snapshot/replica-ports.ts'
 import { Snapshotter, type SnapshotterPorts } from '../snapshot/snapshotter.ts'
 import { Announcer, readAnnouncement } from './announcement.ts'
 import type { Charter } from './charter.ts'
-import { groupLeaders, Health } from './health.ts'
+import type { DiskBudget } from './disk-budget.ts'
+import { newDiskBudget } from './disk-ports.ts'
+import { type Health, newHealth } from './health.ts'
 import type { Measured } from './inspection.ts'
 import { Introductions } from './introductions.ts'
 import { Leaderless } from './leaderless.ts'
@@ -48,6 +50,7 @@ export class ClusterNode {
   readonly #health: Health
   readonly #exchange: SnapshotExchange
   readonly #snapshotter: Snapshotter
+  readonly #disk: DiskBudget
   readonly #comparisons: Comparisons
   readonly #leaderless: Leaderless
   readonly #introductions: Introductions
@@ -69,7 +72,7 @@ export class ClusterNode {
     this.#liveness = new NodeLiveness(ports, () => this.#transport, settings)
     this.#transport = new Transport(ports.network, this.#liveness, settings, {
       introduced: (from, introduction) => this.#introductions.received(from, introduction),
-      message: (from, { group, message }) => this.#groups.receive(from, group, message),
+      message: (from, { group, message }) => this.#disk.declines(message) || this.#groups.receive(from, group, message),
       frame: (from, frame) => this.#frame(from, frame),
       malformed: (node, error) => ports.observe({ type: 'malformed', node, error }),
       contactLost: (node) => this.#router.contactLost(node),
@@ -94,6 +97,7 @@ export class ClusterNode {
       guard,
       damaged,
       store: ports.snapshots,
+      fits: (bytes) => this.#disk.fits(bytes),
       sendFrame: (to, frame) => this.#transport.sendFrame(to, frame),
       ...replicaPorts(() => this.#groups),
     })
@@ -101,17 +105,18 @@ export class ClusterNode {
     this.#groups = this.#newGroups()
     const own = { ...ports, self: settings.node, transport: this.#transport, groups: this.#groups }
     this.#comparisons = new Comparisons({ ...own, peers: this.#introductions }, settings.compaction?.compareMs)
-    this.#leaderless = this.#newLeaderless()
     this.#announcer = new Announcer(this.#groups, this.#transport)
     this.#readiness = new Readiness((to, bits) => this.#transport.sendFrame(to, Uint8Array.of(FRAME.readiness, bits)))
-    this.#health = this.#newHealth()
+    this.#disk = this.#newDiskBudget()
+    this.#leaderless = this.#newLeaderless()
+    this.#health = newHealth(own, () => this.#leaders.isDraining || this.#isStopped)
     this.#leaders = new Leaders(this.#groups, { liveness: this.#liveness, readiness: this.#readiness }, settings.node)
     this.#router = new Router({
       groups: this.#groups,
       leaders: this.#leaders,
       transport: this.#transport,
       time: ports,
-      lacksMemoryFor: (command) => ports.memory?.refuses(command) === true,
+      refusalOf: (command, group) => this.#disk.refusalOf(command, group),
       disconnect: (node) => ports.network.disconnect(node),
       schedule: () => this.#host.schedule(),
       later: (task) => void ports.scheduler.at(ports.clock.now() + ROOM_MS, () => this.#guard(task)),
@@ -206,7 +211,14 @@ export class ClusterNode {
   #newSnapshotter(ports: Omit<SnapshotterPorts, 'shortened' | 'isComplete'>): Snapshotter {
     const shortened = (): void => this.#leaderless.reviewStores()
     const isComplete = (): boolean => this.#readiness.areReady(this.#groups.members, this.settings.node)
-    return new Snapshotter({ ...ports, shortened, isComplete }, this.settings.compaction)
+    const isDiskFull = (): boolean => this.#disk.isFull
+    return new Snapshotter({ ...ports, shortened, isComplete, isDiskFull }, this.settings.compaction)
+  }
+
+  #newDiskBudget(): DiskBudget {
+    const parts = { groups: this.#groups, snapshotter: this.#snapshotter, readiness: this.#readiness }
+    const node = { ...this.#ports, ...parts, self: this.settings.node, reviews: this.#reviews }
+    return newDiskBudget({ ...node, stores: () => this.#leaderless.holdings, state: (peer) => this.#stateOf(peer) })
   }
 
   #newGroups(): Groups {
@@ -260,23 +272,6 @@ export class ClusterNode {
     )
   }
 
-  /**
-   * Creates the object that reports lost nodes and leaders. It reports nothing while this node drains: then it hands
-   * over its leaderships on purpose, and its peers may stop, too.
-   */
-  #newHealth(): Health {
-    return new Health({
-      ...this.#ports,
-      self: this.settings.node,
-      members: () => this.#groups.members,
-      isConnected: (node) => this.#transport.isTrusted(node),
-      groups: () => groupLeaders(this.#groups),
-      report: (event) => {
-        if (!this.#leaders.isDraining && !this.#isStopped) this.#ports.observe(event)
-      },
-    })
-  }
-
   #newLeaderless(): Leaderless {
     return new Leaderless(
       {
@@ -284,6 +279,7 @@ export class ClusterNode {
         send: (to, frame) => this.#transport.sendForApplications(to, frame),
         sendPaxos: (to, frame) => this.#transport.sendPaxos(to, frame),
         groups: this.#groups,
+        disk: this.#disk,
         introductions: this.#introductions,
         members: () => this.#groups.members,
         isAlive: (node) => this.#liveness.hasAnswered(node),
@@ -416,6 +412,7 @@ export class ClusterNode {
       this.#router.topologyChanged()
       this.#health.review()
     }
+    this.#disk.glance()
     this.#leaderless.flush()
     this.#router.flush()
     this.#transport.flush()
@@ -425,7 +422,9 @@ export class ClusterNode {
     this.#guard(() => {
       if (this.#introductions.hasLeft && !this.#groups.hasLeft) this.#followed(this.#introductions.charter.members)
       const reviewed = this.#groups.takeReviewed()
+      this.#disk.review()
       this.#snapshotter.review(this.#groups.all, reviewed)
+      if (this.#ports.log.room !== undefined && this.#ports.log.isDirty) this.#host.schedule()
       this.#exchange.review(this.#ports.clock.now())
       this.#comparisons.review(this.#groups.all.values())
       this.#groups.reviewLevel()
@@ -467,6 +466,7 @@ export class ClusterNode {
       leaders: this.#leaders,
       acceptors: this.#leaderless.registers.acceptors,
       state: (node) => this.#stateOf(node),
+      isDiskFull: (node) => this.#disk.isFullAt(node),
       hasCaughtUp: (node) => this.#readiness.hasCaughtUp(node === this.settings.node ? undefined : node),
     }
   }

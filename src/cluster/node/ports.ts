@@ -8,6 +8,7 @@ import type { ImageFiles } from '../../host/cold/image-files.ts'
 import type { LogDevice, SnapshotStore } from '../../host/log-device.ts'
 import type { PieceStores } from '../../host/piece-files.ts'
 import type { Network } from '../../host/port.ts'
+import type { Reserve } from '../../host/reserve.ts'
 import type { LogIndex } from '../../protocol/core.ts'
 import type { RaftEvent } from '../../protocol/raft/message.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
@@ -32,6 +33,8 @@ export interface NodePorts extends TimePorts {
   readonly cold?: ColdStore | undefined
   /** The images that refer to `cold`. Default: each start loads the snapshots. */
   readonly images?: ImageFiles | undefined
+  /** Default: the node does not watch the room on its disk. */
+  readonly reserve?: Reserve | undefined
   readonly charter: CharterStore
   /** Lists the dialled addresses at which a node may run, but is not connected. Default: none. */
   readonly unanswered?: (() => readonly string[]) | undefined
@@ -55,6 +58,9 @@ export type NodeEvent =
   | UnsplitEvent
   | { readonly type: 'raft'; readonly group: GroupId; readonly event: RaftEvent }
   | { readonly type: 'connected' | 'disconnected'; readonly node: NodeId }
+  /** This node refuses writes that add data, until its disk has so many more free bytes. */
+  | { readonly type: 'disk-full'; readonly lackingBytes: number }
+  | { readonly type: 'disk-back' }
   | { readonly type: 'founded'; readonly members: readonly string[] }
   /** This node has no cluster, and asks the cluster of a node to take it in. */
   | { readonly type: 'joining'; readonly node: NodeId }

@@ -4,7 +4,7 @@
  *
  * The same report says whether the node has caught up since its start. Until then nobody knows whether its data
  * directory is complete. It also says whether the node must stay a member for its eventually consistent maps,
- * whether it leads the meta group, and whether its shard map has range shards.
+ * whether it leads the meta group, whether its shard map has range shards, and whether its disk is full.
  */
 
 import type { NodeId } from '../../base/identity.ts'
@@ -16,10 +16,15 @@ const CAUGHT_UP = 2
 const KEEPS_DATA = 4
 const LEADS_META = 8
 const HAS_RANGES = 16
+const DISK_FULL = 32
 
 type MetaState = Partial<Pick<Groups, 'meta' | 'shardMap'>>
 
 export class Readiness {
+  /** Whether the next report says that the disk of this node is full. */
+  isDiskFull = false
+  /** The connected peers whose last report said so. */
+  full: readonly NodeId[] = []
   readonly #tell: (peer: NodeId, report: number) => void
   readonly #peers = new Map<NodeId, number>()
   #report = 0
@@ -40,10 +45,13 @@ export class Readiness {
 
   lost(peer: NodeId): void {
     this.#peers.delete(peer)
+    this.full = this.full.filter((node) => node !== peer)
   }
 
   heard(peer: NodeId, report: number): void {
-    if (this.#peers.has(peer)) this.#peers.set(peer, report)
+    if (!this.#peers.has(peer)) return
+    this.#peers.set(peer, report)
+    this.full = [...this.full.filter((node) => node !== peer), ...((report & DISK_FULL) === 0 ? [] : [peer])]
   }
 
   /** Whether a member is connected, and its last report said that it is ready. */
@@ -88,6 +96,7 @@ export class Readiness {
    */
   review(isReady: boolean, isCurrent: () => boolean, keepsData = false, { meta, shardMap }: MetaState = {}): void {
     this.#report = (isReady ? READY : 0) | (this.hasCaughtUp() || isCurrent() ? CAUGHT_UP : 0)
+    if (this.isDiskFull) this.#report |= DISK_FULL
     if (keepsData) this.#report |= KEEPS_DATA
     if (meta?.isLeader === true) this.#report |= LEADS_META
     if (shardMap?.ranges !== undefined) this.#report |= HAS_RANGES

@@ -11,6 +11,7 @@ import { ownerOf } from '../../sharding/shard-map.ts'
 import { type Channel, sendView } from '../../wire/channel.ts'
 import { commandOf, isCommand } from '../../wire/command.ts'
 import { FRAME, NO_SHARD, OPERATION, REPLY, type Request, readRequest, readWatchRequest } from '../../wire/request.ts'
+import type { Group } from '../group/group.ts'
 import type { Groups } from '../group/groups.ts'
 import type { Question } from '../group/piece-repair.ts'
 import { READS } from '../group/reads.ts'
@@ -18,7 +19,7 @@ import { isRemovalOf, type MemberRequest, readMemberRequest } from '../member/re
 import { type ProgramPorts, Programs } from '../program/programs.ts'
 import { Collectors } from '../stream/collectors.ts'
 import { Forwards } from '../stream/forwards.ts'
-import { LEFT, LOADING, leaderHint, memoryRefusal, refusal } from '../stream/refusal.ts'
+import { LEFT, LOADING, leaderHint, refusal } from '../stream/refusal.ts'
 import { type ReplyTarget, Source } from '../stream/source.ts'
 import { type AnswerQuestion, Inspection, type Measured } from './inspection.ts'
 import type { Leaders } from './leaders.ts'
@@ -42,8 +43,8 @@ export interface RouterPorts extends Omit<ProgramPorts, 'sendFrame'> {
   readonly groups: Groups
   readonly leaders: Leaders
   readonly transport: Transport
-  /** Whether this node is so near its memory limit that it must refuse a command. */
-  lacksMemoryFor(command: Uint8Array): boolean
+  /** Returns the refusal of a command for which the memory or a disk has no room. */
+  refusalOf(command: Uint8Array, group: Group): Uint8Array | undefined
   disconnect(node: NodeId): void
   /** Runs a task unless the node has stopped, and stops the node if the task throws. */
   guard(task: () => void): void
@@ -430,8 +431,8 @@ export class Router {
     const shard = group?.isLeader === true ? group.shard(request.shard) : undefined
     if (group === undefined || shard === undefined) this.#forward(source, request, owner)
     else if (isCommand(request.operation)) {
-      const isRefused = this.#ports.lacksMemoryFor(request.bytes)
-      if (isRefused) source.reply(request.id, REPLY.refused, memoryRefusal(request.bytes))
+      const refused = this.#ports.refusalOf(request.bytes, group)
+      if (refused !== undefined) source.reply(request.id, REPLY.refused, refused)
       else group.command(shard, source, request)
     } else if (READS.has(request.operation)) group.read(source, request)
     else if (request.operation === OPERATION.watch) {

@@ -20,6 +20,7 @@ export function statusOf(view: NodeView): ClusterStatus {
     state: stateOf(view, node as NodeId),
     generation: view.generations.get(node) ?? 0,
     ...(departure === undefined ? {} : { isLeaving: true }),
+    ...(view.isDiskFull(node as NodeId) ? { isDiskFull: true } : {}),
   }))
   return {
     cluster: settings.cluster,

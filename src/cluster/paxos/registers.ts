@@ -39,6 +39,8 @@ export interface RegistersPorts extends TimePorts {
   unusedAt(): Millis
   /** Whether this node is near its memory limit. */
   isFull(): boolean
+  /** Returns the refusal of a write that adds so many bytes, if a disk has no room for them. */
+  readonly diskRefusal?: (bytes: number) => Uint8Array | undefined
   /** Asks for a call of `flush` at the end of this turn of the event loop. */
   readonly schedule: () => void
   /** Runs a task, and stops the node if the task throws. */
@@ -210,9 +212,12 @@ export class PaxosRegisters {
       return
     }
     const call = readRegisterCall(new ByteReader(bytes))
-    if (call.change.type === 'set' && this.#ports.isFull()) {
-      source.reply(id, REPLY.refused, NODE_OUT_OF_MEMORY)
-      return
+    if (call.change.type === 'set') {
+      const refused = this.#ports.isFull() ? NODE_OUT_OF_MEMORY : this.#ports.diskRefusal?.(bytes.length)
+      if (refused !== undefined) {
+        source.reply(id, REPLY.refused, refused)
+        return
+      }
     }
     if (this.#calls >= CALLS_LIMIT) {
       source.reply(id, REPLY.refused, OVERLOADED)

@@ -4,6 +4,7 @@ import { ByteReader, ByteWriter, malformed } from '../../base/bytes.ts'
 import { isTroupeError, type TroupeError } from '../../base/error.ts'
 import type { GroupId, NodeId } from '../../base/identity.ts'
 import type { Millis } from '../../base/time.ts'
+import { lacksRoom } from '../../host/disk-full.ts'
 import type { SnapshotStore, SnapshotWriter } from '../../host/log-device.ts'
 import type { GroupMachine, Restoration } from '../../machine/machine.ts'
 import { checkSnapshot } from '../../machine/shard/snapshot.ts'
@@ -24,6 +25,8 @@ import { type SnapshotWithPieces, withPieces } from './pieces.ts'
 
 export interface SnapshotExchangePorts {
   readonly store: SnapshotStore
+  /** Whether the disk has room for a snapshot of this size. Default: always. */
+  readonly fits?: (bytes: number) => boolean
   /** Returns the machine of a group, if it has executed everything up to `index`. */
   machine(group: GroupId, index: LogIndex): GroupMachine | undefined
   /** Whether the node may be the group's leader in this term. */
@@ -262,6 +265,7 @@ export class SnapshotExchange {
     if (chunk.offset + chunk.bytes.length > chunk.total)
       throw malformed(`a chunk of a snapshot must end within the snapshot, which has ${chunk.total} bytes`)
     const receiving = this.#receivingOf(from, chunk)
+    if (receiving === undefined) return
     receiving.term = chunk.term
     if (chunk.offset === receiving.received) {
       this.#check(chunk.group, () => receiving.check.push(chunk.bytes))
@@ -278,6 +282,7 @@ export class SnapshotExchange {
     receiving.writer.finish((error) =>
       this.#ports.guard(() => {
         this.#finishing.delete(chunk.group)
+        if (lacksRoom(error)) return this.#confirm(from, chunk, 0)
         if (error !== undefined) throw error
         this.#confirm(from, chunk, chunk.total)
         const { term, position, chain } = chunk
@@ -300,15 +305,17 @@ export class SnapshotExchange {
 
   /**
    * Returns the transfer that a chunk belongs to, or begins another. Chunks of different nodes, or of different
-   * snapshots of one node, cannot be combined.
+   * snapshots of one node, cannot be combined. Returns undefined without room: the leader offers its snapshot again.
    */
-  #receivingOf(from: NodeId, chunk: SnapshotChunk): Receiving {
+  #receivingOf(from: NodeId, chunk: SnapshotChunk): Receiving | undefined {
     const { group, position, chain, total, content } = chunk
     const present = this.#receiving.get(group)
     const isSame = present?.from === from && present.index === position.index
     if (isSame && present.total === total && present.content === content) return present
     const configuration = decodeConfiguration(chunk.configuration)
     present?.writer.abandon()
+    this.#receiving.delete(group)
+    if (this.#ports.fits?.(total) === false) return
     const writer = this.#ports.store.begin(group, { position, chain, configuration: chunk.configuration.slice() })
     const check = checkSnapshot()
     const state = { writer, check, configuration, term: chunk.term, received: 0 }

@@ -7,6 +7,7 @@ import type { GroupId } from '../../base/identity.ts'
 import type { TimePorts } from '../../base/time.ts'
 import type { ImageDraft } from '../../host/cold/image-draft.ts'
 import type { ImageFiles } from '../../host/cold/image-files.ts'
+import { lacksRoom } from '../../host/disk-full.ts'
 import type { LogDevice } from '../../host/log-device.ts'
 import type { PieceStores } from '../../host/piece-files.ts'
 import type { LogIndex } from '../../protocol/core.ts'
@@ -100,8 +101,9 @@ export class Imager {
     const frames = frozen.image(draft.keep)[Symbol.iterator]()
     const portions = new Portions(this.#ports)
     const finish = (error: Error | undefined): void => {
-      if (error !== undefined) throw error
-      if (!this.#isStopped) draft.finish(() => this.#ports.scheduler.defer(() => guard(next)))
+      if (lacksRoom(error)) draft.abandon()
+      else if (error !== undefined) throw error
+      else if (!this.#isStopped) draft.finish(() => this.#ports.scheduler.defer(() => guard(next)))
     }
     const step = (): void => {
       if (this.#isStopped) return

@@ -7,13 +7,16 @@ import type { TroupeError } from '../../base/error.ts'
 import type { GroupId } from '../../base/identity.ts'
 import type { Millis, TimePorts } from '../../base/time.ts'
 import type { ImageFiles } from '../../host/cold/image-files.ts'
-import type { LogDevice, SnapshotStore } from '../../host/log-device.ts'
+import { lacksRoom } from '../../host/disk-full.ts'
+import type { Holding, LogDevice, SnapshotStore, SnapshotWriter } from '../../host/log-device.ts'
 import type { PieceStores } from '../../host/piece-files.ts'
+import type { FrozenState } from '../../machine/machine.ts'
 import type { LogIndex } from '../../protocol/core.ts'
 import { encodeConfiguration } from '../../protocol/raft/configuration.ts'
 import type { Group } from '../group/group.ts'
 import { Drains } from './drains.ts'
 import { activityOf, isRunning, logBytesOf, writable } from './groups.ts'
+import { GroupHolding } from './holding.ts'
 import { Imager } from './imager.ts'
 import { Lull } from './lull.ts'
 import { Portions } from './portions.ts'
@@ -32,6 +35,8 @@ export interface SnapshotterPorts extends TimePorts {
   shortened(): void
   /** Whether all other members are connected, and have loaded their data. */
   isComplete(): boolean
+  /** Whether the disk is so full that only a sweep, which knows the room, writes snapshots. Default: never. */
+  readonly isDiskFull?: () => boolean
 }
 
 export interface CompactionLimits {
@@ -112,8 +117,21 @@ const CHUNK_BYTES = 65_536
 interface Taken {
   readonly index: LogIndex
   readonly bytes: number
+  /** The machine's estimate of the size. */
+  readonly dataBytes: number
   /** Whether it was taken in a lull. */
   readonly isEarly?: boolean
+}
+
+/** A snapshot that has begun. */
+interface Draft {
+  readonly group: Group
+  readonly groups: ReadonlyMap<GroupId, Group>
+  readonly frozen: FrozenState
+  readonly writer: SnapshotWriter
+  readonly finished: (error: Error | undefined, bytes: number) => void
+  /** Whether this node has left the group. The next snapshot begins then. */
+  readonly hasLeft: () => boolean
 }
 
 export class Snapshotter {
@@ -124,6 +142,9 @@ export class Snapshotter {
   readonly #candidates = new Set<Group>()
   /** Groups whose newest snapshot cannot be read. */
   readonly #damaged = new WeakSet<Group>()
+  /** The groups that a sweep has asked for a snapshot, each with whether it needs one without new entries, too. */
+  readonly #wanted = new Map<Group, boolean>()
+  readonly #holdings = new WeakMap<Group, Holding>()
   readonly #scrubber: Scrubber
   readonly #drains: Drains<Group>
   readonly #lull: Lull
@@ -155,8 +176,8 @@ export class Snapshotter {
       this.#imager?.add(group)
     }
     this.#ports.log.review?.(this.#ports.clock.now())
-    this.#imager?.review(groups, share)
-    if (this.#active !== undefined || this.#isStopped) return
+    if (this.#ports.isDiskFull?.() !== true) this.#imager?.review(groups, share)
+    if (this.#active !== undefined || this.#isStopped || this.#saveWanted(groups)) return
     this.#scrubber.review(groups.keys())
     const pinning = this.#pinning(groups, share)
     for (const group of pinning) this.#candidates.add(group)
@@ -171,6 +192,32 @@ export class Snapshotter {
       else if (this.#take(group, isPinning ? 0 : share, groups)) return
     }
     this.#useLull(groups, share)
+  }
+
+  /** Returns a group as the sweeps of the disk see it. */
+  holdingOf(group: Group): Holding {
+    const holding =
+      this.#holdings.get(group) ??
+      new GroupHolding(group, {
+        saved: () => this.#newest(group),
+        isSaving: () => this.#wanted.has(group) || this.#active === group,
+        save: (hasShrunk) => void this.#wanted.set(group, hasShrunk),
+      })
+    this.#holdings.set(group, holding)
+    return holding
+  }
+
+  /** Begins the next snapshot of a sweep. Returns false if there is none. */
+  #saveWanted(groups: ReadonlyMap<GroupId, Group>): boolean {
+    for (const [group, hasShrunk] of this.#wanted) {
+      const index = isRunning(group) ? this.#newest(group).index : undefined
+      const isNeeded = hasShrunk || this.#damaged.has(group) || group.applied.index > (index ?? 0)
+      const hasBegun = index !== undefined && isNeeded && this.#take(group, 0, groups)
+      this.#wanted.delete(group)
+      if (hasBegun) return true
+      if (index !== undefined && !isNeeded) this.#forget(group, index)
+    }
+    return false
   }
 
   #useLull(groups: ReadonlyMap<GroupId, Group>, share: number): void {
@@ -251,7 +298,8 @@ export class Snapshotter {
     const known = this.#taken.get(group)
     if (known !== undefined && known.index >= group.core.first.index) return known
     const snapshot = this.#ports.snapshots.newest(group.id)
-    const taken = { index: snapshot?.header.position.index ?? 0, bytes: snapshot?.bytes ?? 0 }
+    const bytes = snapshot?.bytes ?? 0
+    const taken = { index: snapshot?.header.position.index ?? 0, bytes, dataBytes: bytes }
     snapshot?.close()
     this.#taken.set(group, taken)
     return taken
@@ -290,21 +338,23 @@ export class Snapshotter {
    * @param share bytes of log that the group may have
    */
   #take(group: Group, share: number, groups: ReadonlyMap<GroupId, Group>, isEarly = false): boolean {
-    const next = (): void => this.review(groups, [])
-    const { log, snapshots, guard } = this.#ports
+    const { log, snapshots, scheduler, guard, isDiskFull } = this.#ports
+    const isWanted = this.#wanted.has(group)
+    const review = (): void => this.review(groups, [])
+    // A sweep has many small snapshots, whose syncs must not share one turn of the event loop.
+    const next = isWanted ? (): void => scheduler.defer(() => guard(review)) : review
     const position = group.applied
     const chain = log.chainAt(group.id, position.index)
-    const oldest = group.core.first.index + (this.#damaged.has(group) ? 0 : 1)
-    if (chain === undefined || position.index < oldest) return false
+    const isForced = isWanted || this.#damaged.has(group)
+    const oldest = group.core.first.index + (isForced ? 0 : 1)
+    if (chain === undefined || position.index < oldest || (!isForced && isDiskFull?.() === true)) return false
+    const dataBytes = group.machine.savedBytes
     const compactTo = this.#firstKept(group, share / 2)
     const frozen = writable(group, () => group.machine.freeze())
     if (frozen === undefined) return false
     this.#active = group
     const configuration = encodeConfiguration(group.core.configurationAt(position.index).configuration)
     const writer = snapshots.begin(group.id, { position, chain, configuration })
-    const chunks = frozen.chunks(new Uint8Array(CHUNK_BYTES))[Symbol.iterator]()
-    const portions = new Portions(this.#ports, this.#paceOf(group, groups.size))
-    let bytes = 0
     // The log of a group that this node has left is empty, so nothing of it can be deleted.
     const hasLeft = (): boolean => {
       if (!group.isStopped) return false
@@ -312,18 +362,29 @@ export class Snapshotter {
       next()
       return true
     }
-    const finished = (error: Error | undefined) => {
+    const finished = (error: Error | undefined, bytes: number) => {
       this.#active = undefined
       if (this.#isStopped) return
+      if (lacksRoom(error)) return this.#postpone(group)
       if (error !== undefined) throw error
       if (hasLeft()) return
-      this.#taken.set(group, { index: position.index, bytes, isEarly })
+      this.#taken.set(group, { index: position.index, bytes, dataBytes, isEarly })
       this.#imager?.add(group)
       const needed = this.#firstNeeded(group, Math.max(share, bytes + pieceBytesOf(group)))
       // The new snapshot replaces a damaged log completely.
       this.#forget(group, this.#damaged.delete(group) ? position.index : Math.min(compactTo, needed))
       next()
     }
+    this.#write({ group, groups, frozen, writer, finished, hasLeft })
+    return true
+  }
+
+  /** Writes a snapshot in portions. */
+  #write({ group, groups, frozen, writer, finished, hasLeft }: Draft): void {
+    const { guard } = this.#ports
+    const chunks = frozen.chunks(new Uint8Array(CHUNK_BYTES))[Symbol.iterator]()
+    const portions = new Portions(this.#ports, this.#paceOf(group, groups.size))
+    let bytes = 0
     const abandon = (): void => {
       writer.abandon()
       frozen.release()
@@ -345,8 +406,9 @@ export class Snapshotter {
           // The pieces that the snapshot refers to must be on disk before it.
           this.#ports.pieces.sync(group.id, (error) =>
             guard(() => {
-              if (error !== undefined) throw error
-              if (!this.#isStopped) writer.finish((failure) => guard(() => finished(failure)))
+              if (lacksRoom(error)) writer.abandon()
+              if (error !== undefined) finished(error, bytes)
+              else if (!this.#isStopped) writer.finish((failure) => guard(() => finished(failure, bytes)))
             }),
           )
           return
@@ -357,7 +419,12 @@ export class Snapshotter {
       portions.plan(bytes, () => guard(step))
     }
     step()
-    return true
+  }
+
+  /** Ends the sweep after a snapshot that lacked room. The next review tries again if the snapshot replaces a damaged one. */
+  #postpone(group: Group): void {
+    this.#wanted.clear()
+    if (this.#damaged.has(group)) this.#candidates.add(group)
   }
 
   /** Deletes the log up to `compactTo`, which a snapshot covers. */

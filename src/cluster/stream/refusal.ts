@@ -45,7 +45,15 @@ export function memoryRefusal(command: Uint8Array): Uint8Array {
   return command[0] === INTERVAL_COMMAND.load ? NO_ROOM_FOR_MOVE : LEADER_OUT_OF_MEMORY
 }
 
-/** Whether a refusal of the keys of a move says that they do not fit into the memory. */
+/** The refusal of a write for which the disk of a node has no room. */
+export function diskRefusal(node: NodeId, command: Uint8Array = NO_BYTES): Uint8Array {
+  return refusal(
+    command[0] === INTERVAL_COMMAND.load ? 'FULL' : 'OVERLOADED',
+    `the disk of node ${node} is full, so writes that add data are refused: delete data, or make room on that disk`,
+  )
+}
+
+/** Whether a refusal of the keys of a move says that they do not fit into the memory or on the disk. */
 export function lacksMemory(refused: Uint8Array): boolean {
   return new ByteReader(refused).text() === 'FULL'
 }

@@ -33,7 +33,7 @@ export async function findDamaged(
       const into = buffer.subarray(0, until - from)
       const bytes = into.subarray(0, await new Promise<number>((done) => file.fetch(from, into, done)))
       for (const kept of blocks) {
-        const start = offsetOf(kept.block) - from
+        const start = offsetOf(kept) - from
         writeChecksums(writer, bytes.subarray(start, start + kept.slots * kept.slotBytes), kept)
         if (!equalBytes(writer.lend(), kept.checksums)) damaged.add(kept.block)
       }
@@ -45,9 +45,11 @@ export async function findDamaged(
 
 function runsOf(blocks: readonly KeptBlock[], fileOf: (block: BlockId) => DiskFile): readonly Run[] {
   const runs: Run[] = []
-  for (const kept of blocks.toSorted((a, b) => sizeClassOf(a.block) - sizeClassOf(b.block) || a.block - b.block)) {
+  for (const kept of blocks.toSorted(
+    (a, b) => sizeClassOf(a.block) - sizeClassOf(b.block) || a.position - b.position,
+  )) {
     const file = fileOf(kept.block)
-    const from = offsetOf(kept.block)
+    const from = offsetOf(kept)
     const until = from + kept.slots * kept.slotBytes
     const last = runs.at(-1)
     if (last?.file === file && until - last.from <= RUN_BYTES) {

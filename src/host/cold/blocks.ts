@@ -10,12 +10,14 @@ export const CHECKSUM_BYTES = 4
 /** The smallest room for a block. The room of each class is about an eighth larger than that of the one before. */
 const LEAST_BYTES = 4096
 const STEPS = 8
-/** A block's number is that of its place in its file, times this, plus its class. */
+/** A block's number is that of its place in the tables of its file, times this, plus its class. */
 const CLASSES = 128
 
 /** A block of an earlier process, to which an image refers. */
 export interface KeptBlock extends BlockShape {
   readonly block: BlockId
+  /** How many blocks of its size lie before it in its file. */
+  readonly position: number
   readonly checksums: Uint8Array
 }
 
@@ -40,8 +42,8 @@ export function sizeClassOf(block: BlockId): number {
   return block % CLASSES
 }
 
-export function offsetOf(block: BlockId): number {
-  return placeOf(block) * roomOf(sizeClassOf(block))
+export function offsetOf({ block, position }: KeptBlock): number {
+  return position * roomOf(sizeClassOf(block))
 }
 
 /** The distance between the blocks of a size class. */

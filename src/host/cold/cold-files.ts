@@ -34,8 +34,8 @@ export const COLD_NAME: RegExp = /^cold-\d+$/
 const MOST_PARTS: number = (2 * SLAB_BYTES) / PART_BYTES
 
 /**
- * A file for each size of blocks, in which a new block takes the place of a deleted one. So the files stay about as large
- * as the most data that was cold at one time. They are never synced.
+ * A file for each size of blocks, in which a new block takes the place of a deleted one. `compact` closes the gaps that
+ * remain. The files are never synced.
  *
  * The checksums stay in memory, so that neither damaged nor misplaced nor outdated bytes are returned.
  */
@@ -70,20 +70,23 @@ export class ColdFiles implements ColdStore {
    * missing, or if a place is taken.
    */
   adopt(blocks: readonly KeptBlock[]): void {
-    for (const { block } of blocks) {
-      const { holders } = this.#files[sizeClassOf(block)] ?? this.#open(sizeClassOf(block))
-      if ((holders[placeOf(block)] ?? 0) > 0) throw malformed('two images have a block at the same place')
+    for (const { block, position } of blocks) {
+      const { holders, places } = this.#files[sizeClassOf(block)] ?? this.#open(sizeClassOf(block))
+      if ((holders[placeOf(block)] ?? 0) > 0 || places[position] !== undefined)
+        throw malformed('two images have a block at the same place')
     }
-    for (const { block, checksums } of blocks) this.#occupy(this.#fileOf(block), placeOf(block), checksums)
+    for (const { block, position, checksums } of blocks)
+      this.#occupy(this.#fileOf(block), placeOf(block), position, checksums)
   }
 
   /** Deletes what the previous process has left, except for adopted blocks. Call this before the first `put`. */
   deleteOthers(): void {
     const names = this.#files.map((file) => file?.name)
     for (const name of this.#disk.list()) if (COLD_NAME.test(name) && !names.includes(name)) this.#disk.remove(name)
-    for (const { file, holders, vacant, blockBytes } of this.#files.flatMap((file) => file ?? [])) {
+    for (const { file, holders, vacant, places, gaps, blockBytes } of this.#files.flatMap((file) => file ?? [])) {
       for (let place = holders.length - 1; place >= 0; place--) if (holders[place] === 0) vacant.push(place)
-      if (file.size > holders.length * blockBytes) file.truncate(holders.length * blockBytes)
+      for (let at = places.length - 1; at >= 0; at--) if (places[at] === undefined) gaps.push(at)
+      if (file.size > places.length * blockBytes) file.truncate(places.length * blockBytes)
     }
   }
 
@@ -95,7 +98,37 @@ export class ColdFiles implements ColdStore {
   /** Returns what a later process needs to adopt a block. It is valid until the next change. */
   describe(block: BlockId, { slots, slotBytes }: BlockShape): KeptBlock {
     const checksums = this.#checksums.view(this.#checksumsAt(block), checksumsBytesOf({ slots, slotBytes }))
-    return { block, slots, slotBytes, checksums }
+    return { block, position: this.#positionOf(block), slots, slotBytes, checksums }
+  }
+
+  /** The room that deleted blocks have left in the files. */
+  get gapBytes(): number {
+    return this.#files.reduce((sum, file) => sum + (file === undefined ? 0 : file.gaps.length * file.blockBytes), 0)
+  }
+
+  /**
+   * Moves about so many bytes from the ends of the files into their gaps, and shortens the files. No image may refer to a
+   * block meanwhile. Throws `DISK_FAILED`.
+   */
+  compact(bytes: number): void {
+    let left = bytes
+    for (const { file, places, positions, gaps, blockBytes } of this.#files.flatMap((file) => file ?? [])) {
+      if (gaps.length === 0 || left <= 0) continue
+      gaps.sort((a, b) => a - b)
+      while (gaps.length > 0 && left > 0) {
+        const [last, place, gap = 0] = [places.length - 1, places.at(-1), gaps[0]]
+        if (place === undefined) gaps.pop()
+        else {
+          file.write(gap * blockBytes, file.read(last * blockBytes, blockBytes))
+          gaps.shift()
+          places[gap] = place
+          positions[place] = gap
+          left -= blockBytes
+        }
+        places.pop()
+      }
+      if (file.size > places.length * blockBytes) file.truncate(places.length * blockBytes)
+    }
   }
 
   put(bytes: Uint8Array, shape: BlockShape): BlockId | undefined {
@@ -104,10 +137,12 @@ export class ColdFiles implements ColdStore {
     const error = catchDiskError(() => {
       const file = this.#files[size] ?? this.#open(size, 0)
       const place = file.vacant.at(-1) ?? file.holders.length
-      file.file.write(place * file.blockBytes, bytes)
+      const position = file.gaps.at(-1) ?? file.places.length
+      file.file.write(position * file.blockBytes, bytes)
       file.vacant.pop()
+      file.gaps.pop()
       writeChecksums(this.#writer, bytes, shape)
-      this.#occupy(file, place, this.#writer.lend())
+      this.#occupy(file, place, position, this.#writer.lend())
       block = blockAt(place, size)
     })
     if (error !== undefined) this.#refused()
@@ -139,7 +174,7 @@ export class ColdFiles implements ColdStore {
     if (this.#cache.has(block)) return false
     const { file, blockBytes } = this.#fileOf(block)
     const { from, until } = partOf(block, slot, shape)
-    return this.#preloads.add(file, placeOf(block) * blockBytes + from, until - from, done)
+    return this.#preloads.add(file, this.#positionOf(block) * blockBytes + from, until - from, done)
   }
 
   hold(block: BlockId): void {
@@ -153,9 +188,10 @@ export class ColdFiles implements ColdStore {
     this.#last = undefined
     this.#checksums.free(this.#checksumsAt(block))
     file.checksums[placeOf(block)] = undefined
+    file.places[this.#positionOf(block)] = undefined
+    file.gaps.push(this.#positionOf(block))
     if (file.vacant.push(placeOf(block)) < file.holders.length) return
-    file.vacant.length = 0
-    file.holders.length = 0
+    for (const list of [file.vacant, file.holders, file.positions, file.places, file.gaps]) list.length = 0
     // A disk that cannot shorten a file keeps it as it is, for new blocks.
     catchDiskError(() => file.file.truncate(0))
   }
@@ -168,11 +204,16 @@ export class ColdFiles implements ColdStore {
   #open(size: number, createBytes?: number): ColdFile {
     const name = coldName(size)
     const file = this.#disk.open(name, createBytes)
-    this.#files[size] = { name, file, blockBytes: roomOf(size), holders: [], vacant: [], checksums: [] }
+    const tables = { holders: [], vacant: [], checksums: [], positions: [], places: [], gaps: [] }
+    this.#files[size] = { name, file, blockBytes: roomOf(size), ...tables }
     return this.#files[size]
   }
 
-  #occupy(file: ColdFile, place: number, checksums: Uint8Array): void {
+  #occupy(file: ColdFile, place: number, position: number, checksums: Uint8Array): void {
+    while (file.positions.length <= place) file.positions.push(0)
+    while (file.places.length <= position) file.places.push(undefined)
+    file.positions[place] = position
+    file.places[position] = place
     while (file.holders.length <= place) file.checksums[file.holders.push(0) - 1] = undefined
     file.holders[place] = 1
     file.checksums[place] = this.#checksums.put(checksums)
@@ -220,9 +261,13 @@ export class ColdFiles implements ColdStore {
   /** Reads some bytes of a block, without checking them. */
   #read(block: BlockId, from: number, until: number, into?: Uint8Array): Uint8Array {
     const { file, blockBytes } = this.#fileOf(block)
-    const bytes = this.#preloads.read(file, placeOf(block) * blockBytes + from, until - from, into)
+    const bytes = this.#preloads.read(file, this.#positionOf(block) * blockBytes + from, until - from, into)
     if (bytes.length < until - from) throw this.#damaged(block, from)
     return bytes
+  }
+
+  #positionOf(block: BlockId): number {
+    return this.#fileOf(block).positions[placeOf(block)] ?? 0
   }
 
   #checksumsAt(block: BlockId): Address {
@@ -240,7 +285,7 @@ export class ColdFiles implements ColdStore {
 
   #damaged(block: BlockId, at: number): TroupeError {
     const { name: file, blockBytes } = this.#fileOf(block)
-    const offset = placeOf(block) * blockBytes + at
+    const offset = this.#positionOf(block) * blockBytes + at
     return new TroupeError(
       'DISK_FAILED',
       `the file ${file} is damaged at byte ${offset}. It has only copies of other data, which the next start of the ` +
@@ -261,6 +306,11 @@ interface ColdFile {
   /** For each place, how many holders its block has; 0 for a vacant place. */
   readonly holders: number[]
   readonly vacant: number[]
+  /** For each place, the position of its block in the file. A block keeps its place when it moves. */
+  readonly positions: number[]
+  /** For each position, the place of its block; undefined for a gap. */
+  readonly places: (number | undefined)[]
+  readonly gaps: number[]
   readonly blockBytes: number
   /** For each place, the address of the checksums of its block. */
   readonly checksums: (Address | undefined)[]

@@ -14,6 +14,9 @@ import { type Image, ImageDraft } from './image-draft.ts'
 import { IMAGE_PREFIX, imageName, parseImageName, readList } from './image-format.ts'
 import type { PreloadPorts } from './preloads.ts'
 
+/** How many bytes of cold blocks are moved in one turn of the event loop. */
+const TURN_BYTES = 1024 * 1024
+
 /** Called when a node cannot use the image of a group, and loads its snapshot instead. */
 export type ReportDiscarded = (group: GroupId, reason: string) => void
 
@@ -29,11 +32,14 @@ export class ImageFiles {
   /** The blocks of the images of the previous process, until `check` has read them. */
   readonly #unchecked = new Map<GroupId, readonly KeptBlock[]>()
   readonly #drafts = new Map<GroupId, ImageDraft>()
+  readonly #scheduler: PreloadPorts['scheduler']
+  #isCompacting = false
 
   /** Finds the images of the previous process, and deletes all cold data to which they do not refer. */
   constructor(disk: Disk, time: PreloadPorts, discarded: ReportDiscarded = () => {}) {
     this.#disk = disk
     this.#discarded = discarded
+    this.#scheduler = time.scheduler
     this.cold = new ColdFiles(disk, time, () => this.clear())
     const names = disk.list().filter((name) => name.startsWith(IMAGE_PREFIX))
     const found = names.flatMap((name) => parseImageName(name) ?? []).sort((a, b) => b.index - a.index)
@@ -115,12 +121,26 @@ export class ImageFiles {
     for (const group of [...this.#images.keys(), ...this.#drafts.keys()]) catchDiskError(() => this.remove(group))
   }
 
+  /** Closes the gaps of the cold files, in small steps. This deletes all images, because their blocks move. */
+  compact(): void {
+    const step = (): void => {
+      if (!this.#isCompacting) return
+      this.clear()
+      this.#isCompacting = catchDiskError(() => this.cold.compact(TURN_BYTES)) === undefined && this.cold.gapBytes > 0
+      if (this.#isCompacting) this.#scheduler.defer(step)
+    }
+    if (this.#isCompacting) return
+    this.#isCompacting = true
+    step()
+  }
+
   /** Deletes all images after `DISK_FAILED`. On a full disk, the next start would otherwise fail at the same snapshot. */
   clearAfter(error: unknown): void {
     if (isTroupeError(error, 'DISK_FAILED')) this.clear()
   }
 
   close(): void {
+    this.#isCompacting = false
     for (const draft of this.#drafts.values()) draft.abandon()
     this.cold.close()
   }

@@ -7,15 +7,17 @@ import { ByteReader, type ByteWriter, malformed } from '../../base/bytes.ts'
 import type { GroupId } from '../../base/identity.ts'
 import type { LogIndex } from '../../protocol/core.ts'
 import type { StoredSnapshot } from '../log-device.ts'
-import type { KeptBlock } from './blocks.ts'
+import { type KeptBlock, placeOf } from './blocks.ts'
 
 /**
  * Raise this number with each change of what an image contains or means: the words of records, the hash function of keys,
- * the marks of the index, slabs and heads, or the cold files. A node ignores an image with another number.
+ * the marks of the index, slabs and heads, or the cold files. A node ignores an image with another number,
+ * except for layout 1, in which each block lies at its place.
  */
-export const IMAGE_LAYOUT = 1
+export const IMAGE_LAYOUT = 2
 /** The layout in the byte order of this processor, which images use. */
 const LAYOUT_BYTES: Uint8Array = new Uint8Array(Uint32Array.of(IMAGE_LAYOUT).buffer)
+const FIRST_LAYOUT_BYTES: Uint8Array = new Uint8Array(Uint32Array.of(1).buffer)
 const END_BYTES = 8
 
 export const IMAGE_PREFIX = 'image-'
@@ -32,8 +34,9 @@ export function parseImageName(name: string): { readonly group: GroupId; readonl
   return imageName(found.group, found.index) === name && group !== undefined ? found : undefined
 }
 
-export function writeBlock(list: ByteWriter, { block, slots, slotBytes, checksums }: KeptBlock): void {
+export function writeBlock(list: ByteWriter, { block, position, slots, slotBytes, checksums }: KeptBlock): void {
   list.u53(block)
+  list.u53(position)
   list.u32(slots)
   list.u32(slotBytes)
   list.blob(checksums)
@@ -51,11 +54,16 @@ export function readList(file: StoredSnapshot): { readonly blocks: readonly Kept
   const end = new ByteReader(file.read(Math.max(0, file.bytes - END_BYTES), END_BYTES))
   const length = end.u32()
   const bytes = file.bytes - END_BYTES - length
-  if (end.u32() !== new ByteReader(LAYOUT_BYTES).u32() || bytes < 0)
+  const layout = end.u32()
+  const isFirst = layout === new ByteReader(FIRST_LAYOUT_BYTES).u32()
+  if ((!isFirst && layout !== new ByteReader(LAYOUT_BYTES).u32()) || bytes < 0)
     throw malformed('another version of Troupe, or another kind of processor, has written the image')
   const list = new ByteReader(file.read(bytes, length))
   const blocks: KeptBlock[] = []
-  while (list.remaining > 0)
-    blocks.push({ block: list.u53(), slots: list.u32(), slotBytes: list.u32(), checksums: list.blob() })
+  while (list.remaining > 0) {
+    const block = list.u53()
+    const position = isFirst ? placeOf(block) : list.u53()
+    blocks.push({ block, position, slots: list.u32(), slotBytes: list.u32(), checksums: list.blob() })
+  }
   return { blocks, bytes }
 }

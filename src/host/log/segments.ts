@@ -16,6 +16,7 @@ interface Spare {
   state: 'awaited' | 'ready' | 'failed'
 }
 
+const PAGE_BYTES = 4096
 const NAME = /^log-(\d{8,})$/
 /** The largest number of a segment: its number is the seed of checksums, which have 32 bits. */
 const LARGEST_NUMBER = 2 ** 32 - 1
@@ -51,6 +52,8 @@ export function segmentNumbers(names: readonly string[]): number[] {
 
 export interface SegmentOptions {
   readonly bytes: number
+  /** Lowers `bytes` on a disk with little room. */
+  readonly reserve?: { readonly segmentBytes: number } | undefined
   /** Whether writes are synced: only then may the disk bypass the operating system's cache. */
   readonly isSynced: boolean
   /**
@@ -75,6 +78,8 @@ export class Segments {
   #duePart = 0
   /** Until when the log is busy; Infinity if it has filled a segment since the last review, and undefined if it is not busy. */
   #busyUntil: Millis | undefined
+  /** The last segment that keeps no spare files, because data was deleted. */
+  #leanUntil = 0
   /** The number of the segment from which on files may be recycled. */
   readonly #reusable: number
 
@@ -113,7 +118,32 @@ export class Segments {
 
   /** Durably creates a small segment, such as the one in which the log continues after a start of the node. */
   small(neededBytes: number): Segment {
-    return this.#create(Math.max(neededBytes, Math.min(this.#options.bytes, FIRST_BYTES)))
+    return this.#open(this.#create(neededBytes).number)
+  }
+
+  /** Makes sure that `next` finds a file, and so needs no room on the disk. */
+  provide(neededBytes: number): void {
+    this.#dropFailed()
+    const [spare] = this.#spares
+    if (spare?.state !== 'ready' || neededBytes > spare.bytes) this.#spares.unshift(this.#create(neededBytes))
+  }
+
+  /** Deletes the spare files, and keeps none until the next segment is full. */
+  shrink(): void {
+    this.#dropSpares(() => true)
+    this.#leanUntil = this.#newest + 1
+  }
+
+  /** The size that a segment should have now. */
+  get #usualBytes(): number {
+    const { bytes, reserve } = this.#options
+    return Math.min(bytes, reserve?.segmentBytes ?? bytes)
+  }
+
+  #dropSpares(isUnwanted: (spare: Spare) => boolean): void {
+    const dropped = this.#spares.filter((spare) => spare.state === 'ready' && isUnwanted(spare))
+    this.#spares = this.#spares.filter((spare) => !dropped.includes(spare))
+    for (const { number } of dropped) this.#disk.remove(segmentName(number), 'later')
   }
 
   /**
@@ -141,11 +171,11 @@ export class Segments {
    */
   prepare(writtenBytes: number): void {
     const { size } = this.current.file
-    const begins = size < this.#options.bytes ? 1 / 8 : 1 / 2
+    const begins = size < this.#usualBytes ? 1 / 8 : 1 / 2
     this.#duePart = (writtenBytes / size - begins) / (READY_PART - begins)
     if (this.#spares.length > 0 || this.#duePart <= 0) return
     this.#newest++
-    this.#allocate(this.#newest, Math.min(this.#options.bytes, GROWTH * size))
+    this.#allocate(this.#newest, Math.min(this.#usualBytes, GROWTH * size))
   }
 
   /**
@@ -156,8 +186,11 @@ export class Segments {
     return this.#segments.slice(0, needed)
   }
 
-  /** Deletes all spare files but one, once the log is no longer busy. */
+  /** Deletes all spare files but one, once the log is no longer busy, and those that are too large for the disk. */
   review(now: Millis): void {
+    const isLean = this.current.number <= this.#leanUntil
+    const most = Math.min(this.#usualBytes, isLean ? GROWTH * FIRST_BYTES : Number.POSITIVE_INFINITY)
+    if (this.#options.reserve !== undefined) this.#dropSpares(({ bytes }) => bytes > most)
     this.#busyUntil &&= Math.min(this.#busyUntil, now + BUSY_MS)
     if (this.#busyUntil !== undefined && now < this.#busyUntil) return
     this.#busyUntil = undefined
@@ -195,7 +228,8 @@ export class Segments {
   #giveUp(number: number, size: number, mostSpares: number): void {
     const name = segmentName(number)
     this.#dropFailed()
-    if (this.#spares.length >= mostSpares || number < this.#reusable || size !== this.#options.bytes) {
+    const isUnfit = number < this.#reusable || size !== this.#usualBytes || this.current.number <= this.#leanUntil
+    if (this.#spares.length >= mostSpares || isUnfit) {
       this.#disk.remove(name, mostSpares > 1 ? 'later' : 'now')
       return
     }
@@ -217,10 +251,12 @@ export class Segments {
     )
   }
 
-  #create(bytes: number): Segment {
-    this.#newest++
-    this.#disk.open(segmentName(this.#newest), bytes).close()
-    return this.#open(this.#newest)
+  #create(neededBytes: number): Spare {
+    // A write of whole pages must not make the file longer, because the disk may be full by then.
+    const needed = this.#options.reserve === undefined ? neededBytes : Math.ceil(neededBytes / PAGE_BYTES) * PAGE_BYTES
+    const bytes = Math.max(needed, Math.min(this.#usualBytes, FIRST_BYTES))
+    this.#disk.open(segmentName(this.#newest + 1), bytes).close()
+    return { number: ++this.#newest, bytes, state: 'ready' }
   }
 
   #open(number: number): Segment {

@@ -6,8 +6,8 @@ import type { Millis } from '../../base/time.ts'
 import { type LogIndex, type LogPosition, ORIGIN } from '../../protocol/core.ts'
 import type { Entry, RaftWrite } from '../../protocol/raft/message.ts'
 import { catchDiskError } from '../catch-disk-error.ts'
-import type { GroupStart, LogDevice, Loss, LostState, RecoveredGroup } from '../log-device.ts'
-import type { Disk, Done } from '../port.ts'
+import type { LogDevice, Loss, LostState, RecoveredGroup } from '../log-device.ts'
+import type { Done } from '../port.ts'
 import { toPromise } from '../to-promise.ts'
 import { Batch } from './batch.ts'
 import type { LogContent } from './content.ts'
@@ -15,57 +15,14 @@ import type { Place } from './damage.ts'
 import { type EntryRange, readEntries, type StoredRecord, verifyEntries } from './entries.ts'
 import { type Checksum, FORMAT_VERSION, isEntry, RECORD, type RecordHead } from './format.ts'
 import { beginHead, type LogEnd, LogHead, NO_NOTE } from './head.ts'
-import { type RecoveredLog, recoverLog, type TornTail } from './recovery.ts'
+import type { LogOptions } from './options.ts'
+import { type RecoveredLog, recoverLog } from './recovery.ts'
 import { encodeCheckpoint } from './replay.ts'
+import { Room } from './room.ts'
 import { FIRST_BYTES, type Segment, Segments, segmentName } from './segments.ts'
 import { Staging } from './staging.ts'
 
-export interface LogOptions {
-  /** Called when recovery drops a write that a crash interrupted and that was never confirmed. */
-  readonly dropped?: (tail: TornTail) => void
-  readonly disk: Disk
-  /**
-   * Called after each segment, which takes 0.1 s to read, to let other tasks run. `part` says how much of the log has
-   * been read, from 0 to 1. Default: reads everything at once.
-   */
-  readonly yieldTurn?: (part: number) => Promise<void>
-  /**
-   * Returns the groups whose state before their log is lost, because their snapshots are damaged. Called before the log
-   * changes anything.
-   */
-  readonly check?: (groups: Iterable<GroupStart>) => readonly LostState[]
-  /**
-   * When writes reach the disk. `'os'`: the operating system chooses when to write, so a power failure loses the last
-   * acknowledged writes.
-   */
-  readonly durability: 'disk' | 'os'
-  /** A random number above 0 that no earlier start had. It tells new batches from old ones in recycled segments. */
-  readonly salt: number
-  /**
-   * The salts of earlier starts. A segment whose beginning is damaged is recognised by them. Default: only those that
-   * other segments have.
-   */
-  readonly salts?: readonly number[]
-  /**
-   * Called, before anything is changed, when data is damaged. Resolves once the node has durably noted which groups
-   * have lost entries; the log then continues with the rest. Default: the log is not opened if a group has lost any.
-   */
-  readonly accept?: (loss: Loss) => Promise<void>
-  /** Whether the directory was taken over from a process that may only be suspended and could continue. */
-  readonly isSeized?: boolean
-  /** The size of a segment, at least 4 KiB; default 64 MiB. */
-  readonly segmentBytes?: number
-  /**
-   * How many bytes of payloads are kept in memory, for state machines and for followers that are a little behind;
-   * default 16 MiB, of which large payloads get at most 2 MiB.
-   */
-  readonly cacheBytes?: number
-  /**
-   * The size above which the log asks groups for snapshots, by `groupsToCompact`, if it also exceeds twice its needed
-   * bytes; default 256 MiB.
-   */
-  readonly limitBytes?: number
-}
+export type { LogOptions }
 
 const MEBIBYTE = 1024 * 1024
 const SEGMENT_BYTES = 64 * MEBIBYTE
@@ -126,6 +83,7 @@ function withLostStates({ loss, content }: RecoveredLog, lostStates: readonly Lo
 
 class WriteAheadLog implements LogDevice {
   readonly recovered: ReadonlyMap<GroupId, RecoveredGroup>
+  readonly room: Room | undefined
   readonly #durability: 'disk' | 'os'
   readonly #limitBytes: number
   readonly #content: LogContent
@@ -152,6 +110,8 @@ class WriteAheadLog implements LogDevice {
   #end = 0
   /** The tasks that wait until everything that was staged before them is durable. */
   #tasks: (() => void)[] = []
+  /** Whether the tasks have waited so long that they need a commit of their own. */
+  #areTasksDue = false
   #isCommitting = false
   #isClosing = false
   /** Called when the last commit has ended, if the log is being closed. */
@@ -167,8 +127,16 @@ class WriteAheadLog implements LogDevice {
     this.#sequence = recovered.sequence
     this.#synced = recovered.synced
     const { segmentBytes: bytes = SEGMENT_BYTES, isSeized = false } = options
-    const segments = { bytes, isSeized, isSynced: options.durability === 'disk' }
+    const segments = { bytes, isSeized, reserve: options.reserve, isSynced: options.durability === 'disk' }
     this.#segments = new Segments(options.disk, segments, recovered.segments)
+    this.room =
+      options.reserve &&
+      new Room({
+        segments: this.#segments,
+        end: () => this.#end,
+        stagedBytes: () => this.#staged.size,
+        checkpointBytes: () => this.#checkpoint(new Batch()).size,
+      })
     this.#salt = options.salt
     this.#head = new LogHead(options.disk, options.salt, lacksEnd(recovered))
     this.#staging = new Staging(this.#content, {
@@ -221,7 +189,7 @@ class WriteAheadLog implements LogDevice {
   }
 
   get isDirty(): boolean {
-    return !this.#staged.isEmpty
+    return !this.#staged.isEmpty || this.#areTasksDue || this.room?.isMoving === true
   }
 
   stage(group: GroupId, write: RaftWrite): void {
@@ -251,6 +219,7 @@ class WriteAheadLog implements LogDevice {
     this.#staged = this.#written
     this.#written = batch
     const tasks = this.#tasks.splice(0)
+    this.#areTasksDue = false
     const error = this.#tryAppend(batch)
     if (isMarker) this.#isMarked = true
     if (error !== undefined) {
@@ -321,6 +290,9 @@ class WriteAheadLog implements LogDevice {
 
   review(now: Millis): void {
     if (!this.#isClosing) this.#failure ??= catchDiskError(() => this.#segments.review(now))
+    if (this.room === undefined || this.#isClosing) return
+    this.room.isBlocked = false
+    this.#areTasksDue = this.#tasks.length > 0
   }
 
   groupsToCompact(wastedBytes = 0): readonly GroupId[] {
@@ -342,7 +314,7 @@ class WriteAheadLog implements LogDevice {
     if (this.#isClosing) return
     this.#isClosing = true
     // A marker says what all groups have, and that would include the writes that are lost now.
-    const isMarkable = !this.isDirty
+    const isMarkable = this.#staged.isEmpty && this.room?.isBlocked !== true
     this.#staged.clear()
     this.#closed = () => {
       this.#segments.close()
@@ -366,10 +338,11 @@ class WriteAheadLog implements LogDevice {
 
   #append(batch: Batch): void {
     const { current } = this.#segments
-    if (this.#end + batch.size <= current.file.size) {
+    if (this.#end + batch.size <= current.file.size && this.room?.isMoving !== true) {
       this.#write(batch, current)
       return
     }
+    if (this.room !== undefined) this.room.isMoving = false
     const whole = this.#checkpoint(batch)
     const next = this.#segments.next(whole.size)
     this.#end = 0
@@ -393,6 +366,7 @@ class WriteAheadLog implements LogDevice {
     const bytes = batch.seal(header, this.#checksum, (head, offset) => this.#place(head, segment.number, at + offset))
     segment.file.write(at, bytes)
     this.#end = at + bytes.length
+    if (this.room !== undefined) this.room.loggedBytes += bytes.length
   }
 
   /**

@@ -4,6 +4,7 @@ import { required } from '../../base/assert.ts'
 import type { GroupId } from '../../base/identity.ts'
 import type { LogIndex } from '../../protocol/core.ts'
 import { catchDiskError } from '../catch-disk-error.ts'
+import { catchLackOfRoom } from '../disk-full.ts'
 import type { SnapshotHeader, SnapshotWriter, StoredSnapshot } from '../log-device.ts'
 import type { Disk, DiskFile, Done } from '../port.ts'
 import { SnapshotBody } from './body.ts'
@@ -84,16 +85,34 @@ export class FileWriter implements SnapshotWriter {
   #afterSync: (() => void) | undefined
   /** The error of an early sync. A later sync could succeed, although the data is lost. */
   #failure: Error | undefined
+  /** The error of a write that lacked room. The file is gone then, and `finish` reports it. */
+  #refusal: Error | undefined
 
   constructor(disk: Disk, draft: Draft, finished: () => void) {
     this.#disk = disk
     this.#draft = draft
     this.#finished = finished
     this.#headerBytes = this.#header().length
-    this.#file = disk.open(draft.partial, 0)
+    this.#attempt(() => {
+      this.#file = disk.open(draft.partial, 0)
+    })
+  }
+
+  /** The size of the file; undefined once it is finished or abandoned. */
+  get bytes(): number | undefined {
+    return this.#file?.size
   }
 
   write(chunk: Uint8Array): void {
+    this.#attempt(() => this.#write(chunk))
+  }
+
+  #attempt(write: () => void): void {
+    this.#refusal ??= catchLackOfRoom(write)
+    if (this.#refusal !== undefined) this.abandon()
+  }
+
+  #write(chunk: Uint8Array): void {
     for (let at = 0; at < chunk.length; ) {
       const part = chunk.subarray(at, at + BLOCK_BYTES - this.#filled)
       this.#block.set(part, 4 + this.#filled)
@@ -116,10 +135,16 @@ export class FileWriter implements SnapshotWriter {
   }
 
   finish(done: Done): void {
+    this.#attempt(() => {
+      const header = this.#header()
+      if (this.#filled > 0) this.#flush()
+      this.#file?.write(0, header)
+    })
+    if (this.#refusal !== undefined) {
+      done(this.#failure ?? this.#refusal)
+      return
+    }
     const file = required(this.#file, 'the file of a snapshot that is being written')
-    const header = this.#header()
-    if (this.#filled > 0) this.#flush()
-    file.write(0, header)
     this.#afterSync = () =>
       file.sync((error) => {
         if (this.#file === undefined) return

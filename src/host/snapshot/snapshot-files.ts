@@ -23,6 +23,7 @@ export class SnapshotFiles implements SnapshotStore {
   readonly #disk: Disk
   readonly #newest = new Map<GroupId, LogIndex>()
   #writers = 0
+  readonly #unfinished = new Set<FileWriter>()
   /** For each group that this node has left, the number of the last snapshot that was begun before. */
   readonly #left = new Map<GroupId, number>()
   #log: Pick<LogDevice, 'whenDurable'> | undefined
@@ -145,7 +146,7 @@ export class SnapshotFiles implements SnapshotStore {
     const number = ++this.#writers
     const { index } = header.position
     const partial = `${snapshotName(group, index)}.${this.#writers}${PARTIAL}`
-    return new FileWriter(this.#disk, { group, header, partial }, () => {
+    const writer = new FileWriter(this.#disk, { group, header, partial }, () => {
       if (number <= (this.#left.get(group) ?? 0)) {
         this.#disk.remove(partial)
         return
@@ -154,6 +155,18 @@ export class SnapshotFiles implements SnapshotStore {
       this.#disk.syncDirectory()
       this.#adopt(group, index)
     })
+    this.#dropEnded()
+    this.#unfinished.add(writer)
+    return writer
+  }
+
+  get unfinishedBytes(): number {
+    this.#dropEnded()
+    return [...this.#unfinished].reduce((sum, { bytes = 0 }) => sum + bytes, 0)
+  }
+
+  #dropEnded(): void {
+    for (const writer of this.#unfinished) if (writer.bytes === undefined) this.#unfinished.delete(writer)
   }
 
   #isLeftOver(name: string): boolean {

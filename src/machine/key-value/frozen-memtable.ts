@@ -3,6 +3,7 @@ import { type Span, spanOf } from '../../base/span.ts'
 import type { KeyIndex } from '../../records/key-index.ts'
 import type { KeyTable } from '../../records/key-table.ts'
 import { MOST_PREFETCHED, type Prefetch } from '../../records/prefetch.ts'
+import { RecordMap } from '../../records/record-map.ts'
 import { ABSENT, NONE, type RecordNumber, type RecordStore, type Version } from '../../records/record-store.ts'
 import type { ValueArena } from '../../records/value-arena.ts'
 
@@ -40,7 +41,7 @@ export class FrozenMemtable {
   readonly content: MemtableContent
   readonly #generations: FrozenMemtable[]
   readonly #released: () => void
-  readonly #before: Map<RecordNumber, Version> = new Map()
+  readonly #before: RecordMap<Version> = new RecordMap()
   #isReleased = false
 
   /** @param generations all generations that are not released, oldest first; the caller appends this one */

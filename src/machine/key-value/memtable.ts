@@ -11,6 +11,7 @@ import { KeyTable } from '../../records/key-table.ts'
 import { MOST_PREFETCHED, Prefetch } from '../../records/prefetch.ts'
 import { ABSENT, NONE, type RecordNumber, RecordStore } from '../../records/record-store.ts'
 import { REGIONS } from '../../records/slab.ts'
+import { RecordMap } from '../../records/record-map.ts'
 import { ValueArena } from '../../records/value-arena.ts'
 import { FrozenMemtable, type MemtableContent } from './frozen-memtable.ts'
 import { ImageReader } from './image.ts'
@@ -66,7 +67,7 @@ export class Memtable {
   readonly #table: KeyTable = new KeyTable((record, key) => this.#hasKey(record, key))
   readonly #index: KeyIndex = new KeyIndex((record) => this.#keyOf(record))
   /** Deleted records that keep their place in the index while a frozen generation needs them. */
-  readonly #deleted: Set<RecordNumber> = new Set()
+  readonly #deleted: RecordMap<true> = new RecordMap()
   /** Oldest first. */
   readonly #frozen: FrozenMemtable[] = []
   /** The revision of the newest frozen generation. */
@@ -286,7 +287,7 @@ export class Memtable {
     }
     this.#strip(record)
     this.#records.setRevision(record, revision)
-    this.#deleted.add(record)
+    this.#deleted.set(record, true)
   }
 
   /** Calls `visit` with each present record in the order of keys, until it returns false. `visit` must not write. */
@@ -437,7 +438,7 @@ export class Memtable {
 
   /** Cleans up after a frozen generation was released. */
   #thaw(): void {
-    for (const record of this.#deleted) {
+    for (const [record] of this.#deleted) {
       if (this.#hasOlderVersion(record)) continue
       this.#deleted.delete(record)
       this.#remove(record)

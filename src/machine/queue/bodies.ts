@@ -20,6 +20,8 @@ export class MemoryBodies implements BodyStore {
   #frozen = 0
   #isDiscarded = false
   #bytes = 0
+  /** The number of bodies that were not deleted. */
+  count = 0
 
   constructor(cold?: ColdStore) {
     this.#arena = new ValueArena(cold)
@@ -43,6 +45,7 @@ export class MemoryBodies implements BodyStore {
 
   put(body: Uint8Array): Address {
     this.#bytes += body.length
+    this.count++
     return this.#arena.put(body)
   }
 
@@ -52,6 +55,7 @@ export class MemoryBodies implements BodyStore {
 
   delete(address: Address, length: number): void {
     this.#bytes -= length
+    this.count--
     if (this.#frozen > 0) this.#departed.push(address)
     else this.#arena.free(address)
   }

@@ -41,6 +41,8 @@ const NOTHING: Uint8Array = new Uint8Array(0)
 /** How many messages are read to find the oldest waiting one for a report. */
 const SEARCH_LIMIT = 10_000
 const ALL = 2
+/** About the size of a message in a snapshot, without its body. */
+const SAVED_ROW_BYTES = 40
 /** Commands that find nothing to do in a queue that does not exist. */
 const CLEANUPS: ReadonlySet<number> = new Set([QUEUE_COMMAND.purge, QUEUE_COMMAND.redrive])
 const SENDS: ReadonlySet<number> = new Set([
@@ -110,6 +112,13 @@ export class QueueTable implements Table, QueueView {
   /** The size of the headers and payloads of all messages. */
   get bytes(): number {
     return this.#bodies.bytes
+  }
+
+  /** About the size of the messages and results in a snapshot. */
+  get savedBytes(): number {
+    let bytes = this.#bodies.bytes + SAVED_ROW_BYTES * this.#bodies.count
+    for (const { results } of this.#queues.allAwake) bytes += results.bytes
+    return bytes
   }
 
   /** @param withRows whether the rows of messages leave the memory too, if their bodies are not enough */

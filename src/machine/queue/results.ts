@@ -29,6 +29,11 @@ export class Results {
     return this.#results.size === 0
   }
 
+  /** The size of all values. */
+  get bytes(): number {
+    return this.#bytes
+  }
+
   get dueAt(): LeaderMicros {
     return this.#due.lowest
   }

@@ -76,6 +76,12 @@ export class ShardSet implements GroupMachine {
     return bytes
   }
 
+  get savedBytes(): number {
+    let bytes = 0
+    for (const machine of this.shards.values()) bytes += machine.savedBytes
+    return bytes
+  }
+
   get coldMapBytes(): number {
     let bytes = 0
     for (const machine of this.shards.values()) bytes += machine.coldMapBytes

@@ -277,6 +277,10 @@ export class Shard implements Machine {
     return this.#keyValue.savedBytes
   }
 
+  get savedBytes(): number {
+    return this.mapBytes + this.#tables.queues.savedBytes + this.#tables.topics.bytes
+  }
+
   get coldMapBytes(): number {
     return this.#keyValue.coldBytes
   }

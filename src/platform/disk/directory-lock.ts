@@ -24,7 +24,7 @@ import { isNativeError } from 'node:util/types'
 import { threadId } from 'node:worker_threads'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import { directoryUnusable } from './disk-error.ts'
+import { directoryUnusable, diskFailed } from './disk-error.ts'
 
 /** The owner of a directory. A process id with its start time is unique until the next boot. */
 interface Owner {
@@ -135,7 +135,7 @@ export class DirectoryLock {
       writeFileSync(mine, text, { mode: 0o600 })
       claim(directory, mine, abandoned)
     } catch (error) {
-      if (error instanceof TroupeError) throw error
+      if (error instanceof TroupeError || hasCode(error, 'ENOSPC', 'EDQUOT')) throw diskFailed(NAME, error)
       const reason = error instanceof Error ? error.message : String(error)
       throw new TroupeError(
         'DIRECTORY_UNUSABLE',

@@ -16,11 +16,6 @@ export function diskFailed(file: string, error: unknown): TroupeError {
   )
 }
 
-/** Whether this error says that the disk is full. */
-export function isDiskFull(error: unknown): boolean {
-  return isTroupeError(error, 'DISK_FAILED') && error.details.isFull === true
-}
-
 function diskFull(file: string, error: Error): TroupeError {
   return new TroupeError(
     'DISK_FAILED',

@@ -11,13 +11,18 @@ import {
   readdirSync,
   readSync,
   renameSync,
+  statfsSync,
+  statSync,
+  truncateSync,
   unlinkSync,
   writeSync,
 } from 'node:fs'
 import { join } from 'node:path'
 import { assert } from '../../base/assert.ts'
 import type { TroupeError } from '../../base/error.ts'
+import { isDiskFull } from '../../host/disk-full.ts'
 import type { Disk, DiskFile, Done } from '../../host/port.ts'
+import { RESERVE_NAME } from '../../host/reserve.ts'
 import { checksumOf } from '../system/checksum.ts'
 import { allocate } from './allocation.ts'
 import { AppendedFile } from './appended-file.ts'
@@ -46,6 +51,9 @@ export interface DiskOptions {
 
 const MEBIBYTE = 1024 * 1024
 
+/** The room for the lock on a full disk, and how often it is made: another program may take it first. */
+const [LOCK_BYTES, LOCK_ATTEMPTS] = [16 * 1024, 8]
+
 const ZEROS = new Uint8Array(MEBIBYTE)
 
 /**
@@ -60,7 +68,26 @@ export function openDirectory(directory: string, options: DiskOptions = {}): Dir
   } catch (error) {
     throw directoryUnusable(directory, error)
   }
-  return new DirectoryDisk(directory, DirectoryLock.acquire(directory, options.abandoned, options.invitation), options)
+  for (let attempt = 1; ; attempt++) {
+    try {
+      const lock = DirectoryLock.acquire(directory, options.abandoned, options.invitation)
+      return new DirectoryDisk(directory, lock, options)
+    } catch (error) {
+      if (!isDiskFull(error) || attempt === LOCK_ATTEMPTS || !makeRoomForLock(directory)) throw error
+    }
+  }
+}
+
+/** Shortens a file of the reserve, which has no content and so needs no lock. Returns false if there is none. */
+function makeRoomForLock(directory: string): boolean {
+  const files = readdirSync(directory).filter((name) => RESERVE_NAME.test(name))
+  for (const path of files.map((name) => join(directory, name))) {
+    const size = statSync(path, { throwIfNoEntry: false })?.size ?? 0
+    if (size === 0) continue
+    truncateSync(path, Math.max(0, size - LOCK_BYTES))
+    return true
+  }
+  return false
 }
 
 export class DirectoryDisk implements Disk {
@@ -95,6 +122,16 @@ export class DirectoryDisk implements Disk {
         .map((file) => file.name)
         .sort(),
     )
+  }
+
+  space(): ReturnType<Disk['space']> {
+    try {
+      const { bavail, blocks, bsize } = statfsSync(this.#directory)
+      if (blocks > 0) return { freeBytes: bavail * bsize, totalBytes: blocks * bsize }
+    } catch {
+      // The next write shows whether the disk has failed.
+    }
+    return { freeBytes: Number.POSITIVE_INFINITY, totalBytes: Number.POSITIVE_INFINITY }
   }
 
   open(name: string, createBytes?: number): DiskFile {

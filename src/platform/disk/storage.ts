@@ -17,6 +17,7 @@ import { type LogOptions, openLog } from '../../host/log/write-ahead-log.ts'
 import type { LogDevice, SnapshotStore } from '../../host/log-device.ts'
 import { MemoryPieceStores, PieceFiles, type PieceStores } from '../../host/piece-files.ts'
 import type { Disk } from '../../host/port.ts'
+import { Reserve } from '../../host/reserve.ts'
 import { MemorySnapshots } from '../../host/snapshot/memory-snapshots.ts'
 import { SnapshotFiles } from '../../host/snapshot/snapshot-files.ts'
 import { toPromise } from '../../host/to-promise.ts'
@@ -71,6 +72,7 @@ export interface Storage {
   /** Undefined without a data directory. */
   readonly cold: ColdStore | undefined
   readonly images: ImageFiles | undefined
+  readonly reserve: Reserve | undefined
   readonly charter: CharterStore
   /**
    * Sets the function that is called when another process has taken over the data directory while this one was
@@ -129,6 +131,7 @@ function memoryStorage({ cluster, node }: StorageSettings): Storage {
     pieces: new MemoryPieceStores(),
     cold: undefined,
     images: undefined,
+    reserve: undefined,
     charter: { read: () => undefined, replace: (_, done) => done(undefined) },
     onLost: () => {},
     close: async () => log.close(),
@@ -144,33 +147,36 @@ async function diskStorage(
       `the file \`${file}\` was damaged or missing, and its copy replaces it. Check the disk.`,
       'DATA_DAMAGED',
     )
+  const reserve = new Reserve(disk)
+  const small = reserve.diskFor('charter')
   const found = readIdentity(disk, report)
   const node = settings.node ?? found?.node ?? randomNodeName()
-  const charter = new CharterFile(disk)
+  const charter = new CharterFile(small)
   // A damaged charter of a node without others must be refused before the start is counted.
   const damaged = await replaceDamagedCharter(charter, (settings.join ?? []).length > 0)
   if (damaged !== undefined) {
     const remedy = 'The node gets its content from the other members, and has no vote until then. Check the disk.'
     settings.notice?.(`the file \`charter\` is damaged. ${remedy}`, 'DATA_DAMAGED')
   }
-  const directory = await directoryName(disk, found !== undefined, report)
+  const directory = await directoryName(small, found !== undefined, report)
   const start = newStart()
-  const identity = { ...(await claimDirectory(disk, { cluster: settings.cluster, node }, start)), directory }
-  const snapshots = new SnapshotFiles(disk)
+  const identity = { ...(await claimDirectory(small, { cluster: settings.cluster, node }, start)), directory }
+  const snapshots = new SnapshotFiles(reserve.diskFor('snapshots'))
   const images = openImages(disk, settings, charter)
   let log: LogDevice | undefined
   try {
     const check: LogOptions['check'] = (groups) => snapshots.check(groups)
-    const options = { disk, isSeized: settings.isSeized, salt: start, salts: saltsOf(identity), check }
-    log = await openLog({ ...options, ...logOptionsOf(settings, charter) })
+    const options = { reserve, isSeized: settings.isSeized, salt: start, salts: saltsOf(identity), check }
+    log = await openLog({ disk: reserve.diskFor('log'), ...options, ...logOptionsOf(settings, charter) })
     snapshots.follow(log)
+    reserve.begin()
     await images.check(log, snapshots)
   } catch (error) {
     images.close()
     await new Promise<void>((resolve) => (log === undefined ? resolve() : log.close(resolve)))
     throw error
   }
-  const pieces = new PieceFiles(disk, log, settings.pieceUsed)
+  const pieces = new PieceFiles(reserve.diskFor('snapshots'), log, settings.pieceUsed)
   const close = (): Promise<void> =>
     new Promise((resolve) => {
       pieces.close()
@@ -178,7 +184,7 @@ async function diskStorage(
       log.close(() => disk.close(resolve))
     })
   const onLost: Storage['onLost'] = (listener) => disk.onLost(listener)
-  return { identity, log, snapshots, pieces, cold: images.cold, images, charter, close, onLost }
+  return { identity, log, snapshots, pieces, cold: images.cold, images, reserve, charter, close, onLost }
 }
 
 function logOptionsOf(

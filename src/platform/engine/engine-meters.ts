@@ -15,8 +15,12 @@ export class EngineMeters implements NodeMeters {
   readonly #repairs: Meter
   readonly #hints: Family
   readonly #events: Family
+  readonly #meters: Meters
+  /** Only a node with a disk has these series. */
+  #disk: { readonly spare: Meter; readonly full: Meter } | undefined
 
   constructor(meters: Meters) {
+    this.#meters = meters
     this.#commit = meters.family('troupe_shard_commit_duration_seconds')
     this.#commands = meters.family('troupe_shard_commands_total')
     this.#replicate = meters.fixed('troupe_log_stage_duration_seconds', ['replicate'])
@@ -46,6 +50,15 @@ export class EngineMeters implements NodeMeters {
 
   repaired(keys: number): void {
     this.#repairs.add(keys)
+  }
+
+  diskMeasured(spareBytes: number, isFull: boolean): void {
+    this.#disk ??= {
+      spare: this.#meters.fixed('troupe_disk_spare_bytes'),
+      full: this.#meters.fixed('troupe_disk_full'),
+    }
+    this.#disk.spare.set(Math.min(spareBytes, Number.MAX_SAFE_INTEGER))
+    this.#disk.full.set(isFull ? 1 : 0)
   }
 
   hinted(event: HintEvent, hints: number): void {

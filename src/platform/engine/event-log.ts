@@ -104,6 +104,9 @@ function reportOf(event: NodeEvent, self: string): LogReport {
       const remedy = "Check that node's memory and disk, and who else has the secret."
       return report('error', 'network', 'DATA_DAMAGED', `${message} ${remedy}`)
     }
+    case 'disk-full':
+    case 'disk-back':
+      return reportOfDisk(event)
     case 'clock-drift':
     case 'clock-back':
       return reportOfClock(event)
@@ -134,6 +137,14 @@ function reportOf(event: NodeEvent, self: string): LogReport {
 
 function report(level: LogLevel, module: string, code: string, message: string): LogReport {
   return { level, module, code, message }
+}
+
+function reportOfDisk(event: Extract<NodeEvent, { readonly type: 'disk-full' | 'disk-back' }>): LogReport {
+  if (event.type === 'disk-back')
+    return report('info', 'disk', 'DISK_BACK', 'the disk has room again, and writes go on')
+  const message = 'the disk is full: writes that add data fail with OVERLOADED, while reads and deletions go on.'
+  const remedy = `Delete data, or make room for at least ${Math.ceil(event.lackingBytes / 2 ** 20)} MB`
+  return report('error', 'disk', 'DISK_FULL', `${message} ${remedy}`)
 }
 
 function reportOfRemoval(node: string, self: string): LogReport {

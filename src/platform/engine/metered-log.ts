@@ -9,6 +9,7 @@ import type { Meter, Meters } from '../../telemetry/metric/meters.ts'
 
 export class MeteredLog implements LogDevice {
   readonly recovered: LogDevice['recovered']
+  readonly room: LogDevice['room']
   readonly #log: LogDevice
   readonly #clock: Clock
   readonly #entries: Meter
@@ -21,6 +22,7 @@ export class MeteredLog implements LogDevice {
   constructor(log: LogDevice, meters: Meters, clock: Clock) {
     this.#log = log
     this.recovered = log.recovered
+    this.room = log.room
     this.#clock = clock
     this.#entries = meters.fixed('troupe_log_entries_total')
     this.#bytes = meters.fixed('troupe_log_bytes_total')

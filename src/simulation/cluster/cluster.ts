@@ -449,7 +449,7 @@ export class SimulatedCluster implements Victim {
       this.queue.at(this.queue.now() + START_AGAIN_MS, () => this.restart(site.id))
       return
     }
-    if (!isTroupeError(error, 'DISK_FAILED')) {
+    if (!isTroupeError(error, 'DISK_FAILED') || this.scenario.diskBytes !== undefined) {
       this.failure ??= error
       return
     }

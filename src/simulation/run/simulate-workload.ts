@@ -26,6 +26,7 @@ import { rangeWorkload } from '../workload/range.ts'
 import { removalWorkload } from '../workload/removal.ts'
 import { scheduleWorkload } from '../workload/schedule.ts'
 import { shareWorkload } from '../workload/share.ts'
+import { spaceWorkload, withSmallDisks } from '../workload/space.ts'
 import { tenantWorkload } from '../workload/tenant.ts'
 import { topicWorkload } from '../workload/topic.ts'
 import { transactionWorkload } from '../workload/transaction.ts'
@@ -75,6 +76,7 @@ export const WORKLOADS = [
   'bank',
   'maps',
   'actor',
+  'space',
 ] as const
 /** The name of a workload. */
 export type WorkloadName = (typeof WORKLOADS)[number]
@@ -103,6 +105,7 @@ const MAKERS: Readonly<Record<WorkloadName, (ports: WorkloadPorts) => Workload>>
   maps: mapsWorkload,
   removal: removalWorkload,
   actor: actorWorkload,
+  space: spaceWorkload,
 }
 
 /** The workload and the seed of a simulated run, and settings that replace those drawn from the seed. */
@@ -166,10 +169,11 @@ const MOST_REPORTED = 3
  */
 export async function simulateWorkload(options: WorkloadOptions): Promise<WorkloadResult> {
   const random = new SeededRandom(options.seed)
-  const scenario = adapt(drawScenario(options.seed, options, random.fork()), options, random.fork())
+  const adapted = adapt(drawScenario(options.seed, options, random.fork()), options, random.fork())
+  const scenario = options.workload === 'space' ? withSmallDisks(adapted) : adapted
   const cluster = new SimulatedCluster(scenario, options.print)
   const { queue, coverage, trace, elections } = cluster
-  const workload = MAKERS[options.workload]({ scenario, coverage, elections, random: random.fork() })
+  const workload = MAKERS[options.workload]({ cluster, scenario, coverage, elections, random: random.fork() })
   const programs = new Programs(cluster, workload.programs)
   const nemesis = new Nemesis(cluster, scenario, { queue, trace, coverage, random: random.fork() })
   const programNemesis = new ProgramNemesis(programs, scenario, { queue, random: random.fork() })

@@ -4,6 +4,7 @@ import type { SeededRandom } from '../../base/random.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Troupe } from '../../runtime/troupe.ts'
 import type { Election } from '../check/ledger.ts'
+import type { SimulatedCluster } from '../cluster/cluster.ts'
 import type { Program } from '../cluster/program.ts'
 import type { Coverage } from '../world/coverage.ts'
 import type { FaultKind, Scenario } from '../world/scenario.ts'
@@ -75,6 +76,8 @@ export function refusalsOf({ limits }: Scenario): readonly string[] {
 }
 
 export interface WorkloadPorts {
+  /** For a workload that causes faults of its own. */
+  readonly cluster: SimulatedCluster
   readonly scenario: Scenario
   readonly random: SeededRandom
   readonly coverage: Coverage

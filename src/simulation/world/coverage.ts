@@ -23,6 +23,7 @@ export const STATES = {
   'memory-relieved': 'a node moved data from memory to its disk',
   'image-loaded': 'a node started with the image of a group instead of its snapshot',
   'image-discarded': 'a node found that an image or its cold data was damaged',
+  'writes-lacked-room': 'a cluster refused writes because a disk was full, and went on',
   'disk-full': 'a node stopped because its disk was full',
   'page-unreadable': 'a node did not start because the disk could not read a torn page',
   'start-interrupted': 'a node lost its power while it started',

@@ -28,6 +28,8 @@ export interface VirtualDiskOptions {
   readonly time?: VirtualDiskTime
   /** How many bytes all files together may have. Writes beyond that fail as on a full disk. Default: no limit. */
   readonly capacity?: () => number
+  /** The size of the disk, of which other programs use what `capacity` leaves. Default: the capacity. */
+  readonly totalBytes?: number | undefined
   /**
    * Called before every operation of the disk with the operation's number, from 1. If this function throws a
    * `TroupeError`, the operation fails.
@@ -68,6 +70,11 @@ export class VirtualDisk implements Disk {
   list(): readonly string[] {
     this.#access.begin('list')
     return [...this.#device.names.keys()].sort()
+  }
+
+  space(): ReturnType<Disk['space']> {
+    const { capacity = () => Number.POSITIVE_INFINITY, totalBytes = capacity() } = this.#options
+    return { freeBytes: Math.max(0, capacity() - this.bytes), totalBytes }
   }
 
   open(name: string, createBytes?: number): DiskFile {
@@ -136,6 +143,11 @@ export class VirtualDisk implements Disk {
   /** The bytes of all files together. */
   get bytes(): number {
     return this.#device.bytes
+  }
+
+  /** The name and the size of each file. */
+  get sizes(): readonly (readonly [string, number])[] {
+    return Array.from(this.#device.names, ([name, { bytes }]) => [name, bytes.length])
   }
 
   /** Makes every page of the disk readable again. */
@@ -297,7 +309,7 @@ class Access {
 
   reserve(bytes: number): void {
     if (bytes === 0 || this.#device.bytes + bytes <= (this.#options.capacity?.() ?? Number.POSITIVE_INFINITY)) return
-    throw new TroupeError('DISK_FAILED', 'no space left on device', { details: { errno: 'ENOSPC' } })
+    throw new TroupeError('DISK_FAILED', 'no space left on device', { details: { errno: 'ENOSPC', isFull: true } })
   }
 
   /** Blocks the thread for a direct write. Returns false at once if the last direct write was slow. */

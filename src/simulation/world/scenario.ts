@@ -67,7 +67,7 @@ export const EXILE_FAULT = 'exile'
  * - `'clock'`: the wall clock of a node jumps. `'clocks'`: those of all nodes jump by the same amount.
  * - `'slow-disk'`: syncs take up to two seconds. `'hanging-disk'`: up to half a minute.
  * - `'failing-disk'`: a write or a sync fails, and the node stops.
- * - `'full-disk'`: a disk has hardly any room left.
+ * - `'full-disk'`: a disk without a reserve has hardly any room left, and the node stops. See also the workload `space`.
  * - `'direct-disk'`: each write to the log blocks the node.
  * - `'torn-page'`: like `'crash'`, and the disk cannot read a partly written page for a while.
  * - `'old-copy'`: one of at least three nodes restarts with an older copy of its disk.
@@ -141,6 +141,8 @@ export interface Scenario {
   readonly segmentBytes: number
   /** The length of a group's log beyond which the group is compacted. */
   readonly logBytes: number
+  /** The size of each disk, on which the node then holds a reserve. Undefined: disks have no size and no reserve. */
+  readonly diskBytes?: number
   /** The most bytes of entries in one append message; at least one entry is sent. */
   readonly appendBytes: number
   /** The size and speed of the workload of `simulate`. */

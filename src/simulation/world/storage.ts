@@ -15,6 +15,7 @@ import { claimDirectory } from '../../host/directory/data-directory.ts'
 import { openLog } from '../../host/log/write-ahead-log.ts'
 import type { GroupStart, Loss, LostState, SnapshotStore } from '../../host/log-device.ts'
 import { PieceFiles, type PieceStores } from '../../host/piece-files.ts'
+import { Reserve } from '../../host/reserve.ts'
 import { SnapshotFiles } from '../../host/snapshot/snapshot-files.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import type { Computer } from './computer.ts'
@@ -34,10 +35,13 @@ export interface OpenStorage {
   readonly pieces: PieceStores
   readonly cold: ColdStore
   readonly images: ImageFiles
+  readonly reserve: Reserve | undefined
   readonly charter: CharterStore
 }
 
 const SECTOR = 512
+/** How often the other program on a crowded disk takes the free room. */
+const CROWDING_MS: Millis = 100
 
 /** The length of a file without the zeros at its end. */
 function lengthOf(disk: VirtualDisk, name: string): number {
@@ -60,7 +64,9 @@ export class Storage {
   #backup: VirtualDisk | undefined
   #slowMs: Millis = 0
   /** How many bytes all files of the disk together may have. */
-  #capacity = Number.POSITIVE_INFINITY
+  #capacity: number
+  /** Whether another program takes all room that is free while the node does nothing. */
+  #isCrowded = false
   /** The kind of operation that fails next. Direct writes have no sync, so they need `'write'`. */
   #refused: 'sync' | 'write' | undefined
   #refusals = 0
@@ -70,6 +76,7 @@ export class Storage {
     this.#scenario = scenario
     this.#random = random
     this.#coverage = coverage
+    this.#capacity = scenario.diskBytes ?? Number.POSITIVE_INFINITY
   }
 
   /**
@@ -90,17 +97,20 @@ export class Storage {
 
   async #start(node: NodeId, computer: Computer, disk: VirtualDisk): Promise<OpenStorage> {
     const { segmentBytes, logBytes } = this.#scenario
-    const charter = new CharterFile(disk)
+    const reserve = this.#scenario.diskBytes === undefined ? undefined : new Reserve(disk)
+    const [small, large] = [reserve?.diskFor('charter') ?? disk, reserve?.diskFor('snapshots') ?? disk]
+    const charter = new CharterFile(small)
     await replaceDamagedCharter(charter, this.#scenario.nodes > 1)
     const salt = 1 + this.#random.below(2 ** 32)
-    const { generation, starts } = await claimDirectory(disk, { cluster: CLUSTER, node }, salt)
-    const snapshots = new SnapshotFiles(disk)
+    const { generation, starts } = await claimDirectory(small, { cluster: CLUSTER, node }, salt)
+    const snapshots = new SnapshotFiles(large)
     const time = { clock: salt % 2 === 0 ? computer : slowReads(), scheduler: computer }
     const images = new ImageFiles(disk, time, () => this.#coverage.reached('image-discarded'))
     const check = (groups: Iterable<GroupStart>): readonly LostState[] => snapshots.check(groups)
     const accept = (loss: Loss): Promise<void> => acceptLoss(charter, loss)
     const log = await openLog({
-      disk,
+      disk: reserve?.diskFor('log') ?? disk,
+      reserve,
       accept,
       durability: 'disk',
       salt,
@@ -110,10 +120,45 @@ export class Storage {
       limitBytes: logBytes,
     })
     snapshots.follow(log)
+    reserve?.begin()
+    if (reserve !== undefined) this.#keepCrowded(computer)
     await images.check(log, snapshots)
     for (const group of log.recovered.keys()) if (images.find(group)) this.#coverage.reached('image-loaded')
-    const pieces = new PieceFiles(disk, log)
-    return { generation, starts, log: new WatchedLog(log), snapshots, pieces, cold: images.cold, images, charter }
+    const pieces = new PieceFiles(large, log)
+    const { cold } = images
+    return { generation, starts, log: new WatchedLog(log), snapshots, pieces, cold, images, reserve, charter }
+  }
+
+  /** Lets another program fill the disk at once, and take each byte that becomes free, until `mend`. */
+  crowd(): void {
+    this.#isCrowded = true
+    this.#capacity = this.bytes
+  }
+
+  #keepCrowded(computer: Computer): void {
+    if (this.#isCrowded) this.crowd()
+    computer.at(computer.now() + CROWDING_MS, () => this.#keepCrowded(computer))
+  }
+
+  /** Deletes the chosen files of a running node. */
+  remove(isChosen: (file: string) => boolean): void {
+    for (const name of this.files.filter(isChosen)) this.#disk?.remove(name)
+  }
+
+  /** The bytes of the chosen files together. */
+  bytesOf(isChosen: (file: string) => boolean): number {
+    return this.#sizes().reduce((sum, [name, bytes]) => sum + (isChosen(name) ? bytes : 0), 0)
+  }
+
+  /** The names and sizes of all files, for people. */
+  get sizes(): string {
+    return this.#sizes()
+      .map((file) => file.join(' '))
+      .join(', ')
+  }
+
+  #sizes(): readonly (readonly [string, number])[] {
+    return this.#disk?.sizes ?? []
   }
 
   /** The bytes of all files together. */
@@ -250,7 +295,8 @@ export class Storage {
   /** Repairs the disk, which may be failing, full or unreadable. */
   mend(): void {
     this.#refused = undefined
-    this.#capacity = Number.POSITIVE_INFINITY
+    this.#isCrowded = false
+    this.#capacity = this.#scenario.diskBytes ?? Number.POSITIVE_INFINITY
     this.#disk?.mend()
   }
 
@@ -267,6 +313,7 @@ export class Storage {
       random,
       time: this.#scenario.faults.includes('direct-disk') ? { ...time, standStill } : time,
       capacity: () => this.#capacity,
+      totalBytes: this.#scenario.diskBytes,
       before: (operation: string) => {
         step()
         if (operation !== this.#refused) return

@@ -17,6 +17,7 @@ const NOTHING: Durable = { term: 0, vote: undefined, last: 0 }
 
 export class WatchedLog implements LogDevice {
   readonly recovered: ReadonlyMap<GroupId, RecoveredGroup>
+  readonly room: LogDevice['room']
   readonly #log: LogDevice
   readonly #durable = new Map<GroupId, Durable>()
   readonly #ends = new Map<GroupId, LogPosition>()
@@ -26,6 +27,7 @@ export class WatchedLog implements LogDevice {
   constructor(log: LogDevice) {
     this.#log = log
     this.recovered = log.recovered
+    this.room = log.room
     for (const [group, { term, vote, start, log: entries }] of log.recovered) {
       const last = start.index + entries.length
       this.#durable.set(group, { term, vote, last })

@@ -260,6 +260,17 @@ export const METRICS = {
     help: 'Exports of metrics that the OTLP collector never got.',
     labels: [],
   },
+  troupe_disk_spare_bytes: {
+    type: 'gauge',
+    unit: 'bytes',
+    help: 'Room on the disk of this node beyond what it keeps for deletions and snapshots.',
+    labels: [],
+  },
+  troupe_disk_full: {
+    type: 'gauge',
+    help: '1 while this node refuses writes that add data, because its disk is full.',
+    labels: [],
+  },
   troupe_node_answered: {
     type: 'gauge',
     help: '1 if the node of this process has answered in time; otherwise all that it measures is missing here.',

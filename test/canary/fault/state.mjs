@@ -96,8 +96,8 @@ export const FAULTS = [
   },
   {
     name: 'a node takes data until its operating system ends it',
-    file: 'cluster/node/router.js',
-    find: 'this.#ports.lacksMemoryFor(request.bytes)',
+    file: 'cluster/node/disk-budget.js',
+    find: 'node.memory?.refuses(command) === true',
     replace: 'false',
     suite: 'test/unit/cluster/node/memory-budget.test.ts',
   },

@@ -40,6 +40,23 @@ test('the store for data that has left the memory returns each value of a block,
   expect(disk.bytes).toBe(0)
 })
 
+test('the store for data that has left the memory closes the gaps of its files, and the next process finds the moved blocks', async () => {
+  const disk = new VirtualDisk({ random: new SeededRandom(1) })
+  const store = new ColdFiles(disk, STILL)
+  const ids = Array.from({ length: 10 }, (_, at) => put(store, at))
+  const size = disk.bytes
+  const kept = [1, 7, 8]
+  for (const [at, id] of ids.entries()) if (!kept.includes(at)) store.delete(id)
+  while (store.gapBytes > 0) store.compact(1)
+  expect(disk.bytes).toBeLessThan(size / 3)
+  const added = put(store, 20)
+  const blocks = [...kept.map((at) => ids[at] ?? 0), added].map((id) => store.describe(id, SHAPE))
+  const next = new ColdFiles(disk, STILL)
+  next.adopt(blocks)
+  expect(await next.findDamaged(blocks)).toEqual(new Set())
+  for (const one of [store, next]) expect(blocks.map(({ block }) => one.get(block, 0, SHAPE)[0])).toEqual([1, 7, 8, 20])
+})
+
 test('the store for data that has left the memory reads a value into the buffer of its caller only if it fits', () => {
   const store = new ColdFiles(new VirtualDisk({ random: new SeededRandom(1) }), STILL)
   const id = put(store, 1)

@@ -251,7 +251,7 @@ test('the bytes of an image change only together with IMAGE_LAYOUT', () => {
   expect(
     { layout: IMAGE_LAYOUT, hash: hash.digest('hex').slice(0, 16) },
     'The bytes of images have changed. If a node could misread an older image, raise IMAGE_LAYOUT. Then update this test',
-  ).toEqual({ layout: 1, hash: '54b211e9bc7c76a2' })
+  ).toEqual({ layout: 2, hash: '54b211e9bc7c76a2' })
 })
 
 /** Checks that the store has these blocks and no others, and that there are some. */

@@ -1,10 +1,11 @@
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { TroupeError } from '../../../../src/base/error.ts'
 import type { NodeId } from '../../../../src/base/identity.ts'
 import { defineMap } from '../../../../src/data/map.ts'
+import { DirectoryLock } from '../../../../src/platform/disk/directory-lock.ts'
 import { DirectoryDisk } from '../../../../src/platform/disk/disk.ts'
 import { openStorage, type StorageSettings } from '../../../../src/platform/disk/storage.ts'
 import { open } from '../../../../src/platform/open.ts'
@@ -53,6 +54,19 @@ describe('a data directory', () => {
     writeFileSync(join(dataDir, 'cold-0'), 'x')
     rename.mockImplementation(full)
     await expect(openStorage(settings())).rejects.toMatchObject({ code: 'DISK_FAILED' })
+  })
+
+  test('a node on a full disk takes the room for its lock from its reserve, which a short life keeps small', async () => {
+    await (await openStorage(settings())).close()
+    const reserved = (): number => statSync(join(dataDir, 'reserve-1')).size
+    const before = reserved()
+    expect(before).toBeLessThanOrEqual(2 ** 20)
+    const acquire = DirectoryLock.acquire.bind(DirectoryLock)
+    const spy = vi.spyOn(DirectoryLock, 'acquire').mockImplementation((...all) => {
+      if (reserved() < before) return acquire(...all)
+      throw new TroupeError('DISK_FAILED', 'the disk has no room', { details: { isFull: true } })
+    })
+    await (await openStorage(settings()).finally(() => spy.mockRestore())).close()
   })
 
   test('a node without a configured name takes the name in its data directory', async () => {

@@ -1,0 +1,153 @@
+import { expect, onTestFinished, test } from 'vitest'
+import type { NodeId } from '../../src/base/identity.ts'
+import { defineMap } from '../../src/data/map.ts'
+import { RESERVE_NAME } from '../../src/host/reserve.ts'
+import { defineTopic } from '../../src/message/topic.ts'
+import type { Troupe } from '../../src/runtime/troupe.ts'
+import { findProblems } from '../../src/server/problems.ts'
+import { Scene, type SceneOptions } from './scene.ts'
+
+const KB = 1024
+const DISK_BYTES = 1024 * KB
+const VALUE = 'x'.repeat(10 * KB)
+const files = defineMap<string>('files')
+const others = defineMap<string>('others')
+
+async function begin(options: SceneOptions = {}): Promise<{ readonly scene: Scene; readonly troupe: Troupe }> {
+  const scene = await Scene.begin({ diskBytes: DISK_BYTES, ...options })
+  onTestFinished(() => scene.close())
+  return { scene, troupe: scene.application().troupe }
+}
+
+async function write(scene: Scene, troupe: Troupe, count: number, map = files): Promise<void> {
+  for (let at = 0; at < count; at++) await scene.settled(troupe.map(map).set(`${at}`, VALUE))
+}
+
+function outcomeOf(scene: Scene, call: Promise<unknown>): Promise<string> {
+  return scene.settled(call).then(
+    () => 'done',
+    ({ code }) => code,
+  )
+}
+
+/** The size of a node's files without its reserve. */
+function dataBytes(scene: Scene, node: NodeId = scene.leader): number {
+  return scene.cluster.storageOf(node).bytesOf((name) => !RESERVE_NAME.test(name))
+}
+
+test('the full disk of a follower refuses all kinds of writes and is reported, until it has room or its node stops', async () => {
+  const { scene, troupe } = await begin()
+  const [follower = scene.leader] = scene.followers
+  const paxos = troupe.map(defineMap<string>('paxos', { consensus: 'paxos' }))
+  const eventual = troupe.map(defineMap<string>('eventual', { consistency: 'eventual', merge: 'last-writer-wins' }))
+  const writeAll = async (): Promise<readonly string[]> => [
+    await outcomeOf(scene, troupe.map(files).set('a', 'b')),
+    await outcomeOf(scene, paxos.set('a', 'b')),
+    await outcomeOf(scene, eventual.set('a', 'b')),
+  ]
+  expect(await writeAll()).toEqual(['done', 'done', 'done'])
+  scene.cluster.storageOf(follower).crowd()
+  await scene.pass(2000)
+  expect(await writeAll()).toEqual(['OVERLOADED', 'OVERLOADED', 'OVERLOADED'])
+  await expect(scene.settled(troupe.map(files).set('a', 'c'))).rejects.toThrow(`the disk of node ${follower} is full`)
+  expect(await outcomeOf(scene, troupe.map(files).delete('a'))).toBe('done')
+  const status = await scene.settled(troupe.status())
+  expect(status.members.filter(({ isDiskFull }) => isDiskFull).map(({ node }) => node)).toEqual([follower])
+  expect(findProblems({ status, events: [], queues: [] })).toMatchObject([{ code: 'DISK_FULL' }])
+  expect(await scene.settled(troupe.health())).toMatchObject({ isReady: true, isWritable: false })
+
+  scene.cluster.mendDisk(follower)
+  await scene.pass(2000)
+  expect(await writeAll()).toEqual(['done', 'done', 'done'])
+  expect(scene.events.map(({ type }) => type).filter((type) => type.startsWith('disk'))).toEqual([
+    'disk-full',
+    'disk-back',
+  ])
+
+  scene.cluster.storageOf(follower).crowd()
+  await scene.pass(2000)
+  scene.cluster.crash(follower)
+  await scene.pass(2000)
+  expect(await writeAll()).toEqual(['done', 'done', 'done'])
+})
+
+test('a node whose disk another program keeps full restarts again and again, and frees one map while it keeps another', async () => {
+  const { scene, troupe } = await begin({ nodes: 1 })
+  const { leader } = scene
+  await write(scene, troupe, 12)
+  await write(scene, troupe, 12, others)
+  await scene.pass(2000)
+  scene.cluster.storageOf(leader).crowd()
+  for (let times = 0; times < 40; times++) await scene.restart(leader, 10)
+  await scene.settled(troupe.map(files).clear())
+  await scene.pass(30_000)
+  expect(dataBytes(scene)).toBeLessThan(150 * KB)
+  expect(await scene.count(others)).toBe(12)
+})
+
+test('a follower without room for the writes that it has missed gets a snapshot after their deletion', async () => {
+  const { scene, troupe } = await begin()
+  const [follower = scene.leader] = scene.followers
+  scene.cluster.storageOf(follower).crowd()
+  scene.cluster.crash(follower)
+  await scene.pass(2000)
+  await write(scene, troupe, 22)
+  scene.cluster.restart(follower)
+  await scene.pass(5000)
+  await scene.settled(troupe.map(files).clear())
+  await scene.pass(20_000)
+  const applied = (node: NodeId) => scene.cluster.status(node)?.groups.map(({ appliedIndex }) => appliedIndex)
+  expect(applied(follower)).toEqual(applied(scene.leader))
+})
+
+test('a node that has lost its reserve on a full disk serves reads, and writes again once there is room', async () => {
+  const { scene, troupe } = await begin({ nodes: 1 })
+  const storage = scene.cluster.storageOf(scene.leader)
+  await write(scene, troupe, 1)
+  storage.remove((name) => RESERVE_NAME.test(name))
+  storage.crowd()
+  let outcome = 'done'
+  for (let at = 0; at < 1000 && outcome === 'done'; at++)
+    outcome = await outcomeOf(scene, troupe.map(files).delete('x'.repeat(1000), { timeout: 3000 }))
+  expect(outcome).not.toBe('done')
+  expect((await scene.settled(troupe.map(files).get('0')))?.value).toBe(VALUE)
+  scene.cluster.mendDisk(scene.leader)
+  await scene.pass(3000)
+  await write(scene, troupe, 2)
+})
+
+test('a node with a reserve still stops when a sync fails', async () => {
+  const { scene, troupe } = await begin({ nodes: 1 })
+  scene.cluster.failDisk(scene.leader)
+  await expect(write(scene, troupe, 1)).rejects.toMatchObject({ code: 'DISK_FAILED' })
+})
+
+test('keys that are overwritten never fill a small disk', async () => {
+  const { scene, troupe } = await begin({ nodes: 1 })
+  for (let round = 0; round < 40; round++) await write(scene, troupe, 5)
+  expect(scene.events.filter(({ type }) => type === 'disk-full')).toEqual([])
+})
+
+test.each([
+  ['in memory', 5],
+  ['in cold files', 4],
+])(
+  'a cleared map and expired records leave a disk with much room, without further writes (data %s)',
+  async (_, seed) => {
+    const { scene, troupe } = await begin({ nodes: 1, seed, diskBytes: 4 * DISK_BYTES, logBytes: 512 * KB })
+    const topic = troupe.topic(defineTopic<string>('events', { partitions: 1, retention: { age: 40_000 } }))
+    for (let at = 0; at < 45; at++) await scene.settled(topic.publish(VALUE))
+    await write(scene, troupe, 45)
+    await scene.pass(2000)
+    await write(scene, troupe, 10, others)
+    await scene.pass(10_000)
+    const before = dataBytes(scene)
+    await scene.settled(troupe.map(files).clear())
+    await scene.pass(20_000)
+    const cleared = dataBytes(scene)
+    await scene.pass(50_000)
+    expect(before - cleared).toBeGreaterThan(350 * KB)
+    expect(cleared - dataBytes(scene)).toBeGreaterThan(350 * KB)
+    expect(await scene.count(others)).toBe(10)
+  },
+)
