@@ -201,6 +201,7 @@ export class Reserve {
       const part = this.#parts.at(-1) ?? this.#create()
       this.#change(part.name, (file) => fill(part, file))
     })
+    if (this.#isExhausted) this.#sync()
     this.#isExhausted = isDiskFull(error)
     // The file is gone or broken, so the next attempt takes another one.
     if (error !== undefined && !this.#isExhausted) this.#bytes -= this.#parts.pop()?.bytes ?? 0

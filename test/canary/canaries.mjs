@@ -29,13 +29,17 @@ import { IMAGE_CANARIES } from './image-canaries.mjs'
 import { LARGE_CANARIES } from './large-canaries.mjs'
 import { LIFETIME_CANARIES } from './lifetime-canaries.mjs'
 import { LOSS_ACTORS_CANARIES } from './loss-actors-canaries.mjs'
+import { DISK_CANARIES } from './loss-disk-canaries.mjs'
 import { FOUNDING_CANARIES } from './loss-founding-canaries.mjs'
 import { LOSS_MAPS_CANARIES } from './loss-maps-canaries.mjs'
 import { LOSS_MESSAGES_CANARIES } from './loss-messages-canaries.mjs'
+
+
 import { LOSS_OWNER_CANARIES } from './loss-owner-canaries.mjs'
 import { LOSS_RESCUE_CANARIES } from './loss-rescue-canaries.mjs'
 import { LOSS_RUNS_CANARIES } from './loss-runs-canaries.mjs'
-import { DISK_CANARIES } from './loss-disk-canaries.mjs'
+
+
 import { MEMBERS_CANARIES } from './members-canaries.mjs'
 import { ORDER_CANARIES } from './order-canaries.mjs'
 import { PARTITION_CANARIES } from './partition-canaries.mjs'

@@ -72,7 +72,10 @@ export class Leaderless {
       ports.introductions.charter.damaged.some((replica) => replica.group === group)
     const isDiskFull = (): boolean => ports.disk.isFull
     const newLog = (group: GroupId, options = {}): LocalLog =>
-      new LocalLog({ ...ports.node, ...ports, isDiskFull }, { group, isVolatile, isDamaged: isDamaged(group), ...options })
+      new LocalLog(
+        { ...ports.node, ...ports, isDiskFull },
+        { group, isVolatile, isDamaged: isDamaged(group), ...options },
+      )
     // Eventually consistent maps get as much log as all shards together, and registers an eighth of that.
     const log = newLog(LOCAL_GROUP.eventual, { bytesBetween: compaction.bytesBetween })
     const registers = newLog(LOCAL_GROUP.paxos, { bytesBetween: compaction.bytesBetween / 8 })

@@ -349,7 +349,7 @@ export class Snapshotter {
     const oldest = group.core.first.index + (isForced ? 0 : 1)
     if (chain === undefined || position.index < oldest || (!isForced && isDiskFull?.() === true)) return false
     const dataBytes = group.machine.savedBytes
-    const compactTo = this.#firstKept(group, share / 2)
+    const compactTo = isWanted ? position.index : this.#firstKept(group, share / 2)
     const frozen = writable(group, () => group.machine.freeze())
     if (frozen === undefined) return false
     this.#active = group
