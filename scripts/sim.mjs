@@ -5,7 +5,7 @@
  *   npm run sim -- --workload queue --seed 7 --trace     one seed, with a line for each event
  *
  * The workloads are map, queue, lifetime, topic, lock, share, schedule, transaction, deletion, watch, drain, mixed,
- * entity, deploy, eventual, range, tenant, maps, transfer, backup, register (like map, with Paxos registers), differing (a program of
+ * entity, deploy, eventual, range, tenant, maps, transfer, backup, space, register (like map, with Paxos registers), differing (a program of
  * `npm run differ`) and emptied (on one node, unless --nodes says otherwise). Without --workload, every second seed is one
  * of differing, and the others take the other workloads in turn.
  *

@@ -152,7 +152,7 @@ export const ERROR_CODES: Readonly<Record<ErrorCode, CodeFacts>> = {
   ),
   DISK_FAILED: failed(
     false,
-    'The disk is full, or could not be read, written or synced. The node stops, because it no longer knows what the disk holds. Free some space or repair the disk, then start the node again.',
+    'The disk could not be read, written or synced, or has no room for a start. The node stops, because it no longer knows what the disk holds. Free some space or repair the disk, then start the node again.',
   ),
   NO_QUORUM: failed(
     true,
@@ -160,7 +160,7 @@ export const ERROR_CODES: Readonly<Record<ErrorCode, CodeFacts>> = {
   ),
   OVERLOADED: failed(
     true,
-    'Too much work is waiting, or memory is short. The operation was refused, and nothing was changed unless the `outcome` of the error is `unknown`. Slow down and try again.',
+    'Too much work is waiting, or memory or disk space is short. The operation was refused, and nothing was changed unless the `outcome` of the error is `unknown`. Slow down and try again.',
   ),
   UNREACHABLE: failed(
     true,

@@ -6,6 +6,7 @@ import { COMMAND, COMMAND_HEAD_BYTES } from './command.ts'
 import { INTERVAL_COMMAND } from './interval.ts'
 import { LEASE_COMMAND } from './lease.ts'
 import { QUEUE_COMMAND } from './queue.ts'
+import { TIMES_BYTES } from './queue-encode.ts'
 import { RESTORE_STEP } from './restore.ts'
 import { SCHEDULE_COMMAND } from './schedule.ts'
 import { TOPIC_COMMAND } from './topic.ts'
@@ -52,14 +53,25 @@ export function needsMemory(command: Uint8Array): boolean {
   if (kind === COMMAND.restore) return command[COMMAND_HEAD_BYTES] === RESTORE_STEP.load
   if (kind !== COMMAND.transaction) return GROWING.has(kind)
   let isGrowing = false
+  let isDeletion = false
+  const reader = new ByteReader(command, COMMAND_HEAD_BYTES)
   try {
-    forEachPart(new ByteReader(command, COMMAND_HEAD_BYTES), command.length, (part) => {
+    forEachPart(reader, command.length, (part) => {
       isGrowing ||= GROWING.has(part)
+      isDeletion ||= part === QUEUE_COMMAND.send && isCleanup(reader)
     })
   } catch (error) {
     if (!isTroupeError(error, 'DATA_DAMAGED')) throw error
   }
-  return isGrowing
+  return isGrowing && !isDeletion
+}
+
+/** The deletion of an entity leaves a small record for a while, and sends the message that `entity/run/cleanup.ts` makes. */
+function isCleanup(send: ByteReader): boolean {
+  send.skipText()
+  const key = send.text()
+  send.raw(TIMES_BYTES)
+  return send.text() === `${key}\0`
 }
 
 /** Finds the first command kind that only engines may send, also within a transaction or an `emit`. */

@@ -135,14 +135,16 @@ export class Reserve {
   }
 
   #draw<Result>(bytes: number, write: () => Result, leftBytes: number): Result {
-    for (;;) {
+    for (let attempt = 0; ; attempt++) {
       try {
         return write()
       } catch (error) {
         if (!isDiskFull(error)) throw error
         this.#isExhausted = true
         if (this.#bytes <= leftBytes) throw asRefusal(error)
-        this.#release(Math.min(this.#bytes - leftBytes, bytes + PAGE_BYTES))
+        // Release no more than the write lacks, because another program would take the rest.
+        const lacking = attempt === 0 ? bytes - this.#disk.space().freeBytes : (PAGE_BYTES / 2) * 2 ** attempt
+        this.#release(Math.min(this.#bytes - leftBytes, lacking))
       }
     }
   }
@@ -192,7 +194,7 @@ export class Reserve {
           part.bytes += zeros.length
           part.isUnsynced = true
           this.#bytes += zeros.length
-        } else if (step > PAGE_BYTES) step = PAGE_BYTES
+        } else if (step > 1) step /= 16
         else throw error
       }
     }

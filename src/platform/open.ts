@@ -54,12 +54,12 @@ import { endWatching, watchEventLoop } from './thread/watchdog.ts'
 /** Callbacks of `open`. */
 export interface OpenHooks {
   /**
-   * Called when the node of this process stops by itself: its disk is full or has failed (`DISK_FAILED`,
+   * Called when the node of this process stops by itself: its disk has failed (`DISK_FAILED`,
    * `DATA_DAMAGED`), another process has its data directory or its name (`DIRECTORY_IN_USE`), the cluster refuses it
    * (`WRONG_CLUSTER`), or it found an internal contradiction (`INTERNAL`). `troupe.signal` aborts with the error. Calls
    * fail with the error too, or with `OUTCOME_UNKNOWN` if they may have had an effect.
    *
-   * Default: prints the error on stderr. When the disk is full, the process continues, so that the application can make
+   * Default: prints the error on stderr. If the disk failed for lack of room, the process continues, so that the application can make
    * room, close and open again. Otherwise it exits, with code 74 for the disk, 78 for a wrong setting or version, and
    * 70 for an internal error.
    */

@@ -2,9 +2,12 @@ import { expect, onTestFinished, test } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
 import { defineMap } from '../../src/data/map.ts'
 import { RESERVE_NAME } from '../../src/host/reserve.ts'
+import { defineEntity } from '../../src/index.ts'
 import { defineTopic } from '../../src/message/topic.ts'
+import { createTroupe } from '../../src/runtime/open-troupe.ts'
 import type { Troupe } from '../../src/runtime/troupe.ts'
 import { findProblems } from '../../src/server/problems.ts'
+import { Computer } from '../../src/simulation/world/computer.ts'
 import { Scene, type SceneOptions } from './scene.ts'
 
 const KB = 1024
@@ -114,6 +117,36 @@ test('a node that has lost its reserve on a full disk serves reads, and writes a
   scene.cluster.mendDisk(scene.leader)
   await scene.pass(3000)
   await write(scene, troupe, 2)
+})
+
+test('a program that starts on a full disk reads and deletes entities', async () => {
+  const note = defineEntity('note', {
+    state: () => ({ text: '' }),
+    handlers: { write: (self, text: string) => void Object.assign(self.state, { text }) },
+    queries: { length: (self) => self.state.text.length },
+  })
+  const { scene, troupe } = await begin({ nodes: 1 })
+  const { cluster } = scene
+  const host = (): Computer => {
+    const computer = new Computer(cluster.queue, `host-${scene.now}`)
+    const ports = { clock: computer, scheduler: computer, random: cluster.fork() }
+    createTroupe({ driver: cluster.connect(computer, cluster.nodes), ...ports, entities: [note] })
+    return computer
+  }
+  const first = host()
+  const ids = Array.from({ length: 20 }, (_, at) => `${at}`)
+  for (const id of ids) await scene.settled(troupe.entity(note, id).write(VALUE))
+  await scene.pass(2000)
+  cluster.storageOf(scene.leader).crowd()
+  cluster.abandon(first)
+  await scene.pass(2000)
+  host()
+  await scene.pass(20_000)
+  expect(await outcomeOf(scene, troupe.entity(note, 'new').write(VALUE))).toBe('OVERLOADED')
+  expect(await scene.settled(troupe.entity(note, '0').length())).toBe(VALUE.length)
+  for (const id of ids) expect(await scene.settled(troupe.entities(note).delete(id))).toBe(true)
+  await scene.pass(30_000)
+  expect(dataBytes(scene)).toBeLessThan(50 * KB)
 })
 
 test('a node with a reserve still stops when a sync fails', async () => {

@@ -5,7 +5,6 @@ import { join } from 'node:path'
 import { expect } from 'vitest'
 import type { Troupe } from '../../../src/runtime/troupe.ts'
 import type { ProcessCluster } from '../cluster.ts'
-import type { OsProcess } from '../os-process.ts'
 import { byLeadership, probes, scenario, writeEverywhere } from './stage.ts'
 
 /** Enough for some files of the log, which have up to 64 MiB. */
@@ -39,47 +38,34 @@ function fill(cluster: ProcessCluster, name: string): () => void {
   return () => mount('-o', `remount,${SIZE}`, 'tmpfs', directory)
 }
 
-/** Writes until a node needs a new file for its log, and ends. */
-async function writeUntilFull(client: Troupe, node: OsProcess): Promise<void> {
-  while (node.isRunning)
+/** Writes until the cluster refuses. */
+async function writeUntilFull(client: Troupe): Promise<void> {
+  for (let at = 0, code = ''; code !== 'OVERLOADED'; at++)
     await client
       .map(probes)
-      .set('large', LARGE, { timeout: 1000 })
-      .catch(() => undefined)
-  const { code, stderr } = await node.ended
-  expect({ code, stderr }).toMatchObject({ code: 74, stderr: expect.stringContaining('no room') })
+      .set(`large-${at}`, LARGE, { timeout: 1000 })
+      .catch((error) => {
+        code = error.code
+      })
 }
 
-scenario(
-  'O14',
-  'a node with a full disk leaves the work to the others, and returns when there is room',
-  async (stage) => {
-    stage.needs(hasOwnMounts, 'mounts of its own (`unshare --mount`)')
-    const cluster = await stage.cluster()
-    const [leader = '', second = ''] = await byLeadership(cluster)
-    for (const name of [leader, second])
-      stage.afterwards(() => spawnSync('umount', ['--lazy', cluster.directoryOf(name)]))
-    const client = await cluster.client()
-    const load = stage.load(client)
+scenario('O14', 'a node with a full disk refuses writes, serves deletions, and goes on when there is room', async (stage) => {
+  stage.needs(hasOwnMounts, 'mounts of its own (`unshare --mount`)')
+  const cluster = await stage.cluster()
+  const [leader = ''] = await byLeadership(cluster)
+  stage.afterwards(() => spawnSync('umount', ['--lazy', cluster.directoryOf(leader)]))
+  const client = await cluster.client()
+  const load = stage.load(client)
 
-    await moveToOwnDisk(cluster, leader)
-    await cluster.healthy()
-    const makeRoom = fill(cluster, leader)
-    await writeUntilFull(client, cluster.process(leader))
-    stage.measure('fullToWritesMs', await writeEverywhere(client, 'two nodes'), 3000)
+  await moveToOwnDisk(cluster, leader)
+  await cluster.healthy()
+  const makeRoom = fill(cluster, leader)
+  await writeUntilFull(client)
+  await client.map(probes).delete('large-0')
+  expect(cluster.process(leader).isRunning).toBe(true)
 
-    await moveToOwnDisk(cluster, second)
-    const makeMoreRoom = fill(cluster, second)
-    await writeEverywhere(client, 'two nodes again')
-    await writeUntilFull(client, cluster.process(second))
-    const refused = client.map(probes).set('probe-1', 'one node', { timeout: 2000 })
-    await expect(refused).rejects.toMatchObject({ code: expect.stringMatching(/NO_QUORUM|OUTCOME_UNKNOWN/) })
-
-    makeRoom()
-    makeMoreRoom()
-    for (const name of [leader, second]) await cluster.startNode(name)
-    await cluster.healthy()
-    await writeEverywhere(client, 'all nodes')
-    await stage.finish(load, client)
-  },
-)
+  makeRoom()
+  await expect.poll(async () => (await client.health()).isWritable, { timeout: 30_000 }).toBe(true)
+  await writeEverywhere(client, 'all nodes')
+  await stage.finish(load, client)
+})
