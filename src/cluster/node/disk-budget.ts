@@ -156,7 +156,9 @@ export class DiskBudget {
   #judge(spareBytes: number, isBlocked: boolean): void {
     const isFull = spareBytes < 0 || isBlocked
     if (isFull === this.isFull) return
-    const { images, observe } = this.#ports.node
+    const { clock, images, observe } = this.#ports.node
+    // A node that has just started may not have loaded its data yet.
+    if (!isFull && clock.now() - this.#bornAt < YOUTH_MS) return
     this.isFull = isFull
     if (isFull) images?.clear()
     const lackingBytes = RELIEF * this.#baseBytes + Math.max(0, -spareBytes)
