@@ -34,11 +34,9 @@ import { FOUNDING_CANARIES } from './loss-founding-canaries.mjs'
 import { LOSS_MAPS_CANARIES } from './loss-maps-canaries.mjs'
 import { LOSS_MESSAGES_CANARIES } from './loss-messages-canaries.mjs'
 
-
 import { LOSS_OWNER_CANARIES } from './loss-owner-canaries.mjs'
 import { LOSS_RESCUE_CANARIES } from './loss-rescue-canaries.mjs'
 import { LOSS_RUNS_CANARIES } from './loss-runs-canaries.mjs'
-
 
 import { MEMBERS_CANARIES } from './members-canaries.mjs'
 import { ORDER_CANARIES } from './order-canaries.mjs'

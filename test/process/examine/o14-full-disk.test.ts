@@ -49,23 +49,27 @@ async function writeUntilFull(client: Troupe): Promise<void> {
       })
 }
 
-scenario('O14', 'a node with a full disk refuses writes, serves deletions, and goes on when there is room', async (stage) => {
-  stage.needs(hasOwnMounts, 'mounts of its own (`unshare --mount`)')
-  const cluster = await stage.cluster()
-  const [leader = ''] = await byLeadership(cluster)
-  stage.afterwards(() => spawnSync('umount', ['--lazy', cluster.directoryOf(leader)]))
-  const client = await cluster.client()
-  const load = stage.load(client)
+scenario(
+  'O14',
+  'a node with a full disk refuses writes, serves deletions, and goes on when there is room',
+  async (stage) => {
+    stage.needs(hasOwnMounts, 'mounts of its own (`unshare --mount`)')
+    const cluster = await stage.cluster()
+    const [leader = ''] = await byLeadership(cluster)
+    stage.afterwards(() => spawnSync('umount', ['--lazy', cluster.directoryOf(leader)]))
+    const client = await cluster.client()
+    const load = stage.load(client)
 
-  await moveToOwnDisk(cluster, leader)
-  await cluster.healthy()
-  const makeRoom = fill(cluster, leader)
-  await writeUntilFull(client)
-  await client.map(probes).delete('large-0')
-  expect(cluster.process(leader).isRunning).toBe(true)
+    await moveToOwnDisk(cluster, leader)
+    await cluster.healthy()
+    const makeRoom = fill(cluster, leader)
+    await writeUntilFull(client)
+    await client.map(probes).delete('large-0')
+    expect(cluster.process(leader).isRunning).toBe(true)
 
-  makeRoom()
-  await expect.poll(async () => (await client.health()).isWritable, { timeout: 30_000 }).toBe(true)
-  await writeEverywhere(client, 'all nodes')
-  await stage.finish(load, client)
-})
+    makeRoom()
+    await expect.poll(async () => (await client.health()).isWritable, { timeout: 30_000 }).toBe(true)
+    await writeEverywhere(client, 'all nodes')
+    await stage.finish(load, client)
+  },
+)
