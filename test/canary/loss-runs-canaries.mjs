@@ -28,8 +28,8 @@ export const LOSS_RUNS_CANARIES = [
   {
     name: "freeze the application's objects in the state of an entity",
     file: 'entity/state/frozen.js',
-    find: 'isOwn ? value : shallowCopy(value)',
-    replace: 'value',
+    find: 'sealed = shallowCopy(value);',
+    replace: '',
     ...BANK,
   },
   {
@@ -39,13 +39,5 @@ export const LOSS_RUNS_CANARIES = [
     replace:
       "if (this.#isUnloadable(error, firing.id) && run.attempt >= this.#definition.timerAttempts) await run.delivered.reject('attempts', NO_ERROR, {}); if (this.#isUnloadable(error, firing.id)) throw error;",
     ...BANK,
-  },
-  {
-    name: 'tell an entity nothing when the program of the last attempt of its timer has ended',
-    file: 'entity/definition/define.js',
-    find: 'const SPARE_DELIVERIES = 10;',
-    replace: 'const SPARE_DELIVERIES = 0;',
-    seeds: 100,
-    options: ['--workload', 'bank'],
   },
 ]

@@ -11,6 +11,7 @@ import type { TransactionEffect } from '../../driver/contract.ts'
 import { tracedEffects } from '../../message/settlement-trace.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import { copyTree, findParts, freeze, frozenCopy, type View } from '../state/frozen.ts'
+import type { GivenObjects } from '../state/given.ts'
 import { readState } from '../state/journal.ts'
 import { type EntityRecord, isPresent, isStored, KEEP_MS, STEP_KEEP_MS, type StoredCall } from '../state/record.ts'
 import {
@@ -423,10 +424,10 @@ export class Instance implements Before {
     return this.#ground.isHeld
   }
 
-  copyState(made: Set<object>): unknown {
-    if (this.#view?.isTree === true) return copyTree(this.#view.state, made)
+  copyState(given: GivenObjects): unknown {
+    if (this.#view?.isTree === true) return copyTree(this.#view.state, given)
     const state = this.#decoded(this.#record)
-    findParts(state, made)
+    findParts(state, given)
     return state
   }
 

@@ -5,6 +5,7 @@ import { equalBytes } from '../../base/bytes.ts'
 import type { ValueCodec } from '../../base/codec.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import { seal, type View } from '../state/frozen.ts'
+import { GivenObjects } from '../state/given.ts'
 import { withEvents } from '../state/journal.ts'
 import { nextState } from '../state/synchronous.ts'
 
@@ -18,8 +19,8 @@ export interface FormerState {
   readonly encodedState: Uint8Array
   /** The state, read-only. */
   readonly view: unknown
-  /** Returns a new copy of the state, and adds its objects to `made`. */
-  copyState(made: Set<object>): unknown
+  /** Returns a new copy of the state, and adds its objects to `given`. */
+  copyState(given: GivenObjects): unknown
   /** Creates a first state, encoded. */
   firstState(): Uint8Array
   /** Returns a read-only copy of a result of `apply`. */
@@ -42,8 +43,7 @@ export class RunState {
   #state: unknown
   #hasState = false
   #isReplaced = false
-  /** The objects of the state that the handler was given. */
-  #own: Set<object> | undefined
+  readonly #given = new GivenObjects()
   /** The events that the handler has recorded, encoded. */
   #events: Uint8Array[] | undefined
   /** Whether the entity is destroyed, and has no new state. */
@@ -58,10 +58,8 @@ export class RunState {
 
   read(): unknown {
     if (this.#hasState) return this.#state
-    if (this.#former.definition.apply === undefined) {
-      this.#own = new Set()
-      this.#state = this.#former.copyState(this.#own)
-    } else this.#state = this.#former.view
+    const keepsEvents = this.#former.definition.apply !== undefined
+    this.#state = keepsEvents ? this.#former.view : this.#former.copyState(this.#given)
     this.#hasState = true
     if (this.#isGone) this.#keepRemains()
     return this.#state
@@ -125,7 +123,7 @@ export class RunState {
     if (keepsEvents && !this.isDestroyed && !this.#isReplaced) return undefined
     const bytes = codec.encode(state)
     // If work that the handler left behind changes the state now, it throws, so no such change is lost or committed.
-    const view = seal(state, this.#own ?? new Set())
+    const view = seal(state, this.#given)
     return !this.isDestroyed && equalBytes(bytes, this.#former.encodedState) ? undefined : { state: bytes, view }
   }
 

@@ -1,6 +1,7 @@
 /** Makes states read-only, and copies them. No object of the application is frozen, or becomes part of a state. */
 
 import type { ValueCodec } from '../../base/codec.ts'
+import type { GivenObjects } from './given.ts'
 
 type Parts = Record<string, unknown>
 
@@ -34,48 +35,59 @@ export function freeze(value: unknown): boolean {
   return isTree
 }
 
-/** @param made gets the objects of the copy */
-export function copyTree(value: unknown, made: Set<object>): unknown {
+/** @param given gets the objects of the copy */
+export function copyTree(value: unknown, given: GivenObjects): unknown {
   if (typeof value !== 'object' || value === null) return value
-  const copy = Array.isArray(value) ? value.map((part) => copyTree(part, made)) : {}
-  if (!Array.isArray(value)) for (const name in value) (copy as Parts)[name] = copyTree((value as Parts)[name], made)
-  made.add(copy)
+  if (Array.isArray(value)) {
+    const copy: unknown[] = value.slice()
+    given.add(copy)
+    for (let at = 0; at < copy.length; at++) if (typeof copy[at] === 'object') copy[at] = copyTree(copy[at], given)
+    return copy
+  }
+  const copy: Parts = {}
+  given.add(copy)
+  for (const name in value) copy[name] = copyTree((value as Parts)[name], given)
   return copy
 }
 
-/** Adds the plain objects and arrays of a decoded value to `found`. */
-export function findParts(value: unknown, found: Set<object>): void {
-  if (typeof value !== 'object' || value === null || !isPlain(value) || found.has(value)) return
-  found.add(value)
-  for (const part of Object.values(value)) findParts(part, found)
+/** Adds the plain objects and arrays of a decoded value to `given`. */
+export function findParts(value: unknown, given: GivenObjects, seen: Set<object> = new Set()): void {
+  if (typeof value !== 'object' || value === null || !isPlain(value) || seen.has(value)) return
+  seen.add(value)
+  given.add(value)
+  for (const part of Object.values(value)) findParts(part, given, seen)
 }
 
 /**
  * Ends a handler's access to its state: freezes the objects that the handler was given, and replaces the others with
  * frozen copies, because they may belong to the application. Returns undefined if the state is no tree.
- *
- * @param own the objects that the handler was given; this function changes the set
  */
-export function seal(state: unknown, own: Set<object>): View | undefined {
-  const copied = new Set<object>()
+export function seal(state: unknown, given: GivenObjects): View | undefined {
+  let copied: Set<object> | undefined
   let isTree = true
-  const visit = (value: unknown): unknown => {
-    if (typeof value !== 'object' || value === null) return value
-    if (!isPlain(value) || Object.isFrozen(value) || copied.has(value) || Object.hasOwn(value, '__proto__')) {
+  const visit = (value: object): object => {
+    const isSealable = isPlain(value) && Object.isExtensible(value) && copied?.has(value) !== true
+    if (!isSealable) {
       isTree = false
       return value
     }
-    const isOwn = own.delete(value)
-    if (!isOwn) copied.add(value)
-    const sealed = (isOwn ? value : shallowCopy(value)) as Parts
-    for (const name in sealed) {
-      const part = sealed[name]
-      // Unlike an assignment, `Reflect.set` does not throw if the handler has made the property read-only.
-      if (typeof part === 'object' && !Reflect.set(sealed, name, visit(part))) isTree = false
+    let sealed = value
+    if (!given.take(value)) {
+      copied = (copied ?? new Set<object>()).add(value)
+      sealed = shallowCopy(value)
     }
+    if (Array.isArray(sealed)) for (let at = 0; at < sealed.length; at++) replace(sealed, at, sealed[at])
+    else for (const name in sealed) replace(sealed, name, (sealed as Parts)[name])
     return Object.freeze(sealed)
   }
-  const sealed = visit(state)
+  const replace = (parent: object, name: string | number, part: unknown): void => {
+    if (name === '__proto__') isTree = false
+    if (typeof part !== 'object' || part === null) return
+    const sealed = visit(part)
+    // Unlike an assignment, `Reflect.set` does not throw if the handler has made the property read-only.
+    if (sealed !== part && !Reflect.set(parent, name, sealed)) isTree = false
+  }
+  const sealed = typeof state === 'object' && state !== null ? visit(state) : state
   return isTree ? { state: sealed, isTree } : undefined
 }
 

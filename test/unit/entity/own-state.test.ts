@@ -31,6 +31,22 @@ describe('the state of an entity', () => {
     expect(await until(troupe.entity(cart, 'addSizes').items())).toEqual([new Map([['small', { grams: 50 }]])])
   })
 
+  test('a state keeps its cycles and shared parts, and its objects may change their order', async () => {
+    const { open, until } = openWorld()
+    const list = defineEntity('list', {
+      state: () => ({ items: Array.from({ length: 40 }, (_, n): { n: number; all?: object } => ({ n })) }),
+      handlers: {
+        turn: (self) => void self.state.items.reverse().unshift({ n: -1 }),
+        tie: ({ state }) => void Object.assign(state.items[0] ?? {}, { all: state }),
+        look: ({ state }) => [state.items[0]?.all === state, state.items.map(({ n }) => n).slice(0, 3)],
+      },
+    })
+    const one = open(list).entity(list, 'a')
+    await until(one.turn())
+    await until(one.tie())
+    expect(await until(one.look())).toEqual([true, [-1, 39, 38]])
+  })
+
   test('`apply` can return objects of the application, which stay changeable and independent', async () => {
     const { open, until, pass } = openWorld()
     const prices = { tea: { price: 5 }, sizes: new Map([['small', 1]]), since: new Date(1) }
