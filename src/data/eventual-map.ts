@@ -142,7 +142,8 @@ export interface EventualCalls<Value> {
   readonly name: string
   /**
    * Deletes the values of a key that this node has. Values that other nodes write at the same time stay. Only
-   * `'last-writer-wins'` also drops those that are older than the deletion.
+   * `'last-writer-wins'` also drops those that are older than the deletion. With a `context`, only the values that
+   * were read are deleted; the call fails with `CONFLICT` if a counter among them has changed since.
    */
   delete(key: string, options?: EventualWriteOptions): Promise<EventualDeletion>
   /**

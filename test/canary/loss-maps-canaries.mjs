@@ -1,9 +1,12 @@
 /** Planted bugs that lose or repeat the data of maps; see `canaries.mjs`. */
 
 /** @param {string} faults */
-const simulated = (faults) => ({ seeds: 8, options: ['--workload', 'maps', '--nodes', '3', '--faults', faults] })
+const simulated = (faults) => ({
+  seeds: 8,
+  options: ['--workload', 'maps', '--nodes', '3', '--faults', faults, '--seconds', '20'],
+})
 /** Every ninth program of `npm run differ` uses maps of every kind. */
-const differing = { differ: true, seeds: 36 }
+const differing = { differ: true, seeds: 36, options: ['--from', '9'] }
 
 export const LOSS_MAPS_CANARIES = [
   {

@@ -1,8 +1,11 @@
 import { afterEach, expect, test, vi } from 'vitest'
 import type { TroupeError } from '../../src/base/error.ts'
+import { refusal } from '../../src/cluster/stream/refusal.ts'
+import { STATUS } from '../../src/command/command.ts'
 import { Link } from '../../src/driver/native/route/link.ts'
+import { Router } from '../../src/driver/native/route/router.ts'
 import { defineMap, type Troupe, type TroupeMap } from '../../src/index.ts'
-import { OPERATION } from '../../src/wire/request.ts'
+import { OPERATION, REPLY } from '../../src/wire/request.ts'
 import { Scene } from './scene.ts'
 
 const events = defineMap<number | string>('events', { sharding: 'range' })
@@ -165,6 +168,27 @@ test.each(['at once', 'after the move'])(
     expect(happened.filter((has, at) => at % 2 === 1 && !has)).toEqual([])
   },
 )
+
+test.each([
+  ['is refused', ['OVERLOADED', 'OVERLOADED'], 1],
+  ['finds its session expired', ['ok', 'ok'], 3],
+] as const)('if a batch of sets %s, all its sets end alike, and later writes go on', async (fate, ends, value) => {
+  await begin()
+  const admit = vi.spyOn(Router.prototype, 'admit')
+  const first = map.set('z', 1)
+  const calls = [endOf(map.set('z', 2)), endOf(map.set('z', 3))]
+  const router = admit.mock.contexts[0] as Router
+  vi.spyOn(Link.prototype, 'send').mockImplementationOnce(function (this: Link, batch) {
+    expect(batch.members?.size).toBe(2)
+    const reply = { id: 0, status: REPLY.refused, bytes: refusal('OVERLOADED', 'the node is full') }
+    if (fate === 'is refused') router.notAnswered(this, batch, reply)
+    else router.answered(batch, Uint8Array.of(STATUS.expired, 0, 0, 0, 0, 0, 0, 0, 0))
+  })
+  await scene.settled(first)
+  expect(await scene.settled(Promise.all(calls))).toEqual(ends)
+  expect((await scene.settled(map.get('z')))?.value).toBe(value)
+  expect(await scene.settled(endOf(map.delete('z')))).toBe('ok')
+})
 
 test('closing ends the sets that were sent together with unknown outcomes', async () => {
   await begin()

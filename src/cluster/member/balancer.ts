@@ -3,6 +3,7 @@
  * it, and reports to the leader of the meta group, which allows one such move at a time.
  */
 
+import type { ShardId } from '../../base/identity.ts'
 import { pointOf } from '../../base/key-interval.ts'
 import type { Millis } from '../../base/time.ts'
 import { type Advice, adviceOnLoad, adviceOnSize, type Obstacle } from '../../sharding/balance.ts'
@@ -93,7 +94,9 @@ export class Balancer {
     if (now - watched.periodFrom < limits.periodMs) return
     const calls = replica.traffic.take()
     const rate = (1000 * calls.count) / (now - watched.periodFrom)
-    const isSteady = version === watched.version && ranges.moves.length === 0
+    const isSteady =
+      version === watched.version &&
+      !ranges.moves.some((move) => [move.source, move.shard].includes(replica.shard as ShardId))
     const borders = ranges.shards.filter(({ isAutomatic }) => isAutomatic === true).length
     const isBusy = isSteady && rate >= limits.busyRate * (1 + borders) && this.#ports.hasOthers()
     const before = watched.busy

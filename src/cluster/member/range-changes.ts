@@ -68,6 +68,8 @@ const NOBODY = { reply: (): void => undefined }
 export class RangeChanges {
   readonly #ports: RangeChangesPorts
   readonly #balancer: Balancer | undefined
+  /** On the leader of the meta group: the moves that have not fitted for long. They do not hold up balancing. */
+  #unfit: readonly number[] = []
   /** The term and the last taken move of each shard, when `hasNextStep` last saw it. */
   readonly #seen = new WeakMap<ShardReplica, { readonly term: number; readonly taken: number }>()
 
@@ -144,6 +146,8 @@ export class RangeChanges {
   /** Handles the report of a shard's leader. */
   reported(report: RangeReport, { meta, shardMap }: Leading): void {
     if (report.type === 'unfit') {
+      const numbers = shardMap.ranges?.moves.flatMap(({ number, isAutomatic }) => (isAutomatic === true ? [] : number))
+      this.#unfit = numbers?.filter((number) => number === report.move || this.#unfit.includes(number)) ?? []
       this.#giveUp(report.move, { meta, shardMap })
       return
     }
@@ -158,8 +162,8 @@ export class RangeChanges {
   }
 
   /**
-   * Cancels a move that does not fit, if the cluster has begun it. Cancelling a move also cancels all older ones, but the
-   * cluster begins a move only when there is no other.
+   * Cancels a move that does not fit, if the cluster has begun it. Cancelling a move also cancels all older ones, so
+   * a move behind an operator's waits.
    */
   #giveUp(number: number, { meta, shardMap }: Leading): void {
     const oldest = shardMap.ranges?.moves[0]
@@ -180,7 +184,8 @@ export class RangeChanges {
     if (report.type === 'taken') return withTaken(shardMap, report.move)
     if (report.type === 'kept') return withoutMove(shardMap, report.move)
     const { shards, moves } = shardMap.ranges ?? NO_RANGES
-    if (moves.length > 0 || this.#ports.groups.pace.rules.isPaused) return undefined
+    if (moves.some(({ number }) => !this.#unfit.includes(number)) || this.#ports.groups.pace.rules.isPaused)
+      return undefined
     if (report.type === 'idle') return this.#balancer?.noteIdle(report, shardMap)
     const point = { map: report.map, key: report.key }
     const owner = shards[indexOfPoint(shards, point)]

@@ -136,6 +136,20 @@ test('a split by an operator waits for memory as long as it takes', { tags: 'lon
   expect(outcomes()).toMatchObject(['no-memory', { keys: KEYS.length }])
 })
 
+test('a split by an operator that never fits does not keep the cluster from splitting another shard', {
+  tags: 'long',
+}, async () => {
+  const scene = await begin(undefined, { ...BALANCE_LIMITS, largeBytes: 2_500_000 })
+  const { memory, cluster, maps, nodes, done, intervalsOf, split, ranges } = scene
+  while (!(await split())) await cluster.run(500)
+  memory.isFullNow = () => (intervalsOf(3)?.bytes ?? 0) > 0
+  await done(nodes.change({ type: 'split', map: MAP, key: 'x1' }, {}))
+  await cluster.run(45_000)
+  for (let at = 0; at < 30; at++) await done(maps.set(MAP, `a${at}`, VALUE, {}))
+  await cluster.run(20_000)
+  expect([ranges()?.shards.length, ranges()?.moves.length]).toEqual([3, 1])
+})
+
 /** Splits while the nodes use so many bytes besides the copy. Returns whether they were ever full. */
 async function splitBeside(usedBytes: number) {
   const scene = await begin(LIMIT_BYTES)

@@ -201,6 +201,18 @@ describe('a watch of a map whose shards split and merge', () => {
     expect(await resume()).toMatchObject({ error: undefined, seen: [{ key: 'n' }] })
   })
 
+  test('a cursor that lags in a quiet shard repeats and skips nothing: at worst, the watch ends with COMPACTED', {
+    tags: 'long',
+  }, async () => {
+    const { write, move, flood, resume } = await begin('x')
+    await move('split', 'm')
+    for (const key of ['o', 'z', 'a']) await write(key)
+    expect(await resume()).toMatchObject({ error: undefined, seen: [{ key: 'n' }] })
+    await flood('z')
+    await write('a')
+    expect(await resume()).toMatchObject({ error: { code: 'COMPACTED' } })
+  })
+
   test('it joins its parts after merges under load, and gets each change once and in the order of its key', {
     tags: 'long',
   }, async () => {
