@@ -82,7 +82,8 @@ test.each([online, flags])(
       await expect(Promise.race([second, Promise.resolve('waits')])).resolves.not.toBe('waits')
       scene.cluster.resume(node)
       await scene.pass(3000)
-      if (await scene.settled(first)) expect((await scene.settled(map.get('a')))?.value).toBe(2)
+      const [isConfirmed, found] = await scene.settled(Promise.all([first, map.get('a')]))
+      expect(isConfirmed && found?.value !== 2).toBe(false)
     }
   },
 )

@@ -71,9 +71,9 @@ interface AnyHandle {
 }
 
 interface AnyDraft {
-  set?(value: number): void
-  add?(value: number): void
-  enable?(): void
+  readonly set?: (value: number) => void
+  readonly add?: (value: number) => void
+  readonly enable?: () => void
 }
 
 export function isEventual(kind: Kind): boolean {

@@ -98,7 +98,10 @@ async function burst({ troupe, context: { random, sleep }, log, name }: Step): P
     const found = read.value.values
     log.events.push({ type: 'burst', kind: map.kind, key, values, found })
     const isRight = values.at(-1) === undefined ? found.length === 0 : found.includes(values.at(-1))
-    if (!isRight) log.broken.push(`${key} in a map of the kind ${map.kind} is [${found}] after the writes [${values}]`)
+    if (!isRight)
+      log.broken.push(
+        `${key} in a map of the kind ${map.kind} is [${found.join()}] after the writes [${values.join()}]`,
+      )
   }
   await Promise.all(maps.map(check))
 }

@@ -89,10 +89,10 @@ function ignoreConflict(error: unknown): undefined {
 async function burst(actor: Actor): Promise<unknown> {
   const [map, key] = [mapOf(actor, pick(actor, VALUE_KINDS)), actor.pick(...KEYS)]
   const values = [0, 1, 2].map(() => (actor.random.below(3) === 0 ? undefined : markOf(actor.random.next())))
-  actor.note(`${map.kind}: write ${key} = [${values}] without waiting`)
+  actor.note(`${map.kind}: write ${key} = [${values.join()}] without waiting`)
   await Promise.all(values.map((value) => map.write(key, value, CALL)))
   const found = (await map.read(key, CALL)).values
-  if (found[0] !== values.at(-1)) actor.broken(`${key} is [${found}] after the writes [${values}]`)
+  if (found[0] !== values.at(-1)) actor.broken(`${key} is [${found.join()}] after the writes [${values.join()}]`)
   return found
 }
 
@@ -104,7 +104,7 @@ async function clear(actor: Actor): Promise<unknown> {
   actor.note(`${kind}: write ${KEYS[0]}, clear, and write ${KEYS[1]} without waiting`)
   const [, count] = await Promise.all([map.write(KEYS[0], 1, CALL), clearing.clear(CALL), map.write(KEYS[1], 2, CALL)])
   const keys = await map.keys(CALL)
-  if (keys.join() !== KEYS[1]) actor.broken(`[${keys}] are left of a map that was cleared between two writes`)
+  if (keys.join() !== KEYS[1]) actor.broken(`[${keys.join()}] are left of a map that was cleared between two writes`)
   return count
 }
 
@@ -118,7 +118,7 @@ async function unread(actor: Actor): Promise<unknown> {
   if (isChanged) await map.write(key, 2, CALL)
   await map.write(key, undefined, { ...CALL, context }).catch(ignoreConflict)
   const { values } = await map.read(key, CALL)
-  if (values.length > 0 !== isChanged) actor.broken(`${key} is [${values}] after a deletion with a context`)
+  if (values.length > 0 !== isChanged) actor.broken(`${key} is [${values.join()}] after a deletion with a context`)
   return values
 }
 
