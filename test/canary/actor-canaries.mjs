@@ -135,7 +135,7 @@ export const ACTOR_CANARIES = [
   {
     name: 'go on without a child whose restart has failed',
     file: 'actor/supervisor/supervisor.js',
-    find: 'next.isRestarting = true;',
+    find: 'this.#tryAfter(this.#rules.backOff(++failed.child.failures), failed.child);',
     replace: 'return true;',
     suite: OTP,
   },

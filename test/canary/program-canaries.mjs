@@ -30,8 +30,8 @@ export const PROGRAM_CANARIES = [
   {
     name: 'never confirm the messages of another program',
     file: 'driver/native/peer/peer.js',
-    find: 'this.#received < CONFIRMED_BYTES',
-    replace: 'true',
+    find: 'this.#received - this.#told >= CONFIRMED_BYTES',
+    replace: 'false',
     suite: 'test/conformance/native-timed.test.ts',
   },
   {

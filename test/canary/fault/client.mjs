@@ -65,8 +65,8 @@ export const FAULTS = [
   {
     name: 'call everything late before what has come is read',
     file: 'driver/native/route/deadlines.js',
-    find: '#fire = () => this.#readFirst();',
-    replace: '#fire = () => this.#expire();',
+    find: 'atDeadline(this.#ports, at,',
+    replace: 'this.#ports.scheduler.at(at,',
     suite: 'test/unit/driver/native/route/deadlines.test.ts',
   },
   {

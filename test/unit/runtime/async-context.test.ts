@@ -39,7 +39,7 @@ const ownWorker =
 
 const PLACES: Readonly<Record<string, Place>> = {
   async actor(troupe, see) {
-    const actor = await troupe.spawn(defineActor('a', { ...idle, handlers: { run: (_, user) => see(user) } }))
+    const actor = await troupe.spawn(defineActor('a', { ...idle, handlers: { run: (_, user: string) => see(user) } }))
     return (user) => actor.call.run(user)
   },
   async 'actor that calls enterWith'(troupe, see) {
