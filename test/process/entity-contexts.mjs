@@ -9,7 +9,8 @@ const see = (/** @type {string} */ what) => void seen.push(`${what}: ${user.getS
 const [rung, logged, hanging] = [deferred(), deferred(), deferred()]
 
 function deferred() {
-  let resolve = (/** @type {unknown} */ _value = undefined) => {}
+  /** @type {(value?: unknown) => void} */
+  let resolve = () => {}
   const promise = new Promise((done) => {
     resolve = done
   })

@@ -51,7 +51,7 @@ test('timers whose names, options or inputs are computed still compile, and so d
         self.setTimer(timer === '' ? 'remind' : 'plan', { delay: 1, input: [1, 'more'] })
       },
       add: (self: Self, by: number) => self.state.n + by,
-      note: (_: Self, _note: { kind: 'a'; tags: string[]; at: Date; by: Map<string, number> }) => {},
+      note: (_self: Self, _note: { kind: 'a'; tags: string[]; at: Date; by: Map<string, number> }) => {},
       remind: () => {},
     },
   })
