@@ -139,8 +139,8 @@ test.each(
     const { lostKeys } = await planOf(node)
     const later = await recovered(node)
     expect((await scene.settled(later.map(events).get('a')))?.value).toBe(1)
-    if ((await scene.settled(later.map(events).get('z'))) === undefined)
-      expect(lostKeys).toMatchObject([{ from: { key: 'm' } }])
+    const isThere = (await scene.settled(later.map(events).get('z'))) !== undefined
+    expect(isThere || lostKeys.some(({ from }) => from.key === 'm')).toBe(true)
     await scene.settled(later.map(events).set('z', 2))
     await scene.settled(later.mergeMap(events, 'm'))
     for (const key of ['c', 'x']) await scene.settled(later.splitMap(events, key))

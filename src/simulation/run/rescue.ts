@@ -25,7 +25,7 @@ import { runAlone } from './restoration.ts'
 const hashed = defineMap<string>('hashed')
 const ranged = defineMap<string>('ranged', { sharding: 'range' })
 const flags = defineMap<number>('flags', { consensus: 'paxos' })
-const KEYS: readonly string[] = [...'abcdefghijkl']
+const KEYS: readonly string[] = 'abcdefghijkl'.split('')
 /** Makes the keys so large that a new node needs some seconds to copy them. */
 const VALUE: string = 'x'.repeat(8000)
 const START_MS: Millis = 3000
