@@ -156,7 +156,7 @@ export class Tables implements LeaderView {
 
   /** Begins to serve after the restoration of a backup; see the tables' own functions. */
   reopen(time: LeaderMicros, { level, gap }: { readonly level: Level; readonly gap: number }): void {
-    this.topics.reopen(time, gap)
+    this.topics.reopen(time, gap, level)
     this.schedules.reopen(time, level)
   }
 

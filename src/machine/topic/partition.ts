@@ -3,6 +3,7 @@
 import type { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import type { HeapEntry } from '../../base/heap.ts'
 import type { LeaderMicros } from '../../command/batch.ts'
+import { type Level, LOSSLESS_LEVEL } from '../../command/level.ts'
 import type { TopicRules } from '../../command/rules.ts'
 import type { TopicView } from '../table/leader-view.ts'
 import { RecordCompaction } from './record-compaction.ts'
@@ -10,6 +11,7 @@ import { RecordLog } from './record-log.ts'
 
 const SHORTEST_GRACE = 10_000
 const LONGEST_GRACE = 60_000_000
+const MOST_GAPS = 16
 
 /** How late old records are dropped at most, so that a log does not wake its leader for each record. */
 export function graceOf(keep: number): number {
@@ -28,6 +30,8 @@ export class Partition {
   due: HeapEntry<Partition> | undefined
   /** Where and when the partition began. Undefined if an entry of level 1 or 2 began the partition, at offset 0. */
   origin: Origin | undefined
+  /** The latest ranges of offsets that restorations have left out. */
+  #gaps: readonly (readonly [from: number, until: number])[] = []
   #settings: TopicRules
   #compaction: RecordCompaction | undefined
 
@@ -84,8 +88,18 @@ export class Partition {
    */
   droppedFrom(offset: number): ReturnType<TopicView['dropped']> {
     const next = this.log.first
-    const count = next - Math.max(offset, this.origin?.offset ?? 0)
-    return count <= 0 || this.#settings.compact ? undefined : { count, next }
+    if (offset >= next || this.#settings.compact) return undefined
+    const start = Math.max(offset, this.origin?.offset ?? 0)
+    let count = next - start
+    for (const [from, until] of this.#gaps) count -= Math.max(0, Math.min(until, next) - Math.max(from, start))
+    return count <= 0 ? undefined : { count, next }
+  }
+
+  /** Leaves out this many offsets before the next record. */
+  skip(offsets: number, level: Level): void {
+    const { next } = this.log
+    if (level >= LOSSLESS_LEVEL) this.#gaps = [...this.#gaps, [next, next + offsets] as const].slice(-MOST_GAPS)
+    this.log.skip(offsets)
   }
 
   dropBefore(offset: number): void {
@@ -97,12 +111,14 @@ export class Partition {
     writer.u53(this.log.next)
     writer.u53(this.log.lastTime)
     this.#compaction?.encode(writer)
+    for (const offset of this.#gaps.flat()) writer.u53(offset)
   }
 
   /** Loads the values that `encodeHead` wrote, before the chunks of the log. */
   loadHead(reader: ByteReader): void {
     this.log.begin(reader.u53(), reader.u53())
     this.#compaction?.load(reader)
+    while (reader.remaining > 0) this.#gaps = [...this.#gaps, [reader.u53(), reader.u53()]]
   }
 
   load(chunk: ByteReader): void {

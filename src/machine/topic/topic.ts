@@ -191,11 +191,11 @@ export class TopicTable implements Table, TopicView {
    *
    * @param gap more than the number of records that a partition can have got since the backup
    */
-  reopen(time: LeaderMicros, gap: number): void {
+  reopen(time: LeaderMicros, gap: number, level: Level): void {
     this.#beginning += gap
     for (const topic of this.#topics.values()) {
       if (topic.used > 0) topic.used = time
-      for (const { log } of topic.partitions?.values() ?? []) log.skip(gap)
+      for (const partition of topic.partitions?.values() ?? []) partition.skip(gap, level)
     }
     this.#groups.reopen(time)
   }
