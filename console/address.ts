@@ -59,8 +59,8 @@ function read(): Address {
 
 function isText(query: string): boolean {
   try {
-    for (const [bytes] of query.matchAll(/(?:%[0-9a-f]{2})+/gi)) decodeURIComponent(bytes)
-    return true
+    // Use the result of the decoding, or the minifier would remove the call.
+    return [...query.matchAll(/(?:%[0-9a-f]{2})+/gi)].every(([bytes]) => decodeURIComponent(bytes) !== '')
   } catch {
     return false
   }

@@ -5,9 +5,9 @@
  *   npm run sim -- --workload queue --seed 7 --trace     one seed, with a line for each event
  *
  * The workloads are map, queue, lifetime, topic, lock, share, schedule, transaction, deletion, watch, drain, mixed,
- * entity, deploy, eventual, range, tenant, maps, transfer, backup, space, register (like map, with Paxos registers), differing (a program of
- * `npm run differ`) and emptied (on one node, unless --nodes says otherwise). Without --workload, every second seed is one
- * of differing, and the others take the other workloads in turn.
+ * entity, deploy, eventual, range, tenant, maps, transfer, backup, space, removal, register (like map, with Paxos
+ * registers), differing (a program of `npm run differ`) and emptied (on one node, unless --nodes says otherwise). Without
+ * --workload, every second seed is one of differing, and the others take the other workloads in turn.
  *
  * More options: --from N (first seed), --nodes N, --shards N, --clients N, --seconds N, --faults a,b, --history FILE
  * (writes what the clients saw), --small (small limits, so that shards refuse some calls), --first-failure (stops at

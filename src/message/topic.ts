@@ -214,7 +214,7 @@ export interface TopicSubscribeOptions {
   /**
    * Called when the retention has deleted records that this subscription had not read. If this function throws or
    * rejects, the loop ends with that error before its next batch. Without it, a warning reports such records. Compacted
-   * topics and the drivers of other engines report none.
+   * topics report none, and other engines only as far as they can tell.
    */
   readonly onSkipped?: (skipped: SkippedRecords) => unknown
 }

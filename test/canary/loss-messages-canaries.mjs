@@ -31,4 +31,12 @@ export const LOSS_MESSAGES_CANARIES = [
     replace: 'void 0',
     ...REMOVAL,
   },
+  {
+    name: 'unnoticed: let a replaced message keep its place in the memory driver',
+    file: 'driver/memory/queue-state.js',
+    find: 'next.place = this.#parts.nextNumber();',
+    replace: '',
+    differ: true,
+    seeds: 70,
+  },
 ]

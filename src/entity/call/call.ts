@@ -2,6 +2,7 @@
 
 import type { ValueCodec } from '../../base/codec.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
+import { UNKNOWABLE_OPERATION } from '../../base/known-outcome.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type WallMillis } from '../../base/time.ts'
 import type { CallOptions } from '../../driver/contract.ts'
 import type { TraceScope } from '../../telemetry/trace/scope.ts'
@@ -273,7 +274,7 @@ export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall, St
     return new TroupeError(
       'OUTCOME_UNKNOWN',
       `${this.name} may have carried out '${this.#title}', but its answer did not come in time: read the entity to see`,
-      { cause },
+      { cause, details: { operationId: UNKNOWABLE_OPERATION } },
     )
   }
 

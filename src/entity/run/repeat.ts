@@ -2,6 +2,7 @@
 
 import { TroupeError } from '../../base/error.ts'
 import { hashBytes } from '../../base/hash.ts'
+import { UNKNOWABLE_OPERATION } from '../../base/known-outcome.ts'
 import type { Millis } from '../../base/time.ts'
 import type { StoredCall } from '../state/record.ts'
 import type { Reply } from './reply.ts'
@@ -112,5 +113,6 @@ function lostReply(was: string): TroupeError {
   return new TroupeError(
     'OUTCOME_UNKNOWN',
     `the call ${was} carried out, but its reply is lost: read the entity to see its effect`,
+    { details: { operationId: UNKNOWABLE_OPERATION } },
   )
 }

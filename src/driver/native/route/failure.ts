@@ -2,6 +2,7 @@
 
 import { ByteReader } from '../../../base/bytes.ts'
 import { ERROR_CODES, type ErrorCode, isTroupeError, TroupeError } from '../../../base/error.ts'
+import { UNKNOWABLE_OPERATION } from '../../../base/known-outcome.ts'
 import { isRanged } from '../../../base/ranged-name.ts'
 import { closed } from '../../refused.ts'
 import { type Operation, RANGES_READY } from './operation.ts'
@@ -86,7 +87,7 @@ export function unknownOutcome(
   const { id, shard } = operation.batch ?? operation
   const advice = isSentOnce ? 'read the key to find out' : remedy
   return new TroupeError('OUTCOME_UNKNOWN', `${why}: the write may have happened, or may still happen; ${advice}`, {
-    details: isSentOnce ? {} : { operationId: id, shard },
+    details: isSentOnce ? { operationId: UNKNOWABLE_OPERATION } : { operationId: id, shard },
     cause,
   })
 }

@@ -1,5 +1,6 @@
 /** Generators for all calls on a queue. */
 
+import type { Sent } from '../../../driver/contract.ts'
 import type { DeadLetterOptions } from '../../../message/dead-letters.ts'
 import type { BatchWorkOptions, WorkOptions } from '../../../message/handler.ts'
 import type { InspectedQueueMessage, MessageName } from '../../../message/inspected-message.ts'
@@ -58,7 +59,11 @@ export const QUEUE_CALLS: CallsOf<TroupeQueue<unknown>> = {
   },
   sendAll: async (actor) => {
     const queue = queueOf(actor)
-    const all = await actor.call(queue, 'sendAll', [contentOf(actor), contentOf(actor)], actor.options(SEND))
+    const values = [contentOf(actor), contentOf(actor)]
+    const options = actor.options(SEND)
+    // `sendAll` refuses a deduplication id, so most of these calls become single ones.
+    const isBurst = options.deduplicate !== undefined && actor.random.below(8) > 0
+    const all = await (isBurst ? sendBurst(actor, queue) : actor.call(queue, 'sendAll', values, options))
     return all.map((one) => sent(actor, queue, one))
   },
   sendFlow: async (actor) => {
@@ -154,6 +159,19 @@ export const QUEUE_CALLS: CallsOf<TroupeQueue<unknown>> = {
   },
 }
 
+/** Sends duplicates of one key, with other messages of the key between them. */
+async function sendBurst(actor: Actor, queue: TroupeQueue<unknown>): Promise<Sent[]> {
+  const plain = { ...actor.patience, key: keyOf(actor) }
+  const deduplicate = { id: 'burst', mode: actor.pick('drop', 'replace', 'debounce', 'requeue') } as const
+  const all: Sent[] = []
+  for (const options of [{ ...plain, deduplicate }, plain, { ...plain, deduplicate }, plain]) {
+    // Remove the marks, because an error of this call says nothing about the earlier ones.
+    actor.marks.length = 0
+    all.push(await actor.call(queue, 'send', contentOf(actor), options))
+  }
+  return all
+}
+
 function failed(actor: Actor): NonNullable<WorkOptions['onFailure']> {
   // Compare only the codes of errors, because drivers have different texts for them.
   return ({ name, code, message }, { attempt }) => {
@@ -166,11 +184,7 @@ function queueOf(actor: Actor): TroupeQueue<unknown> {
   return actor.troupe.queue(queueFor(actor))
 }
 
-function sent<Sent extends { readonly id: string }>(
-  actor: Actor,
-  queue: { readonly name: string },
-  message: Sent,
-): Sent {
+function sent(actor: Actor, queue: { readonly name: string }, message: Sent): Sent {
   actor.remember(actor.memories.messages, { queue: queue.name, id: message.id })
   return message
 }
