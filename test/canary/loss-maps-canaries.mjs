@@ -14,7 +14,7 @@ export const LOSS_MAPS_CANARIES = [
     file: 'driver/native/route/waves.js',
     find: 'if (wave === undefined) {',
     replace: 'if (true) {',
-    ...simulated('pause'),
+    suite: 'test/simulation/map-order.test.ts',
   },
   {
     name: 'maps: list no registers at a node that has not heard of the acceptors',
