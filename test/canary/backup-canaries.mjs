@@ -34,7 +34,7 @@ export const BACKUP_CANARIES = [
   {
     name: 'give out the offsets of a topic again after a backup was restored',
     file: 'machine/topic/topic.js',
-    find: 'log.skip(gap);',
+    find: 'partition.skip(gap, level);',
     replace: '{}',
     suite,
   },

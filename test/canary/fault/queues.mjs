@@ -54,7 +54,7 @@ export const FAULTS = [
   {
     name: 'leave a dead letter in its queue when it is moved',
     file: 'machine/queue/dead-letter.js',
-    find: 'state.forget(slot);',
+    find: 'state.forget(slot, time);',
     replace: ';',
     suite: 'test/conformance/native-timed.test.ts',
   },
@@ -306,7 +306,7 @@ export const FAULTS = [
   {
     name: 'say that a request whose handler failed has changed nothing',
     file: 'message/queue-handle.js',
-    find: "isTroupeError(error, 'DEAD_LETTER')",
+    find: "isTroupeError(error, 'DEAD_LETTER', 'NOT_FOUND')",
     replace: 'false',
     suite: 'test/unit/message/flow.test.ts',
   },
