@@ -52,9 +52,10 @@ export class KafkaTopicAdmin implements TopicAdmin {
       const { topics } = await this.#cluster.describe(undefined, signal)
       const found = topics.filter(isReadable)
       const names = found.map(({ name }) => name)
-      const asked = { kind: 'topic', names, settings: RULE_SETTINGS } as const
+      const asked = { kind: 'topic', names, settings: RULE_SETTINGS, skipsUnknown: true } as const
       const settings = names.length === 0 ? undefined : await this.#cluster.ask('any', readSettings(asked), signal)
       return found
+        .filter(({ name }) => settings?.has(name) === true)
         .map(({ name, partitions }) => ({
           name: ownTopic(name),
           rules: rulesOf(partitions.length, settings?.get(name) ?? new Map()),

@@ -123,11 +123,15 @@ export function deleteTopic(name: string): Call<void> {
   }
 }
 
+const UNKNOWN_TOPIC = 3
+
 /** Names topics or brokers whose settings are wanted, and the wanted settings. */
 export interface SettingsOf {
   readonly kind: 'topic' | 'broker'
   readonly names: readonly string[]
   readonly settings: readonly string[]
+  /** Whether the answer leaves out topics that were deleted meanwhile, instead of being refused. */
+  readonly skipsUnknown?: boolean
 }
 
 /** Returns the settings by the name of their topic or broker. */
@@ -135,6 +139,7 @@ export function readSettings({
   kind,
   names,
   settings,
+  skipsUnknown = false,
 }: SettingsOf): Call<ReadonlyMap<string, ReadonlyMap<string, string>>> {
   return {
     name: 'DescribeConfigs',
@@ -150,7 +155,9 @@ export function readSettings({
     read(from) {
       from.throttle()
       const found = from.list(() => {
-        accept(from.int16(), from.text())
+        const [code, said] = [from.int16(), from.text()]
+        const isSkipped = skipsUnknown && code === UNKNOWN_TOPIC
+        if (!isSkipped) accept(code, said)
         from.int8()
         const name = from.text()
         const values = from.list(() => {
@@ -161,9 +168,9 @@ export function readSettings({
           from.list(() => [from.text(), from.text(), from.int8()])
           return setting
         })
-        return [name, new Map(values)] as const
+        return isSkipped ? [] : [[name, new Map(values)] as const]
       })
-      return new Map(found)
+      return new Map(found.flat())
     },
   }
 }
