@@ -60,16 +60,16 @@ interface Denial {
   readonly allow: () => unknown
 }
 
-/** Checks that each loop reports the denial, and afterwards gets what was written meanwhile. */
-export async function expectToOutlast({ loops: names, denied, other, deny, allow }: Denial): Promise<void> {
+/** Returns the loops that have reported the denial, and have then got what was written meanwhile. */
+export async function outlasting({ loops: names, denied, other, deny, allow }: Denial): Promise<readonly string[]> {
   const said: string[] = []
   const listen = ({ message }: Error): void => void said.push(message)
   process.on('warning', listen)
   onTestFinished(() => void process.off('warning', listen))
   await using troupe = (await open({ driver: denied })) as Troupe
   await using writer = (await open({ driver: other })) as Troupe
-  const loops = names.map((name) => ({ ...LOOPS[name], seen: new Set<unknown>() }))
-  const ended = Promise.all(loops.map(({ run, seen }) => run(troupe, (value) => seen.add(value))))
+  const loops = names.map((name) => ({ ...LOOPS[name], name, seen: new Set<unknown>() }))
+  const ended = Promise.all(loops.map((loop) => loop.run(troupe, (value) => loop.seen.add(value))))
   const wait = (isDone: () => boolean | Promise<boolean>): Promise<unknown> => Promise.race([ended, until(isDone)])
   const writeAll = (value: string): Promise<unknown> => Promise.all(loops.map(({ write }) => write(writer, value)))
   await writeAll('before')
@@ -84,14 +84,16 @@ export async function expectToOutlast({ loops: names, denied, other, deny, allow
   await allow()
   await wait(() => loops.every(({ seen }) => seen.has('meanwhile')))
   await wait(async () => (await troupe.health()).isWritable)
+  return loops.flatMap(({ name, seen }) => (seen.has('meanwhile') ? name : []))
 }
 
 function sharing(loops: readonly Loop[], says: string): number {
   return loops.filter((loop) => loop.says === says).length
 }
 
-/** Checks that the health names an engine that is away. */
-export async function expectAway(troupe: Pick<Troupe, 'health'>): Promise<void> {
-  const reasons = [expect.stringMatching(/^(UNREACHABLE|TIMEOUT): /)]
-  expect(await troupe.health({ timeout: 100 })).toEqual({ isReady: true, isWritable: false, reasons })
+/** The health of a program whose engine is away. */
+export const AWAY: object = {
+  isReady: true,
+  isWritable: false,
+  reasons: [expect.stringMatching(/^(UNREACHABLE|TIMEOUT): /)],
 }

@@ -16,7 +16,7 @@ import type { Fields } from '../../src/driver/etcd/protobuf.ts'
 import { open } from '../../src/platform/open.ts'
 import { endAll, until } from '../process/os-process.ts'
 import { conform } from './conform.ts'
-import { expectToOutlast } from './denial.ts'
+import { outlasting } from './denial.ts'
 import { EtcdServer, hasEtcd } from './etcd-server.ts'
 import { WeakLine } from './weak-line.ts'
 
@@ -227,7 +227,7 @@ describe.skipIf(!hasEtcd)('failures of etcd (these tests are skipped without etc
     for (const words of [...steps, 'auth enable']) server.control(...words.split(' '))
     const line = await WeakLine.to(server.address)
     ends.push(() => line.close())
-    await expectToOutlast({
+    const survivors = await outlasting({
       loops: ['watch'],
       denied: etcd(line.address, { username: 'app', password: 'secret' }),
       other: etcd(server.address, { username: 'root', password: 'secret' }),
@@ -238,6 +238,7 @@ describe.skipIf(!hasEtcd)('failures of etcd (these tests are skipped without etc
       },
       allow: () => root('user grant-role app root'),
     })
+    expect(survivors).toEqual(['watch'])
   })
 
   test('`open` rejects if nobody answers at the address of etcd, and if another program answers there', async () => {

@@ -103,7 +103,11 @@ export class KafkaServer extends EngineServer {
 
   async administer<Result>(use: (admin: Admin) => Promise<Result>): Promise<Result> {
     const admin = new Kafka({ brokers: [this.address], logLevel: logLevel.NOTHING }).admin()
-    return use(admin).finally(() => admin.disconnect())
+    try {
+      return await use(admin)
+    } finally {
+      await admin.disconnect()
+    }
   }
 
   /** Creates a topic with settings that the driver does not choose. */

@@ -12,7 +12,7 @@ import { defineTopic, type TopicDefinition } from '../../src/message/topic.ts'
 import { open } from '../../src/platform/open.ts'
 import { endAll, until } from '../process/os-process.ts'
 import { conform } from './conform.ts'
-import { expectToOutlast } from './denial.ts'
+import { outlasting } from './denial.ts'
 import { denialsOf, hasKafka, KafkaServer, PASSWORD } from './kafka-server.ts'
 import { outputOfPage } from './page.ts'
 
@@ -217,13 +217,14 @@ describe.skipIf(!hasKafka)('the Kafka driver (these tests are skipped without Ka
   test('a worker, a subscription and a group in Kafka outlast a denial, and report it', async () => {
     const names = ['queue.denied', 'denied-events', 'g@denied-events']
     const options = { minInSyncReplicas: 1, queues: { partitions: 1 }, sessionTimeout: 1000 }
-    await expectToOutlast({
+    const survivors = await outlasting({
       loops: ['worker', 'subscription', 'group'],
       denied: kafka({ ...options, brokers: server.lockedAddress, login: { username: 'ann', password: PASSWORD } }),
       other: kafka({ ...options, brokers: server.address }),
       deny: () => server.administer((admin) => admin.createAcls({ acl: denialsOf(names) })),
       allow: () => server.administer((admin) => admin.deleteAcls({ filters: denialsOf(names) })),
     })
+    expect(survivors).toEqual(['worker', 'subscription', 'group'])
   })
 
   test('publishers also use partitions that are added to a Kafka topic later, and lose no record', async () => {

@@ -9,7 +9,7 @@ import { defineQueue } from '../../src/message/queue.ts'
 import { defineTopic } from '../../src/message/topic.ts'
 import { open } from '../../src/platform/open.ts'
 import { endAll, until } from '../process/os-process.ts'
-import { expectAway, expectToOutlast } from './denial.ts'
+import { AWAY, outlasting } from './denial.ts'
 import { hasNats, hasNatsVersion, NatsServer, type NatsServerOptions } from './nats-server.ts'
 import { WeakLine } from './weak-line.ts'
 
@@ -177,13 +177,14 @@ describe.skipIf(!hasNats)('failures of NATS (these tests are skipped without nat
     const [all, none] = ['{ publish: ">", subscribe: ">" }', '{ publish: "none", subscribe: "none" }']
     const users = `{ user: other, password: secret }, { user: app, password: secret, permissions: ${all} }`
     const server = await start({ lines: [`authorization { users: [${users}] }`] })
-    await expectToOutlast({
+    const survivors = await outlasting({
       loops: ['worker', 'subscription', 'group'],
       denied: nats(server.address, { durability: 'os', username: 'app', password: 'secret' }),
       other: nats(server.address, { durability: 'os', username: 'other', password: 'secret' }),
       deny: () => server.change(all, none),
       allow: () => server.change(none, all),
     })
+    expect(survivors).toEqual(['worker', 'subscription', 'group'])
   })
 
   test.each([{ max_msgs: 10 }, { max_bytes: 2000 }, { max_msgs_per_subject: 10 }])(
@@ -223,7 +224,7 @@ describe.skipIf(!hasNats)('failures of NATS (these tests are skipped without nat
     await until(async () => (await troupe.queue(jobs).stats()).leased === 0 && done.length > values.length)
     expect(done).toEqual(['ours', ...values])
     await server.kill()
-    await expectAway(troupe)
+    expect(await troupe.health({ timeout: 100 })).toEqual(AWAY)
   })
 
   test('a worker leaves a server of NATS that is cut off from its cluster', async () => {

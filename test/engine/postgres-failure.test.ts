@@ -11,7 +11,7 @@ import { defineQueue } from '../../src/message/queue.ts'
 import { open } from '../../src/platform/open.ts'
 import { endAll, OsProcess, root, until } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
-import { expectAway, expectToOutlast } from './denial.ts'
+import { AWAY, outlasting } from './denial.ts'
 import { WeakLine } from './weak-line.ts'
 
 const notes = defineMap<string>('notes')
@@ -70,20 +70,21 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL in use (skipped w
   test('a worker and a watch in PostgreSQL outlast a denial, and report it', async () => {
     const schema = `test_${tests}`
     await server.run('CREATE ROLE denied LOGIN SUPERUSER')
-    await expectToOutlast({
+    const survivors = await outlasting({
       loops: ['worker', 'watch'],
       denied: postgres(server.address.replace('test@', 'denied@'), { schema }),
       other: postgres(server.address, { schema }),
       deny: () => server.run(`ALTER SCHEMA ${schema} OWNER TO test; ALTER ROLE denied NOSUPERUSER`),
       allow: () => server.run('ALTER ROLE denied SUPERUSER'),
     })
+    expect(survivors).toEqual(['worker', 'watch'])
   })
 
   test('the health says when PostgreSQL is away', async () => {
     const { line, address } = await weakLine()
     const troupe = await connect(address)
     line.close()
-    await expectAway(troupe)
+    expect(await troupe.health({ timeout: 100 })).toEqual(AWAY)
   })
 
   test('when PostgreSQL is killed and restarted, a worker, a watch and a call that waits for a lock continue', async () => {

@@ -8,7 +8,7 @@ import { defineTopic } from '../../src/message/topic.ts'
 import { open } from '../../src/platform/open.ts'
 import { endAll, until } from '../process/os-process.ts'
 import { conform } from './conform.ts'
-import { expectAway, expectToOutlast } from './denial.ts'
+import { AWAY, outlasting } from './denial.ts'
 import { outputOfPage } from './page.ts'
 import { hasRabbitmq, RabbitmqServer } from './rabbitmq-server.ts'
 import { WeakLine } from './weak-line.ts'
@@ -310,7 +310,7 @@ describe.skipIf(!hasRabbitmq)('the rabbitmq driver (these tests are skipped with
     )
     const line = await WeakLine.to(server.address.replace('amqp:', 'http:'))
     ends.push(() => line.close())
-    await expectToOutlast({
+    const survivors = await outlasting({
       loops: ['worker', 'subscription'],
       denied: rabbitmq(line.address.replace('http:', 'amqp:'), { username: 'app', password: 'secret' }),
       other: rabbitmq(server.address),
@@ -321,13 +321,14 @@ describe.skipIf(!hasRabbitmq)('the rabbitmq driver (these tests are skipped with
       },
       allow: () => server.control('eval', `${permit('.*')}.`),
     })
+    expect(survivors).toEqual(['worker', 'subscription'])
   })
 
   test('the health says when RabbitMQ is away', async () => {
     const line = await WeakLine.to(server.address.replace('amqp:', 'http:'))
     const troupe = await connect({}, line.address.replace('http:', 'amqp:'))
     line.close()
-    await expectAway(troupe)
+    expect(await troupe.health({ timeout: 100 })).toEqual(AWAY)
   })
 
   test('a reader that begins at a time gets the new records of other programs, whatever their `timestamp` is', async () => {

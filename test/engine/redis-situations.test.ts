@@ -5,7 +5,7 @@ import { defineQueue } from '../../src/message/queue.ts'
 import { defineTopic } from '../../src/message/topic.ts'
 import { open } from '../../src/platform/open.ts'
 import { endAll, until } from '../process/os-process.ts'
-import { expectAway, expectToOutlast } from './denial.ts'
+import { AWAY, outlasting } from './denial.ts'
 import { hasRedis, RedisServer } from './redis-server.ts'
 import { WeakLine } from './weak-line.ts'
 
@@ -244,13 +244,14 @@ describe.skipIf(!hasRedis)('situations of Redis (these tests are skipped without
 
   test('a worker, a watch, a subscription and a group in Redis outlast a denial, and report it', async () => {
     const server = await start('--user', 'app', 'on', '>secret', '~*', '&*', '+@all')
-    await expectToOutlast({
+    const survivors = await outlasting({
       loops: ['worker', 'watch', 'subscription', 'group'],
       denied: redis(server.address, { username: 'app', password: 'secret' }),
       other: redis(server.address),
       deny: () => server.control('acl', 'setuser', 'app', 'resetkeys'),
       allow: () => server.control('acl', 'setuser', 'app', 'allkeys'),
     })
+    expect(survivors).toEqual(['worker', 'watch', 'subscription', 'group'])
   })
 
   test('the health says when Redis may evict keys, and when it is away', async () => {
@@ -259,7 +260,7 @@ describe.skipIf(!hasRedis)('situations of Redis (these tests are skipped without
     server.control('config', 'set', 'maxmemory-policy', 'allkeys-lru')
     expect((await troupe.health({ timeout: 60_000 })).reasons).toEqual([expect.stringContaining('allkeys-lru')])
     await server.kill()
-    await expectAway(troupe)
+    expect(await troupe.health({ timeout: 100 })).toEqual(AWAY)
   })
 
   test('after Redis has lost the records of a topic, a subscription reads the new ones', async () => {

@@ -4,7 +4,7 @@ import { type SqsOptions, sqs } from '../../src/driver/sqs/sqs.ts'
 import { defineQueue, type QueueOptions } from '../../src/message/queue.ts'
 import { open } from '../../src/platform/open.ts'
 import { until } from '../process/os-process.ts'
-import { expectAway, expectToOutlast } from './denial.ts'
+import { AWAY, outlasting } from './denial.ts'
 import { type Rule, SqsProxy } from './sqs-proxy.ts'
 import { localSqs, SqsServer } from './sqs-server.ts'
 import { WeakLine } from './weak-line.ts'
@@ -268,7 +268,7 @@ test('a queue cannot change its `order` in SQS', async () => {
 test('a worker in SQS outlasts an expired token, reports it, and asks for new credentials', async () => {
   let logins = 0
   const credentials = async () => ({ accessKeyId: `test${logins++}`, secretAccessKey: 'test' })
-  await expectToOutlast({
+  const survivors = await outlasting({
     loops: ['worker'],
     denied: sqs({ ...localSqs(proxy.address), credentials }),
     other: sqs(localSqs(server.address)),
@@ -280,13 +280,14 @@ test('a worker in SQS outlasts an expired token, reports it, and asks for new cr
       proxy.rule = undefined
     },
   })
+  expect(survivors).toEqual(['worker'])
   expect(logins).toBeGreaterThan(0)
 })
 
 test('the health says when SQS is away', async () => {
   const troupe = await connect()
   proxy.close()
-  await expectAway(troupe)
+  expect(await troupe.health({ timeout: 100 })).toEqual(AWAY)
 })
 
 test('`open` rejects if nothing answers at the endpoint of SQS', async () => {

@@ -55,6 +55,6 @@ function headersOf(headers: readonly (readonly [string, string])[], mark: Mark):
   return [...headers.map(([name, value]) => ({ name, value: bytesOfText(value) })), ...MARKS[mark]]
 }
 
-function unmarked({ [MARK]: _, ...headers }: FetchedRecord['headers']): FetchedRecord['headers'] {
-  return headers
+function unmarked(headers: FetchedRecord['headers']): FetchedRecord['headers'] {
+  return Object.fromEntries(Object.entries(headers).filter(([name]) => name !== MARK))
 }
