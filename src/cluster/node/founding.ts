@@ -146,7 +146,7 @@ export class Founding {
     const { founders } = this.#membership
     if (founders.length > 0) {
       const missing = founders.filter(({ node }) => node !== this.#self.node && !this.#hasAgreed(node, founders))
-      return `it has agreed to found one with ${namesOf(founders)}, and waits for ${namesOf(missing)}: start them with their data directories`
+      return `it has agreed to found one with ${namesOf(founders)}, and waits for ${namesOf(missing)}: start them with their data directories. If one is gone for good, empty the directories of all these nodes`
     }
     if (this.#hasLostCharter)
       return 'it has data, but has lost its file `charter`, and waits for a member: start one, or restore the file from a copy'
@@ -156,9 +156,11 @@ export class Founding {
     if (this.#expected === 0) return `it only joins an existing one: ${joins}`
     const witness = this.#witness
     if (witness !== undefined) return `${witness.self.node} has met one, so this node founds no other: ${joins}`
+    const pioneer = this.#pioneer
+    if (pioneer !== undefined) return `${pioneer.self.node} founds it, because its \`founders\` is 1: see its log`
     const unanswered = this.#settings.unanswered?.() ?? []
     if (unanswered.length > 0)
-      return `a member of one may run at ${unanswered.join(', ')}, but does not answer: let it answer, stop it, or remove it from \`join\``
+      return `a member of one may run at ${unanswered.join(', ')}, but is not connected: let it answer, give it the same settings, stop it, or remove it from \`join\``
     const others = this.#founders.map(({ self }) => self)
     if (others.length + 1 < this.#expected)
       return `a new one needs ${this.#expected} nodes, and only ${namesOf([this.#self, ...others])} have met: start the others, and check \`join\``
@@ -171,7 +173,7 @@ export class Founding {
     if (founders.length > 0) return this.#haveAllAgreed(founders) ? this.#agreeTo(founders, true) : { type: 'wait' }
     const attested = [...this.#met.values()].find((other) => other.founded)
     if (attested !== undefined) return this.#agreeTo(attested.founders, true, attested.members)
-    const isUnsure = this.#witness !== undefined || (this.#settings.unanswered?.().length ?? 0) > 0
+    const isUnsure = (this.#witness ?? this.#pioneer) !== undefined || (this.#settings.unanswered?.().length ?? 0) > 0
     const chosen = this.#hasLostCharter || this.#expected === 0 || isUnsure ? undefined : this.#choose()
     return chosen === undefined ? { type: 'wait' } : this.#agreeTo(chosen, chosen.length === 1)
   }
@@ -181,9 +183,19 @@ export class Founding {
     return [...this.#met.values()].find(({ hasMetCluster }) => hasMetCluster)
   }
 
-  /** The peers that may found a cluster. */
+  /** A peer that may found a cluster alone, while this node may not. This node waits for that cluster. */
+  get #pioneer(): Introduction | undefined {
+    return [...this.#met.values()].find(({ expected }) => expected === 1 && !this.#foundsWith(expected))
+  }
+
+  /** The peers that may found a cluster together with this node. */
   get #founders(): readonly Introduction[] {
-    return [...this.#met.values()].filter(({ expected }) => expected > 0)
+    return [...this.#met.values()].filter(({ expected }) => this.#foundsWith(expected))
+  }
+
+  /** Whether this node and a peer that expects so many nodes may both be founders. Otherwise one of them only joins. */
+  #foundsWith(expected: number): boolean {
+    return expected > 0 && this.#expected > 0 && (expected === 1) === (this.#expected === 1)
   }
 
   /** Returns the list of founders to which this node can agree now. */
@@ -283,7 +295,7 @@ export class Founding {
         return `the data directory of ${self.node} is not the one of the member with this name: if the node was replaced, it can join again with an empty directory and another name`
       return undefined
     }
-    if (expected === 0 || this.#expected === 0) return undefined
+    if (!this.#foundsWith(expected)) return undefined
     if (shards !== this.#settings.shards)
       return `${self.node} is set to ${shards} shards, this node to ${this.#settings.shards}; set the same number on all nodes`
     if (founders.length > 0) {

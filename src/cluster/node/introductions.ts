@@ -63,7 +63,7 @@ export class Introductions {
    */
   #own: Introduction
   #isFounded = false
-  /** Whether `join` does not name exactly the founders. */
+  /** Whether any number of nodes may take part in the founding, so that `join` need not name exactly the founders. */
   readonly #isOpen: boolean
   /** The connected peers whose introduction has not arrived yet. */
   readonly #mute = new Set<NodeId>()
@@ -80,7 +80,7 @@ export class Introductions {
     const { node, directory, address, shards, replacesEmptied, join } = settings
     const named = join.filter((other) => other !== address).length + 1
     const nodes = settings.founders ?? named
-    this.#isOpen = nodes > 0 && nodes !== named
+    this.#isOpen = (settings.founders ?? 0) > 0
     const unanswered = this.#isOpen ? () => this.#unanswered() : undefined
     const hasMetCluster = this.charter.hasMetCluster && named > 1
     const expected = { nodes, shards, replacesEmptied, hasMetCluster, unanswered }
@@ -209,9 +209,20 @@ export class Introductions {
     this.#noteForgotten(from, introduction)
     this.#received.set(from, introduction)
     if (verdict.type === 'agreed') this.#agree()
+    else if (this.#isInvitedBy(introduction)) this.#dial(this.#invitations.flatMap(({ founders }) => founders))
     // The peer's latest start must be on disk before its messages are handled.
     if (incarnations === this.charter.incarnations) this.#trust(from)
     else this.remember({ incarnations }, () => this.#trust(from))
+  }
+
+  /** Whether a peer waits for this node to agree to its founders. This node must meet them, also if `join` lacks some. */
+  #isInvitedBy({ founders }: Introduction): boolean {
+    const isFree = this.#isOpen && this.#founding.membership.founders.length === 0
+    return isFree && founders.some(({ node }) => node === this.#settings.node)
+  }
+
+  get #invitations(): readonly Introduction[] {
+    return [...this.#received.values()].filter((other) => this.#isInvitedBy(other))
   }
 
   /** Follows a new list of members, on which the meta group has agreed. */

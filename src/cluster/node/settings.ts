@@ -23,8 +23,8 @@ export interface NodeSettings {
   /** The addresses of all founding members, with or without this node's own; empty for a cluster of one node. */
   readonly join: readonly string[]
   /**
-   * How many nodes found the cluster, this one included; 0 if this node only joins an existing cluster. Default: as many
-   * as `join` names.
+   * How many nodes at least found the cluster, this one included; 0 if this node only joins an existing cluster.
+   * Default: exactly those that `join` names.
    */
   readonly founders?: number | undefined
   readonly shards: number

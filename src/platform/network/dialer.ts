@@ -7,7 +7,7 @@ import type { NodeId } from '../../base/identity.ts'
 import type { Random } from '../../base/random.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Agreement } from '../../wire/handshake.ts'
-import type { HandshakeLimits } from './handshake.ts'
+import { type HandshakeLimits, showsVacancy } from './handshake.ts'
 import { ParallelDial, type ParallelDialPorts } from './parallel-dial.ts'
 
 export interface DialerPorts extends Pick<ParallelDialPorts, 'handshake' | 'tls'> {
@@ -87,7 +87,7 @@ export class Dialer {
       limits: this.#ports.limits.handshake,
       done: (socket, result) => {
         this.#dial = undefined
-        this.isVacant = result.type === 'refused' && result.error.details.wasSilent !== true
+        this.isVacant = result.type === 'refused' && showsVacancy(result.error)
         // If there is a connection already, the next attempt finds it and does nothing. When that connection is lost,
         // the network dials again.
         this.retry()

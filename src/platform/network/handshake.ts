@@ -34,6 +34,16 @@ const NO_TLS = Uint8Array.of(21, 3, 3, 0, 2, 2, 70)
 const NO_TLS_CODE = 'ERR_SSL_TLSV1_ALERT_PROTOCOL_VERSION'
 const NO_TLS_REASON =
   'the other side does not use TLS: set `tlsCertificate`, `tlsKey` and `tlsAuthority` on all nodes and clients, or on none'
+/** Nothing listens at the address, or this machine has no network of its kind, such as IPv6. */
+const ABSENT_CODES: ReadonlySet<unknown> = new Set(['ECONNREFUSED', 'ENETUNREACH', 'EADDRNOTAVAIL', 'EAFNOSUPPORT'])
+
+/**
+ * Whether a failed handshake shows that no node of this cluster runs at an address. A node can be behind any other
+ * failure: it may be paused, cut off, still opening its data, or have other credentials.
+ */
+export function showsVacancy({ code, details }: TroupeError): boolean {
+  return details.wasAbsent === true || code === 'ADDRESS_INVALID' || code === 'WRONG_CLUSTER' || code === 'DATA_DAMAGED'
+}
 
 /**
  * Whether a connection begins with TLS. Read as the length of a frame, the first bytes of TLS would be far too large.
@@ -67,9 +77,7 @@ class SocketHandshake {
     this.#handshake = handshake
     this.#limits = limits
     this.#done = done
-    const giveUp = (): void =>
-      this.#fail(`it took longer than ${limits.timeoutMs} ms`, 'UNREACHABLE', { wasSilent: true })
-    this.#timer = setTimeout(giveUp, limits.timeoutMs)
+    this.#timer = setTimeout(() => this.#fail(`it took longer than ${limits.timeoutMs} ms`), limits.timeoutMs)
   }
 
   start(): void {
@@ -121,7 +129,8 @@ class SocketHandshake {
   readonly #onError = (error: NodeJS.ErrnoException): void => {
     if (error.code === NO_TLS_CODE) this.#fail(NO_TLS_REASON, 'UNAUTHENTICATED')
     else if (error.code === 'ECONNRESET' && this.#socket instanceof TLSSocket) this.#onClose()
-    else this.#fail(reasonOf(error), error.code === 'ENOTFOUND' ? 'ADDRESS_INVALID' : 'UNREACHABLE')
+    else if (error.code === 'ENOTFOUND') this.#fail(reasonOf(error), 'ADDRESS_INVALID')
+    else this.#fail(reasonOf(error), 'UNREACHABLE', ABSENT_CODES.has(error.code) ? { wasAbsent: true } : {})
   }
 
   readonly #onClose = (): void => this.#fail('the other side closed the connection', 'UNREACHABLE', { wasClosed: true })

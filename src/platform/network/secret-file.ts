@@ -30,7 +30,8 @@ function secretsIn(file: Buffer, path: string): readonly Uint8Array[] {
   if (markedEncoding(file) === undefined && !isWide) return checked(plain, path)
   const secrets = checked(linesOf(decodeText(file, `the \`secretFile\` ${path}`)), path)
   // Version 0.2.0 takes a byte order mark for a part of the secret. During an upgrade, its nodes must be accepted.
-  return [...secrets, ...plain].slice(0, MOST_SECRETS)
+  const wasValid = plain.every(({ length }) => length >= LEAST_SECRET_BYTES)
+  return wasValid ? [...secrets, ...plain].slice(0, MOST_SECRETS) : secrets
 }
 
 function linesOf(text: string): readonly Uint8Array[] {

@@ -94,6 +94,7 @@ export function settingsOf(
   { scenario, nodes }: { readonly scenario: Scenario; readonly nodes: readonly NodeId[] },
 ): NodeSettings {
   const { id } = site
+  const founders = site.number < scenario.nodes ? scenario.nodes : 0
   return {
     node: site.name,
     directory: directoryOf(site),
@@ -102,7 +103,7 @@ export function settingsOf(
     cluster: CLUSTER,
     address: addressOf(id),
     join: nodes.length > 1 ? nodes.map(addressOf) : [],
-    founders: scenario.founders ?? (site.number < scenario.nodes ? scenario.nodes : 0),
+    founders: scenario.founders ?? (founders === nodes.length && nodes.includes(id) ? undefined : founders),
     shards: scenario.shards,
     groups: groupsOf(scenario),
     ...optionsOf(scenario),

@@ -57,6 +57,8 @@ interface ClusterOptions {
   readonly groups?: number
   /** Settings of every node, besides those that the cluster chooses. */
   readonly settings?: Partial<NodeSettings>
+  /** Settings in which the nodes differ. */
+  readonly settingsOf?: (node: string) => Partial<NodeSettings>
 }
 
 interface StartOptions {
@@ -125,6 +127,7 @@ export class TestCluster {
         random: this.random.fork(),
         network: network(name, this.network.join(name as NodeId, computer, 1)),
         log: this.#countedLog(),
+        unanswered: () => this.network.unanswered(name as NodeId),
         snapshots: snapshots(),
         pieces: new MemoryPieceStores(),
         ...(memory === undefined ? {} : { memory }),
@@ -150,6 +153,7 @@ export class TestCluster {
         limits: DEFAULT_LIMITS,
         compaction,
         ...this.#options.settings,
+        ...this.#options.settingsOf?.(name),
       },
     )
     this.nodes.push(node)

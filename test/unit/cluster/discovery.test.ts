@@ -47,6 +47,31 @@ test('three founders that start at once behind one name, and at first find only 
   expect((await Promise.all(reads)).map((found) => found?.value?.[0])).toEqual([7, 7, 7])
 })
 
+const addressesOf = (nodes: readonly string[]) => nodes.map((node) => `${node}:7400`)
+
+async function expectOneCluster(cluster: TestCluster): Promise<void> {
+  await cluster.run(12_000)
+  const foundings = cluster.events.flatMap((event) => (event.type === 'founded' ? event.members.join() : []))
+  expect(foundings).toEqual(cluster.nodes.map(() => foundings[0]))
+}
+
+test.each([[['n4', 'n5', 'n6']], [['a', 'm', 'z']]])(
+  'six nodes whose `join` names only three of them form one cluster, if the others are %j',
+  async (others) => {
+    const settings = { join: addressesOf(NAMES), founders: 3 }
+    await expectOneCluster(new TestCluster([...others, ...NAMES], 1, { settings }))
+  },
+)
+
+test.each([undefined, 3])(
+  'if one node may found the cluster alone, the others join it, although their `founders` is %s',
+  async (founders) => {
+    const settingsOf = (node: string) => ({ founders: node === 'n2' ? 1 : founders })
+    const cluster = new TestCluster([...NAMES, 'n4'], 1, { settingsOf })
+    await expectOneCluster(cluster)
+  },
+)
+
 /** A file `charter` that outlives its node. */
 function charterFile(): CharterStore {
   let stored: Uint8Array | undefined

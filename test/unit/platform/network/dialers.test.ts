@@ -56,18 +56,26 @@ describe('addresses without a connection', () => {
     await until(() => expect(a.log.at(-1)).toBe('+b@2'))
   })
 
-  test('an address counts as unanswered while it is silent, but not if it refuses or is connected', async () => {
-    const [silent, closing] = [
-      await impostor((socket) => socket.resume()),
-      await impostor((socket) => socket.destroy()),
-    ]
-    const handshake = { timeoutMs: 20, bytes: 4096 }
-    const [a, b, c] = [await startNode('a'), await startNode('b'), await startNode('c', { limits: { handshake } })]
-    a.network.dial([a.address, b.address, closing])
-    expect(a.network.unanswered).toHaveLength(3)
+  test('an address does not count as unanswered if it refuses, is connected, or has another cluster', async () => {
+    const [a, b, gone] = [await startNode('a'), await startNode('b'), await startNode('c')]
+    const foreign = await startNode('d', { cluster: 'another' })
+    gone.network.close()
+    a.network.dial([a.address, b.address, gone.address, foreign.address])
+    expect(a.network.unanswered).toHaveLength(4)
     await until(() => expect(a.network.unanswered).toEqual([]))
-    c.network.dial([silent])
-    await until(() => expect(c.network.counters.dialFailures).toBeGreaterThan(0))
-    expect(c.network.unanswered).toEqual([silent])
+  })
+
+  test.each<[string, () => Promise<string>]>([
+    ['is silent', () => impostor((socket) => socket.resume())],
+    ['hangs up, as a node does while it opens its data', () => impostor((socket) => socket.destroy())],
+    ['resets the connection', () => impostor((socket) => socket.resetAndDestroy())],
+    ['has another secret', async () => (await startNode('b', { secret: new Uint8Array(32) })).address],
+  ])('an address counts as unanswered while it %s', async (what, start) => {
+    const address = await start()
+    const handshake = { timeoutMs: what === 'is silent' ? 20 : 50_000, bytes: 4096 }
+    const { network } = await startNode('a', { limits: { handshake } })
+    network.dial([address])
+    await until(() => expect(network.lastErrors.has(address)).toBe(true))
+    expect(network.unanswered).toEqual([address])
   })
 })
