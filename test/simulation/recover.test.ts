@@ -1,8 +1,11 @@
 import { afterEach, expect, test } from 'vitest'
 import { required } from '../../src/base/assert.ts'
+import { TroupeError } from '../../src/base/error.ts'
 import type { NodeId } from '../../src/base/identity.ts'
+import { replaceDamagedCharter } from '../../src/cluster/node/charter.ts'
 import { planRecovery, type Recovery } from '../../src/cluster/node/recovery-plan.ts'
 import { examineDirectory, openData } from '../../src/cluster/node/repair-directory.ts'
+import { CharterFile } from '../../src/host/directory/charter-file.ts'
 import { LOCAL_GROUP } from '../../src/host/local-log.ts'
 import { toPromise } from '../../src/host/to-promise.ts'
 import { crdt, defineMap, defineQueue, type Troupe } from '../../src/index.ts'
@@ -293,4 +296,17 @@ test('`recover` refuses a node that has joined, but does not know the shards yet
   await scene.until(scene.now + 5000, () => site.running?.node.isFounded === true)
   await scene.pass(3)
   await expect(planOf(site.id)).rejects.toMatchObject({ message: expect.stringContaining('has not got any data') })
+})
+
+test('`recover` does not call a node empty whose file `charter` was damaged', async () => {
+  scene = await Scene.begin()
+  await scene.settled(scene.application().troupe.map(map).set('a', 1))
+  for (const node of scene.cluster.nodes) scene.cluster.crash(node)
+  const read = () => {
+    throw new TroupeError('DATA_DAMAGED', 'the file is damaged')
+  }
+  await scene.cluster.storageOf(N1).whileStopped(async (disk) => {
+    await replaceDamagedCharter(Object.assign(new CharterFile(disk), { read }), true)
+  })
+  await expect(planOf(N1)).rejects.toMatchObject({ message: expect.stringContaining('has lost its file `charter`') })
 })

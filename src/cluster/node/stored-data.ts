@@ -17,6 +17,7 @@ import type { LogPosition } from '../../protocol/core.ts'
 import { allRanges } from '../../sharding/ranges.ts'
 import { createShardMap } from '../../sharding/shard-map.ts'
 import { EMPTY, reaches } from '../group/recovered-log.ts'
+import { hasForgotten } from './charter.ts'
 import { readOwner } from './repair-directory.ts'
 
 export interface StoredData {
@@ -43,8 +44,10 @@ export function copiesOf(disk: Disk, data: StoredData, damaged: readonly GroupId
   const { shardMap, membership, members, left, caughtUp } = charter
   const [whole, partial] = [new Set<GroupId>(), new Set<GroupId>()]
   if (shardMap === undefined) {
-    const message = `${identity.node} has not got any data of its cluster yet: recover from another node, or restore a backup`
-    throw new TroupeError('NOT_FOUND', message)
+    const problem = hasForgotten(charter)
+      ? 'has lost its file `charter`, which names its shards: restore the file from a copy,'
+      : 'has not got any data of its cluster yet:'
+    throw new TroupeError('NOT_FOUND', `${identity.node} ${problem} recover from another node, or restore a backup`)
   }
   const layout = { shards: shardMap.shards.length, groups: new Set(shardMap.shards).size }
   const founders = membership.founders.map(({ node }) => node as NodeId)

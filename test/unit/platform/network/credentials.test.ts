@@ -156,11 +156,14 @@ describe('the file of the secret', () => {
     await expect(load({ secretFile })).rejects.toThrow('UTF-16 without a byte order mark: convert it to UTF-8')
   })
 
-  test.each(['utf8', 'utf16le'] as const)('a byte order mark before an empty line is no secret: %s', async (encoding) => {
-    const secretFile = folder.file('secret', '')
-    writeFileSync(secretFile, `\ufeff\r\n${FIRST}\r\n`, encoding)
-    expect(texts(await load({ secretFile }))).toEqual([FIRST])
-  })
+  test.each(['utf8', 'utf16le'] as const)(
+    'a byte order mark before an empty line is no secret: %s',
+    async (encoding) => {
+      const secretFile = folder.file('secret', '')
+      writeFileSync(secretFile, `\ufeff\r\n${FIRST}\r\n`, encoding)
+      expect(texts(await load({ secretFile }))).toEqual([FIRST])
+    },
+  )
 
   test('a certificate that does not fit its key does not delay a new secret', async () => {
     const files = folder.write('n1')
