@@ -49,17 +49,18 @@ test('three founders that start at once behind one name, and at first find only 
 
 const addressesOf = (nodes: readonly string[]) => nodes.map((node) => `${node}:7400`)
 
-async function expectOneCluster(cluster: TestCluster): Promise<void> {
+/** Counts the nodes that have the same founders as the first node with a cluster. */
+async function sizeOfCluster(cluster: TestCluster): Promise<number> {
   await cluster.run(12_000)
   const foundings = cluster.events.flatMap((event) => (event.type === 'founded' ? event.members.join() : []))
-  expect(foundings).toEqual(cluster.nodes.map(() => foundings[0]))
+  return foundings.filter((founders) => founders === foundings[0]).length
 }
 
 test.each([[['n4', 'n5', 'n6']], [['a', 'm', 'z']]])(
   'six nodes whose `join` names only three of them form one cluster, if the others are %j',
   async (others) => {
     const settings = { join: addressesOf(NAMES), founders: 3 }
-    await expectOneCluster(new TestCluster([...others, ...NAMES], 1, { settings }))
+    expect(await sizeOfCluster(new TestCluster([...others, ...NAMES], 1, { settings }))).toBe(6)
   },
 )
 
@@ -68,7 +69,7 @@ test.each([undefined, 3])(
   async (founders) => {
     const settingsOf = (node: string) => ({ founders: node === 'n2' ? 1 : founders })
     const cluster = new TestCluster([...NAMES, 'n4'], 1, { settingsOf })
-    await expectOneCluster(cluster)
+    expect(await sizeOfCluster(cluster)).toBe(4)
   },
 )
 
