@@ -1,27 +1,24 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
-import { startDeputyThread, ThreadDeputy } from '../../src/platform/deputy/thread-deputy.ts'
-import { LocalNode } from '../../src/platform/local-node.ts'
-import { credentialsIn } from '../../src/platform/network/credentials.ts'
-import { ProcessLog } from '../../src/platform/system/process-log.ts'
-import { parseOptions } from '../../src/runtime/options.ts'
-import { allocateMeters } from '../../src/telemetry/metric/memory.ts'
-import { freePorts } from './os-process.ts'
+import { expect, test, vi } from 'vitest'
+import { defineEntity } from '../../src/entity/definition/define.ts'
+import { ThreadDeputy } from '../../src/platform/deputy/thread-deputy.ts'
+import { open } from '../../src/platform/open.ts'
+import { freePorts, until } from './os-process.ts'
 
 test('the deputy of a program with a node, of a guest and of a client renews while the event loop is blocked', async () => {
   const dataDir = mkdtempSync(join(tmpdir(), 'troupe-deputy-'))
   const listen = `127.0.0.1:${(await freePorts(1))[0]}`
-  const settings = parseOptions({ dataDir, listen, shards: 1, secret: 'a secret that only this test knows' }, {})
-  const log = new ProcessLog(settings)
-  const nodes = [1, 2].map(() => new LocalNode(settings, log, allocateMeters()))
-  for (const node of nodes) await node.reach()
-  const way = { ...credentialsIn(settings), connect: [listen], cluster: undefined }
-  const deputies = [
-    ...nodes.map((node) => new ThreadDeputy((port) => node.startDeputy(port), log)),
-    new ThreadDeputy((port) => startDeputyThread(way, port), log),
-  ]
+  const secret = 'a secret that only this test knows'
+  const entities = [defineEntity('counter', { state: () => 0, handlers: { add: (self) => ++self.state } })]
+  const ready = vi.spyOn(ThreadDeputy.prototype, 'ready')
+  const node = { dataDir, listen, shards: 1, secret, entities }
+  const troupes = [await open(node), await open(node), await open({ connect: [listen], secret, entities })]
+  // Each driver starts its deputy before it asks for the lock of a shard.
+  await until(async () => new Set(ready.mock.contexts).size === troupes.length)
+  const deputies = [...new Set(ready.mock.contexts as ThreadDeputy[])]
+  ready.mockRestore()
   await Promise.all(deputies.map((deputy) => deputy.ready()))
 
   const began = performance.now()
@@ -32,7 +29,6 @@ test('the deputy of a program with a node, of a guest and of a client renews whi
   while (renewed().includes(false) && performance.now() < began + errand.pauseLimit) Atomics.wait(cell, 0, 0, 20)
   expect(renewed()).toEqual([true, true, true])
 
-  for (const deputy of deputies) deputy.close()
-  for (const node of nodes.reverse()) await node.close()
+  for (const troupe of troupes.reverse()) await troupe.close()
   rmSync(dataDir, { recursive: true, force: true })
 })

@@ -88,3 +88,28 @@ test('a program that runs entities loses its ordinary locks if it blocks its eve
   expect(lock.signal.aborted).toBe(true)
   scene.close()
 })
+
+test('a timer that computes for 45 s in its last attempt does not become a dead letter', async () => {
+  const scene = await Scene.begin({ nodes: 1 })
+  const { cluster } = scene
+  const computer = new Computer(cluster.queue, 'a')
+  const report = defineEntity('report', {
+    state: () => 0,
+    timerAttempts: 1,
+    handlers: {
+      order: (self) => self.setTimer('compute', { delay: 1 }),
+      compute: async (self) => {
+        await computer.block(45_000)
+        self.state++
+      },
+    },
+    queries: { get: (self) => self.state },
+  })
+  const ports = { clock: computer, scheduler: computer, random: cluster.fork() }
+  const troupe = createTroupe({ driver: cluster.connect(computer, cluster.nodes), ...ports, entities: [report] })
+  await scene.settled(troupe.entity(report, 'a').order())
+  await scene.pass(50_000)
+  expect(await scene.settled(troupe.entity(report, 'a').get())).toBe(1)
+  expect(await scene.settled(troupe.queue(report.timers).stats())).toMatchObject({ dead: 0 })
+  scene.close()
+})

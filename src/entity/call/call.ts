@@ -79,7 +79,7 @@ export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall, St
   readonly trace: TraceScope | undefined
   readonly isQuery: boolean
   readonly step: string | undefined
-  readonly context: unknown
+  context: unknown
   readonly signal: AbortSignal | undefined
   readonly timeout: Millis
   readonly deadline: Millis

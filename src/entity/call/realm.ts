@@ -12,6 +12,7 @@ import { Ownership } from '../owner/ownership.ts'
 import type { Territory, TerritoryParts } from '../owner/territory.ts'
 import type { EntityNetwork, Resident } from '../peer/network.ts'
 import type { Offer, OtherProgram } from '../peer/program.ts'
+import { PRESENT } from '../run/context.ts'
 import type { Request } from '../run/request.ts'
 import type { EntityRun } from '../run/run.ts'
 import { callSpan, traceOfCall } from '../run/trace.ts'
@@ -106,11 +107,13 @@ export class Realm implements Route, Caller, Resident {
     const { tracer, contexts } = this.#realm.parts
     const span = callSpan(tracer, this.entity, { handler, due, order })
     const trace = traceOfCall(tracer, span)
-    const context = due === undefined ? contexts.capture() : undefined
+    // Capturing a context is slow, and most queries have ended when `send` returns.
+    const context = isQuery ? PRESENT : due === undefined ? contexts.capture() : undefined
     const call = new EntityCall(this, { id, handler, input, due, order, trace, since, context, isQuery }, options, run)
     this.#realm.times.add(call)
     if (call.signal !== undefined && call.aborted !== undefined) this.#realm.parts.aborts.add(call.aborted, call.signal)
     this.send(call)
+    if (isQuery && !call.isOver) call.context = contexts.capture()
     return span === undefined ? call.result : span.follow(call.result)
   }
 

@@ -5,6 +5,7 @@
 
 import { isTroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
+import { pause } from '../../data/waiting.ts'
 import { encodeFailure, type FailureRecord, failureRecord } from '../../message/failure-record.ts'
 import type { HandlerRun } from '../../message/handler-run.ts'
 import type { MessageParts } from '../../message/parts.ts'
@@ -12,6 +13,7 @@ import { QueueHandle } from '../../message/queue-handle.ts'
 import { decide } from '../../message/retry.ts'
 import { postpone, settleReliably } from '../../message/settlement.ts'
 import type { EntityDefinition, TimerMessage } from '../definition/entity.ts'
+import { PAUSE_LIMIT_MS } from '../peer/network.ts'
 import type { Caller } from './handle.ts'
 
 /** How long the handler of a timer may run. */
@@ -20,7 +22,12 @@ const TIMER_MS: Millis = 300_000
 const TIMERS_AT_ONCE = 64
 /** How long a worker looks for the program that runs the entity, before another worker may try. */
 const OUTAGE_MS: Millis = 20_000
-/** The pause before the timer of an entity that cannot be loaded, or a hook that has failed, is tried again. */
+/**
+ * The lease of a message in its last attempt. Half of it is always left, so a blocked event loop does not make a dead
+ * letter of a timer that has succeeded. After earlier attempts, the next delivery finds that out.
+ */
+const LAST_LEASE_MS: Millis = 2 * PAUSE_LIMIT_MS
+/** The pause before a timer that cannot reach or load its entity, or a hook that has failed, is tried again. */
 const AGAIN_MS: Millis = 5000
 /** How often the hook is tried again. Then the timer goes on without it. */
 const HOOK_RETRIES = 3
@@ -60,13 +67,14 @@ export class TimerWorker {
   async #handle(firing: Firing): Promise<void> {
     const { run } = firing
     const isSpent = run.attempt > this.#definition.timerAttempts
+    if (run.attempt === this.#definition.timerAttempts) await run.extend(LAST_LEASE_MS).catch(() => undefined)
     try {
       await (isSpent ? this.#bury(firing) : this.#fire(firing, false, [run.attempt]))
       if (!isSpent) return
     } catch (error) {
       if (run.isLost || this.#parts.ending.aborted) throw error
       run.failure = error
-      const waits = this.#isUnloadable(error, firing.id) || (isSpent && this.#isOutage(error, firing.id))
+      const waits = this.#isUnloadable(error, firing.id) || this.#isOutage(error, firing.id)
       const isPostponed = waits && (await postpone(this.#parts, run.delivered, AGAIN_MS, noteOf(error, isSpent)))
       if (!isPostponed) await (isSpent ? this.#retry(firing, AGAIN_MS, NO_ERROR) : this.#fail(firing, error))
     }
@@ -81,13 +89,26 @@ export class TimerWorker {
     const decision = await decide(timers.retry, error, attempt, this.#parts)
     if (decision !== 'reject' && attempt < timerAttempts) return this.#retry(firing, decision, record)
     try {
-      await this.#skip(firing, failureRecord(error))
+      await (decision === 'reject' ? this.#skipEarly(firing, error) : this.#skip(firing, failureRecord(error)))
     } catch {
       return this.#retry(firing, AGAIN_MS, record)
     }
     // The next delivery makes the dead letter, so that the letter counts this attempt and has the reason 'attempts'.
     if (decision !== 'reject') return this.#retry(firing, 0, record)
     await this.#settle(firing, () => delivered.reject('rejected', record, {}))
+  }
+
+  /** Tries the hook again within this delivery, because the next delivery would run the handler. */
+  async #skipEarly(firing: Firing, error: unknown): Promise<void> {
+    for (let tries = 0; tries <= HOOK_RETRIES; tries++) {
+      try {
+        return await this.#skip(firing, failureRecord(error))
+      } catch (failure) {
+        if (this.#isOutage(failure, firing.id) || this.#isUnloadable(failure, firing.id)) throw failure
+      }
+      await pause(this.#parts, AGAIN_MS, firing.run.signal)
+    }
+    await this.#skip(firing, undefined)
   }
 
   /** Makes the dead letter after the last attempt, whose program may have ended before it told the entity. */
@@ -112,7 +133,7 @@ export class TimerWorker {
     }
   }
 
-  /** Calls the entity through outages. An outage is no failure of the handler, so it costs no attempt unless it lasts. */
+  /** Calls the entity through outages. An outage is no failure of the handler, so it costs no attempt. */
   async #fire({ id, timer, run }: Firing, isSkipped: boolean, input: readonly unknown[]): Promise<void> {
     const { clock } = this.#parts
     const end = clock.now() + OUTAGE_MS

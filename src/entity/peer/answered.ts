@@ -47,8 +47,9 @@ export class AnsweredCalls {
   /** Returns the calls that may still be sent again. */
   unanswered(calls: readonly StoredCall[]): readonly StoredCall[] {
     if (calls.length === 0) return calls
+    const steps = calls.reduce((count, call) => count + Number(isStep(call)), 0)
     return calls.filter((call) => {
-      if (isStep(call)) return this.steps.isNeeded(call, calls.length)
+      if (isStep(call)) return this.steps.isNeeded(call, steps)
       const { program, number } = call
       let caller = this.#callers.get(program)
       if (caller === undefined) {

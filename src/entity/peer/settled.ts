@@ -6,7 +6,7 @@ import { STEP_KEEP_MS, type StoredCall } from '../state/record.ts'
 
 /** The program remembers between one and two times this many settled steps. Others stay stored until they are old. */
 const RECENT_LIMIT = 20_000
-/** With this many stored calls, an entity forgets settled steps at once, to make room for the others. */
+/** With this many stored steps, an entity forgets settled steps at once, to make room for the others. */
 const CROWDED = 256
 
 export class SettledSteps {
@@ -26,7 +26,7 @@ export class SettledSteps {
     this.#recent = new Map()
   }
 
-  /** @param count the number of calls that the entity stores */
+  /** @param count the number of steps that the entity stores */
   isNeeded(call: StoredCall, count: number): boolean {
     const step = stepOf(call)
     const end = this.#recent.get(step) ?? this.#older.get(step)

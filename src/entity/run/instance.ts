@@ -84,6 +84,9 @@ interface Change {
   readonly view: View | undefined
 }
 
+/** The end of the work for a request, with the error if it has failed. */
+type Served = Failure | undefined | Promise<Failure | undefined>
+
 export class Instance implements Before {
   readonly id: string
   /** The run of the present handler; undefined between runs. */
@@ -121,11 +124,11 @@ export class Instance implements Before {
   }
 
   add(request: Request): void {
-    const { handlers, queries, name } = this.#ground.definition
+    const { handlers, queries, name, version } = this.#ground.definition
     const isKnown = request.handler === '' || Object.hasOwn(handlers, request.handler)
     if (!isKnown && !Object.hasOwn(queries, request.handler)) {
       if (this.#ground.yields(request.handler)) request.moved()
-      else request.reject(unknownHandler(name, request.handler))
+      else request.reject(unknownHandler(name, version, request.handler))
       return
     }
     if (!isKnown) {
@@ -168,10 +171,10 @@ export class Instance implements Before {
     this.#waiting = undefined
   }
 
-  #begin(request: Request, work: () => Promise<Failure | undefined>): Promise<unknown> {
+  #begin(request: Request, work: () => Served): Served | Promise<void> {
     const { tracer } = this.#ground.parts
     if (tracer?.isOn !== true) return this.enter(request, work)
-    return this.enter(request, () => traceRun(tracer, this.definition.name, request, work))
+    return this.enter(request, () => traceRun(tracer, this.definition.name, request, async () => work()))
   }
 
   enter<Result>(request: Request, work: () => Result): Result {
@@ -184,20 +187,28 @@ export class Instance implements Before {
     })
   }
 
-  /**
-   * Runs a query on the committed state. The query does not wait for handlers. Resolves with the error if the query
-   * fails.
-   */
-  async #answer(request: Request): Promise<Failure | undefined> {
-    const { definition, parts } = this.#ground
+  /** Runs a query on the committed state. The query does not wait for handlers. Most queries need no promise. */
+  #answer(request: Request): Served {
+    const stored = this.#emitting === undefined ? this.#stored : undefined
+    return stored === undefined ? this.#answerLater(request) : this.#query(request, stored)
+  }
+
+  async #answerLater(request: Request): Promise<Failure | undefined> {
     try {
       if (this.#emitting !== undefined) await this.#emitting
       const stored = this.#stored ?? (await this.#loaded(request))
-      if (stored === undefined) {
-        request.moved()
-        return undefined
-      }
-      const { record } = stored
+      if (stored !== undefined) return this.#query(request, stored)
+      request.moved()
+      return undefined
+    } catch (error) {
+      this.#refuse(request, error)
+      return { error }
+    }
+  }
+
+  #query(request: Request, { record }: StoredEntity): Failure | undefined {
+    const { definition, parts } = this.#ground
+    try {
       const view = { id: this.id, state: this.#viewOf(record).state }
       const result = callable(definition.queries[request.handler])(view, ...request.input)
       const reply = copyFor(request, synchronous(result, 'a query', definition.name), parts.codec)
@@ -252,6 +263,8 @@ export class Instance implements Before {
       if (began !== undefined) handlers?.ended('entity', name, clock.now() - began, true)
       // A handler that fails after the loss of the shard was told to stop, so the next program runs it again.
       if (began !== undefined && !this.#ground.isHeld) request.moved()
+      // If the handler itself throws `VERSION_SKEW`, the error is about an entity that it has called.
+      else if (began !== undefined) request.reject(error)
       else this.#refuse(request, error)
       // A timer or another run may make a failed call again much later. Other callers do so only if the answer is lost.
       if (this.isHeld && request.due === undefined && request.step === undefined) run?.steps?.settle(false)

@@ -13,7 +13,10 @@ import { STEP, STEP_LENGTH, shortText } from './steps.ts'
 /** The size up to which a reply is stored, and the size of all stored replies of an entity. */
 const REPLY_LIMIT_BYTES = 4096
 const REPLIES_LIMIT_BYTES = 8 * REPLY_LIMIT_BYTES
-/** How many calls an entity stores. Beyond that, the older half becomes one summary for each program. */
+/**
+ * How many calls an entity stores. Beyond that, the steps and the other calls each keep half as many, and the older ones
+ * become one summary for each program.
+ */
 const CALLS_LIMIT = 512
 /** The reply of a summary, which stands for any calls up to its number. Encoded values begin with a lower byte. */
 const SUMMARY = 255
@@ -58,12 +61,15 @@ function withCall(stored: readonly StoredCall[], call: StoredCall): readonly Sto
     if (bytes > REPLIES_LIMIT_BYTES && reply.length > 1) calls[at] = { program, number, reply: NOTHING }
   }
   if (calls.length <= CALLS_LIMIT) return calls
+  const kinds = [calls.filter(isStep), calls.filter((each) => !isStep(each))]
+  const older = new Set(kinds.flatMap((kind) => kind.slice(0, -CALLS_LIMIT / 2)))
   const highest = new Map<string, number>()
-  for (const old of calls.splice(0, calls.length - CALLS_LIMIT / 2)) {
+  for (const old of older) {
     const program = isStep(old) ? STEP : old.program
     highest.set(program, Math.max(old.number, highest.get(program) ?? 0))
   }
-  return [...Array.from(highest, ([program, number]) => ({ program, number, reply: Uint8Array.of(SUMMARY) })), ...calls]
+  const summaries = Array.from(highest, ([program, number]) => ({ program, number, reply: Uint8Array.of(SUMMARY) }))
+  return [...summaries, ...calls.filter((each) => !older.has(each))]
 }
 
 /** Answers a call that the entity has, or may have, carried out already. Returns false for any other call. */

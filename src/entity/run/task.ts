@@ -18,7 +18,7 @@ interface Task {
 export function taskOf(
   request: Request,
   record: EntityRecord,
-  { name, handlers, onTimerFailed }: EntityDefinition,
+  { name, version, handlers, onTimerFailed }: EntityDefinition,
   parts: RunParts,
 ): Task | undefined {
   if (answerAgain(request, record.calls, parts, name)) return undefined
@@ -41,7 +41,7 @@ export function taskOf(
       input: [{ timer: due.timer, handler: timer.handler, input, attempts, error }],
     }
   }
-  if (!Object.hasOwn(handlers, timer.handler)) throw unknownHandler(name, timer.handler)
+  if (!Object.hasOwn(handlers, timer.handler)) throw unknownHandler(name, version, timer.handler)
   return { handler: callable(handlers[timer.handler]), input }
 }
 
@@ -60,10 +60,11 @@ export function callable(handler: unknown): Callable {
   return handler as Callable
 }
 
-export function unknownHandler(entity: string, handler: string): TroupeError {
+export function unknownHandler(entity: string, version: number, handler: string): TroupeError {
+  const versions = version > 1 ? ` in version ${version} or higher` : ''
   return new TroupeError(
     'VERSION_SKEW',
-    `no running program has the handler '${handler}' of entity '${entity}': upgrade the programs that run it`,
+    `no running program has the handler '${handler}' of entity '${entity}'${versions}: upgrade the programs that run it, or keep the handler until nothing calls it`,
     { details: { entity, handler } },
   )
 }

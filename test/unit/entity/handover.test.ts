@@ -180,3 +180,64 @@ test('if the engine refuses the locks of entities, callers get its error, and en
   await pass(1500)
   expect(await until(one.add())).toBe(1)
 })
+
+test('a timer uses no attempt while it waits for a drain that a slow handler delays', async () => {
+  const { open, until, pass, sleep } = openWorld()
+  const alarm = defineEntity('alarm', {
+    state: () => 'set',
+    timerAttempts: 1,
+    handlers: {
+      set: (self) => self.setTimer('ring', { delay: 3000 }),
+      ring: (self) => {
+        self.state = 'rung'
+      },
+      wait: () => sleep(28_000),
+    },
+    queries: { get: (self) => self.state },
+  })
+  const first = open(alarm)
+  const one = open().entity(alarm, 'a').with({ timeout: 60_000 })
+  await until(one.set())
+  const waited = one.wait()
+  await pass(100)
+  open(alarm)
+  void first.drain({ timeout: 60_000 })
+  await until(waited)
+  await pass(6000)
+  expect(await until(one.get())).toBe('rung')
+})
+
+test('a handler runs once and fails if it calls a removed handler that has the same name', async () => {
+  const { open, until, pass } = openWorld()
+  const before = defineEntity('stock', { state: () => 0, handlers: { add: (self) => ++self.state } })
+  const after = defineEntity('stock', { state: () => 0, handlers: { put: (self) => ++self.state } })
+  let runs = 0
+  const cart = defineEntity('cart', {
+    state: () => 0,
+    handlers: {
+      add: (self) => {
+        runs++
+        return self.entity(before, 'a').add()
+      },
+    },
+  })
+  open(after)
+  open(cart)
+  const troupe = open(cart)
+  await pass(1000)
+  await expect(until(troupe.entity(cart, 'a').add())).rejects.toMatchObject({ code: 'VERSION_SKEW' })
+  expect(runs).toBe(1)
+})
+
+test('a call fails at once, and says why, if only a lower version has its handler', async () => {
+  const { open, until, pass } = openWorld()
+  const before = defineEntity('cart', { state: () => 0, handlers: { empty: (self) => ++self.state } })
+  const after = defineEntity('cart', { version: 2, state: () => 0, handlers: { clear: (self) => ++self.state } })
+  const [old, next] = [open(before), open(after)]
+  await pass(1000)
+  await until(next.entity(after, 'a').clear())
+  await expect(until(old.entity(before, 'a').empty())).rejects.toMatchObject({
+    code: 'VERSION_SKEW',
+    message: expect.stringContaining('in version 2 or higher'),
+  })
+})

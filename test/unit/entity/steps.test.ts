@@ -218,3 +218,55 @@ test.for([1, 2])('a handler that has returned closes no cycle, with %i programs'
   await until(troupe.entity(order, 'o').note())
   expect(await until(Promise.all(ends))).toEqual(['confirmed', 'confirmed'])
 })
+
+test('ordinary calls do not make an entity forget the call of a timer that is tried again', async () => {
+  const world = bank(
+    (account) => async (self, run) => {
+      await self.entity(account, 'ann').deposit(7)
+      if (run === 1) throw new Error('no receipt')
+    },
+    5000,
+  )
+  await world.until(world.teller.later())
+  await world.pass(100)
+  const ann = world.open().entity(world.account, 'ann').with(PATIENT)
+  await world.until(Promise.all(Array.from({ length: 520 }, () => ann.deposit(1))))
+  await world.pass(30_000)
+  expect([world.runs(), (await world.booked('ann')).length]).toEqual([2, 521])
+})
+
+test('a redriven timer does not make its calls again, and has no effect once its hook has cleared it', async () => {
+  const { open, until, pass } = openWorld()
+  const account = accountOf()
+  let isBroken = true
+  const teller = defineEntity('teller', {
+    state: () => ({ isPaid: false }),
+    timerAttempts: 1,
+    handlers: {
+      later: (self) => self.setTimer('pay', { delay: 1 }),
+      pay: async (self) => {
+        await self.entity(account, self.id).deposit(1)
+        if (isBroken) throw new Error('no receipt')
+        self.state.isPaid = true
+      },
+    },
+    onTimerFailed: async (self, { timer }) => {
+      if (self.id !== 'undone') return
+      await self.entity(account, self.id).deposit(-1)
+      self.clearTimer(timer)
+    },
+    queries: { isPaid: (self) => self.state.isPaid },
+  })
+  const troupe = open(teller, account)
+  const ids = ['kept', 'undone']
+  for (const id of ids) await until(troupe.entity(teller, id).later())
+  await pass(1000)
+  isBroken = false
+  await until(troupe.queue(teller.timers).redrive())
+  await pass(1000)
+  const read = (id: string) => Promise.all([troupe.entity(teller, id).isPaid(), troupe.entity(account, id).booked()])
+  expect(await until(Promise.all(ids.map(read)))).toEqual([
+    [true, [1]],
+    [false, [1, -1]],
+  ])
+})

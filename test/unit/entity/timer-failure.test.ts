@@ -80,6 +80,18 @@ test('the hook of a timer also follows an attempt that the retry policy has made
   expect(await deadLetters(troupe, alarm)).toMatchObject([{ attempts: 1, death: 'rejected' }])
 })
 
+test('a hook that fails does not repeat a handler whose retry policy has given up', async () => {
+  const { open, until, pass } = openWorld()
+  const runs: string[] = []
+  const failing = (name: string) => () => runs.push(name) && fail()
+  const alarm = alarmWith({ ring: failing('ring'), hook: failing('hook'), timerRetry: () => 'reject' })
+  const troupe = open(alarm)
+  await until(troupe.entity(alarm, 'a').set('tea', { delay: 1 }))
+  await pass(MINUTE)
+  expect(runs).toEqual(['ring', 'hook', 'hook', 'hook', 'hook'])
+  expect(await deadLetters(troupe, alarm)).toMatchObject([{ attempts: 1, death: 'rejected' }])
+})
+
 test('a cron timer goes on although its hook fails', async () => {
   const { open, until, pass } = openWorld()
   let runs = 0

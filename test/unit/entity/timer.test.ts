@@ -141,7 +141,8 @@ describe('a timer of an entity', () => {
     })
     const troupe = open(slow)
     await until(Promise.all(Array.from({ length: 100 }, (_, at) => troupe.entity(slow, `id-${at}`).set())))
-    await pass(1500)
+    // Each step lets only some promises run, and each timer needs a few.
+    for (let step = 0; step < 15; step++) await pass(100)
     expect([await until(troupe.entity(slow, 'other').count()), begun]).toEqual([1, 64])
     await pass(1000)
     expect(begun).toBe(100)
