@@ -49,8 +49,8 @@ wait for some milliseconds at that moment. The command lists what it leaves out.
     `Any member can have the only copy of writes to eventually consistent maps. So the command fails while a member is down,
 unless --without names it.`,
     `The file gets its name when it is complete. Before that, it is FILE.partial. After an interruption, the same command
-continues if it runs again within ten minutes; otherwise it begins anew. A second command for the same FILE fails
-while the first one runs.`,
+continues if it runs again within ten minutes, with the state of its first run; otherwise it begins anew. A second
+command for the same FILE fails while the first one runs.`,
   ],
   run: save,
 }

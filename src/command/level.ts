@@ -21,7 +21,7 @@ export const CORRECTED_LEVEL: Level = 3
 export const LOSSLESS_LEVEL: Level = 4
 
 /** The highest level that this version executes. Raise it when a release changes what commands do: see decision 17. */
-export const LEVEL: Level = LOSSLESS_LEVEL
+export const LEVEL: Level = 4
 
 /** Throws `VERSION_SKEW` for a higher level: executing unknown commands would make replicas differ. */
 export function expectLevel(what: string, found: Level, known: Level): void {

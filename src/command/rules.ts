@@ -1,4 +1,4 @@
-/** The rules of queues and topics: applications define them, drivers pass them on, and every shard stores them. */
+/** The rules of queues, topics and schedules: applications define them, drivers pass them on, and every shard stores them. */
 
 import type { Millis } from '../base/time.ts'
 
@@ -84,3 +84,6 @@ export interface TopicRules {
   /** Whether the topic keeps only the newest record of each key. An empty payload deletes the key. */
   readonly compact: boolean
 }
+
+/** How long ago a single time may have passed when its schedule is set, because clocks differ and calls take time. */
+export const JUST_PASSED_MICROS = 60_000_000

@@ -246,6 +246,3 @@ function decodeStatus(reader: ByteReader): ScheduleStatus {
     definition: decodeDefinition(reader),
   }
 }
-
-/** How long ago a single time may have passed when its schedule is set, because clocks differ and calls take time. */
-export const JUST_PASSED_MICROS: LeaderMicros = 60_000_000

@@ -2,7 +2,8 @@
 
 import { neverFires } from '../base/calendar.ts'
 import type { Millis, WallMillis } from '../base/time.ts'
-import { FIRING_HEADER, JUST_PASSED_MICROS, PLAN_LIMIT } from '../command/schedule.ts'
+import { JUST_PASSED_MICROS } from '../command/rules.ts'
+import { FIRING_HEADER, PLAN_LIMIT } from '../command/schedule.ts'
 import { PATIENCE_MICROS, PUNCTUAL_MICROS } from '../machine/schedule/entry.ts'
 import type { OutgoingMessage, ScheduleRule } from './contract.ts'
 

@@ -4,7 +4,7 @@ import { invalidArgument } from '../base/argument.ts'
 import { planCron } from '../base/cron.ts'
 import { dateAt } from '../base/date.ts'
 import type { WallMillis } from '../base/time.ts'
-import { JUST_PASSED_MICROS } from '../command/schedule.ts'
+import { JUST_PASSED_MICROS } from '../command/rules.ts'
 import type { ScheduleRule } from '../driver/contract.ts'
 
 type Rule = ScheduleRule['rule']

@@ -12,7 +12,6 @@ import { defineQueue, type QueueDefinition } from '../message/queue.ts'
 import { defineTopic, type TopicDefinition } from '../message/topic.ts'
 import type { Troupe } from '../runtime/troupe.ts'
 import { choice, type Field, flag, text } from './field.ts'
-import type { Call } from './route.ts'
 
 export const PAYLOADS: ReturnType<typeof flag> = flag('Whether to show values, headers and errors of the application.')
 
@@ -24,6 +23,12 @@ const KINDS = choice('How programs define the map.', ...MAP_KINDS)
 export const KIND: Field<MapKind | undefined> = {
   ...KINDS,
   read: (given, ...rest) => (given === undefined ? undefined : KINDS.read(given, ...rest)),
+}
+
+interface MapCall {
+  readonly query: GivenMap
+  readonly options: CallOptions
+  readonly may: (right: 'read', kind: 'map', name: string) => boolean
 }
 
 interface GivenMap {
@@ -39,10 +44,7 @@ export function mapOf(troupe: Troupe, { map, kind = 'strong' }: GivenMap): KindM
  * Refuses a name without a kind and a placement, if only other maps of this name have keys. The request would find an
  * empty map, or create one.
  */
-export async function refuseShortName(
-  troupe: Troupe,
-  { query: { map, kind }, options, may }: Pick<Call<GivenMap>, 'query' | 'options' | 'may'>,
-): Promise<void> {
+export async function refuseShortName(troupe: Troupe, { query: { map, kind }, options, may }: MapCall): Promise<void> {
   if (kind !== undefined || map.includes('@')) return
   // Take the name as it is while the cluster cannot list its maps.
   const twins = await twinsOf(troupe, map, options).catch((error: unknown) => {

@@ -3,13 +3,13 @@
 import { ByteReader, ByteWriter, equalBytes, malformed } from '../../base/bytes.ts'
 import type { HeapEntry } from '../../base/heap.ts'
 import type { LeaderMicros } from '../../command/batch.ts'
+import { JUST_PASSED_MICROS } from '../../command/rules.ts'
 import {
   decodeDefinition,
   decodeOverlap,
   decodeTimes,
   encodeDefinition,
   encodeTimes,
-  JUST_PASSED_MICROS,
   MISSED_LIMIT,
   OVERLAPS,
   PLAN_LIMIT,

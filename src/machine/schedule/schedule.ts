@@ -8,13 +8,13 @@ import { KEY_LIMIT_BYTES } from '../../base/limit.ts'
 import type { LeaderMicros } from '../../command/batch.ts'
 import { expectEnd, STATUS } from '../../command/command.ts'
 import { CORRECTED_LEVEL, FIRST_LEVEL, type Level } from '../../command/level.ts'
+import { JUST_PASSED_MICROS } from '../../command/rules.ts'
 import {
   decodeDefinition,
   decodeOverlap,
   encodeScheduleStatuses,
   FIRING_HEADER,
   firingId,
-  JUST_PASSED_MICROS,
   PLAN_LIMIT,
   SCHEDULE_COMMAND,
   SCHEDULE_QUERY,

@@ -42,7 +42,7 @@ export async function engineEntry(): Promise<URL | string> {
 }
 
 /** Looks for the entry file of a thread in `platform/` of this build or, for the sources, of `bundle`. */
-export function findThreadFile(name: ThreadName): URL | undefined {
+function findThreadFile(name: ThreadName): URL | undefined {
   const own = here()
   // Search the folder above, too: bundlers put the common parts of several entries into a folder next to them.
   const names = ['./', '../'].flatMap((folder) => ['js', 'mjs', 'cjs'].map((type) => `${folder}${name}.${type}`))

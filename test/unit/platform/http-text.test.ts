@@ -21,7 +21,9 @@ function ask(path: string, tracestate = ''): Promise<string> {
     get(
       options,
       (answer) =>
-        void answer.toArray().then((parts) => resolve(`${answer.statusCode} ${Buffer.concat(parts)}`), reject),
+        void answer
+          .toArray()
+          .then((parts) => resolve(`${answer.statusCode} ${Buffer.concat(parts).toString()}`), reject),
     ).on('error', reject)
   })
 }
