@@ -107,5 +107,7 @@ function connectionTo(driver: Driver): Driver {
 
 /** Waits for promises that do not depend on the clock. */
 async function settle(): Promise<void> {
-  for (let turn = 0; turn < 40; turn++) await Promise.resolve()
+  await Promise.resolve()
+  // From within a promise's reaction, the next tick comes after all reactions that follow.
+  await new Promise((resolve) => process.nextTick(resolve))
 }

@@ -5,6 +5,7 @@ import { LEVEL } from '../../../src/command/level.ts'
 import { QUEUE_COMMAND } from '../../../src/command/queue.ts'
 import { encodeDelete } from '../../../src/command/queue-encode.ts'
 import { encodePublish, TOPIC_COMMAND } from '../../../src/command/topic.ts'
+import { REMOVED_KEEP_MICROS } from '../../../src/machine/queue/removals.ts'
 import { Shard } from '../../../src/machine/shard/shard.ts'
 import { command } from './operations.ts'
 import { configuring, QUEUE, sending } from './queue/operations.ts'
@@ -49,6 +50,8 @@ describe('a queue or topic that is deleted', () => {
       ['absent', 0],
       ['absent', 0],
     ])
+    // Only the ids of the removed messages stay for a while, for callers that wait for their results.
+    shard.apply(new BatchWriter().finish(1_000_000 + REMOVED_KEEP_MICROS, LEVEL), () => undefined)
     expect(shard.dueAt).toBe(Number.POSITIVE_INFINITY)
     const [again] = applied(shard, LEVEL, sending('m'))
     expect(again?.[1]).toBeGreaterThan(first?.[1] ?? Number.POSITIVE_INFINITY)

@@ -64,5 +64,7 @@ export async function pass(time: EventQueue, duration: number): Promise<void> {
 
 /** Waits for promises that do not depend on the clock. */
 export async function settle(): Promise<void> {
-  for (let turn = 0; turn < 40; turn++) await Promise.resolve()
+  await Promise.resolve()
+  // From within a promise's reaction, the next tick comes after all reactions that follow.
+  await new Promise((resolve) => process.nextTick(resolve))
 }
