@@ -51,9 +51,10 @@ export function changesOf(items: readonly EventualItem[]): readonly Dot[] {
   return items.map(({ life, number, count }) => ({ life, number: count?.latest ?? number }))
 }
 
-/** Makes a context for a write that replaces these items. */
+/** Makes a context for a write that replaces these items. It names each part of a counter twice: see `Draft.settle`. */
 export function contextOf(map: string, key: string, items: readonly EventualItem[]): string {
-  return `${placeOf(map, key)}:${textOf(changesOf(items))}`
+  const named = items.flatMap((item) => (item.count === undefined ? item : [item, item]))
+  return `${placeOf(map, key)}:${textOf(changesOf(named))}`
 }
 
 /** @throws TroupeError `INVALID_ARGUMENT` for a text that is no context of this key */

@@ -72,16 +72,22 @@ class Draft {
     if (steps.length > 0) for (const item of before.items) this.#places.add(item)
   }
 
-  /** Removes the items that the writer has read. A context names the part of a counter by its last change. */
+  /**
+   * Removes the items that the writer has read. A context names the part of a counter twice, by its last change. A
+   * program of version 0.2.0 names it once, by its first change, and so deletes it whatever its sum is.
+   */
   settle(context: readonly Dot[], key: string): void {
     if (context.length === 0) return
     this.#hasContext = true
     const { items } = this.#before
-    const held = new Map(items.map((item) => [`${item.life}.${item.count?.latest ?? item.number}`, item]))
-    for (const { life, number } of context) {
-      const item = held.get(`${life}.${number}`)
-      held.delete(`${life}.${number}`)
-      if (item === undefined) this.removed.push({ life, number })
+    const held = new Map(items.map((item) => [nameOf(item), item]))
+    const counted = new Map(items.map((item) => [nameOf({ ...item, number: item.count?.latest ?? item.number }), item]))
+    const names = context.map(nameOf)
+    for (const [at, dot] of context.entries()) {
+      const name = nameOf(dot)
+      if (name === names[at - 1]) continue
+      const item = (name === names[at + 1] ? counted : held).get(name)
+      if (item === undefined) this.removed.push(dot)
       else if (item.count !== undefined) this.#erase(item)
       else {
         this.#remove(item)
@@ -90,7 +96,8 @@ class Draft {
     }
     const wasRead = (item: EventualItem): boolean =>
       context.some(({ life, number }) => life === item.life && number >= item.number)
-    if (![...held.values()].some((item) => item.count !== undefined && !isDead(item) && wasRead(item))) return
+    const isLeft = (item: EventualItem): boolean => !isDead(item) && !this.#dropped.has(item)
+    if (!items.some((item) => item.count !== undefined && isLeft(item) && wasRead(item))) return
     throw new TroupeError(
       'CONFLICT',
       `a counter of the key '${key}' has changed since the read that gave the \`context\`: read the key again`,
@@ -270,6 +277,10 @@ class Draft {
 }
 
 const NOTHING = { sum: 0, latest: 0, deletedSum: 0, deletedLatest: 0 }
+
+function nameOf({ life, number }: Dot): string {
+  return `${life}.${number}`
+}
 
 function isValue({ kind }: EventualItem): boolean {
   return kind === KIND.value || kind === KIND.newest || kind === KIND.deletion

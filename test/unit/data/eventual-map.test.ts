@@ -232,6 +232,15 @@ describe('a map whose writers disagree', () => {
     expect((await map.get('a'))?.value).toEqual({ tags: new Set(['unread']), likes: 0 })
   })
 
+  test('a program of version 0.2.0, whose context names a counter by its first change, deletes the counter', async () => {
+    const map = troupe.map(defineMap('map', { consistency: 'eventual', merge: crdt.counter() }))
+    const { token: first } = await map.change('a', (counter) => counter.add(1))
+    await map.change('a', (counter) => counter.add(1))
+    const [place] = (await map.get('a'))?.context.split(':') ?? []
+    expect((await map.delete('a', { context: `${place}:${first}` })).existed).toBe(true)
+    expect(await map.get('a')).toBeUndefined()
+  })
+
   test.each(['keep-both', 'last-writer-wins'])('no deleted loser returns after a write with %s', async (merge) => {
     const [newest, both] = [mapWith('last-writer-wins'), mapWith('keep-both')]
     await newest.set('a', 'first')
