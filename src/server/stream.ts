@@ -1,9 +1,11 @@
 /** Sends events as a stream that browsers and proxies understand (server-sent events). */
 
 import type { Aborts } from '../base/aborts.ts'
+import { isTroupeError } from '../base/error.ts'
 import type { Millis, TimePorts } from '../base/time.ts'
 import { waitAtMost } from '../data/waiting.ts'
 import type { HttpAnswer } from './exchange.ts'
+import { failureOf } from './failure.ts'
 
 /**
  * After how long a silent stream sends a comment: a client may take a connection for lost that is silent for longer.
@@ -41,6 +43,10 @@ async function* linesOf(events: AsyncIterator<unknown>, ports: StreamPorts): Asy
         yield `data: ${JSON.stringify(result.value)}\n\n`
       }
     }
+  } catch (error) {
+    // The reason is a comment, because a client may take any data for an event.
+    if (isTroupeError(error)) yield `: failed ${JSON.stringify(failureOf(error))}\n\n`
+    throw error
   } finally {
     await events.return?.()
   }

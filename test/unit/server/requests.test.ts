@@ -46,8 +46,9 @@ test('a stream of the HTTP API ends within 5 s when its token is revoked', async
   const lasting = new AbortController().signal
   const { body } = await time.until(api.send('GET /api/watch?map=users', { lasting }))
   let end: unknown
+  const lines: string[] = []
   const read = async (): Promise<void> => {
-    for await (const line of body as AsyncIterable<string>) expect(line).toMatch(/^:/)
+    for await (const line of body as AsyncIterable<string>) lines.push(line)
   }
   void read().catch((error: unknown) => (end = error))
   await time.advance(20_000)
@@ -55,6 +56,8 @@ test('a stream of the HTTP API ends within 5 s when its token is revoked', async
   api.signer = signer(new TextEncoder().encode('the key of a new secret'))
   await time.advance(5_000)
   expect(end).toMatchObject({ code: 'UNAUTHENTICATED' })
+  expect(lines.filter((line) => !line.startsWith(':'))).toEqual([])
+  expect(lines.at(-1)).toMatch(/^: failed \{"error":\{"code":"UNAUTHENTICATED","message":".+\}\n\n$/)
 })
 
 test('when the HTTP server closes, a client that waits for a lock is told at once to ask another node', async () => {

@@ -251,6 +251,9 @@ test('if a watch fails while its HTTP client reads slowly, the stream ends witho
   await time.settle()
   process.off('unhandledRejection', note)
   expect(unhandled).toEqual([])
+  expect((await lines.next()).value).toBe(
+    ': failed {"error":{"code":"COMPACTED","message":"the changes are gone"}}\n\n',
+  )
   await expect(lines.next()).rejects.toThrow('the changes are gone')
 })
 
