@@ -305,7 +305,7 @@ export class Program implements Home {
       await new Promise<void>((wake) => {
         this.#wake = wake
       })
-      this.#run()
+      detached(this.scheduler, this.#run)
     }
   }
 
@@ -330,7 +330,7 @@ export class Program implements Home {
     return now
   }
 
-  #run(): void {
+  readonly #run = (): void => {
     if (this.#turnBegan === undefined) this.#beginTurn()
     for (let process = this.#ready[this.#next]; process !== undefined; process = this.#ready[this.#next]) {
       this.#next++

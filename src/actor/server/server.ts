@@ -83,7 +83,7 @@ export class Server extends Process implements Running {
     for (let left = LETTERS_A_TURN; left > 0; left--) {
       const step = this.#steps?.shift()
       if (step !== undefined) {
-        if (!this.#perform(step.content as Step, NOTHING)) return
+        if (!this.#handleApart(step)) return
         if (world.mustYield()) break
         continue
       }
@@ -94,8 +94,7 @@ export class Server extends Process implements Running {
         return
       }
       this.#idleMs = undefined
-      const isAmongOthers = letter.kind === LETTER.call && (left < LETTERS_A_TURN || this.mailbox.count > 0)
-      if (!(isAmongOthers ? this.#handleApart(letter) : this.#handle(letter))) return
+      if (!(left === LETTERS_A_TURN ? this.#handle(letter) : this.#handleApart(letter))) return
       if (this.mailbox.count > 0 && world.mustYield()) break
     }
     this.schedule()
@@ -216,7 +215,7 @@ export class Server extends Process implements Running {
     }
   }
 
-  /** Handles a letter in an async context of its own, because a handler may change that of the turn. */
+  /** Handles a letter in an async context of its own, because an earlier handler may have changed that of the turn. */
   #handleApart(letter: Letter): boolean {
     return detached(this.world.scheduler, () => this.#handle(letter))
   }
