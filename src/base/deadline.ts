@@ -9,14 +9,20 @@ const LONGEST_GRACE_MS: Millis = 1000
 /**
  * Calls `expire` once `deadline` has passed and waiting input was read. After a blocked event loop, timers run before
  * input, so the wait gets as much more time as it has lost, up to a second.
+ *
+ * @param expire gets the time up to which input was read. A list of waits must keep those with later deadlines, because
+ * the event loop may have been blocked since.
  */
-export function atDeadline({ clock, scheduler }: TimePorts, deadline: Millis, expire: () => void): Timer {
+export function atDeadline({ clock, scheduler }: TimePorts, deadline: Millis, expire: (readAt: Millis) => void): Timer {
   let isCancelled = false
-  const read = (): void => scheduler.defer(() => isCancelled || expire())
+  const read = (): void => {
+    const readAt = clock.now()
+    scheduler.defer(() => isCancelled || expire(readAt))
+  }
   const due = (): void => {
     const now = clock.now()
     const grace = graceAfter(deadline, now)
-    if (scheduler.isFaked === true) expire()
+    if (scheduler.isFaked === true) expire(now)
     else if (grace < LEAST_PAUSE_MS) read()
     else timer = scheduler.at(now + grace, read)
   }

@@ -21,7 +21,7 @@ export const LOSS_ACTORS_CANARIES = [
     name: 'let calls of actors time out before their replies are read',
     file: 'actor/process/call.js',
     find: 'atDeadline(this.#deadlines, at,',
-    replace: 'this.#deadlines.scheduler.at(at,',
+    replace: '((fire) => this.#deadlines.scheduler.at(at, () => fire(this.#deadlines.clock.now())))(',
     ...SEARCH,
   },
   {

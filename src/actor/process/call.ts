@@ -130,13 +130,12 @@ export class Line {
   }
 
   #arm(at: Millis): void {
-    this.#timer = atDeadline(this.#deadlines, at, () => this.#expire())
+    this.#timer = atDeadline(this.#deadlines, at, (readAt) => this.#expire(readAt))
   }
 
-  #expire(): void {
+  #expire(readAt: Millis): void {
     this.#timer = undefined
-    const now = this.#deadlines.clock.now()
-    for (let call = this.#first; call !== undefined && call.deadline <= now; call = this.#first) {
+    for (let call = this.#first; call !== undefined && call.deadline <= readAt; call = this.#first) {
       this.#deadlines.expired(call, this.timeout)
     }
     if (this.#first === undefined) this.#deadlines.forget(this)

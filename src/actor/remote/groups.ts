@@ -274,7 +274,7 @@ export class Groups implements Observer {
     await this.#programs.join()
     const { world } = this.#programs
     await new Promise<void>((resolve) => {
-      const timer = atDeadline(world, world.clock.now() + LISTING_MS, resolve)
+      const timer = atDeadline(world, world.clock.now() + LISTING_MS, () => resolve())
       this.#listed = () => {
         if ([...this.#fars.values()].some(({ isListed }) => !isListed)) return
         timer.cancel()

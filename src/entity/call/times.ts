@@ -57,13 +57,12 @@ export class CallTimes {
 
   #watch(line: Line, { timeout, deadline }: Timed): void {
     line.isWatched = true
-    atDeadline(this.#ports, deadline, () => this.#end(line, timeout))
+    atDeadline(this.#ports, deadline, (readAt) => this.#end(line, timeout, readAt))
   }
 
-  #end(line: Line, timeout: Millis): void {
-    const now = this.#ports.clock.now()
+  #end(line: Line, timeout: Millis, readAt: Millis): void {
     for (let call = line.first; call !== undefined; call = line.first) {
-      if (call.deadline > now) {
+      if (call.deadline > readAt) {
         this.#watch(line, call)
         return
       }

@@ -66,7 +66,7 @@ export const FAULTS = [
     name: 'call everything late before what has come is read',
     file: 'driver/native/route/deadlines.js',
     find: 'atDeadline(this.#ports, at,',
-    replace: 'this.#ports.scheduler.at(at,',
+    replace: '((fire) => this.#ports.scheduler.at(at, () => fire(this.#ports.clock.now())))(',
     suite: 'test/unit/driver/native/route/deadlines.test.ts',
   },
   {

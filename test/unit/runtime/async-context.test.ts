@@ -42,32 +42,6 @@ const PLACES: Readonly<Record<string, Place>> = {
     const actor = await troupe.spawn(defineActor('a', { ...idle, handlers: { run: (_, user: string) => see(user) } }))
     return (user) => actor.call.run(user)
   },
-  async 'actor that calls enterWith'(troupe, see) {
-    const run = (_: unknown, user: string): void => {
-      see(user)
-      storage.enterWith(user)
-    }
-    const actor = await troupe.spawn(defineActor('a', { ...idle, handlers: { run } }))
-    return (user) => actor.call.run(user)
-  },
-  async 'casts and steps that call enterWith'(troupe, see) {
-    const enter = (user: string): void => {
-      see(user)
-      storage.enterWith(user)
-    }
-    const actor = await troupe.spawn(
-      defineActor('a', {
-        ...idle,
-        handlers: {
-          run(self, user: string) {
-            enter(user)
-            self.next(() => enter(user))
-          },
-        },
-      }),
-    )
-    return async (user) => actor.cast.run(user)
-  },
   'timer and terminate of an actor': async (troupe, see) => async (user) => {
     const actor = await troupe.spawn(
       defineActor('a', { ...idle, state: (_, self) => self.after(1, () => self.stop()), terminate: () => see(user) }),
@@ -141,6 +115,33 @@ const PLACES: Readonly<Record<string, Place>> = {
     const actor = await troupe.spawn(defineActor(user, idle))
     actor.send('lost')
     await seen(user)
+  },
+  // These come last, because tasks share a scope only until the first `enterWith`.
+  async 'casts and steps that call enterWith'(troupe, see) {
+    const enter = (user: string): void => {
+      see(user)
+      storage.enterWith(user)
+    }
+    const actor = await troupe.spawn(
+      defineActor('a', {
+        ...idle,
+        handlers: {
+          run(self, user: string) {
+            enter(user)
+            self.next(() => enter(user))
+          },
+        },
+      }),
+    )
+    return async (user) => actor.cast.run(user)
+  },
+  async 'actor that calls enterWith'(troupe, see) {
+    const run = (_: unknown, user: string): void => {
+      see(user)
+      storage.enterWith(user)
+    }
+    const actor = await troupe.spawn(defineActor('a', { ...idle, handlers: { run } }))
+    return (user) => actor.call.run(user)
   },
 }
 

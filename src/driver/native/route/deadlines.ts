@@ -18,7 +18,7 @@ export class Deadlines {
   readonly #ports: TimePorts
   readonly #expired: (operation: Operation<unknown>) => void
   readonly #lists = new Map<Millis, TimeoutList>()
-  readonly #fire = (): void => this.#expire()
+  readonly #fire = (readAt: Millis): void => this.#expire(readAt)
   #timer: Timer | undefined
   #firesAt: Millis = Number.POSITIVE_INFINITY
 
@@ -84,12 +84,11 @@ export class Deadlines {
   }
 
   /** Ends late operations, and sets the next timer. Usually the operation for which this timer was set has ended. */
-  #expire(): void {
-    const now = this.#ports.clock.now()
+  #expire(readAt: Millis): void {
     this.#firesAt = Number.POSITIVE_INFINITY
     let earliest = Number.POSITIVE_INFINITY
     for (const [timeout, list] of this.#lists) {
-      for (let first = list.first; first !== undefined && first.deadline <= now; first = list.first) {
+      for (let first = list.first; first !== undefined && first.deadline <= readAt; first = list.first) {
         this.#expired(first)
       }
       if (list.first === undefined) this.#lists.delete(timeout)
