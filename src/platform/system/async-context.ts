@@ -16,8 +16,9 @@ const inSharedScope = SHARED.runInAsyncScope.bind(SHARED)
 if (STORES_ARE_PROPERTIES) watchStores(SHARED)
 
 export function detach<Result>(task: () => Result): Result {
+  if (!STORES_ARE_PROPERTIES) return ROOT.runInAsyncScope(task)
   if (!isSharing) return ROOT.runInAsyncScope(inOwnScope<Result>, undefined, task)
-  return STORES_ARE_PROPERTIES && executionAsyncId() === SHARED_ID ? task() : inSharedScope(task)
+  return executionAsyncId() === SHARED_ID ? task() : inSharedScope(task)
 }
 
 /** Removes the stores of a resource, so that each later store passes its prototype, which ends the sharing. */
