@@ -66,8 +66,12 @@ export interface LogRoom {
   readonly isBlocked: boolean
   /** Allocates the room for the next commit. Returns false if there is none: then the commit must wait. */
   claim(): boolean
-  /** Lets the next commit begin a small file, and keeps no spare files until that is full. */
-  shrink(): void
+  /**
+   * Lets the next commit begin a small file, and keeps no spare files until that is full.
+   *
+   * @param isRepeated whether the last call has not helped. The log then stays in a file that has little of it.
+   */
+  shrink(isRepeated: boolean): void
 }
 
 /** Data that a node keeps as a snapshot and a part of its log: a replica, or a local store. */

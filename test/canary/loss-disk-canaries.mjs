@@ -20,7 +20,7 @@ export const DISK_CANARIES = [
   {
     name: 'space: keep deleted data until later writes replace it',
     file: 'cluster/snapshot/reclaimer.js',
-    find: 'this.#sweep(holdings, use);',
+    find: 'this.#sweep(holdings, use, last !== undefined);',
     replace: '',
     ...SPACE,
   },

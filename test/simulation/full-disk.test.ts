@@ -184,3 +184,19 @@ test.each([
     expect(await scene.count(others)).toBe(10)
   },
 )
+
+test('a node that waits for a majority does not grow, and frees its log when the majority is back', async () => {
+  const { scene, troupe } = await begin({ diskBytes: 256 * DISK_BYTES, logBytes: 16 * DISK_BYTES })
+  const { leader, followers } = scene
+  await write(scene, troupe, 1)
+  for (const node of followers) scene.cluster.crash(node)
+  // After its start, the node does not know which entries are committed. So it must keep them all.
+  for (let times = 0; times < 2; times++) await scene.restart(leader, 10)
+  await scene.pass(30_000)
+  const before = dataBytes(scene, leader)
+  await scene.pass(70_000)
+  expect(dataBytes(scene, leader)).toBe(before)
+  for (const node of followers) scene.cluster.restart(node)
+  await scene.pass(40_000)
+  expect(dataBytes(scene, leader)).toBeLessThan(before / 2)
+})

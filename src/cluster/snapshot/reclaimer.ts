@@ -62,7 +62,9 @@ export class Reclaimer {
     }
     if (holdings.some(({ isSaving }) => isSaving)) return
     const gaps = this.#images?.cold.gapBytes ?? 0
-    if (gaps > Math.max(use.spareBytes, this.#baseBytes / 16) || this.#isWasteful(gaps, use)) this.#images?.compact()
+    // A replica that is still loading may need its image, which the move of blocks would delete.
+    const areGapsDue = this.#isWasteful(gaps, use) && holdings.every(({ isWell }) => isWell)
+    if (areGapsDue || gaps > Math.max(use.spareBytes, this.#baseBytes / 16)) this.#images?.compact()
     if (!this.isUrgent(use) && !this.#isWasteful(this.#log.usedBytes + use.savedBytes - liveBytes, use)) {
       this.#last = undefined
       return
@@ -72,7 +74,7 @@ export class Reclaimer {
     const pauseMs = last === undefined ? FIRST_PAUSE_MS : Math.min(2 * last.pauseMs, LONGEST_PAUSE_MS)
     const { loggedBytes, usedBytes } = this.#log
     this.#last = { at, pauseMs, liveBytes, loggedBytes, usedBytes }
-    this.#sweep(holdings, use)
+    this.#sweep(holdings, use, last !== undefined)
   }
 
   /** Returns the last sweep if it has not freed the log, and little was deleted since. */
@@ -101,9 +103,9 @@ export class Reclaimer {
   }
 
   /** Without room for all snapshots the log stays, and only those that shrink are worth their room. */
-  #sweep(holdings: readonly Holding[], { neededBytes, roomBytes }: DiskUse): void {
+  #sweep(holdings: readonly Holding[], { neededBytes, roomBytes }: DiskUse, isRepeated: boolean): void {
     const isWhole = neededBytes <= roomBytes && holdings.every(({ isWell }) => isWell)
-    if (isWhole) this.#log.shrink()
+    if (isWhole) this.#log.shrink(isRepeated)
     const sized = holdings.map((holding) => ({ holding, live: liveBytesOf(holding), saved: holding.saved.bytes }))
     for (const { holding, live, saved } of sized.toSorted((a, b) => a.live - a.saved - (b.live - b.saved))) {
       const hasShrunk = live < saved * (1 - WORTHWHILE.tight)

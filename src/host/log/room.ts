@@ -46,7 +46,9 @@ export class Room implements LogRoom {
     return fits
   }
 
-  shrink(): void {
+  shrink(isRepeated: boolean): void {
+    // Something keeps the older files, such as an uncommitted entry. Each new file would stay behind them.
+    if (isRepeated && this.#ports.end() < this.usedBytes / 4) return
     this.isMoving = true
     this.#ports.segments.shrink()
   }

@@ -127,7 +127,7 @@ export class DirectoryDisk implements Disk {
   space(): ReturnType<Disk['space']> {
     try {
       const { bavail, blocks, bsize } = statfsSync(this.#directory)
-      if (blocks > 0) return { freeBytes: bavail * bsize, totalBytes: blocks * bsize }
+      if (blocks * bsize > 0) return { freeBytes: bavail * bsize, totalBytes: blocks * bsize }
     } catch {
       // The next write shows whether the disk has failed.
     }

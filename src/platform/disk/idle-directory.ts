@@ -6,6 +6,7 @@ import { hostname, userInfo } from 'node:os'
 import { setTimeout } from 'node:timers/promises'
 import { TroupeError } from '../../base/error.ts'
 import type { IdleDirectory } from '../../cluster/node/repair-directory.ts'
+import { Reserve } from '../../host/reserve.ts'
 import { randomSeed } from '../system/random.ts'
 import { watchLock } from './directory-lock.ts'
 import { openDirectory } from './disk.ts'
@@ -13,7 +14,7 @@ import { openDirectory } from './disk.ts'
 /**
  * Runs a task on a data directory, which no process can use meanwhile. Rejects with `NOT_FOUND` if there is no such
  * directory, and with `DIRECTORY_IN_USE` if a node uses it. A node that was killed in another container may have left its
- * lock: the task then starts after 10 s without a sign of life.
+ * lock: the task then starts after 10 s without a sign of life. On a full disk, its writes take room from the reserve.
  *
  * @param pause resolves after this many milliseconds
  */
@@ -27,7 +28,8 @@ export async function withIdleDirectory<Result>(
   const abandoned = await watchLock(path, pause, () => {})
   const disk = openDirectory(path, { abandoned })
   try {
-    return await task({ disk, salt: 1 + randomSeed(), isSeized: abandoned !== undefined })
+    const drawing = new Reserve(disk).diskFor('charter')
+    return await task({ disk: drawing, salt: 1 + randomSeed(), isSeized: abandoned !== undefined })
   } finally {
     await new Promise<void>((resolve) => disk.close(resolve))
   }

@@ -7,6 +7,7 @@ import type { NodeId } from '../../../../src/base/identity.ts'
 import { defineMap } from '../../../../src/data/map.ts'
 import { DirectoryLock } from '../../../../src/platform/disk/directory-lock.ts'
 import { DirectoryDisk } from '../../../../src/platform/disk/disk.ts'
+import { withIdleDirectory } from '../../../../src/platform/disk/idle-directory.ts'
 import { openStorage, type StorageSettings } from '../../../../src/platform/disk/storage.ts'
 import { open } from '../../../../src/platform/open.ts'
 
@@ -67,6 +68,19 @@ describe('a data directory', () => {
       throw new TroupeError('DISK_FAILED', 'the disk has no room', { details: { isFull: true } })
     })
     await (await openStorage(settings()).finally(() => spy.mockRestore())).close()
+  })
+
+  test('the tools for a stopped node take their room on a full disk from its reserve', async () => {
+    await (await openStorage(settings())).close()
+    const reserved = (): number => statSync(join(dataDir, 'reserve-1')).size
+    const before = reserved()
+    const { open: openFile } = DirectoryDisk.prototype
+    vi.spyOn(DirectoryDisk.prototype, 'open').mockImplementation(function (this: DirectoryDisk, name, createBytes) {
+      if (createBytes === undefined || reserved() < before) return openFile.call(this, name, createBytes)
+      throw new TroupeError('DISK_FAILED', 'the disk has no room', { details: { isFull: true } })
+    })
+    await withIdleDirectory(dataDir, async ({ disk }) => disk.open('note', 0).close())
+    expect(readdirSync(dataDir)).toContain('note')
   })
 
   test('a node without a configured name takes the name in its data directory', async () => {
