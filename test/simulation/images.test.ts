@@ -4,6 +4,7 @@ import { TroupeError } from '../../src/base/error.ts'
 import type { GroupId, NodeId } from '../../src/base/identity.ts'
 import type { Group } from '../../src/cluster/group/group.ts'
 import { examineDirectory, giveUpDamage } from '../../src/cluster/node/repair-directory.ts'
+import { ImageFiles } from '../../src/host/cold/image-files.ts'
 import { defineMap, defineQueue } from '../../src/index.ts'
 import { ShardSet } from '../../src/machine/shard/shard-set.ts'
 import type { Troupe } from '../../src/runtime/troupe.ts'
@@ -382,4 +383,14 @@ test('after an operator has given up a damaged snapshot, a node does not bring b
   const computer = scene.application().computer
   const { images } = await scene.settled(storage.open(ALONE, computer, () => {}))
   expect([images.find(1 as GroupId), filesOf(ALONE, 'image')]).toEqual([undefined, []])
+})
+
+test('an idle node writes its image again after it has closed the gaps of its cold files', async () => {
+  const begun = vi.spyOn(ImageFiles.prototype, 'begin')
+  await begin()
+  required(begun.mock.contexts[0] as ImageFiles | undefined, 'the images of the node').compact()
+  expect(filesOf(ALONE, 'image')).toEqual([])
+  await scene.pass(10_000)
+  await stop(ALONE)
+  expect(await start(ALONE)).toEqual(['image'])
 })

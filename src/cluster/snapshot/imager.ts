@@ -32,7 +32,8 @@ export class Imager {
   /** Groups that may need an image, the longest waiting one first. */
   readonly #candidates = new Set<Group>()
   /** The index and the size of the last image that each group began, even if the disk has refused it. */
-  readonly #attempts = new WeakMap<Group, { readonly index: LogIndex; readonly draft: Pick<ImageDraft, 'bytes'> }>()
+  #attempts = new WeakMap<Group, { readonly index: LogIndex; readonly draft: Pick<ImageDraft, 'bytes'> }>()
+  #compactions = 0
   /** Each review also looks at one of these groups, because the data of an idle group can leave the memory, too. */
   #inTurn: Iterator<Group, undefined> | undefined
   #draft: ImageDraft | undefined
@@ -54,6 +55,9 @@ export class Imager {
    */
   review(groups: ReadonlyMap<GroupId, Group>, share: number): void {
     if (this.#draft?.isOver === false || this.#isStopped) return
+    // The move of cold blocks has deleted all images, so they are due again.
+    if (this.#compactions !== this.#ports.images.compactions) this.#attempts = new WeakMap()
+    this.#compactions = this.#ports.images.compactions
     const { value: idle } = this.#inTurn?.next() ?? {}
     if (idle === undefined) this.#inTurn = groups.values()
     else this.add(idle)

@@ -26,6 +26,8 @@ export type ReportDiscarded = (group: GroupId, reason: string) => void
  */
 export class ImageFiles {
   readonly cold: ColdFiles
+  /** How often `compact` has closed all gaps. */
+  compactions = 0
   readonly #disk: Disk
   readonly #discarded: ReportDiscarded
   readonly #images = new Map<GroupId, Image>()
@@ -126,8 +128,10 @@ export class ImageFiles {
     const step = (): void => {
       if (!this.#isCompacting) return
       this.clear()
-      this.#isCompacting = catchDiskError(() => this.cold.compact(TURN_BYTES)) === undefined && this.cold.gapBytes > 0
+      const error = catchDiskError(() => this.cold.compact(TURN_BYTES))
+      this.#isCompacting = error === undefined && this.cold.gapBytes > 0
       if (this.#isCompacting) this.#scheduler.defer(step)
+      else if (error === undefined) this.compactions++
     }
     if (this.#isCompacting) return
     this.#isCompacting = true

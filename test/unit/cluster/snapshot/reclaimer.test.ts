@@ -7,7 +7,7 @@ import { VirtualDisk } from '../../../../src/simulation/world/disk.ts'
 
 test('a node with room keeps its images until it has loaded them, although its cold files have gaps', () => {
   let now = 0
-  const clock = { now: () => now, wall: () => now }
+  const clock = { now: () => now, wallTime: () => now }
   const images = new ImageFiles(new VirtualDisk({ random: new SeededRandom(1) }), { clock, scheduler: { defer() {} } })
   vi.spyOn(images.cold, 'gapBytes', 'get').mockReturnValue(5000)
   const compact = vi.spyOn(images, 'compact')
