@@ -74,12 +74,14 @@ describe('a data directory', () => {
     await (await openStorage(settings())).close()
     const reserved = (): number => statSync(join(dataDir, 'reserve-1')).size
     const before = reserved()
-    const { open: openFile } = DirectoryDisk.prototype
-    vi.spyOn(DirectoryDisk.prototype, 'open').mockImplementation(function (this: DirectoryDisk, name, createBytes) {
-      if (createBytes === undefined || reserved() < before) return openFile.call(this, name, createBytes)
-      throw new TroupeError('DISK_FAILED', 'the disk has no room', { details: { isFull: true } })
+    await withIdleDirectory(dataDir, async ({ disk }) => {
+      const refuse = (): never => {
+        throw new TroupeError('DISK_FAILED', 'the disk has no room', { details: { isFull: true } })
+      }
+      vi.spyOn(DirectoryDisk.prototype, 'open').mockImplementationOnce(refuse).mockImplementationOnce(refuse)
+      disk.open('note', 0).close()
     })
-    await withIdleDirectory(dataDir, async ({ disk }) => disk.open('note', 0).close())
+    expect(reserved()).toBeLessThan(before)
     expect(readdirSync(dataDir)).toContain('note')
   })
 
