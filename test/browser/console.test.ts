@@ -93,6 +93,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
     await confirm('Delete', 'Delete 3 dead letters for good?', () => die(4, 7))
     await confirm('Remove messages', 'Remove 4 messages for good?', () => queue.send('new'))
     expect(await queue.stats()).toMatchObject({ waiting: 1, dead: 0 })
+    await queue.delete()
   })
 
   test('the console shows nothing of one queue under the name of another, or of a name that is not UTF-8', async () => {
