@@ -89,7 +89,7 @@ export const RESCUE_COMMANDS: readonly Command[] = [repair, recover]
 async function printPlan(plan: Recovery, terminal: Terminal): Promise<void> {
   const { node, kept, lost, partial, lostKeys, positions, lastWrite, registers } = plan
   const rows = positions.map(({ shard, term, index }) => [shard, term, index].map(String))
-  const time = lastWrite === undefined ? '' : `, as of ${lastWrite}`
+  const time = Date.parse(lastWrite) === 0 ? ', without any write' : `, as of ${lastWrite}`
   const empty = lost.filter((shard) => !partial.includes(shard))
   const lines = [
     columns([['SHARD', 'TERM', 'INDEX'], ...rows]),

@@ -18,3 +18,19 @@ test("a broker's reply that has arrived while the event loop was blocked counts,
   port1.close()
   expect(first).toBe('reply')
 })
+
+test('the lease of a message ends before input is read, which may deliver the message again', async () => {
+  const { port1, port2 } = new MessageChannel()
+  await setImmediate()
+  const first = await new Promise((resolve) => {
+    const lease = { dueAt: performance.now() + 1 }
+    const late = () => leases.delete(lease) && resolve('end')
+    const leases: PendingCalls<typeof lease> = new PendingCalls({ late, isExact: true })
+    leases.add(lease)
+    port1.once('message', resolve)
+    port2.postMessage('input')
+    while (performance.now() < lease.dueAt + 5);
+  })
+  port1.close()
+  expect(first).toBe('end')
+})

@@ -204,7 +204,7 @@ test('`recover` shows earlier positions and an earlier last write for a node tha
   await scene.restart(N1, 1000)
   const behind = await planOf(N1)
   expect([behind.kept, ahead.kept]).toEqual([[0], [0]])
-  expect(Date.parse(behind.lastWrite ?? '')).toBeLessThan(Date.parse(ahead.lastWrite ?? ''))
+  expect(Date.parse(behind.lastWrite)).toBeLessThan(Date.parse(ahead.lastWrite))
   expect(behind.positions[1]?.index).toBeLessThan(ahead.positions[1]?.index ?? 0)
 })
 

@@ -26,8 +26,8 @@ export interface Recovery {
   readonly lostKeys: readonly KeyInterval[]
   /** The last log entry of each shard. Of two copies, the one with the higher term is newer, then that with the higher index. */
   readonly positions: readonly (LogPosition & { readonly shard: number | 'meta' })[]
-  /** The time of the newest write in the logs, as an ISO time; undefined if they have none. */
-  readonly lastWrite: string | undefined
+  /** The time of the newest write in the logs, as an ISO time; the beginning of 1970 if they have none. */
+  readonly lastWrite: string
   /** The number of Paxos registers that this node has. */
   readonly registers: number
 }
@@ -56,7 +56,7 @@ export async function planRecovery(directory: IdleDirectory): Promise<Recovery> 
     partial: where((group) => partial.has(group)),
     lostKeys: shardMap === undefined ? [] : lostKeysOf(withoutLostMoves(shardMap, whole), whole, data),
     positions: all.map(({ shard, group }) => ({ shard, ...lastPositionOf(data, group) })),
-    lastWrite: time === 0 ? undefined : dateAt(time / 1000).toISOString(),
+    lastWrite: dateAt(time / 1000).toISOString(),
     registers: new Registers(new LoggedStore(registersIn(data))).list(everything).length,
   }
 }

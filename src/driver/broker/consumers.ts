@@ -70,7 +70,7 @@ class BrokerConsumer implements AsyncIterator<Delivery, undefined>, MessageFeed,
   readonly #options: ConsumeOptions
   readonly #run: Feeding
   readonly #owner: Owner
-  readonly #held = new PendingCalls<BrokerDelivery>({ late: (delivery) => delivery.expire() })
+  readonly #held = new PendingCalls<BrokerDelivery>({ late: (delivery) => delivery.expire(), isExact: true })
   readonly #ending = new AbortController()
   readonly #inbox = new Inbox<Delivery>(
     () => this.#begin(),

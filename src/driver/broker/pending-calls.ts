@@ -21,6 +21,8 @@ export interface PendingHandler<Call> {
   late(call: Call): void
   /** Needed only for calls with a signal. */
   aborted?(call: Call): void
+  /** Whether a late call gets no time for its reply. A lease must end on time, because others may take it. */
+  readonly isExact?: true
 }
 
 export class PendingCalls<Call extends PendingCall> {
@@ -79,12 +81,12 @@ export class PendingCalls<Call extends PendingCall> {
   /** Reads waiting replies before calls expire, because timers run before input after a blocked event loop. */
   #readFirst(): void {
     const now = performance.now()
-    const expire = (): void => void setImmediate(() => this.#expire())
-    this.#timer = setTimeout(expire, graceAfter(this.#timerAt, now)).unref()
+    const expire = (): void => void setImmediate(() => this.#expire(now))
+    if (this.#handler.isExact) this.#expire(now)
+    else this.#timer = setTimeout(expire, graceAfter(this.#timerAt, now)).unref()
   }
 
-  #expire(): void {
-    const now = performance.now()
+  #expire(now: Millis): void {
     this.#timerAt = Number.POSITIVE_INFINITY
     let next = Number.POSITIVE_INFINITY
     for (const call of this.#calls) {
