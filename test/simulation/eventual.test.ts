@@ -226,8 +226,8 @@ describe('an eventually consistent map on three nodes', () => {
     await scene.pass(5000)
     const read = await scene.settled(at('n1').map(visits).get('page'))
     expect(read?.value).toBe(8)
-    // The context of a value names its parts.
-    expect(read?.context.split('.')).toHaveLength(1)
+    // The context of a counter names each of its parts twice.
+    expect(read?.context.split('.')).toHaveLength(2)
   })
 
   test('a counter of an eventually consistent map stays exact when a node starts from an older copy of its data directory', async () => {
