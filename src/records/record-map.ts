@@ -1,3 +1,5 @@
+/** Maps record numbers to values, beyond the limit of one `Map`. */
+
 import type { RecordNumber } from './record-store.ts'
 
 /** How many neighbouring records share a `Map`. V8 limits each to 2^24 entries. */

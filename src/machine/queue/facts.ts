@@ -1,3 +1,5 @@
+/** Describes a queue without its messages. */
+
 import type { QueueTraffic } from '../../command/measures.ts'
 import { DEFAULT_QUEUE_RULES, type QueueRules } from '../../command/rules.ts'
 
