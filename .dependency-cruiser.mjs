@@ -62,14 +62,14 @@ export default {
     forbid(
       'only-the-native-driver-sees-the-engine',
       'Only driver/native may import wire/, host/ and cluster/. Other drivers implement the contract by themselves.',
-      { path: '^src/driver/', pathNot: '^src/driver/native[./]' },
+      { path: '^src/driver/', pathNot: '^src/native/client[./]' },
       { path: '^src/(wire|host|cluster|driver/native)[./]' },
     ),
     forbid(
       'clients-know-formats-only',
       'The native driver shares formats with the engine, from command/ and wire/, and no code of its tables.',
-      { path: '^src/driver/native/' },
-      { path: '^src/machine/' },
+      { path: '^src/native/client/' },
+      { path: '^src/native/engine/machine/' },
     ),
     forbid(
       'node-modules-only-in-platform',
@@ -79,7 +79,7 @@ export default {
     ),
     forbid(
       'console-knows-the-api-only',
-      'The console runs in a browser. From src/ it may import the types of src/server/answer.ts, and nothing else.',
+      'The console runs in a browser. From src/ it may import the types of src/tool/server/answer.ts, and nothing else.',
       { path: '^console/' },
       { path: '^src/', pathNot: '^src/server/answer\\.ts$' },
     ),

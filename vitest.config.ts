@@ -10,7 +10,7 @@ import type { ProjectConfig } from 'vitest/node'
 const LONG_FOLDERS = {
   simulation: { folders: ['simulation'], maxWorkers: '100%' },
   process: { folders: ['process', 'browser', 'guide', 'examples'], maxWorkers: 3 },
-  engine: { folders: ['engine'], maxWorkers: 3 },
+  adapter: { folders: ['adapter'], maxWorkers: 3 },
   package: { folders: ['package'], maxWorkers: 2 },
 }
 
@@ -20,7 +20,7 @@ const CAMPAIGNS = [
   ...['mishaps', 'queue-kills', 'entity-faults', 'entity-timers', 'upgrade', 'catch-up', 'long-scan'].map(
     (name) => `test/process/${name}.test.ts`,
   ),
-  ...['engine-kills', 'engine-speed', 'comparison'].map((name) => `test/engine/${name}.test.ts`),
+  ...['engine-kills', 'engine-speed', 'comparison'].map((name) => `test/adapter/${name}.test.ts`),
 ]
 
 const COMMON = {

@@ -5,7 +5,7 @@ import { cpuSeconds, idle } from './cpu.mjs'
 import { line } from './line.mjs'
 
 /** @typedef {import('./systems.mjs').Measured} Measured */
-/** @typedef {import('../src/cli/measure.ts').MeasuredRow & { serverCpuMicros: number, clientCpuMicros: number }} Row */
+/** @typedef {import('../src/tool/cli/command/observe/measure.ts').MeasuredRow & { serverCpuMicros: number, clientCpuMicros: number }} Row */
 /**
  * `pids` returns all processes that must be idle before a measurement.
  * @typedef {{ seconds: number, rounds: number, json: boolean, cpu: boolean, pids: () => number[] }} Options

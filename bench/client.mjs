@@ -12,8 +12,8 @@ const WARMING_CALLS = 200_000
 const [system, connection] = process.argv.slice(2)
 /** @type {import('./system.d.ts').System} */
 const measured = await import(new URL(`./${system}.mjs`, import.meta.url).href)
-/** @type {typeof import('../src/cli/measure.ts')} */
-const { measure } = await import(new URL('../dist/cli/measure.js', import.meta.url).href)
+/** @type {typeof import('../src/tool/cli/command/observe/measure.ts')} */
+const { measure } = await import(new URL('../dist/tool/cli/command/observe/measure.js', import.meta.url).href)
 const client = await measured.connect(JSON.parse(String(connection)))
 
 /**

@@ -167,7 +167,7 @@ if (options.profile !== undefined) printProfiles(options.profile)
 function benchEngines(names, seconds, rounds = '5') {
   const test = fileURLToPath(new URL('../scripts/test.mjs', import.meta.url))
   const env = { ...process.env, CAMPAIGN: '1', ENGINES: names, ENGINE_SECONDS: seconds, ENGINE_ROUNDS: rounds }
-  const { status } = spawnSync(process.execPath, [test, 'test/engine/engine-speed.test.ts'], { env, stdio: 'inherit' })
+  const { status } = spawnSync(process.execPath, [test, 'test/adapter/engine-speed.test.ts'], { env, stdio: 'inherit' })
   process.exit(status ?? 1)
 }
 

@@ -19,7 +19,7 @@ const entries = Object.values(exports).flatMap((target) =>
   typeof target === 'string' ? [] : [`dist/${basename(target.types)}`],
 )
 // `troupe` also exports all types of the driver contract, without naming them.
-const contract = join(root, 'dist/driver/contract')
+const contract = join(root, 'dist/contract/facet')
 const facets = readdirSync(contract).filter((name) => name.endsWith('.d.ts'))
 const main = [join(root, 'dist/index.d.ts'), ...facets.map((name) => join(contract, name))]
   .map((file) => readFileSync(file, 'utf8').replace(/\{[^}]*\}/g, (names) => names.replace(/\s+/g, ' ')))

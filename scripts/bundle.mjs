@@ -15,7 +15,15 @@ const { exports, peerDependencies } = JSON.parse(read('package.json'))
 const libraries = Object.values(exports).flatMap((entry) =>
   typeof entry === 'string' ? [] : [posix.basename(entry.default, '.js')],
 )
-const programs = [...['engine', 'actor', 'watchdog', 'telemetry'].map((name) => `platform/${name}-thread`), 'cli/main']
+/** The source of each file that a thread or process starts. Deployments name these files, so they never move. */
+const PROGRAMS = {
+  'platform/engine-thread': 'platform/engine-thread',
+  'platform/actor-thread': 'platform/actor-thread',
+  'platform/watchdog-thread': 'platform/watchdog-thread',
+  'platform/telemetry-thread': 'platform/telemetry-thread',
+  'cli/main': 'tool/cli/main',
+}
+const LIBRARIES = Object.fromEntries(libraries.map((name) => [name, name]))
 const ENGINE_SOURCE = 'platform/thread/engine-source'
 const INCLUDED = ['croner', 'msgpackr']
 
@@ -52,8 +60,8 @@ const INPUT = /** @type {const} */ ({ cwd: root, platform: 'node', tsconfig: 'ts
 
 rmSync(join(root, 'bundle'), { recursive: true, force: true })
 await Promise.all([
-  writeModules([...libraries, ...programs], 'js', { format: 'esm' }),
-  writeModules(libraries, 'cjs', {
+  writeModules({ ...LIBRARIES, ...PROGRAMS }, 'js', { format: 'esm' }),
+  writeModules(LIBRARIES, 'cjs', {
     format: 'cjs',
     // Jest refuses `import()` in its default settings.
     dynamicImportInCjs: false,
@@ -66,18 +74,18 @@ writeTypes()
 write('bundle/licenses.md', INCLUDED.map((name) => `# ${name}\n\n${read(`node_modules/${name}/LICENSE`)}`).join('\n'))
 // npx makes this file executable only once. A build after that creates it anew, without the permission.
 chmodSync(join(root, 'bundle/cli/main.js'), 0o755)
-// Deployments and bundler settings name these paths.
-for (const name of programs) write(`dist/${name}.js`, `import '../../bundle/${name}.js'\n`)
+// Deployments and bundler settings also name them in `dist`.
+for (const name of Object.keys(PROGRAMS)) write(`dist/${name}.js`, `import '../../bundle/${name}.js'\n`)
 
 /**
- * @param {readonly string[]} entries
+ * @param {Record<string, string>} entries the source of each output
  * @param {string} extension
  * @param {import('rolldown').OutputOptions} output
  */
 function writeModules(entries, extension, output) {
   return build({
     ...INPUT,
-    input: Object.fromEntries(entries.map((entry) => [entry, `src/${entry}.ts`])),
+    input: Object.fromEntries(Object.entries(entries).map(([name, source]) => [name, `src/${source}.ts`])),
     external: Object.keys(peerDependencies),
     plugins: [plainMsgpackr, forBundlers],
     output: {

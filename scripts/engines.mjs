@@ -48,14 +48,14 @@ if (missing.length > 0 && has('apt-get') && process.getuid?.() === 0) {
 }
 const jars = join(cache, 'kafka/lib')
 if (!existsSync(jars) && has('mvn')) {
-  const words = ['-q', '-B', '-f', join(root, 'test/engine/kafka.pom.xml')]
+  const words = ['-q', '-B', '-f', join(root, 'test/adapter/kafka.pom.xml')]
   attempt('mvn', [...words, 'dependency:copy-dependencies', `-DoutputDirectory=${jars}`])
 }
 buildWithGo('nats-server', 'github.com/nats-io/nats-server/v2', 'v2.15.3')
 if (values.peers) buildWithGo('etcd', 'go.etcd.io/etcd/server/v3', 'v3.7.4')
 
 if (!values.install && !values.peers) {
-  const words = values.table ? ['test/engine/comparison.test.ts'] : ['test/engine']
+  const words = values.table ? ['test/adapter/comparison.test.ts'] : ['test/adapter']
   const env = values.table ? { CAMPAIGN: '1' } : {}
   process.exitCode = run(process.execPath, [join(root, 'scripts/test.mjs'), ...words], env, root)
 }

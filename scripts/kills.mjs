@@ -101,7 +101,7 @@ process.exitCode = status ?? 1
 /** @returns {[file: string, name: string, numbers: Record<string, string>]} */
 function campaign() {
   if (values.engine !== undefined)
-    return ['engine/engine-kills', '', { ENGINE: values.engine, ENGINE_MESSAGES: values.messages ?? '100000' }]
+    return ['adapter/engine-kills', '', { ENGINE: values.engine, ENGINE_MESSAGES: values.messages ?? '100000' }]
   if (values.crowd !== undefined) return ['process/fairness', '', { CROWD: values.crowd }]
   if (values.mishaps !== undefined) return ['process/mishaps', '', { MISHAPS: values.mishaps }]
   if (values.entities !== undefined) return ['process/entity-kill', '', { ENTITIES: values.entities }]

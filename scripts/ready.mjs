@@ -82,11 +82,11 @@ function install() {
 
 function isCompiled() {
   const sources = filesIn(source).filter((path) => path.endsWith('.ts'))
-  const outputs = new Set(outputsOfSource().filter((path) => path.endsWith('.js')))
+  const outputs = new Set(outputsOfSource().filter((path) => path.endsWith('.js.map')))
   if (sources.length !== outputs.size) return false
   return sources.every((path) => {
     const compiled = path.replace(/\.ts$/, '.js')
-    return outputs.has(compiled) && isNewer(join(output, compiled), [join(source, path)])
+    return outputs.has(`${compiled}.map`) && isNewer(join(output, compiled), [join(source, path)])
   })
 }
 

@@ -5,18 +5,7 @@ import { sep } from 'node:path'
 import { pathToFileURL } from 'node:url'
 
 /** The code that runs in production, without `platform/`, which the simulation replaces. */
-const FOLDERS = [
-  'cluster',
-  'data',
-  'driver/native',
-  'host',
-  'machine',
-  'message',
-  'protocol',
-  'records',
-  'sharding',
-  'wire',
-]
+const FOLDERS = ['api/data', 'api/message', 'native']
 
 /** @typedef {Record<string, boolean>} Functions whether each was called, by its file, position and name */
 

@@ -60,7 +60,7 @@ export async function runSeed(dist, { seed, workload }, choice = {}) {
       .replace(/file:\S+\//g, '')
   if (workload === 'differing') return runProgram(dist, seed)
   if (workload === 'founding')
-    return (await load(dist, 'simulation/run/founding.js')).simulateFounding(seed, choice.print)
+    return (await load(dist, 'testing/simulation/run/founding.js')).simulateFounding(seed, choice.print)
   const { simulate, simulateWorkload } = await load(dist, 'simulation.js')
   // An emptied cluster is idle for more than an hour, which one node simulates twenty times as fast as three.
   const options = { ...(workload === 'emptied' ? { nodes: 1 } : {}), ...choice, seed }
@@ -74,7 +74,7 @@ export async function runSeed(dist, { seed, workload }, choice = {}) {
  * @param {number} seed
  */
 async function runProgram(dist, seed) {
-  const { compare, describeDifference, drawProgram } = await load(dist, 'simulation/run/differing.js')
+  const { compare, describeDifference, drawProgram } = await load(dist, 'testing/simulation/run/differing.js')
   /** @type {any} */
   let cluster
   const program = drawProgram(seed, CALLS)

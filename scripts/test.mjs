@@ -50,7 +50,7 @@ async function runChosen(words) {
   // Tests with real processes often wait, and so leave time to those on virtual time.
   const output = join(scratch, 'output.txt')
   const [real, virtual] = await Promise.all([
-    run(['--project', 'process', '--project', 'engine', '--project', 'package', ...selection]),
+    run(['--project', 'process', '--project', 'adapter', '--project', 'package', ...selection]),
     runOnVirtualTime(selection, openSync(output, 'a')),
   ])
   // Print this output last, so that it does not mix with that of the other run.

@@ -1,62 +1,48 @@
 /** `troupe`: everything an application needs. */
 
-export type { ActorInfo, ActorState, ProgramActors } from './actor/inspect/census.ts'
-export type { MachineCalls, MachineDefinition, MachineOptions, MachineSelf } from './actor/machine/definition.ts'
-export { defineMachine } from './actor/machine/definition.ts'
-export type { EventSource, MachineEvent } from './actor/machine/machine.ts'
+export type { ActorInfo, ActorState, ProgramActors } from './api/actor/inspect/census.ts'
+export type { MachineCalls, MachineDefinition, MachineOptions, MachineSelf } from './api/actor/machine/definition.ts'
+export { defineMachine } from './api/actor/machine/definition.ts'
+export type { EventSource, MachineEvent } from './api/actor/machine/machine.ts'
 export type {
   ActorCallOptions,
   ActorRef,
   Calls,
   Casts,
   Handlers,
-} from './actor/process/actor-ref.ts'
-export type { HandlersOf, ProcessBody, Spawnable } from './actor/process/definition.ts'
-export type { ExitReason } from './actor/process/exit-reason.ts'
-export type { LostMessages } from './actor/process/lost-messages.ts'
-export type { MailboxOptions } from './actor/process/mailbox.ts'
-export { DownSignal, ExitSignal } from './actor/process/notice.ts'
-export { ActorRequest, ProcessSelf } from './actor/process/plain.ts'
-export type { ActorMonitor, Self } from './actor/process/self.ts'
-export type { RegistryKey, SpawnOptions } from './actor/process/spawn.ts'
-export type { RegistryCalls, RegistryDefinition, RegistryEntry } from './actor/registry/definition.ts'
-export { defineRegistry } from './actor/registry/definition.ts'
-export type { ActorGroup, GroupChange, GroupMember, GroupMembership } from './actor/remote/group.ts'
-export type { ProgramInfo } from './actor/remote/programs.ts'
-export type { ActorDefinition, ActorOptions } from './actor/server/definition.ts'
-export { defineActor } from './actor/server/definition.ts'
-export type { ActorSelf, Caller, Step } from './actor/server/self.ts'
-export type { Child, ChildOptions, Restart } from './actor/supervisor/child.ts'
-export type { SupervisorCalls, SupervisorDefinition, SupervisorOptions } from './actor/supervisor/definition.ts'
-export { defineSupervisor } from './actor/supervisor/definition.ts'
+} from './api/actor/process/actor-ref.ts'
+export type { HandlersOf, ProcessBody, Spawnable } from './api/actor/process/definition.ts'
+export type { ExitReason } from './api/actor/process/exit-reason.ts'
+export type { LostMessages } from './api/actor/process/lost-messages.ts'
+export type { MailboxOptions } from './api/actor/process/mailbox.ts'
+export { DownSignal, ExitSignal } from './api/actor/process/notice.ts'
+export { ActorRequest, ProcessSelf } from './api/actor/process/plain.ts'
+export type { ActorMonitor, Self } from './api/actor/process/self.ts'
+export type { RegistryKey, SpawnOptions } from './api/actor/process/spawn.ts'
+export type { RegistryCalls, RegistryDefinition, RegistryEntry } from './api/actor/registry/definition.ts'
+export { defineRegistry } from './api/actor/registry/definition.ts'
+export type { ActorGroup, GroupChange, GroupMember, GroupMembership } from './api/actor/remote/group.ts'
+export type { ProgramInfo } from './api/actor/remote/programs.ts'
+export type { ActorDefinition, ActorOptions } from './api/actor/server/definition.ts'
+export { defineActor } from './api/actor/server/definition.ts'
+export type { ActorSelf, Caller, Step } from './api/actor/server/self.ts'
+export type { Child, ChildOptions, Restart } from './api/actor/supervisor/child.ts'
+export type { SupervisorCalls, SupervisorDefinition, SupervisorOptions } from './api/actor/supervisor/definition.ts'
+export { defineSupervisor } from './api/actor/supervisor/definition.ts'
 export type {
   DynamicSupervisorCalls,
   DynamicSupervisorDefinition,
   DynamicSupervisorOptions,
-} from './actor/supervisor/dynamic.ts'
-export { defineDynamicSupervisor } from './actor/supervisor/dynamic.ts'
-export { definePartitions, partitionOf } from './actor/supervisor/partition.ts'
-export type { AutoShutdown, ChildState, Strategy } from './actor/supervisor/supervisor.ts'
-export type { AgentCalls, AgentDefinition } from './actor/task/agent.ts'
-export { defineAgent } from './actor/task/agent.ts'
-export type { TaskCalls, TaskDefinition } from './actor/task/task.ts'
-export { defineTask } from './actor/task/task.ts'
-export type { ErrorCode, ErrorDetails, Outcome } from './base/error.ts'
-export { isTroupeError, TroupeError } from './base/error.ts'
-export type { Random } from './base/random.ts'
-export type { Millis, Timer, WallMillis } from './base/time.ts'
-export type {
-  FinishedMove,
-  KeyMove,
-  MoveChange,
-  MovedShard,
-  MoveLimits,
-  MovePlan,
-  PlannedMove,
-  ReplicaMove,
-} from './command/moves.ts'
-export type { LeaderWriteOptions, MapWriteOptions } from './data/ack.ts'
-export type { Barrier, Latch } from './data/barrier.ts'
+} from './api/actor/supervisor/dynamic.ts'
+export { defineDynamicSupervisor } from './api/actor/supervisor/dynamic.ts'
+export { definePartitions, partitionOf } from './api/actor/supervisor/partition.ts'
+export type { AutoShutdown, ChildState, Strategy } from './api/actor/supervisor/supervisor.ts'
+export type { AgentCalls, AgentDefinition } from './api/actor/task/agent.ts'
+export { defineAgent } from './api/actor/task/agent.ts'
+export type { TaskCalls, TaskDefinition } from './api/actor/task/task.ts'
+export { defineTask } from './api/actor/task/task.ts'
+export type { LeaderWriteOptions, MapWriteOptions } from './api/data/ack.ts'
+export type { Barrier, Latch } from './api/data/barrier.ts'
 export type {
   CounterDraft,
   Crdt,
@@ -71,10 +57,10 @@ export type {
   RegisterDraft,
   SetDraft,
   SetElement,
-} from './data/crdt.ts'
-export { crdt } from './data/crdt-catalogue.ts'
-export type { YjsDraft, YjsModule } from './data/crdt-yjs.ts'
-export type { CampaignOptions, ObserveOptions, Office } from './data/election.ts'
+} from './api/data/crdt.ts'
+export { crdt } from './api/data/crdt-catalogue.ts'
+export type { YjsDraft, YjsModule } from './api/data/crdt-yjs.ts'
+export type { CampaignOptions, ObserveOptions, Office } from './api/data/election.ts'
 export type {
   ConflictingValue,
   CrdtMap,
@@ -97,8 +83,8 @@ export type {
   KeepBothMapDefinition,
   MapConflict,
   MergeFunction,
-} from './data/eventual-map.ts'
-export type { Lease, Lock, LockOptions, LockPlace, LockState, ReadWriteLockOptions } from './data/lock.ts'
+} from './api/data/eventual-map.ts'
+export type { Lease, Lock, LockOptions, LockPlace, LockState, ReadWriteLockOptions } from './api/data/lock.ts'
 export type {
   GetOptions,
   MapChange,
@@ -112,18 +98,15 @@ export type {
   TroupeMap,
   UpdateOptions,
   Versioned,
-} from './data/map.ts'
-export { defineMap } from './data/map.ts'
-export type { PaxosMapDefinition, PaxosMapOptions, PaxosSchemaOptions } from './data/paxos-definition.ts'
-export type { PaxosGetOptions, PaxosMap, PaxosScanOptions, PaxosWriteOptions } from './data/paxos-map.ts'
-export type { ReceiptOption, WithReceipt } from './data/receipt.ts'
-export type { InputOf, OutputOf, SchemaIssue, SchemaResult, StandardSchema } from './data/schema.ts'
-export { readSequencer } from './data/sequencer.ts'
-export type { CombinedDriver, Drivers, FacetsOfData } from './driver/combined.ts'
-export type * from './driver/contract.ts'
-export type { MemoryDriverOptions } from './driver/memory/memory.ts'
-export type { EntityCollection, EntityIdsOptions, InspectedEntity } from './entity/definition/collection.ts'
-export { defineEntity, type EntityOptions } from './entity/definition/define.ts'
+} from './api/data/map.ts'
+export { defineMap } from './api/data/map.ts'
+export type { PaxosMapDefinition, PaxosMapOptions, PaxosSchemaOptions } from './api/data/paxos-definition.ts'
+export type { PaxosGetOptions, PaxosMap, PaxosScanOptions, PaxosWriteOptions } from './api/data/paxos-map.ts'
+export type { ReceiptOption, WithReceipt } from './api/data/receipt.ts'
+export type { InputOf, OutputOf, SchemaIssue, SchemaResult, StandardSchema } from './api/data/schema.ts'
+export { readSequencer } from './api/data/sequencer.ts'
+export type { EntityCollection, EntityIdsOptions, InspectedEntity } from './api/entity/definition/collection.ts'
+export { defineEntity, type EntityOptions } from './api/entity/definition/define.ts'
 export type {
   EntityCall,
   EntityCalls,
@@ -135,11 +118,11 @@ export type {
   TimerFailure,
   TimerMessage,
   TimerOptions,
-} from './entity/definition/entity.ts'
-export type { DeepReadonly, DefinedSelf, InputFit, TimerFit } from './entity/definition/timer-types.ts'
-export type { DeadLetterFilter, DeadLetterOptions, DeadLetterProgress } from './message/dead-letters.ts'
-export type { FailureRecord } from './message/failure-record.ts'
-export type { ChildOutcome, FlowChildOptions, FlowChildren, FlowOptions } from './message/flow.ts'
+} from './api/entity/definition/entity.ts'
+export type { DeepReadonly, DefinedSelf, InputFit, TimerFit } from './api/entity/definition/timer-types.ts'
+export type { DeadLetterFilter, DeadLetterOptions, DeadLetterProgress } from './api/message/dead-letters.ts'
+export type { FailureRecord } from './api/message/failure-record.ts'
+export type { ChildOutcome, FlowChildOptions, FlowChildren, FlowOptions } from './api/message/flow.ts'
 export type {
   BatchContext,
   BatchHandler,
@@ -150,9 +133,9 @@ export type {
   HandlerContext,
   Worker,
   WorkOptions,
-} from './message/handler.ts'
-export type { InspectedQueueMessage, MessageName } from './message/inspected-message.ts'
-export type { NextFiringsOptions } from './message/next-firings.ts'
+} from './api/message/handler.ts'
+export type { InspectedQueueMessage, MessageName } from './api/message/inspected-message.ts'
+export type { NextFiringsOptions } from './api/message/next-firings.ts'
 export type {
   DeduplicateOptions,
   PerKeyOptions,
@@ -162,10 +145,10 @@ export type {
   QueueSchemaOptions,
   RateLimit,
   SendOptions,
-} from './message/queue.ts'
-export { defineQueue } from './message/queue.ts'
-export type { ExponentialDelayOptions, JitterOptions, LinearDelayOptions, RetryPolicy } from './message/retry.ts'
-export { exponentialDelay, fixedDelay, linearDelay } from './message/retry.ts'
+} from './api/message/queue.ts'
+export { defineQueue } from './api/message/queue.ts'
+export type { ExponentialDelayOptions, JitterOptions, LinearDelayOptions, RetryPolicy } from './api/message/retry.ts'
+export { exponentialDelay, fixedDelay, linearDelay } from './api/message/retry.ts'
 export type {
   CalendarDay,
   CalendarTime,
@@ -173,7 +156,7 @@ export type {
   ScheduleState,
   ScheduleTime,
   Weekday,
-} from './message/schedule.ts'
+} from './api/message/schedule.ts'
 export type {
   DeleteGroupOptions,
   PatternSubscribeOptions,
@@ -189,31 +172,25 @@ export type {
   TopicSubscribeOptions,
   TroupeTopic,
   UnreadRecord,
-} from './message/topic.ts'
-export { defineTopic } from './message/topic.ts'
-export type { TenantTransaction, Transaction } from './message/transaction.ts'
+} from './api/message/topic.ts'
+export { defineTopic } from './api/message/topic.ts'
+export type { TenantTransaction, Transaction } from './api/message/transaction.ts'
 export type {
   PeekOptions,
   ReceivedMessage,
   ReceiveOptions,
   RedriveOptions,
   TroupeQueue,
-} from './message/troupe-queue.ts'
-export { memoryDriver } from './platform/memory.ts'
-export { nextFirings } from './platform/next-firings.ts'
-export type { OpenHooks } from './platform/open.ts'
-export { open } from './platform/open.ts'
-export type { SignalOptions } from './platform/signals.ts'
-export { handleSignals } from './platform/signals.ts'
-export type { Health, RetireOptions } from './runtime/health.ts'
-export type { NamedMap } from './runtime/list-maps.ts'
-export type { ActivateOptions, Leadership, OrderedMap, RemoveNodeOptions } from './runtime/members.ts'
-export type { ChangeMovesOptions, MovesOptions } from './runtime/moves.ts'
-export type { Events, EventsOptions, NodeReport, NodesOptions } from './runtime/nodes.ts'
-export type { Durability, EngineMode, LogFormat, ReadProof, Trigger } from './runtime/option-table.ts'
-export type { DriverOptions, DriversOptions, LogOptions, OpenOptions } from './runtime/options.ts'
-export type { PlaceOptions, TenantPlacement } from './runtime/tenants.ts'
-export type { DrainOptions, MetricsOptions, MetricsText, TraceOptions, Troupe } from './runtime/troupe.ts'
+} from './api/message/troupe-queue.ts'
+export type { Health, RetireOptions } from './api/runtime/health.ts'
+export type { NamedMap } from './api/runtime/list-maps.ts'
+export type { ActivateOptions, Leadership, OrderedMap, RemoveNodeOptions } from './api/runtime/members.ts'
+export type { ChangeMovesOptions, MovesOptions } from './api/runtime/moves.ts'
+export type { Events, EventsOptions, NodeReport, NodesOptions } from './api/runtime/nodes.ts'
+export type { Durability, EngineMode, LogFormat, ReadProof, Trigger } from './api/runtime/option-table.ts'
+export type { DriverOptions, DriversOptions, LogOptions, OpenOptions } from './api/runtime/options.ts'
+export type { PlaceOptions, TenantPlacement } from './api/runtime/tenants.ts'
+export type { DrainOptions, MetricsOptions, MetricsText, TraceOptions, Troupe } from './api/runtime/troupe.ts'
 export type {
   Carried,
   Consuming,
@@ -222,8 +199,31 @@ export type {
   LackedOptions,
   TroupeWith,
   WithoutOptions,
-} from './runtime/troupe-with.ts'
+} from './api/runtime/troupe-with.ts'
+export type { ErrorCode, ErrorDetails, Outcome } from './base/error.ts'
+export { isTroupeError, TroupeError } from './base/error.ts'
+export type { Random } from './base/random.ts'
+export type { Millis, Timer, WallMillis } from './base/time.ts'
+export type * from './contract/contract.ts'
+export type { CombinedDriver, Drivers, FacetsOfData } from './contract/middleware/combined.ts'
+export type {
+  FinishedMove,
+  KeyMove,
+  MoveChange,
+  MovedShard,
+  MoveLimits,
+  MovePlan,
+  PlannedMove,
+  ReplicaMove,
+} from './contract/model/moves.ts'
+export { memoryDriver } from './platform/memory.ts'
+export { nextFirings } from './platform/next-firings.ts'
+export type { OpenHooks } from './platform/open.ts'
+export { open } from './platform/open.ts'
+export type { SignalOptions } from './platform/signals.ts'
+export { handleSignals } from './platform/signals.ts'
 export type { LogEvent, LogLevel, LogReport } from './telemetry/log/event.ts'
 export type { Logger } from './telemetry/log/logger.ts'
 export type { LogQuery, StoredEvent } from './telemetry/log/store.ts'
 export type * from './telemetry/node/facts.ts'
+export type { MemoryDriverOptions } from './testing/memory/memory.ts'

@@ -1,5 +1,5 @@
 /** `troupe/postgres`: the driver that keeps maps, locks and queues in a PostgreSQL database. */
 
-export type { PostgresClient } from './driver/postgres/database.ts'
-export type { PostgresDriver, PostgresOptions } from './driver/postgres/postgres.ts'
-export { postgres } from './driver/postgres/postgres.ts'
+export type { PostgresClient } from './adapter/postgres/database.ts'
+export type { PostgresDriver, PostgresOptions } from './adapter/postgres/postgres.ts'
+export { postgres } from './adapter/postgres/postgres.ts'

@@ -9,7 +9,7 @@ export type NodeId = Branded<string, 'NodeId'>
 /** A set of replicas that share one log. Group 0 is the meta group, which stores the shard map and the agreed level. */
 export type GroupId = Branded<number, 'GroupId'>
 
-/** A part of the keys (see `sharding/`), which one group of replicas owns at a time. */
+/** A part of the keys (see `native/format/sharding/`), which one group of replicas owns at a time. */
 export type ShardId = Branded<number, 'ShardId'>
 
 /** Identifies a client for deduplication: a random integer below 2^52. */

@@ -1,12 +1,12 @@
 /** The entry file of an isolated actor's thread: a program of its own, which the starting thread sees as its peer. */
 
 import { parentPort, workerData } from 'node:worker_threads'
-import { createProgram } from '../actor/actors.ts'
-import { BLUEPRINT, type Spawnable } from '../actor/process/definition.ts'
-import type { Process } from '../actor/process/process.ts'
-import { Programs } from '../actor/remote/programs.ts'
-import { ActorReports } from '../actor/reports.ts'
-import { THREAD_MESSAGE_BYTES } from '../actor/thread/isolated-process.ts'
+import { createProgram } from '../api/actor/actors.ts'
+import { BLUEPRINT, type Spawnable } from '../api/actor/process/definition.ts'
+import type { Process } from '../api/actor/process/process.ts'
+import { Programs } from '../api/actor/remote/programs.ts'
+import { ActorReports } from '../api/actor/reports.ts'
+import { THREAD_MESSAGE_BYTES } from '../api/actor/thread/isolated-process.ts'
 import { TroupeError } from '../base/error.ts'
 import { SeededRandom } from '../base/random.ts'
 import type { LevelTable } from '../telemetry/log/levels.ts'

@@ -2,7 +2,7 @@
 
 import { SeededRandom } from '../base/random.ts'
 import type { TimePorts } from '../base/time.ts'
-import { type NativeDriver, nativeDriver } from '../driver/native/native.ts'
+import { type NativeDriver, nativeDriver } from '../native/client/native.ts'
 import { CredentialFiles, type CredentialSettings } from './network/credentials.ts'
 import { connectChannel } from './network/tcp-channel.ts'
 import { RealClock, RealScheduler } from './system/clock.ts'

@@ -1,10 +1,10 @@
 /** The node of a program that has no `connect`: it runs in this process, or in another one of the same application. */
 
 import type { MessagePort } from 'node:worker_threads'
+import type { Settings } from '../api/runtime/options.ts'
 import { required } from '../base/assert.ts'
 import type { Millis } from '../base/time.ts'
-import type { Settings } from '../runtime/options.ts'
-import type { Channel } from '../wire/channel.ts'
+import type { Channel } from '../native/format/wire/channel.ts'
 import { startDeputyThread } from './deputy/thread-deputy.ts'
 import type { Invitation } from './disk/directory-lock.ts'
 import type { Engine, EngineSettings } from './engine/engine.ts'

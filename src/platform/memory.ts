@@ -1,8 +1,8 @@
 /** The memory driver on the real clock. */
 
-import { planCron } from '../base/cron.ts'
-import type { Driver } from '../driver/contract.ts'
-import { type MemoryDriverOptions, memoryDriver as memoryDriverOn } from '../driver/memory/memory.ts'
+import { planCron } from '../base/calendar/cron.ts'
+import type { Driver } from '../contract/contract.ts'
+import { type MemoryDriverOptions, memoryDriver as memoryDriverOn } from '../testing/memory/memory.ts'
 import { RealScheduler } from './system/clock.ts'
 import { FakeableClock } from './system/fakeable-clock.ts'
 

@@ -1,8 +1,8 @@
 /** `nextFirings` for applications, with the clock of this computer. */
 
+import { firingsOf, type NextFiringsOptions } from '../api/message/next-firings.ts'
+import type { ScheduleTime } from '../api/message/schedule.ts'
 import type { WallMillis } from '../base/time.ts'
-import { firingsOf, type NextFiringsOptions } from '../message/next-firings.ts'
-import type { ScheduleTime } from '../message/schedule.ts'
 
 /**
  * Returns the next times at which a schedule would fire, in milliseconds since 1970. The function needs no cluster, and

@@ -1,8 +1,8 @@
 /** A client that uses a single node, on whichever side of a cut network that is. */
 
+import { createTroupe } from '../api/runtime/open-troupe.ts'
+import type { Troupe } from '../api/runtime/troupe.ts'
 import type { Millis } from '../base/time.ts'
-import { createTroupe } from '../runtime/open-troupe.ts'
-import type { Troupe } from '../runtime/troupe.ts'
 import { type ClientSettings, openClientDriver } from './client-driver.ts'
 
 export interface NodeClient {

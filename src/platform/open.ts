@@ -3,25 +3,25 @@
 import { writeSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { clearInterval, setInterval } from 'node:timers'
-import { isTroupeError, TroupeError } from '../base/error.ts'
-import { SeededRandom } from '../base/random.ts'
-import { type CombinedDriver, combineDrivers, type Drivers } from '../driver/combined.ts'
-import type { Driver, FacetDriver } from '../driver/contract.ts'
-import { nativeDriver } from '../driver/native/native.ts'
-import { isDiskFull } from '../host/disk-full.ts'
-import { formatAddress } from '../runtime/address.ts'
-import { createTroupe } from '../runtime/open-troupe.ts'
+import { formatAddress } from '../api/runtime/address.ts'
+import { createTroupe } from '../api/runtime/open-troupe.ts'
 import {
   type DriverOptions,
   type DriversOptions,
   type OpenOptions,
   parseOptions,
   type Settings,
-} from '../runtime/options.ts'
-import type { TroupeParts } from '../runtime/parts.ts'
-import type { Troupe } from '../runtime/troupe.ts'
-import type { TroupeWith } from '../runtime/troupe-with.ts'
-import type { Channel } from '../wire/channel.ts'
+} from '../api/runtime/options.ts'
+import type { TroupeParts } from '../api/runtime/parts.ts'
+import type { Troupe } from '../api/runtime/troupe.ts'
+import type { TroupeWith } from '../api/runtime/troupe-with.ts'
+import { isTroupeError, TroupeError } from '../base/error.ts'
+import { SeededRandom } from '../base/random.ts'
+import type { Driver, FacetDriver } from '../contract/contract.ts'
+import { type CombinedDriver, combineDrivers, type Drivers } from '../contract/middleware/combined.ts'
+import { nativeDriver } from '../native/client/native.ts'
+import { isDiskFull } from '../native/engine/host/disk-full.ts'
+import type { Channel } from '../native/format/wire/channel.ts'
 import { actorThreads } from './actor/actor-threads.ts'
 import { ASYNC_CONTEXTS } from './actor/async-contexts.ts'
 import { CONTEXT, trackProcesses } from './actor/process-context.ts'

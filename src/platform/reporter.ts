@@ -2,7 +2,7 @@
 
 import { setTimeout } from 'node:timers'
 import type { Millis } from '../base/time.ts'
-import type { Nodes } from '../driver/contract.ts'
+import type { Nodes } from '../contract/contract.ts'
 import type { LogEvent } from '../telemetry/log/event.ts'
 import type { Outlet } from '../telemetry/log/log.ts'
 

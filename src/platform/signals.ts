@@ -3,9 +3,9 @@
 import { performance } from 'node:perf_hooks'
 import { setTimeout } from 'node:timers'
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { Troupe } from '../api/runtime/troupe.ts'
 import { badArgument, checkDuration, checkFunction } from '../base/argument.ts'
 import { DEFAULT_DRAIN_MS, LONGEST_TIMER_MS, type Millis } from '../base/time.ts'
-import type { Troupe } from '../runtime/troupe.ts'
 import { processWide } from './system/process-wide.ts'
 
 /** Options of `handleSignals`. */

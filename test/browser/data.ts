@@ -1,10 +1,10 @@
 /** Data for the console to show. Wherever a text is free, it is a script that would change the title of the page. */
 
-import { defineActor } from '../../src/actor/server/definition.ts'
-import { defineMap } from '../../src/data/map.ts'
-import { defineQueue } from '../../src/message/queue.ts'
-import { defineTopic } from '../../src/message/topic.ts'
-import type { Troupe } from '../../src/runtime/troupe.ts'
+import { defineActor } from '../../src/api/actor/server/definition.ts'
+import { defineMap } from '../../src/api/data/map.ts'
+import { defineQueue } from '../../src/api/message/queue.ts'
+import { defineTopic } from '../../src/api/message/topic.ts'
+import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import { until } from '../process/os-process.ts'
 
 export const SCRIPT = `<script>document.title = 'stolen'</script><img src=x onerror="document.title = 'stolen'">`

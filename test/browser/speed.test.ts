@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { defineActor } from '../../src/actor/server/definition.ts'
-import { defineMap } from '../../src/data/map.ts'
-import { defineQueue } from '../../src/message/queue.ts'
-import { defineTopic } from '../../src/message/topic.ts'
-import type { Troupe } from '../../src/runtime/troupe.ts'
+import { defineActor } from '../../src/api/actor/server/definition.ts'
+import { defineMap } from '../../src/api/data/map.ts'
+import { defineQueue } from '../../src/api/message/queue.ts'
+import { defineTopic } from '../../src/api/message/topic.ts'
+import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import { browserPath, Site } from './site.ts'
 
 /** The number of queues; `npm run kills -- --console N` sets it. */

@@ -2,7 +2,7 @@
 
 const TLS = 'test/unit/platform/network/tls.test.ts'
 const CREDENTIALS = 'test/unit/platform/network/credentials.test.ts'
-const HANDSHAKE = 'test/unit/wire/handshake.test.ts'
+const HANDSHAKE = 'test/unit/native/format/wire/handshake.test.ts'
 
 export const CREDENTIAL_CANARIES = [
   {
@@ -56,14 +56,14 @@ export const CREDENTIAL_CANARIES = [
   },
   {
     name: 'agree on the former secret although both sides have the new one',
-    file: 'wire/handshake.js',
+    file: 'native/format/wire/handshake.js',
     find: '[settings.secret, settings.formerSecret]',
     replace: '[settings.formerSecret, settings.secret]',
     suite: HANDSHAKE,
   },
   {
     name: 'prove only the new secret while the other side has the former one',
-    file: 'wire/handshake.js',
+    file: 'native/format/wire/handshake.js',
     find: 'for (const secret of secrets)',
     replace: 'for (const secret of secrets.slice(0, 1))',
     suite: HANDSHAKE,

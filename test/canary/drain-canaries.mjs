@@ -5,7 +5,7 @@ const options = ['--workload', 'drain']
 export const DRAIN_CANARIES = [
   {
     name: 'drain without waiting for handlers',
-    file: 'message/worker.js',
+    file: 'api/message/worker.js',
     find: 'if (this.#running.size > 0) {',
     replace: 'if (this.#running.size > 1e9) {',
     seeds: 20,
@@ -13,7 +13,7 @@ export const DRAIN_CANARIES = [
   },
   {
     name: 'count among what a drain finished what had been finished before',
-    file: 'message/worker.js',
+    file: 'api/message/worker.js',
     find: 'this.#finished = 0;',
     replace: '',
     seeds: 20,
@@ -21,7 +21,7 @@ export const DRAIN_CANARIES = [
   },
   {
     name: 'keep what a worker that ends has not settled',
-    file: 'driver/native/queue/shard-consumer.js',
+    file: 'native/client/queue/shard-consumer.js',
     find: 'this.#stream.end();',
     replace: '',
     seeds: 20,

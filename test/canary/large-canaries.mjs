@@ -3,14 +3,14 @@
 export const LARGE_CANARIES = [
   {
     name: 'delete the file of a payload before the log is on disk',
-    file: 'host/piece-files.js',
+    file: 'native/engine/host/piece-files.js',
     find: 'this.#log.whenDurable(',
     replace: '((task) => task())(',
-    suite: 'test/unit/host/piece-files.test.ts',
+    suite: 'test/unit/native/engine/host/piece-files.test.ts',
   },
   {
     name: 'ask nobody for a damaged piece',
-    file: 'cluster/group/piece-repair.js',
+    file: 'native/engine/cluster/group/piece-repair.js',
     find: 'candidates: [...this.#ports.peers()]',
     replace: 'candidates: []',
     seeds: 60,
@@ -18,7 +18,7 @@ export const LARGE_CANARIES = [
   },
   {
     name: 'let a snapshot stand for pieces that are not synced',
-    file: 'host/piece-files.js',
+    file: 'native/engine/host/piece-files.js',
     find: 'const [upload] = dirty;',
     replace: 'const upload = undefined;',
     seeds: 60,
@@ -26,7 +26,7 @@ export const LARGE_CANARIES = [
   },
   {
     name: 'send a snapshot without the pieces behind it',
-    file: 'cluster/snapshot/pieces.js',
+    file: 'native/engine/cluster/snapshot/pieces.js',
     find: 'bytes: snapshot.bytes + length,',
     replace: 'bytes: snapshot.bytes,',
     seeds: 200,
@@ -34,23 +34,23 @@ export const LARGE_CANARIES = [
   },
   {
     name: 'send a snapshot without repairing its damaged pieces',
-    file: 'cluster/snapshot/exchange.js',
+    file: 'native/engine/cluster/snapshot/exchange.js',
     find: 'snapshot.takeMissing(sending.sent)',
     replace: 'undefined',
     suite: 'test/simulation/damage.test.ts',
   },
   {
     name: 'keep the pieces of a payload whose message is gone',
-    file: 'machine/queue/uploads.js',
+    file: 'native/engine/machine/queue/uploads.js',
     find: 'this.#store.delete(id);',
     replace: '',
-    suite: 'test/unit/machine/queue/large.test.ts',
+    suite: 'test/unit/native/engine/machine/queue/large.test.ts',
   },
   {
     name: 'take a payload for whole that lacks pieces',
-    file: 'machine/queue/uploads.js',
+    file: 'native/engine/machine/queue/uploads.js',
     find: 'return pieces !== undefined && at === bytes;',
     replace: 'return pieces !== undefined;',
-    suite: 'test/unit/machine/queue/large.test.ts',
+    suite: 'test/unit/native/engine/machine/queue/large.test.ts',
   },
 ]

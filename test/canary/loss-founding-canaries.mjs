@@ -1,6 +1,10 @@
 /** Planted bugs of the founding of a cluster. */
 
-const FOUNDING = { file: 'cluster/node/founding.js', seeds: 150, options: ['--workload', 'founding'] }
+const FOUNDING = {
+  file: 'native/engine/cluster/node/join/founding.js',
+  seeds: 150,
+  options: ['--workload', 'founding'],
+}
 
 export const FOUNDING_CANARIES = [
   {

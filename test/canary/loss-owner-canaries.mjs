@@ -5,14 +5,14 @@ const DEPLOY = { seeds: 40, options: ['--workload', 'deploy'] }
 export const LOSS_OWNER_CANARIES = [
   {
     name: 'owner: renew the locks of entities only in the event loop',
-    file: 'driver/native/lease/lease.js',
+    file: 'native/client/lease/lease.js',
     find: 'lease.delegate(pauseLimit);',
     replace: ';',
     ...DEPLOY,
   },
   {
     name: 'owner: drop a program from its peers while its event loop is blocked',
-    file: 'cluster/program/local-program.js',
+    file: 'native/engine/cluster/program/local-program.js',
     find: 'this.silentChecks = 0;',
     replace: '',
     ...DEPLOY,
@@ -20,21 +20,21 @@ export const LOSS_OWNER_CANARIES = [
   },
   {
     name: 'owner: hand a shard over while a slow handler runs',
-    file: 'entity/owner/territory.js',
+    file: 'api/entity/owner/territory.js',
     find: 'if (this.isIdle) {',
     replace: 'if (true) {',
     ...DEPLOY,
   },
   {
     name: 'owner: close a shard until its slow handlers have ended',
-    file: 'entity/owner/territory.js',
+    file: 'api/entity/owner/territory.js',
     find: ' && clock.now() < begun + QUIET_MS',
     replace: '',
     ...DEPLOY,
   },
   {
     name: 'owner: give a shard only to a program that has all old handlers',
-    file: 'entity/owner/ownership.js',
+    file: 'api/entity/owner/ownership.js',
     find: '.filter(isFit)',
     replace: '.filter((rival) => isFit(rival) && this.#hasAllHandlers(rival))',
     ...DEPLOY,

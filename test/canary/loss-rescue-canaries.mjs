@@ -7,7 +7,7 @@ const partitions = [...small, '--faults', 'partition', '--seconds', '8']
 export const LOSS_RESCUE_CANARIES = [
   {
     name: 'back up only the eventually consistent writes that one node has',
-    file: 'driver/native/backup/backup.js',
+    file: 'native/client/backup/backup.js',
     find: 'await this.#ports.eventualMaps.allChanges(without, options)',
     replace: '[]',
     options: partitions,
@@ -15,7 +15,7 @@ export const LOSS_RESCUE_CANARIES = [
   },
   {
     name: 'count the offsets that a restoration leaves out as lag of a reader',
-    file: 'cluster/duty/subscriptions.js',
+    file: 'native/engine/cluster/duty/subscriptions.js',
     find: 'next + topics.countFrom(topic, partition, next)',
     replace: 'end',
     options: calm,
@@ -23,7 +23,7 @@ export const LOSS_RESCUE_CANARIES = [
   },
   {
     name: 'begin the revisions of restored registers anew',
-    file: 'cluster/paxos/acceptor-changes.js',
+    file: 'native/engine/cluster/paxos/acceptor-changes.js',
     find: 'firstFloor(clock.wallTime())',
     replace: '0',
     options: calm,
@@ -31,7 +31,7 @@ export const LOSS_RESCUE_CANARIES = [
   },
   {
     name: 'let a recovery claim the shards that a new node has not copied',
-    file: 'cluster/node/recovery-plan.js',
+    file: 'native/engine/cluster/rescue/recovery-plan.js',
     find: 'kept: where((group) => whole.has(group)),',
     replace: 'kept: where((group) => shardMap.groups.some((it) => it.group === group && it.replicas.includes(node))),',
     options: calm,
@@ -39,7 +39,7 @@ export const LOSS_RESCUE_CANARIES = [
   },
   {
     name: 'let a recovery hide the keys of ranges that the node lacks',
-    file: 'cluster/node/recovery-plan.js',
+    file: 'native/engine/cluster/rescue/recovery-plan.js',
     find: 'lost = taken.reduce(withoutInterval, missing).reduce(withInterval, lost);',
     replace: '',
     options: calm,
@@ -47,7 +47,7 @@ export const LOSS_RESCUE_CANARIES = [
   },
   {
     name: 'repeat the revisions of register writes that a recovery has lost',
-    file: 'cluster/paxos/kept-registers.js',
+    file: 'native/engine/cluster/paxos/kept-registers.js',
     find: 'registers.promise(key, { round, proposer: 0 });',
     replace: '',
     options: partitions,

@@ -5,14 +5,14 @@ const BANK = { seeds: 20, options: ['--workload', 'bank'] }
 export const LOSS_RUNS_CANARIES = [
   {
     name: 'give the call of another entity a new identity in each run',
-    file: 'entity/call/call.js',
+    file: 'api/entity/call/call.js',
     find: 'caller?.stepping().begin(this)',
     replace: 'undefined',
     ...BANK,
   },
   {
     name: 'give the call of another entity a new identity when its caller moves',
-    file: 'entity/run/run.js',
+    file: 'api/entity/run/run.js',
     find: 'const { program, number } = this.request.identify();',
     replace: 'const { program } = this.request.identify(), number = randomId(this.#parts.random);',
     seeds: 60,
@@ -20,21 +20,21 @@ export const LOSS_RUNS_CANARIES = [
   },
   {
     name: 'drop the state that a handler assigns after it has destroyed its entity',
-    file: 'entity/run/run-state.js',
+    file: 'api/entity/run/run-state.js',
     find: 'if (this.#isGone)\n            return { state: NOTHING',
     replace: 'if (this.isDestroyed)\n            return { state: NOTHING',
     ...BANK,
   },
   {
     name: "freeze the application's objects in the state of an entity",
-    file: 'entity/state/frozen.js',
+    file: 'api/entity/state/frozen.js',
     find: 'sealed = shallowCopy(value);',
     replace: '',
     ...BANK,
   },
   {
     name: 'let a timer become a dead letter while its entity cannot be loaded',
-    file: 'entity/call/timer-worker.js',
+    file: 'api/entity/call/timer-worker.js',
     find: 'run.failure = error;',
     replace:
       "if (this.#isUnloadable(error, firing.id) && run.attempt >= this.#definition.timerAttempts) await run.delivered.reject('attempts', NO_ERROR, {}); if (this.#isUnloadable(error, firing.id)) throw error;",

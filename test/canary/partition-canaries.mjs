@@ -6,28 +6,28 @@ const SPLITS = 'test/unit/platform/network/split-network.test.ts'
 export const PARTITION_CANARIES = [
   {
     name: 'answer stale reads although a majority can be reached',
-    file: 'cluster/node/reach.js',
+    file: 'native/engine/cluster/node/serve/reach.js',
     find: 'hasQuorum(view, core.configuration) ? undefined',
     replace: 'false ? undefined',
     suite: PARTITIONS,
   },
   {
     name: 'call a stale read linearizable',
-    file: 'driver/native/map/local.js',
+    file: 'native/client/map/local.js',
     find: "guarantee: 'local'",
     replace: "guarantee: 'linearizable'",
     suite: PARTITIONS,
   },
   {
     name: 'forget when a lost leader was last heard',
-    file: 'protocol/raft/freshness.js',
+    file: 'native/engine/protocol/raft/freshness.js',
     find: 'this.#notedAt = this.currentAt(replica, replica.commit, now);',
     replace: '',
     suite: PARTITIONS,
   },
   {
     name: 'say that a minority accepts writes to Paxos maps',
-    file: 'cluster/node/reach.js',
+    file: 'native/engine/cluster/node/serve/reach.js',
     find: 'hasQuorum(view, registers)',
     replace: 'true',
     suite: PARTITIONS,
@@ -55,9 +55,9 @@ export const PARTITION_CANARIES = [
   },
   {
     name: 'take a follower for fresh as soon as it has a snapshot',
-    file: 'protocol/raft/follower.js',
+    file: 'native/engine/protocol/raft/follower.js',
     find: 'if (position.index > replica.commit)\n        replica.leaderCommit = Infinity;',
     replace: '',
-    suite: 'test/unit/protocol/raft/raft.test.ts',
+    suite: 'test/unit/native/engine/protocol/raft/raft.test.ts',
   },
 ]

@@ -3,7 +3,7 @@
 export const SHARE_CANARIES = [
   {
     name: 'give one permit more than there are',
-    file: 'machine/lease/lock.js',
+    file: 'native/engine/machine/lease/lock.js',
     find: 'this.#used + permits <= this.of;',
     replace: 'this.#used + permits <= this.of + (this.of < 100 ? 1 : 0);',
     seeds: 10,
@@ -11,7 +11,7 @@ export const SHARE_CANARIES = [
   },
   {
     name: 'let a writer in beside a reader',
-    file: 'machine/lease/lock.js',
+    file: 'native/engine/machine/lease/lock.js',
     find: 'this.#used + permits <= this.of;',
     replace: 'this.#used + permits <= this.of + (permits > 1 ? 1 : 0);',
     seeds: 20,
@@ -19,7 +19,7 @@ export const SHARE_CANARIES = [
   },
   {
     name: 'hand an office over to the next candidate in line',
-    file: 'machine/lease/lock.js',
+    file: 'native/engine/machine/lease/lock.js',
     find: 'this.#waiters = new Map([[lease, preferred], ...this.#waiters]);',
     replace: 'this.#waiters.set(lease, preferred);',
     seeds: 30,
@@ -27,7 +27,7 @@ export const SHARE_CANARIES = [
   },
   {
     name: 'let only the newest of several holders write',
-    file: 'machine/lease/lease.js',
+    file: 'native/engine/machine/lease/lease.js',
     find: 'if (lock?.isHeldBy(token) !== true)\n                settle',
     replace: 'if (lock === undefined || lock.newestToken > token)\n                settle',
     seeds: 30,
@@ -35,7 +35,7 @@ export const SHARE_CANARIES = [
   },
   {
     name: 'let in writes beside a lock that was given back',
-    file: 'machine/lease/lease.js',
+    file: 'native/engine/machine/lease/lease.js',
     find: 'if (isHome || lock !== undefined)',
     replace: 'if (lock !== undefined)',
     seeds: 30,
@@ -43,7 +43,7 @@ export const SHARE_CANARIES = [
   },
   {
     name: 'let a reader write after a writer',
-    file: 'machine/lease/lease.js',
+    file: 'native/engine/machine/lease/lease.js',
     find: 'if (lock?.isHeldBy(token) !== true)\n                settle',
     replace: 'if (lock === undefined)\n                settle',
     seeds: 30,

@@ -3,24 +3,24 @@
 export const TURN_CANARIES = [
   {
     name: 'leave what a sync has confirmed to some later turn',
-    file: 'host/host.js',
+    file: 'native/engine/host/host.js',
     find: '(this.#isConfirmed || this.#dirty.length > 0)',
     replace: '(this.#dirty.length > 0)',
-    suite: 'test/unit/host/host.test.ts',
+    suite: 'test/unit/native/engine/host/host.test.ts',
   },
   {
     name: 'never execute what nobody waits for',
-    file: 'host/host.js',
+    file: 'native/engine/host/host.js',
     find: 'this.#guard(() => this.#executeBehind())',
     replace: '',
-    suite: 'test/unit/host/host.test.ts',
+    suite: 'test/unit/native/engine/host/host.test.ts',
   },
   {
     name: 'answer for a follower that has not executed what it knows to be decided',
-    file: 'cluster/group/group.js',
+    file: 'native/engine/cluster/group/group.js',
     find: 'this.execute();\n        const age = this.ageMs;',
     replace: 'const age = this.ageMs;',
-    suite: 'test/unit/cluster/execution.test.ts',
+    suite: 'test/unit/native/engine/cluster/execution.test.ts',
   },
   {
     name: 'write zeros over what the last page of the log had',
@@ -31,9 +31,9 @@ export const TURN_CANARIES = [
   },
   {
     name: 'take damage in the middle of the log for its torn end',
-    file: 'host/log/recovery.js',
+    file: 'native/engine/host/log/recovery.js',
     find: 'if (witness !== undefined)',
     replace: 'if (witness === null)',
-    suite: 'test/unit/host/log/recovery.test.ts',
+    suite: 'test/unit/native/engine/host/log/recovery.test.ts',
   },
 ]

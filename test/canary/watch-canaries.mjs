@@ -5,7 +5,7 @@ const options = ['--workload', 'watch']
 export const WATCH_CANARIES = [
   {
     name: 'go on behind changes that are forgotten, and say nothing',
-    file: 'machine/key-value/changes.js',
+    file: 'native/engine/machine/key-value/changes.js',
     find: 'revision < this.#forgotten.revisionIn(map)',
     replace: 'revision < 0',
     seeds: 100,
@@ -13,7 +13,7 @@ export const WATCH_CANARIES = [
   },
   {
     name: 'go on with a watch at another node from now on',
-    file: 'driver/native/stream/shard-watch.js',
+    file: 'native/client/stream/shard-watch.js',
     find: 'this.#through === undefined ? NOW',
     replace: 'this.#stream !== undefined ? NOW',
     seeds: 20,
@@ -21,7 +21,7 @@ export const WATCH_CANARIES = [
   },
   {
     name: 'say of a watch that it stands before all of its shards say so',
-    file: 'driver/native/stream/watch.js',
+    file: 'native/client/stream/watch.js',
     find: 'this.#options.signal?.reason);',
     replace: 'this.#options.signal?.reason);\n    #said = queueMicrotask(() => this.#options.onStanding?.());',
     suite: 'test/simulation/watch-start.test.ts',

@@ -1,10 +1,10 @@
 /** Runs the conformance suite of maps and registers under vitest. */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { REGISTER_CASES } from '../../src/driver/conformance/register-case.ts'
-import { MAP_CASES } from '../../src/driver/conformance/suite.ts'
-import { type CompleteDriver, completeDriver } from '../../src/driver/contract/complete.ts'
-import type { Driver, FacetDriver } from '../../src/driver/contract.ts'
+import type { Driver, FacetDriver } from '../../src/contract/contract.ts'
+import { type CompleteDriver, completeDriver } from '../../src/contract/middleware/complete.ts'
+import { REGISTER_CASES } from '../../src/testing/conformance/register-case.ts'
+import { MAP_CASES } from '../../src/testing/conformance/suite.ts'
 
 /** @param open opens another connection to the engine under test, or a new store if the driver has no engine */
 export function conform(name: string, open: () => Promise<Driver | FacetDriver>): void {

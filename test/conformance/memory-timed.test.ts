@@ -1,25 +1,25 @@
 import { describe, expect, test } from 'vitest'
-import { planCron } from '../../src/base/cron.ts'
-import type { Case } from '../../src/driver/conformance/case.ts'
-import { EVENTUAL_CASES } from '../../src/driver/conformance/eventual-case.ts'
+import { planCron } from '../../src/base/calendar/cron.ts'
+import type { Driver } from '../../src/contract/contract.ts'
+import { completeDriver } from '../../src/contract/middleware/complete.ts'
+import { namespacedDriver } from '../../src/contract/middleware/namespaced.ts'
+import type { Case } from '../../src/testing/conformance/case.ts'
+import { EVENTUAL_CASES } from '../../src/testing/conformance/eventual-case.ts'
 import {
   leaseConformance,
   queueConformance,
   type TimedConformanceCase,
   topicConformance,
-} from '../../src/driver/conformance/first.ts'
-import { LOCK_CASES } from '../../src/driver/conformance/lease.ts'
-import { NAMESPACE_CASES } from '../../src/driver/conformance/namespace-case.ts'
-import { PEER_CASES } from '../../src/driver/conformance/peer.ts'
-import { QUEUE_CASES } from '../../src/driver/conformance/queue.ts'
-import { MAP_CASES } from '../../src/driver/conformance/suite.ts'
-import { TOPIC_CASES } from '../../src/driver/conformance/topic.ts'
-import { TRANSACTION_CASES } from '../../src/driver/conformance/transaction-case.ts'
-import { completeDriver } from '../../src/driver/contract/complete.ts'
-import type { Driver } from '../../src/driver/contract.ts'
-import { memoryDriver } from '../../src/driver/memory/memory.ts'
-import { namespacedDriver } from '../../src/driver/namespaced.ts'
-import { EventQueue } from '../../src/simulation/world/event-queue.ts'
+} from '../../src/testing/conformance/first.ts'
+import { LOCK_CASES } from '../../src/testing/conformance/lease.ts'
+import { NAMESPACE_CASES } from '../../src/testing/conformance/namespace-case.ts'
+import { PEER_CASES } from '../../src/testing/conformance/peer.ts'
+import { QUEUE_CASES } from '../../src/testing/conformance/queue.ts'
+import { MAP_CASES } from '../../src/testing/conformance/suite.ts'
+import { TOPIC_CASES } from '../../src/testing/conformance/topic.ts'
+import { TRANSACTION_CASES } from '../../src/testing/conformance/transaction-case.ts'
+import { memoryDriver } from '../../src/testing/memory/memory.ts'
+import { EventQueue } from '../../src/testing/simulation/world/event-queue.ts'
 
 /** Runs cases on the whole driver, in a namespace if one is given. */
 function whole(cases: readonly Case[], namespace?: string): readonly TimedConformanceCase[] {

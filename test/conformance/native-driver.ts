@@ -1,9 +1,9 @@
 /** Native drivers over engines of this process, for tests. */
 
 import { SeededRandom } from '../../src/base/random.ts'
-import type { CompleteDriver } from '../../src/driver/contract/complete.ts'
-import { nativeDriver } from '../../src/driver/native/native.ts'
-import type { Connect } from '../../src/driver/native/route/links.ts'
+import type { CompleteDriver } from '../../src/contract/middleware/complete.ts'
+import { nativeDriver } from '../../src/native/client/native.ts'
+import type { Connect } from '../../src/native/client/route/links.ts'
 import type { InlineEngine } from '../../src/platform/engine/inline-engine.ts'
 import { RealClock, RealScheduler } from '../../src/platform/system/clock.ts'
 import { randomSeed } from '../../src/platform/system/random.ts'

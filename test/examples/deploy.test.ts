@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
-import { parseCommandLine } from '../../src/cli/command-line.ts'
-import { findCommand } from '../../src/cli/find-command.ts'
-import { COMMANDS } from '../../src/cli/run.ts'
-import { parseOptions } from '../../src/runtime/options.ts'
+import { parseOptions } from '../../src/api/runtime/options.ts'
+import { parseCommandLine } from '../../src/tool/cli/line/command-line.ts'
+import { findCommand } from '../../src/tool/cli/line/find-command.ts'
+import { COMMANDS } from '../../src/tool/cli/run.ts'
 
 const textOf = (name: string) =>
   readFileSync(fileURLToPath(new URL(`../../examples/deploy/${name}`, import.meta.url)), 'utf8')

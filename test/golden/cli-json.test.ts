@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { defineActor } from '../../src/actor/server/definition.ts'
-import { FakeTerminal } from '../unit/cli/fake-terminal.ts'
+import { defineActor } from '../../src/api/actor/server/definition.ts'
+import { FakeTerminal } from '../unit/tool/cli/fake-terminal.ts'
 import { golden } from './golden.ts'
 
 const FILE = 'test/golden/cli-json.txt'

@@ -2,14 +2,14 @@
 
 import { fileURLToPath } from 'node:url'
 import ts from 'typescript'
-import type { Field } from '../../src/server/field.ts'
-import type { Route } from '../../src/server/route.ts'
-import { ROUTES } from '../../src/server/routes.ts'
+import type { Field } from '../../src/tool/server/field.ts'
+import type { Route } from '../../src/tool/server/route.ts'
+import { ROUTES } from '../../src/tool/server/routes.ts'
 
 type Schema = Readonly<Record<string, unknown>>
 
-const ANSWERS = fileURLToPath(new URL('../../src/server/answer.ts', import.meta.url))
-const BODIES = fileURLToPath(new URL('../../src/server/body.ts', import.meta.url))
+const ANSWERS = fileURLToPath(new URL('../../src/tool/server/answer.ts', import.meta.url))
+const BODIES = fileURLToPath(new URL('../../src/tool/server/body.ts', import.meta.url))
 
 /** Turns types into schemas. Types with a name become components, to which others refer. */
 class Schemas {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { OPTIONS } from '../../src/runtime/option-table.ts'
+import { OPTIONS } from '../../src/api/runtime/option-table.ts'
 import { golden, pageWithTable } from './golden.ts'
 
 test('the reference page of options describes every option', () => {

@@ -1,8 +1,8 @@
 /** The code that the test adds to each page, so that the code blocks of the page make one program. */
 
 import { expect } from 'vitest'
-import { EtcdServer, hasEtcd } from '../engine/etcd-server.ts'
-import { hasNats, NatsServer } from '../engine/nats-server.ts'
+import { EtcdServer, hasEtcd } from '../adapter/etcd-server.ts'
+import { hasNats, NatsServer } from '../adapter/nats-server.ts'
 
 export interface Page {
   /** Code that a page expects its reader to have. */
@@ -13,7 +13,7 @@ export interface Page {
   readonly prints?: readonly unknown[]
   /** The program needs a server of this engine, and is only compiled where that is not installed. */
   readonly needs?: keyof typeof SERVERS
-  /** The program runs in the tests of its engine in `test/engine/`, where a server runs already. */
+  /** The program runs in the tests of its engine in `test/adapter/`, where a server runs already. */
   readonly isOnlyCompiled?: boolean
 }
 

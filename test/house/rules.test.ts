@@ -236,7 +236,7 @@ const style: readonly Violation[] = [
   },
   {
     file: 'src/data/file.ts',
-    content: `${many(500, '// one more')}\nexport const last = 1`,
+    content: `${many(800, '// one more')}\nexport const last = 1`,
     rule: 'style/noExcessiveLinesPerFile',
   },
 ]

@@ -2,16 +2,16 @@
 
 import { readFileSync } from 'node:fs'
 import { beforeAll, expect, test } from 'vitest'
-import type { ActorRef } from '../../src/actor/process/actor-ref.ts'
-import type { ProcessSelf } from '../../src/actor/process/plain.ts'
-import type { ActorMonitor } from '../../src/actor/process/self.ts'
+import type { ActorRef } from '../../src/api/actor/process/actor-ref.ts'
+import type { ProcessSelf } from '../../src/api/actor/process/plain.ts'
+import type { ActorMonitor } from '../../src/api/actor/process/self.ts'
+import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import { required } from '../../src/base/assert.ts'
-import type { Troupe } from '../../src/runtime/troupe.ts'
-import { Command } from '../../src/simulation/otp/processes.ts'
-import type { Trace } from '../../src/simulation/otp/run.ts'
-import type { ProcessSpec, Scenario, Step } from '../../src/simulation/otp/scenario.ts'
-import { Show } from '../../src/simulation/otp/show.ts'
-import { openRemoteWorld, type RemoteWorld } from '../unit/actor/remote-world.ts'
+import { Command } from '../../src/testing/simulation/otp/processes.ts'
+import type { Trace } from '../../src/testing/simulation/otp/run.ts'
+import type { ProcessSpec, Scenario, Step } from '../../src/testing/simulation/otp/scenario.ts'
+import { Show } from '../../src/testing/simulation/otp/show.ts'
+import { openRemoteWorld, type RemoteWorld } from '../unit/api/actor/remote-world.ts'
 
 function read(file: string): unknown {
   return JSON.parse(readFileSync(new URL(file, import.meta.url), 'utf8'))

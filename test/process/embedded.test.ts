@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
 import { type ClusterStatus, defineQueue, open } from '../../src/index.ts'
-import { createShardMap } from '../../src/sharding/shard-map.ts'
+import { createShardMap } from '../../src/native/format/sharding/shard-map.ts'
 import { endAll, freePorts, OsProcess, root, troupe, until } from './os-process.ts'
 
 const NODES = ['n1', 'n2', 'n3'] as NodeId[]

@@ -1,11 +1,11 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { kafka } from '../../src/driver/kafka/kafka.ts'
+import { kafka } from '../../src/adapter/kafka/kafka.ts'
+import { defineQueue } from '../../src/api/message/queue.ts'
 import { memoryDriver } from '../../src/driver.ts'
-import { defineQueue } from '../../src/message/queue.ts'
 import { open } from '../../src/platform/open.ts'
-import { ENGINES } from '../engine/engines.ts'
+import { ENGINES } from '../adapter/engines.ts'
 import { root } from './os-process.ts'
 
 const ADDRESSES: Readonly<Record<string, string>> = {

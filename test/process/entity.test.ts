@@ -2,9 +2,9 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, describe, expect, test } from 'vitest'
-import { defineEntity } from '../../src/entity/definition/define.ts'
+import { defineEntity } from '../../src/api/entity/definition/define.ts'
+import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import { open } from '../../src/platform/open.ts'
-import type { Troupe } from '../../src/runtime/troupe.ts'
 import { endAll, freePorts, OsProcess, root, until } from './os-process.ts'
 
 const counter = defineEntity('counter', {

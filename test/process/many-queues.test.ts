@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { defineQueue } from '../../src/message/queue.ts'
+import { defineQueue } from '../../src/api/message/queue.ts'
 import { open } from '../../src/platform/open.ts'
 
 /** `METRICS_QUEUES=100000` runs the test at its full size with a limit of time: use a machine without other load. */

@@ -4,11 +4,11 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, describe, expect, test } from 'vitest'
-import { defineMap } from '../../src/data/map.ts'
+import { defineMap } from '../../src/api/data/map.ts'
+import { parseOptions } from '../../src/api/runtime/options.ts'
 import { startThreadedEngine } from '../../src/platform/engine/threaded-engine.ts'
 import { open } from '../../src/platform/open.ts'
 import { ProcessLog } from '../../src/platform/system/process-log.ts'
-import { parseOptions } from '../../src/runtime/options.ts'
 
 const cleanups: (() => void)[] = []
 afterEach(() => {

@@ -6,7 +6,7 @@
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { defineQueue } from '../../src/message/queue.ts'
+import { defineQueue } from '../../src/api/message/queue.ts'
 import type { ProcessCluster } from './cluster.ts'
 import { now } from './ledger-file.mjs'
 import { OsProcess, until } from './os-process.ts'

@@ -18,8 +18,8 @@ import { LedgerFile, now } from './ledger-file.mjs'
 
 /** @type {typeof import('../../src/index.ts')} */
 const { defineQueue, isTroupeError, open } = await built('index')
-/** @type {typeof import('../../src/base/codec.ts')} */
-const { ValueCodec } = await built('base/codec')
+/** @type {typeof import('../../src/base/value/codec.ts')} */
+const { ValueCodec } = await built('base/value/codec')
 
 const CALL_MS = 3_000
 const WINDOW_MS = 120_000
@@ -75,8 +75,8 @@ function built(module) {
  * @param {readonly string[]} seeds
  */
 async function connect(seeds) {
-  /** @type {typeof import('../../src/driver/native/native.ts')} */
-  const { nativeDriver } = await built('driver/native/native')
+  /** @type {typeof import('../../src/native/client/native.ts')} */
+  const { nativeDriver } = await built('native/client/native')
   /** @type {typeof import('../../src/platform/system/clock.ts')} */
   const { RealClock, RealScheduler } = await built('platform/system/clock')
   /** @type {typeof import('../../src/base/random.ts')} */
@@ -138,7 +138,7 @@ async function consume() {
   const messages = driver.queues.consume(work, options)
   try {
     for await (const message of messages) {
-      void handle(/** @type {import('../../src/driver/native/queue/delivered.ts').DeliveredMessage} */ (message))
+      void handle(/** @type {import('../../src/native/client/queue/delivered.ts').DeliveredMessage} */ (message))
     }
   } catch (error) {
     if (!ending.signal.aborted) throw error
@@ -147,7 +147,7 @@ async function consume() {
 
 /**
  * Handles a message. Writes each step to the ledger before any other process can notice it.
- * @param {import('../../src/driver/native/queue/delivered.ts').DeliveredMessage} message
+ * @param {import('../../src/native/client/queue/delivered.ts').DeliveredMessage} message
  */
 async function handle(message) {
   const { key, serial } = /** @type {{ key: number, serial: number }} */ (codec.decode(message.payload))

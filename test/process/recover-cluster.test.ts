@@ -3,7 +3,7 @@ import { hostname, tmpdir, userInfo } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { defineMap, open, type Troupe } from '../../src/index.ts'
-import { FakeTerminal } from '../unit/cli/fake-terminal.ts'
+import { FakeTerminal } from '../unit/tool/cli/fake-terminal.ts'
 
 const texts = defineMap<string>('texts')
 const ADDRESSES = ['127.0.0.1:7561', '127.0.0.1:7562', '127.0.0.1:7563']

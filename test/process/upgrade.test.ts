@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { expect, test, vi } from 'vitest'
 import { SeededRandom } from '../../src/base/random.ts'
-import { LEVEL } from '../../src/command/level.ts'
+import { LEVEL } from '../../src/native/format/command/level.ts'
 import { RealClock, RealScheduler } from '../../src/platform/system/clock.ts'
 import { randomSeed } from '../../src/platform/system/random.ts'
 import type { ProcessCluster } from './cluster.ts'
@@ -126,7 +126,7 @@ async function connector(cluster: ProcessCluster): Promise<Connect> {
   const platform = <Module>(folder: string, file: string): Promise<Module> =>
     importEarlier<Module>(`platform/${folder}/${file}`).catch(() => importEarlier<Module>(`platform/${file}`))
   const { nativeDriver } =
-    await importEarlier<typeof import('../../src/driver/native/native.ts')>('driver/native/native.js')
+    await importEarlier<typeof import('../../src/native/client/native.ts')>('driver/native/native.js')
   const { connectChannel } = await platform<typeof import('../../src/platform/network/tcp-channel.ts')>(
     'network',
     'tcp-channel.js',

@@ -2,8 +2,8 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
+import type { OpenOptions } from '../../src/api/runtime/options.ts'
 import { defineMap, open, type Troupe } from '../../src/index.ts'
-import type { OpenOptions } from '../../src/runtime/options.ts'
 import { freePorts, until } from './os-process.ts'
 
 const FOR_EVER = { waitForClusterMs: Number.POSITIVE_INFINITY }

@@ -2,10 +2,10 @@
 
 import { assert, required } from '../../src/base/assert.ts'
 import type { NodeId } from '../../src/base/identity.ts'
-import type { LogIndex, Term } from '../../src/protocol/core.ts'
-import { decodeConfiguration } from '../../src/protocol/raft/configuration.ts'
-import type { Configuration, Entry } from '../../src/protocol/raft/message.ts'
-import type { RaftReady } from '../../src/protocol/raft/ready.ts'
+import type { LogIndex, Term } from '../../src/native/engine/protocol/core.ts'
+import { decodeConfiguration } from '../../src/native/engine/protocol/raft/configuration.ts'
+import type { Configuration, Entry } from '../../src/native/engine/protocol/raft/message.ts'
+import type { RaftReady } from '../../src/native/engine/protocol/raft/ready.ts'
 import type { Machine, RaftCluster, Storage } from './raft-cluster.ts'
 
 /**

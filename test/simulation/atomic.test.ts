@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
+import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
 import { defineEntity, defineMap, defineQueue, fixedDelay, type Troupe } from '../../src/index.ts'
-import { createTroupe } from '../../src/runtime/open-troupe.ts'
-import { Computer } from '../../src/simulation/world/computer.ts'
+import { Computer } from '../../src/testing/simulation/world/computer.ts'
 import { type Application, Scene } from './scene.ts'
 import { strike } from './strike.ts'
 

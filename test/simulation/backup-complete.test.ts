@@ -1,8 +1,8 @@
 import { afterEach, expect, test } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
-import { checkBackup } from '../../src/driver/native/backup/check.ts'
 import { defineMap, defineTopic } from '../../src/index.ts'
-import { Audit } from '../../src/server/audit.ts'
+import { checkBackup } from '../../src/native/client/backup/check.ts'
+import { Audit } from '../../src/tool/server/audit.ts'
 import { backUp, reading, restored, SHARDS } from './backup-scene.ts'
 import { Scene } from './scene.ts'
 

@@ -1,9 +1,9 @@
 /** Backs up and restores simulated clusters. */
 
-import { BackupEncoder, TITLE } from '../../src/driver/native/backup/format.ts'
-import type { RestoreOptions } from '../../src/driver/native/backup/restore.ts'
-import type { NativeDriver } from '../../src/driver/native/native.ts'
-import { Computer } from '../../src/simulation/world/computer.ts'
+import { BackupEncoder, TITLE } from '../../src/native/client/backup/format.ts'
+import type { RestoreOptions } from '../../src/native/client/backup/restore.ts'
+import type { NativeDriver } from '../../src/native/client/native.ts'
+import { Computer } from '../../src/testing/simulation/world/computer.ts'
 import { Scene } from './scene.ts'
 
 export const SHARDS = 4

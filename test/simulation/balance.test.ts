@@ -1,8 +1,8 @@
 import { afterEach, expect, test } from 'vitest'
-import { BALANCE_LIMITS, type BalanceLimits } from '../../src/cluster/member/balancer.ts'
-import type { NodeEvent } from '../../src/cluster/node/ports.ts'
-import type { GroupStatus } from '../../src/command/status.ts'
+import type { GroupStatus } from '../../src/contract/model/status.ts'
 import { defineMap, type TroupeMap } from '../../src/index.ts'
+import { BALANCE_LIMITS, type BalanceLimits } from '../../src/native/engine/cluster/member/balancer.ts'
+import type { NodeEvent } from '../../src/native/engine/cluster/node/ports.ts'
 import { Scene } from './scene.ts'
 
 const events = defineMap<string>('events', { sharding: 'range' })

@@ -1,9 +1,9 @@
 /** Runs `troupe top`, `where` and `plan` on a simulated cluster, so that they show what its nodes have counted. */
 
 import { afterEach, expect, test, vi } from 'vitest'
-import { elapsed, size } from '../../src/cli/text.ts'
 import { defineMap, type MapDefinition, type Troupe } from '../../src/index.ts'
-import { FakeTerminal } from '../unit/cli/fake-terminal.ts'
+import { elapsed, size } from '../../src/tool/cli/terminal/text.ts'
+import { FakeTerminal } from '../unit/tool/cli/fake-terminal.ts'
 import { Scene, type SceneOptions } from './scene.ts'
 
 const KIB = 1024

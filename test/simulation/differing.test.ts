@@ -6,7 +6,7 @@ import {
   describeDifference,
   drawProgram,
   shrink,
-} from '../../src/simulation/run/differing.ts'
+} from '../../src/testing/simulation/run/differing.ts'
 import { Scene } from './scene.ts'
 
 const describeResult = (found: Difference | undefined): string =>

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
+import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
 import { defineEntity } from '../../src/index.ts'
-import { createTroupe } from '../../src/runtime/open-troupe.ts'
-import { Computer } from '../../src/simulation/world/computer.ts'
+import { Computer } from '../../src/testing/simulation/world/computer.ts'
 import { Scene } from './scene.ts'
 
 test('a small change of an entity whose state has 100 kB adds less than two kilobytes to the log', async () => {

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
+import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
 import type { Millis } from '../../src/base/time.ts'
 import { defineEntity } from '../../src/index.ts'
-import { createTroupe } from '../../src/runtime/open-troupe.ts'
-import { Computer } from '../../src/simulation/world/computer.ts'
+import { Computer } from '../../src/testing/simulation/world/computer.ts'
 import { Scene } from './scene.ts'
 
 const IDS = Array.from({ length: 60 }, (_, at) => `id-${at}`)

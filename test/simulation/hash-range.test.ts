@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { compareKeys } from '../../src/base/key-order.ts'
+import { compareKeys } from '../../src/base/key/key-order.ts'
 import { defineMap, type MapScanOptions, type Troupe, type TroupeMap } from '../../src/index.ts'
 import { Scene } from './scene.ts'
 

@@ -1,11 +1,11 @@
 import { afterEach, expect, test, vi } from 'vitest'
 import type { TroupeError } from '../../src/base/error.ts'
-import { refusal } from '../../src/cluster/stream/refusal.ts'
-import { STATUS } from '../../src/command/command.ts'
-import { Link } from '../../src/driver/native/route/link.ts'
-import { Router } from '../../src/driver/native/route/router.ts'
 import { defineMap, type Troupe, type TroupeMap } from '../../src/index.ts'
-import { OPERATION, REPLY } from '../../src/wire/request.ts'
+import { Link } from '../../src/native/client/route/link.ts'
+import { Router } from '../../src/native/client/route/router.ts'
+import { refusal } from '../../src/native/engine/cluster/stream/refusal.ts'
+import { STATUS } from '../../src/native/format/command/command.ts'
+import { OPERATION, REPLY } from '../../src/native/format/wire/request.ts'
 import { Scene } from './scene.ts'
 
 const events = defineMap<number | string>('events', { sharding: 'range' })

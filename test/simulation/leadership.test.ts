@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import { defineMap } from '../../src/index.ts'
-import { Shard } from '../../src/machine/shard/shard.ts'
-import { Computer } from '../../src/simulation/world/computer.ts'
+import { Shard } from '../../src/native/engine/machine/shard/shard.ts'
+import { Computer } from '../../src/testing/simulation/world/computer.ts'
 import { Scene } from './scene.ts'
 
 const values = defineMap<string>('values')

@@ -2,7 +2,7 @@
 
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { defineMap, type Troupe, TroupeError } from '../../src/index.ts'
-import { FakeTerminal } from '../unit/cli/fake-terminal.ts'
+import { FakeTerminal } from '../unit/tool/cli/fake-terminal.ts'
 import { Scene } from './scene.ts'
 
 const events = defineMap<number>('events', { sharding: 'range' })

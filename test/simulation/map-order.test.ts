@@ -2,8 +2,8 @@
 
 import { afterEach, expect, test, vi } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
-import { Router } from '../../src/driver/native/route/router.ts'
 import { crdt, defineMap, type TroupeMap } from '../../src/index.ts'
+import { Router } from '../../src/native/client/route/router.ts'
 import { Scene } from './scene.ts'
 
 const EVENTUAL = { consistency: 'eventual', merge: 'last-writer-wins' } as const

@@ -1,10 +1,10 @@
 import { afterEach, expect, test, vi } from 'vitest'
 import { required } from '../../src/base/assert.ts'
 import type { NodeId } from '../../src/base/identity.ts'
-import { Backoff } from '../../src/driver/native/route/backoff.ts'
 import { defineMap, type MapDefinition, type Troupe } from '../../src/index.ts'
-import { ClientConnections } from '../../src/simulation/cluster/client-connections.ts'
-import type { Computer } from '../../src/simulation/world/computer.ts'
+import { Backoff } from '../../src/native/client/route/backoff.ts'
+import { ClientConnections } from '../../src/testing/simulation/cluster/client-connections.ts'
+import type { Computer } from '../../src/testing/simulation/world/computer.ts'
 import { Scene } from './scene.ts'
 
 const events = defineMap<number>('events', { sharding: 'range' })

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
-import { quantile } from '../../src/cli/measure.ts'
 import { defineQueue, fixedDelay } from '../../src/index.ts'
+import { quantile } from '../../src/tool/cli/command/observe/measure.ts'
 import { Scene } from './scene.ts'
 
 const KEYS = 50

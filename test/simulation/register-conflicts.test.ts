@@ -1,11 +1,11 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
+import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import type { NodeId } from '../../src/base/identity.ts'
-import type { Client } from '../../src/cli/command.ts'
 import { crdt, defineMap } from '../../src/index.ts'
-import type { Troupe } from '../../src/runtime/troupe.ts'
-import { Computer } from '../../src/simulation/world/computer.ts'
-import { FakeTerminal } from '../unit/cli/fake-terminal.ts'
-import { TestApi } from '../unit/server/api.ts'
+import { Computer } from '../../src/testing/simulation/world/computer.ts'
+import type { Client } from '../../src/tool/cli/line/command.ts'
+import { FakeTerminal } from '../unit/tool/cli/fake-terminal.ts'
+import { TestApi } from '../unit/tool/server/api.ts'
 import { Scene } from './scene.ts'
 
 const post = crdt.object({

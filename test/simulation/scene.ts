@@ -1,19 +1,19 @@
 /** Runs a simulated cluster with applications for a test, which controls time and faults. */
 
+import type { MapDefinition } from '../../src/api/data/map.ts'
+import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
+import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import { required } from '../../src/base/assert.ts'
 import type { NodeId } from '../../src/base/identity.ts'
 import { SeededRandom } from '../../src/base/random.ts'
 import type { Millis } from '../../src/base/time.ts'
-import type { BalanceLimits } from '../../src/cluster/member/balancer.ts'
-import type { Leaderless } from '../../src/cluster/node/leaderless.ts'
-import type { NodeEvent } from '../../src/cluster/node/ports.ts'
-import type { MapDefinition } from '../../src/data/map.ts'
-import { DEFAULT_LIMITS } from '../../src/protocol/raft/config.ts'
-import { createTroupe } from '../../src/runtime/open-troupe.ts'
-import type { Troupe } from '../../src/runtime/troupe.ts'
-import { SimulatedCluster } from '../../src/simulation/cluster/cluster.ts'
-import { Computer } from '../../src/simulation/world/computer.ts'
-import { drawScenario, QUIET } from '../../src/simulation/world/scenario.ts'
+import type { BalanceLimits } from '../../src/native/engine/cluster/member/balancer.ts'
+import type { Leaderless } from '../../src/native/engine/cluster/node/leaderless.ts'
+import type { NodeEvent } from '../../src/native/engine/cluster/node/ports.ts'
+import { DEFAULT_LIMITS } from '../../src/native/engine/protocol/raft/config.ts'
+import { SimulatedCluster } from '../../src/testing/simulation/cluster/cluster.ts'
+import { Computer } from '../../src/testing/simulation/world/computer.ts'
+import { drawScenario, QUIET } from '../../src/testing/simulation/world/scenario.ts'
 
 export interface SceneOptions {
   readonly nodes?: number

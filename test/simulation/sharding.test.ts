@@ -1,12 +1,12 @@
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
 import { TroupeError } from '../../src/base/error.ts'
 import type { NodeId } from '../../src/base/identity.ts'
-import { quantile } from '../../src/cli/measure.ts'
-import { Activity } from '../../src/cluster/node/activity.ts'
 import { defineMap, type MissingShard, type Troupe, type TroupeMap } from '../../src/index.ts'
+import { Activity } from '../../src/native/engine/cluster/node/serve/activity.ts'
+import { OPERATION } from '../../src/native/format/wire/request.ts'
 import { allocateMeters, readMeters } from '../../src/telemetry/metric/memory.ts'
 import { Meters } from '../../src/telemetry/metric/meters.ts'
-import { OPERATION } from '../../src/wire/request.ts'
+import { quantile } from '../../src/tool/cli/command/observe/measure.ts'
 import { type Application, Scene, type SceneOptions } from './scene.ts'
 
 const SHARDINGS = ['hash', 'hash-range', 'range', 'directory'] as const

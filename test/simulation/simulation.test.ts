@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest'
 import { SeededRandom } from '../../src/base/random.ts'
 import { defineMap } from '../../src/index.ts'
-import { drawScenario } from '../../src/simulation/world/scenario.ts'
 import { FAULTS, type FaultKind, type RareState, simulate, simulateApplication } from '../../src/simulation.ts'
+import { drawScenario } from '../../src/testing/simulation/world/scenario.ts'
 
 /** Describes the result, with the command that replays a failure. */
 const resultOf = (seed: number, failure: string | undefined): string =>

@@ -1,8 +1,8 @@
 import { afterEach, expect, test } from 'vitest'
 import { required } from '../../src/base/assert.ts'
 import { META_GROUP, type NodeId } from '../../src/base/identity.ts'
-import type { Group } from '../../src/cluster/group/group.ts'
 import { defineMap, type Troupe } from '../../src/index.ts'
+import type { Group } from '../../src/native/engine/cluster/group/group.ts'
 import { Scene, type SceneOptions } from './scene.ts'
 
 const events = defineMap<string>('events', { sharding: 'range' })

@@ -1,6 +1,6 @@
 /** Kills nodes and programs of a simulated cluster at an exact step of their work. */
 
-import type { Computer } from '../../src/simulation/world/computer.ts'
+import type { Computer } from '../../src/testing/simulation/world/computer.ts'
 import type { Scene } from './scene.ts'
 
 const VICTIMS = ['the acting node', 'every node', 'the program', 'every node and the program'] as const

@@ -1,10 +1,10 @@
 import { afterEach, expect, test } from 'vitest'
 import { required } from '../../src/base/assert.ts'
 import type { NodeId } from '../../src/base/identity.ts'
-import { GROUP_MAP } from '../../src/command/topic.ts'
 import { defineTopic, type TopicDefinition } from '../../src/index.ts'
-import { HashSharding } from '../../src/sharding/hash.ts'
-import { Computer } from '../../src/simulation/world/computer.ts'
+import { GROUP_MAP } from '../../src/native/format/command/topic.ts'
+import { HashSharding } from '../../src/native/format/sharding/hash.ts'
+import { Computer } from '../../src/testing/simulation/world/computer.ts'
 import { Scene } from './scene.ts'
 
 const GROUP = 'billing'

@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
-import { CORRECTED_LEVEL, LEVEL } from '../../src/command/level.ts'
 import { defineMap, defineQueue } from '../../src/index.ts'
+import { CORRECTED_LEVEL, LEVEL } from '../../src/native/format/command/level.ts'
 import { Scene } from './scene.ts'
 
 const NEXT = LEVEL + 1

@@ -1,9 +1,9 @@
 /** Two seeds of each workload of `npm run sim`. `test/simulation` has more. */
 
 import { describe, expect, test } from 'vitest'
-import { compare, describeDifference, drawProgram } from '../../src/simulation/run/differing.ts'
-import { simulateFounding } from '../../src/simulation/run/founding.ts'
 import { simulate, simulateWorkload, WORKLOADS } from '../../src/simulation.ts'
+import { compare, describeDifference, drawProgram } from '../../src/testing/simulation/run/differing.ts'
+import { simulateFounding } from '../../src/testing/simulation/run/founding.ts'
 
 /** Both seeds draw three nodes with power cuts and partitions. Seeds with five nodes cost several times as much. */
 const SEEDS = [1, 3]

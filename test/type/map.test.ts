@@ -1,14 +1,14 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { describe, expectTypeOf, test } from 'vitest'
 import { z } from 'zod'
-import type { CounterDraft } from '../../src/data/crdt.ts'
-import { crdt } from '../../src/data/crdt-catalogue.ts'
-import type { CrdtMap, EventualMap, KeepBothMap } from '../../src/data/eventual-map.ts'
-import type { MapDefinition, TroupeMap } from '../../src/data/map.ts'
-import { defineMap } from '../../src/data/map.ts'
-import type { InputOf, OutputOf, StandardSchema } from '../../src/data/schema.ts'
-import type { ScanOptions } from '../../src/driver/contract.ts'
-import type { Troupe } from '../../src/runtime/troupe.ts'
+import type { CounterDraft } from '../../src/api/data/crdt.ts'
+import { crdt } from '../../src/api/data/crdt-catalogue.ts'
+import type { CrdtMap, EventualMap, KeepBothMap } from '../../src/api/data/eventual-map.ts'
+import type { MapDefinition, TroupeMap } from '../../src/api/data/map.ts'
+import { defineMap } from '../../src/api/data/map.ts'
+import type { InputOf, OutputOf, StandardSchema } from '../../src/api/data/schema.ts'
+import type { Troupe } from '../../src/api/runtime/troupe.ts'
+import type { ScanOptions } from '../../src/contract/contract.ts'
 
 const User = z.object({ name: z.string(), visits: z.number().default(0) })
 type User = z.output<typeof User>

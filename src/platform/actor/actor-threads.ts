@@ -1,7 +1,7 @@
 /** Starts threads for isolated actors. */
 
 import { Worker } from 'node:worker_threads'
-import type { StartThread } from '../../actor/thread/isolated-process.ts'
+import type { StartThread } from '../../api/actor/thread/isolated-process.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { LogEvent } from '../../telemetry/log/event.ts'
 import type { Log } from '../../telemetry/log/log.ts'

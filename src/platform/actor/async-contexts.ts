@@ -1,7 +1,7 @@
 /** Runs the handlers of entities in the async context of their own callers, or in an empty one. */
 
 import { AsyncResource } from 'node:async_hooks'
-import { type AsyncContexts, PRESENT } from '../../entity/run/context.ts'
+import { type AsyncContexts, PRESENT } from '../../api/entity/run/context.ts'
 import { createDetached } from '../system/async-context.ts'
 import { guarded } from './process-context.ts'
 

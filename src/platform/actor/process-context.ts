@@ -4,10 +4,10 @@
  */
 
 import v8 from 'node:v8'
-import { Process } from '../../actor/process/process.ts'
-import type { ProcessContext } from '../../actor/process/program.ts'
-import type { Target } from '../../actor/process/target.ts'
-import type { Forgotten } from '../../entity/run/context.ts'
+import { Process } from '../../api/actor/process/process.ts'
+import type { ProcessContext } from '../../api/actor/process/program.ts'
+import type { Target } from '../../api/actor/process/target.ts'
+import type { Forgotten } from '../../api/entity/run/context.ts'
 import { RUNTIME } from '../system/runtime.ts'
 
 const OWNER = Symbol('actor')

@@ -1,11 +1,11 @@
 /** Implements `Peers` for two threads over a channel: each thread is a program to the other. */
 
 import { clearTimeout, setTimeout } from 'node:timers'
-import { ByteReader, ByteWriter } from '../../base/bytes.ts'
+import { ByteReader, ByteWriter } from '../../base/binary/bytes.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import type { Membership, Peer, PeerHandler, Peers } from '../../driver/contract.ts'
-import type { Channel } from '../../wire/channel.ts'
+import type { Membership, Peer, PeerHandler, Peers } from '../../contract/contract.ts'
+import type { Channel } from '../../native/format/wire/channel.ts'
 
 /** The size from which on a frame gets no further messages. */
 const FULL_BYTES = 2 ** 20

@@ -1,6 +1,6 @@
 /** The data with which the thread of an isolated actor starts. */
 
-import type { ThreadTask } from '../../actor/thread/isolated-process.ts'
+import type { ThreadTask } from '../../api/actor/thread/isolated-process.ts'
 import type { LevelTable } from '../../telemetry/log/levels.ts'
 import type { PortEnd } from '../thread/port-channel.ts'
 

@@ -1,7 +1,7 @@
 /** The messages from a program's thread to its deputy. The deputy sends only one: that it is ready. */
 
 import type { MessagePort } from 'node:worker_threads'
-import type { Errand } from '../../driver/native/route/deputy.ts'
+import type { Errand } from '../../native/client/route/deputy.ts'
 import type { CredentialSettings } from '../network/credentials.ts'
 
 /** How a deputy in a thread of its own reaches the cluster: as a client, or through the door of a data directory. */

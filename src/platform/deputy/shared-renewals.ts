@@ -2,7 +2,7 @@
 
 import { hrtime } from 'node:process'
 import type { Clock, Millis } from '../../base/time.ts'
-import type { Renewals } from '../../driver/native/route/deputy.ts'
+import type { Renewals } from '../../native/client/route/deputy.ts'
 
 const CELL = { sentAt: 0, answeredAt: 1, deputyAt: 2, isEnded: 3 } as const
 const NANOS = 1e6

@@ -2,7 +2,7 @@
 
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import type { Millis } from '../../base/time.ts'
-import type { Deputy, Errand, Renewals } from '../../driver/native/route/deputy.ts'
+import type { Deputy, Errand, Renewals } from '../../native/client/route/deputy.ts'
 import type { Log } from '../../telemetry/log/log.ts'
 import { RealClock } from '../system/clock.ts'
 import { engineEntry, startOwnThread } from '../thread/thread-file.ts'

@@ -4,7 +4,7 @@
  */
 
 import { assert } from '../../base/assert.ts'
-import type { DiskFile, Done } from '../../host/port.ts'
+import type { DiskFile, Done } from '../../native/engine/host/port.ts'
 import { type DirectFile, PAGE_BYTES } from './direct-file.ts'
 import { diskFailed } from './disk-error.ts'
 import type { Syncs } from './syncs.ts'

@@ -1,7 +1,7 @@
 /** Syncs files on libuv's thread pool. For a process that only runs a node, where no long tasks block the pool. */
 
 import { fdatasync } from 'node:fs'
-import type { Done } from '../../host/port.ts'
+import type { Done } from '../../native/engine/host/port.ts'
 
 export class DiskPool {
   #isClosed = false

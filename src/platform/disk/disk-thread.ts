@@ -1,7 +1,7 @@
 /** Syncs files on separate threads, so that the engine can serve its peers meanwhile. */
 
 import { MessageChannel, type MessagePort, type Worker } from 'node:worker_threads'
-import type { Done } from '../../host/port.ts'
+import type { Done } from '../../native/engine/host/port.ts'
 import { startOwnThread } from '../thread/thread-file.ts'
 
 interface ThreadData {

@@ -3,7 +3,7 @@
 import { read } from 'node:fs'
 import process from 'node:process'
 import { required } from '../../base/assert.ts'
-import { Ring } from '../../base/ring.ts'
+import { Ring } from '../../base/collection/ring.ts'
 
 /** The size of libuv's pool unless `UV_THREADPOOL_SIZE` sets another one. */
 const USUAL_THREADS = 4

@@ -2,7 +2,7 @@
 
 import { fdatasyncSync } from 'node:fs'
 import { performance } from 'node:perf_hooks'
-import type { Done } from '../../host/port.ts'
+import type { Done } from '../../native/engine/host/port.ts'
 import { DiskPool } from './disk-pool.ts'
 import { DiskThreads } from './disk-thread.ts'
 

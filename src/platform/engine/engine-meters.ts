@@ -1,9 +1,9 @@
 /** Counts the measurements and events of an engine under the names of their metrics. */
 
 import type { Millis } from '../../base/time.ts'
-import type { NodeMeters } from '../../cluster/group/execution.ts'
-import type { NodeEvent } from '../../cluster/node/ports.ts'
-import type { HintEvent } from '../../protocol/eventual/hints.ts'
+import type { NodeMeters } from '../../native/engine/cluster/group/execution.ts'
+import type { NodeEvent } from '../../native/engine/cluster/node/ports.ts'
+import type { HintEvent } from '../../native/engine/protocol/eventual/hints.ts'
 import type { Family, Meter, Meters } from '../../telemetry/metric/meters.ts'
 
 export class EngineMeters implements NodeMeters {

@@ -1,10 +1,10 @@
 /** A running node, as the process around it sees it. */
 
 import type { MessagePort } from 'node:worker_threads'
+import type { Settings } from '../../api/runtime/options.ts'
 import { isTroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import type { Settings } from '../../runtime/options.ts'
-import type { Channel } from '../../wire/channel.ts'
+import type { Channel } from '../../native/format/wire/channel.ts'
 import type { Invitation } from '../disk/directory-lock.ts'
 
 export interface Engine {

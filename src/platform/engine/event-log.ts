@@ -1,11 +1,11 @@
 /** Turns the events of a node into events of the log: what has happened, what it means, and what to do. */
 
-import type { RecoveryRecord } from '../../cluster/group/meta.ts'
-import type { ClockEvent } from '../../cluster/node/clock-rates.ts'
-import type { HealthEvent, Reach } from '../../cluster/node/health.ts'
-import type { NodeEvent } from '../../cluster/node/ports.ts'
-import type { CopiedEvent } from '../../cluster/paxos/registers.ts'
-import type { RaftEvent } from '../../protocol/raft/message.ts'
+import type { RecoveryRecord } from '../../native/engine/cluster/group/meta.ts'
+import type { ClockEvent } from '../../native/engine/cluster/node/contact/clock-rates.ts'
+import type { HealthEvent, Reach } from '../../native/engine/cluster/node/contact/health.ts'
+import type { NodeEvent } from '../../native/engine/cluster/node/ports.ts'
+import type { CopiedEvent } from '../../native/engine/cluster/paxos/registers.ts'
+import type { RaftEvent } from '../../native/engine/protocol/raft/message.ts'
 import type { LogLevel, LogReport } from '../../telemetry/log/event.ts'
 import type { Log } from '../../telemetry/log/log.ts'
 import { reportOfRange } from './range-reports.ts'

@@ -2,9 +2,9 @@
 
 import type { GroupId } from '../../base/identity.ts'
 import type { Clock, Millis } from '../../base/time.ts'
-import type { LogDevice } from '../../host/log-device.ts'
-import type { LogPosition } from '../../protocol/core.ts'
-import type { RaftWrite } from '../../protocol/raft/message.ts'
+import type { LogDevice } from '../../native/engine/host/log-device.ts'
+import type { LogPosition } from '../../native/engine/protocol/core.ts'
+import type { RaftWrite } from '../../native/engine/protocol/raft/message.ts'
 import type { Meter, Meters } from '../../telemetry/metric/meters.ts'
 
 export class MeteredLog implements LogDevice {

@@ -1,9 +1,9 @@
 /** Words the events of range shards for the log. They name no keys, which may be private. */
 
-import type { UnsplitEvent } from '../../cluster/member/balancer.ts'
-import type { MovedEvent } from '../../cluster/member/range-changes.ts'
-import { digestText } from '../../command/interval.ts'
-import type { Obstacle } from '../../sharding/balance.ts'
+import type { UnsplitEvent } from '../../native/engine/cluster/member/balancer.ts'
+import type { MovedEvent } from '../../native/engine/cluster/member/range-changes.ts'
+import { digestText } from '../../native/format/command/interval.ts'
+import type { Obstacle } from '../../native/format/sharding/balance.ts'
 import type { LogReport } from '../../telemetry/log/event.ts'
 
 const PLACE = 'Give the tenant a node of its own with `troupe place`'

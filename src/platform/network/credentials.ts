@@ -1,9 +1,9 @@
 /** The secret and the certificates of this process. They are read again when their files change. */
 
 import { clearTimeout, setTimeout } from 'node:timers'
+import type { Settings } from '../../api/runtime/options.ts'
 import { isTroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import type { Settings } from '../../runtime/options.ts'
 import type { Log } from '../../telemetry/log/log.ts'
 import { dateOf, describeExpiry } from '../../telemetry/node/certificate.ts'
 import type { CertificateFacts } from '../../telemetry/node/facts.ts'

@@ -6,7 +6,7 @@ import type { TroupeError } from '../../base/error.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { Random } from '../../base/random.ts'
 import type { Millis } from '../../base/time.ts'
-import type { Agreement } from '../../wire/handshake.ts'
+import type { Agreement } from '../../native/format/wire/handshake.ts'
 import { type HandshakeLimits, showsVacancy } from './handshake.ts'
 import { ParallelDial, type ParallelDialPorts } from './parallel-dial.ts'
 

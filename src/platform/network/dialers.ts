@@ -1,8 +1,8 @@
 /** The addresses that a node dials: those that it was given, and those of nodes that have knocked. */
 
+import { parseAddress } from '../../api/runtime/address.ts'
 import type { TroupeError } from '../../base/error.ts'
 import type { NodeId } from '../../base/identity.ts'
-import { parseAddress } from '../../runtime/address.ts'
 import { Dialer, type DialerPorts } from './dialer.ts'
 import { NameWatch } from './name-watch.ts'
 

@@ -3,10 +3,10 @@
 import type { Socket } from 'node:net'
 import { clearTimeout, setTimeout } from 'node:timers'
 import { TLSSocket } from 'node:tls'
+import { encodeFrame, FRAME_HEADER_BYTES } from '../../base/binary/frame.ts'
 import { type ErrorDetails, TroupeError } from '../../base/error.ts'
-import { encodeFrame, FRAME_HEADER_BYTES } from '../../base/frame.ts'
 import type { Millis } from '../../base/time.ts'
-import type { Agreement, Handshake, HandshakeSettings } from '../../wire/handshake.ts'
+import type { Agreement, Handshake, HandshakeSettings } from '../../native/format/wire/handshake.ts'
 
 export interface HandshakeLimits {
   /** The time for the whole handshake in milliseconds. */

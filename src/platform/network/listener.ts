@@ -1,8 +1,8 @@
 /** Listens at an address. The name `localhost` stands for both loopback addresses. */
 
 import { createServer, type Server, type Socket } from 'node:net'
+import { parseAddress } from '../../api/runtime/address.ts'
 import { TroupeError } from '../../base/error.ts'
-import { parseAddress } from '../../runtime/address.ts'
 
 /** How many connections the operating system may queue while the node is busy; most systems allow fewer. */
 const BACKLOG = 4_096

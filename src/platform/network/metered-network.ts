@@ -2,9 +2,9 @@
 
 import type { NodeId } from '../../base/identity.ts'
 import type { Clock } from '../../base/time.ts'
-import type { Network, PeerHandler } from '../../host/port.ts'
+import type { Network, PeerHandler } from '../../native/engine/host/port.ts'
+import { FRAME } from '../../native/format/wire/request.ts'
 import type { Family, Meters } from '../../telemetry/metric/meters.ts'
-import { FRAME } from '../../wire/request.ts'
 
 /**
  * The size of an echo frame: `[FRAME.echo u8, is the reply u8, time f64]`; versions that do not know the frame ignore

@@ -6,8 +6,8 @@
 import { lookup } from 'node:dns/promises'
 import { isIP } from 'node:net'
 import { clearTimeout, setTimeout } from 'node:timers'
+import { formatAddress, parseAddress } from '../../api/runtime/address.ts'
 import type { Millis } from '../../base/time.ts'
-import { formatAddress, parseAddress } from '../../runtime/address.ts'
 
 type Lookup = (host: string) => Promise<readonly string[]>
 

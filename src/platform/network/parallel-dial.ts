@@ -5,10 +5,10 @@
 
 import { connect, type Socket } from 'node:net'
 import { clearInterval, setInterval } from 'node:timers'
+import { parseAddress } from '../../api/runtime/address.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import { parseAddress } from '../../runtime/address.ts'
-import type { Handshake } from '../../wire/handshake.ts'
+import type { Handshake } from '../../native/format/wire/handshake.ts'
 import { checkCertificate } from './certificate.ts'
 import { type HandshakeLimits, type HandshakeResult, hangUp, type Identify, shakeHands } from './handshake.ts'
 import type { Tls } from './tls.ts'

@@ -2,10 +2,10 @@
 
 import { readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
-import { decodeText, markedEncoding } from '../../base/encoding.ts'
+import { LEAST_SECRET_BYTES } from '../../api/runtime/option-value.ts'
+import type { Settings } from '../../api/runtime/options.ts'
 import { TroupeError } from '../../base/error.ts'
-import { LEAST_SECRET_BYTES } from '../../runtime/option-value.ts'
-import type { Settings } from '../../runtime/options.ts'
+import { decodeText, markedEncoding } from '../../base/value/encoding.ts'
 
 const MOST_SECRETS = 2
 

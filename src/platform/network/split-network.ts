@@ -2,7 +2,7 @@
 
 import type { NodeId } from '../../base/identity.ts'
 import type { Millis, TimePorts, Timer } from '../../base/time.ts'
-import type { Network, PeerHandler } from '../../host/port.ts'
+import type { Network, PeerHandler } from '../../native/engine/host/port.ts'
 
 export class SplitNetwork implements Network {
   readonly #network: Network

@@ -3,8 +3,8 @@
 import { constants } from 'node:crypto'
 import { isIP, type Socket } from 'node:net'
 import { connect, createSecureContext, createServer, type SecureContext, type Server, type TLSSocket } from 'node:tls'
+import type { Address } from '../../api/runtime/address.ts'
 import { TroupeError } from '../../base/error.ts'
-import type { Address } from '../../runtime/address.ts'
 import type { Certificates } from './certificate.ts'
 import { HANDSHAKE_LIMITS, isTls } from './handshake.ts'
 

@@ -1,7 +1,7 @@
 /** Computes CRC-32 in the way that is faster for the length. */
 
 import { crc32 as nativeCrc32 } from 'node:zlib'
-import { crc32 } from '../../base/crc.ts'
+import { crc32 } from '../../base/binary/crc.ts'
 
 /** Up to this length, JavaScript computes the checksum, which saves a native call. The length is an estimate. */
 const SHORT_BYTES = 96

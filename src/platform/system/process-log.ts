@@ -1,7 +1,7 @@
 /** The log of this process: its events go to the application's logger, or to stderr. */
 
-import type { LogFormat } from '../../runtime/option-table.ts'
-import type { Settings } from '../../runtime/options.ts'
+import type { LogFormat } from '../../api/runtime/option-table.ts'
+import type { Settings } from '../../api/runtime/options.ts'
 import type { LogEvent } from '../../telemetry/log/event.ts'
 import { LogLevels } from '../../telemetry/log/levels.ts'
 import { Log, type Outlet } from '../../telemetry/log/log.ts'

@@ -1,9 +1,9 @@
 /** Random numbers from the operating system, for a node's seed, its secret and its handshakes. */
 
 import { createHmac, randomBytes } from 'node:crypto'
-import type { HashSecret } from '../../records/key-hash.ts'
-import type { HandshakeCrypto } from '../../wire/handshake.ts'
-import { NONCE_BYTES } from '../../wire/handshake.ts'
+import type { HashSecret } from '../../native/engine/records/key-hash.ts'
+import type { HandshakeCrypto } from '../../native/format/wire/handshake.ts'
+import { NONCE_BYTES } from '../../native/format/wire/handshake.ts'
 
 /** Returns a seed that is unique to this process. */
 export function randomSeed(): number {

@@ -1,12 +1,12 @@
 /** The telemetry thread as a client of this process's engine, or of the cluster that the process uses. */
 
 import type { MessagePort } from 'node:worker_threads'
-import { type NativeDriverOptions, nativeDriver } from '../../driver/native/native.ts'
-import { type MetricSource, Metrics } from '../../runtime/metrics.ts'
-import { createTroupe } from '../../runtime/open-troupe.ts'
-import { ROOM } from '../../server/nodes.ts'
-import type { Connected, ServerPorts } from '../../server/services.ts'
+import { type MetricSource, Metrics } from '../../api/runtime/metrics.ts'
+import { createTroupe } from '../../api/runtime/open-troupe.ts'
+import { type NativeDriverOptions, nativeDriver } from '../../native/client/native.ts'
 import type { SpanRecord } from '../../telemetry/span.ts'
+import { ROOM } from '../../tool/server/nodes.ts'
+import type { Connected, ServerPorts } from '../../tool/server/services.ts'
 import type { Credentials } from '../network/credentials.ts'
 import { connectChannel } from '../network/tcp-channel.ts'
 import { processUsage } from '../otel/thread-meters.ts'

@@ -7,7 +7,7 @@ import { extname } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { brotliCompress } from 'node:zlib'
-import type { HttpAnswer, HttpRequest } from '../../server/exchange.ts'
+import type { HttpAnswer, HttpRequest } from '../../tool/server/exchange.ts'
 
 const compress = promisify(brotliCompress)
 

@@ -4,8 +4,8 @@ import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
 import { linkSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
-import type { Settings } from '../../runtime/options.ts'
-import type { Signer } from '../../server/token.ts'
+import type { Settings } from '../../api/runtime/options.ts'
+import type { Signer } from '../../tool/server/token.ts'
 import { secretOf } from '../network/secret-file.ts'
 
 /** The text that separates this use of the secret from all others. */

@@ -5,9 +5,9 @@ import type { Socket } from 'node:net'
 import { clearInterval, setInterval, setTimeout } from 'node:timers'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import { readHeader, readTarget } from '../../server/address.ts'
-import type { HttpAnswer, HttpRequest } from '../../server/exchange.ts'
-import { failureAnswer } from '../../server/failure.ts'
+import { readHeader, readTarget } from '../../tool/server/address.ts'
+import type { HttpAnswer, HttpRequest } from '../../tool/server/exchange.ts'
+import { failureAnswer } from '../../tool/server/failure.ts'
 import { bindServers } from '../network/listener.ts'
 
 /**

@@ -1,6 +1,6 @@
 /** Sends the events of the process's log to an OTLP collector. */
 
-import type { Environment } from '../../runtime/options.ts'
+import type { Environment } from '../../api/runtime/options.ts'
 import { Delivery, type DeliveryPorts } from '../../telemetry/export/delivery.ts'
 import { otlpHeaders } from '../../telemetry/export/headers.ts'
 import type { LogEvent } from '../../telemetry/log/event.ts'

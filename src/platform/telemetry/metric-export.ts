@@ -1,9 +1,9 @@
 /** Sends all metrics of the process to an OTLP collector, once a minute. */
 
+import type { Metrics } from '../../api/runtime/metrics.ts'
+import type { Environment } from '../../api/runtime/options.ts'
 import type { Random } from '../../base/random.ts'
 import type { Millis, TimePorts, Timer, WallMillis } from '../../base/time.ts'
-import type { Metrics } from '../../runtime/metrics.ts'
-import type { Environment } from '../../runtime/options.ts'
 import { Delivery } from '../../telemetry/export/delivery.ts'
 import { otlpHeaders } from '../../telemetry/export/headers.ts'
 import { otlpMetrics } from '../../telemetry/metric/otlp.ts'

@@ -1,9 +1,9 @@
 /** Records the metrics of this process every few seconds, for the charts of the console. */
 
+import type { Metrics } from '../../api/runtime/metrics.ts'
 import type { Millis, TimePorts, Timer } from '../../base/time.ts'
-import type { Metrics } from '../../runtime/metrics.ts'
-import type { Connected } from '../../server/services.ts'
 import { SeriesStore, STEP_MS } from '../../telemetry/metric/series.ts'
+import type { Connected } from '../../tool/server/services.ts'
 
 /** How long to wait before the node is asked again, as a multiple of the time that its last answer took. */
 const REST = 10

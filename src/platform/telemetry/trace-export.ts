@@ -1,8 +1,8 @@
 /** Keeps the spans that the telemetry thread receives, and sends them to tracing systems. */
 
+import type { Environment, Settings } from '../../api/runtime/options.ts'
 import type { Random } from '../../base/random.ts'
 import type { TimePorts } from '../../base/time.ts'
-import type { Environment, Settings } from '../../runtime/options.ts'
 import { Delivery } from '../../telemetry/export/delivery.ts'
 import { otlpHeaders } from '../../telemetry/export/headers.ts'
 import type { SpanRecord } from '../../telemetry/span.ts'

@@ -1,13 +1,13 @@
 /** Reads the traces that the HTTP servers of a cluster keep, for a process without an HTTP server of its own. */
 
-import { Aborts } from '../../base/aborts.ts'
 import { TroupeError } from '../../base/error.ts'
 import { SeededRandom } from '../../base/random.ts'
-import { Nodes } from '../../server/nodes.ts'
-import type { ServerPorts } from '../../server/services.ts'
-import { traceAnswers } from '../../server/trace-pages.ts'
-import { Traces } from '../../server/traces.ts'
+import { Aborts } from '../../call/aborts.ts'
 import { TraceStore } from '../../telemetry/trace/store.ts'
+import { Nodes } from '../../tool/server/nodes.ts'
+import type { ServerPorts } from '../../tool/server/services.ts'
+import { traceAnswers } from '../../tool/server/trace-pages.ts'
+import { Traces } from '../../tool/server/traces.ts'
 import { CredentialFiles, type CredentialSettings } from '../network/credentials.ts'
 import { RealClock, RealScheduler } from '../system/clock.ts'
 import { randomSeed } from '../system/random.ts'

@@ -4,7 +4,7 @@ import { performance } from 'node:perf_hooks'
 import { setImmediate } from 'node:timers'
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import { TroupeError } from '../../base/error.ts'
-import type { Channel } from '../../wire/channel.ts'
+import type { Channel } from '../../native/format/wire/channel.ts'
 import { FrameSlot } from './frame-slot.ts'
 import { type PollingPolicy, RequesterPolling, ResponderPolling } from './polling.ts'
 

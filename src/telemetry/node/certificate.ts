@@ -1,4 +1,4 @@
-import { dateAt } from '../../base/date.ts'
+import { dateAt } from '../../base/calendar/date.ts'
 import type { WallMillis } from '../../base/time.ts'
 import type { CertificateFacts } from './facts.ts'
 

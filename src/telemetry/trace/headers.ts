@@ -1,6 +1,6 @@
 /** Carries the trace of a message in its headers. */
 
-import { decodeHeaders, encodeHeaders, HEADERS_LIMIT_BYTES, type Headers } from '../../base/headers.ts'
+import { decodeHeaders, encodeHeaders, HEADERS_LIMIT_BYTES, type Headers } from '../../base/binary/headers.ts'
 import type { Millis } from '../../base/time.ts'
 import { readTraceparent, type TraceContext, writeTraceparent } from '../span.ts'
 import { SharedScope, type TraceScope } from './scope.ts'

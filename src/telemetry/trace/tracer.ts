@@ -1,6 +1,6 @@
 /** Makes the spans of a program, and knows to which trace its calls belong. */
 
-import type { Headers } from '../../base/headers.ts'
+import type { Headers } from '../../base/binary/headers.ts'
 import type { Random } from '../../base/random.ts'
 import type { Millis, TimePorts, WallMillis } from '../../base/time.ts'
 import type { SpanRecord, StageTimes, TraceContext } from '../span.ts'

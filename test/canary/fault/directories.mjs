@@ -1,6 +1,6 @@
 /** Planted bugs that undo one correction each; see `../canaries.mjs`. */
 
-const OUTDATED = 'test/unit/host/log/outdated.test.ts'
+const OUTDATED = 'test/unit/native/engine/host/log/outdated.test.ts'
 const FOUNDING = 'test/simulation/founding.test.ts'
 const LOCK = 'test/unit/platform/disk/directory-lock.test.ts'
 
@@ -8,35 +8,35 @@ const LOCK = 'test/unit/platform/disk/directory-lock.test.ts'
 export const FAULTS = [
   {
     name: 'take a new node that starts again for one that has lost its charter',
-    file: 'cluster/node/charter.js',
+    file: 'native/engine/cluster/node/join/charter.js',
     find: 'return hasData ?',
     replace: 'return logged.size > 0 ?',
     suite: FOUNDING,
   },
   {
     name: 'confirm eventually consistent writes on a node without a cluster',
-    file: 'cluster/node/leaderless.js',
+    file: 'native/engine/cluster/node/leaderless.js',
     find: 'if (!this.#ports.introductions.isFounded)',
     replace: 'if (false)',
     suite: FOUNDING,
   },
   {
     name: 'take a log segment that was cut for one with a torn tail',
-    file: 'host/log/segment-files.js',
+    file: 'native/engine/host/log/segment-files.js',
     find: 'if (size < expected)',
     replace: 'if (false)',
     suite: OUTDATED,
   },
   {
     name: 'note how far the log reaches only when it falls idle',
-    file: 'host/log/write-ahead-log.js',
+    file: 'native/engine/host/log/write-ahead-log.js',
     find: 'this.#unnoted >= COMMITS_BETWEEN_NOTES',
     replace: 'false',
     suite: OUTDATED,
   },
   {
     name: 'take old values in a recycled segment for batches of the log',
-    file: 'host/log/scan.js',
+    file: 'native/engine/host/log/scan.js',
     find: '|| !segment.salts.has(header.salt)',
     replace: '',
     suite: OUTDATED,
@@ -57,24 +57,24 @@ export const FAULTS = [
   },
   {
     name: 'let a replica vote that was restored from an older copy',
-    file: 'protocol/raft/replica.js',
+    file: 'native/engine/protocol/raft/replica.js',
     find: 'this.log.isCoveredBy(last) && this.recovery?.allows(last) !== false',
     replace: 'this.log.isCoveredBy(last)',
-    suite: 'test/unit/protocol/raft/raft.test.ts',
+    suite: 'test/unit/native/engine/protocol/raft/raft.test.ts',
   },
   {
     name: 'believe one voter about the terms that a restored replica has forgotten',
-    file: 'protocol/raft/recovery.js',
+    file: 'native/engine/protocol/raft/recovery.js',
     find: 'replica.otherNodes.every(',
     replace: 'replica.otherNodes.some(',
-    suite: 'test/unit/protocol/raft/raft.test.ts',
+    suite: 'test/unit/native/engine/protocol/raft/raft.test.ts',
   },
   {
     name: 'accept a node whose directory does not know its last start',
-    file: 'cluster/node/incarnation.js',
+    file: 'native/engine/cluster/node/join/incarnation.js',
     find: 'starts[at] === last.start',
     replace: 'true',
-    suite: 'test/unit/cluster/node/incarnation.test.ts',
+    suite: 'test/unit/native/engine/cluster/node/join/incarnation.test.ts',
   },
   {
     name: 'let a twin take the place of a node that answers',
@@ -85,44 +85,44 @@ export const FAULTS = [
   },
   {
     name: 'forget that a log lacked its end once it goes on',
-    file: 'cluster/node/charter.js',
+    file: 'native/engine/cluster/node/join/charter.js',
     find: 'encodeCharter({ ...charter, ...changed, damaged })',
     replace: 'encodeCharter({ ...charter, damaged })',
-    suite: 'test/unit/cluster/node/charter.test.ts',
+    suite: 'test/unit/native/engine/cluster/node/join/charter.test.ts',
   },
   {
     name: 'believe each leader that says what this replica has forgotten',
-    file: 'protocol/raft/contradiction.js',
+    file: 'native/engine/protocol/raft/contradiction.js',
     find: 'matchedTerm !== term || ',
     replace: 'matchedTerm >= 0 || ',
-    suite: 'test/unit/protocol/raft/contradiction.test.ts',
+    suite: 'test/unit/native/engine/protocol/raft/contradiction.test.ts',
   },
   {
     name: 'believe a doubt of a peer that has trusted this node',
-    file: 'cluster/node/transport.js',
+    file: 'native/engine/cluster/node/contact/transport.js',
     find: 'introduction.past.isReceiverOutdated && peer.hasTrusted',
     replace: 'false',
-    suite: 'test/unit/cluster/outdated-directory.test.ts',
+    suite: 'test/unit/native/engine/cluster/outdated-directory.test.ts',
   },
   {
     name: 'go on voting while the disk notes that this node is outdated',
-    file: 'cluster/node/node.js',
+    file: 'native/engine/cluster/node/node.js',
     find: 'if (this.#recovery.isNoting)',
     replace: 'if (false)',
-    suite: 'test/unit/cluster/outdated-directory.test.ts',
+    suite: 'test/unit/native/engine/cluster/outdated-directory.test.ts',
   },
   {
     name: 'commit what an older copy holds in the place of what was confirmed',
-    file: 'protocol/raft/follower.js',
+    file: 'native/engine/protocol/raft/follower.js',
     find: 'if (replica.matchedTerm === replica.term)',
     replace: 'if (message.commit <= lastIndex)',
-    suite: 'test/unit/protocol/raft/raft.test.ts',
+    suite: 'test/unit/native/engine/protocol/raft/raft.test.ts',
   },
   {
     name: 'wait for ever with another entry in the place of one that was confirmed',
-    file: 'protocol/raft/follower.js',
+    file: 'native/engine/protocol/raft/follower.js',
     find: 'if (previous.index <= replica.leaderMatch)',
     replace: 'if (previous.index < 0)',
-    suite: 'test/unit/protocol/raft/raft.test.ts',
+    suite: 'test/unit/native/engine/protocol/raft/raft.test.ts',
   },
 ]

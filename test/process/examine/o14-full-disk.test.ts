@@ -3,7 +3,7 @@ import { cpSync, mkdtempSync, rmSync, statfsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'vitest'
-import type { Troupe } from '../../../src/runtime/troupe.ts'
+import type { Troupe } from '../../../src/api/runtime/troupe.ts'
 import type { ProcessCluster } from '../cluster.ts'
 import { byLeadership, probes, scenario, writeEverywhere } from './stage.ts'
 

@@ -1,6 +1,6 @@
 import { expect } from 'vitest'
+import type { Troupe } from '../../../src/api/runtime/troupe.ts'
 import { isTroupeError } from '../../../src/base/error.ts'
-import type { Troupe } from '../../../src/runtime/troupe.ts'
 import type { ProcessCluster } from '../cluster.ts'
 import { until } from '../os-process.ts'
 import { countLeaders, LOGS_ELECTIONS } from './elections.ts'

@@ -5,8 +5,8 @@
 
 import { writeFileSync } from 'node:fs'
 import { expect, type TestContext, test } from 'vitest'
-import { defineMap } from '../../../src/data/map.ts'
-import type { Troupe } from '../../../src/runtime/troupe.ts'
+import { defineMap } from '../../../src/api/data/map.ts'
+import type { Troupe } from '../../../src/api/runtime/troupe.ts'
 import { type ClusterOptions, ProcessCluster } from '../cluster.ts'
 import { Load, type LoadOptions, type LoadResult } from '../load.ts'
 import { endAll } from '../os-process.ts'

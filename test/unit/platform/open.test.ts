@@ -1,11 +1,11 @@
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { defineMap } from '../../../src/data/map.ts'
-import { memoryDriver } from '../../../src/driver/memory/memory.ts'
-import { defineQueue } from '../../../src/message/queue.ts'
+import { defineMap } from '../../../src/api/data/map.ts'
+import { defineQueue } from '../../../src/api/message/queue.ts'
+import type { OpenOptions } from '../../../src/api/runtime/options.ts'
+import type { Troupe } from '../../../src/api/runtime/troupe.ts'
 import { connectChannel } from '../../../src/platform/network/tcp-channel.ts'
 import { open } from '../../../src/platform/open.ts'
-import type { OpenOptions } from '../../../src/runtime/options.ts'
-import type { Troupe } from '../../../src/runtime/troupe.ts'
+import { memoryDriver } from '../../../src/testing/memory/memory.ts'
 
 const opened: Troupe[] = []
 afterEach(async () => {

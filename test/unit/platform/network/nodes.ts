@@ -1,10 +1,10 @@
 import { vi } from 'vitest'
 import type { NodeId } from '../../../../src/base/identity.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
+import type { Channel } from '../../../../src/native/format/wire/channel.ts'
 import type { BufferReclaimer } from '../../../../src/platform/network/buffer-reclaimer.ts'
 import type { NetworkLimits } from '../../../../src/platform/network/network-limits.ts'
 import { TcpNetwork } from '../../../../src/platform/network/tcp-network.ts'
-import type { Channel } from '../../../../src/wire/channel.ts'
 import { withSecret } from './certificate-files.ts'
 
 export const cleanups: (() => void)[] = []

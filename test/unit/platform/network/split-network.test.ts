@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import type { NodeId } from '../../../../src/base/identity.ts'
-import type { Network, PeerHandler } from '../../../../src/host/port.ts'
+import type { Network, PeerHandler } from '../../../../src/native/engine/host/port.ts'
 import { SplitNetwork } from '../../../../src/platform/network/split-network.ts'
-import { VirtualTime } from '../../driver/native/world.ts'
+import { VirtualTime } from '../../native/client/world.ts'
 
 const FRAME = Uint8Array.of(1)
 const [n2, n3] = ['n2', 'n3'] as NodeId[] as [NodeId, NodeId]

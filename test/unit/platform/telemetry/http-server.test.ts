@@ -1,8 +1,8 @@
 import { request as send } from 'node:http'
 import { afterEach, expect, test } from 'vitest'
 import { HttpServer } from '../../../../src/platform/telemetry/http-server.ts'
-import type { HttpAnswer, HttpRequest } from '../../../../src/server/exchange.ts'
-import { failureAnswer } from '../../../../src/server/failure.ts'
+import type { HttpAnswer, HttpRequest } from '../../../../src/tool/server/exchange.ts'
+import { failureAnswer } from '../../../../src/tool/server/failure.ts'
 
 let server: HttpServer
 afterEach(() => server.close())

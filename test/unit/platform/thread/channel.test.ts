@@ -1,8 +1,8 @@
 import { Worker } from 'node:worker_threads'
 import { afterEach, describe, expect, test, vi } from 'vitest'
+import type { Channel } from '../../../../src/native/format/wire/channel.ts'
+import { directChannels } from '../../../../src/native/format/wire/direct-channel.ts'
 import { PortChannel, portEnds } from '../../../../src/platform/thread/port-channel.ts'
-import type { Channel } from '../../../../src/wire/channel.ts'
-import { directChannels } from '../../../../src/wire/direct-channel.ts'
 
 const cleanups: (() => void)[] = []
 afterEach(() => {

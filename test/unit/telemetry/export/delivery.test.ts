@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from 'vitest'
 import { SeededRandom } from '../../../../src/base/random.ts'
 import { Delivery, type Outcome } from '../../../../src/telemetry/export/delivery.ts'
-import { VirtualTime } from '../../driver/native/world.ts'
+import { VirtualTime } from '../../native/client/world.ts'
 
 const DONE: Outcome = { type: 'done', lost: 0 }
 const AWAY: Outcome = { type: 'unavailable', reason: 'connection refused' }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { parseOptions } from '../../../../src/runtime/options.ts'
+import { parseOptions } from '../../../../src/api/runtime/options.ts'
 import { otlpHeaders } from '../../../../src/telemetry/export/headers.ts'
 import { sampleRatio } from '../../../../src/telemetry/trace/sample.ts'
 

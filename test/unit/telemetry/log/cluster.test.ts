@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { defineActor } from '../../../../src/actor/server/definition.ts'
-import { openRemoteWorld } from '../../actor/remote-world.ts'
+import { defineActor } from '../../../../src/api/actor/server/definition.ts'
+import { openRemoteWorld } from '../../api/actor/remote-world.ts'
 
 test('a new log level for one type of actors applies at three nodes within 2 s, and not to other types', async () => {
   const nodes = ['n1', 'n2', 'n3']

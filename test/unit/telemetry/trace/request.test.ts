@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
-import { defineActor } from '../../../../src/actor/server/definition.ts'
-import { defineMap } from '../../../../src/data/map.ts'
-import { defineQueue } from '../../../../src/message/queue.ts'
-import { fixedDelay } from '../../../../src/message/retry.ts'
+import { defineActor } from '../../../../src/api/actor/server/definition.ts'
+import { defineMap } from '../../../../src/api/data/map.ts'
+import { defineQueue } from '../../../../src/api/message/queue.ts'
+import { fixedDelay } from '../../../../src/api/message/retry.ts'
+import { createTroupe } from '../../../../src/api/runtime/open-troupe.ts'
 import { TRACE_SCOPES } from '../../../../src/platform/otel/trace-scopes.ts'
-import { createTroupe } from '../../../../src/runtime/open-troupe.ts'
 import type { SpanRecord } from '../../../../src/telemetry/span.ts'
-import { openRemoteWorld } from '../../actor/remote-world.ts'
+import { openRemoteWorld } from '../../api/actor/remote-world.ts'
 import { partsUs, totalUs } from './parts.ts'
 
 const REQUESTS = 100

@@ -1,0 +1,215 @@
+/** Sends requests to an etcd cluster: chooses a member, logs in, and repeats what had no effect. */
+
+import { randomUUID } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { ConnectionOptions } from 'node:tls'
+import { isTroupeError, TroupeError } from '../../base/error.ts'
+import type { Millis } from '../../base/time.ts'
+import type { JoinedSignal } from '../../call/aborts.ts'
+import type { CallOptions } from '../../contract/contract.ts'
+import { Backlog } from '../broker/backlog.ts'
+import { Calls, orAborted } from '../broker/calls.ts'
+import { secretOf } from '../broker/secret.ts'
+import { METHODS, type Method } from './api.ts'
+import { type GrpcCall, GrpcConnection, GrpcError } from './grpc.ts'
+import { encodeMessage, Fields, type Message } from './protobuf.ts'
+import { type Refusal, refusalOf } from './refusal.ts'
+
+/** How the driver for etcd logs in. */
+export interface Login {
+  /** The user, if etcd has `auth enable`. */
+  readonly username?: string
+  /**
+   * The password. A function is called for each login, so that it can return a new password when the old one expires.
+   */
+  readonly password?: string | (() => string | Promise<string>)
+  /** Certificates for `https` addresses. */
+  readonly tls?: Pick<ConnectionOptions, 'ca' | 'cert' | 'key' | 'passphrase' | 'servername'>
+}
+
+const CONNECT_MS: Millis = 3000
+const FIRST_PAUSE_MS: Millis = 20
+const LONGEST_PAUSE_MS: Millis = 1000
+
+export class EtcdClient {
+  readonly #addresses: readonly URL[]
+  readonly #login: Login
+  readonly #calls = new Calls()
+  readonly #backlog = new Backlog('etcd')
+  /** The position in `#addresses` of the member to which the next connection goes. */
+  #next = 0
+  #opening: Promise<GrpcConnection> | undefined
+  #open: GrpcConnection | undefined
+  #token: Promise<string> | undefined
+
+  constructor(addresses: readonly URL[], login: Login) {
+    this.#addresses = addresses
+    this.#login = login
+  }
+
+  /**
+   * Runs a call. Its signal aborts when that of the caller does, when the timeout passes, and when the driver closes.
+   *
+   * @param late the message of the error when the timeout has passed
+   */
+  run<Result>(
+    options: CallOptions,
+    call: (signal: AbortSignal) => Promise<Result>,
+    late = 'etcd did not answer within the `timeout` of the call: check etcd, or allow more time',
+  ): Promise<Result> {
+    return this.#calls.run(options, call, late)
+  }
+
+  /** Returns a signal that aborts when `signal` does, or when the driver closes. Throws if that has happened. */
+  follow(signal: AbortSignal | undefined): JoinedSignal {
+    return this.#calls.follow(signal)
+  }
+
+  /** Sends a request until a member has answered it. A write is not repeated if it may have taken effect. */
+  send(method: Method, request: Message, signal: AbortSignal): Promise<Fields> {
+    const body = encodeMessage(request)
+    return this.#backlog.during(body, () => this.#send(method, body, signal))
+  }
+
+  async #send(method: Method, body: Uint8Array, signal: AbortSignal): Promise<Fields> {
+    let last: Refusal | undefined
+    for (let pause = FIRST_PAUSE_MS; ; pause = Math.min(pause * 2, LONGEST_PAUSE_MS)) {
+      if (signal.aborted) throw reasonOf(signal, last)
+      let connection: GrpcConnection | undefined
+      try {
+        if (this.#open === undefined) await orAborted(this.#connect(), signal)
+        const metadata = metadataOf(method, await this.#tokenFor(method, signal))
+        connection = this.#open ?? (await orAborted(this.#connect(), signal))
+        return new Fields(await connection.request({ method: method.path, body, metadata, signal }))
+      } catch (error) {
+        const refusal = this.#refusalOf(error, connection)
+        if (refusal.isUnclear && method.isWrite) throw unclear(signal.aborted ? signal.reason : refusal.error)
+        if (signal.aborted) throw reasonOf(signal, last)
+        if (refusal.remedy === 'none' || (refusal.remedy === 'login' && last?.remedy === 'login')) throw refusal.error
+        last = refusal
+      }
+      if (last.remedy === 'again') await sleep(pause, undefined, { signal }).catch(() => {})
+    }
+  }
+
+  /** Opens a stream, and yields its answers. */
+  async *stream(method: Method, request: Message, signal: AbortSignal): AsyncGenerator<Buffer, void> {
+    let connection: GrpcConnection | undefined
+    try {
+      if (this.#open === undefined) await orAborted(this.#connect(), signal)
+      const metadata = metadataOf(method, await this.#tokenFor(method, signal))
+      connection = this.#open ?? (await orAborted(this.#connect(), signal))
+      yield* connection.open({ method: method.path, body: encodeMessage(request), metadata, signal })
+    } catch (error) {
+      throw this.#refusalOf(error, connection).error
+    }
+  }
+
+  /** Lets the next request log in again. */
+  forgetLogin(): void {
+    this.#token = undefined
+  }
+
+  close(): void {
+    this.#calls.close()
+    this.#open?.close()
+  }
+
+  #connect(): Promise<GrpcConnection> {
+    this.#opening ??= this.#dial()
+      .then((connection) => {
+        this.#open = connection
+        void connection.closed.then(() => {
+          if (this.#open === connection) this.#open = undefined
+        })
+        return connection
+      })
+      .finally(() => {
+        this.#opening = undefined
+      })
+    return this.#opening
+  }
+
+  /** Connects to one member after the other until one answers, and begins with the next member each time. */
+  async #dial(): Promise<GrpcConnection> {
+    let cause: unknown
+    for (const _ of this.#addresses) {
+      const address = this.#addresses[this.#next++ % this.#addresses.length]
+      if (address === undefined) break
+      try {
+        return await this.run({ timeout: CONNECT_MS }, (signal) =>
+          GrpcConnection.open(address, { ...this.#login.tls }, signal),
+        )
+      } catch (error) {
+        this.#calls.throwIfClosed()
+        cause ??= error
+      }
+    }
+    throw this.#unreachable(cause)
+  }
+
+  #tokenFor(method: Method, signal: AbortSignal): Promise<string> | undefined {
+    if (this.#login.username === undefined || method === METHODS.authenticate) return undefined
+    this.#token ??= this.#authenticate(this.#login.username).catch((error: unknown) => {
+      this.#token = undefined
+      throw error
+    })
+    return orAborted(this.#token, signal)
+  }
+
+  async #authenticate(username: string): Promise<string> {
+    const { password = '' } = this.#login
+    const request = [[1, username] as const, [2, await secretOf(password, this.#calls)] as const]
+    const answer = await this.run({}, (signal) => this.send(METHODS.authenticate, request, signal))
+    return answer.text(2)
+  }
+
+  #refusalOf(error: unknown, connection: GrpcConnection | undefined): Refusal {
+    if (error instanceof GrpcError) {
+      const refusal = refusalOf(error)
+      if (refusal.remedy === 'login') this.forgetLogin()
+      if (refusal.error.code === 'NO_QUORUM') this.#leave(connection)
+      if (error.status !== undefined) return refusal
+      return { error: this.#unreachable(error), remedy: 'again', isUnclear: error.wasSent }
+    }
+    // The connection or the login failed, or the signal has aborted: the request was not sent.
+    const isPassing = !isTroupeError(error) || error.retryable
+    return { error: error as TroupeError, remedy: isPassing ? 'again' : 'none', isUnclear: false }
+  }
+
+  /** Goes on to the next member, because this one may be cut off from the others. */
+  #leave(connection: GrpcConnection | undefined): void {
+    if (this.#open === connection) this.#open = undefined
+    connection?.retire()
+  }
+
+  #unreachable(cause: unknown): TroupeError {
+    const addresses = this.#addresses.map(({ host }) => host)
+    return new TroupeError(
+      'UNREACHABLE',
+      `no member of etcd answers at ${addresses.join(', ')}: check the addresses, and that etcd runs`,
+      { details: { addresses }, cause },
+    )
+  }
+}
+
+/** With `hasleader`, a member without a leader refuses the request, and ends its streams. Otherwise they would wait. */
+function metadataOf(method: Method, token: string | undefined): GrpcCall['metadata'] {
+  return { ...(token !== undefined && { token }), ...(!('isLocal' in method) && { hasleader: 'true' }) }
+}
+
+/**
+ * The error of a request whose signal has aborted. After a timeout, the last failure of a member says more than the
+ * timeout itself.
+ */
+function reasonOf(signal: AbortSignal, last: Refusal | undefined): unknown {
+  return isTroupeError(signal.reason, 'TIMEOUT') && last !== undefined ? last.error : signal.reason
+}
+
+function unclear(cause: unknown): TroupeError {
+  return new TroupeError(
+    'OUTCOME_UNKNOWN',
+    'etcd did not answer a write: it may have happened, or may still happen. Read the key to find out.',
+    { cause, details: { operationId: randomUUID() } },
+  )
+}

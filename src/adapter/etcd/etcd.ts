@@ -1,0 +1,70 @@
+/** `etcd()`: the driver for an etcd cluster. */
+
+import { badArgument, refuseUnknownOptions } from '../../base/argument.ts'
+import type { Connection, FacetDriver, Facets } from '../../contract/contract.ts'
+import { listAddresses, urlOf } from '../shared/addresses.ts'
+import { WatchStarts } from '../shared/watch-starts.ts'
+import { EtcdClient, type Login } from './client.ts'
+import { LeaseKeeper } from './lease.ts'
+import { EtcdLeases } from './leases.ts'
+import { EtcdLocks } from './locks.ts'
+import { EtcdMaps } from './maps.ts'
+import { Names } from './names.ts'
+import { checkEtcd, etcdStatus, pingEtcd } from './status.ts'
+import { EtcdWatches } from './watches.ts'
+
+/** Options of the driver for etcd. */
+export interface EtcdOptions extends Login {
+  /** The beginning of all keys that the driver uses. It ends with `/`. Default `'troupe/'`. */
+  readonly prefix?: string
+}
+
+/** The facets that etcd supports. */
+export interface EtcdDriver extends Connection, Pick<Facets, 'maps' | 'watches' | 'locks' | 'elections' | 'leases'> {}
+
+const OPTIONS: ReadonlySet<string> = new Set<keyof EtcdOptions>(['prefix', 'username', 'password', 'tls'])
+
+/**
+ * A driver that keeps maps, locks and elections in an etcd cluster (3.4 or later).
+ *
+ * @param addresses of its members, such as `http://127.0.0.1:2379`
+ * @example
+ * const troupe = await open({ driver: etcd(['https://e1:2379', 'https://e2:2379'], { username: 'app', password }) })
+ */
+export function etcd(addresses: string | readonly string[], options: EtcdOptions = {}): EtcdDriver {
+  refuseUnknownOptions('etcd', options, OPTIONS)
+  const { prefix = 'troupe/', ...login } = options
+  if (typeof prefix !== 'string' || !/^[!-~]{0,255}\/$/.test(prefix)) {
+    throw badArgument('prefix', "printable ASCII that ends with '/', such as 'shop/'", prefix)
+  }
+  const client = new EtcdClient(urlsOf(addresses), login)
+  const names = new Names(prefix)
+  const starts = new WatchStarts()
+  const keeper = new LeaseKeeper(client)
+  const locks = new EtcdLocks(client, names, keeper)
+  return {
+    name: 'etcd',
+    maps: new EtcdMaps(client, names, starts),
+    watches: new EtcdWatches(client, names, starts),
+    locks,
+    elections: locks,
+    leases: new EtcdLeases(client, names, keeper),
+    connect: (call) => checkEtcd(client, names, call),
+    ping: (call) => pingEtcd(client, names, call),
+    status: (call) => etcdStatus(client, call),
+    async close() {
+      await keeper.close()
+      client.close()
+    },
+  } satisfies FacetDriver
+}
+
+function urlsOf(given: string | readonly string[]): readonly URL[] {
+  return listAddresses('addresses', "an array of at least one address, such as 'http://127.0.0.1:2379'", given).map(
+    (address) => {
+      const url = urlOf(address)
+      if (url !== undefined && /^https?:$/.test(url.protocol) && url.pathname === '/') return url
+      throw badArgument('an address of etcd', "a URL such as 'http://127.0.0.1:2379'", address)
+    },
+  )
+}

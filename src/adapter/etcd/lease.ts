@@ -1,0 +1,122 @@
+/** Leases of etcd: keys that are attached to one are deleted when it ends. */
+
+import { performance } from 'node:perf_hooks'
+import { clearInterval, setInterval } from 'node:timers'
+import { isTroupeError, TroupeError } from '../../base/error.ts'
+import type { Millis } from '../../base/time.ts'
+import type { CallOptions } from '../../contract/contract.ts'
+import { grantRequest, leaseOf, leaseRequest, METHODS } from './api.ts'
+import type { EtcdClient } from './client.ts'
+import type { Fields } from './protobuf.ts'
+
+/** How often a lease is checked within its `ttl`. Every second check renews it. */
+const CHECKS = 6
+/** How long to try to revoke a lost or unneeded lease. If that fails, the lease expires. */
+const REVOKE: CallOptions = { timeout: 2000 }
+
+export class EtcdLease {
+  readonly id: bigint
+  readonly #client: EtcdClient
+  readonly #ttl: Millis
+  readonly #onEnd: () => void
+  readonly #lost = new AbortController()
+  readonly #timer: NodeJS.Timeout
+  /** When the last successful renewal was sent. At the server, the `ttl` began later. */
+  #renewedAt: Millis
+  #isRenewing = false
+
+  /**
+   * A lease that etcd has granted.
+   *
+   * @param ttl how long the lease lasts, and the time at which it was requested
+   */
+  constructor(
+    client: EtcdClient,
+    id: bigint,
+    { ttl, from }: { readonly ttl: Millis; readonly from: Millis },
+    onEnd: () => void,
+  ) {
+    this.id = id
+    this.#client = client
+    this.#ttl = ttl
+    this.#renewedAt = from
+    this.#onEnd = onEnd
+    this.#timer = setInterval(() => this.#check(), ttl / CHECKS)
+  }
+
+  /** Aborts with `LEASE_LOST` before the lease can have ended at the server. */
+  get lost(): AbortSignal {
+    return this.#lost.signal
+  }
+
+  /** Ends the lease. Resolves even if the lease has ended already. */
+  async end(options: CallOptions = REVOKE): Promise<void> {
+    clearInterval(this.#timer)
+    this.#onEnd()
+    try {
+      await this.#send(METHODS.revokeLease, options)
+    } catch (error) {
+      if (!isTroupeError(error, 'LEASE_LOST')) throw error
+    }
+  }
+
+  /** Ends the lease without waiting for the server. */
+  async lose(why: string): Promise<void> {
+    this.#lost.abort(new TroupeError('LEASE_LOST', `the lease ${why}: stop the work that relies on it`))
+    await this.end().catch(() => {})
+  }
+
+  #check(): void {
+    const now = performance.now()
+    const age = now - this.#renewedAt
+    const step = this.#ttl / CHECKS
+    if (age + step >= this.#ttl) void this.lose('could not be renewed within its `ttl`')
+    else if (age >= 2 * step && !this.#isRenewing) void this.#renew(now)
+  }
+
+  async #renew(sentAt: Millis): Promise<void> {
+    this.#isRenewing = true
+    try {
+      const { seconds } = leaseOf(await this.#send(METHODS.renewLease, { timeout: this.#ttl }))
+      if (seconds > 0) this.#renewedAt = sentAt
+      else await this.lose('has ended in etcd')
+    } catch {
+      // If the renewal fails, the next check tries again, or gives the lease up.
+    } finally {
+      this.#isRenewing = false
+    }
+  }
+
+  #send(method: typeof METHODS.renewLease | typeof METHODS.revokeLease, options: CallOptions): Promise<Fields> {
+    return this.#client.run(options, (signal) => this.#client.send(method, leaseRequest(this.id), signal))
+  }
+}
+
+/** Grants the leases of a driver, and ends them with it. */
+export class LeaseKeeper {
+  readonly #client: EtcdClient
+  readonly #leases = new Set<EtcdLease>()
+
+  constructor(client: EtcdClient) {
+    this.#client = client
+  }
+
+  /**
+   * Asks etcd for a new lease.
+   *
+   * @param delay how long the attached keys stay after the lease was lost
+   */
+  async grant(ttl: Millis, delay: Millis, signal: AbortSignal): Promise<EtcdLease> {
+    const from = performance.now()
+    const request = grantRequest(Math.ceil((ttl + delay) / 1000))
+    const { id } = leaseOf(await this.#client.send(METHODS.grantLease, request, signal))
+    const lease = new EtcdLease(this.#client, id, { ttl, from }, () => this.#leases.delete(lease))
+    this.#leases.add(lease)
+    return lease
+  }
+
+  async close(): Promise<void> {
+    const why = 'has ended, because this Troupe was closed'
+    await Promise.all([...this.#leases].map((lease) => lease.lose(why)))
+  }
+}

@@ -1,0 +1,154 @@
+/** Opens topics of Kafka: creates those that are missing, and checks those that exist. */
+
+import { RecentNames } from '../../base/collection/recent-names.ts'
+import type { Millis } from '../../base/time.ts'
+import type { NamedTopic, Receipt, TopicRules } from '../../contract/contract.ts'
+import { otherPartitions } from '../../contract/shared/in-use.ts'
+import { orAborted } from '../broker/calls.ts'
+import { type KafkaCluster, pause } from './cluster.ts'
+import { checkInSync, type Replication } from './durability.ts'
+import { kafkaTopic } from './names.ts'
+import { isRefusal, KafkaRefusal } from './protocol/refusal.ts'
+import { type ClusterMetadata, createTopic, readSettings, type TopicMetadata } from './protocol/topic-calls.ts'
+import { RULE_SETTINGS, settingsOf, warnOfDeletion } from './rules.ts'
+
+export interface WantedTopic extends NamedTopic {
+  /** Whether an existing topic may have another number of partitions than the rules say. */
+  readonly isFlexible?: boolean
+  /** Whether Kafka must keep each record until the driver deletes it, because it is a message of a queue. */
+  readonly keepsAll?: boolean
+}
+
+/** A topic that exists and keeps the promises of the driver. */
+export interface OpenTopic {
+  /** The topic's name in Kafka. */
+  readonly name: string
+  readonly partitions: number
+  /** The most bytes of a batch. */
+  readonly batchBytes: number
+  readonly isCompact: boolean
+  readonly receipt: Receipt
+}
+
+/** The most bytes of a batch, unless the topic sets it: Kafka's default for `max.message.bytes`. */
+const BATCH_BYTES = 1_048_588
+const OPEN_MS: Millis = 10_000
+const PAUSE_MS: Millis = 50
+/** How often the driver looks for new partitions of a topic that it publishes to. */
+const GROWTH_MS: Millis = 5000
+const CHECKED = ['max.message.bytes', 'min.insync.replicas', 'flush.messages', ...RULE_SETTINGS] as const
+
+/** An open topic, with the facts that the driver must look up again. */
+interface Entry {
+  topic: OpenTopic
+  /** The number of partitions at the time of the opening. Partitions may be added while programs run. */
+  readonly partitions: number
+  lookAt: Millis
+}
+
+export class TopicCatalog {
+  readonly #cluster: KafkaCluster
+  readonly #replication: Replication
+  readonly #open = new RecentNames<Entry>()
+  readonly #opening = new Map<string, Promise<OpenTopic>>()
+
+  constructor(cluster: KafkaCluster, replication: Replication) {
+    this.#cluster = cluster
+    this.#replication = replication
+  }
+
+  /** Returns the topic if it is open, and throws `CONFLICT` if it has another number of partitions. */
+  known({ name, rules, isFlexible }: WantedTopic): OpenTopic | undefined {
+    const entry = this.#open.get(name)
+    if (entry === undefined) return undefined
+    const { topic, partitions } = entry
+    if (isFlexible !== true && rules.partitions !== partitions && rules.partitions !== topic.partitions)
+      throw otherPartitions(name, topic.partitions)
+    if (performance.now() >= entry.lookAt) void this.#look(name, entry)
+    return topic
+  }
+
+  /** Opens a topic, and creates it by its rules if it does not exist. */
+  async open(topic: WantedTopic, signal: AbortSignal): Promise<OpenTopic> {
+    for (;;) {
+      const known = this.known(topic)
+      if (known !== undefined) return known
+      const opening = this.#opening.get(topic.name) ?? this.#begin(topic)
+      await orAborted(opening, signal)
+    }
+  }
+
+  /** Forgets a topic that no longer exists, or may have been replaced by another one of this name. */
+  forget(name: string): void {
+    this.#open.delete(name)
+  }
+
+  /** Begins to open a topic. All callers share one attempt. It has its own time limit, because their signals differ. */
+  #begin(topic: WantedTopic): Promise<OpenTopic> {
+    const call = (signal: AbortSignal): Promise<OpenTopic> => this.#check(topic, signal)
+    const opening = this.#cluster.run({ timeout: OPEN_MS }, `open topic '${topic.name}'`, call)
+    this.#opening.set(topic.name, opening)
+    const end = (): void => void this.#opening.delete(topic.name)
+    opening.then((open) => {
+      this.#open.set(topic.name, { topic: open, partitions: open.partitions, lookAt: performance.now() + GROWTH_MS })
+      end()
+    }, end)
+    return opening
+  }
+
+  /** Looks whether a topic has new partitions, so that later records use them, too. */
+  async #look(name: string, entry: Entry): Promise<void> {
+    entry.lookAt = performance.now() + GROWTH_MS
+    const describe = (signal: AbortSignal): Promise<ClusterMetadata> =>
+      this.#cluster.describe([entry.topic.name], signal)
+    // Ignore a failure, because the next look follows.
+    const found = await this.#cluster.run({}, `describe topic '${name}'`, describe).catch(() => undefined)
+    const partitions = found?.topics[0]?.partitions ?? []
+    if (partitions.length <= entry.topic.partitions || partitions.some(({ leader }) => leader < 0)) return
+    entry.topic = { ...entry.topic, partitions: partitions.length }
+  }
+
+  async #check({ name, rules, keepsAll }: WantedTopic, signal: AbortSignal): Promise<OpenTopic> {
+    const kafkaName = kafkaTopic(name)
+    const { partitions } = await this.#findOrCreate(kafkaName, rules, signal)
+    const asked = { kind: 'topic', names: [kafkaName], settings: CHECKED } as const
+    const settings = (await this.#cluster.ask('any', readSettings(asked), signal)).get(kafkaName)
+    const inSync = Number(settings?.get('min.insync.replicas') ?? 1)
+    const replicas = Math.min(...partitions.map((partition) => partition.replicas.length))
+    if (replicas > 1) checkInSync(`topic '${kafkaName}'`, inSync, this.#replication)
+    if (keepsAll === true && settings !== undefined) warnOfDeletion(kafkaName, settings)
+    const isSynced = settings?.get('flush.messages') === '1'
+    return {
+      name: kafkaName,
+      partitions: partitions.length,
+      batchBytes: Number(settings?.get('max.message.bytes') ?? BATCH_BYTES),
+      isCompact: settings?.get('cleanup.policy')?.includes('compact') === true,
+      receipt: { guarantee: 'linearizable', shard: 0, ageMs: 0, durability: isSynced ? 'disk' : 'os' },
+    }
+  }
+
+  async #findOrCreate(name: string, rules: TopicRules, signal: AbortSignal): Promise<TopicMetadata> {
+    for (;;) {
+      const { topics, brokers } = await this.#cluster.describe([name], signal)
+      const [topic] = topics
+      const refusal = new KafkaRefusal(topic?.error ?? 0)
+      if (topic?.error === 0 && topic.partitions.every(({ leader }) => leader >= 0)) return topic
+      if (topic !== undefined && topic.error !== 0) {
+        if (!refusal.isPassing) throw refusal
+        this.#cluster.warn(refusal, `describe topic '${name}'`)
+        if (refusal.code === 'UNKNOWN_TOPIC_OR_PARTITION') await this.#create(name, rules, brokers.length, signal)
+      }
+      await pause(PAUSE_MS, signal)
+    }
+  }
+
+  async #create(name: string, rules: TopicRules, brokers: number, signal: AbortSignal): Promise<void> {
+    const { minInSyncReplicas, replicas = Math.min(3, brokers) } = this.#replication
+    const inSync = replicas > 1 ? { 'min.insync.replicas': `${minInSyncReplicas}` } : {}
+    const settings = { ...settingsOf(rules), ...inSync }
+    const topic = { name, partitions: rules.partitions, replicas, settings }
+    await this.#cluster.ask('controller', createTopic(topic), signal).catch((error: unknown) => {
+      if (!isRefusal(error, 'TOPIC_ALREADY_EXISTS')) throw error
+    })
+  }
+}

@@ -1,0 +1,203 @@
+/** Runs a subscription: passes on the records of its partitions in batches. */
+
+import { TroupeError } from '../../base/error.ts'
+import { Inbox } from '../../call/inbox.ts'
+import type { RecordBatch, SubscribeOptions } from '../../contract/contract.ts'
+import { batchLost } from '../../contract/shared/in-use.ts'
+import type { Patience } from '../broker/patience.ts'
+import type { KafkaCluster } from './cluster.ts'
+import { type Cursor, Fetcher } from './fetcher.ts'
+import { ownTopic } from './names.ts'
+import type { Place } from './protocol/call.ts'
+import type { Decompressors } from './protocol/compression.ts'
+import type { FetchedRecord } from './protocol/record-batch.ts'
+import type { ReadPlace } from './protocol/record-calls.ts'
+import { isRefusal } from './protocol/refusal.ts'
+import type { RecordFormat } from './record-format.ts'
+
+/** The parts of the driver that a subscription uses. */
+export interface ReadingParts {
+  readonly cluster: KafkaCluster
+  readonly format: RecordFormat
+  readonly decompressors: Decompressors
+}
+
+/** Decides which partitions a subscription reads. */
+export interface Source {
+  readonly patience: Patience | undefined
+  /**
+   * Calls `read` and `lose` until the signal aborts. If this function rejects, the subscription ends with that error.
+   */
+  run(subscription: Subscription, signal: AbortSignal): Promise<void>
+  /** Called after the end of the subscription. */
+  end?(): Promise<void>
+  /** Whether the subscription goes on when a topic is deleted. */
+  readonly isPattern?: boolean
+  /** Stores up to which record a partition is done. `done` throws once the partition belongs to another member. */
+  commit?(done: () => readonly ReadPlace[], signal: AbortSignal): Promise<void>
+}
+
+/** A partition of this subscription. */
+interface Share {
+  readonly cursor: Cursor
+  readonly lost: AbortController
+  /** The offset after the last record that is done. */
+  done: bigint
+  /** The highest offset that a call has asked to commit. */
+  asked: bigint
+}
+
+export class Subscription implements AsyncIterator<RecordBatch, undefined> {
+  readonly #parts: ReadingParts
+  readonly #options: SubscribeOptions
+  readonly #source: Source
+  readonly #fetcher: Fetcher
+  readonly #shares = new Map<Cursor, Share>()
+  readonly #ending = new AbortController()
+  readonly #inbox = new Inbox<RecordBatch>(
+    () => void this.#run(),
+    () => this.#finish(),
+  )
+  #ended: Promise<unknown> = Promise.resolve()
+
+  /** @param purpose a name that no other subscription has */
+  constructor(parts: ReadingParts, purpose: string, options: SubscribeOptions, source: Source) {
+    this.#parts = parts
+    this.#options = options
+    this.#source = source
+    this.#fetcher = new Fetcher(parts.cluster, purpose, parts.decompressors, {
+      arrived: () => this.#serve(),
+      patience: source.patience,
+      skipped: ({ topic, partition }, from, next) =>
+        options.onSkipped?.({ topic: ownTopic(topic), partition, count: Number(next - from), next }),
+      failed: (place, error) => {
+        if (isRefusal(error, 'UNKNOWN_TOPIC_OR_PARTITION')) this.dropTopic(place.topic)
+        else this.fail(parts.cluster.errorOf(error, `read '${ownTopic(place.topic)}'`))
+      },
+    })
+  }
+
+  get isOver(): boolean {
+    return this.#ending.signal.aborted
+  }
+
+  next(): Promise<IteratorResult<RecordBatch, undefined>> {
+    const next = this.#inbox.next()
+    this.#serve()
+    return next
+  }
+
+  /** Ends the subscription. Resolves when it has left its consumer group. */
+  async return(): Promise<IteratorResult<RecordBatch, undefined>> {
+    const end = await this.#inbox.return()
+    await this.#ended
+    return end
+  }
+
+  fail(error: unknown): void {
+    this.#inbox.fail(error)
+  }
+
+  /** Ends the subscription with an error, with which `next` rejects. Resolves like `return`. */
+  async close(error: unknown): Promise<void> {
+    this.fail(error)
+    await this.#ended
+  }
+
+  /** The partitions that the subscription has now. */
+  get places(): readonly Place[] {
+    return Array.from(this.#shares.keys(), ({ place }) => place)
+  }
+
+  /** Reads a partition from this offset on. */
+  read({ topic, partition, offset }: ReadPlace): void {
+    if (this.#ending.signal.aborted) return
+    const cursor = this.#fetcher.add({ topic, partition }, offset)
+    this.#shares.set(cursor, { cursor, lost: new AbortController(), done: offset, asked: offset })
+  }
+
+  /** Stops reading the partitions for which `isLost` is true. */
+  lose(isLost: (place: Place) => boolean): void {
+    for (const [cursor, { lost }] of this.#shares) {
+      if (!isLost(cursor.place)) continue
+      this.#shares.delete(cursor)
+      this.#fetcher.remove(cursor)
+      const { topic, partition } = cursor.place
+      const message = `this subscription has lost partition ${partition} of '${ownTopic(topic)}': stop handling this batch`
+      lost.abort(new TroupeError('LEASE_LOST', message))
+    }
+  }
+
+  /** Stops reading a topic that was deleted. Ends the subscription, unless it reads all topics that match a pattern. */
+  dropTopic(topic: string): void {
+    if (!this.places.some((place) => place.topic === topic)) return
+    this.lose((place) => place.topic === topic)
+    if (this.#source.isPattern !== true)
+      this.fail(
+        new TroupeError(
+          'CLOSED',
+          `topic '${ownTopic(topic)}' was deleted: subscribe again to read a new topic of this name`,
+        ),
+      )
+  }
+
+  async #run(): Promise<void> {
+    const { cluster } = this.#parts
+    try {
+      const end = cluster.follow(this.#options.signal)
+      const aborted = (): void => this.fail(end.signal.reason)
+      end.signal.addEventListener('abort', aborted, { once: true })
+      this.#ending.signal.addEventListener('abort', () => end.release(), { once: true })
+      await this.#source.run(this, this.#ending.signal)
+    } catch (error) {
+      this.fail(cluster.errorOf(error, 'subscribe'))
+    }
+  }
+
+  #finish(): void {
+    this.#ending.abort(new TroupeError('CLOSED', 'the subscription has ended: subscribe again'))
+    this.lose(() => true)
+    this.#fetcher.close()
+    this.#ended = this.#source.end?.() ?? Promise.resolve()
+  }
+
+  /** Passes on as many batches as the reader waits for. */
+  #serve(): void {
+    while (this.#inbox.isWaiting) {
+      const taken = this.#fetcher.take(this.#options.batch)
+      const share = taken === undefined ? undefined : this.#shares.get(taken.cursor)
+      if (taken === undefined || share === undefined) return
+      this.#inbox.push(this.#batch(share, taken.records))
+    }
+  }
+
+  #batch(share: Share, records: readonly FetchedRecord[]): RecordBatch {
+    const { cursor, lost } = share
+    const { topic, partition } = cursor.place
+    const name = ownTopic(topic)
+    const last = records.at(-1)
+    const next = cursor.records[0]?.offset ?? cursor.next
+    const behind = Number(cursor.end - next)
+    const oldest = cursor.records[0] ?? last
+    const source = this.#source
+    return {
+      topic: name,
+      partition,
+      records: records.map((record) => this.#parts.format.fromKafka(record, name, partition)),
+      lag: behind <= 0 ? { records: 0, ms: 0 } : { records: behind, ms: Math.max(0, Date.now() - (oldest?.time ?? 0)) },
+      lost: lost.signal,
+      commit: async (options) => {
+        options.signal?.throwIfAborted()
+        if (source.commit === undefined) return
+        const done = (): readonly ReadPlace[] => {
+          if (lost.signal.aborted) throw batchLost({ topic: name, partition })
+          return next <= share.done ? [] : [{ topic, partition, offset: share.asked }]
+        }
+        // Do not ask for a lower offset than a commit that is under way, because Kafka would take the lower one.
+        if (next > share.asked) share.asked = next
+        await this.#parts.cluster.run(options, 'commit an offset', async (signal) => source.commit?.(done, signal))
+        if (next > share.done) share.done = next
+      },
+    }
+  }
+}

@@ -1,0 +1,160 @@
+/** Counts, pauses and deletes queues in JetStream. */
+
+import type { CallOptions, NamedQueue, QueueAdmin, QueueStats } from '../../contract/contract.ts'
+import { unsupported } from '../../contract/middleware/lacking.ts'
+import { checkUnused } from '../../contract/shared/in-use.ts'
+import type { Members } from '../broker/members.ts'
+import { ERRORS } from './api.ts'
+import { hasPauses } from './check.ts'
+import type { Deadline } from './deadline.ts'
+import { type QueuePlaces, WORKERS } from './queue-places.ts'
+import { describedIn, type Streams, streamInfo, unless } from './streams.ts'
+import { listStreams } from './topic-admin.ts'
+
+/** The state of the consumer that all workers of a queue share. */
+interface WorkersInfo {
+  readonly num_ack_pending: number
+  /** How many requests of workers wait for messages. */
+  readonly num_waiting: number
+  readonly delivered: { readonly stream_seq: number }
+  readonly paused?: boolean
+}
+
+/** The end of the name of a queue with dead letters; the beginning is the name of their queue. */
+const DEAD = '.dead'
+/** A time that never comes: a consumer is paused until then. */
+const FAR = '2200-01-01T00:00:00Z'
+
+export class NatsQueueAdmin implements QueueAdmin {
+  readonly #streams: Streams
+  readonly #places: QueuePlaces
+  /** The consumers of this program. The engine does not name those of others. */
+  readonly #members: Members
+
+  constructor(streams: Streams, places: QueuePlaces, members: Members) {
+    this.#streams = streams
+    this.#places = places
+    this.#members = members
+  }
+
+  queues(options: CallOptions): Promise<readonly NamedQueue[]> {
+    return this.#run(options, async (deadline) => {
+      const streams = await listStreams(this.#streams, 'queues', deadline)
+      const names = new Set(streams.flatMap(({ config }) => describedIn(config).queue ?? []))
+      // The dead letters of a queue are among its own counts.
+      const own = [...names].filter((name) => !name.endsWith(DEAD) || !names.has(name.slice(0, -DEAD.length)))
+      return own.sort().map((name) => ({ name }))
+    })
+  }
+
+  stats(queue: string, options: CallOptions): Promise<QueueStats> {
+    return this.#run(options, async (deadline) => {
+      const { stream, subject, later } = this.#streams.names.queue(queue)
+      const [workers, present, delayed, dead] = await Promise.all([
+        this.#workersOf(stream, deadline),
+        this.#count(stream, subject, deadline),
+        this.#count(stream, `${later}.*`, deadline),
+        this.#countDead(queue, deadline),
+      ])
+      const leased = workers?.num_ack_pending ?? 0
+      const waiting = Math.max(0, present - leased)
+      return {
+        waiting,
+        delayed,
+        leased,
+        dead,
+        isPaused: workers?.paused === true,
+        oldestWaitingMs:
+          waiting === 0 ? 0 : await this.#waited(stream, subject, workers?.delivered.stream_seq ?? 0, deadline),
+        consumers: this.#members.of(queue),
+      }
+    })
+  }
+
+  pause(queue: string, isPaused: boolean, options: CallOptions): Promise<void> {
+    return this.#run(options, async (deadline) => {
+      const { api } = this.#streams
+      if (!hasPauses(api.client.server)) unsupported('nats', 'queues.pause')
+      const place = await this.#places.find({ name: queue }, deadline)
+      await this.#places.prepareWorkers(place, deadline)
+      const request = isPaused ? { pause_until: FAR } : {}
+      await api.call(`CONSUMER.PAUSE.${place.stream}.${WORKERS}`, request, deadline)
+    })
+  }
+
+  purge(queue: string, what: 'waiting' | 'dead' | 'all', options: CallOptions): Promise<number> {
+    return this.#run(options, async (deadline) => {
+      const { stream, subject, later } = this.#streams.names.queue(queue)
+      const dead = this.#streams.names.queue(queue + DEAD)
+      const live = [subject, `${later}.*`].map((filter) => this.#purge(stream, filter, deadline))
+      const purged = [
+        ...(what === 'dead' ? [] : live),
+        ...(what === 'waiting' ? [] : [this.#purge(dead.stream, dead.subject, deadline)]),
+      ]
+      return (await Promise.all(purged)).reduce((sum, count) => sum + count, 0)
+    })
+  }
+
+  delete(queue: string, options: CallOptions): Promise<number> {
+    return this.#run(options, async (deadline) => {
+      const { names, api } = this.#streams
+      const { stream, subject, later } = names.queue(queue)
+      const waiting = (await this.#workersOf(stream, deadline))?.num_waiting ?? 0
+      checkUnused(`queue '${queue}'`, { consumers: Math.max(waiting, this.#members.of(queue).length) })
+      const counts = [subject, `${later}.*`].map((filter) => this.#count(stream, filter, deadline))
+      const messages = await Promise.all([...counts, this.#countDead(queue, deadline)])
+      for (const name of [queue, queue + DEAD]) {
+        await unless(api.call(`STREAM.DELETE.${names.queue(name).stream}`, undefined, deadline), ERRORS.streamNotFound)
+        this.#streams.forget(names.queue(name).stream)
+        this.#places.forget(name)
+      }
+      return messages.reduce((sum, count) => sum + count, 0)
+    })
+  }
+
+  #run<Result>(options: CallOptions, call: (deadline: Deadline) => Promise<Result>): Promise<Result> {
+    const { client } = this.#streams.api
+    return client.run(options, async (deadline) => {
+      await client.connect(deadline)
+      return call(deadline)
+    })
+  }
+
+  #workersOf(stream: string, deadline: Deadline): Promise<WorkersInfo | undefined> {
+    const info = this.#streams.api.call<WorkersInfo>(`CONSUMER.INFO.${stream}.${WORKERS}`, undefined, deadline)
+    return unless(info, ERRORS.consumerNotFound, ERRORS.streamNotFound)
+  }
+
+  #countDead(queue: string, deadline: Deadline): Promise<number> {
+    const { stream, subject } = this.#streams.names.queue(queue + DEAD)
+    return this.#count(stream, subject, deadline)
+  }
+
+  /** Counts the messages with a subject, or with one of the subjects that match a pattern. */
+  async #count(stream: string, filter: string, deadline: Deadline): Promise<number> {
+    const info = await streamInfo(this.#streams.api, stream, deadline, { subjects_filter: filter })
+    const counts = Object.values(info?.state.subjects ?? {})
+    // JetStream lists 100,000 subjects at most, and tells their number. Each delayed message has its own subject.
+    return Math.max(
+      info?.total ?? 0,
+      counts.reduce((sum, count) => sum + count, 0),
+    )
+  }
+
+  /** How long the first message after a place in the stream has waited. */
+  async #waited(stream: string, subject: string, after: number, deadline: Deadline): Promise<number> {
+    const search = { next_by_subj: subject, seq: after + 1 }
+    const call = this.#streams.api.call<{ readonly message: { readonly time: string } }>(
+      `STREAM.MSG.GET.${stream}`,
+      search,
+      deadline,
+    )
+    const found = await unless(call, ERRORS.noMessage, ERRORS.streamNotFound)
+    return found === undefined ? 0 : Math.max(0, Date.now() - Date.parse(found.message.time))
+  }
+
+  async #purge(stream: string, filter: string, deadline: Deadline): Promise<number> {
+    const call = this.#streams.api.call<{ readonly purged: number }>(`STREAM.PURGE.${stream}`, { filter }, deadline)
+    return (await unless(call, ERRORS.streamNotFound))?.purged ?? 0
+  }
+}

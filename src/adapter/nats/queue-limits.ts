@@ -1,0 +1,121 @@
+/**
+ * Keeps queues below the limits that an operator sets on their streams. At a limit, NATS deletes the oldest message: a
+ * stream that can delay messages cannot have `discard: new`.
+ */
+
+import { RecentNames } from '../../base/collection/recent-names.ts'
+import { isTroupeError, TroupeError } from '../../base/error.ts'
+import type { Millis } from '../../base/time.ts'
+import { orAborted } from '../broker/calls.ts'
+import { ERRORS, type JetStream, type Stored } from './api.ts'
+import { Deadline } from './deadline.ts'
+import { type Outgoing, sizeOf } from './publisher.ts'
+import type { QueuePlace } from './queue-places.ts'
+import { type StreamInfo, streamInfo, unless } from './streams.ts'
+
+/** The subjects on which NATS announces new settings of streams. Each ends with the name of its stream. */
+const UPDATED = '$JS.EVENT.ADVISORY.STREAM.UPDATED'
+/** How long the settings of a stream count as known. An announcement can get lost, or be hidden from the user. */
+const KNOWN_MS: Millis = 5000
+/** The most bytes that NATS and the driver add to a message and its subject. */
+const ADDED_BYTES = 200
+
+interface Known {
+  readonly isLimited: boolean
+  readonly until: Millis
+}
+
+export class QueueLimits {
+  readonly #api: JetStream
+  readonly #known = new RecentNames<Known>()
+  readonly #looks = new Map<string, Promise<boolean>>()
+  /** The queues whose `max_age` has caused a warning. */
+  readonly #warned = new RecentNames<true>()
+  /** The last call that waits for its turn, by the name of a limited stream. */
+  readonly #lines = new Map<string, Promise<unknown>>()
+
+  constructor(api: JetStream) {
+    this.#api = api
+    api.client.listen(`${UPDATED}.*`, (subject) => this.#known.delete(subject.slice(UPDATED.length + 1)))
+  }
+
+  /** Calls `store` if the stream has room for the message, and rejects with `FULL` otherwise. */
+  async admit(place: QueuePlace, message: Outgoing, deadline: Deadline, store: () => Promise<Stored>): Promise<Stored> {
+    const { stream } = place
+    const known = this.#known.get(stream)
+    const isKnown = known !== undefined && performance.now() < known.until
+    if (!(isKnown ? known.isLimited : await this.#wait(this.#look(place), deadline))) return store()
+    const before = this.#lines.get(stream) ?? Promise.resolve()
+    const stored = this.#wait(before, deadline).then(async () => {
+      for (;;) {
+        const info = await streamInfo(this.#api, stream, deadline)
+        if (info !== undefined && !hasRoom(info, message)) throw full(place)
+        // Let NATS refuse the message if another program has taken the room meanwhile.
+        message.headers.set('Nats-Expected-Last-Sequence', `${info?.state.last_seq ?? 0}`)
+        const result = await unless(store(), ERRORS.wrongSequence, ERRORS.unsettledSequence)
+        if (result !== undefined) return result
+      }
+    })
+    const line = Promise.allSettled([before, stored]).then(() => {
+      if (this.#lines.get(stream) === line) this.#lines.delete(stream)
+    })
+    this.#lines.set(stream, line)
+    return stored
+  }
+
+  /** Finds out whether NATS deletes messages at a limit of the stream. All callers wait for the same request. */
+  #look(place: QueuePlace): Promise<boolean> {
+    const { stream } = place
+    const look = async (): Promise<boolean> => {
+      try {
+        const info = await streamInfo(this.#api, stream, new Deadline({}))
+        const isLimited = info !== undefined && limitsOf(info).some(Number.isFinite)
+        this.#known.set(stream, { isLimited, until: performance.now() + KNOWN_MS })
+        if ((info?.config.max_age ?? 0) > 0) this.#warnOfAge(place)
+        return isLimited
+      } catch (error) {
+        // Keep the last answer while the stream has no leader: the message itself waits for one.
+        if (!isTroupeError(error, 'NO_QUORUM')) throw error
+        return this.#known.get(stream)?.isLimited ?? false
+      } finally {
+        this.#looks.delete(stream)
+      }
+    }
+    const looking = this.#looks.get(stream) ?? look()
+    this.#looks.set(stream, looking)
+    return looking
+  }
+
+  #warnOfAge({ name, stream }: QueuePlace): void {
+    if (name.endsWith('.dead') || this.#warned.get(name) === true) return
+    this.#warned.set(name, true)
+    const message = `the stream ${stream} has a \`max_age\`, so NATS deletes messages of the queue '${name}' that no worker has handled: remove this limit to keep them`
+    process.emitWarning(message, { type: 'TroupeWarning', code: 'TROUPE_NATS' })
+  }
+
+  #wait<Result>(promised: Promise<Result>, deadline: Deadline): Promise<Result> {
+    return this.#api.client.until(deadline, (signal) => orAborted(promised, signal))
+  }
+}
+
+/** Returns the numbers of messages and of bytes beyond which NATS deletes messages. */
+function limitsOf({ config }: StreamInfo): readonly [messages: number, bytes: number] {
+  const limit = (value = 0): number => (config.discard === 'old' && value > 0 ? value : Number.POSITIVE_INFINITY)
+  const { max_msgs_per_subject: each = 0 } = config
+  // The limit of a subject deletes messages even with `discard: new`.
+  return [Math.min(limit(config.max_msgs), each > 0 ? each : Number.POSITIVE_INFINITY), limit(config.max_bytes)]
+}
+
+/** Messages may fill half of a stream. Each can cause a second entry: its count of returns, or its delayed copy. */
+function hasRoom(info: StreamInfo, message: Outgoing): boolean {
+  const [messages, bytes] = limitsOf(info)
+  const size = sizeOf(message) + message.subject.length + ADDED_BYTES
+  return 2 * (info.state.messages + 1) <= messages && 2 * (info.state.bytes + size) <= bytes
+}
+
+function full({ name, stream }: QueuePlace): TroupeError {
+  return new TroupeError(
+    'FULL',
+    `queue '${name}' may fill half of the limits of its stream ${stream}, at which NATS would delete messages: add workers, or raise the limits`,
+  )
+}

@@ -1,0 +1,170 @@
+/** Provides queues in JetStream: messages are stored in a stream, and all workers of a queue share one consumer. */
+
+import { randomBytes } from 'node:crypto'
+import type { MsgHdrs } from '@nats-io/transport-node'
+import { TroupeError } from '../../base/error.ts'
+import type { WallMillis } from '../../base/time.ts'
+import type {
+  CallOptions,
+  ConsumeOptions,
+  Delivery,
+  NamedQueue,
+  OutgoingMessage,
+  Queues,
+  Receipt,
+  Sent,
+} from '../../contract/contract.ts'
+import { Consumers, type MessageFeed } from '../broker/consumers.ts'
+import { Members } from '../broker/members.ts'
+import type { JetStream, Stored } from './api.ts'
+import { hasSchedules } from './check.ts'
+import type { Deadline } from './deadline.ts'
+import { ID, SENT, writeHeaders } from './headers.ts'
+import { type Bury, type MessageParts, NatsMessage, originOf, type Taken } from './message.ts'
+import type { Payloads } from './payloads.ts'
+import { checkSize, MESSAGE_ID, type Outgoing, publish } from './publisher.ts'
+import { QueueLimits } from './queue-limits.ts'
+import type { QueuePlace, QueuePlaces, WantedQueue } from './queue-places.ts'
+import { Returns } from './returns.ts'
+import { WorkerFeed } from './worker-feed.ts'
+
+/** How many bytes of headers a dead letter has beyond those of its message. */
+const DEATH_BYTES = 8192
+/** The most bytes of the error that a dead letter tells. */
+const ERROR_BYTES = 4096
+
+/** How messages and records are written, and what their writes promise. */
+export interface MessageOptions {
+  readonly receipt: Receipt
+  readonly payloads: Payloads
+}
+
+/** The error of a message whose last worker has not answered within the lease. */
+const SILENCE = new TextEncoder().encode(
+  JSON.stringify({ name: 'Error', message: 'the lease of the last attempt ended without an answer of its worker' }),
+)
+
+export class NatsQueues implements Queues {
+  readonly #api: JetStream
+  readonly #places: QueuePlaces
+  readonly #receipt: Receipt
+  readonly #returns: Returns
+  readonly #limits: QueueLimits
+  readonly #parts: MessageParts
+  readonly #consumers = new Consumers()
+  readonly members: Members = new Members()
+
+  constructor(api: JetStream, places: QueuePlaces, { receipt, payloads }: MessageOptions) {
+    this.#api = api
+    this.#places = places
+    this.#receipt = receipt
+    this.#limits = new QueueLimits(api)
+    this.#returns = new Returns(api)
+    this.#parts = { client: api.client, bury: this.#bury, returned: this.#returns, payloads }
+  }
+
+  send(queue: NamedQueue, message: OutgoingMessage, options: CallOptions): Promise<Sent> {
+    const { client, backlog } = this.#api
+    const send = async (deadline: Deadline): Promise<Sent> => {
+      const place = await this.#places.find(queue, deadline)
+      const headers = client.headers()
+      writeHeaders(headers, message.key, message.headers)
+      const payload = this.#parts.payloads.write(message.payload, headers)
+      checkSize(this.#api, { payload, headers }, DEATH_BYTES)
+      const later = laterThan(message.delay)
+      const id = later === undefined ? undefined : this.#schedule(place, headers, later)
+      const subject = id === undefined ? place.subject : `${place.later}.${id}`
+      const stored = await this.#publish(queue, place, { subject, payload, headers }, deadline)
+      return { id: id ?? `${stored.sequence}`, isDuplicate: stored.isDuplicate, receipt: this.#receipt }
+    }
+    return client.run(options, (deadline) => backlog.during(message.payload, () => send(deadline)))
+  }
+
+  consume(queue: NamedQueue, options: ConsumeOptions): AsyncIterable<Delivery> {
+    return this.#consumers.consume(options, (feed) => {
+      this.members.add(queue.name, options, feed)
+      const workers = new WorkerFeed(this.#api.client, this.#places, feed, { queue, draining: options.draining })
+      return workers.run((message, place, takenAt) =>
+        this.#take({ message, origin: originOf(message), place, takenAt, returns: 0 }, feed),
+      )
+    })
+  }
+
+  close(): Promise<void> {
+    return this.#consumers.close()
+  }
+
+  #take(taken: Taken, feed: MessageFeed): Promise<void> | undefined {
+    if (taken.origin.deliveries > 1) return this.#takeAgain(taken, feed)
+    feed.deliver(new NatsMessage(taken, this.#parts), taken.takenAt)
+    return undefined
+  }
+
+  /**
+   * Takes a message again whose attempts must be counted. If their number cannot be read now, the message comes again
+   * when its lease ends.
+   */
+  async #takeAgain(taken: Taken, feed: MessageFeed): Promise<void> {
+    const { place, origin, takenAt } = taken
+    const count = (deadline: Deadline): Promise<number> => this.#returns.count(place, origin.sequence, deadline)
+    const returns = await this.#api.client.run({}, count).catch(() => undefined)
+    if (returns === undefined) return
+    const message = new NatsMessage({ ...taken, returns }, this.#parts)
+    if (message.attempt <= place.rules.maxAttempts) feed.deliver(message, takenAt)
+    else await message.reject('attempts', SILENCE, {}).catch(() => undefined)
+  }
+
+  /** Lets the server deliver the message at a later time. Returns the id of the message. */
+  #schedule({ subject }: QueuePlace, headers: MsgHdrs, at: WallMillis): string {
+    const { server } = this.#api.client
+    if (!hasSchedules(server)) {
+      throw new TroupeError(
+        'UNSUPPORTED',
+        `NATS ${server.version} cannot deliver messages later: upgrade the server to 2.12, or send without \`delay\` and \`at\``,
+      )
+    }
+    const id = randomBytes(12).toString('hex')
+    headers.set('Nats-Schedule', `@at ${new Date(at).toISOString()}`)
+    headers.set('Nats-Schedule-Target', subject)
+    headers.set(ID, id)
+    headers.set(SENT, `${Date.now()}`)
+    return id
+  }
+
+  #publish(queue: WantedQueue, place: QueuePlace, message: Outgoing, deadline: Deadline): Promise<Stored> {
+    const again = async (): Promise<string> => {
+      this.#places.forget(queue.name)
+      return (await this.#places.find(queue, deadline)).stream
+    }
+    return this.#limits.admit(place, message, deadline, () => publish(this.#api, message, deadline, again))
+  }
+
+  /**
+   * Makes a message a dead letter. The dead letters of the queue `orders` are the messages of the queue `orders.dead`.
+   */
+  readonly #bury: Bury = (message, reason, error, options) =>
+    this.#api.client.run(options, async (deadline) => {
+      const { name, rules } = message.place
+      const queue = { name: `${name}.dead`, keepMs: rules.deadKeepMs }
+      const place = await this.#places.find(queue, deadline)
+      const headers = this.#api.client.headers()
+      writeHeaders(headers, message.key, {
+        ...message.headers,
+        'troupe-death': reason,
+        'troupe-attempts': `${Math.min(message.attempt, rules.maxAttempts)}`,
+        'troupe-error': new TextDecoder().decode(error.subarray(0, ERROR_BYTES)),
+      })
+      // Give the dead letter an id. If its reply is lost, the message dies again, and the stream knows the letter
+      // already. The id has the time, because a queue that was created again repeats its sequences.
+      headers.set(MESSAGE_ID, `dead-${message.sequence}-${message.sentAt}`)
+      const payload = this.#parts.payloads.copy(message.original, headers)
+      await this.#publish(queue, place, { subject: place.subject, payload, headers }, deadline)
+    })
+}
+
+/** Returns the time at which the server must deliver a message; undefined for now. */
+function laterThan(delay: OutgoingMessage['delay']): WallMillis | undefined {
+  const now = Date.now()
+  const at = typeof delay === 'number' ? now + delay : delay.at
+  return at > now ? at : undefined
+}

@@ -1,0 +1,245 @@
+/** Creates the streams and consumers of the driver, and creates them again when they are gone. */
+
+import { RecentNames } from '../../base/collection/recent-names.ts'
+import type { Millis } from '../../base/time.ts'
+import { ERRORS, type JetStream, JetStreamRefusal } from './api.ts'
+import type { Deadline } from './deadline.ts'
+import type { Names } from './names.ts'
+import type { Warn } from './warning.ts'
+
+/** The settings that all streams of a driver have in common. */
+export interface StreamOptions {
+  readonly names: Names
+  /** How many copies each stream has; undefined for the default. */
+  readonly replicas: number | undefined
+  readonly warn: Warn
+}
+
+/** The settings of a stream that the driver uses. Durations are in nanoseconds. */
+export interface StreamConfig {
+  readonly name: string
+  /** The rules of the queue or topic, in JSON. */
+  readonly description?: string
+  readonly subjects: readonly string[]
+  readonly retention: 'limits' | 'workqueue'
+  readonly storage: 'file'
+  readonly num_replicas: number
+  readonly discard: 'old' | 'new'
+  readonly duplicate_window: number
+  readonly max_age?: number
+  readonly max_bytes?: number
+  readonly max_msgs?: number
+  readonly max_msgs_per_subject?: number
+  readonly allow_msg_schedules?: boolean
+  readonly allow_rollup_hdrs?: boolean
+}
+
+export interface StreamInfo {
+  readonly config: StreamConfig
+  /** The number of subjects, if the question has named some. */
+  readonly total?: number
+  readonly state: {
+    readonly messages: number
+    readonly bytes: number
+    readonly first_seq: number
+    readonly last_seq: number
+    readonly last_ts: string
+    /** The number of messages of each subject, if the question has named subjects. */
+    readonly subjects?: Readonly<Record<string, number>> | null
+  }
+}
+
+/** The settings of a consumer that the driver uses. Durations are in nanoseconds. */
+export interface ConsumerConfig {
+  readonly name: string
+  readonly durable_name?: string
+  readonly ack_policy: 'explicit' | 'none'
+  readonly ack_wait?: number
+  readonly max_deliver: number
+  readonly max_ack_pending?: number
+  readonly max_waiting?: number
+  readonly filter_subject: string
+  readonly deliver_policy: 'all' | 'new' | 'by_start_sequence' | 'by_start_time'
+  readonly opt_start_seq?: number
+  readonly opt_start_time?: string
+  readonly replay_policy: 'instant'
+  readonly inactive_threshold?: number
+  readonly mem_storage?: boolean
+  readonly num_replicas?: number
+  /** Until when the consumer gets no messages. */
+  readonly pause_until?: string
+}
+
+/** Turns milliseconds into nanoseconds, in which JetStream counts time. */
+export function nanos(duration: Millis): number {
+  return Math.round(duration * 1e6)
+}
+
+/** For how long a stream recognises a message that is sent again. */
+const MEMORY_MS: Millis = 120_000
+
+/**
+ * Returns the settings for how long a stream keeps messages, and how long it recognises repeated ones, which cannot be
+ * longer.
+ */
+export function ageOf(keep: Millis): Pick<StreamConfig, 'max_age' | 'duplicate_window'> {
+  if (keep === Number.POSITIVE_INFINITY) return { duplicate_window: nanos(MEMORY_MS) }
+  const age = Math.max(keep, 100)
+  return { max_age: nanos(age), duplicate_window: nanos(Math.min(age, MEMORY_MS)) }
+}
+
+/** The facts that the driver writes into the description of a stream. */
+interface Description {
+  readonly queue?: string
+  readonly topic?: string
+  readonly rules?: Readonly<Record<string, number | null>>
+}
+
+export function describedIn({ description }: Pick<StreamConfig, 'description'>): Description {
+  try {
+    return JSON.parse(description ?? '{}')
+  } catch {
+    // Ignore a description that an operator has written.
+    return {}
+  }
+}
+
+/** Reads the rules from the description of a stream. JSON has no infinity, and writes `null` for it. */
+export function describedRules<Rules extends object>(
+  config: Pick<StreamConfig, 'description'>,
+  defaults: Rules,
+): Rules {
+  const { rules = {} } = describedIn(config)
+  const entries = Object.entries(rules).map(([rule, value]) => [rule, value ?? Number.POSITIVE_INFINITY])
+  return { ...defaults, ...Object.fromEntries(entries) }
+}
+
+/** Returns the answer to `call`, or undefined if JetStream answers with one of these errors. */
+export async function unless<Answer>(
+  call: Promise<Answer>,
+  ...numbers: readonly number[]
+): Promise<Answer | undefined> {
+  try {
+    return await call
+  } catch (error) {
+    if (error instanceof JetStreamRefusal && numbers.includes(error.number)) return undefined
+    throw error
+  }
+}
+
+/** @param filter the subjects whose messages are counted one by one */
+export function streamInfo(
+  api: JetStream,
+  stream: string,
+  deadline: Deadline,
+  filter?: { readonly subjects_filter: string },
+): Promise<StreamInfo | undefined> {
+  return unless(api.call<StreamInfo>(`STREAM.INFO.${stream}`, filter, deadline), ERRORS.streamNotFound)
+}
+
+/** The queue or topic to which a stream belongs. */
+export interface Owner {
+  readonly kind: 'queue' | 'topic'
+  readonly name: string
+}
+
+/** Creates the streams of a driver, and warns if a stream was gone. */
+export class Streams {
+  readonly api: JetStream
+  readonly names: Names
+  readonly #replicas: number | undefined
+  readonly #warn: Warn
+  /** The streams that this process has seen lately, with the names of their consumers. */
+  readonly #seen = new RecentNames<Set<string>>()
+
+  constructor(api: JetStream, { names, replicas, warn }: StreamOptions) {
+    this.api = api
+    this.names = names
+    this.#replicas = replicas
+    this.#warn = warn
+  }
+
+  /** Returns the stream of this name. Creates it if there is none; otherwise its settings stay as they are. */
+  async ensure(
+    wanted: Omit<StreamConfig, 'storage' | 'num_replicas'>,
+    owner: Owner,
+    deadline: Deadline,
+  ): Promise<StreamInfo> {
+    const { cluster } = this.api.client.server
+    // By default, a stream has three copies in a cluster.
+    const num_replicas = this.#replicas ?? (cluster === undefined ? 1 : 3)
+    const config: StreamConfig = { ...wanted, storage: 'file', num_replicas }
+    for (;;) {
+      const found = await streamInfo(this.api, config.name, deadline)
+      if (found !== undefined) {
+        this.#consumersOf(config.name)
+        return found
+      }
+      const creation = this.api.call<StreamInfo>(`STREAM.CREATE.${config.name}`, config, deadline)
+      // Accept that the stream exists: another process may create it at the same time, with other settings.
+      const created = await unless(creation, ERRORS.nameInUse)
+      if (created === undefined) continue
+      this.#created(config.name, owner)
+      return created
+    }
+  }
+
+  /** Forgets a stream that was deleted on purpose, so that nobody is warned when it is created again. */
+  forget(stream: string): void {
+    this.#seen.delete(stream)
+  }
+
+  update(config: StreamConfig, deadline: Deadline): Promise<StreamInfo> {
+    return this.api.call(`STREAM.UPDATE.${config.name}`, config, deadline)
+  }
+
+  /** Creates a consumer, or gives the present one these settings. */
+  async ensureConsumer(stream: string, config: ConsumerConfig, owner: Owner, deadline: Deadline): Promise<void> {
+    const info = this.api.call<{ readonly config: ConsumerConfig }>(
+      `CONSUMER.INFO.${stream}.${config.name}`,
+      undefined,
+      deadline,
+    )
+    const found = await unless(info, ERRORS.consumerNotFound)
+    // Of the consumer's settings, only `ack_wait` can differ.
+    if (found?.config.ack_wait !== config.ack_wait) {
+      const { pause_until } = found?.config ?? {}
+      await createConsumer(this.api, stream, { ...config, ...(pause_until && { pause_until }) }, deadline)
+    }
+    const seen = this.#consumersOf(stream)
+    if (found === undefined && seen.has(config.name)) {
+      const message = `the consumer of the ${owner.kind} '${owner.name}' was gone from NATS and has been created again: messages that workers had come again, as their first attempt`
+      this.#warn({ recreated: 'consumer', stream, name: owner.name, message })
+    }
+    seen.add(config.name)
+  }
+
+  #consumersOf(stream: string): Set<string> {
+    const seen = this.#seen.get(stream) ?? new Set()
+    this.#seen.set(stream, seen)
+    return seen
+  }
+
+  #created(stream: string, { kind, name }: Owner): void {
+    if (this.#seen.get(stream) !== undefined) {
+      const message = `the stream ${stream} of the ${kind} '${name}' was gone from NATS and has been created again: messages that it had are lost`
+      this.#warn({ recreated: 'stream', stream, name, message })
+    }
+    this.#seen.set(stream, new Set())
+  }
+}
+
+interface ConsumerInfo {
+  /** `stream_seq` is the place of the last message before the first one that the consumer delivers. */
+  readonly delivered: { readonly stream_seq: number }
+}
+
+export function createConsumer(
+  api: JetStream,
+  stream: string,
+  config: ConsumerConfig,
+  deadline: Deadline,
+): Promise<ConsumerInfo> {
+  const name = `CONSUMER.CREATE.${stream}.${config.name}.${config.filter_subject}`
+  return api.call(name, { stream_name: stream, config }, deadline)
+}

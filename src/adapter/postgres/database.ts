@@ -1,0 +1,192 @@
+/** Sends statements to PostgreSQL over a pool of connections. */
+
+import { clearTimeout, setTimeout } from 'node:timers'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Client, ClientConfig, Pool, PoolClient } from 'pg'
+import { isTroupeError, type TroupeError } from '../../base/error.ts'
+import type { Millis } from '../../base/time.ts'
+import type { CallOptions } from '../../contract/contract.ts'
+import { Calls, orAborted } from '../broker/calls.ts'
+import { failureOf, LATE, late } from './failure.ts'
+import { loadClient } from './load-client.ts'
+import { TYPES } from './row.ts'
+import type { StoredValues } from './stored-values.ts'
+
+export interface Statement {
+  /** The SQL of the statement, in which `@.` stands for the driver's schema. */
+  readonly text: string
+  /** Whether the statement changes something that a second run would change again. */
+  readonly isWrite: boolean
+}
+
+export type Values = readonly (string | number | bigint | boolean | Uint8Array | readonly string[] | null)[]
+
+/** The part of a connection of `pg` that the driver needs. */
+export interface PostgresClient {
+  query(statement: object): Promise<{ readonly rows: readonly unknown[] }>
+}
+
+interface DatabaseOptions {
+  readonly schema: string
+  readonly connections: number
+  readonly values: StoredValues
+}
+
+const CONNECT_MS: Millis = 5000
+/** How long a statement may take until its connection is closed. */
+const ANSWER_MS: Millis = 10_000
+const FIRST_PAUSE_MS: Millis = 20
+const LONGEST_PAUSE_MS: Millis = 1000
+
+export class Database {
+  readonly schema: string
+  readonly calls: Calls = new Calls()
+  readonly values: StoredValues
+  readonly #config: ClientConfig
+  readonly #connections: number
+  readonly #texts = new Map<string, string>()
+  #pool: Promise<Pool> | undefined
+
+  constructor(config: ClientConfig, { schema, connections, values }: DatabaseOptions) {
+    this.schema = schema
+    this.values = values
+    this.#config = { keepAlive: true, connectionTimeoutMillis: CONNECT_MS, ...config }
+    this.#connections = connections
+  }
+
+  /** Runs a call. Its signal aborts when that of the caller does, when the timeout passes, and when the driver closes. */
+  call<Result>(
+    options: CallOptions,
+    run: (signal: AbortSignal) => Promise<Result>,
+    late: string = LATE,
+  ): Promise<Result> {
+    return this.calls.run(options, run, late)
+  }
+
+  /** Runs a statement, and repeats it as long as it had no effect and may succeed. */
+  async run<Row extends object>(statement: Statement, values: Values, signal: AbortSignal): Promise<Row[]> {
+    for (let pause = FIRST_PAUSE_MS; ; pause = Math.min(pause * 2, LONGEST_PAUSE_MS)) {
+      try {
+        return await this.attempt<Row>(statement, values, signal)
+      } catch (error) {
+        if (signal.aborted || !isTroupeError(error) || !error.retryable) throw error
+        await sleep(pause, undefined, { signal }).catch(() => {})
+        // Report the failure of the last attempt, which says more than the timeout that follows it.
+        if (signal.aborted) throw isTroupeError(signal.reason, 'TIMEOUT') ? error : signal.reason
+      }
+    }
+  }
+
+  /** Runs a statement once. */
+  async attempt<Row extends object>(statement: Statement, values: Values, signal: AbortSignal): Promise<Row[]> {
+    let mayHaveHappened = false
+    try {
+      const client = await this.#connect(signal)
+      mayHaveHappened = statement.isWrite
+      return await this.#ask<Row>(client, this.#queryOf(statement, values), signal)
+    } catch (error) {
+      if (signal.aborted && error === signal.reason && !mayHaveHappened) throw error
+      throw failureOf(error === signal.reason ? late() : error, { mayHaveHappened })
+    }
+  }
+
+  /** Runs a statement on a connection of the application, in its transaction. */
+  async runOn<Row extends object>(client: PostgresClient, statement: Statement, values: Values): Promise<Row[]> {
+    const { rows } = await client.query(this.#queryOf(statement, values)).catch((error: unknown) => {
+      throw failureOf(error, { mayHaveHappened: true })
+    })
+    return rows as Row[]
+  }
+
+  /** Opens a connection that the caller ends. It emits `end` when it is lost. */
+  async dial(name = 'troupe'): Promise<Client> {
+    const { Client: PgClient } = await this.#load()
+    const client = new PgClient({ ...this.#config, application_name: name })
+    client.on('error', () => {})
+    await client.connect()
+    return client
+  }
+
+  async close(): Promise<void> {
+    this.calls.close()
+    const pool = await this.#pool?.catch(() => undefined)
+    if (pool?.ending === false) await pool.end()
+  }
+
+  #queryOf({ text }: Statement, values: Values): object {
+    let full = this.#texts.get(text)
+    if (full === undefined) {
+      full = text.replaceAll('@.', `${this.schema}.`)
+      this.#texts.set(text, full)
+    }
+    return { text: full, values, types: TYPES }
+  }
+
+  async #connect(signal: AbortSignal): Promise<PoolClient> {
+    this.#pool ??= this.#open()
+    const connecting = (await this.#pool).connect()
+    try {
+      return await orAborted(connecting, signal)
+    } catch (error) {
+      connecting.then(
+        (client) => client.release(),
+        () => {},
+      )
+      throw error
+    }
+  }
+
+  async #open(): Promise<Pool> {
+    const { Client: PgClient, Pool: PgPool } = await this.#load().catch((error: unknown) => {
+      this.#pool = undefined
+      throw error
+    })
+    const pool = new PgPool({ ...this.#config, max: this.#connections, Client: PgClient })
+    // Listen for errors: without listeners, a broken connection would end the process. The connection's statement
+    // rejects in any case.
+    pool.on('error', () => {})
+    pool.on('connect', (client) => client.on('error', () => {}))
+    return pool
+  }
+
+  /**
+   * Runs a statement on a connection of the pool. The connection returns to the pool when the server has answered, even
+   * if the caller has left. The connection is closed if the server is silent or cannot run other statements.
+   */
+  #ask<Row extends object>(client: PoolClient, query: object, signal: AbortSignal): Promise<Row[]> {
+    return new Promise((resolve, reject) => {
+      let isOver = false
+      const end = (isBroken: boolean): void => {
+        if (isOver) return
+        isOver = true
+        clearTimeout(timer)
+        signal.removeEventListener('abort', aborted)
+        client.release(isBroken)
+      }
+      const giveUp = (error: TroupeError): void => {
+        end(true)
+        reject(error)
+      }
+      const aborted = (): void => {
+        if (isTroupeError(signal.reason, 'TIMEOUT', 'CLOSED')) end(true)
+        reject(signal.reason)
+      }
+      const timer = setTimeout(() => giveUp(late()), ANSWER_MS)
+      signal.addEventListener('abort', aborted, { once: true })
+      client.query(query as { text: string }).then(
+        ({ rows }) => {
+          end(false)
+          resolve(rows as Row[])
+        },
+        (error: unknown) => {
+          end(failureOf(error, { mayHaveHappened: false }).retryable)
+          reject(error)
+        },
+      )
+    })
+  }
+
+  #load(): ReturnType<typeof loadClient> {
+    return loadClient(this.#config.password)
+  }
+}

@@ -1,0 +1,183 @@
+/** Provides maps in PostgreSQL: each entry is a row. */
+
+import { TroupeError } from '../../base/error.ts'
+import type {
+  Absent,
+  CallOptions,
+  Fence,
+  KeyRange,
+  MapSize,
+  Maps,
+  ReadOptions,
+  Receipt,
+  ScannedEntry,
+  ScanOptions,
+  StoredValue,
+  WriteOptions,
+  Written,
+} from '../../contract/contract.ts'
+import { fenced, wrongRevision } from '../../contract/shared/refused.ts'
+import type { WatchStarts } from '../shared/watch-starts.ts'
+import { bytesArray, numbersArray } from './arrays.ts'
+import { Batches, NamedBatches } from './batches.ts'
+import type { Database, Statement } from './database.ts'
+import { bytesOf, topicOf } from './names.ts'
+import type { OwnTransactions } from './own-transactions.ts'
+import { scan } from './scan.ts'
+import type { Wakeups } from './wakeups.ts'
+
+const RECEIPT: Receipt = { guarantee: 'linearizable', shard: 0, ageMs: 0, durability: 'disk' }
+/** The answer about a read that would also accept an older value: the server always has the newest one. */
+const LOCAL: Receipt = { ...RECEIPT, guarantee: 'local' }
+const READ_LANES = 4
+
+const READ: Statement = { text: 'SELECT * FROM @.read($1, $2)', isWrite: false }
+const WRITE: Statement = { text: 'SELECT * FROM @.write($1, $2, $3, $4, $5, $6, $7)', isWrite: true }
+const CLEAR: Statement = { text: 'SELECT @.clear($1, NULL) AS count', isWrite: true }
+const LIST: Statement = {
+  text: 'SELECT map AS name, count(*)::float8 AS keys FROM @.entries GROUP BY map ORDER BY map',
+  isWrite: false,
+}
+
+interface Place {
+  readonly map: string
+  readonly key: string
+}
+
+interface Found {
+  readonly at: bigint
+  /** The value of the key; null if the key is absent. */
+  readonly value: Uint8Array | null
+  readonly revision: bigint
+}
+
+interface Change {
+  readonly key: string
+  /** The new value; undefined to delete the key. */
+  readonly value: Uint8Array | undefined
+  readonly condition: bigint | undefined
+  readonly fence: Fence | undefined
+  /** The lease that owns the key from now on. */
+  readonly lease: bigint | undefined
+}
+
+interface Changed {
+  /** The revision of the write; null if its condition does not hold, or if there was nothing to delete. */
+  readonly revision: bigint | null
+  /** The revision of the key before the write; null if the key was absent. */
+  readonly present: bigint | null
+}
+
+export class PostgresMaps implements Maps {
+  readonly #database: Database
+  readonly #wakeups: Wakeups
+  readonly #own: OwnTransactions
+  readonly #reads: Batches<Place, StoredValue | Absent>
+  readonly #writes: NamedBatches<Change, Changed>
+
+  constructor(database: Database, wakeups: Wakeups, own: OwnTransactions, starts: WatchStarts) {
+    this.#database = database
+    this.#own = own
+    this.#wakeups = wakeups
+    this.#reads = new Batches(database.calls, {
+      send: (places, signal) => this.#read(places, signal),
+      lanes: READ_LANES,
+      isWrite: false,
+      bytesOf: ({ key }) => key.length,
+    })
+    this.#writes = new NamedBatches(database.calls, {
+      send: async (map, changes, signal) => {
+        await starts.wait(map)
+        return this.#write(map, changes, signal)
+      },
+      lanes: 1,
+      isWrite: true,
+      bytesOf: ({ key, value }) => key.length + (value?.length ?? 0),
+      // Send a write with a fence or lease in a statement of its own, because a statement has one fence or lease for
+      // all of its keys.
+      uniqueOf: ({ key, fence, lease }) => (fence === undefined && lease === undefined ? `=${key}` : undefined),
+    })
+  }
+
+  async get(map: string, key: string, options: ReadOptions): Promise<StoredValue | Absent> {
+    const found = await this.#reads.run({ map, key }, options)
+    return options.read === undefined || options.read === 'linearizable' ? found : { ...found, receipt: LOCAL }
+  }
+
+  async set(map: string, key: string, value: Uint8Array, options: WriteOptions): Promise<Written> {
+    const { revision } = await this.change(map, { key, value, lease: undefined }, options)
+    return { revision, receipt: RECEIPT }
+  }
+
+  async delete(map: string, key: string, options: WriteOptions): Promise<Written & { readonly existed: boolean }> {
+    const { revision, existed } = await this.change(map, { key, value: undefined, lease: undefined }, options)
+    return { existed, revision, receipt: RECEIPT }
+  }
+
+  /** Writes or deletes a key. `lease` owns it from then on. */
+  async change(
+    map: string,
+    change: Pick<Change, 'key' | 'value' | 'lease'>,
+    { ifRevision: condition, fence, ...call }: WriteOptions,
+  ): Promise<{ readonly revision: bigint; readonly existed: boolean }> {
+    this.#own.refuse('a change of a map')
+    const value = change.value && this.#database.values.toStored(change.value)
+    const changed = await this.#writes.run(map, { ...change, value, condition, fence }, call)
+    const present = changed.present ?? 0n
+    if (condition !== undefined && condition !== present) throw wrongRevision(condition, present)
+    return { revision: changed.revision ?? present, existed: present !== 0n }
+  }
+
+  async clear(map: string, options: CallOptions): Promise<number> {
+    const [answer] = await this.#database.call(options, (signal) =>
+      this.#database.run<{ count: bigint }>(CLEAR, [map], signal),
+    )
+    this.#wakeups.ring(topicOf('map', map))
+    return Number(answer?.count ?? 0)
+  }
+
+  scan(map: string, range: KeyRange, options: ScanOptions): AsyncGenerator<ScannedEntry> {
+    return scan(this.#database, map, range, options)
+  }
+
+  list(options: CallOptions): Promise<readonly MapSize[]> {
+    return this.#database.call(options, (signal) => this.#database.run<MapSize>(LIST, [], signal))
+  }
+
+  async #read(places: readonly Place[], signal: AbortSignal): Promise<readonly (StoredValue | Absent)[]> {
+    const answers: (StoredValue | Absent)[] = places.map(() => ({ value: undefined, receipt: RECEIPT }))
+    const { values } = this.#database
+    const asked = [places.map(({ map }) => map), bytesArray(places.map(({ key }) => bytesOf(key)))] as const
+    const rows = await this.#database.attempt<Found>(READ, asked, signal)
+    for (const { at, value, revision } of rows)
+      if (value !== null) answers[Number(at) - 1] = { value: values.fromStored(value), revision, receipt: RECEIPT }
+    return answers
+  }
+
+  async #write(map: string, changes: readonly Change[], signal: AbortSignal): Promise<(Changed | TroupeError)[]> {
+    const { fence, lease } = changes[0] ?? {}
+    const rows = await this.#database.attempt<Changed & { readonly at: bigint }>(
+      WRITE,
+      [
+        map,
+        bytesArray(changes.map(({ key }) => bytesOf(key))),
+        bytesArray(changes.map(({ value }) => value)),
+        numbersArray(changes.map(({ condition }) => condition)),
+        lease ?? null,
+        fence === undefined ? null : bytesOf(fence.name),
+        fence?.token ?? null,
+      ],
+      signal,
+    )
+    if (rows.some(({ revision }) => revision !== null)) this.#wakeups.ring(topicOf('map', map))
+    if (rows.length === 0) return changes.map((change) => outdated(change))
+    const answers: Changed[] = []
+    for (const row of rows) answers[Number(row.at) - 1] = row
+    return answers
+  }
+}
+
+function outdated({ fence }: Change): TroupeError {
+  if (fence !== undefined) return fenced(fence)
+  return new TroupeError('FENCED', 'the lease has ended: create a new one with `troupe.lease`')
+}

@@ -1,0 +1,183 @@
+/** Provides access to single messages and dead letters in PostgreSQL. */
+
+import type { WallMillis } from '../../base/time.ts'
+import type {
+  CallOptions,
+  DeathReason,
+  InspectedMessage,
+  MessageState,
+  Messages,
+  NamedQueue,
+  PeekRange,
+  RedriveFilter,
+} from '../../contract/contract.ts'
+import { doneMessage } from '../../contract/shared/done-message.ts'
+import { messageId, readMessageId } from '../../contract/shared/message-id.ts'
+import { numbersArray } from './arrays.ts'
+import type { Statement, Values } from './database.ts'
+import { bytesOf, textOf, topicOf } from './names.ts'
+import type { QueueParts } from './queue-parts.ts'
+import { full } from './sending.ts'
+
+const PAGE = 100
+/** The number of shards that ids of messages name: ids are unique in the whole database, so one is enough. */
+const SHARDS = 1
+
+const COLUMNS = `id, key, payload, headers::text, priority, attempts, death, consumer, progress,
+  first_error AS "firstError", last_error AS "lastError", sent_at::float8 AS "sentAt", due_at::float8 AS "dueAt",
+  died_at::float8 AS "diedAt", @.shown(state, due_at) AS state`
+const PEEK: Statement = {
+  text: `SELECT ${COLUMNS} FROM @.messages WHERE queue = $1 AND @.shown(state, due_at) = $2 AND id > $3 ORDER BY id LIMIT $4`,
+  isWrite: false,
+}
+const INSPECT: Statement = {
+  text: `SELECT ${COLUMNS} FROM @.messages WHERE queue = $1 AND id = $2 AND state <> 'next'`,
+  isWrite: false,
+}
+const RESULT: Statement = {
+  text: 'SELECT value FROM @.results WHERE queue = $1 AND id = $2 AND until > @.clock()',
+  isWrite: false,
+}
+const FIND: Statement = { text: 'SELECT @.find($1, $2) AS id', isWrite: false }
+const MOVE: Statement = { text: 'SELECT @.move($1, $2, $3) AS "isThere"', isWrite: false }
+const REMOVE: Statement = { text: 'SELECT @.remove($1, $2) AS count', isWrite: true }
+const REDRIVE: Statement = { text: 'SELECT @.redrive($1, $2, $3, $4) AS count', isWrite: true }
+const FORGET: Statement = { text: 'SELECT @.forget($1, $2, $3, $4) AS count', isWrite: true }
+
+interface MessageRow {
+  readonly id: bigint
+  readonly key: Uint8Array | null
+  readonly payload: Uint8Array
+  readonly headers: string
+  readonly priority: number
+  readonly attempts: number
+  readonly death: DeathReason | null
+  readonly consumer: string | null
+  readonly progress: Uint8Array | null
+  readonly firstError: Uint8Array | null
+  readonly lastError: Uint8Array | null
+  readonly sentAt: WallMillis
+  readonly dueAt: WallMillis
+  readonly diedAt: WallMillis | null
+  readonly state: MessageState
+}
+
+export class PostgresMessages implements Messages {
+  readonly #parts: QueueParts
+
+  constructor(parts: QueueParts) {
+    this.#parts = parts
+  }
+
+  async *peek(
+    queue: string,
+    state: 'waiting' | 'delayed' | 'dead',
+    { limit, after, ...call }: CallOptions & PeekRange,
+  ): AsyncGenerator<InspectedMessage> {
+    let last = after === undefined ? 0n : numberOf(after)
+    for (let left = limit; left > 0; ) {
+      const page = await this.#run<MessageRow>(call, PEEK, [queue, state, last, Math.min(left, PAGE)])
+      for (const row of page) yield this.#inspected(row)
+      left -= page.length
+      last = page.at(-1)?.id ?? last
+      if (page.length < PAGE) return
+    }
+  }
+
+  async find(queue: string, deduplicationId: string, options: CallOptions): Promise<string | undefined> {
+    const [row] = await this.#run<{ id: bigint | null }>(options, FIND, [queue, bytesOf(deduplicationId)])
+    return row === undefined || row.id === null ? undefined : idOf(row.id)
+  }
+
+  async inspect(queue: string, id: string, options: CallOptions): Promise<InspectedMessage | undefined> {
+    const values = [queue, numberOf(id)]
+    const [row] = await this.#run<MessageRow>(options, INSPECT, values)
+    if (row !== undefined) return this.#inspected(row)
+    const [result] = await this.#run<{ value: Uint8Array }>(options, RESULT, values)
+    return result && doneMessage(id, result.value)
+  }
+
+  async move(
+    queue: string,
+    id: string,
+    { dueAt }: { readonly dueAt: WallMillis },
+    options: CallOptions,
+  ): Promise<boolean> {
+    const [row] = await this.#run<{ isThere: boolean }>(options, MOVE, [queue, numberOf(id), Math.ceil(dueAt)])
+    this.#ring(queue)
+    return row?.isThere === true
+  }
+
+  async remove(queue: string, id: string, options: CallOptions): Promise<boolean> {
+    return (await this.#count(queue, options, REMOVE, [queue, numbersArray([numberOf(id)])])) > 0
+  }
+
+  redrive(queue: string, filter: RedriveFilter, options: CallOptions): Promise<number> {
+    const { limit, reason, ids } = { limit: undefined, reason: undefined, ids: undefined, ...filter }
+    const chosen = ids === undefined ? null : numbersArray(ids.map(numberOf))
+    return this.#count(queue, options, REDRIVE, [queue, chosen, reason ?? null, finite(limit)])
+  }
+
+  async forget(
+    queue: string,
+    letters: readonly InspectedMessage[],
+    { to, ...call }: CallOptions & { readonly to?: NamedQueue },
+  ): Promise<number> {
+    if (to !== undefined) await this.#parts.defined.define(to)
+    const [ids, times] = [letters.map(({ id }) => numberOf(id)), letters.map(({ diedAt }) => diedAt)]
+    const values = [queue, numbersArray(ids), numbersArray(times), to?.name ?? null]
+    const count = await this.#count(queue, call, FORGET, values)
+    if (to === undefined) return count
+    if (count < 0) throw full(to.name)
+    this.#ring(to.name)
+    return count
+  }
+
+  #inspected(row: MessageRow): InspectedMessage {
+    return inspected({ ...row, payload: this.#parts.database.values.fromStored(row.payload) })
+  }
+
+  async #count(queue: string, options: CallOptions, statement: Statement, values: Values): Promise<number> {
+    const [row] = await this.#run<{ count: bigint }>(options, statement, values)
+    this.#ring(queue)
+    return Number(row?.count ?? 0)
+  }
+
+  #ring(queue: string): void {
+    for (const kind of ['queue', 'consumers', 'room'] as const) this.#parts.wakeups.ring(topicOf(kind, queue))
+  }
+
+  #run<Row extends object>(options: CallOptions, statement: Statement, values: Values): Promise<Row[]> {
+    const { database } = this.#parts
+    return database.call(options, (signal) => database.run<Row>(statement, values, signal))
+  }
+}
+
+function inspected({ id, key, headers, death, diedAt, consumer, ...row }: MessageRow): InspectedMessage {
+  const { firstError, lastError, progress, ...plain } = row
+  return {
+    ...plain,
+    id: idOf(id),
+    key: key === null ? '' : textOf(key),
+    headers: JSON.parse(headers),
+    death: death ?? undefined,
+    ...(diedAt === null ? {} : { diedAt }),
+    firstError: firstError ?? undefined,
+    lastError: lastError ?? undefined,
+    progress: progress ?? undefined,
+    result: undefined,
+    ...(consumer === null ? {} : { holder: { consumer, attempt: row.attempts + 1, startedAt: undefined } }),
+  }
+}
+
+function numberOf(id: string): bigint {
+  return BigInt(readMessageId(id, SHARDS).number)
+}
+
+function idOf(number: bigint): string {
+  return messageId(0, Number(number))
+}
+
+function finite(value: number | undefined): number | null {
+  return value === undefined || value === Number.POSITIVE_INFINITY ? null : value
+}

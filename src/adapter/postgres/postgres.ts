@@ -1,0 +1,149 @@
+/** Provides `postgres()`, the driver for PostgreSQL. */
+
+import type { ConnectionOptions } from 'node:tls'
+import { badArgument, checkChoice, checkDuration, checkInteger, refuseUnknownOptions } from '../../base/argument.ts'
+import type { Millis } from '../../base/time.ts'
+import type { CallOptions, Connection, Facets } from '../../contract/contract.ts'
+import { WatchStarts } from '../shared/watch-starts.ts'
+import { Database, type PostgresClient } from './database.ts'
+import { PostgresFlows } from './flows.ts'
+import { LeaseKeeper } from './keeper.ts'
+import { PostgresLeases } from './leases.ts'
+import { PostgresLocks } from './locks.ts'
+import { PostgresMaps } from './maps.ts'
+import { PostgresMessages } from './messages.ts'
+import { OwnTransactions } from './own-transactions.ts'
+import { PostgresQueueAdmin } from './queue-admin.ts'
+import type { QueueParts } from './queue-parts.ts'
+import { DefinedQueues } from './queue-rules.ts'
+import { PostgresQueues } from './queues.ts'
+import { PostgresSchedules } from './schedules.ts'
+import { prepareSchema } from './schema/schema.ts'
+import { checkSettings, checkWritable } from './settings.ts'
+import { AS_ENCODED, asJson } from './stored-values.ts'
+import { Tender } from './tender.ts'
+import { Wakeups } from './wakeups.ts'
+import { PostgresWatches } from './watches.ts'
+
+/** Options of the driver for PostgreSQL. */
+export interface PostgresOptions {
+  /**
+   * The password. A function is called for each new connection, so that it can return a new password when the old one
+   * expires.
+   */
+  readonly password?: string | (() => string | Promise<string>)
+  /** How to check and encrypt connections: `true`, or options of Node's `tls.connect`. */
+  readonly tls?: boolean | ConnectionOptions
+  /** The most connections for statements; default 10. One more receives notifications. */
+  readonly connections?: number
+  /** The schema in which the driver keeps its tables; default `'troupe'`. */
+  readonly schema?: string
+  /**
+   * The form in which the tables have values and messages: that of Troupe's own engine, or `'json'`, which programs
+   * without Troupe can read and write. Then values can contain only what JSON can. Choose the form before the first
+   * use.
+   */
+  readonly codec?: 'json'
+  /** How long a watch can be away and resume without a gap, in milliseconds; default 1 hour. */
+  readonly historyMs?: Millis
+}
+
+/** The facets that PostgreSQL supports. */
+export interface PostgresDriver
+  extends Connection,
+    Omit<Facets, 'eventualMaps' | 'registers' | 'topics' | 'topicAdmin' | 'peers' | 'transactions' | 'nodes'> {
+  /**
+   * Makes calls that belong to a transaction of the application: the messages that `call` sends or acknowledges are
+   * sent or done if and only if the transaction commits.
+   *
+   * @param client a connection of `pg` on which the application has begun a transaction
+   * @example
+   * await client.query('BEGIN')
+   * await client.query('INSERT INTO orders (id) VALUES (7)')
+   * await engine.within(client, () => troupe.queue(orders).send({ id: 7 }))
+   * await client.query('COMMIT')
+   */
+  within<Result>(client: PostgresClient, call: () => Result | Promise<Result>): Promise<Result>
+}
+
+const OPTIONS: ReadonlySet<string> = new Set<keyof PostgresOptions>([
+  'password',
+  'tls',
+  'connections',
+  'schema',
+  'codec',
+  'historyMs',
+])
+const CONNECT_MS: Millis = 5000
+const HOUR_MS: Millis = 3_600_000
+
+/**
+ * Returns a driver that keeps everything in a PostgreSQL database (13 or later). It needs the package `pg`.
+ *
+ * @param url such as `postgres://user:password@host:5432/database`
+ * @example
+ * const troupe = await open({ driver: postgres('postgres://app@db.internal/shop', { password }) })
+ */
+export function postgres(url: string, options: PostgresOptions = {}): PostgresDriver {
+  refuseUnknownOptions('postgres', options, OPTIONS)
+  const { schema = 'troupe', connections = 10, historyMs = HOUR_MS, codec, password, tls } = options
+  if (typeof url !== 'string' || !/^postgres(ql)?:\/\//.test(url)) {
+    throw badArgument('the address of PostgreSQL', "a URL such as 'postgres://user@host:5432/database'", hidden(url))
+  }
+  if (typeof schema !== 'string' || !/^[a-z_][a-z0-9_]{0,40}$/.test(schema)) {
+    throw badArgument('schema', 'at most 41 lower-case letters, digits and underscores', schema)
+  }
+  checkInteger('connections', connections, 2)
+  checkDuration('historyMs', historyMs, 1000)
+  checkChoice('codec', codec, ['json', undefined])
+  const config = {
+    connectionString: url,
+    ...(password === undefined ? {} : { password }),
+    ...(tls === undefined ? {} : { ssl: tls }),
+  }
+  const database = new Database(config, { schema, connections, values: codec === 'json' ? asJson() : AS_ENCODED })
+  const wakeups = new Wakeups(database)
+  const own = new OwnTransactions()
+  const keeper = new LeaseKeeper(database)
+  const starts = new WatchStarts()
+  const maps = new PostgresMaps(database, wakeups, own, starts)
+  const locks = new PostgresLocks(database, wakeups, keeper)
+  const tender = new Tender(database, wakeups, historyMs)
+  const defined = new DefinedQueues(database)
+  const parts: QueueParts = { database, wakeups, defined, own }
+  const queues = new PostgresQueues(parts)
+  const messages = new PostgresMessages(parts)
+  const schedules = new PostgresSchedules(parts)
+  return {
+    name: 'postgres',
+    maps,
+    watches: new PostgresWatches(database, wakeups, starts),
+    locks,
+    elections: locks,
+    leases: new PostgresLeases(database, maps, keeper),
+    queues,
+    queueAdmin: new PostgresQueueAdmin(parts),
+    messages,
+    flows: new PostgresFlows(parts, messages),
+    schedules,
+    within: (client, call) => own.run(client, call),
+    connect: (call: CallOptions) =>
+      database.call({ timeout: CONNECT_MS, ...call }, async (signal) => {
+        await checkSettings(database, signal)
+        await prepareSchema(database, codec ?? 'troupe', signal)
+        tender.start()
+        void schedules.run()
+      }),
+    ping: (call) => database.call(call, (signal) => checkWritable(database, signal)),
+    async close() {
+      tender.stop()
+      await Promise.all([queues.close(), keeper.close()])
+      await database.close()
+    },
+  }
+}
+
+/** Hides the address in an error, because it may contain a password. */
+function hidden(url: unknown): unknown {
+  return typeof url === 'string' ? url.replace(/^.*@/, '…@') : url
+}

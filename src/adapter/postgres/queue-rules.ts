@@ -1,0 +1,90 @@
+/** Tells the database the rules of queues, with the first call and whenever they change. */
+
+import type { NamedQueue, QueueRules } from '../../contract/contract.ts'
+import { KnownRules } from '../../contract/shared/known-rules.ts'
+import { warnOfReplaced } from '../broker/rules-warning.ts'
+import type { Database, Statement } from './database.ts'
+
+/** The statement that defines a queue. It has the same effect if it is repeated. */
+const DEFINE: Statement = { text: 'SELECT @.define($1, $2) AS replaced', isWrite: false }
+
+interface Defined {
+  /** The columns whose values were different, with commas between them; null for none. */
+  readonly replaced: string | null
+}
+
+/** The rule for each column of the table `queues`. */
+const RULES: Readonly<Record<string, keyof QueueRules>> = {
+  is_ordered: 'order',
+  attempts: 'maxAttempts',
+  lease_ms: 'leaseMs',
+  attempt_ms: 'attemptMs',
+  most: 'limit',
+  key_concurrency: 'keyConcurrency',
+  rate_ms: 'ratePeriodMs',
+  key_rate: 'keyRate',
+  key_rate_ms: 'keyRatePeriodMs',
+  dead_ms: 'deadKeepMs',
+  weights: 'keyWeights',
+}
+
+export class DefinedQueues {
+  readonly #database: Database
+  readonly #known = new KnownRules()
+  readonly #underWay = new Map<string, Promise<unknown>>()
+
+  constructor(database: Database) {
+    this.#database = database
+  }
+
+  /** Returns a promise while the rules of the queue are on their way; undefined if the database has them. */
+  define({ name, rules }: NamedQueue): Promise<unknown> | undefined {
+    if (rules === undefined || !this.#known.isNew(name, rules)) return this.#underWay.get(name)
+    const defining = this.#database
+      .call({}, (signal) => this.#database.run<Defined>(DEFINE, [name, rowOf(rules)], signal))
+      .then(([defined]) => warnOfColumns(name, rules, defined?.replaced ?? ''))
+      .catch((error: unknown) => {
+        this.forget(name)
+        throw error
+      })
+      .finally(() => this.#underWay.delete(name))
+    this.#underWay.set(name, defining)
+    return defining
+  }
+
+  /** Forgets the rules of a deleted queue: the next call with rules defines the queue again. */
+  forget(name: string): void {
+    this.#known.forget(name)
+  }
+}
+
+function warnOfColumns(name: string, rules: QueueRules, replaced: string): void {
+  if (replaced === '') return
+  const changed = replaced.split(',').map((column) => RULES[column] ?? column)
+  warnOfReplaced(`queue '${name}'`, rules, changed)
+}
+
+/** Encodes a key for JSON in PostgreSQL, which cannot read all characters there. */
+function hexOf(key: string): string {
+  return Buffer.from(key).toString('hex')
+}
+
+/** Writes the rules as a row of the table `queues`. Infinity becomes null. */
+function rowOf(rules: QueueRules): string {
+  return JSON.stringify({
+    is_ordered: rules.order === 'key',
+    attempts: rules.maxAttempts,
+    lease_ms: Math.ceil(rules.leaseMs),
+    attempt_ms: rules.attemptMs === undefined ? null : Math.ceil(rules.attemptMs),
+    most: rules.limit,
+    overflow: rules.overflow,
+    concurrency: rules.concurrency,
+    key_concurrency: rules.keyConcurrency,
+    rate: rules.rate,
+    rate_ms: rules.ratePeriodMs,
+    key_rate: rules.keyRate,
+    key_rate_ms: rules.keyRatePeriodMs,
+    dead_ms: Math.ceil(rules.deadKeepMs),
+    weights: Object.fromEntries(Object.entries(rules.keyWeights).map(([key, weight]) => [hexOf(key), weight])),
+  })
+}

@@ -1,0 +1,189 @@
+/**
+ * Sends messages to queues in PostgreSQL. Those of one process to one queue take effect in the order of their calls.
+ */
+
+import { performance } from 'node:perf_hooks'
+import { TroupeError } from '../../base/error.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
+import type { CallOptions, Fence, NamedQueue, OutgoingMessage, Receipt, Sent } from '../../contract/contract.ts'
+import { messageId } from '../../contract/shared/message-id.ts'
+import { fenced } from '../../contract/shared/refused.ts'
+import { bytesArray, numbersArray } from './arrays.ts'
+import { NamedBatches } from './batches.ts'
+import type { Database, PostgresClient, Statement, Values } from './database.ts'
+import { bytesOf, topicOf } from './names.ts'
+import type { OwnTransactions } from './own-transactions.ts'
+import type { QueueParts } from './queue-parts.ts'
+import type { DefinedQueues } from './queue-rules.ts'
+import type { StoredValues } from './stored-values.ts'
+import type { Wakeups } from './wakeups.ts'
+
+/** A sender that waits for room makes its last attempt at least so many milliseconds before a long timeout. */
+const LAST_ATTEMPT_MS = 1000
+
+export const RECEIPT: Receipt = { guarantee: 'linearizable', shard: 0, ageMs: 0, durability: 'disk' }
+const SEND: Statement = {
+  text: 'SELECT * FROM @.send($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)',
+  isWrite: true,
+}
+/**
+ * The largest payload of a message. PostgreSQL returns bytes as text of twice their length, and V8 limits the length of
+ * a text.
+ */
+const PAYLOAD_LIMIT_BYTES = 64 * 1024 * 1024
+
+interface Outgoing {
+  readonly message: OutgoingMessage
+  readonly fence: Fence | undefined
+}
+
+interface Answer {
+  readonly at: bigint
+  /** The id of the message; null if the queue is full. */
+  readonly id: bigint | null
+  readonly isDuplicate: boolean
+  readonly overflow: string
+}
+
+export class Sending {
+  readonly #database: Database
+  readonly #wakeups: Wakeups
+  readonly #defined: DefinedQueues
+  readonly #own: OwnTransactions
+  readonly #batches: NamedBatches<Outgoing, Answer>
+
+  constructor({ database, wakeups, defined, own }: Pick<QueueParts, 'database' | 'wakeups' | 'defined' | 'own'>) {
+    this.#own = own
+    this.#database = database
+    this.#wakeups = wakeups
+    this.#defined = defined
+    this.#batches = new NamedBatches(database.calls, {
+      send: (queue, items, signal) => this.#send(queue, items, signal),
+      lanes: 1,
+      isWrite: true,
+      bytesOf: ({ message }) => message.payload.length + message.key.length,
+      uniqueOf: ({ message, fence }) => (fence === undefined ? (message.deduplication?.id ?? '') : undefined),
+    })
+  }
+
+  async send(
+    queue: NamedQueue,
+    message: OutgoingMessage,
+    { fence, ...call }: CallOptions & { readonly fence?: Fence },
+  ): Promise<Sent> {
+    const stored = storable(message, this.#database.values)
+    const { client } = this.#own
+    if (client !== undefined) return this.#sendWithin(client, queue, { message: stored, fence })
+    const { timeout = DEFAULT_TIMEOUT_MS } = call
+    const end = performance.now() + timeout
+    for (;;) {
+      call.signal?.throwIfAborted()
+      await this.#defined.define(queue)
+      const left = Math.max(1, end - performance.now())
+      const answer = await this.#batches.run(queue.name, { message: stored, fence }, { ...call, timeout: left })
+      if (answer.id !== null) return sentAs(answer)
+      // Wait for room if the caller's rules say so. Without rules, those of the queue decide.
+      if ((queue.rules?.overflow ?? answer.overflow) !== 'block') throw full(queue.name)
+      // Begin no attempt shortly before the timeout: its outcome would be unknown, although the queue was only full.
+      do await this.#room(queue.name, { ...call, timeout: end - performance.now() })
+      while (end - performance.now() < Math.min(LAST_ATTEMPT_MS, timeout / 3))
+    }
+  }
+
+  /** Sends a message in a transaction of the application, which also carries the notification. */
+  async #sendWithin(client: PostgresClient, queue: NamedQueue, outgoing: Outgoing): Promise<Sent> {
+    await this.#own.leave(() => this.#defined.define(queue))
+    const [answer] = await this.#database.runOn<Answer>(client, SEND, valuesOf(queue.name, [outgoing]))
+    if (answer === undefined) throw outgoing.fence === undefined ? full(queue.name) : fenced(outgoing.fence)
+    if (answer.id === null) throw full(queue.name)
+    await this.#wakeups.ringWithin(client, topicOf('queue', queue.name))
+    return sentAs(answer)
+  }
+
+  #room(queue: string, call: CallOptions): Promise<void> {
+    const late = 'the queue stayed full until the timeout, and nothing was sent: try again later, or add workers'
+    return this.#database.call(
+      call,
+      (signal) =>
+        this.#wakeups.during(topicOf('room', queue), async (bell) => {
+          await bell.wait(signal)
+          signal.throwIfAborted()
+        }),
+      late,
+    )
+  }
+
+  async #send(
+    queue: string,
+    items: readonly Outgoing[],
+    signal: AbortSignal,
+  ): Promise<readonly (Answer | TroupeError)[]> {
+    const answers = await this.#database.attempt<Answer>(SEND, valuesOf(queue, items), signal)
+    const [{ fence } = { fence: undefined }] = items
+    if (answers.length === 0 && fence !== undefined) return items.map(() => fenced(fence))
+    this.#wakeups.ring(topicOf('queue', queue))
+    const mayRevoke = answers.some(({ isDuplicate, overflow }) => isDuplicate || overflow === 'drop-oldest')
+    if (mayRevoke) this.#wakeups.ring(topicOf('consumers', queue))
+    return answers
+  }
+}
+
+function valuesOf(queue: string, items: readonly Outgoing[]): Values {
+  const fence = items[0]?.fence
+  return [
+    queue,
+    ...columnsOf(items.map(({ message }) => message)),
+    fence === undefined ? null : bytesOf(fence.name),
+    fence?.token ?? null,
+  ]
+}
+
+/** Returns an array for each property of the messages. */
+export function columnsOf(messages: readonly OutgoingMessage[]): Values {
+  const isPlain = messages.every(({ deduplication }) => deduplication === undefined)
+  const numbers = (of: (message: OutgoingMessage) => Millis | undefined): Uint8Array =>
+    numbersArray(messages.map((message) => wholeOf(of(message))))
+  return [
+    bytesArray(messages.map(({ key }) => (key === '' ? undefined : bytesOf(key)))),
+    bytesArray(messages.map(({ payload }) => payload)),
+    messages.map(({ headers }) => JSON.stringify(headers)),
+    numbers(({ priority }) => priority),
+    numbers(({ delay }) => (typeof delay === 'number' ? delay : 0)),
+    numbers(({ delay }) => (typeof delay === 'number' ? undefined : delay.at)),
+    numbers(({ ttl }) => ttl),
+    isPlain ? null : bytesArray(messages.map(({ deduplication: same }) => same && bytesOf(same.id))),
+    isPlain ? null : messages.map(({ deduplication }) => deduplication?.mode ?? 'drop'),
+    isPlain ? null : numbers(({ deduplication }) => deduplication?.window),
+  ]
+}
+
+/** Rounds a duration for PostgreSQL, which gets whole milliseconds, and null for Infinity. */
+export function wholeOf(value: Millis | undefined): number | undefined {
+  return value === undefined || value === Number.POSITIVE_INFINITY ? undefined : Math.ceil(value)
+}
+
+function sentAs({ id, isDuplicate }: Answer): Sent {
+  return { id: messageId(0, Number(id)), isDuplicate, receipt: RECEIPT }
+}
+
+/**
+ * Returns the message in the form that the tables have.
+ *
+ * @throws TroupeError `TOO_LARGE`
+ */
+export function storable(message: OutgoingMessage, values: StoredValues): OutgoingMessage {
+  const payload = values.toStored(message.payload)
+  const { length } = payload
+  if (length > PAYLOAD_LIMIT_BYTES) {
+    throw new TroupeError(
+      'TOO_LARGE',
+      `with PostgreSQL, a payload may have at most ${PAYLOAD_LIMIT_BYTES} bytes, got ${length}: store the data elsewhere, and send its address`,
+      { details: { bytes: length, limit: PAYLOAD_LIMIT_BYTES } },
+    )
+  }
+  return payload === message.payload ? message : { ...message, payload }
+}
+
+export function full(queue: string): TroupeError {
+  return new TroupeError('FULL', `the queue '${queue}' has reached its limit: send more slowly, or add workers`)
+}

@@ -1,0 +1,121 @@
+/** Settles messages and extends their leases, many with one statement. */
+
+import { performance } from 'node:perf_hooks'
+import { isTroupeError, type TroupeError } from '../../base/error.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
+import type { CallOptions, DeathReason } from '../../contract/contract.ts'
+import { staleDelivery } from '../../contract/shared/refused.ts'
+import { bytesArray, numbersArray } from './arrays.ts'
+import { NamedBatches } from './batches.ts'
+import type { Database, PostgresClient, Statement } from './database.ts'
+import { topicOf } from './names.ts'
+import type { OwnTransactions } from './own-transactions.ts'
+import type { QueueParts } from './queue-parts.ts'
+import type { Wakeups } from './wakeups.ts'
+
+const LANES = 2
+const ACKNOWLEDGE: Statement = { text: 'SELECT @.acknowledge($1, $2, $3) AS id', isWrite: true }
+const SETTLE: Statement = { text: 'SELECT @.settle($1, $2, $3, $4, $5, $6) AS id', isWrite: true }
+
+/** A delivery: the number of its message, and the token under which the consumer has it. */
+export interface Lease {
+  readonly id: bigint
+  readonly token: bigint
+}
+
+/** The change of a message when it is settled. With a reason of its death, the message becomes a dead letter. */
+export type Settlement = 'extend' | 'progress' | 'release' | 'retry' | 'postpone' | DeathReason
+
+interface Change extends Lease {
+  readonly kind: Settlement
+  readonly delay: Millis
+  /** The error of the failed attempt, or the progress of the handler. */
+  readonly error: Uint8Array | undefined
+}
+
+export class Settling {
+  readonly #database: Database
+  readonly #wakeups: Wakeups
+  readonly #own: OwnTransactions
+  readonly #done: NamedBatches<Lease, true>
+  readonly #changes: NamedBatches<Change, true>
+
+  constructor({ database, wakeups, own }: QueueParts) {
+    this.#own = own
+    this.#database = database
+    this.#wakeups = wakeups
+    // A statement answers with the ids of messages, so it can have only one delivery of each.
+    const shared = { lanes: LANES, isWrite: true, uniqueOf: ({ id }: Lease) => `${id}` }
+    this.#done = new NamedBatches<Lease, true>(database.calls, {
+      ...shared,
+      send: (queue, leases) => this.#settle(ACKNOWLEDGE, queue, leases),
+      bytesOf: () => 0,
+    })
+    this.#changes = new NamedBatches<Change, true>(database.calls, {
+      ...shared,
+      send: (queue, changes) => this.#settle(SETTLE, queue, changes, changeValues(changes)),
+      bytesOf: ({ error }) => error?.length ?? 0,
+    })
+  }
+
+  acknowledge(queue: string, lease: Lease, options: CallOptions): Promise<void> {
+    const { client } = this.#own
+    if (client !== undefined) return this.#acknowledgeWithin(client, queue, lease)
+    return surely(options, (call) => this.#done.run(queue, lease, call))
+  }
+
+  async #acknowledgeWithin(client: PostgresClient, queue: string, { id, token }: Lease): Promise<void> {
+    const values = [queue, numbersArray([id]), numbersArray([token])]
+    const settled = await this.#database.runOn(client, ACKNOWLEDGE, values)
+    if (settled.length === 0) throw staleDelivery(`0.${id}`)
+    await this.#wakeups.ringWithin(client, topicOf('queue', queue))
+  }
+
+  async change(queue: string, change: Change, options: CallOptions): Promise<void> {
+    this.#own.refuse('a failure or the return of a message')
+    await surely(options, (call) => this.#changes.run(queue, change, call))
+  }
+
+  async #settle(
+    statement: Statement,
+    queue: string,
+    leases: readonly Lease[],
+    more: readonly (Uint8Array | readonly string[])[] = [],
+  ): Promise<readonly (true | TroupeError)[]> {
+    const { closing } = this.#database.calls
+    const [ids, tokens] = [leases.map(({ id }) => id), leases.map(({ token }) => token)]
+    const values = [queue, numbersArray(ids), numbersArray(tokens), ...more]
+    const settled = new Set(
+      (await this.#database.attempt<{ id: bigint }>(statement, values, closing)).map(({ id }) => id),
+    )
+    this.#wakeups.ring(topicOf('queue', queue))
+    this.#wakeups.ring(topicOf('room', queue))
+    return ids.map((id) => settled.has(id) || staleDelivery(`0.${id}`))
+  }
+}
+
+/**
+ * Repeats a settlement whose answer was lost. If the repetition is refused, the first settlement has taken effect: the
+ * consumer still has its lease, so nobody else can have settled the message.
+ */
+export async function surely(options: CallOptions, settle: (call: CallOptions) => Promise<unknown>): Promise<void> {
+  const end = performance.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
+  for (let doubt: TroupeError | undefined; ; ) {
+    try {
+      await settle({ ...options, timeout: Math.max(1, end - performance.now()) })
+      return
+    } catch (error) {
+      if (doubt !== undefined && isTroupeError(error, 'FENCED')) return
+      if (!isTroupeError(error, 'OUTCOME_UNKNOWN') || performance.now() >= end) throw error
+      doubt = error
+    }
+  }
+}
+
+function changeValues(changes: readonly Change[]): readonly (Uint8Array | readonly string[])[] {
+  return [
+    changes.map(({ kind }) => kind),
+    numbersArray(changes.map(({ delay }) => Math.ceil(delay))),
+    bytesArray(changes.map(({ error }) => error)),
+  ]
+}

@@ -1,0 +1,97 @@
+/** Provides watches of maps in PostgreSQL. They read the table of changes, which keeps the changes for a while. */
+
+import { TroupeError } from '../../base/error.ts'
+import { EndableIterator } from '../../call/endable-iterator.ts'
+import type { Change, KeyRange, Watches, WatchOptions } from '../../contract/contract.ts'
+import { invalidCursor } from '../../contract/shared/cursor.ts'
+import { Patience } from '../broker/patience.ts'
+import type { WatchStarts } from '../shared/watch-starts.ts'
+import type { Database, Statement } from './database.ts'
+import { bytesOf, textOf, topicOf } from './names.ts'
+import type { Wakeups } from './wakeups.ts'
+
+const NEWEST: Statement = { text: 'SELECT @.newest($1) AS revision', isWrite: false }
+const NEXT: Statement = { text: 'SELECT * FROM @.changes_after($1, $2, $3, $4)', isWrite: false }
+
+interface StoredChange {
+  /** The revision of the change; null if changes after the given revision are no longer kept. */
+  readonly revision: bigint | null
+  /** The key that has changed; null if there are no changes up to `revision`. */
+  readonly key: Uint8Array | null
+  readonly value: Uint8Array | null
+}
+
+export class PostgresWatches implements Watches {
+  readonly #database: Database
+  readonly #wakeups: Wakeups
+  readonly #starts: WatchStarts
+
+  constructor(database: Database, wakeups: Wakeups, starts: WatchStarts) {
+    this.#database = database
+    this.#wakeups = wakeups
+    this.#starts = starts
+  }
+
+  watch(map: string, range: KeyRange, options: WatchOptions): AsyncIterable<Change> {
+    return {
+      [Symbol.asyncIterator]: () =>
+        new EndableIterator(this.#database.calls, options.signal, (signal) =>
+          this.#changes(map, range, options, signal),
+        ),
+    }
+  }
+
+  async *#changes(
+    map: string,
+    range: KeyRange,
+    { from, onStanding }: WatchOptions,
+    signal: AbortSignal,
+  ): AsyncGenerator<Change, void> {
+    const topic = topicOf('map', map)
+    const bell = this.#wakeups.add(topic)
+    try {
+      let at = from === undefined ? await this.#starts.add(map, this.#newest(map, signal)) : revisionOf(from)
+      const patience = new Patience(`the watch of '${map}'`)
+      if (from === undefined) patience.begin()
+      await onStanding?.()
+      for (;;) {
+        const until = range.until === '' ? null : bytesOf(range.until)
+        const values = [map, at, bytesOf(range.from), until]
+        const page = await patience.read(() => this.#database.run<StoredChange>(NEXT, values, signal), signal)
+        let isIdle = true
+        for (const { revision, key, value } of page) {
+          if (revision === null) throw compacted(map, at)
+          at = revision
+          if (key === null) continue
+          isIdle = false
+          const change = { key: textOf(key), revision, cursor: `${revision}` }
+          yield value === null
+            ? { type: 'delete', ...change }
+            : { type: 'set', ...change, value: this.#database.values.fromStored(value) }
+        }
+        if (isIdle) await bell.wait(signal)
+        signal.throwIfAborted()
+      }
+    } finally {
+      this.#wakeups.remove(topic, bell)
+    }
+  }
+
+  async #newest(map: string, signal: AbortSignal): Promise<bigint> {
+    const [row] = await this.#database.run<{ revision: bigint }>(NEWEST, [map], signal)
+    return row?.revision ?? 0n
+  }
+}
+
+function revisionOf(from: bigint | string): bigint {
+  if (typeof from === 'bigint') return from
+  if (!/^\d{1,18}$/.test(from)) throw invalidCursor(from)
+  return BigInt(from)
+}
+
+function compacted(map: string, revision: bigint): TroupeError {
+  return new TroupeError(
+    'COMPACTED',
+    `the changes of '${map}' after revision ${revision} are no longer kept: start a new watch, then read the map`,
+  )
+}

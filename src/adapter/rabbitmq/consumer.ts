@@ -1,0 +1,202 @@
+/** Fetches the messages of a queue for one consumer, over a channel of its own. */
+
+import { clearInterval, setInterval } from 'node:timers'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { AsyncMessage, Channel } from 'rabbitmq-client'
+import { TurnoverMap } from '../../base/collection/turnover.ts'
+import { isTroupeError, TroupeError } from '../../base/error.ts'
+import type { Millis } from '../../base/time.ts'
+import type { ConsumeOptions, QueueRules } from '../../contract/contract.ts'
+import { staleDelivery } from '../../contract/shared/refused.ts'
+import type { MessageFeed } from '../broker/consumers.ts'
+import { Acknowledgements } from './acknowledgements.ts'
+import type { Envelopes } from './envelope.ts'
+import { type Origin, RabbitmqMessage } from './held-message.ts'
+import type { Link, Session } from './link.ts'
+import type { Post } from './post.ts'
+import { denialOf } from './refusal.ts'
+import type { Destination, Topology } from './topology.ts'
+
+const FIRST_PAUSE_MS: Millis = 50
+const LONGEST_PAUSE_MS: Millis = 2000
+/** How long a channel stays open after its consumer has ended, for messages that are being settled. */
+const SETTLE_MS: Millis = 2000
+/**
+ * How long a consumer waits for a message until it asks anew, at the latest after twice this time. If a queue is
+ * deleted and created again within some milliseconds, RabbitMQ does not tell its consumers, and they would get nothing
+ * any more.
+ */
+const IDLE_MS: Millis = 5000
+/** The most messages that a consumer can have: the protocol has two bytes for their number. */
+const MOST_PREFETCHED = 65_535
+/** The codes of errors that do not pass by themselves. */
+const FINAL = ['FORBIDDEN', 'CONFLICT', 'UNSUPPORTED', 'CLOSED'] as const
+
+export interface ConsumerParts {
+  readonly link: Link
+  readonly topology: Topology
+  readonly post: Post<Destination>
+  readonly envelopes: Envelopes
+}
+
+/** Consumes until the feed ends, also through outages of RabbitMQ. Rejects with errors that do not pass by themselves. */
+export async function consume(
+  parts: ConsumerParts,
+  { queue, rules }: { readonly queue: string; readonly rules: QueueRules },
+  { feed, options }: { readonly feed: MessageFeed; readonly options: ConsumeOptions },
+): Promise<void> {
+  const { signal } = feed
+  const isOver = (): boolean => signal.aborted || options.draining?.aborted === true
+  for (let pause = FIRST_PAUSE_MS; !isOver(); pause = Math.min(pause * 2, LONGEST_PAUSE_MS)) {
+    try {
+      const session = await parts.link.lasting(signal)
+      await parts.topology.create(session, { queue, delay: 0 })
+      const channel = new ConsumerChannel(session, await session.channel(), { queue, rules, post: parts.post })
+      pause = FIRST_PAUSE_MS
+      if ((await channel.serve(feed, parts.envelopes, options)) === 'idle') continue
+    } catch (error) {
+      const refusal = denialOf(error, `queue '${queue}'`) ?? error
+      if (isTroupeError(refusal, ...FINAL)) throw refusal
+    }
+    if (!signal.aborted) {
+      // Look for the queue again, because it may have been deleted.
+      parts.topology.forget()
+      await sleep(pause, undefined, { signal }).catch(() => undefined)
+    }
+  }
+}
+
+class ConsumerChannel implements Origin {
+  readonly queue: string
+  readonly rules: QueueRules
+  readonly post: Post<Destination>
+  readonly #channel: Channel
+  readonly #acknowledgements: Acknowledgements
+  /** The functions that revoke the messages which are not settled, in the order of their delivery tags. */
+  readonly #held = new TurnoverMap<number, (reason: Error) => void>()
+  #received = 0
+  /** The first delivery tag that the client has dropped. A multiple acknowledgement must not cover it. */
+  #missed = Number.POSITIVE_INFINITY
+  #isOver = false
+  #settled: (() => void) | undefined
+  /** Ends the waiting for the end of the consumer. */
+  #leave = (): void => {}
+
+  constructor(session: Session, channel: Channel, { queue, rules, post }: Pick<Origin, 'queue' | 'rules' | 'post'>) {
+    this.#channel = channel
+    this.#acknowledgements = new Acknowledgements({
+      channel,
+      oldestHeld: () => Math.min(this.#held[Symbol.iterator]().next().value?.[0] ?? this.#missed, this.#missed),
+      gather: () => session.gather(),
+    })
+    this.queue = queue
+    this.rules = rules
+    this.post = post
+  }
+
+  /** Resolves when all messages are settled or revoked: after an error, at the end of the consumer, and when it is idle. */
+  async serve(
+    feed: MessageFeed,
+    envelopes: Envelopes,
+    { credit, draining }: ConsumeOptions,
+  ): Promise<'ended' | 'idle'> {
+    const channel = this.#channel
+    const receive = (message: AsyncMessage): void => this.#receive(message, feed, envelopes)
+    try {
+      await channel.basicQos({ prefetchCount: Math.min(credit, MOST_PREFETCHED) })
+      const { consumerTag } = await channel.basicConsume({ queue: this.queue }, receive)
+      const cancel = (): void => void channel.basicCancel(consumerTag).catch(() => undefined)
+      const leave = onAbort(draining, cancel)
+      const end = await this.#end(feed.signal, cancel)
+      this.#leave()
+      leave()
+      if (feed.signal.aborted) await this.#settleAll()
+      return end
+    } finally {
+      this.#isOver = true
+      // Acknowledge first: after the revocation, one frame would acknowledge the revoked messages too.
+      this.#acknowledgements.flush()
+      this.#revoke()
+      void channel.close()
+    }
+  }
+
+  async done(deliveryTag: number): Promise<void> {
+    this.#take(deliveryTag)
+    await this.#acknowledgements.add(deliveryTag)
+  }
+
+  /**
+   * Returns a message to its queue a moment later: a consumer that ends is cancelled in the same turn of the event
+   * loop, and must not get its messages again.
+   */
+  async back(deliveryTag: number): Promise<void> {
+    await Promise.resolve()
+    this.#take(deliveryTag)
+    this.#channel.basicNack({ deliveryTag, requeue: true })
+  }
+
+  #take(deliveryTag: number): void {
+    if (!this.#held.delete(deliveryTag) || !this.#channel.active) throw staleDelivery(`${deliveryTag}`)
+    if (this.#held.size === 0) this.#settled?.()
+  }
+
+  #receive(message: AsyncMessage, feed: MessageFeed, envelopes: Envelopes): void {
+    // Leave this message alone: RabbitMQ gets it back when the channel has closed.
+    if (this.#isOver) return
+    const { deliveryTag } = message
+    if (deliveryTag !== ++this.#received) this.#missed = Math.min(this.#missed, this.#received)
+    this.#held.set(deliveryTag, () => undefined)
+    const revoke = feed.deliver(new RabbitmqMessage(message, envelopes.unpack(message), this))
+    this.#held.set(deliveryTag, revoke)
+  }
+
+  /** Resolves when the consumer ends or is idle, or when RabbitMQ has ended it and has its messages back. */
+  #end(signal: AbortSignal, cancel: () => void): Promise<'ended' | 'idle'> {
+    return new Promise((resolve) => {
+      let received = this.#received
+      const watch = setInterval(() => {
+        if (this.#held.size === 0 && received === this.#received) resolve('idle')
+        received = this.#received
+      }, IDLE_MS).unref()
+      const leave = onAbort(signal, () => {
+        cancel()
+        resolve('ended')
+      })
+      this.#leave = () => {
+        clearInterval(watch)
+        leave()
+      }
+      this.#channel.on('close', () => resolve('ended'))
+      this.#channel.on('basic.cancel', () => resolve('ended'))
+    })
+  }
+
+  /** Waits until messages that are being sent again have left this queue. The consumer returns the others itself. */
+  async #settleAll(): Promise<void> {
+    if (this.#held.size === 0 || !this.#channel.active) return
+    const late = new AbortController()
+    const settled = new Promise<void>((resolve) => {
+      this.#settled = resolve
+      this.#channel.on('close', resolve)
+    })
+    await Promise.race([settled, sleep(SETTLE_MS, undefined, { signal: late.signal }).catch(() => undefined)])
+    late.abort()
+  }
+
+  #revoke(): void {
+    const reason = new TroupeError(
+      'LEASE_LOST',
+      `the connection to RabbitMQ has ended, and the messages of '${this.queue}' go to others: stop handling them`,
+    )
+    for (const revoke of this.#held.values()) revoke(reason)
+    this.#held.clear()
+  }
+}
+
+/** Calls `run` when the signal aborts, or at once if it has aborted. Returns a function that takes this back. */
+function onAbort(signal: AbortSignal | undefined, run: () => void): () => void {
+  if (signal?.aborted === true) run()
+  else signal?.addEventListener('abort', run, { once: true })
+  return () => signal?.removeEventListener('abort', run)
+}

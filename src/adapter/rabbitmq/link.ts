@@ -1,0 +1,226 @@
+/** Keeps a connection to RabbitMQ, which is opened when it is first needed, and again whenever it breaks. */
+
+import { Socket } from 'node:net'
+import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises'
+import type { Channel, Connection } from 'rabbitmq-client'
+import { TroupeError } from '../../base/error.ts'
+import type { Millis } from '../../base/time.ts'
+import { missingClient } from '../../contract/shared/refused.ts'
+import { type Calls, orAborted } from '../broker/calls.ts'
+import { secretOf } from '../broker/secret.ts'
+import { connectionOptions, type RabbitmqLogin, shownAddress } from './address.ts'
+import { keepBytes } from './body.ts'
+import { dialError, textOf } from './refusal.ts'
+
+const FIRST_PAUSE_MS: Millis = 50
+const LONGEST_PAUSE_MS: Millis = 2000
+/** How long `close` waits for the orderly end of a connection. */
+const CLOSE_MS: Millis = 1000
+
+/** From this size on, gathered messages leave at once, so that RabbitMQ works while the application sends more. */
+const GATHERED_BYTES = 16 * 1024
+
+/** One connection, from its opening to its end. */
+export class Session {
+  /** Resolves when the connection has ended, whatever the reason. */
+  readonly ended: Promise<void>
+  /** The reason that RabbitMQ gives for accepting no messages from this connection; undefined if it accepts them. */
+  blocked: string | undefined
+  /** When RabbitMQ last confirmed a message on this connection. */
+  confirmedAt: Millis = Number.NEGATIVE_INFINITY
+  readonly #connection: Connection
+  readonly #end: AbortController
+  readonly #channels = new Set<Channel>()
+  #gathered: Promise<void> | undefined
+
+  constructor(connection: Connection, end: AbortController) {
+    this.#connection = connection
+    this.#end = end
+    // Each channel that publishes listens to the connection, so Node must not warn of many listeners.
+    connection.setMaxListeners(0)
+    this.ended = new Promise((resolve) => end.signal.addEventListener('abort', () => resolve(), { once: true }))
+    connection.on('connection.blocked', (reason) => {
+      this.blocked = reason
+    })
+    connection.on('connection.unblocked', () => {
+      this.blocked = undefined
+    })
+  }
+
+  get isOpen(): boolean {
+    return !this.#end.signal.aborted
+  }
+
+  /**
+   * Opens a channel. An error of a channel only ends that channel. Its owner learns of it from the calls that the
+   * channel rejects.
+   */
+  async channel(): Promise<Channel> {
+    const channel = await this.#connection.acquire({ emitErrorsFromChannel: true })
+    keepBytes(channel)
+    this.#channels.add(channel)
+    channel.on('close', () => this.#channels.delete(channel))
+    channel.on('error', () => undefined)
+    return channel
+  }
+
+  /**
+   * Sends what is written in this turn of the event loop with one system call. The client would make one for each
+   * message. It does not document its socket; without one, messages leave one by one. Resolves when
+   * they have left.
+   */
+  gather(): Promise<void> | undefined {
+    const { _socket: socket } = this.#connection as { readonly _socket?: unknown }
+    if (!(socket instanceof Socket)) return undefined
+    if (this.#gathered === undefined) {
+      socket.cork()
+      this.#gathered = turn().then(() => {
+        this.#gathered = undefined
+        socket.uncork()
+      })
+    } else if (socket.writableLength >= GATHERED_BYTES) {
+      socket.uncork()
+      socket.cork()
+    }
+    return this.#gathered
+  }
+
+  /** Rejects unless RabbitMQ answers, and accepts messages from this connection. */
+  async ping(): Promise<void> {
+    if (this.blocked !== undefined) {
+      throw new TroupeError('OVERLOADED', `RabbitMQ accepts no messages (${this.blocked}): free its memory or disk`)
+    }
+    const channel = await this.channel().catch((cause: unknown) => {
+      throw new TroupeError('UNREACHABLE', `RabbitMQ does not answer (${textOf(cause)}): check that it runs`, { cause })
+    })
+    void channel.close()
+  }
+
+  /** Calls `unblocked` when RabbitMQ accepts messages again, until the channel closes. */
+  onUnblocked(channel: Channel, unblocked: () => void): void {
+    this.#connection.on('connection.unblocked', unblocked)
+    channel.on('close', () => this.#connection.off('connection.unblocked', unblocked))
+  }
+
+  async close(): Promise<void> {
+    const late = new AbortController()
+    for (const channel of this.#channels) void channel.close()
+    await Promise.race([this.#connection.close(), sleep(CLOSE_MS, undefined, { signal: late.signal }).catch(() => {})])
+    late.abort()
+    this.#end.abort()
+  }
+}
+
+export class Link {
+  readonly #addresses: readonly URL[]
+  readonly #login: RabbitmqLogin
+  readonly #calls: Calls
+  #session: Promise<Session> | undefined
+  /**
+   * The position of the address to try first: the one after the last that was tried, so that connections spread over
+   * the cluster.
+   */
+  #next: number
+
+  constructor(addresses: readonly URL[], login: RabbitmqLogin, calls: Calls) {
+    this.#addresses = addresses
+    this.#login = login
+    this.#calls = calls
+    this.#next = Math.floor(Math.random() * addresses.length)
+  }
+
+  /** Aborts when the driver closes. */
+  get closing(): AbortSignal {
+    return this.#calls.closing
+  }
+
+  /** Opens the connection unless it is open. Rejects if no address accepts it. */
+  async session(): Promise<Session> {
+    this.#calls.throwIfClosed()
+    this.#session ??= this.#open()
+    return this.#session
+  }
+
+  /** Opens the connection like `session`, but tries until that succeeds or the signal aborts. */
+  async lasting(signal: AbortSignal): Promise<Session> {
+    for (let pause = FIRST_PAUSE_MS; ; pause = Math.min(pause * 2, LONGEST_PAUSE_MS)) {
+      signal.throwIfAborted()
+      try {
+        return await orAborted(this.session(), signal)
+      } catch {
+        await sleep(pause, undefined, { signal }).catch(() => undefined)
+      }
+    }
+  }
+
+  /** Closes the connection. The calls of the driver must be closed already. */
+  async close(): Promise<void> {
+    const session = await this.#session?.catch(() => undefined)
+    await session?.close()
+  }
+
+  async #open(): Promise<Session> {
+    try {
+      const session = await this.#dialAny()
+      void session.ended.then(() => {
+        this.#session = undefined
+      })
+      return session
+    } catch (error) {
+      this.#session = undefined
+      throw error
+    }
+  }
+
+  async #dialAny(): Promise<Session> {
+    let failure: unknown
+    for (let tried = 0; tried < this.#addresses.length; tried++) {
+      const url = this.#addresses[this.#next++ % this.#addresses.length]
+      if (url === undefined) break
+      this.#calls.throwIfClosed()
+      try {
+        return await this.#dial(url)
+      } catch (error) {
+        failure = error
+      }
+    }
+    throw failure
+  }
+
+  /**
+   * Opens a new `Connection` of the client. Each serves only once, because the client renews a broken connection with
+   * the old password.
+   */
+  async #dial(url: URL): Promise<Session> {
+    const { Connection } = await loadClient()
+    const { password, ...login } = this.#login
+    const secret = password === undefined ? undefined : await secretOf(password, this.#calls)
+    const end = new AbortController()
+    const options = connectionOptions(url, { ...login, password: secret }, end.signal)
+    const connection = new Connection(options)
+    const session = new Session(connection, end)
+    const abort = (): void => end.abort()
+    this.closing.addEventListener('abort', abort)
+    try {
+      await new Promise<void>((resolve, reject) => {
+        connection.on('connection', resolve)
+        connection.on('error', (error) => {
+          reject(dialError(error, shownAddress(url)))
+          end.abort()
+          void connection.close()
+        })
+      })
+    } finally {
+      this.closing.removeEventListener('abort', abort)
+    }
+    return session
+  }
+}
+
+async function loadClient(): Promise<Pick<typeof import('rabbitmq-client'), 'Connection'>> {
+  try {
+    return await import('rabbitmq-client')
+  } catch (cause) {
+    throw missingClient('RabbitMQ', 'rabbitmq-client@5', cause)
+  }
+}

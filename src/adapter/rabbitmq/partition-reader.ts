@@ -1,0 +1,197 @@
+/** Reads a stream from a position on, also through outages of RabbitMQ. */
+
+import { clearInterval, setInterval } from 'node:timers'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { AsyncMessage, Channel } from 'rabbitmq-client'
+import { isTroupeError, TroupeError } from '../../base/error.ts'
+import type { Millis, WallMillis } from '../../base/time.ts'
+import type { ReadRecord, SubscribeOptions } from '../../contract/contract.ts'
+import { reportGap } from '../../contract/shared/offset.ts'
+import { Patience } from '../broker/patience.ts'
+import { type Envelopes, timeOf } from './envelope.ts'
+import type { Link } from './link.ts'
+import { codeOf, denialOf } from './refusal.ts'
+import { type Partition, type Streams, streamOf } from './streams.ts'
+
+const FIRST_PAUSE_MS: Millis = 50
+const LONGEST_PAUSE_MS: Millis = 2000
+/** The most records of a partition that wait in this process. */
+const WINDOW = 256
+/**
+ * How long a reader waits for a record until it asks anew, because RabbitMQ does not tell the reader of every change of
+ * a stream.
+ */
+const IDLE_MS: Millis = 5000
+/** The precision with which RabbitMQ finds a time: a second. */
+const SECOND_MS: Millis = 1000
+
+/** The position at which a reader begins: at the oldest record, at the end, at a time, or at an offset. */
+export type Start = 'earliest' | 'latest' | { readonly time: WallMillis } | { readonly offset: bigint }
+
+export interface ReaderParts extends Pick<SubscribeOptions, 'onSkipped'> {
+  readonly link: Link
+  readonly streams: Streams
+  readonly envelopes: Envelopes
+}
+
+interface Waiting {
+  readonly record: ReadRecord
+  /** Tells RabbitMQ that there is room for further records. */
+  readonly done: () => void
+}
+
+export class PartitionReader {
+  readonly #parts: ReaderParts
+  readonly #place: Partition
+  readonly #start: Start
+  readonly #arrived: () => void
+  readonly #patience: Patience
+  #waiting: Waiting[] = []
+  /** The offset after the last record; undefined before the first one. */
+  #next: bigint | undefined
+  #startedAt: Millis | undefined
+  #received = 0
+
+  /** @param arrived called for each record */
+  constructor(parts: ReaderParts, place: Partition, start: Start, arrived: () => void) {
+    this.#parts = parts
+    this.#place = place
+    this.#start = start
+    this.#arrived = arrived
+    this.#patience = new Patience(`the subscription to '${place.topic.name}'`)
+    if (typeof start === 'object' && 'offset' in start) this.#next = start.offset
+  }
+
+  get partition(): number {
+    return this.#place.partition
+  }
+
+  /** Takes the next records, at most `limit`. */
+  take(limit: number): readonly ReadRecord[] {
+    const taken = this.#waiting.splice(0, limit)
+    taken.at(-1)?.done()
+    return taken.map(({ record }) => record)
+  }
+
+  /** Reads until the signal aborts. Rejects with errors that do not pass by themselves. */
+  async run(signal: AbortSignal): Promise<void> {
+    for (let pause = FIRST_PAUSE_MS; !signal.aborted; pause = Math.min(pause * 2, LONGEST_PAUSE_MS)) {
+      try {
+        const session = await this.#parts.link.lasting(signal)
+        await this.#parts.streams.create(session, this.#place)
+        const received = this.#received
+        const end = await this.#read(await session.channel(), signal)
+        if (this.#received > received) pause = FIRST_PAUSE_MS
+        if (end === 'idle') continue
+      } catch (error) {
+        const refusal = denialOf(error, `topic '${this.#place.topic.name}'`) ?? error
+        if (isTroupeError(refusal) && !this.#patience.bears(refusal)) throw refusal
+        if (codeOf(error) === 'NOT_FOUND') this.#parts.streams.forget()
+      }
+      await sleep(pause, undefined, { signal }).catch(() => undefined)
+    }
+  }
+
+  async #read(channel: Channel, signal: AbortSignal): Promise<'ended' | 'idle'> {
+    let failure: TroupeError | undefined
+    let isOver = false
+    const ended = this.#end(channel, signal)
+    try {
+      await channel.basicQos({ prefetchCount: WINDOW })
+      const receive = (message: AsyncMessage): void => {
+        if (isOver) return
+        failure = this.#receive(message, channel)
+        if (failure !== undefined) void channel.close()
+      }
+      const queue = streamOf(this.#place)
+      await channel.basicConsume({ queue, arguments: { 'x-stream-offset': this.#from() } }, receive)
+      this.#startedAt ??= performance.now()
+      this.#patience.begin()
+      const end = await ended
+      if (failure !== undefined) throw failure
+      return end
+    } finally {
+      isOver = true
+      void channel.close()
+    }
+  }
+
+  #end(channel: Channel, signal: AbortSignal): Promise<'ended' | 'idle'> {
+    return new Promise((resolve) => {
+      let received = this.#received
+      const watch = setInterval(() => {
+        const isResumable = this.#next !== undefined || this.#start === 'earliest'
+        if (isResumable && this.#waiting.length === 0 && received === this.#received) end('idle')
+        received = this.#received
+      }, IDLE_MS).unref()
+      const end = (how: 'ended' | 'idle'): void => {
+        clearInterval(watch)
+        signal.removeEventListener('abort', aborted)
+        resolve(how)
+      }
+      const aborted = (): void => end('ended')
+      if (signal.aborted) aborted()
+      signal.addEventListener('abort', aborted, { once: true })
+      channel.on('close', aborted)
+      channel.on('basic.cancel', aborted)
+    })
+  }
+
+  /**
+   * Returns the value of `x-stream-offset`. After the first record, reading begins at the last one that is known, whose
+   * offset then shows whether the stream is still the same.
+   */
+  #from(): string | number {
+    if (this.#next !== undefined) return this.#next === 0n ? 'first' : Number(this.#next - 1n)
+    if (this.#start === 'earliest') return 'first'
+    const age = typeof this.#start === 'object' && 'time' in this.#start ? Date.now() - this.#start.time : this.#age
+    return age === undefined || age <= 0 ? 'next' : `${Math.ceil(age / SECOND_MS) + 1}s`
+  }
+
+  /** How long ago this reader began at the end of the stream. */
+  get #age(): Millis | undefined {
+    return this.#startedAt === undefined ? undefined : performance.now() - this.#startedAt
+  }
+
+  /** Returns an error if the stream does not have the records from which reading should go on. */
+  #receive(message: AsyncMessage, channel: Channel): TroupeError | undefined {
+    const { topic, partition } = this.#place
+    const offset = BigInt(message.headers?.['x-stream-offset'] ?? 0)
+    const done = (): void => {
+      if (channel.active) channel.basicAck({ deliveryTag: message.deliveryTag, multiple: true })
+    }
+    if (this.#next !== undefined && offset < this.#next) {
+      if (offset < this.#next - 1n) return beyondEnd(this.#place, this.#next)
+      done()
+      return undefined
+    }
+    const { key, payload, headers, sentAt } = this.#parts.envelopes.unpack(message)
+    if (this.#isTooOld(timeOf(message.messageId))) {
+      done()
+      return undefined
+    }
+    reportGap(this.#parts, { topic: topic.name, partition }, this.#next ?? 0n, offset)
+    this.#next = offset + 1n
+    this.#received++
+    this.#waiting.push({ record: { topic: topic.name, partition, offset, time: sentAt, key, payload, headers }, done })
+    this.#arrived()
+    return undefined
+  }
+
+  /**
+   * Whether a record is from before the time at which reading begins: RabbitMQ also delivers some of those. Records of
+   * other programs never count as too old, because their `timestamp` has whole seconds and may mean anything.
+   */
+  #isTooOld(time: WallMillis = Number.POSITIVE_INFINITY): boolean {
+    return (
+      this.#next === undefined && typeof this.#start === 'object' && 'time' in this.#start && time < this.#start.time
+    )
+  }
+}
+
+function beyondEnd({ topic, partition }: Partition, next: bigint): TroupeError {
+  return new TroupeError(
+    'INVALID_ARGUMENT',
+    `partition ${partition} of '${topic.name}' ends before offset ${next}n, at which the subscription would continue: the topic was deleted since, or the offset comes from another topic. Subscribe again from 'earliest'.`,
+  )
+}

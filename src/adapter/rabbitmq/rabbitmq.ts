@@ -1,0 +1,107 @@
+/** Provides `rabbitmq()`, the driver for RabbitMQ. */
+
+import { checkChoice, refuseUnknownOptions } from '../../base/argument.ts'
+import type { BrokerLack, Connection, Emulation, FacetDriver, Facets } from '../../contract/contract.ts'
+import { Backlog } from '../broker/backlog.ts'
+import { Calls, orAborted } from '../broker/calls.ts'
+import { BROKER_LACKS } from '../broker/lacks.ts'
+import { addressesOf, type RabbitmqLogin } from './address.ts'
+import { Envelopes } from './envelope.ts'
+import { Link } from './link.ts'
+import { Post } from './post.ts'
+import { Publisher } from './publisher.ts'
+import { RabbitmqQueues } from './queues.ts'
+import { StreamPublishers } from './stream-publishers.ts'
+import { Streams } from './streams.ts'
+import { RabbitmqTopics } from './topics.ts'
+import { Topology } from './topology.ts'
+
+const CONNECT_MS = 10_000
+const LATE = 'RabbitMQ does not answer: check its address'
+
+/** Options of the driver for RabbitMQ. */
+export interface RabbitmqOptions extends RabbitmqLogin {
+  /**
+   * How values are sent. `'json'`: as JSON, which other programs can read. The default, `'troupe'`, can also carry
+   * dates, maps, big integers and so on. Received JSON is read in both cases.
+   */
+  readonly codec?: 'troupe' | 'json'
+}
+
+/** The facets and features that RabbitMQ supports. */
+export interface RabbitmqDriver extends Connection, Pick<Facets, 'queues' | 'topics'> {
+  readonly lacks: readonly (
+    | BrokerLack
+    | 'queues.order'
+    | 'topics.offsets'
+    | 'topics.fence'
+    | 'topics.patterns'
+    | 'topics.compact'
+    | 'topics.count'
+  )[]
+}
+
+const OPTIONS: ReadonlySet<string> = new Set<keyof RabbitmqOptions>(['codec', 'username', 'password', 'tls'])
+const LACKS: RabbitmqDriver['lacks'] = [
+  ...BROKER_LACKS,
+  'queues.order',
+  'topics.offsets',
+  'topics.fence',
+  'topics.patterns',
+  'topics.compact',
+  'topics.count',
+]
+const DELAY: Emulation = {
+  name: 'queues.delay',
+  cost: 'Delayed messages and retries pass through up to 26 shared queues, each of which stores them again.',
+}
+
+/**
+ * A driver that keeps queues and topics in RabbitMQ (3.10 or later). It needs the package `rabbitmq-client`.
+ *
+ * @param addresses of the nodes of one cluster, such as `amqp://127.0.0.1:5672`
+ * @example
+ * const troupe = await open({ driver: rabbitmq('amqps://r1/shop', { username: 'app', password }) })
+ */
+export function rabbitmq(addresses: string | readonly string[], options: RabbitmqOptions = {}): RabbitmqDriver {
+  refuseUnknownOptions('rabbitmq', options, OPTIONS)
+  const { codec = 'troupe', ...login } = options
+  checkChoice('codec', codec, ['troupe', 'json'])
+  const urls = addressesOf(addresses)
+  // Publish over a connection of its own: RabbitMQ stops reading from connections that send while it lacks memory.
+  // Workers go on over theirs.
+  const [calls, envelopes] = [new Calls(), new Envelopes(codec)]
+  const [sending, working] = [new Link(urls, login, calls), new Link(urls, login, calls)]
+  const [topology, streams] = [new Topology(), new Streams()]
+  const parts = { link: sending, backlog: new Backlog('RabbitMQ'), calls }
+  const publisher = new Publisher(parts, () => topology.forget())
+  const streamPublishers = new StreamPublishers(parts)
+  const toQueues = new Post({ ...parts, publisher }, topology)
+  const toStreams = new Post({ ...parts, publisher: streamPublishers }, streams)
+  const queues = new RabbitmqQueues({ link: working, topology, post: toQueues, envelopes })
+  const topics = new RabbitmqTopics({ link: working, streams, post: toStreams, envelopes, calls })
+  return {
+    name: 'rabbitmq',
+    lacks: LACKS,
+    emulates: [DELAY],
+    borrowsValues: true,
+    queues,
+    topics,
+    async connect(call) {
+      const open = (signal: AbortSignal): Promise<unknown> => orAborted(sending.session(), signal)
+      await calls.run({ timeout: CONNECT_MS, ...call }, open, LATE)
+    },
+    async ping(call) {
+      const ask = async (): Promise<void> => (await sending.session()).ping()
+      await calls.wait(call, ask, LATE)
+    },
+    async settled() {
+      await Promise.all([publisher.settled(), streamPublishers.settled()])
+    },
+    async close() {
+      await Promise.all([queues.close(), topics.close()])
+      calls.close()
+      await Promise.all([sending.close(), working.close()])
+    },
+  } satisfies FacetDriver
+}

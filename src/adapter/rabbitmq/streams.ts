@@ -1,0 +1,114 @@
+/**
+ * Creates topics: each partition is a stream of RabbitMQ. The names and bindings of the streams are those of a super
+ * stream.
+ */
+
+import type { Channel } from 'rabbitmq-client'
+import { badArgument } from '../../base/argument.ts'
+import type { NamedTopic, TopicRules } from '../../contract/contract.ts'
+import { otherPartitions } from '../../contract/shared/in-use.ts'
+import type { Session } from './link.ts'
+import { Creations, inChannel, type Places } from './places.ts'
+import type { Address } from './publisher.ts'
+import { codeOf, textOf } from './refusal.ts'
+
+/** The longest name of a topic for which every stream has a name of at most 255 bytes. */
+const NAME_LIMIT_BYTES = 230
+
+/** RabbitMQ deletes whole segments of a stream. This is their size by default. */
+const SEGMENT_BYTES = 500_000_000
+const LEAST_SEGMENT_BYTES = 100_000
+
+export interface Partition {
+  readonly topic: NamedTopic
+  readonly partition: number
+}
+
+export function streamOf({ topic, partition }: Partition): string {
+  return `${topic.name}-${partition}`
+}
+
+export class Streams implements Places<Partition> {
+  readonly #creations = new Creations()
+
+  addressOf(partition: Partition): Address {
+    return { exchange: '', routingKey: streamOf(partition) }
+  }
+
+  isReady({ topic }: Partition): boolean {
+    return this.#creations.has(keyOf(topic))
+  }
+
+  create(session: Session, { topic }: Partition): Promise<void> {
+    return this.#creations.once(keyOf(topic), () => createTopic(session, topic))
+  }
+
+  forget(): void {
+    this.#creations.forget()
+  }
+}
+
+/**
+ * Returns a key under which this process remembers the topic. With another number of partitions it is another topic,
+ * which is then refused.
+ */
+function keyOf({ name, rules }: NamedTopic): string {
+  return `${name}/${rules.partitions}`
+}
+
+async function createTopic(session: Session, topic: NamedTopic): Promise<void> {
+  const { name, rules } = topic
+  if (Buffer.byteLength(name) > NAME_LIMIT_BYTES) {
+    throw badArgument('the name of a topic', `at most ${NAME_LIMIT_BYTES} bytes long with RabbitMQ`, name)
+  }
+  await inChannel(session, `topic '${name}'`, (channel) => createExchange(channel, topic))
+  for (let partition = 0; partition < rules.partitions; partition++) {
+    await inChannel(session, `topic '${name}'`, (channel) => createStream(channel, { topic, partition }))
+  }
+}
+
+/**
+ * Of the arguments of an exchange, RabbitMQ compares only its alternate exchange with those of the first declaration.
+ * So this alternate exchange, which is never used, makes all programs agree on the number of partitions.
+ */
+async function createExchange(channel: Channel, { name, rules }: NamedTopic): Promise<void> {
+  const marked = { 'x-super-stream': true, 'alternate-exchange': `${name}.${rules.partitions}-partitions` }
+  try {
+    await channel.exchangeDeclare({ exchange: name, type: 'direct', durable: true, arguments: marked })
+  } catch (error) {
+    const [, present] = /current is '[^']*\.(\d+)-partitions'/.exec(textOf(error)) ?? []
+    throw present === undefined ? error : otherPartitions(name, Number(present))
+  }
+}
+
+async function createStream(channel: Channel, place: Partition): Promise<void> {
+  const { topic, partition } = place
+  const queue = streamOf(place)
+  try {
+    await channel.queueDeclare({ queue, durable: true, arguments: argumentsOf(topic.rules) })
+  } catch (error) {
+    // Accept a stream that exists with the retention of an earlier definition. Only a policy can change it.
+    if (
+      codeOf(error) === 'PRECONDITION_FAILED' &&
+      /'x-(max-age|max-length-bytes|stream-max-segment-size-bytes)'/.test(textOf(error))
+    )
+      return
+    throw error
+  }
+  const order = { 'x-stream-partition-order': partition }
+  await channel.queueBind({ queue, exchange: topic.name, routingKey: `${partition}`, arguments: order })
+}
+
+function argumentsOf({ keepMs, keepBytes }: TopicRules): Readonly<Record<string, string | number>> {
+  return {
+    'x-queue-type': 'stream',
+    ...(Number.isFinite(keepMs) && { 'x-max-age': `${Math.ceil(keepMs / 1000)}s` }),
+    ...(Number.isFinite(keepBytes) && {
+      'x-max-length-bytes': Math.ceil(keepBytes),
+      'x-stream-max-segment-size-bytes': Math.min(
+        SEGMENT_BYTES,
+        Math.max(LEAST_SEGMENT_BYTES, Math.ceil(keepBytes / 2)),
+      ),
+    }),
+  }
+}

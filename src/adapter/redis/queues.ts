@@ -1,0 +1,156 @@
+/** Provides the facet of queues in Redis. */
+
+import { createHash } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { encodeHeaders } from '../../base/binary/headers.ts'
+import { RecentNames } from '../../base/collection/recent-names.ts'
+import { TroupeError } from '../../base/error.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
+import type {
+  CallOptions,
+  ConsumeOptions,
+  Delivery,
+  NamedQueue,
+  OutgoingMessage,
+  Queues,
+  Receipt,
+  Sent,
+} from '../../contract/contract.ts'
+import { KnownRules } from '../../contract/shared/known-rules.ts'
+import { Consumers } from '../broker/consumers.ts'
+import { warnOfChanges } from '../broker/rules-warning.ts'
+import type { Bells } from './bells.ts'
+import { Consumption } from './consumption.ts'
+import type { Argument, RedisLink, Reply } from './link.ts'
+import type { Names } from './names.ts'
+import { packBody } from './packed-body.ts'
+import { type Programs, rulesText } from './programs.ts'
+import { numberOf, textOf } from './reply.ts'
+
+/** How often a sender looks whether a full queue has room. */
+const ROOM_MS: Millis = 100
+
+export interface QueuesPorts {
+  readonly link: RedisLink
+  readonly names: Names
+  readonly programs: Programs
+  readonly bells: Bells
+  readonly receipt: () => Receipt
+}
+
+export class RedisQueues implements Queues {
+  readonly #link: RedisLink
+  readonly #names: Names
+  readonly #programs: Programs
+  readonly #receipt: () => Receipt
+  readonly #consumers = new Consumers()
+  readonly #bells: Bells
+  /** The queues that this program has added to the list of all queues. */
+  readonly #listed = new RecentNames<true>()
+  readonly #known = new KnownRules()
+
+  constructor({ link, names, programs, bells, receipt }: QueuesPorts) {
+    this.#link = link
+    this.#names = names
+    this.#programs = programs
+    this.#bells = bells
+    this.#receipt = receipt
+  }
+
+  async send(queue: NamedQueue, message: OutgoingMessage, options: CallOptions): Promise<Sent> {
+    const given = argumentsOf(message)
+    const { timeout = DEFAULT_TIMEOUT_MS } = options
+    const end = performance.now() + timeout
+    const isKnown = !this.#isNew(queue) && this.#listed.get(queue.name) !== undefined
+    const reply = isKnown ? await this.#programs.send(queue, given, options) : []
+    if (textOf(reply[0]) !== '' && numberOf(reply[2]) !== 1) return this.#sentOf(reply)
+    const left = { ...options, timeout: Math.max(0, end - performance.now()) }
+    return this.#link.run(left, async (signal) => {
+      if (!isKnown) await this.#learn(queue, signal)
+      return this.#sendSlowly(queue, given, reply, signal)
+    })
+  }
+
+  consume(queue: NamedQueue, options: ConsumeOptions): AsyncIterable<Delivery> {
+    return this.#consumers.consume(options, async (feed) => {
+      if (this.#isNew(queue)) await this.#learn(queue, feed.signal)
+      await new Consumption(this.#programs, queue, options.consumer).run(feed, this.#bells)
+    })
+  }
+
+  close(): Promise<void> {
+    return this.#consumers.close()
+  }
+
+  /**
+   * Sends the first message of a queue, or waits until a full queue has room.
+   *
+   * @param first the reply of Redis to the first attempt; empty if there was none
+   */
+  async #sendSlowly(
+    queue: NamedQueue,
+    given: readonly Argument[],
+    first: readonly Reply[],
+    signal: AbortSignal,
+  ): Promise<Sent> {
+    const call = { signal, timeout: Number.POSITIVE_INFINITY }
+    for (let reply = first; ; reply = await this.#programs.send(queue, given, call)) {
+      if (textOf(reply[0]) !== '') {
+        if (numberOf(reply[2]) === 1 || this.#listed.get(queue.name) === undefined) await this.#list(queue.name, signal)
+        return this.#sentOf(reply)
+      }
+      if (reply.length === 0) continue
+      if (queue.rules?.overflow !== 'block') {
+        throw new TroupeError('FULL', `queue '${queue.name}' is full: send more slowly, or add workers`)
+      }
+      await sleep(ROOM_MS, undefined, { signal }).catch(() => undefined)
+      signal.throwIfAborted()
+    }
+  }
+
+  #sentOf([id, isDuplicate]: readonly Reply[]): Sent {
+    return { id: textOf(id), isDuplicate: numberOf(isDuplicate) === 1, receipt: this.#receipt() }
+  }
+
+  #isNew({ name, rules }: NamedQueue): boolean {
+    return rules !== undefined && this.#known.isNew(name, rules)
+  }
+
+  /** Warns if this program is about to replace the rules that another definition has set. */
+  async #learn({ name, rules }: NamedQueue, signal: AbortSignal): Promise<void> {
+    const key = `${this.#names.queue(name)}:meta`
+    const { reply } = await this.#link.execute((client) => client.hget(key, 'rules'), signal, true)
+    const before = reply === null ? undefined : JSON.parse(textOf(reply))
+    if (rules !== undefined) warnOfChanges(`queue '${name}'`, before, JSON.parse(rulesText(rules)))
+  }
+
+  async #list(queue: string, signal: AbortSignal): Promise<void> {
+    await this.#link.execute((client) => client.sadd(this.#names.queues, queue), signal, true)
+    this.#listed.set(queue, true)
+  }
+}
+
+/** Returns the arguments of the program `send` for a message. */
+function argumentsOf({ key, headers, payload, delay, ttl, priority, deduplication }: OutgoingMessage): Argument[] {
+  const isPlain = delay === 0 && ttl === Number.POSITIVE_INFINITY && priority === 0 && deduplication === undefined
+  if (isPlain && key === '') return [packBody(encodeHeaders(headers), payload)]
+  const content = [laneOf(key), key, encodeHeaders(headers), payload]
+  if (isPlain) return content
+  return [
+    ...content,
+    Math.max(0, Math.ceil(typeof delay === 'number' ? delay : delay.at - Date.now())),
+    ttl === Number.POSITIVE_INFINITY ? '' : Math.ceil(ttl),
+    priority,
+    deduplication?.id ?? '',
+    deduplication?.mode ?? '',
+    deduplication?.window ?? 0,
+  ]
+}
+
+/**
+ * Returns the name of the lane in which the messages of a key wait. The name has a fixed length, so that no lane begins
+ * with another one.
+ */
+function laneOf(key: string): string {
+  return key === '' ? '' : `k${createHash('sha1').update(key).digest('hex')}`
+}

@@ -1,0 +1,115 @@
+/** Provides `redis()`, the driver for Redis. */
+
+import { badArgument, refuseUnknownOptions } from '../../base/argument.ts'
+import type { Connection, FacetDriver, Facets, Receipt } from '../../contract/contract.ts'
+import { listAddresses, urlOf } from '../shared/addresses.ts'
+import { WatchStarts } from '../shared/watch-starts.ts'
+import { Bells } from './bells.ts'
+import { RedisLink, type RedisLogin } from './link.ts'
+import { MAP_PROGRAMS } from './map-script.ts'
+import { RedisMaps } from './maps.ts'
+import { Names } from './names.ts'
+import { Programs, QUEUE_PROGRAMS } from './programs.ts'
+import { RedisQueueAdmin } from './queue-admin.ts'
+import { RedisQueues } from './queues.ts'
+import { Settings } from './settings.ts'
+import { RedisTopicAdmin } from './topic-admin.ts'
+import { TOPIC_PROGRAMS } from './topic-script.ts'
+import { RedisTopics } from './topics.ts'
+import { Turns } from './turns.ts'
+import { RedisWatches } from './watches.ts'
+
+/** Options of the driver for Redis. */
+export interface RedisOptions extends RedisLogin {
+  /** The beginning of all keys that the driver uses. Default `'troupe:'`. */
+  readonly prefix?: string
+  /** Whether the addresses belong to a Redis cluster. Default: true if there are several addresses. */
+  readonly cluster?: boolean
+}
+
+/** The facets that Redis supports, and the features that it lacks. */
+export interface RedisDriver
+  extends Connection,
+    Pick<Facets, 'maps' | 'watches' | 'queues' | 'queueAdmin' | 'messages' | 'topics' | 'topicAdmin'> {
+  readonly lacks: readonly (
+    | 'maps.fence'
+    | 'queues.fence'
+    | 'queues.perKey'
+    | 'queues.large'
+    | 'queues.effects'
+    | 'topics.fence'
+    | 'topics.patterns'
+    | 'topics.compact'
+  )[]
+}
+
+const LACKS: RedisDriver['lacks'] = [
+  'maps.fence',
+  'queues.fence',
+  'queues.perKey',
+  'queues.large',
+  'queues.effects',
+  'topics.fence',
+  'topics.patterns',
+  'topics.compact',
+]
+
+const OPTIONS: ReadonlySet<string> = new Set(['username', 'password', 'tls', 'prefix', 'cluster'])
+
+/**
+ * A driver that keeps maps and queues in Redis, as a best effort: a failover can lose what Redis has acknowledged.
+ *
+ * @param addresses such as `redis://127.0.0.1:6379`; for a cluster some of its nodes
+ * @example
+ * const troupe = await open({ driver: redis('redis://127.0.0.1:6379') })
+ */
+export function redis(addresses: string | readonly string[], options: RedisOptions = {}): RedisDriver {
+  refuseUnknownOptions('redis', options, OPTIONS)
+  const { prefix = 'troupe:', cluster, ...login } = options
+  if (typeof prefix !== 'string' || !/^[!-z|~]{0,255}$/.test(prefix)) {
+    throw badArgument('prefix', "printable ASCII without spaces and braces, such as 'shop:'", prefix)
+  }
+  const urls = urlsOf(addresses)
+  const programs = [...Object.values(QUEUE_PROGRAMS), ...Object.values(MAP_PROGRAMS), ...Object.values(TOPIC_PROGRAMS)]
+  const link = new RedisLink({ ...login, addresses: urls, isCluster: cluster ?? urls.length > 1, programs })
+  const names = new Names(prefix)
+  const settings = new Settings(link)
+  const turns = new Turns(link)
+  const starts = new WatchStarts()
+  const runner = new Programs(link, names, turns)
+  const bells = new Bells(link)
+  const receipt = (): Receipt => settings.receipt
+  const queues = new RedisQueues({ link, names, programs: runner, bells, receipt })
+  const topics = new RedisTopics({ link, names, turns, bells, receipt })
+  const admin = new RedisQueueAdmin(link, names, runner)
+  return {
+    name: 'redis',
+    lacks: LACKS,
+    borrowsValues: true,
+    maps: new RedisMaps(link, names, { turns, starts, receipt }),
+    watches: new RedisWatches(link, names, bells, starts),
+    queues,
+    queueAdmin: admin,
+    messages: admin,
+    topics,
+    topicAdmin: new RedisTopicAdmin(link, names, topics),
+    connect: (call) => settings.check(call),
+    ping: (call) => settings.ping(call),
+    async close() {
+      await Promise.all([queues.close(), topics.close()])
+      bells.close()
+      link.close()
+    },
+  } satisfies FacetDriver
+}
+
+function urlsOf(given: string | readonly string[]): readonly URL[] {
+  return listAddresses('addresses', "an array of at least one address, such as 'redis://127.0.0.1:6379'", given).map(
+    (address) => {
+      const url = urlOf(address)
+      if (url !== undefined && /^rediss?:$/.test(url.protocol) && /^\/?\d*$/.test(url.pathname)) return url
+      // Do not show the address, because it may contain a password.
+      throw badArgument('an address of Redis', "a URL such as 'redis://127.0.0.1:6379'", typeof address)
+    },
+  )
+}

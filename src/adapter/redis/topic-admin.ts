@@ -1,0 +1,118 @@
+/** Lists, describes and deletes topics in Redis, with their consumer groups. */
+
+import type {
+  CallOptions,
+  GroupOffsets,
+  NamedTopic,
+  PartitionStatus,
+  Position,
+  ReadRecord,
+  RecordRange,
+  TopicAdmin,
+  TopicRules,
+} from '../../contract/contract.ts'
+import { checkNoMembers, deleteGroup, describeGroup, type KnownGroup, resetGroup } from '../broker/group-admin.ts'
+import { GroupRecord } from '../broker/group-record.ts'
+import type { GroupState, Start } from '../broker/group-state.ts'
+import type { RedisLink } from './link.ts'
+import type { Names } from './names.ts'
+import { listOf, numberOf, textOf } from './reply.ts'
+import type { RedisTopics } from './topics.ts'
+
+const NO_LIMIT = Number.POSITIVE_INFINITY
+const LIMITS = { keepMs: NO_LIMIT, keepBytes: NO_LIMIT, keepCount: NO_LIMIT }
+
+export class RedisTopicAdmin implements TopicAdmin {
+  readonly #link: RedisLink
+  readonly #names: Names
+  readonly #topics: RedisTopics
+
+  constructor(link: RedisLink, names: Names, topics: RedisTopics) {
+    this.#link = link
+    this.#names = names
+    this.#topics = topics
+  }
+
+  topics(options: CallOptions): Promise<readonly NamedTopic[]> {
+    return this.#link.run(options, async (signal) => {
+      const { reply } = await this.#link.execute((client) => client.smembers(this.#names.topics), signal, true)
+      const names = listOf(reply).map(textOf).sort()
+      const rulesOf = async (name: string): Promise<readonly NamedTopic[]> => {
+        const meta = `${this.#names.topic(name)}:meta`
+        const text = textOf((await this.#link.execute((client) => client.hget(meta, 'rules'), signal, true)).reply)
+        return text === '' ? [] : [{ name, rules: { ...LIMITS, ...(JSON.parse(text) as TopicRules) } }]
+      }
+      return (await Promise.all(names.map(rulesOf))).flat()
+    })
+  }
+
+  partitions({ name, rules }: NamedTopic, options: CallOptions): Promise<readonly PartitionStatus[]> {
+    return this.#link.run(options, (signal) =>
+      Promise.all(
+        Array.from({ length: rules.partitions }, async (_, partition) => {
+          const reply = listOf(await this.#topics.run('describe', name, [partition, 0], signal))
+          const [first = 0, end = 0, records = 0, bytes = 0, newest] = reply.map(numberOf)
+          return {
+            partition,
+            first: BigInt(first),
+            end: BigInt(end),
+            records,
+            bytes,
+            newest: records === 0 ? undefined : newest,
+          }
+        }),
+      ),
+    )
+  }
+
+  read(topic: string, { partition, from, limit }: RecordRange, options: CallOptions): Promise<readonly ReadRecord[]> {
+    return this.#link.run(options, async (signal) => {
+      const page = await this.#topics.page(topic, [partition, Number(from), limit], signal)
+      return page.records
+    })
+  }
+
+  groups(topic: string, options: CallOptions): Promise<readonly GroupOffsets[]> {
+    return this.#link.run(options, async (signal) => {
+      const progressOf = async (partition: number, next: Start) => {
+        const reply = listOf(await this.#topics.run('describe', topic, [partition, Number(next)], signal))
+        const end = BigInt(numberOf(reply[1]))
+        // A group is at the end if all later records are gone.
+        const isDone = reply[5] === null
+        return { committed: isDone ? end : BigInt(Number(next)), end, lagMs: numberOf(reply[5]) }
+      }
+      const states = await this.#groupsOf(topic, signal)
+      return Promise.all(states.map((state) => describeGroup(state, Date.now(), progressOf)))
+    })
+  }
+
+  reset(topic: NamedTopic, group: string, to: Position, options: CallOptions): Promise<void> {
+    return this.#link.run(options, async (signal) =>
+      resetGroup(this.#group(topic.name, group), await this.#topics.starts(topic, to, signal), signal),
+    )
+  }
+
+  deleteGroup(topic: string, group: string, options: CallOptions & { readonly force: boolean }): Promise<boolean> {
+    return this.#link.run(options, (signal) => deleteGroup(this.#group(topic, group), options.force, signal))
+  }
+
+  delete(topic: string, options: CallOptions): Promise<void> {
+    return this.#link.run(options, async (signal) => {
+      checkNoMembers(topic, await this.#groupsOf(topic, signal), Date.now())
+      await this.#topics.run('delete', topic, [], signal)
+      await this.#link.execute((client) => client.srem(this.#names.topics, topic), signal, true)
+      this.#topics.forget(topic)
+    })
+  }
+
+  #group(topic: string, group: string): KnownGroup {
+    return { topic, group, record: new GroupRecord(this.#topics.groupOf(topic, group)), now: Date.now() }
+  }
+
+  async #groupsOf(topic: string, signal: AbortSignal): Promise<readonly GroupState[]> {
+    const groups = `${this.#names.topic(topic)}:groups`
+    const { reply } = await this.#link.execute((client) => client.hvals(groups), signal, true)
+    const states = listOf(reply).map((text): GroupState => JSON.parse(textOf(text)))
+    return states.sort((a, b) => (a.name < b.name ? -1 : 1))
+  }
+}

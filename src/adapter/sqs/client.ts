@@ -1,0 +1,213 @@
+/** Sends requests to SQS. After a temporary failure it repeats requests that do no harm when executed twice. */
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { SQS } from '@aws-sdk/client-sqs'
+import { isTroupeError, type TroupeError } from '../../base/error.ts'
+import type { Millis } from '../../base/time.ts'
+import type { CallOptions } from '../../contract/contract.ts'
+import { missingClient } from '../../contract/shared/refused.ts'
+import { Calls } from '../broker/calls.ts'
+import { type Refusal, refusalOf } from './refusal.ts'
+
+/** An access key of AWS. */
+export interface SqsCredentials {
+  /** The public part of the key. */
+  readonly accessKeyId: string
+  /** The secret part of the key. */
+  readonly secretAccessKey: string
+  /** The session's token, which only temporary keys have. */
+  readonly sessionToken?: string
+  /** When a temporary key ends. A function that returned it is then called again. */
+  readonly expiration?: Date
+}
+
+/** Options that name the address of SQS, and the login. */
+export interface SqsAccess {
+  /** The region of AWS, such as `eu-central-1`. Default: the AWS SDK looks for it, for example in `AWS_REGION`. */
+  readonly region?: string
+  /** The address of an emulator or a proxy. Default: the address of SQS in the region. */
+  readonly endpoint?: string
+  /**
+   * The keys of the login. Default: the AWS SDK looks for them, for example in the environment and in the role of the
+   * machine.
+   */
+  readonly credentials?: SqsCredentials | (() => Promise<SqsCredentials>)
+}
+
+/**
+ * A request, such as `(sqs, options) => sqs.listQueues({}, options)`.
+ *
+ * @param quick a client for requests without options. It is faster, because the SDK then reuses its middleware. It ends
+ * a request when the connection was silent for `ANSWER_MS`.
+ */
+export type Request<Answer> = (sqs: SQS, options: { readonly abortSignal: AbortSignal }, quick: SQS) => Promise<Answer>
+
+type Clients = readonly [usual: SQS, quick: SQS]
+
+/** How long SQS may take for an answer, beyond the time for which it waits for messages. */
+const ANSWER_MS: Millis = 5000
+const CONNECT_MS: Millis = 3000
+/** The most connections to SQS: each waiting request for messages needs one. */
+const MOST_CONNECTIONS = 1000
+const FIRST_PAUSE_MS: Millis = 50
+const LONGEST_PAUSE_MS: Millis = 2000
+/** The least time between two requests for new credentials. */
+const RENEW_MS: Millis = 1000
+const LATE = 'SQS did not answer within the `timeout` of the call: check SQS, or allow more time'
+
+/** The error of a single attempt to send a request. */
+export class FailedAttempt extends Error {
+  readonly refusal: Refusal
+
+  constructor(refusal: Refusal) {
+    super(refusal.error.message)
+    this.refusal = refusal
+  }
+}
+
+export class SqsClient {
+  readonly #access: SqsAccess
+  readonly #calls = new Calls()
+  #loading: Promise<Clients> | undefined
+  #renewedAt: Millis = Number.NEGATIVE_INFINITY
+
+  constructor(access: SqsAccess) {
+    this.#access = access
+  }
+
+  /** Runs a call. Its signal aborts when that of the caller does, when the timeout passes, and when the driver closes. */
+  run<Result>(options: CallOptions, call: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
+    return this.#calls.run(options, call, LATE)
+  }
+
+  /** Like `run`, for a call that needs no signal; see `Calls.watch`. */
+  watch(options: CallOptions, end: (reason: unknown) => void): () => void {
+    return this.#calls.watch(options, end, LATE)
+  }
+
+  /**
+   * Checks the connection: rejects if SQS is out of reach or refuses the login. The user need not be allowed to list
+   * queues.
+   */
+  async check(options: CallOptions): Promise<void> {
+    const list: Request<unknown> = (sqs, end) => sqs.listQueues({ MaxResults: 1 }, end)
+    try {
+      await this.run({ timeout: ANSWER_MS, ...options }, (signal) => this.send(list, signal))
+    } catch (error) {
+      if (!isTroupeError(error, 'FORBIDDEN')) throw error
+    }
+  }
+
+  /** Sends a request until it is answered. The request must do no harm if SQS executes it twice. */
+  async send<Answer>(request: Request<Answer>, signal: AbortSignal): Promise<Answer> {
+    let last: TroupeError | undefined
+    for (const between = pauses(); ; ) {
+      if (signal.aborted) throw reasonOf(signal, last)
+      try {
+        return await this.attempt(request, signal)
+      } catch (error) {
+        if (!(error instanceof FailedAttempt)) throw signal.aborted ? reasonOf(signal, last) : error
+        if (!error.refusal.isPassing) throw error.refusal.error
+        last = error.refusal.error
+      }
+      await sleep(between.next().value, undefined, { signal }).catch(() => undefined)
+    }
+  }
+
+  /**
+   * Sends a request once.
+   *
+   * @param waitMs how long SQS may wait before it answers
+   * @throws FailedAttempt if SQS has refused the request or does not answer
+   */
+  async attempt<Answer>(
+    request: Request<Answer>,
+    signal: AbortSignal | undefined,
+    waitMs: Millis = 0,
+  ): Promise<Answer> {
+    const [sqs, quick] = await this.#load()
+    const timeout = waitMs + ANSWER_MS
+    const limit = signal === undefined ? { timeout } : { timeout, signal }
+    const end = new AbortController()
+    const send = (): Promise<Answer> => request(sqs, { abortSignal: end.signal }, quick)
+    try {
+      return await this.#calls.wait(limit, send, 'no answer came', (reason) => end.abort(reason))
+    } catch (error) {
+      if (signal?.aborted === true || isTroupeError(error, 'CLOSED')) throw error
+      const refusal = refusalOf(factsOf(error))
+      if (refusal.error.code === 'UNAUTHENTICATED') this.#renewLogin(sqs)
+      throw new FailedAttempt(refusal)
+    }
+  }
+
+  close(): void {
+    this.#calls.close()
+    this.#loading?.then(
+      (clients) => {
+        for (const client of clients) client.destroy()
+      },
+      () => undefined,
+    )
+  }
+
+  /** Asks for new credentials. The SDK keeps those without an `expiration` for ever. */
+  #renewLogin({ config }: SQS): void {
+    const now = performance.now()
+    if (now < this.#renewedAt + RENEW_MS) return
+    this.#renewedAt = now
+    // Ignore a failure, because the next refusal asks again.
+    config.credentials({ forceRefresh: true }).catch(() => undefined)
+  }
+
+  #load(): Promise<Clients> {
+    this.#loading ??= connect(this.#access)
+    return this.#loading
+  }
+}
+
+/** Yields the pauses between attempts, without end. */
+export function* pauses(): Generator<Millis, never> {
+  for (let pause = FIRST_PAUSE_MS; ; pause = Math.min(pause * 2, LONGEST_PAUSE_MS)) yield pause
+}
+
+/** Returns the last failure instead of a timeout, because it says more. */
+export function reasonOf(signal: Pick<AbortSignal, 'reason'>, last: TroupeError | undefined): unknown {
+  return isTroupeError(signal.reason, 'TIMEOUT') && last !== undefined ? last : signal.reason
+}
+
+async function connect({ region, endpoint, credentials }: SqsAccess): Promise<Clients> {
+  const { SQS: Client } = await load()
+  const agent = { keepAlive: true, maxSockets: MOST_CONNECTIONS }
+  const settings = {
+    ...(region && { region }),
+    ...(credentials && { credentials }),
+    // Use only the given `endpoint`, if there is one: the addresses of queues name a host too, to which no request may
+    // go then.
+    ...(endpoint && { endpoint, useQueueUrlAsEndpoint: false }),
+    // Let the driver repeat requests itself, because it knows which ones may be repeated.
+    maxAttempts: 1,
+    requestHandler: { connectionTimeout: CONNECT_MS, httpAgent: agent, httpsAgent: agent },
+  }
+  const usual = new Client(settings)
+  const requestHandler = { ...settings.requestHandler, socketTimeout: ANSWER_MS }
+  return [
+    usual,
+    new Client({ ...settings, credentials: usual.config.credentials, cacheMiddleware: true, requestHandler }),
+  ]
+}
+
+async function load(): Promise<Pick<typeof import('@aws-sdk/client-sqs'), 'SQS'>> {
+  try {
+    return await import('@aws-sdk/client-sqs')
+  } catch (cause) {
+    throw missingClient('SQS', '@aws-sdk/client-sqs@3', cause)
+  }
+}
+
+function factsOf(error: unknown): Parameters<typeof refusalOf>[0] {
+  const { name, message, code, $metadata } = error as Error & {
+    readonly code?: string
+    readonly $metadata?: { readonly httpStatusCode?: number }
+  }
+  return { name, message, status: $metadata?.httpStatusCode, network: code }
+}

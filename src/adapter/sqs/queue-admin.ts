@@ -1,0 +1,125 @@
+/** Provides the administration of queues in SQS, which counts messages only approximately. */
+
+import type { QueueAttributeName } from '@aws-sdk/client-sqs'
+import { TroupeError } from '../../base/error.ts'
+import type { CallOptions, NamedQueue, QueueAdmin, QueueStats } from '../../contract/contract.ts'
+import { checkUnused } from '../../contract/shared/in-use.ts'
+import type { Members } from '../broker/members.ts'
+import type { SqsClient } from './client.ts'
+import type { QueueBook } from './queue-book.ts'
+import { deadName, sqsName, troupeName } from './queue-name.ts'
+
+const PAGE = 1000
+const COUNTS = {
+  waiting: 'ApproximateNumberOfMessages',
+  delayed: 'ApproximateNumberOfMessagesDelayed',
+  leased: 'ApproximateNumberOfMessagesNotVisible',
+} as const satisfies Record<string, QueueAttributeName>
+type Counts = Record<keyof typeof COUNTS, number>
+
+/** The addresses of a queue and of its dead letters, as far as they exist. */
+interface Place {
+  readonly live: string | undefined
+  readonly dead: string | undefined
+}
+
+export class SqsQueueAdmin implements QueueAdmin {
+  readonly #client: SqsClient
+  readonly #book: QueueBook
+  /** The consumers of this program. The engine does not name those of others. */
+  readonly #members: Members
+
+  constructor(client: SqsClient, book: QueueBook, members: Members) {
+    this.#client = client
+    this.#book = book
+    this.#members = members
+  }
+
+  queues(options: CallOptions): Promise<readonly NamedQueue[]> {
+    return this.#client.run(options, async (signal) => {
+      const names = new Set<string>()
+      for (let token: string | undefined, isFirst = true; isFirst || token !== undefined; isFirst = false) {
+        const request = { MaxResults: PAGE, ...(token !== undefined && { NextToken: token }) }
+        const { QueueUrls = [], NextToken } = await this.#client.send(
+          (sqs, end) => sqs.listQueues(request, end),
+          signal,
+        )
+        for (const url of QueueUrls) names.add(troupeName(url.slice(url.lastIndexOf('/') + 1)))
+        token = NextToken
+      }
+      return [...names].sort().map((name) => ({ name }))
+    })
+  }
+
+  stats(queue: string, options: CallOptions): Promise<QueueStats> {
+    return this.#client.run(options, async (signal) => {
+      const place = await this.#placeOf(queue, signal)
+      const [live, dead] = await Promise.all([this.#count(place.live, signal), this.#count(place.dead, signal)])
+      return { ...live, dead: sum(dead), isPaused: false, oldestWaitingMs: 0, consumers: this.#members.of(queue) }
+    })
+  }
+
+  /** Refuses to pause a queue. The driver lacks `queues.pause`, so that nobody calls this method. */
+  async pause(): Promise<void> {
+    throw new TroupeError('UNSUPPORTED', 'SQS cannot pause a queue: end its workers')
+  }
+
+  purge(queue: string, what: 'waiting' | 'dead' | 'all', options: CallOptions): Promise<number> {
+    return this.#client.run(options, async (signal) => {
+      const { live, dead } = await this.#placeOf(queue, signal)
+      const urls = [what === 'dead' ? undefined : live, what === 'waiting' ? undefined : dead]
+      const purged = urls.map((url) =>
+        this.#countThen(url, signal, (QueueUrl) =>
+          this.#client.send((sqs, end) => sqs.purgeQueue({ QueueUrl }, end), signal),
+        ),
+      )
+      return (await Promise.all(purged)).reduce((all, count) => all + count, 0)
+    })
+  }
+
+  delete(queue: string, options: CallOptions): Promise<number> {
+    return this.#client.run(options, async (signal) => {
+      checkUnused(`queue '${queue}'`, { consumers: this.#members.of(queue).length })
+      const { live, dead } = await this.#placeOf(queue, signal)
+      let deleted = 0
+      for (const url of [live, dead]) {
+        deleted += await this.#countThen(url, signal, (QueueUrl) =>
+          this.#client.send((sqs, end) => sqs.deleteQueue({ QueueUrl }, end), signal),
+        )
+      }
+      this.#book.forget(queue)
+      return deleted
+    })
+  }
+
+  /** Counts the messages of a queue, acts on it, and resolves with their number. */
+  async #countThen(
+    url: string | undefined,
+    signal: AbortSignal,
+    act: (url: string) => Promise<unknown>,
+  ): Promise<number> {
+    if (url === undefined) return 0
+    const counts = await this.#count(url, signal)
+    await act(url)
+    return sum(counts)
+  }
+
+  async #count(url: string | undefined, signal: AbortSignal): Promise<Counts> {
+    const found = url === undefined ? {} : await this.#book.attributesOf(url, Object.values(COUNTS), signal)
+    const [waiting, delayed, leased] = Object.values(COUNTS).map((name) => Number(found[name] ?? 0))
+    return { waiting: waiting ?? 0, delayed: delayed ?? 0, leased: leased ?? 0 }
+  }
+
+  async #placeOf(queue: string, signal: AbortSignal): Promise<Place> {
+    for (const isFifo of [true, false]) {
+      const name = sqsName(queue, isFifo)
+      const live = await this.#book.urlOf(name, signal)
+      if (live !== undefined) return { live, dead: await this.#book.urlOf(deadName(name), signal) }
+    }
+    return { live: undefined, dead: undefined }
+  }
+}
+
+function sum({ waiting, delayed, leased }: Counts): number {
+  return waiting + delayed + leased
+}

@@ -1,0 +1,75 @@
+/** Provides `sqs()`, the driver for Amazon SQS. */
+
+import { badArgument, checkFlag, refuseUnknownOptions } from '../../base/argument.ts'
+import type { Millis } from '../../base/time.ts'
+import type { BrokerLack, Connection, FacetDriver, Facets } from '../../contract/contract.ts'
+import { BROKER_LACKS } from '../broker/lacks.ts'
+import { JsonValues } from '../shared/json-value.ts'
+import { type SqsAccess, SqsClient } from './client.ts'
+import { SqsQueueAdmin } from './queue-admin.ts'
+import { QueueBook } from './queue-book.ts'
+import { SqsQueues } from './queues.ts'
+
+/** Options of the driver for SQS. */
+export interface SqsOptions extends SqsAccess {
+  /**
+   * Whether the driver creates missing queues, and keeps `maxAttempts` of existing ones up to date. Default true. With
+   * false, each queue must exist and have a queue for its dead letters.
+   */
+  readonly create?: boolean
+  /**
+   * The form of sent values. `'json'`: plain JSON, which other programs can read. Values that JSON would change are
+   * refused.
+   */
+  readonly codec?: 'json'
+  /**
+   * How long a request waits for messages, in milliseconds: whole seconds up to 20,000. Default 5000. A longer wait costs
+   * fewer requests; `close` can take as long.
+   */
+  readonly wait?: Millis
+}
+
+/** The facets that SQS supports, and the features that it lacks. */
+export interface SqsDriver extends Connection, Pick<Facets, 'queues' | 'queueAdmin'> {
+  readonly lacks: readonly (BrokerLack | 'queues.attempts' | 'queues.pause' | 'queues.revoke')[]
+}
+
+const LACKS: SqsDriver['lacks'] = [...BROKER_LACKS, 'queues.attempts', 'queues.pause', 'queues.revoke']
+const OPTIONS: ReadonlySet<string> = new Set(['region', 'endpoint', 'credentials', 'create', 'codec', 'wait'])
+const WAIT_MS: Millis = 5000
+const LONGEST_WAIT_MS: Millis = 20_000
+
+/**
+ * A driver that keeps queues in Amazon SQS.
+ *
+ * @example
+ * const troupe = await open({ driver: sqs({ region: 'eu-central-1' }) })
+ */
+export function sqs(options: SqsOptions = {}): SqsDriver {
+  refuseUnknownOptions('sqs', options, OPTIONS)
+  const { create = true, codec, wait = WAIT_MS, endpoint } = options
+  checkFlag('create', create)
+  if (codec !== undefined && codec !== 'json') throw badArgument('codec', "'json', or left out", codec)
+  if (!(Number.isInteger(wait / 1000) && wait >= 0 && wait <= LONGEST_WAIT_MS)) {
+    throw badArgument('wait', `whole seconds in milliseconds, from 0 to ${LONGEST_WAIT_MS}`, wait)
+  }
+  if (endpoint !== undefined && !/^https?:/.test(URL.canParse(endpoint) ? endpoint : '')) {
+    throw badArgument('endpoint', "a URL such as 'http://127.0.0.1:4566'", endpoint)
+  }
+  const client = new SqsClient(options)
+  const book = new QueueBook(client, create)
+  const queues = new SqsQueues({ client, book, json: new JsonValues(), sendsJson: codec === 'json', waitMs: wait })
+  return {
+    name: 'sqs',
+    lacks: LACKS,
+    borrowsValues: true,
+    queues,
+    queueAdmin: new SqsQueueAdmin(client, book, queues.members),
+    connect: (call) => client.check(call),
+    ping: (call) => client.check(call),
+    async close() {
+      await queues.close()
+      client.close()
+    },
+  } satisfies FacetDriver
+}

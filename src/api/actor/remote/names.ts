@@ -1,0 +1,152 @@
+/** Names that one actor in the whole cluster can have. */
+
+import { badArgument } from '../../../base/argument.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import type { Millis } from '../../../base/time.ts'
+import { JoinedSignal } from '../../../call/aborts.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
+import { CALL_OPTIONS, checkCall } from '../../data/call.ts'
+import { acquireLock, type Lock, type LockParts } from '../../data/lock.ts'
+import { endOfCall, within } from '../../data/waiting.ts'
+import type { ActorRef } from '../process/actor-ref.ts'
+import { LETTER, Letter } from '../process/letter.ts'
+import { referredTarget, targetOf } from '../process/reference.ts'
+import type { Monitor, Target } from '../process/target.ts'
+import type { Programs } from './programs.ts'
+
+/** How long the name of an actor stays taken after its program was killed. */
+const TTL_MS: Millis = 5000
+/**
+ * How long to wait for a name whose holder has ended, before looking at the holder again. The time doubles with each
+ * attempt, because a slow cluster may need longer to answer.
+ */
+const FIRST_PATIENCE_MS: Millis = 1000
+const PREFIX = 'troupe/actor/'
+
+export class Names {
+  readonly #programs: Programs
+  readonly #parts: LockParts
+  readonly #held = new Map<string, ActorRef>()
+
+  /** @param driver its locks decide who has a name */
+  constructor(programs: Programs, driver: LockParts['driver']) {
+    this.#programs = programs
+    this.#parts = { driver, codec: programs.codec }
+  }
+
+  /** Gives a cluster-wide name to an actor until it ends, or until this program loses the cluster. */
+  register(name: string, actor: ActorRef, options: CallOptions): Promise<Lock> {
+    const target = targetOf(actor, 'actor')
+    return this.#call(`register('${name}')`, options, async (signal) => {
+      const lock = await this.#acquire(lockName(name), actor, signal)
+      if (!signal.aborted) {
+        this.#held.set(name, actor)
+        return heldBy(target, lock, () => this.#held.get(name) === actor && this.#held.delete(name))
+      }
+      await lock[Symbol.asyncDispose]()
+      throw signal.reason
+    })
+  }
+
+  /** Returns the actor to which this program has given the name. */
+  held(name: string): ActorRef | undefined {
+    return this.#held.get(name)
+  }
+
+  lookup(name: string, options: CallOptions): Promise<ActorRef | undefined> {
+    return this.#call(`lookup('${name}')`, options, async (signal) => {
+      const actor = await this.#holder(lockName(name), signal)
+      return actor !== undefined && (await this.#programs.runs(actor)) ? actor : undefined
+    })
+  }
+
+  /** Runs a call about a name, and ends the work when the caller does not wait any more. */
+  async #call<Result>(
+    what: string,
+    options: CallOptions,
+    work: (signal: AbortSignal) => Promise<Result>,
+  ): Promise<Result> {
+    checkCall(what, options, CALL_OPTIONS)
+    const { world } = this.#programs
+    const ending = new JoinedSignal(world.aborts, [options.signal])
+    try {
+      const done = this.#programs.join().then(() => work(ending.signal))
+      return await within(done, `\`${what}\``, endOfCall(world, options), world)
+    } finally {
+      ending.abort(undefined)
+      ending.release()
+    }
+  }
+
+  async #acquire(name: string, actor: ActorRef, signal: AbortSignal): Promise<Lock> {
+    for (let patience = 0; ; patience = Math.max(FIRST_PATIENCE_MS, 2 * patience)) {
+      try {
+        const wait = patience === 0 ? { wait: false } : { timeout: patience }
+        return await acquireLock(this.#parts, name, { ...wait, ttl: TTL_MS, value: actor, signal })
+      } catch (error) {
+        if (!isTroupeError(error, 'LOCKED', 'TIMEOUT')) throw error
+      }
+      const holder = await this.#holder(name, signal)
+      if (holder !== undefined && (await this.#programs.runs(holder))) throw taken(name.slice(PREFIX.length), holder)
+      // Try again: the actor that holds the name has ended, and the cluster frees the name soon, at the latest when the
+      // lease of its program expires.
+    }
+  }
+
+  async #holder(name: string, signal: AbortSignal): Promise<ActorRef | undefined> {
+    const { driver, codec } = this.#parts
+    for await (const { holders } of driver.elections.observe(name, { signal })) {
+      const value = holders[0] === undefined ? undefined : codec.decode(holders[0].value)
+      const isActor = typeof value === 'object' && value !== null && referredTarget(value) !== undefined
+      return isActor ? (value as ActorRef) : undefined
+    }
+    return undefined
+  }
+}
+
+/** Releases the lock when the actor ends, and ends the actor when the lock is lost: another actor may get the name. */
+function heldBy(target: Target, lock: Lock, released: () => void): Lock {
+  const { name, token, sequencer, signal } = lock
+  const lost = (): void => {
+    target.exit(undefined, signal.reason)
+    // An actor that traps exits, such as a supervisor, survives the signal.
+    target.deliver(new Letter(LETTER.stop, '', signal.reason))
+  }
+  const monitor: Monitor = { target, down: () => void release() }
+  const leave = (): void => {
+    signal.removeEventListener('abort', lost)
+    target.removeMonitor(monitor)
+    released()
+  }
+  const release = (): Promise<void> => {
+    leave()
+    return lock[Symbol.asyncDispose]()
+  }
+  if (signal.aborted) lost()
+  else signal.addEventListener('abort', lost, { once: true })
+  target.addMonitor(monitor)
+  return {
+    name,
+    token,
+    sequencer,
+    signal,
+    release: (options) => {
+      leave()
+      return lock.release(options)
+    },
+    [Symbol.asyncDispose]: release,
+  }
+}
+
+function lockName(name: string): string {
+  if (typeof name !== 'string' || name === '') throw badArgument('name', 'a string of at least 1 character', name)
+  return `${PREFIX}${name}`
+}
+
+function taken(name: string, actor: ActorRef): TroupeError {
+  return new TroupeError(
+    'CONFLICT',
+    `the name '${name}' belongs to the actor ${actor.id}: stop that actor, or choose another name`,
+    { details: { name, actor } },
+  )
+}

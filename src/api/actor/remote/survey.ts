@@ -1,0 +1,78 @@
+/** Asks all programs of the cluster about their actors, for people and tools. */
+
+import { isTroupeError } from '../../../base/error.ts'
+import type { Millis } from '../../../base/time.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
+import type { LogLevel } from '../../../telemetry/log/event.ts'
+import { CALL_OPTIONS, checkCall } from '../../data/call.ts'
+import { endOfCall, within } from '../../data/waiting.ts'
+import { censusOf, findActors, type ProgramActors } from '../inspect/census.ts'
+import type { ActorRef } from '../process/actor-ref.ts'
+import type { Program } from '../process/program.ts'
+import type { Names } from './names.ts'
+import type { Programs } from './programs.ts'
+import type { Questions } from './signal.ts'
+
+/** How long to wait for the answer of a program. After that, the program counts as silent. */
+const PATIENCE_MS: Millis = 2000
+
+export class Survey {
+  readonly #program: Program
+  readonly #programs: Programs
+  readonly #names: Names
+
+  constructor(program: Program, programs: Programs, names: Names) {
+    this.#program = program
+    this.#programs = programs
+    this.#names = names
+  }
+
+  async actors(options: CallOptions): Promise<readonly ProgramActors[]> {
+    const answers = await this.#ask('troupe.actors', options, ['actors'])
+    const others = answers.map(([program, answer]) =>
+      answer === undefined
+        ? { program, isSilent: true, count: 0, lost: 0, losses: [], actors: [] }
+        : (answer as Omit<ProgramActors, 'isSilent'>),
+    )
+    return [censusOf(this.#program), ...others].map((each) => ({ isSilent: false, ...each }))
+  }
+
+  async find(text: string, options: CallOptions): Promise<readonly ActorRef[]> {
+    const named = await this.#names.lookup(text, options)
+    if (named !== undefined) return [named]
+    const answers = await this.#ask('troupe.findActors', options, ['find', text])
+    const found = answers.flatMap(([, answer]) => (answer ?? []) as readonly ActorRef[])
+    return [...findActors(this.#program, text), ...found]
+  }
+
+  /**
+   * Sets a log level in all programs: those without a node have log modules, too, such as the types of their actors.
+   * Resolves with the programs that did not answer.
+   */
+  async setLogLevel(module: string, level: LogLevel, options: CallOptions): Promise<readonly string[]> {
+    this.#program.ports.log.levels.set(module, level)
+    const answers = await this.#ask('troupe.setLogLevel', options, ['level', module, level])
+    return answers.flatMap(([program, answer]) => (answer === undefined ? [program] : []))
+  }
+
+  /** The answers of the other programs, by their ids; undefined from those that are silent. */
+  async #ask(
+    what: string,
+    options: CallOptions,
+    question: Questions[keyof Questions],
+  ): Promise<readonly (readonly [string, unknown])[]> {
+    checkCall(what, options, CALL_OPTIONS)
+    const world = this.#program
+    await within(this.#programs.join(), `\`${what}\``, endOfCall(world, options), world)
+    const timeout = Math.min(PATIENCE_MS, options.timeout ?? PATIENCE_MS)
+    const asked = this.#programs.all.map(async ({ id }) => {
+      const answer = this.#programs.ask(id, question, timeout)
+      return answer.then(
+        (value) => [[id, value] as const],
+        // Only a program that does not answer in time counts as silent. One that has left is omitted.
+        (error: unknown) => (isTroupeError(error, 'TIMEOUT') ? [[id, undefined] as const] : []),
+      )
+    })
+    return (await within(Promise.all(asked), `\`${what}\``, endOfCall(world, options), world)).flat()
+  }
+}

@@ -1,0 +1,149 @@
+/** Waits on behalf of a call, until it times out or is aborted, and repeats calls during an outage. */
+
+import { isTroupeError, type Outcome, TroupeError } from '../../base/error.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis, type TimePorts } from '../../base/time.ts'
+import { type Aborts, JoinedSignal } from '../../call/aborts.ts'
+import { atDeadline, timeLeft } from '../../call/deadline.ts'
+import type { CallOptions } from '../../contract/contract.ts'
+
+export interface WaitingParts extends TimePorts {
+  /** Adds one listener to an abort signal, however many calls wait for the signal: Node warns of a leak beyond ten. */
+  readonly aborts: Aborts<() => void>
+}
+
+/** The signal and the deadline of a call, which can end it early. */
+export interface CallEnd {
+  readonly signal?: AbortSignal | undefined
+  readonly deadline?: Millis
+  /** The outcome that a `TIMEOUT` reports; default `'failed'`. */
+  readonly outcome?: Outcome
+}
+
+/** Errors of an outage or an overload. The call had no effect, so it can be repeated. */
+const PASSING = ['NO_QUORUM', 'UNREACHABLE', 'OVERLOADED', 'TIMEOUT'] as const
+/** The pause before a call that failed because of an outage is repeated. */
+export const AGAIN_MS: Millis = 200
+
+export function endOfCall(
+  { clock }: Pick<WaitingParts, 'clock'>,
+  { signal, timeout }: CallOptions,
+): CallEnd & { readonly deadline: Millis } {
+  return { signal, deadline: clock.now() + (timeout ?? DEFAULT_TIMEOUT_MS) }
+}
+
+/**
+ * Settles as `promised` does, or rejects with `TIMEOUT` or the signal's reason when the call ends first. The work behind
+ * `promised` goes on.
+ *
+ * @param what the subject of the error message, such as `the retry policy`
+ */
+export async function within<Result>(
+  promised: PromiseLike<Result>,
+  what: string,
+  { signal, deadline, outcome = 'failed' }: CallEnd,
+  parts: WaitingParts,
+): Promise<Result> {
+  const { aborts } = parts
+  let end = (): void => {}
+  const over = new Promise<never>((_, reject) => {
+    const late = (): void =>
+      reject(
+        new TroupeError('TIMEOUT', `${what} did not finish within the \`timeout\` of the call: allow more time`, {
+          outcome,
+        }),
+      )
+    const timer = deadline === undefined ? undefined : atDeadline(parts, deadline, late)
+    const aborted = (): void => reject(signal?.reason)
+    if (signal?.aborted === true) aborted()
+    else if (signal !== undefined) aborts.add(aborted, signal)
+    end = () => {
+      timer?.cancel()
+      if (signal !== undefined) aborts.remove(aborted, signal)
+    }
+  })
+  try {
+    return await Promise.race([over, promised])
+  } finally {
+    end()
+  }
+}
+
+/** Waits for `promised`, then calls `use` with its value and with the remaining time as `timeout`. */
+export async function afterwards<Value, Options extends CallOptions, Result>(
+  { promised, what }: { readonly promised: PromiseLike<Value>; readonly what: string },
+  options: Options,
+  parts: WaitingParts,
+  use: (value: Value, options: Options) => Promise<Result>,
+): Promise<Result> {
+  const end = endOfCall(parts, options)
+  const value = await within(promised, what, end, parts)
+  return use(value, { ...options, timeout: timeLeft(end.deadline, parts.clock.now()) })
+}
+
+/**
+ * Repeats `call` while it fails because of an outage or an overload, until `timeout` has passed or the signal aborts.
+ * `call` receives the remaining time. Without a `timeout` it is repeated without end.
+ */
+export async function retryOutages<Result>(
+  parts: WaitingParts,
+  { signal, timeout = Number.POSITIVE_INFINITY }: CallOptions,
+  call: (options: CallOptions) => Promise<Result>,
+): Promise<Result> {
+  const deadline = parts.clock.now() + timeout
+  const signalled = signal === undefined ? {} : { signal }
+  for (;;) {
+    try {
+      return await call({ ...signalled, timeout: Math.max(1, deadline - parts.clock.now()) })
+    } catch (error) {
+      if (!isTroupeError(error, ...PASSING) || parts.clock.now() + AGAIN_MS >= deadline) throw error
+    }
+    await pause(parts, AGAIN_MS, signal)
+  }
+}
+
+/** Whether the same call may succeed later. The call may have had its effect already: see `outcome` of the error. */
+export function isTransient(error: unknown): boolean {
+  return isTroupeError(error) && (error.retryable || error.outcome === 'unknown')
+}
+
+/** Resolves after `duration`, or rejects with the signal's reason. */
+export async function pause(parts: WaitingParts, duration: Millis, signal?: AbortSignal): Promise<void> {
+  signal?.throwIfAborted()
+  await new Promise<void>((resolve, reject) => {
+    const aborted = (): void => {
+      leave()
+      timer.cancel()
+      reject(signal?.reason)
+    }
+    const leave = (): void => {
+      if (signal !== undefined) parts.aborts.remove(aborted, signal)
+    }
+    const timer = parts.scheduler.at(parts.clock.now() + duration, () => {
+      leave()
+      resolve()
+    })
+    if (signal !== undefined) parts.aborts.add(aborted, signal)
+  })
+}
+
+/** Settles as `promised` does, but resolves with undefined after `duration`, or when `signal` aborts. */
+export async function waitAtMost<Result>(
+  parts: WaitingParts,
+  duration: Millis,
+  promised: Promise<Result>,
+  signal?: AbortSignal,
+): Promise<Result | undefined> {
+  const over = new JoinedSignal(parts.aborts, [signal])
+  const nothing = (): undefined => undefined
+  const late = pause(parts, duration, over.signal).then(nothing, nothing)
+  try {
+    return await Promise.race([promised, late])
+  } finally {
+    over.abort(undefined)
+    over.release()
+  }
+}
+
+export function isPromise<Value>(value: Value | PromiseLike<Value>): value is PromiseLike<Value> {
+  return typeof value === 'object' && value !== null && 'then' in value && typeof value.then === 'function'
+}

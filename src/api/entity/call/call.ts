@@ -1,0 +1,298 @@
+/** A call that this program has made. */
+
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis, type WallMillis } from '../../../base/time.ts'
+import type { ValueCodec } from '../../../base/value/codec.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
+import { UNKNOWABLE_OPERATION } from '../../../contract/shared/known-outcome.ts'
+import type { TraceScope } from '../../../telemetry/trace/scope.ts'
+import { RETRY_MS } from '../peer/answered.ts'
+import type { OutgoingCall } from '../peer/network.ts'
+import type { Abortable, DueTimer, Order, Request } from '../run/request.ts'
+import type { AwaitedCall, EntityRun } from '../run/run.ts'
+import type { StepCall } from '../run/steps.ts'
+import type { Input } from '../state/copy.ts'
+import { named } from './named.ts'
+import type { Timed } from './times.ts'
+
+/** How a call reaches the program that runs the called entity. */
+export interface Route {
+  /** Finds the program that runs the entity, and passes the call on. */
+  send(call: EntityCall): void
+  /** Finds the program that runs the entity, like `send`, but a moment later. */
+  seek(call: EntityCall): void
+  /** Called when the call has ended, or its caller has given up. */
+  ended(call: EntityCall): void
+  /** Returns the present run of an entity, if this program runs it. */
+  runOf(id: string): EntityRun | undefined
+  /** Gives the call its number, unless it has one already. */
+  number(call: EntityCall): void
+  /** Tells the program that runs the entity that it may forget the step after this delay. */
+  settle(call: EntityCall, step: string, delay: Millis): void
+  /** The id of this program. */
+  readonly program: string
+  readonly codec: ValueCodec
+  /** The name of the entity's definition. */
+  readonly entity: string
+  now(): Millis
+  wallTime(): WallMillis
+  /** Runs a task at the end of this turn of the event loop. */
+  defer(task: () => void): void
+}
+
+export interface Asked {
+  readonly id: string
+  readonly handler: string
+  readonly input: Input
+  readonly due?: DueTimer | undefined
+  readonly order?: Order | undefined
+  readonly trace?: TraceScope | undefined
+  readonly since?: WallMillis | undefined
+  readonly context: unknown
+  /** Whether the call changes nothing, so that it can be repeated. */
+  readonly isQuery: boolean
+}
+
+const NOBODY: readonly string[] = Object.freeze([])
+/** The errors that can end a call before its entity has looked whether it has carried out the call already. */
+const REFUSALS = [
+  'CLOSED',
+  'OVERLOADED',
+  'NO_QUORUM',
+  'UNREACHABLE',
+  'TIMEOUT',
+  'DEADLOCK',
+  'DATA_DAMAGED',
+  'VERSION_SKEW',
+] as const
+/** The number of a shard that is not known yet. */
+export const NO_SHARD = -1
+
+/** Stands for the run of a call that has left this program. `Route.ended` tells the other program to stop it. */
+const ELSEWHERE: Abortable = Object.freeze({ abort: () => {} })
+
+export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall, StepCall {
+  readonly id: string
+  readonly handler: string
+  readonly due: DueTimer | undefined
+  readonly order: Order | undefined
+  readonly trace: TraceScope | undefined
+  readonly isQuery: boolean
+  readonly step: string | undefined
+  context: unknown
+  readonly signal: AbortSignal | undefined
+  readonly timeout: Millis
+  readonly deadline: Millis
+  readonly result: Promise<unknown>
+  isOver = false
+  /** The shard of the entity; `NO_SHARD` until it is known. */
+  shard: number = NO_SHARD
+  aborted: (() => void) | undefined
+  /** Whether a program that runs the entity was found. */
+  isPlaced = false
+  number = 0
+  sentTo: OutgoingCall['sentTo']
+  /** The call before this one among those with the same timeout. */
+  earlier: Timed | undefined
+  later: Timed | undefined
+  isRepeat = false
+  since: WallMillis | undefined
+  mayLinger = false
+  /** Whether an earlier run of the caller may have made this step. */
+  readonly #isRepeatedStep: boolean
+  readonly #madeAt: Millis
+  readonly #input: Input
+  readonly #route: Route
+  readonly #caller: EntityRun | undefined
+  #resolve: ((result: unknown) => void) | undefined
+  #reject: ((error: unknown) => void) | undefined
+  #run: Abortable | undefined
+
+  /** @param caller the run that waits for the call */
+  constructor(route: Route, asked: Asked, options: CallOptions, caller?: EntityRun) {
+    this.id = asked.id
+    this.handler = asked.handler
+    this.#input = asked.input
+    this.due = asked.due
+    this.order = asked.order
+    this.trace = asked.trace
+    this.isQuery = asked.isQuery
+    this.signal = options.signal
+    this.timeout = options.timeout ?? DEFAULT_TIMEOUT_MS
+    this.#madeAt = route.now()
+    this.deadline = this.#madeAt + this.timeout
+    this.context = asked.context
+    this.#route = route
+    this.#caller = caller
+    this.result = new Promise((resolve, reject) => {
+      this.#resolve = resolve
+      this.#reject = reject
+    })
+    this.step = asked.isQuery ? undefined : caller?.stepping().begin(this)
+    this.since = asked.since ?? caller?.request.since
+    this.#isRepeatedStep = this.step !== undefined && this.since !== undefined
+    caller?.wait(this)
+    this.aborted = this.signal && (() => this.#giveUp(this.signal?.reason))
+  }
+
+  get callers(): readonly string[] {
+    return this.#caller?.callers ?? NOBODY
+  }
+
+  settle(delay: Millis): void {
+    if (this.step !== undefined) this.#route.settle(this, this.step, delay)
+  }
+
+  identify(): NonNullable<Request['origin']> {
+    this.#route.number(this)
+    // End the call at once if its caller has given up while the handler runs.
+    if (this.isOver) this.#route.ended(this)
+    return { program: this.#route.program, number: this.number }
+  }
+
+  /** The id of a call that has left this program, so that the call takes effect only once. */
+  get origin(): Request['origin'] {
+    return this.number === 0 ? undefined : { program: this.#route.program, number: this.number }
+  }
+
+  get input(): readonly unknown[] {
+    return this.#input.values
+  }
+
+  get encodedInput(): Uint8Array {
+    return this.#input.encoded
+  }
+
+  get name(): string {
+    return `${this.#route.entity} '${this.id}'`
+  }
+
+  get run(): EntityRun | undefined {
+    return this.#route.runOf(this.id)
+  }
+
+  begin(run: Abortable): void {
+    this.#run = run
+  }
+
+  resolve(result: unknown): void {
+    if (this.#end(false)) this.#resolve?.(result)
+  }
+
+  answer(encoded: Uint8Array): void {
+    if (!this.isOver) this.resolve(this.#route.codec.decode(encoded))
+  }
+
+  reject(error: unknown): void {
+    // A handler that returns in this turn does not wait for its call, so the call closes no cycle.
+    if (isTroupeError(error, 'DEADLOCK') && error.details.entity === undefined && this.#caller !== undefined) {
+      this.#run = undefined
+      this.#route.defer(() => (this.callers.length === 0 ? this.moved() : this.#refuse(error)))
+    } else this.#refuse(error)
+  }
+
+  #refuse(error: unknown): void {
+    const { entity } = this.#route
+    if (!isTroupeError(error, ...REFUSALS)) this.#fail(named(error, entity, this.id))
+    else if (this.#isRepeatedChange) this.#fail(named(this.#unknown(error), entity, this.id))
+    else this.#fail(named(this.#isRepeatedStep ? withUnknownOutcome(error) : error, entity, this.id))
+  }
+
+  #fail(error: unknown): void {
+    if (this.#end(true)) this.#reject?.(error)
+  }
+
+  moved(): void {
+    this.#leaveRun()
+    if (!this.isOver) this.#route.seek(this)
+  }
+
+  lost(): void {
+    this.isRepeat = true
+    this.mayLinger = true
+    this.#leaveRun()
+    if (!this.isOver) this.#route.send(this)
+  }
+
+  /** Notes that a run of this call may have begun, and made steps. */
+  #leaveRun(): void {
+    if (this.#run !== undefined) this.since ??= this.#route.wallTime() - (this.#route.now() - this.#madeAt)
+    this.#run = undefined
+  }
+
+  isOf(route: Route): boolean {
+    return this.#route === route
+  }
+
+  /** Whether the call may go to its entity. An old call is not repeated, because the entity may have forgotten it. */
+  mayRun(): boolean {
+    this.isPlaced = true
+    if (this.#isRepeatedChange && this.#route.now() - this.#madeAt > RETRY_MS) this.reject(this.#unknown(undefined))
+    if (this.step !== undefined && this.#caller?.isLost === true) this.reject(this.#unknown(callerMoved()))
+    return !this.isOver
+  }
+
+  /** Whether the call may go to another program. */
+  mayLeave(): boolean {
+    this.#run = ELSEWHERE
+    return this.mayRun()
+  }
+
+  /** Whether a lost program may have committed the call. Queries and timers can be repeated at any time. */
+  get #isRepeatedChange(): boolean {
+    return this.isRepeat && !this.isQuery && this.due === undefined
+  }
+
+  late(): void {
+    const hint = this.isPlaced
+      ? ': try again, or allow more time'
+      : `. No running program was found that lists the entity in the option \`entities\` of open`
+    this.#giveUp(
+      new TroupeError('TIMEOUT', `${this.name} did not answer '${this.#title}' within ${this.timeout} ms${hint}`),
+    )
+  }
+
+  /**
+   * Rejects the call for this reason, or with `OUTCOME_UNKNOWN` if a handler has begun: then only the entity knows
+   * whether its changes will be committed.
+   */
+  #giveUp(reason: unknown): void {
+    const run = this.#run
+    const mayHappen = (run !== undefined || this.isRepeat || this.#isRepeatedStep) && !this.isQuery
+    this.mayLinger = true
+    if (mayHappen) this.reject(this.#unknown(reason))
+    else if (reason === this.signal?.reason) this.#fail(reason)
+    else this.reject(reason)
+    run?.abort(reason)
+  }
+
+  get #title(): string {
+    return this.order ?? this.due?.timer ?? this.handler
+  }
+
+  #unknown(cause: unknown): TroupeError {
+    return new TroupeError(
+      'OUTCOME_UNKNOWN',
+      `${this.name} may have carried out '${this.#title}', but its answer did not come in time: read the entity to see`,
+      { cause, details: { operationId: UNKNOWABLE_OPERATION } },
+    )
+  }
+
+  /** Ends the call. Returns false if the call has ended before. */
+  #end(hasFailed: boolean): boolean {
+    if (this.isOver) return false
+    this.isOver = true
+    this.#caller?.awaited?.delete(this)
+    this.#route.ended(this)
+    if (this.step !== undefined) this.#caller?.steps?.ended(this.step, this, hasFailed)
+    return true
+  }
+}
+
+function withUnknownOutcome({ code, message, cause, details }: TroupeError): TroupeError {
+  return new TroupeError(code, message, { cause, details, outcome: 'unknown' })
+}
+
+function callerMoved(): TroupeError {
+  return new TroupeError('LEASE_LOST', 'another program has taken over the calling entity, and runs its handler again')
+}

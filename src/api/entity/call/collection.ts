@@ -1,0 +1,91 @@
+/** Implements the administration of entities: reads their map, and lets the programs that run them change it. */
+
+import { checkIntegerOrInfinity, refuseUnknownOptions } from '../../../base/argument.ts'
+import type { CallOptions, StoredValue } from '../../../contract/contract.ts'
+import { CALL_OPTIONS, callOf, checkCall, NO_OPTIONS } from '../../data/call.ts'
+import { checkBound, checkKey, checkValue, endOfPrefix } from '../../data/key.ts'
+import type { EntityCollection, EntityIdsOptions, InspectedEntity } from '../definition/collection.ts'
+import type { EntityDefinition } from '../definition/entity.ts'
+import type { Order } from '../run/request.ts'
+import { readState } from '../state/journal.ts'
+import { decodeRecord, isPresent } from '../state/record.ts'
+import type { StateParts } from '../state/stored.ts'
+import type { Caller } from './handle.ts'
+
+const IDS_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'prefix', 'limit'])
+
+export class StoredEntities implements EntityCollection {
+  readonly #definition: EntityDefinition
+  readonly #parts: StateParts
+  readonly #caller: Caller
+
+  constructor(definition: EntityDefinition, parts: StateParts, caller: Caller) {
+    this.#definition = definition
+    this.#parts = parts
+    this.#caller = caller
+  }
+
+  async *ids(options: EntityIdsOptions = NO_OPTIONS): AsyncGenerator<string> {
+    checkCall('entities.ids', options, IDS_OPTIONS)
+    const { prefix = '', limit = Number.POSITIVE_INFINITY } = options
+    checkBound('prefix', prefix)
+    checkIntegerOrInfinity('limit', limit, 0)
+    const range = { from: prefix, until: endOfPrefix(prefix) }
+    const scan = { ...callOf(options), reverse: false, limit: Number.POSITIVE_INFINITY }
+    let left = limit
+    if (left === 0) return
+    for await (const { key, value } of this.#parts.driver.maps.scan(this.#definition.map, range, scan)) {
+      // Skip the record of a deleted entity, which may remain for a while to answer repeated calls.
+      if (!isPresent(decodeRecord(value))) continue
+      yield key
+      if (--left === 0) return
+    }
+  }
+
+  async exists(id: string, options: CallOptions = NO_OPTIONS): Promise<boolean> {
+    return (await this.inspect(id, options)) !== undefined
+  }
+
+  async inspect(id: string, options: CallOptions = NO_OPTIONS): Promise<InspectedEntity | undefined> {
+    checkCall('entities.inspect', options, CALL_OPTIONS)
+    checkKey(id)
+    const found = await this.#parts.driver.maps.get(this.#definition.map, id, callOf(options))
+    return found.value === undefined ? undefined : this.#inspected(id, found)
+  }
+
+  async repair(id: string, state: unknown, options: CallOptions = NO_OPTIONS): Promise<void> {
+    refuseUnknownOptions('entities.repair', options, CALL_OPTIONS)
+    checkValue(id, state)
+    await this.#order('repair', id, [state], options)
+  }
+
+  async delete(id: string, options: CallOptions = NO_OPTIONS): Promise<boolean> {
+    return (await this.#order('delete', id, [], options)) === true
+  }
+
+  #order(order: Order, id: string, input: readonly unknown[], options: CallOptions): Promise<unknown> {
+    checkCall(`entities.${order}`, options, CALL_OPTIONS)
+    checkKey(id)
+    return this.#caller.call({ id, handler: '', input, order }, options, undefined)
+  }
+
+  #inspected(id: string, { value, revision }: StoredValue): InspectedEntity | undefined {
+    const record = decodeRecord(value)
+    if (!isPresent(record)) return undefined
+    const { version, state } = record
+    const timers = Array.from(record.timers, ([name, { handler, at }]) => {
+      return at === undefined ? { name, handler } : { name, handler, at }
+    })
+    const head = { id, version, revision, timers }
+    try {
+      return { ...head, state: readState({ ...this.#definition, version }, { version, state }, this.#parts.codec) }
+    } catch (error) {
+      return Object.defineProperty({ ...head, state: undefined as unknown }, 'state', {
+        enumerable: true,
+        get: (): never => {
+          throw error
+        },
+      })
+    }
+  }
+}

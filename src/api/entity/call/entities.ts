@@ -1,0 +1,119 @@
+/** The entities that a program runs and calls. */
+
+import { CronTimes } from '../../../base/calendar/cron.ts'
+import type { Millis, WallMillis } from '../../../base/time.ts'
+import { checkKey } from '../../data/key.ts'
+import { pause } from '../../data/waiting.ts'
+import type { MessageParts, Working } from '../../message/parts.ts'
+import type { EntityCollection } from '../definition/collection.ts'
+import type { EntityDefinition } from '../definition/entity.ts'
+import { EntityNetwork } from '../peer/network.ts'
+import type { AsyncContexts } from '../run/context.ts'
+import type { EntityRun } from '../run/run.ts'
+import { StoredEntities } from './collection.ts'
+import { type AnyHandle, type HandleMaker, handleMaker } from './handle.ts'
+import { otherDefinition, Realm } from './realm.ts'
+import { TimerWorker } from './timer-worker.ts'
+import { CallTimes } from './times.ts'
+
+const MICROS = 1000
+/** How often a draining program checks whether handlers still run. */
+const DRAIN_STEP_MS: Millis = 10
+
+export interface EntityParts extends MessageParts {
+  /** Aborts when the driver closes. */
+  readonly closed: AbortSignal
+  readonly contexts: AsyncContexts
+}
+
+interface Known {
+  readonly definition: EntityDefinition
+  readonly realm: Realm
+  readonly handle: HandleMaker
+}
+
+export class Entities implements Working {
+  readonly #parts: EntityParts
+  readonly #times: CallTimes
+  readonly #cronTimes = new CronTimes()
+  readonly #known = new Map<string, Known>()
+  readonly #network: EntityNetwork
+
+  /** @param definitions the entities that this program runs */
+  constructor(parts: EntityParts, definitions: readonly EntityDefinition[]) {
+    this.#parts = parts
+    this.#times = new CallTimes(parts)
+    this.#network = new EntityNetwork(parts, definitions, (name) => this.#known.get(name)?.realm)
+    for (const definition of definitions) {
+      const { realm } = this.#of(definition)
+      realm.open().catch(() => {})
+      // Begin in an empty context: the application may open its Troupe while it serves a request.
+      parts.contexts.run(undefined, () => new TimerWorker(definition, realm, parts).begin())
+      const ended = parts.succession?.add(`entity ${definition.name}`, () => {
+        ended?.()
+        return this.#resign(definition.name, realm)
+      })
+    }
+  }
+
+  handle(definition: EntityDefinition, id: string, run?: EntityRun): AnyHandle {
+    checkKey(id)
+    return this.#of(definition).handle(id, run)
+  }
+
+  collection(definition: EntityDefinition): EntityCollection {
+    return new StoredEntities(definition, this.#parts, this.#of(definition).realm)
+  }
+
+  /**
+   * Hands the entities over to other programs, and waits until no handler runs. Without other programs, entities answer
+   * until the Troupe closes, because workers may need them.
+   */
+  async drain({ timeout }: { readonly timeout: Millis }): Promise<void> {
+    const { clock, closed } = this.#parts
+    const end = clock.now() + timeout
+    const realms = [...this.#known.values()].map(({ realm }) => realm)
+    for (const realm of realms) realm.leave()
+    while (realms.some(({ isDone }) => !isDone) && clock.now() < end && !closed.aborted)
+      await pause(this.#parts, DRAIN_STEP_MS, closed).catch(() => {})
+  }
+
+  async close(): Promise<void> {
+    for (const { realm } of this.#known.values()) realm.close(this.#parts.closed.reason)
+  }
+
+  /** Leaves the entities of a definition to other programs, and from then on only calls them. */
+  async #resign(name: string, realm: Realm): Promise<void> {
+    realm.resign()
+    while (!realm.isDone) await pause(this.#parts, DRAIN_STEP_MS, this.#parts.closed)
+    this.#network.withdraw(name)
+  }
+
+  #of(definition: EntityDefinition): Known {
+    const present = this.#known.get(definition.name)
+    if (present !== undefined) {
+      if (present.definition !== definition) throw otherDefinition(definition.name)
+      return present
+    }
+    const parts = {
+      ...this.#parts,
+      nextTime: (cron: { readonly cron: string; readonly timeZone: string }, after: WallMillis) =>
+        this.#next(cron, after),
+      call: (called: EntityDefinition, id: string, run: EntityRun) => this.handle(called, id, run),
+    }
+    const realm = new Realm({ definition, parts, times: this.#times, network: this.#network })
+    const known = { definition, realm, handle: handleMaker(definition, realm) }
+    if (this.#known.size === 0) {
+      this.#network.join()
+      this.#parts.workers.add(this)
+    }
+    this.#known.set(definition.name, known)
+    return known
+  }
+
+  #next(cron: { readonly cron: string; readonly timeZone: string }, after: WallMillis): WallMillis | undefined {
+    this.#cronTimes.check(cron.cron, cron.timeZone)
+    const [next] = this.#cronTimes.next(cron, after * MICROS, { fewest: 1, most: 1 })
+    return next === undefined ? undefined : next / MICROS
+  }
+}

@@ -1,0 +1,330 @@
+/** Decides which shards of a definition this program runs, and holds their locks. */
+
+import { isTroupeError } from '../../../base/error.ts'
+import type { Millis, Timer } from '../../../base/time.ts'
+import type { Hold, Shards } from '../../../contract/contract.ts'
+import type { Log } from '../../../telemetry/log/log.ts'
+import { isTransient, pause } from '../../data/waiting.ts'
+import { PAUSE_LIMIT_MS } from '../peer/network.ts'
+import { NearShards } from './near-shards.ts'
+import { planOf } from './plan.ts'
+import { Territory, type TerritoryParts } from './territory.ts'
+
+/**
+ * How long the owner of a shard may be out of touch before another program takes over. A program that loses its locks
+ * because it is overloaded asks for more time, so that its entities do not wander from one busy program to the next.
+ */
+const TTL_MS: Millis = 1000
+const LONGEST_TTL_MS: Millis = 2000
+/** How long a program must have kept a lock before it returns to the shorter `TTL_MS`. */
+const STEADY_MS: Millis = 60_000
+const AGAIN_MS: Millis = 200
+/** The pause before a lock is asked for again that the engine has refused for another reason than an outage. */
+const REFUSED_MS: Millis = 1000
+/** How many programs wait for the lock of a shard, its owner included. */
+const CANDIDATES = 3
+/**
+ * How long no shard is handed over to a program that did not get the lock of the last one. Such a program may reach the
+ * other programs, but not the leader. The time doubles with each failure.
+ */
+const FIRST_REFUSAL_MS: Millis = 1000
+const LONGEST_REFUSAL_MS: Millis = 60_000
+/**
+ * How long a program keeps a shard whose entities are busy, though another program should run it. So after the loss of
+ * a program, each of its entities is loaded once, and not twice.
+ */
+const KEEP_BUSY_MS: Millis = 5000
+/**
+ * How long after the loss of a program a new shard counts as busy, even if its entities are idle: the calls that have
+ * waited for the shard may be on their way.
+ */
+const AFTER_LOSS_MS: Millis = LONGEST_TTL_MS + KEEP_BUSY_MS
+/** How often a program asks for the shards that it should run. */
+const ASK_MS: Millis = 250
+/** How often a program that ends tries to hand a shard over. */
+const LEAVE_MS: Millis = 50
+
+/** Another program that can run entities of this definition. */
+export interface Rival {
+  readonly id: string
+  readonly version: number
+  readonly handlers: readonly string[]
+}
+
+export interface OwnershipParts extends TerritoryParts {
+  readonly parts: TerritoryParts['parts'] & { readonly log?: Log | undefined }
+  readonly closed: AbortSignal
+  readonly shards: Shards
+  /** The id of this program. */
+  readonly id: string
+  /** Called when this program begins to run a shard, or takes its calls again after a handover has failed. */
+  opened(shard: number, territory: Territory): void
+  /** Asks the program that runs the shard to hand it over. */
+  ask(shard: number): void
+  /** Tells the other programs that the shards that are near this one have changed. */
+  nearChanged(): void
+}
+
+export class Ownership {
+  /** The shards that this program runs, by number; undefined for the others. */
+  readonly territories: (Territory | undefined)[] = []
+  readonly #parts: OwnershipParts
+  readonly #rivals = new Map<string, Rival>()
+  readonly #nearShards: NearShards
+  /** The shards that are near each program; see `Shards.isNear`. */
+  readonly #near = new Map<string, ReadonlySet<number>>()
+  /** For each shard, the programs that can run it, the preferred one first. */
+  #plan: readonly (readonly string[])[] = []
+  /** The shards that another program has asked this one to take. */
+  readonly #taken = new Set<number>()
+  /** The program to which each shard was handed over last. */
+  readonly #heirs = new Map<number, string>()
+  /** The programs that did not take a shard, and how long they are refused. */
+  readonly #refused = new Map<string, { readonly until: Millis; readonly pause: Millis }>()
+  /** The controllers that end the wait for the lock of a shard. */
+  readonly #waits = new Map<number, AbortController>()
+  /** The errors with which the engine has last refused the locks of shards. */
+  readonly #failures = new Map<number, { readonly error: unknown }>()
+  #ttl: Millis = TTL_MS
+  /** When another program that ran this definition was last lost. */
+  #lostAt: Millis = Number.NEGATIVE_INFINITY
+  #asking: Timer | undefined
+  #isBegun = false
+  #isLeaving = false
+  #isEnding = false
+
+  constructor(parts: OwnershipParts) {
+    this.#parts = parts
+    this.#nearShards = new NearShards(parts.shards, parts.parts, parts.closed, () => {
+      parts.nearChanged()
+      this.moveNear(parts.id, this.near)
+    })
+    this.#near.set(parts.id, this.near)
+  }
+
+  /** The shards that are near this program; see `Shards.isNear`. */
+  get near(): ReadonlySet<number> {
+    return this.#nearShards.all
+  }
+
+  /** Notes which shards are near a program from now on. */
+  moveNear(program: string, shards: ReadonlySet<number>): void {
+    this.#near.set(program, shards)
+    this.#update()
+  }
+
+  /** Call this once the programs that run the definition are known. */
+  begin(): void {
+    this.#isBegun = true
+    this.#update()
+  }
+
+  joined(rival: Rival): void {
+    this.#rivals.set(rival.id, rival)
+    this.#update()
+    if (this.#isLeaving) this.end()
+  }
+
+  left(id: string): void {
+    this.#refused.delete(id)
+    this.#near.delete(id)
+    if (!this.#rivals.delete(id)) return
+    this.#lostAt = this.#parts.parts.clock.now()
+    this.#update()
+  }
+
+  /** Handles the news that another program wants to run the shard. */
+  wanted(shard: number, by: string): void {
+    const rival = this.#rivals.get(by)
+    const territory = this.territories[shard]
+    if (territory === undefined || rival === undefined || rival.version < this.#parts.definition.version) return
+    const now = this.#parts.parts.clock.now()
+    const mayLeave = now - territory.since > KEEP_BUSY_MS || (now - this.#lostAt > AFTER_LOSS_MS && territory.isIdle)
+    const isPlanned = this.#plan[shard]?.[0] === by && mayLeave && this.#hasAllHandlers(rival)
+    // Stay a moment, so that the calls for which the shard has come here can run before it leaves for other ones.
+    const isNeeded = territory.successors.has(by) && now - territory.since >= ASK_MS
+    const isRefused = (this.#refused.get(by)?.until ?? 0) > now
+    if ((isPlanned || isNeeded) && !isRefused) void this.#leave(shard, territory, by, isNeeded)
+  }
+
+  /** Handles the news that a program runs the shard from now on. */
+  moved(shard: number, to: string): void {
+    if (this.#taken.delete(shard) && to !== this.#parts.id) this.#update()
+    const heir = this.#heirs.get(shard)
+    if (heir === undefined) return
+    this.#heirs.delete(shard)
+    if (heir === to) {
+      this.#refused.delete(heir)
+      return
+    }
+    const pause = Math.min(LONGEST_REFUSAL_MS, 2 * (this.#refused.get(heir)?.pause ?? FIRST_REFUSAL_MS / 2))
+    this.#refused.set(heir, { until: this.#parts.parts.clock.now() + pause, pause })
+  }
+
+  /** Takes a shard that another program has asked this one to run. */
+  take(shard: number): void {
+    if (this.#taken.has(shard)) return
+    this.#taken.add(shard)
+    this.#update()
+  }
+
+  /**
+   * Finds the programs that have the handler `handler`, and no older version of the definition; without `handler`, the
+   * programs with a newer version.
+   */
+  successorsFor(handler: string | undefined): readonly string[] {
+    const own = this.#parts.definition.version
+    const isFit = ({ version, handlers }: Rival): boolean =>
+      handler === undefined ? version > own : version >= own && handlers.includes(handler)
+    return [...this.#rivals.values()].filter(isFit).map(({ id }) => id)
+  }
+
+  /** Why no program runs the shard: the engine refuses its lock to this program, and there is no other one. */
+  failureOf(shard: number): { readonly error: unknown } | undefined {
+    return this.#hasRivals ? undefined : this.#failures.get(shard)
+  }
+
+  /** Whether this program has nothing left to do here: no handler runs, and after `end`, no shard is left. */
+  get isDone(): boolean {
+    return this.territories.every((territory) => territory === undefined || (!this.#isEnding && territory.isIdle))
+  }
+
+  /** Hands all shards over as soon as there is another program that runs the definition. */
+  leave(): void {
+    this.#isLeaving = true
+    if (this.#hasRivals) this.end()
+  }
+
+  /** Hands all shards of this program over to other programs. */
+  end(): void {
+    if (this.#isEnding) return
+    this.#isEnding = true
+    for (const wait of this.#waits.values()) wait.abort()
+    for (const [shard, territory] of this.territories.entries())
+      if (territory !== undefined) void this.#giveUp(shard, territory)
+  }
+
+  async #giveUp(shard: number, territory: Territory): Promise<void> {
+    while (territory.isHeld && !this.#parts.closed.aborted) {
+      await this.#leave(shard, territory, this.#plan[shard]?.find((other) => this.#rivals.has(other)) ?? '', true)
+      if (territory.isHeld) await pause(this.#parts.parts, LEAVE_MS)
+    }
+  }
+
+  async #leave(shard: number, territory: Territory, to: string, isUrgent: boolean): Promise<void> {
+    if (await territory.leave(to, isUrgent)) this.#parts.opened(shard, territory)
+  }
+
+  get #hasRivals(): boolean {
+    return this.#rivals.size > 0
+  }
+
+  /** A program that lacks a handler gets a shard only for a call that needs it. Otherwise the shard would soon return. */
+  #hasAllHandlers({ handlers }: Rival): boolean {
+    return Object.keys(this.#parts.definition.handlers).every((name) => handlers.includes(name))
+  }
+
+  #update(): void {
+    if (this.#isEnding || !this.#isBegun) return
+    const { shards, id } = this.#parts
+    this.#plan = planOf(shards.keys.length, [id, ...this.#rivals.keys()], this.#near)
+    for (const shard of shards.keys.keys()) {
+      const wait = this.#waits.get(shard)
+      if (this.#isCandidate(shard)) {
+        if (wait === undefined) void this.#own(shard)
+      } else if (this.territories[shard] === undefined) wait?.abort()
+    }
+    this.#ask()
+  }
+
+  #isCandidate(shard: number): boolean {
+    return this.#taken.has(shard) || this.#plan[shard]?.slice(0, CANDIDATES).includes(this.#parts.id) === true
+  }
+
+  /** Asks the other programs for the shards that this one should run, as long as there are any. */
+  #ask(): void {
+    if (this.#asking !== undefined) return
+    const { shards, id, parts } = this.#parts
+    const missing = [...shards.keys.keys()].filter(
+      (shard) => this.territories[shard] === undefined && (this.#plan[shard]?.[0] === id || this.#taken.has(shard)),
+    )
+    if (missing.length === 0 || this.#rivals.size === 0 || this.#isEnding || this.#parts.closed.aborted) return
+    this.#asking = parts.scheduler.at(parts.clock.now() + ASK_MS, () => {
+      this.#asking = undefined
+      for (const shard of missing) if (this.territories[shard] === undefined) this.#parts.ask(shard)
+      this.#ask()
+    })
+  }
+
+  /** Waits for the lock of a shard, and runs its entities as long as it has the lock. */
+  async #own(shard: number): Promise<void> {
+    const { closed } = this.#parts
+    const wait = new AbortController()
+    this.#waits.set(shard, wait)
+    const close = (): void => wait.abort(closed.reason)
+    this.#parts.parts.aborts.add(close, closed)
+    if (closed.aborted) close()
+    try {
+      do await this.#hold(shard, await this.#acquire(shard, wait.signal))
+      while (!wait.signal.aborted && this.#isCandidate(shard))
+    } catch {
+      // Ignore the error: the wait for the lock was aborted.
+    } finally {
+      this.#parts.parts.aborts.remove(close, closed)
+      this.#waits.delete(shard)
+      this.#failures.delete(shard)
+    }
+    // This program may have become a candidate again while the wait ended.
+    if (!closed.aborted && this.#isCandidate(shard)) this.#update()
+  }
+
+  async #hold(shard: number, hold: Hold): Promise<void> {
+    const territory = new Territory(this.#parts, hold)
+    this.territories[shard] = territory
+    this.#parts.opened(shard, territory)
+    this.#failures.delete(shard)
+    if (this.#isEnding) void this.#giveUp(shard, territory)
+    const since = this.#parts.parts.clock.now()
+    const to = await territory.ended
+    if (this.#parts.parts.clock.now() - since > STEADY_MS) this.#ttl = TTL_MS
+    else if (hold.lost.aborted) this.#ttl = Math.min(LONGEST_TTL_MS, 2 * this.#ttl)
+    if (to !== '') this.#heirs.set(shard, to)
+    await hold.release(to === '' ? {} : { to: this.#parts.parts.codec.encode(to) }).catch(() => {})
+    this.territories[shard] = undefined
+    this.#ask()
+  }
+
+  async #acquire(shard: number, signal: AbortSignal): Promise<Hold> {
+    const { definition, shards, parts, id } = this.#parts
+    const placement = definition.map.slice(definition.map.indexOf('@') + 1)
+    const lock = `entity/${definition.name}@${placement}#${shards.keys[shard]}`
+    const options = { permits: 1, of: 1, lockDelay: 0, wait: true, value: parts.codec.encode(id) }
+    for (;;) {
+      signal.throwIfAborted()
+      try {
+        return await parts.driver.locks.acquire(lock, {
+          ...options,
+          ttl: this.#ttl,
+          pauseLimit: PAUSE_LIMIT_MS,
+          signal,
+          timeout: Number.POSITIVE_INFINITY,
+        })
+      } catch (error) {
+        signal.throwIfAborted()
+        if (isTransient(error)) this.#failures.delete(shard)
+        else this.#refusedLock(shard, error)
+      }
+      await pause(parts, this.#failures.has(shard) ? REFUSED_MS : AGAIN_MS, signal)
+    }
+  }
+
+  #refusedLock(shard: number, error: unknown): void {
+    const { definition, parts } = this.#parts
+    const isFirst = this.#failures.size === 0
+    this.#failures.set(shard, { error })
+    if (!isFirst) return
+    const { code, message: why } = isTroupeError(error) ? error : { code: 'INTERNAL', message: String(error) }
+    const message = `this program cannot run entity '${definition.name}', because the engine refuses its lock: ${why}`
+    parts.log?.add({ level: 'error', module: 'entities', code, message })
+  }
+}

@@ -1,0 +1,197 @@
+/** The entities of one shard, while this program runs them. */
+
+import type { Millis } from '../../../base/time.ts'
+import type { Fence, Hold } from '../../../contract/contract.ts'
+import { pause } from '../../data/waiting.ts'
+import type { EntityDefinition } from '../definition/entity.ts'
+import { GroupCommit } from '../run/group-commit.ts'
+import { type Ground, Instance } from '../run/instance.ts'
+import type { Request } from '../run/request.ts'
+import type { EntityRun } from '../run/run.ts'
+import { QUIET_MS, SlowRuns } from './slow-runs.ts'
+
+/**
+ * How many entities stay in memory after their last use. Beyond that number, those that are idle leave the memory
+ * earlier.
+ */
+const RECENT_LIMIT = 10_000
+/** How long a busy shard takes calls after a handover has failed, if the next one is not urgent. */
+const OPEN_MS: Millis = 5000
+const LEAVE_STEP_MS: Millis = 5
+
+export interface TerritoryParts {
+  readonly definition: EntityDefinition
+  readonly parts: Ground['parts']
+  readonly unanswered: Ground['unanswered']
+  /** Finds the programs with the handler, or with a newer definition. See {@link Ground.yields}. */
+  readonly successorsFor: (handler: string | undefined) => readonly string[]
+  /** Asks another program to take over the entities of a shard. */
+  readonly offer: (territory: Territory, successor: string) => void
+}
+
+export class Territory implements Ground {
+  readonly definition: EntityDefinition
+  readonly parts: Ground['parts']
+  readonly fence: Fence
+  readonly commits: GroupCommit
+  /**
+   * Resolves when this program has lost the shard or given it up, with the program that should run it next, or `''`.
+   */
+  readonly ended: Promise<string>
+  /** The programs that were asked to take over the shard. */
+  readonly successors: Set<string> = new Set()
+  readonly #ports: TerritoryParts
+  readonly #hold: Hold
+  #end: (to: string) => void = () => {}
+  #state: 'open' | 'leaving' | 'over' = 'open'
+  /** Undefined until the first attempt at a handover. */
+  #slow: SlowRuns | undefined
+  #failedAt: Millis = Number.NEGATIVE_INFINITY
+  /** Whether a handler waits for another entity. Only a handover updates it. */
+  #isCalling = false
+  /** When this program began to run the shard. */
+  readonly since: Millis
+  /** The entities that were used since the last sweep, and those that were used between the last two sweeps. */
+  #recent = new Map<string, Instance>()
+  #older = new Map<string, Instance>()
+  /** How many recent entities there are when the next sweep begins. */
+  #limit = RECENT_LIMIT
+
+  constructor(ports: TerritoryParts, hold: Hold) {
+    this.#ports = ports
+    this.definition = ports.definition
+    this.parts = ports.parts
+    this.#hold = hold
+    this.since = ports.parts.clock.now()
+    this.fence = { name: hold.name, token: hold.token }
+    this.commits = new GroupCommit(ports.definition.map, this.fence, ports.parts.driver.transactions)
+    this.ended = new Promise((resolve) => {
+      this.#end = resolve
+    })
+    hold.lost.addEventListener('abort', () => this.lose(), { once: true })
+  }
+
+  get isHeld(): boolean {
+    // The lease compares the clock now, so this answer is right even after the process was suspended.
+    return this.#state !== 'over' && !this.#hold.lost.aborted
+  }
+
+  /**
+   * During a handover, calls of other entities are taken as long as a handler here waits for such a call. Otherwise the
+   * handover would wait for the handler, and the handler for the handover.
+   */
+  takes(request: Request): boolean {
+    const isOpen = this.#state === 'open' && !this.#holdsBack(request)
+    return (isOpen || (this.#isCalling && request.callers.length > 0)) && this.isHeld
+  }
+
+  #holdsBack(request: Request): boolean {
+    const isHeldBack = this.#slow?.holdsBack(request, this.parts.clock.now()) === true
+    return isHeldBack && !Object.hasOwn(this.definition.queries, request.handler)
+  }
+
+  get isIdle(): boolean {
+    for (const instances of [this.#recent, this.#older])
+      for (const { isIdle } of instances.values()) if (!isIdle) return false
+    return true
+  }
+
+  get #runs(): readonly EntityRun[] {
+    const runs: EntityRun[] = []
+    for (const instances of [this.#recent, this.#older])
+      for (const { run } of instances.values()) if (run !== undefined) runs.push(run)
+    return runs
+  }
+
+  unanswered(calls: Parameters<Ground['unanswered']>[0]): ReturnType<Ground['unanswered']> {
+    return this.#ports.unanswered(calls)
+  }
+
+  yields(handler?: string): boolean {
+    const successors = this.#ports.successorsFor(handler)
+    for (const successor of successors) {
+      this.successors.add(successor)
+      this.#ports.offer(this, successor)
+    }
+    return successors.length > 0
+  }
+
+  add(request: Request): void {
+    const { id } = request
+    let instance = this.#recent.get(id)
+    if (instance === undefined) {
+      instance = this.#older.get(id) ?? new Instance(this, id)
+      this.#older.delete(id)
+      this.#recent.set(id, instance)
+      if (this.#recent.size > this.#limit) this.sweep()
+    }
+    instance.add(request)
+  }
+
+  runOf(id: string): EntityRun | undefined {
+    return (this.#recent.get(id) ?? this.#older.get(id))?.run
+  }
+
+  /** Drops the entities that were not used since the sweep before this one. */
+  sweep(): void {
+    const kept = [...this.#older].filter(([, instance]) => !instance.isIdle)
+    this.#older = this.#recent
+    this.#recent = new Map(kept)
+    this.#limit = kept.length + RECENT_LIMIT
+  }
+
+  /**
+   * Tries to hand the shard over: takes no new calls for a moment, in which the running handlers must finish. If they do
+   * not, the shard stays here, and the caller tries again later. So no handler is stopped, and none stops the others.
+   *
+   * @param isUrgent whether calls of slow handlers wait for the next owner, so that the shard becomes quiet
+   * @returns whether the shard takes calls again, after it has refused some
+   */
+  async leave(to: string, isUrgent: boolean): Promise<boolean> {
+    if (this.#state !== 'open') return false
+    const { clock } = this.parts
+    const begun = clock.now()
+    this.#slow ??= new SlowRuns()
+    if (isUrgent) this.#slow.urge(begun)
+    const isTooSoon = begun < this.#failedAt + (isUrgent ? QUIET_MS : OPEN_MS)
+    if (this.#look(this.#slow, begun) || (isTooSoon && !this.isIdle)) return false
+    this.#state = 'leaving'
+    while (!this.isIdle && this.isHeld && clock.now() < begun + QUIET_MS) {
+      await pause(this.parts, LEAVE_STEP_MS)
+      this.#look(this.#slow, clock.now())
+    }
+    if (!this.isHeld) return false
+    if (this.isIdle) {
+      this.#close(to)
+      return false
+    }
+    this.#state = 'open'
+    this.#failedAt = clock.now()
+    return true
+  }
+
+  /** Returns whether a run is slow. */
+  #look(slow: SlowRuns, now: Millis): boolean {
+    const runs = this.#runs
+    this.#isCalling = runs.some(({ awaited }) => (awaited?.size ?? 0) > 0)
+    return slow.look(runs, now)
+  }
+
+  /**
+   * Called when the lock of the shard is lost, so that another program may run the entities now. The running handlers
+   * can no longer commit.
+   */
+  lose(): void {
+    if (this.#state === 'over') return
+    this.#close('')
+  }
+
+  #close(to: string): void {
+    this.#state = 'over'
+    const reason = this.#hold.lost.aborted
+      ? this.#hold.lost.reason
+      : new Error('another program has taken over this entity')
+    for (const run of this.#runs) run.abort(reason)
+    this.#end(to)
+  }
+}

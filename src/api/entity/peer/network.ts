@@ -1,0 +1,302 @@
+/** The connections to the other programs that run or call entities. */
+
+import { ByteReader } from '../../../base/binary/bytes.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { type Random, randomId } from '../../../base/random.ts'
+import type { Clock, Millis, Scheduler } from '../../../base/time.ts'
+import { ValueCodec } from '../../../base/value/codec.ts'
+import type { Membership, Peer, PeerHandler, Peers } from '../../../contract/contract.ts'
+import type { EntityDefinition } from '../definition/entity.ts'
+import type { Request } from '../run/request.ts'
+import { AnsweredCalls } from './answered.ts'
+import { Directory } from './directory.ts'
+import { OpenCalls } from './open-calls.ts'
+import { type Offer, OtherProgram, type ProgramInfo, type Sent } from './program.ts'
+import { ReceivedCall, type ReceiverParts } from './received-call.ts'
+import { ANSWER, type CallNames, NO_ORIGIN, readCall, readOrigin, SIGNAL, writeCall, writeOrigin } from './signal.ts'
+
+/** The name under which the programs join each other. */
+const ROOM = 'entities'
+/** How long the calls of a lost program go on. The program may connect again and ask for their replies. */
+const LOST_CALLER_MS: Millis = 10_000
+
+/** How long a program whose event loop is blocked keeps its entities and its calls. Then it counts as hung. */
+export const PAUSE_LIMIT_MS: Millis = 60_000
+
+/** Receives the events and calls of other programs, for the entities of one definition. */
+export interface Resident {
+  joined(program: string, offer: Offer): void
+  left(program: string): void
+  /** Called when another program runs a shard from now on. `from` ran it before, unless that one is lost or this one. */
+  moved(shard: number, from: OtherProgram | undefined): void
+  /** Called when another program wants to run a shard. */
+  wanted(shard: number, by: string): void
+  /** Called when another program asks this one to run a shard. */
+  take(shard: number): void
+  /** Called when other shards are near another program; see `Shards.isNear`. */
+  near(program: string, shards: ReadonlySet<number>): void
+  /** Called when another program calls an entity. */
+  receive(call: Request): void
+  /** Tells another program which shards run here, and which are near this program. */
+  announce(program: OtherProgram): void
+}
+
+export interface OutgoingCall
+  extends Sent,
+    Pick<Request, 'id' | 'handler' | 'callers' | 'due' | 'order' | 'trace' | 'isRepeat' | 'step' | 'since'> {
+  readonly encodedInput: Uint8Array
+  /** The number of the call; 0 until something needs it. */
+  number: number
+  readonly deadline: Millis
+}
+
+export interface NetworkParts {
+  readonly clock: Clock
+  readonly scheduler: Scheduler
+  readonly random: Random
+  readonly codec: ValueCodec
+  readonly driver: { readonly peers: Peers }
+}
+
+export class EntityNetwork implements PeerHandler {
+  /** The id of this program. */
+  readonly id: string
+  readonly directory: Directory = new Directory()
+  readonly pauseLimit: Millis = PAUSE_LIMIT_MS
+  readonly #parts: NetworkParts & ReceiverParts
+  readonly #residentOf: (definition: string) => Resident | undefined
+  readonly #programs = new Map<Peer, OtherProgram>()
+  readonly #answered: AnsweredCalls
+  readonly #open = new OpenCalls()
+  #offers: readonly Offer[]
+  #membership: Membership | undefined
+  #lastNames: CallNames = { definition: '', handler: '' }
+
+  constructor(
+    parts: NetworkParts,
+    definitions: readonly EntityDefinition[],
+    residentOf: (definition: string) => Resident | undefined,
+  ) {
+    // Give this codec functions for stand-ins, because it then keeps the fields that programs add to errors.
+    const errorCodec = new ValueCodec({ standInFor: () => undefined, original: () => undefined })
+    this.#parts = { ...parts, errorCodec }
+    this.id = randomId(parts.random).toString(36)
+    this.#offers = definitions.map(({ name, version, handlers, queries }) => {
+      return { name, version, handlers: [...Object.keys(handlers), ...Object.keys(queries)] }
+    })
+    this.#residentOf = residentOf
+    this.#answered = new AnsweredCalls(parts.clock)
+    this.#answered.joined(this.id)
+  }
+
+  /**
+   * Joins the other programs. On a driver without peers, entities still work if a single program both runs and calls
+   * them.
+   */
+  join(): void {
+    const info: ProgramInfo = { id: this.id, offers: this.#offers }
+    try {
+      this.#membership = this.#parts.driver.peers.join(ROOM, this.#parts.codec.encode(info), this)
+      this.#membership.ready.catch(() => {})
+    } catch (error) {
+      if (!isTroupeError(error, 'UNSUPPORTED')) throw error
+    }
+  }
+
+  /** Joins again without the offer to run a definition. Calls under way are repeated, as after a lost connection. */
+  withdraw(definition: string): void {
+    this.#offers = this.#offers.filter(({ name }) => name !== definition)
+    this.#membership?.leave()
+    for (const peer of this.#programs.keys()) this.left(peer)
+    this.join()
+  }
+
+  get programs(): Iterable<OtherProgram> {
+    return this.#programs.values()
+  }
+
+  /** Gives a call the number by which other programs recognise it, unless it has one. */
+  number(call: Pick<OutgoingCall, 'number'>): void {
+    if (call.number === 0) call.number = this.#open.begin()
+  }
+
+  /** Sends a call. A call that was sent before keeps its number, so that it has its effect once. */
+  send({ name }: EntityDefinition, to: OtherProgram, call: OutgoingCall): void {
+    try {
+      const { encodedInput } = call
+      to.checkRoom()
+      this.number(call)
+      const { oldest } = this.#open
+      const left = Math.max(1, call.deadline - this.#parts.clock.now())
+      to.sent.set(call.number, call)
+      call.sentTo = to
+      if (call.step !== undefined || call.since !== undefined) {
+        writeOrigin(to.begin(SIGNAL.origin), call)
+        to.end()
+      }
+      writeCall(to.begin(SIGNAL.call), { oldest, left, definition: name, encodedInput }, call)
+      to.end()
+    } catch (error) {
+      call.reject(error)
+    }
+  }
+
+  /** Forgets a call that has ended, or whose caller has given up. */
+  ended(call: OutgoingCall): void {
+    this.#open.end(call.number)
+    const { sentTo } = call
+    if (sentTo?.sent.delete(call.number) !== true) return
+    sentTo.begin(SIGNAL.cancel).u53(call.number)
+    sentTo.end()
+  }
+
+  /** Tells the program that runs a shard that it may forget a step after a delay. */
+  settle(definition: string, shard: number, step: string, delay: Millis): void {
+    const owner = this.directory.ownerOf(definition, shard)
+    if (owner === undefined) this.#answered.steps.add(step, delay)
+    else tellPlace(owner.program, SIGNAL.settled, step, delay)
+  }
+
+  readonly unanswered: AnsweredCalls['unanswered'] = (calls) => {
+    this.#answered.heard(this.id, this.#open.oldest)
+    return this.#answered.unanswered(calls)
+  }
+
+  /** Tells all programs that this one runs a shard. */
+  owns({ name }: EntityDefinition, shard: number, token: bigint): void {
+    this.#change(name, shard, undefined, Number(token))
+    for (const program of this.#programs.values()) this.tellOwner(program, name, shard, token)
+  }
+
+  tellOwner(program: OtherProgram, definition: string, shard: number, token: bigint): void {
+    const writer = program.begin(SIGNAL.owns)
+    writer.text(definition)
+    writer.u32(shard)
+    writer.u53(Number(token))
+    program.end()
+  }
+
+  tellNear(program: OtherProgram, definition: string, shards: ReadonlySet<number>): void {
+    const writer = program.begin(SIGNAL.near)
+    writer.text(definition)
+    writer.u32(shards.size)
+    for (const shard of shards) writer.u32(shard)
+    program.end()
+  }
+
+  /** Asks the program that runs a shard to hand it over. */
+  ask({ name }: EntityDefinition, shard: number): void {
+    const owner = this.directory.ownerOf(name, shard)
+    if (owner !== undefined) tellPlace(owner.program, SIGNAL.wants, name, shard)
+  }
+
+  /** Asks a program with a newer definition to run a shard. */
+  offer({ name }: EntityDefinition, shard: number, to: string): void {
+    for (const program of this.#programs.values()) if (program.id === to) tellPlace(program, SIGNAL.take, name, shard)
+  }
+
+  joined(peer: Peer): void {
+    const program = new OtherProgram(peer, this.#parts.codec.decode(peer.info) as ProgramInfo)
+    // If the program has connected again, drop its former connection, whose loss may not have been noticed yet.
+    for (const [former, { id }] of this.#programs) if (id === program.id) this.left(former)
+    this.#programs.set(peer, program)
+    this.#answered.joined(program.id)
+    for (const offer of program.offers.values()) this.#residentOf(offer.name)?.joined(program.id, offer)
+    for (const { name } of this.#offers) this.#residentOf(name)?.announce(program)
+  }
+
+  left(peer: Peer): void {
+    const program = this.#programs.get(peer)
+    if (program === undefined) return
+    this.#programs.delete(peer)
+    this.#answered.left(program.id)
+    this.directory.left(program)
+    for (const name of program.offers.keys()) this.#residentOf(name)?.left(program.id)
+    program.lost()
+    if (program.received.size === 0) return
+    // The program can no longer cancel its calls, so a handler that never settles would block its entity for ever.
+    const { clock, scheduler } = this.#parts
+    scheduler.at(clock.now() + LOST_CALLER_MS, () => {
+      for (const call of program.received.values()) call.abort(new Error('the program of the caller is lost'))
+    })
+  }
+
+  received(peer: Peer, bytes: Uint8Array): void {
+    const program = this.#programs.get(peer)
+    if (program === undefined) return
+    const message = new ByteReader(bytes)
+    while (message.remaining > 0) {
+      const reader = new ByteReader(bytes, message.skipBlob(), message.at)
+      const signal = reader.u8()
+      if (signal === SIGNAL.call) this.#call(program, reader)
+      else if (signal === SIGNAL.answer) this.#answer(program, reader)
+      else if (signal === SIGNAL.cancel) program.received.get(reader.u53())?.abort(new Error('the caller has given up'))
+      else if (signal === SIGNAL.origin) program.origin = readOrigin(reader)
+      else if (signal === SIGNAL.settled) this.#answered.steps.add(reader.text(), reader.u32())
+      else if (signal === SIGNAL.near) this.#near(program, reader)
+      else this.#place(signal, program, reader)
+    }
+  }
+
+  hasRoom(peer: Peer): void {
+    this.#programs.get(peer)?.advance()
+  }
+
+  #near(program: OtherProgram, reader: ByteReader): void {
+    const definition = reader.text()
+    const shards = new Set<number>()
+    for (let left = reader.u32(); left > 0; left--) shards.add(reader.u32())
+    program.near.set(definition, shards)
+    this.#residentOf(definition)?.near(program.id, shards)
+  }
+
+  #place(signal: number, program: OtherProgram, reader: ByteReader): void {
+    const definition = reader.text()
+    const shard = reader.u32()
+    if (signal === SIGNAL.owns) this.#change(definition, shard, program, reader.u53())
+    else if (signal === SIGNAL.wants) this.#residentOf(definition)?.wanted(shard, program.id)
+    else if (signal === SIGNAL.take) this.#residentOf(definition)?.take(shard)
+  }
+
+  #change(definition: string, shard: number, program: OtherProgram | undefined, token: number): void {
+    const owner = program === undefined ? undefined : { program, token }
+    const from = this.directory.ownerOf(definition, shard)?.program
+    if (this.directory.owns(definition, shard, owner, token)) this.#residentOf(definition)?.moved(shard, from)
+  }
+
+  #call(program: OtherProgram, reader: ByteReader): void {
+    const signal = readCall(reader, this.#lastNames)
+    this.#lastNames = { definition: signal.definition, handler: signal.handler }
+    this.#answered.heard(program.id, signal.oldest)
+    const call = new ReceivedCall(program, signal, this.#parts)
+    program.origin = NO_ORIGIN
+    const resident = this.#residentOf(signal.definition)
+    program.received.set(signal.number, call)
+    if (resident === undefined) call.moved()
+    else resident.receive(call)
+  }
+
+  #answer(program: OtherProgram, reader: ByteReader): void {
+    const number = reader.u53()
+    const call = program.sent.get(number)
+    if (call === undefined) return
+    program.sent.delete(number)
+    call.sentTo = undefined
+    const answer = reader.u8()
+    const content = reader.raw(reader.remaining)
+    if (answer === ANSWER.moved) call.moved()
+    else if (answer === ANSWER.done) call.answer(content)
+    else if (answer === ANSWER.failed) call.reject(this.#parts.errorCodec.decode(content))
+    else
+      call.reject(
+        new TroupeError('VERSION_SKEW', `another program sent the unknown answer ${answer}: upgrade this program`),
+      )
+  }
+}
+
+function tellPlace(program: OtherProgram, signal: number, definition: string, shard: number): void {
+  const writer = program.begin(signal)
+  writer.text(definition)
+  writer.u32(shard)
+  program.end()
+}

@@ -1,0 +1,120 @@
+/** Another program, as long as it is there: sends it signals, and knows the calls that it has not answered. */
+
+import { ByteWriter } from '../../../base/binary/bytes.ts'
+import { TurnoverMap } from '../../../base/collection/turnover.ts'
+import { TroupeError } from '../../../base/error.ts'
+import type { Peer } from '../../../contract/contract.ts'
+import type { Abortable } from '../run/request.ts'
+import { type CallOrigin, NO_ORIGIN } from './signal.ts'
+
+/** How many bytes may wait for a program that is slow to receive. */
+const WAITING_BYTES = 16 * 2 ** 20
+/** The size from which on a message is sent before the turn of the event loop ends. */
+const MESSAGE_BYTES = 64 * 1024
+
+export interface Offer {
+  readonly name: string
+  readonly version: number
+  readonly handlers: readonly string[]
+}
+
+/** The bytes with which a program joins the others, decoded. */
+export interface ProgramInfo {
+  /** The id of the program. It stays the same when the program loses its connection and joins again. */
+  readonly id: string
+  readonly offers: readonly Offer[]
+}
+
+/** A call that was sent to another program. */
+export interface Sent {
+  /** The program that has the call; undefined once that program has answered. */
+  sentTo: OtherProgram | undefined
+  /** Called when the program has carried out the call. */
+  answer(encoded: Uint8Array): void
+  reject(error: unknown): void
+  /** Called when the program has not executed the call. */
+  moved(): void
+  /** Called when the program is lost, and may have carried out the call. */
+  lost(): void
+}
+
+export class OtherProgram {
+  readonly id: string
+  readonly offers: ReadonlyMap<string, Offer>
+  /** The shards that are near the other program, by definition; see `Shards.isNear`. */
+  readonly near: Map<string, ReadonlySet<number>> = new Map()
+  /** Calls to the other program that wait for an answer, by number. */
+  readonly sent: TurnoverMap<number, Sent> = new TurnoverMap()
+  /** Calls of the other program that have not ended, by number. */
+  readonly received: TurnoverMap<number, Abortable> = new TurnoverMap()
+  /** The origin of the next call of the other program. */
+  origin: CallOrigin = NO_ORIGIN
+  readonly #peer: Peer
+  readonly #writer = new ByteWriter(1024)
+  /** Where the present signal (a message to the other program) begins in the buffer. */
+  #start = 0
+  #waiting: Uint8Array[] = []
+  #waitingBytes = 0
+
+  constructor(peer: Peer, { id, offers }: ProgramInfo) {
+    this.#peer = peer
+    this.id = id
+    this.offers = new Map(offers.map((offer) => [offer.name, offer]))
+  }
+
+  get hasRoom(): boolean {
+    return this.#waitingBytes <= WAITING_BYTES
+  }
+
+  /** Throws `OVERLOADED` if too many calls wait for the program. */
+  checkRoom(): void {
+    if (this.hasRoom) return
+    throw new TroupeError(
+      'OVERLOADED',
+      `more than ${WAITING_BYTES} bytes wait to be sent to another program: wait until some calls have finished`,
+    )
+  }
+
+  /** Begins a signal (a message to the other program). Write its content, then call `end`. */
+  begin(signal: number): ByteWriter {
+    // Signals that the program sends one after the other, without waiting in between, leave in one message.
+    if (this.#writer.length === 0) void Promise.resolve().then(() => this.#flush())
+    this.#start = this.#writer.length
+    this.#writer.u32(0)
+    this.#writer.u8(signal)
+    return this.#writer
+  }
+
+  end(): void {
+    this.#writer.patchU32(this.#start, this.#writer.length - this.#start - 4)
+    if (this.#writer.length > MESSAGE_BYTES) this.#flush()
+  }
+
+  #flush(): void {
+    if (this.#writer.length === 0) return
+    const message = this.#writer.bytes.subarray(0, this.#writer.length)
+    if (this.#waiting.length > 0 || !this.#peer.send(message)) {
+      this.#waiting.push(message.slice())
+      this.#waitingBytes += message.length
+    }
+    this.#writer.length = 0
+  }
+
+  /** Sends waiting signals, because the program can receive more. */
+  advance(): void {
+    let sent = 0
+    for (const message of this.#waiting) {
+      if (!this.#peer.send(message)) break
+      this.#waitingBytes -= message.length
+      sent++
+    }
+    if (sent > 0) this.#waiting = this.#waiting.slice(sent)
+  }
+
+  /** Gives up the calls to this program, because it is lost. They go to other programs. */
+  lost(): void {
+    const calls = [...this.sent.values()]
+    this.sent.clear()
+    for (const call of calls) call.lost()
+  }
+}

@@ -1,0 +1,70 @@
+/**
+ * Group commit: changes that several handlers make in one shard at the same moment become one transaction, which costs
+ * less than one transaction for each.
+ */
+
+import { isTroupeError } from '../../../base/error.ts'
+import type { Fence, Revision, TransactionEffect, Transactions } from '../../../contract/contract.ts'
+
+const MOST_CHANGES = 256
+const MOST_BYTES = 256 * 1024
+
+type Change = Extract<TransactionEffect, { type: 'set' }>
+
+/** Changes of several handlers that are committed together. */
+interface Group {
+  readonly changes: Change[]
+  bytes: number
+  /** Resolves with the revision of the last change. */
+  readonly committed: Promise<Revision>
+}
+
+export class GroupCommit {
+  readonly #map: string
+  readonly #fence: Fence
+  readonly #transactions: Transactions
+  /** The group of changes that takes further ones. */
+  #open: Group | undefined
+
+  constructor(map: string, fence: Fence, transactions: Transactions) {
+    this.#map = map
+    this.#fence = fence
+    this.#transactions = transactions
+  }
+
+  /** Adds changes to the transaction of this turn of the event loop. Resolves with the new revision of the entity. */
+  async commit(id: string, effects: readonly TransactionEffect[]): Promise<Revision> {
+    const [change] = effects
+    if (effects.length !== 1 || change?.type !== 'set') return this.#commit(id, effects)
+    const group = this.#open ?? this.#begin(id)
+    const { changes } = group
+    const place = changes.push(change)
+    group.bytes += change.value.length
+    if (place === MOST_CHANGES || group.bytes > MOST_BYTES) this.#open = undefined
+    try {
+      return (await group.committed) - BigInt(changes.length - place)
+    } catch (error) {
+      // If one change is refused, none is made. So commit each change by itself.
+      if (changes.length > 1 && isTroupeError(error, 'CONFLICT')) return this.#commit(id, effects)
+      throw error
+    }
+  }
+
+  #begin(id: string): Group {
+    const changes: Change[] = []
+    // Commit a moment later: handlers that began together add their changes one after the other, before the next
+    // microtask.
+    const committed = Promise.resolve().then(() => {
+      if (this.#open === group) this.#open = undefined
+      return this.#commit(id, changes)
+    })
+    const group = { changes, bytes: 0, committed }
+    this.#open = group
+    return group
+  }
+
+  async #commit(id: string, effects: readonly TransactionEffect[]): Promise<Revision> {
+    const place = { map: this.#map, key: id }
+    return (await this.#transactions.commit(place, effects, { fence: this.#fence })).revision
+  }
+}

@@ -1,0 +1,192 @@
+/**
+ * Collects the effects of a handler: the messages, records and changes that take effect together with the
+ * acknowledgement.
+ */
+
+import { checkDuration, invalidArgument, refuseUnknownOptions } from '../../base/argument.ts'
+import { PARENT_HEADER, REQUEST_HEADER } from '../../base/binary/headers.ts'
+import type { Millis } from '../../base/time.ts'
+import type { Effect, TransactionEffect } from '../../contract/contract.ts'
+import { checkBound, checkKey, checkValue } from '../data/key.ts'
+import type { MapDefinition } from '../data/map.ts'
+import { checkDefinition, checkStrongMap } from '../data/name.ts'
+import { whenValid } from '../data/schema.ts'
+import { checkDueInTime, checkHeaders, NO_HEADERS, outgoingMessage, PUBLISH_OPTIONS, SEND_OPTIONS } from './outgoing.ts'
+import type { MessageParts } from './parts.ts'
+import type { QueueDefinition, SendOptions } from './queue.ts'
+import type { PublishOptions, TopicDefinition } from './topic.ts'
+
+const RESULT_OPTIONS: ReadonlySet<string> = new Set(['keep'])
+const RESULT_KEEP_MS: Millis = 24 * 3_600_000
+/** How long the result of a request is kept at least, so that its caller can still read it. */
+const REQUESTED_KEEP_MS: Millis = 60_000
+
+export type EntryCheck = (map: Pick<MapDefinition<unknown>, 'kind' | 'name' | 'consistency'>, key: string) => void
+
+const checkHashedEntry: EntryCheck = (map, key) => {
+  checkStrongMap('map', map)
+  checkKey(key)
+}
+
+/** The effects of one message. `Effect` in the driver contract says what can be combined. */
+export class EffectBuffer {
+  readonly checkEntry: EntryCheck
+  readonly #codec: MessageParts['codec']
+  readonly #clock: MessageParts['clock']
+  readonly #pending: (Effect | Promise<Effect>)[] = []
+  /** The changes of maps by map and key. Only the last change of a key counts. */
+  readonly #changes = new Map<string, Effect | Promise<Effect>>()
+  #result: Extract<Effect, { type: 'result' }> | undefined
+  #hasResult = false
+  /** Whether some effects wait for an asynchronous schema. */
+  isAsync = false
+
+  /** @param checkEntry throws for a key that the effects must not change */
+  constructor({ codec, clock }: Pick<MessageParts, 'codec' | 'clock'>, checkEntry: EntryCheck = checkHashedEntry) {
+    this.checkEntry = checkEntry
+    this.#codec = codec
+    this.#clock = clock
+  }
+
+  get isEmpty(): boolean {
+    return this.#pending.length === 0 && this.#changes.size === 0 && this.#result === undefined
+  }
+
+  send<Value, Input>(queue: QueueDefinition<Value, Input>, value: Input, options: SendOptions): void {
+    refuseUnknownOptions('emit', options, SEND_OPTIONS)
+    if (options.fence !== undefined) throw noFence('emit')
+    checkDueInTime(options, this.#clock)
+    const message = outgoingMessage(queue, value, options, this.#codec)
+    const { name, rules } = queue
+    const effect = (sent: Awaited<typeof message>): Effect => ({ type: 'send', queue: { name, rules }, message: sent })
+    this.#add(message instanceof Promise ? message.then(effect) : effect(message))
+  }
+
+  set<Value, Input>(map: MapDefinition<Value, Input>, key: string, value: Input): void {
+    this.checkEntry(map, key)
+    const { name, schema } = map
+    checkValue(key, value)
+    const effect = whenValid<Effect>({ schema, codec: this.#codec }, value, `the value for '${key}'`, (valid) => ({
+      type: 'set',
+      map: name,
+      key,
+      value: this.#codec.encode(valid),
+    }))
+    this.#watch(effect)
+    this.#changes.set(`${name}\0${key}`, effect)
+  }
+
+  delete<Value, Input>(map: MapDefinition<Value, Input>, key: string): void {
+    this.checkEntry(map, key)
+    const { name } = map
+    this.#changes.set(`${name}\0${key}`, { type: 'delete', map: name, key })
+  }
+
+  publish<Value, Input>(topic: TopicDefinition<Value, Input>, value: Input, options: PublishOptions): void {
+    checkDefinition('topic', topic, 'topic')
+    refuseUnknownOptions('publish', options, PUBLISH_OPTIONS)
+    const { key = '', headers = NO_HEADERS, fence } = options
+    if (fence !== undefined) throw noFence('publish')
+    checkBound('key', key)
+    checkHeaders(headers)
+    const { name, schema, rules } = topic
+    const effect = (valid: unknown): Effect => ({
+      type: 'publish',
+      topic: { name, rules },
+      key,
+      // In a compacted topic, null deletes the key.
+      payload: rules.compact && valid === null ? new Uint8Array(0) : this.#codec.encode(valid),
+      headers,
+    })
+    const isDeletion = rules.compact && value === null
+    this.#add(
+      isDeletion ? effect(null) : whenValid({ schema, codec: this.#codec }, value, `the record for '${name}'`, effect),
+    )
+  }
+
+  result(value: unknown, options: { readonly keep?: Millis }): void {
+    refuseUnknownOptions('result', options, RESULT_OPTIONS)
+    const { keep = RESULT_KEEP_MS } = options
+    checkDuration('keep', keep)
+    this.#result = { type: 'result', value: this.#storable(value), keep }
+  }
+
+  /**
+   * Stores the handler's result. If it cannot be stored, an error takes its place, because failing the attempt would
+   * repeat work that is done.
+   */
+  #storable(value: unknown): Uint8Array {
+    try {
+      return this.#codec.encode(value)
+    } catch (error) {
+      return this.#codec.encode(unstorable(error))
+    }
+  }
+
+  /** Replaces a result that was too large for the waiting flow with an error. Returns false if no flow waits. */
+  replaceResult(reason: unknown): boolean {
+    const at = this.#pending.findIndex((effect) => !(effect instanceof Promise) && effect.type === 'arrive')
+    const effect = this.#pending[at]
+    if (effect === undefined || effect instanceof Promise || effect.type !== 'arrive') return false
+    this.#pending[at] = { ...effect, value: this.#codec.encode(unstorable(reason)) }
+    return true
+  }
+
+  /** Adds the result that a waiting flow or caller needs, or undefined if the handler has set none. */
+  addResult(headers: Readonly<Record<string, string>>): void {
+    if (this.#hasResult) return
+    this.#hasResult = true
+    const result = this.#result ?? { type: 'result', value: this.#codec.encode(undefined), keep: RESULT_KEEP_MS }
+    const parent = headers[PARENT_HEADER]
+    if (parent !== undefined) this.#add({ type: 'arrive', parent, value: result.value })
+    const least = headers[REQUEST_HEADER] === undefined ? 0 : REQUESTED_KEEP_MS
+    this.#result = { ...result, keep: Math.max(result.keep, least) }
+  }
+
+  /** Returns the latest change of a key, if there is one. */
+  changeOf(map: string, key: string): Effect | Promise<Effect> | undefined {
+    return this.#changes.get(`${map}\0${key}`)
+  }
+
+  /** Returns all effects. Rejects if a value does not fit its schema. */
+  async all(): Promise<Effect[]> {
+    const effects = await Promise.all([...this.#changes.values(), ...this.#pending])
+    return this.#result === undefined ? effects : [...effects, this.#result]
+  }
+
+  /** Returns the effects of a transaction without a message, which has no result. */
+  async withoutResult(): Promise<readonly TransactionEffect[]> {
+    const effects = await this.all()
+    return effects.filter(
+      (effect): effect is Exclude<Effect, { type: 'result' | 'arrive' }> =>
+        effect.type !== 'result' && effect.type !== 'arrive',
+    )
+  }
+
+  #add(effect: Effect | Promise<Effect>): void {
+    this.#watch(effect)
+    this.#pending.push(effect)
+  }
+
+  /**
+   * Keeps a rejected effect from counting as an unhandled rejection, because `all` awaits the effects only after the
+   * handler has returned.
+   */
+  #watch(effect: Effect | Promise<Effect>): void {
+    if (!(effect instanceof Promise)) return
+    this.isAsync = true
+    effect.catch(() => undefined)
+  }
+}
+
+function unstorable(cause: unknown): Error {
+  return new Error(
+    `the message is done, but its result cannot be stored: ${cause instanceof Error ? cause.message : String(cause)}`,
+  )
+}
+
+function noFence(call: string): Error {
+  return invalidArgument(
+    `${call} takes no \`fence\` in a handler: leave it out, because the message's own lease fences its effects`,
+  )
+}

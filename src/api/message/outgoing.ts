@@ -1,0 +1,147 @@
+/** Checks the options of a message, and encodes its value. */
+
+import {
+  badArgument,
+  checkChoice,
+  checkDuration,
+  checkDurationOrInfinity,
+  checkInteger,
+  checkTime,
+  invalidArgument,
+  LONGEST_MS,
+  refuseUnknownOptions,
+  shown,
+} from '../../base/argument.ts'
+import {
+  encodeHeaders,
+  HEADERS_LIMIT_BYTES,
+  type Headers,
+  LARGE_HEADER,
+  PARENT_HEADER,
+} from '../../base/binary/headers.ts'
+import { TroupeError } from '../../base/error.ts'
+import type { Clock } from '../../base/time.ts'
+import { youngCopy } from '../../base/value/young-copy.ts'
+import type { DeduplicationMode, OutgoingMessage } from '../../contract/contract.ts'
+import { CALL_OPTIONS } from '../data/call.ts'
+import { checkBound, isWellFormed, malformedText } from '../data/key.ts'
+import { checkDefinition } from '../data/name.ts'
+import { whenValid } from '../data/schema.ts'
+import type { DeduplicateOptions, QueueDefinition, SendOptions } from './queue.ts'
+
+export const SEND_OPTIONS: ReadonlySet<string> = new Set([
+  ...CALL_OPTIONS,
+  'key',
+  'delay',
+  'at',
+  'ttl',
+  'priority',
+  'deduplicate',
+  'headers',
+  'fence',
+])
+export const PUBLISH_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'key', 'headers', 'fence'])
+const DEDUPLICATE_OPTIONS: ReadonlySet<string> = new Set(['id', 'mode', 'window'])
+const MODES: readonly DeduplicationMode[] = ['drop', 'replace', 'debounce', 'requeue']
+const WINDOW_MS = 300_000
+const LEAST_TTL_MS = 1
+export const NO_HEADERS: Readonly<Record<string, string>> = Object.freeze({})
+
+/** Validates and encodes a message; returns a promise only if the schema is asynchronous. */
+export function outgoingMessage<Value, Input>(
+  definition: QueueDefinition<Value, Input>,
+  value: Input,
+  options: SendOptions,
+  codec: { encode(value: unknown): Uint8Array },
+): OutgoingMessage | Promise<OutgoingMessage> {
+  checkDefinition('queue', definition, 'queue')
+  const { schema, name } = definition
+  const envelope = envelopeOf(options)
+  if (schema === undefined) return messageOf(envelope, codec.encode(value))
+  return whenValid({ schema, codec }, value, `the message for '${name}'`, (valid) =>
+    messageOf(envelope, codec.encode(valid)),
+  )
+}
+
+/** Refuses a `ttl` that ends before a message with these options is due. */
+export function checkDueInTime({ ttl, delay = 0, at }: SendOptions, clock: Clock, what = '`ttl`'): void {
+  if (ttl === undefined) return
+  checkDurationOrInfinity('ttl', ttl, LEAST_TTL_MS)
+  if (at === undefined) checkDuration('delay', delay, -LONGEST_MS)
+  else checkTime('at', at)
+  const wait = at === undefined ? delay : at - clock.wallTime()
+  if (wait < ttl) return
+  throw invalidArgument(
+    `${what} of ${ttl} ms ends before the message is due in ${Math.round(wait)} ms, so it could only expire. The \`ttl\` counts from the sending: add the delay to it`,
+  )
+}
+
+/** Refuses one deduplication id for several messages, which would count as one. */
+export function checkDeduplicated(count: number, { deduplicate }: SendOptions): void {
+  if (count < 2 || deduplicate === undefined) return
+  throw invalidArgument(
+    `\`deduplicate\` would give ${count} messages the same id, so they would count as one: call \`send\` with another id for each`,
+  )
+}
+
+/** Names each field, because on Node 20 a spread with further fields gives a new shape each time. */
+function messageOf(envelope: Omit<OutgoingMessage, 'payload'>, payload: Uint8Array): OutgoingMessage {
+  const { key, headers, delay, ttl, priority, deduplication } = envelope
+  return youngCopy({ key, payload, headers, delay, ttl, priority, deduplication })
+}
+
+export function checkHeaders(headers: Readonly<Record<string, string>>): void {
+  if (headers === NO_HEADERS) return
+  // Checks headers. Refuses a Map or the `Headers` of a request, which would look like an object without properties.
+  if (Object.prototype.toString.call(headers) !== '[object Object]')
+    throw badArgument('headers', 'a plain object of strings', headers)
+  for (const [name, text] of Object.entries(headers)) {
+    if (typeof text !== 'string') throw badArgument(`the header ${shown(name)}`, 'a string', text)
+    if (!isWellFormed(name)) throw malformedText('the name of a header', name)
+    if (!isWellFormed(text)) throw malformedText(`the header ${shown(name)}`, text)
+  }
+  const { length } = encodeHeaders(headers)
+  if (length > HEADERS_LIMIT_BYTES)
+    throw new TroupeError(
+      'TOO_LARGE',
+      `\`headers\` must have at most ${HEADERS_LIMIT_BYTES} bytes together, got ${length}`,
+    )
+}
+
+/**
+ * Returns the headers of a message without those that the engine has added. A handler that forwards the headers of its
+ * message must not forward the link to its flow or to its payload.
+ */
+export function ownHeaders(headers: Headers = NO_HEADERS): Headers {
+  checkHeaders(headers)
+  if (headers[PARENT_HEADER] === undefined && headers[LARGE_HEADER] === undefined) return headers
+  const { [PARENT_HEADER]: _parent, [LARGE_HEADER]: _large, ...own } = headers
+  return own
+}
+
+function envelopeOf(options: SendOptions): Omit<OutgoingMessage, 'payload'> {
+  const { key = '', delay = 0, at, ttl = Number.POSITIVE_INFINITY, priority = 0 } = options
+  checkBound('key', key)
+  const headers = ownHeaders(options.headers)
+  checkDuration('delay', delay, -LONGEST_MS)
+  if (at !== undefined && options.delay !== undefined) {
+    throw invalidArgument('`delay` and `at` cannot be combined: leave one of them out')
+  }
+  if (at !== undefined) checkTime('at', at)
+  checkDurationOrInfinity('ttl', ttl, LEAST_TTL_MS)
+  checkInteger('priority', priority, 0, 9)
+  const deduplication = deduplicationOf(options.deduplicate)
+  return { key, headers, delay: at === undefined ? Math.max(0, delay) : { at }, ttl, priority, deduplication }
+}
+
+function deduplicationOf(given: string | DeduplicateOptions | undefined): OutgoingMessage['deduplication'] {
+  if (given === undefined) return undefined
+  const options = typeof given === 'string' ? { id: given } : given
+  refuseUnknownOptions('deduplicate', options, DEDUPLICATE_OPTIONS)
+  const { id, mode = 'drop', window = WINDOW_MS } = options
+  if (id === '') throw badArgument('deduplicate.id', 'a string of at least 1 character', id)
+  checkBound('deduplicate.id', id)
+  checkChoice('deduplicate.mode', mode, MODES)
+  checkDuration('deduplicate.window', window)
+  return { id, mode, window }
+}

@@ -1,0 +1,50 @@
+/** The parts that all handles of queues and topics share. */
+
+import type { BytePool } from '../../base/binary/byte-pool.ts'
+import type { Random } from '../../base/random.ts'
+import type { Millis } from '../../base/time.ts'
+import type { ValueCodec } from '../../base/value/codec.ts'
+import type { CompleteDriver } from '../../contract/middleware/complete.ts'
+import type { Log } from '../../telemetry/log/log.ts'
+import type { HandlerMeters } from '../../telemetry/metric/handler-meters.ts'
+import type { Tracer } from '../../telemetry/trace/tracer.ts'
+import type { Succession } from '../data/succession.ts'
+import type { WaitingParts } from '../data/waiting.ts'
+import type { WorkerTroubles } from './worker-troubles.ts'
+
+/** A message that did not fit the schema of this process. */
+export interface Misfit {
+  /** When the message first failed to fit the schema. */
+  readonly since: Millis
+  readonly attempt: number
+}
+
+/** A component that works in the background until the Troupe drains or closes. */
+export interface Working {
+  drain(options: { readonly timeout: Millis }): Promise<unknown>
+  close(): Promise<void>
+}
+
+export interface MessageParts extends WaitingParts {
+  readonly driver: CompleteDriver
+  readonly codec: ValueCodec
+  /** The memory for payloads that are passed straight to the driver. Undefined if the driver may keep them. */
+  readonly pool: BytePool | undefined
+  readonly random: Random
+  /** Aborts when the Troupe ends. The reason is a `CLOSED` error if the application closed it. */
+  readonly ending: AbortSignal
+  /** The workers that have not ended. The Troupe drains and closes them together with itself. */
+  readonly workers: Set<Working>
+  /** The messages that do not fit a schema of this process, by queue and id. */
+  readonly misfits: Map<string, Misfit>
+  readonly troubles: WorkerTroubles
+  readonly handlers?: HandlerMeters | undefined
+  /** Makes spans. Undefined if this program cannot make any. */
+  readonly tracer?: Tracer | undefined
+  /** Called before a worker begins. */
+  readonly handling?: (() => void) | undefined
+  /** Undefined if no other Troupe of this process can share the node. */
+  readonly succession?: Succession | undefined
+  /** Reports problems that no call can report. */
+  readonly log?: Log | undefined
+}

@@ -1,0 +1,126 @@
+/** Retry policies decide when a failed message is tried again. */
+
+import { badArgument, checkDuration, LONGEST_MS, refuseUnknownOptions } from '../../base/argument.ts'
+import type { Random } from '../../base/random.ts'
+import type { Millis } from '../../base/time.ts'
+import { endOfCall, isPromise, type WaitingParts, within } from '../data/waiting.ts'
+
+/**
+ * A retry policy: a function that decides what follows a failed attempt. It returns the milliseconds until the next
+ * one, or `'reject'` to turn the message into a dead letter at once. `attempt` is 1 after the first failure.
+ *
+ * Your own policy can treat some errors itself and pass the others to a policy of Troupe, such as `exponentialDelay`. A
+ * policy may be asynchronous, and then has 10 s to answer. If it throws or returns anything else, the delay is 1 s after
+ * the first failure, and doubles with each further one up to an hour.
+ *
+ * @example
+ * const patient = exponentialDelay({ first: 1_000, most: 60_000 })
+ * defineQueue('mail', { retry: (error, attempt, random) => (error instanceof BadAddress ? 'reject' : patient(error, attempt, random)) })
+ */
+export type RetryPolicy = (error: unknown, attempt: number, random: Random) => Millis | 'reject'
+
+/** Options of all retry policies. */
+export interface JitterOptions {
+  /**
+   * The share of each delay that is random, from 0 (the default) to 1. With 0.2 a delay has 80 to 100 % of its length.
+   */
+  readonly jitter?: number
+}
+
+/** Options of {@link linearDelay}. */
+export interface LinearDelayOptions extends JitterOptions {
+  /** The longest delay in milliseconds. Default: an hour. */
+  readonly most?: Millis
+}
+
+/** Options of {@link exponentialDelay}. */
+export interface ExponentialDelayOptions extends LinearDelayOptions {
+  /** The first delay in milliseconds. Default 1,000. */
+  readonly first?: Millis
+  /** The factor by which each delay is longer than the previous one. Default 2. */
+  readonly factor?: number
+}
+
+const JITTER_OPTIONS: ReadonlySet<string> = new Set(['jitter'])
+const HOUR_MS: Millis = 3_600_000
+
+/**
+ * A retry policy that waits for the same time before each attempt, in milliseconds.
+ *
+ * @throws TroupeError `INVALID_ARGUMENT` for a malformed delay or option
+ * @example
+ * defineQueue('mail', { retry: fixedDelay(5_000) })
+ */
+export function fixedDelay(delay: Millis, options: JitterOptions = {}): RetryPolicy {
+  return policy(() => delay, options)
+}
+
+/**
+ * A retry policy that waits `step` milliseconds longer before each further attempt.
+ *
+ * @throws TroupeError `INVALID_ARGUMENT` for a malformed delay or option
+ * @example
+ * defineQueue('mail', { retry: linearDelay(5_000, { most: 60_000 }) })
+ */
+export function linearDelay(step: Millis, { most = HOUR_MS, ...options }: LinearDelayOptions = {}): RetryPolicy {
+  checkDuration('step', step)
+  checkDuration('most', most)
+  return policy((attempt) => Math.min(most, step * attempt), options)
+}
+
+/**
+ * A retry policy that multiplies the delay by a factor after each failure: by default 1, 2, 4 … seconds.
+ *
+ * @throws TroupeError `INVALID_ARGUMENT` for a malformed delay or option
+ * @example
+ * defineQueue('mail', { retry: exponentialDelay({ first: 500, most: 600_000, jitter: 0.2 }) })
+ */
+export function exponentialDelay({
+  first = 1000,
+  factor = 2,
+  most = HOUR_MS,
+  ...options
+}: ExponentialDelayOptions = {}): RetryPolicy {
+  checkDuration('first', first)
+  checkDuration('most', most)
+  if (!(typeof factor === 'number' && factor >= 1)) throw badArgument('factor', 'a number of at least 1', factor)
+  return policy((attempt) => Math.min(most, first * factor ** (attempt - 1)), options)
+}
+
+/**
+ * Asks a retry policy. If the policy fails or does not answer, a default delay applies, so that the message is tried
+ * again.
+ */
+export async function decide(
+  policyOf: RetryPolicy,
+  error: unknown,
+  attempt: number,
+  parts: WaitingParts & { readonly random: Random },
+): Promise<Millis | 'reject'> {
+  try {
+    const answer: unknown = policyOf(error, attempt, parts.random)
+    const decision = isPromise(answer) ? await within(answer, 'the retry policy', endOfCall(parts, {}), parts) : answer
+    if (decision === 'reject') return decision
+    if (typeof decision === 'number' && !Number.isNaN(decision)) return Math.min(LONGEST_MS, Math.max(0, decision))
+  } catch {
+    // The code below treats a policy that fails like one with an invalid answer.
+  }
+  return Math.min(HOUR_MS, 1000 * 2 ** (attempt - 1))
+}
+
+/**
+ * Makes a retry policy.
+ *
+ * @param options the remaining options, which may contain unknown ones
+ */
+function policy(delayOf: (attempt: number) => Millis, options: JitterOptions): RetryPolicy {
+  refuseUnknownOptions('a retry policy', options, JITTER_OPTIONS)
+  const { jitter = 0 } = options
+  if (!(typeof jitter === 'number' && jitter >= 0 && jitter <= 1))
+    throw badArgument('jitter', 'a number from 0 to 1', jitter)
+  checkDuration('delay', delayOf(1))
+  return (_error, attempt, random) => {
+    const delay = delayOf(attempt)
+    return jitter === 0 ? delay : delay * (1 - jitter * random.next())
+  }
+}

@@ -1,0 +1,112 @@
+/**
+ * Repeats the settlement of a message until it is answered. Because of the lease's token, the settlement takes effect
+ * once.
+ */
+
+import { isTroupeError, TroupeError } from '../../base/error.ts'
+import type { Millis } from '../../base/time.ts'
+import { DENIAL_MS, Denials, isDenial } from '../../call/denial.ts'
+import type { CallOptions, Delivery, Effect } from '../../contract/contract.ts'
+import { NO_OPTIONS } from '../data/call.ts'
+import { pause } from '../data/waiting.ts'
+import type { MessageParts } from './parts.ts'
+
+const UNANSWERED = ['TIMEOUT', 'OUTCOME_UNKNOWN', 'NO_QUORUM', 'UNREACHABLE', 'OVERLOADED'] as const
+const AGAIN_MS: Millis = 200
+/** Stands for the queue of a delivery, which does not tell it. */
+const ANY_QUEUE = ''
+
+/**
+ * Repeats `settle` until it is answered or the lease is over, since an unsettled message would wait for the end of its
+ * lease.
+ *
+ * If an earlier call without an answer has settled the message after all, the next call is refused. Then the cluster is
+ * asked which of the calls took effect.
+ *
+ * @param isPassing says which other errors are temporary, so that the call is repeated after them, too
+ */
+export async function settleReliably(
+  parts: MessageParts,
+  delivered: Pick<Delivery, 'lost'>,
+  settle: () => Promise<void>,
+  isPassing: (error: unknown) => boolean = () => false,
+): Promise<void> {
+  const doubts: TroupeError[] = []
+  let denials: Denials | undefined
+  try {
+    for (;;) {
+      try {
+        await settle()
+        return
+      } catch (error) {
+        if (isDenial(error)) {
+          denials ??= new Denials()
+          if (denials.note(parts.clock.now()) >= DENIAL_MS) throw error
+          const reason = `${error.code}: a worker may not settle a message, and tries again: ${error.message}`
+          parts.troubles.note(ANY_QUEUE, reason, parts.clock.now() + 5 * AGAIN_MS)
+        } else if (!isTroupeError(error, ...UNANSWERED) && !isPassing(error)) throw error
+        if (isTroupeError(error, 'OUTCOME_UNKNOWN')) doubts.push(error)
+      }
+      await pause(parts, AGAIN_MS, delivered.lost)
+    }
+  } catch (refusal) {
+    for (const doubt of doubts) {
+      const outcome = await parts.driver.outcome(String(doubt.details.operationId), {}).catch(() => 'unknown')
+      if (outcome === 'committed') return
+      if (outcome === 'unknown') throw doubt
+    }
+    throw refusal
+  }
+}
+
+/** Acknowledges a message once. Rejects if the driver throws. */
+export function acknowledge(delivered: Delivery): Promise<void> {
+  try {
+    return delivered.acknowledge(NO_OPTIONS)
+  } catch (error) {
+    return Promise.reject(error)
+  }
+}
+
+/** Acknowledges a message together with these effects, or does neither. */
+export async function commit(delivered: Delivery, effects: readonly Effect[], options: CallOptions): Promise<void> {
+  if (delivered.commit === undefined) throw noEffects()
+  return delivered.commit(effects, options)
+}
+
+/** The refusal of what a handler emits, writes or returns through its context. */
+export function noEffects(): TroupeError {
+  return new TroupeError(
+    'UNSUPPORTED',
+    'this driver cannot commit what a handler emits, writes or returns as a result: in the handler, send and write ' +
+      "through `troupe` instead of the context; for results, use Troupe's own engine",
+  )
+}
+
+/** Stores the progress of a message, encoded. */
+export async function progress(delivered: Delivery, value: Uint8Array, options: CallOptions): Promise<void> {
+  if (delivered.progress !== undefined) return delivered.progress(value, options)
+  throw new TroupeError(
+    'UNSUPPORTED',
+    "this driver cannot store the progress of a message: leave out `context.progress`, or use an engine that stores it, such as Troupe's own",
+  )
+}
+
+/**
+ * Gives a message back to the queue for `pauseMs` without counting the attempt. Resolves with false if the driver, or a
+ * cluster that is being upgraded, does not support this.
+ */
+export async function postpone(
+  parts: MessageParts,
+  delivered: Delivery,
+  pauseMs: Millis,
+  record: Uint8Array,
+): Promise<boolean> {
+  if (delivered.postpone === undefined) return false
+  try {
+    await settleReliably(parts, delivered, async () => delivered.postpone?.(pauseMs, record, {}))
+    return true
+  } catch (error) {
+    return !isTroupeError(error, 'UNSUPPORTED')
+  }
+}

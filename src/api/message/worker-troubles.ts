@@ -1,0 +1,39 @@
+/** Keeps why workers get no messages, for `troupe.health`. */
+
+import type { Clock, Millis } from '../../base/time.ts'
+
+/** The most queues whose trouble is kept. */
+const MOST_QUEUES = 100
+
+interface Trouble {
+  readonly reason: string
+  /** When a denial counts as over unless it recurs. Undefined for a worker that has ended. */
+  readonly until: Millis | undefined
+}
+
+export class WorkerTroubles {
+  readonly #clock: Clock
+  readonly #byQueue = new Map<string, Trouble>()
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  note(queue: string, reason: string, until?: Millis): void {
+    this.#byQueue.delete(queue)
+    const [oldest = queue] = this.#byQueue.set(queue, { reason, until }).keys()
+    if (this.#byQueue.size > MOST_QUEUES) this.#byQueue.delete(oldest)
+  }
+
+  clear(queue: string): void {
+    this.#byQueue.delete(queue)
+  }
+
+  present(): { readonly ended: readonly string[]; readonly denied: readonly string[] } {
+    const [all, now] = [[...this.#byQueue.values()], this.#clock.now()]
+    return {
+      ended: all.flatMap(({ reason, until }) => (until === undefined ? reason : [])),
+      denied: all.flatMap(({ reason, until }) => (until !== undefined && now < until ? reason : [])),
+    }
+  }
+}

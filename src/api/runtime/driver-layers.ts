@@ -1,0 +1,51 @@
+/** Wraps the driver of a Troupe in the layers through which its calls pass. */
+
+import type { Emulation, FacetDriver } from '../../contract/contract.ts'
+import { type CompleteDriver, completeDriver } from '../../contract/middleware/complete.ts'
+import { isFeature, lackingDriver, unsupported } from '../../contract/middleware/lacking.ts'
+import { measuredDriver } from '../../contract/middleware/measured.ts'
+import { namespacedDriver } from '../../contract/middleware/namespaced.ts'
+import { tracedDriver, traceNotable } from '../../contract/middleware/traced.ts'
+import { CallMeters } from '../../telemetry/metric/call-meters.ts'
+import { Tracer } from '../../telemetry/trace/tracer.ts'
+import type { TroupeParts } from './parts.ts'
+
+export interface DriverLayers {
+  /** The outermost layer, which the application's calls use. */
+  readonly driver: CompleteDriver
+  /** The layer below the tracing. */
+  readonly untraced: CompleteDriver
+  readonly tracer: Tracer | undefined
+}
+
+/** From the inside out: defaults for missing facets, refusal of missing features, metrics, namespace, tracing. */
+export function driverLayers(parts: TroupeParts): DriverLayers {
+  const complete = checkedDriver(parts)
+  const counting = parts.metrics?.counting
+  const counted =
+    counting?.isForCalls === true ? measuredDriver(complete, new CallMeters(counting.meters, parts.clock)) : complete
+  const untraced = namespacedDriver(counted, parts.namespace ?? '')
+  const tracer = parts.tracing && new Tracer({ ...parts, ...parts.tracing, outlet: untraced.spans })
+  if (tracer !== undefined && counting !== undefined) counting.meters.onNotable = (call) => traceNotable(tracer, call)
+  return { driver: tracer === undefined ? untraced : tracedDriver(untraced, tracer), untraced, tracer }
+}
+
+/** Refuses the features that the driver lacks, and logs what it emulates. */
+function checkedDriver({ driver, log }: TroupeParts): CompleteDriver {
+  const { lacks = [], emulates = [] }: Pick<FacetDriver, 'name' | 'lacks' | 'emulates'> = driver
+  const unlogged = new Map(emulates.map(({ name, cost }) => [name, cost]))
+  const logOnce = (name: Emulation['name']): void => {
+    const cost = unlogged.get(name)
+    if (!unlogged.delete(name)) return
+    const message = `the driver '${driver.name}' emulates \`${name}\`. ${cost}`
+    log?.add({ level: 'info', module: 'driver', code: 'EMULATED', message })
+  }
+  const features = [...lacks]
+  for (const { name } of emulates) {
+    if (isFeature(name)) features.push(name)
+    else logOnce(name)
+  }
+  return lackingDriver(completeDriver(driver), features, (feature) =>
+    lacks.includes(feature) ? unsupported(driver.name, feature) : logOnce(feature),
+  )
+}

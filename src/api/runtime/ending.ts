@@ -1,0 +1,115 @@
+/** Ends a Troupe: at once, or after its work is finished. */
+
+import { LONGEST_MS } from '../../base/argument.ts'
+import { TroupeError } from '../../base/error.ts'
+import type { Millis, TimePorts } from '../../base/time.ts'
+import type { Aborts } from '../../call/aborts.ts'
+import type { CompleteDriver } from '../../contract/middleware/complete.ts'
+import type { Program } from '../actor/process/program.ts'
+import { stopActors } from '../actor/process/stop.ts'
+import type { Programs } from '../actor/remote/programs.ts'
+import { waitAtMost } from '../data/waiting.ts'
+import type { Working } from '../message/parts.ts'
+
+/** The parts of a Troupe that must end with it. */
+interface Running {
+  readonly driver: Pick<CompleteDriver, 'settled' | 'close'>
+  readonly actors: Program
+  readonly programs: Pick<Programs, 'leave'>
+}
+
+export interface EndingPorts extends TimePorts {
+  readonly aborts: Aborts<() => void>
+  /** Lets the node in this process finish its work and hand over its leaderships. Absent if there is none. */
+  readonly drain?: ((timeout: Millis) => Promise<void>) | undefined
+  /** Ends the engine and the threads that were started together with the driver. Called when the driver has closed. */
+  readonly close?: (() => Promise<void>) | undefined
+  /** Called before the driver closes, and when it has closed. */
+  readonly closing: () => void
+}
+
+export class Ending {
+  /** The workers that have not ended. */
+  readonly workers: Set<Working> = new Set()
+  readonly #ending = new AbortController()
+  readonly #closing = new AbortController()
+  readonly #ports: EndingPorts
+  readonly #running: () => Running
+  #drained: Promise<void> | undefined
+  #closed: Promise<void> | undefined
+
+  /** @param running is called when the Troupe ends, because its parts need the signals of this object */
+  constructor(ports: EndingPorts, running: () => Running) {
+    this.#ports = ports
+    this.#running = running
+  }
+
+  /** Aborts when the Troupe begins to drain or close, or when its engine fails. */
+  get signal(): AbortSignal {
+    return this.#ending.signal
+  }
+
+  get closed(): AbortSignal {
+    return this.#closing.signal
+  }
+
+  async drain(timeout: Millis): Promise<void> {
+    this.#drained ??= this.#closed ?? this.#finish(timeout)
+    // Close a node that cannot hand over its leaderships nevertheless: the other nodes elect new leaders without it.
+    await this.#drained.catch(() => undefined)
+    await this.close()
+  }
+
+  close(): Promise<void> {
+    this.fail(closing())
+    this.#closed ??= this.#closeParts()
+    return this.#closed
+  }
+
+  /** Ends the Troupe, because its engine has failed, or because it closes. */
+  fail(reason: unknown): void {
+    const { actors, programs } = this.#running()
+    // Actors end first: they would count the loss of their locks as a crash.
+    actors.kill()
+    this.end(reason)
+    this.#closing.abort(reason)
+    for (const worker of this.workers) void worker.close()
+    programs.leave()
+  }
+
+  end(reason: unknown): void {
+    if (!this.#ending.signal.aborted) this.#ending.abort(reason)
+  }
+
+  /**
+   * Waits for handlers, then for writes, then for the handover. Workers begin to drain before `signal` aborts.
+   * Otherwise a handler that ends because of the signal would make room for another message.
+   */
+  async #finish(timeout: Millis): Promise<void> {
+    const { drain, clock } = this.#ports
+    const { actors, driver } = this.#running()
+    const end = clock.now() + timeout
+    const left = (): Millis => Math.max(0, end - clock.now())
+    const handled = [...this.workers].map((worker) => worker.drain({ timeout: Math.min(timeout, LONGEST_MS) }))
+    this.end(closing())
+    await Promise.allSettled(handled)
+    await stopActors(actors, left())
+    await waitAtMost(this.#ports, left(), driver.settled())
+    await drain?.(left())
+  }
+
+  async #closeParts(): Promise<void> {
+    this.#ports.closing()
+    try {
+      await this.#running().driver.close()
+    } finally {
+      // Closing the driver has ended the calls that were under way, and their spans.
+      this.#ports.closing()
+      await this.#ports.close?.()
+    }
+  }
+}
+
+function closing(): TroupeError {
+  return new TroupeError('CLOSED', 'this Troupe is closing: open another one for further calls')
+}

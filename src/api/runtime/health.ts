@@ -1,0 +1,130 @@
+/** The health of a program and its cluster, for load balancers and supervisors. */
+
+import { checkDuration, refuseUnknownOptions } from '../../base/argument.ts'
+import { isTroupeError } from '../../base/error.ts'
+import type { Millis } from '../../base/time.ts'
+import type { CallOptions, ClusterStatus, GroupStatus } from '../../contract/contract.ts'
+import { isServing } from '../../contract/model/status.ts'
+import { pause, type WaitingParts } from '../data/waiting.ts'
+import type { WorkerTroubles } from '../message/worker-troubles.ts'
+
+/** The result of `troupe.health`. */
+export interface Health {
+  /**
+   * Whether this program can be used: its node has started, no worker has failed for good, and it is not about to end.
+   * This says nothing about the other nodes, so use it for readiness checks: when the cluster has lost its quorum,
+   * requests that need no Troupe still work.
+   */
+  readonly isReady: boolean
+  /** Whether writes succeed in all shards and engines, and no engine denies a worker its queue. */
+  readonly isWritable: boolean
+  /**
+   * The reasons why `isReady` or `isWritable` is false. Each is a sentence that begins with a code, such as `NO_QUORUM
+   * shard 3`.
+   */
+  readonly reasons: readonly string[]
+}
+
+/** Options of `troupe.retire`. */
+export interface RetireOptions {
+  /** How long load balancers may take to notice that the program ends, in milliseconds. Default 5,000. */
+  readonly notice?: Millis
+}
+
+export interface WriteProblem {
+  /** The code of the problem: `NO_QUORUM`, `NO_LEADER`, `SHARD_FAILED` or `DISK_FULL`. */
+  readonly code: string
+  readonly message: string
+}
+
+/** The most names of shards or nodes that a message lists. It gives the number of the others. */
+const MOST_NAMES = 5
+const RETIRE_OPTIONS: ReadonlySet<string> = new Set(['notice'])
+const NOTICE_MS: Millis = 5_000
+/** How long a health check may take. */
+const PATIENCE_MS: Millis = 2_000
+/** How long after a request for the health load balancers count as present. They ask much more often than this. */
+export const PROBED_MS: Millis = 60_000
+
+export interface HealthPorts extends WaitingParts {
+  /** Aborts when the Troupe begins to close. */
+  readonly ending: AbortSignal
+  readonly status: (options: CallOptions) => Promise<ClusterStatus>
+  readonly ping: (options: CallOptions) => Promise<void>
+  readonly troubles: WorkerTroubles
+  /** Lets the health checks of the HTTP server fail. Returns whether somebody uses these checks. */
+  retire(): boolean
+}
+
+export class HealthChecks {
+  readonly #ports: HealthPorts
+  #isRetired = false
+  #askedAt: Millis = Number.NEGATIVE_INFINITY
+
+  constructor(ports: HealthPorts) {
+    this.#ports = ports
+  }
+
+  async ask(options: CallOptions): Promise<Health> {
+    const { clock, ending, status, ping, troubles } = this.#ports
+    this.#askedAt = clock.now()
+    if (this.#isRetired || ending.aborted) {
+      return { isReady: false, isWritable: false, reasons: ['CLOSED: this program is about to end.'] }
+    }
+    const call = { timeout: PATIENCE_MS, ...options }
+    const [cluster, engines] = await Promise.allSettled([status(call), ping(call)])
+    const { ended, denied } = troubles.present()
+    const failures = [cluster, engines].flatMap((answer) =>
+      answer.status === 'rejected' ? reasonOf(answer.reason) : [],
+    )
+    const problems = cluster.status === 'fulfilled' ? writeProblems(cluster.value).map(({ message }) => message) : []
+    const unwritable = [...new Set(failures), ...problems, ...denied]
+    const isReady = cluster.status === 'fulfilled' && ended.length === 0
+    return { isReady, isWritable: unwritable.length === 0, reasons: [...unwritable, ...ended] }
+  }
+
+  async retire(options: RetireOptions): Promise<void> {
+    refuseUnknownOptions('troupe.retire', options, RETIRE_OPTIONS)
+    const { notice = NOTICE_MS } = options
+    checkDuration('notice', notice)
+    this.#isRetired = true
+    const isProbed = this.#ports.retire() || this.#ports.clock.now() - this.#askedAt < PROBED_MS
+    if (isProbed) await pause(this.#ports, notice)
+  }
+}
+
+function reasonOf(error: unknown): string {
+  return isTroupeError(error) ? `${error.code}: ${error.message}` : `INTERNAL: ${String(error)}`
+}
+
+export function writeProblems(status: ClusterStatus): readonly WriteProblem[] {
+  const full = status.members.filter(({ isDiskFull }) => isDiskFull === true).map(({ node }) => node)
+  const message = `DISK_FULL node ${namesOf(full)}: writes that add data are refused. Delete data, or make room on the disk.`
+  return [...shardProblems(status), ...(full.length === 0 ? [] : [{ code: 'DISK_FULL', message }])]
+}
+
+/** The problems that stop all calls of a shard. */
+export function shardProblems({ members, groups }: ClusterStatus): readonly WriteProblem[] {
+  const down = new Set(members.filter((member) => !isServing(member)).map(({ node }) => node))
+  const hasQuorum = ({ replicas }: GroupStatus): boolean =>
+    replicas.length === 0 || replicas.filter((node) => !down.has(node)).length * 2 > replicas.length
+  const lost = groups.filter((group) => !hasQuorum(group))
+  const leaderless = groups.filter((group) => hasQuorum(group) && group.leader === undefined)
+  const failed = groups.filter(({ failure }) => failure !== undefined)
+  return [
+    ...problem(lost, 'NO_QUORUM', `a majority of the replicas is out of reach: start ${namesOf([...down])}`),
+    ...problem(leaderless, 'NO_LEADER', 'a new leader is being elected. If this lasts, look at the logs of the nodes'),
+    ...problem(failed, 'SHARD_FAILED', 'the replica on this node has stopped. Report its `failure` in the status'),
+  ]
+}
+
+export function namesOf(names: readonly string[]): string {
+  const shown = names.slice(0, MOST_NAMES).join(', ')
+  return names.length <= MOST_NAMES ? shown : `${shown} and ${names.length - MOST_NAMES} more`
+}
+
+function problem(groups: readonly GroupStatus[], code: string, text: string): readonly WriteProblem[] {
+  if (groups.length === 0) return []
+  const shards = groups.map(({ shard }) => String(shard))
+  return [{ code, message: `${code} shard ${namesOf(shards)}: ${text}.` }]
+}

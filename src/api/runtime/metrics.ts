@@ -1,0 +1,123 @@
+/** Collects the metrics of a process: the counters of its threads, and the figures of the shards that its node leads. */
+
+import type { Millis, TimePorts } from '../../base/time.ts'
+import type { GroupLag, Measures } from '../../contract/contract.ts'
+import { METRIC_LIST, type Metric, type MetricName } from '../../telemetry/metric/catalogue.ts'
+import { exposition } from '../../telemetry/metric/exposition.ts'
+import { readMeters, type Sample } from '../../telemetry/metric/memory.ts'
+import { type Meters, OTHER } from '../../telemetry/metric/meters.ts'
+import { QueueTotals } from './queue-totals.ts'
+import { Remaining } from './remaining.ts'
+import { collectInTurns } from './turns.ts'
+
+export interface MetricSource {
+  /** The memory of each thread that counts. */
+  readonly memories: readonly SharedArrayBuffer[]
+  /** The labels of all series, such as the node. */
+  readonly origin: Readonly<Record<string, string>>
+  readonly usage: () => Usage
+  /** Counts the work of this thread. Undefined in a thread that only reads. */
+  readonly counting?: Counting
+}
+
+export interface Counting {
+  readonly meters: Meters
+  /** Calls `measure` once a second, to measure regularly. */
+  regularly(measure: () => void): void
+  /** Whether the driver does not count its calls itself. */
+  readonly isForCalls?: boolean
+}
+
+export interface Usage {
+  readonly residentBytes: number
+  readonly cpuSeconds: number
+}
+
+export interface MetricPorts extends TimePorts {
+  readonly source: MetricSource | undefined
+  /** Asks the node of this process for its figures. Absent in a process without a node. */
+  readonly measures: ((options: { readonly timeout: Millis }) => Promise<Measures>) | undefined
+}
+
+/** How long the node may take to answer. A busy node must not delay the metrics for longer. */
+const NODE_TIMEOUT_MS: Millis = 2000
+const STATES = ['waiting', 'delayed', 'leased', 'dead'] as const
+const BY_NAME: ReadonlyMap<string, Metric> = new Map(METRIC_LIST.map((metric) => [metric.name, metric]))
+
+export class Metrics {
+  readonly #ports: MetricPorts
+  readonly #remaining: Remaining
+  readonly #totals = new QueueTotals()
+
+  constructor(ports: MetricPorts) {
+    this.#ports = ports
+    this.#remaining = new Remaining(ports.clock)
+  }
+
+  get origin(): Readonly<Record<string, string>> {
+    return this.#ports.source?.origin ?? {}
+  }
+
+  async text(
+    accept: string | undefined,
+    timeout: Millis = NODE_TIMEOUT_MS,
+  ): Promise<{ readonly contentType: string; readonly body: string }> {
+    const { contentType, parts } = exposition(await this.samples(timeout), accept, this.origin)
+    return { contentType, body: (await collectInTurns(parts, this.#ports)).join('') }
+  }
+
+  async samples(timeout: Millis): Promise<readonly Sample[]> {
+    const { source, measures } = this.#ports
+    const answer = await measures?.({ timeout }).catch(() => undefined)
+    // Update all totals at once, so that they see the answers of the node in order.
+    const measured = answer && {
+      ...answer,
+      queues: answer.queues.map((each) => ({ ...each, ...this.#totals.update(each.queue, each) })),
+    }
+    return collectInTurns(this.#samples(source, measured), this.#ports)
+  }
+
+  *#samples(source: MetricSource | undefined, measured: Measures | undefined): Generator<Sample> {
+    if (source !== undefined) {
+      for (const memory of source.memories) yield* readMeters(memory)
+      const { residentBytes, cpuSeconds } = source.usage()
+      yield sample('troupe_resident_bytes', [], residentBytes)
+      yield sample('troupe_cpu_seconds_total', [], cpuSeconds)
+    }
+    if (this.#ports.measures !== undefined) yield sample('troupe_node_answered', [], measured === undefined ? 0 : 1)
+    if (measured === undefined) return
+    const { leaderless, shards, groups } = measured
+    yield sample('troupe_leaderless_shards', [], leaderless)
+    for (const { shard, commitIndex, logEntries } of shards) {
+      yield sample('troupe_shard_entries_total', [`${shard}`], commitIndex)
+      yield sample('troupe_shard_log_entries', [`${shard}`], logEntries)
+    }
+    yield* queueSamples(measured)
+    for (const lag of groups) yield* this.#lagOf(lag)
+  }
+
+  *#lagOf({ topic, group, records, ms }: GroupLag): Generator<Sample> {
+    const remaining = this.#remaining.update(`${topic}/${group}`, records)
+    yield sample('troupe_group_lag_records', [topic, group], records)
+    yield sample('troupe_group_lag_seconds', [topic, group], ms / 1000)
+    if (remaining !== undefined) yield sample('troupe_group_remaining_seconds', [topic, group], remaining / 1000)
+  }
+}
+
+function* queueSamples({ queues, otherQueues }: Measures): Generator<Sample> {
+  for (const counts of [...queues, { queue: OTHER, ...otherQueues }]) {
+    for (const state of STATES) yield sample('troupe_queue_messages', [counts.queue, state], counts[state])
+  }
+  for (const { queue, sent, acknowledged, failed, oldestMs } of queues) {
+    yield sample('troupe_queue_sent_total', [queue], sent)
+    yield sample('troupe_queue_acknowledged_total', [queue], acknowledged)
+    yield sample('troupe_queue_failed_total', [queue], failed)
+    if (oldestMs !== undefined) yield sample('troupe_queue_oldest_seconds', [queue], oldestMs / 1000)
+  }
+}
+
+function sample(name: MetricName, labels: readonly string[], value: number): Sample {
+  const metric = BY_NAME.get(name)
+  if (metric === undefined) throw new Error(`${name} is not in the catalogue`)
+  return { metric, labels, value }
+}

@@ -1,0 +1,155 @@
+/** Asks all nodes of a cluster about themselves, for people and tools. */
+
+import { badArgument, checkChoice, checkInteger, refuseUnknownOptions } from '../../base/argument.ts'
+import { isTroupeError } from '../../base/error.ts'
+import type { Clock, Millis, WallMillis } from '../../base/time.ts'
+import type { CallOptions } from '../../contract/contract.ts'
+import type { CompleteDriver } from '../../contract/middleware/complete.ts'
+import { LOG_LEVELS, type LogEvent, type LogLevel } from '../../telemetry/log/event.ts'
+import type { NodeAnswers, NodeFacts, NodeQuestion } from '../../telemetry/node/facts.ts'
+import { checkCall } from '../data/call.ts'
+
+/** How long to wait for the answer of a node. After that, the node counts as silent. */
+const PATIENCE_MS: Millis = 2_000
+const LONGEST_SAMPLE_MS: Millis = 10_000
+const MOST_EVENTS = 2_000
+
+/** Options of `troupe.nodes`. */
+export interface NodesOptions extends CallOptions {
+  /** For how long the nodes count the calls of each key, to find the busiest ones. Default 0: not at all. */
+  readonly sampleMs?: Millis
+}
+
+/** The report of a node about itself. */
+export interface NodeReport {
+  /** The name of the node. */
+  readonly node: string
+  /** The facts about the node; undefined if it did not answer. */
+  readonly facts: NodeFacts | undefined
+  /**
+   * By how many milliseconds the clock of the node is ahead of the clock of this program; this number can be wrong by
+   * half the time that the question took.
+   */
+  readonly clockAheadMs: Millis
+  /** How long the question and its answer were on their way. */
+  readonly travelMs: Millis
+}
+
+/** Options of `troupe.events`. */
+export interface EventsOptions extends CallOptions {
+  /** The level of the least important events to return. Default: all that were logged. */
+  readonly level?: LogLevel
+  /** The module whose events to return, such as `disk`, or a family of modules: `actor` includes `actor:cart`. */
+  readonly module?: string
+  /** The result `next` of an earlier call, to get only later events. */
+  readonly after?: string
+  /** How many events of each node to return, the newest ones, at most 2,000. Default 200. */
+  readonly limit?: number
+}
+
+/** Events of the log of all nodes. */
+export interface Events {
+  /** The events, the oldest first. */
+  readonly events: readonly LogEvent[]
+  /** The position to pass as `after`, to get later events. */
+  readonly next: string
+  /** The nodes that did not answer. */
+  readonly silent: readonly string[]
+}
+
+type Answered<Type extends NodeQuestion['type']> = readonly [node: string, answer: NodeAnswers[Type] | undefined]
+
+const CALL = ['signal', 'timeout'] as const
+const NODES_OPTIONS: ReadonlySet<string> = new Set([...CALL, 'sampleMs'])
+const EVENTS_OPTIONS: ReadonlySet<string> = new Set([...CALL, 'level', 'module', 'after', 'limit'])
+const LEVEL_OPTIONS: ReadonlySet<string> = new Set(CALL)
+
+export class NodeSurvey {
+  readonly #driver: CompleteDriver
+  readonly #clock: Clock
+
+  constructor(driver: CompleteDriver, clock: Clock) {
+    this.#driver = driver
+    this.#clock = clock
+  }
+
+  async nodes(options: NodesOptions): Promise<readonly NodeReport[]> {
+    checkCall('troupe.nodes', options, NODES_OPTIONS)
+    const { sampleMs = 0, ...call } = options
+    checkInteger('sampleMs', sampleMs, 0, LONGEST_SAMPLE_MS)
+    const reports = new Map<string, NodeReport>()
+    const sent = new Map<string, WallMillis>()
+    const question = (node: string): Extract<NodeQuestion, { readonly type: 'facts' }> => {
+      sent.set(node, this.#clock.wallTime())
+      return { type: 'facts', sampleMs }
+    }
+    const answers = await this.#ask(question, { ...call, extraMs: sampleMs }, (node, answer) => {
+      const { received, answered, ...facts } = answer
+      const ended = this.#clock.wallTime()
+      const began = sent.get(node) ?? ended
+      const clockAheadMs = (received - began + answered - ended) / 2
+      reports.set(node, { node, facts, clockAheadMs, travelMs: Math.max(0, ended - began - (answered - received)) })
+    })
+    return answers.map(([node]) => reports.get(node) ?? { node, facts: undefined, clockAheadMs: 0, travelMs: 0 })
+  }
+
+  async events(options: EventsOptions): Promise<Events> {
+    refuseUnknownOptions('troupe.events', options, EVENTS_OPTIONS)
+    const { level, module, after, limit = 200, ...call } = options
+    if (level !== undefined) checkChoice('level', level, LOG_LEVELS)
+    checkInteger('limit', limit, 1, MOST_EVENTS)
+    const positions = readPositions(after)
+    const answers = await this.#ask((node) => {
+      return { type: 'events', query: { level, module, limit, after: positions[node] } }
+    }, call)
+    const events = answers.flatMap(([node, found = []]) => found.map((event) => ({ node, ...event })))
+    for (const { node, position } of events) positions[node] = Math.max(position, positions[node] ?? 0)
+    return {
+      events: events.sort((one, other) => one.time - other.time).map(({ position: _position, ...event }) => event),
+      next: Object.entries(positions)
+        .map((each) => each.join('='))
+        .join(','),
+      silent: answers.flatMap(([node, found]) => (found === undefined ? [node] : [])),
+    }
+  }
+
+  async setLogLevel(module: string, level: LogLevel, options: CallOptions): Promise<readonly string[]> {
+    checkCall('troupe.setLogLevel', options, LEVEL_OPTIONS)
+    if (typeof module !== 'string') throw badArgument('module', "a string, such as 'disk' or '' for all", module)
+    checkChoice('level', level, LOG_LEVELS)
+    const answers = await this.#ask(() => ({ type: 'level', module, level }), options)
+    return answers.flatMap(([node, answer]) => (answer === undefined ? [node] : []))
+  }
+
+  /** Asks all members at once. Calls `answered` as soon as a node has answered. */
+  async #ask<Type extends NodeQuestion['type']>(
+    questionFor: (node: string) => Extract<NodeQuestion, { readonly type: Type }>,
+    { extraMs = 0, ...options }: CallOptions & { readonly extraMs?: Millis },
+    answered: (node: string, answer: NodeAnswers[Type]) => void = () => {},
+  ): Promise<readonly Answered<Type>[]> {
+    const { nodes } = this.#driver
+    const { members, answeredBy } = await this.#driver.status(options)
+    // A cluster that has not begun yet has no members.
+    const names = members.length > 0 ? members.map(({ node }) => node) : [answeredBy ?? '']
+    const timeout = Math.min(PATIENCE_MS + extraMs, options.timeout ?? Number.POSITIVE_INFINITY)
+    return Promise.all(
+      names.map(async (node): Promise<Answered<Type>> => {
+        try {
+          const answer = await nodes.ask<Type>(node, questionFor(node), { ...options, timeout })
+          if (answer !== undefined) answered(node, answer)
+          return [node, answer]
+        } catch (error) {
+          options.signal?.throwIfAborted()
+          if (isTroupeError(error, 'CLOSED')) throw error
+          return [node, undefined]
+        }
+      }),
+    )
+  }
+}
+
+/** The position of the newest known event of each node. */
+function readPositions(after = ''): Record<string, number> {
+  const positions = after.split(',').map((each) => each.split('='))
+  return Object.fromEntries(positions.flatMap(([node = '', at]) => (node === '' ? [] : [[node, Number(at) || 0]])))
+}

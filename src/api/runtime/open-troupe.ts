@@ -1,0 +1,496 @@
+import { badArgument, checkFunction, refuseUnknownOptions } from '../../base/argument.ts'
+import { BytePool } from '../../base/binary/byte-pool.ts'
+import { DEFAULT_DRAIN_MS, type Millis, type WallMillis } from '../../base/time.ts'
+import { ValueCodec } from '../../base/value/codec.ts'
+import { Aborts } from '../../call/aborts.ts'
+import type {
+  CallOptions,
+  ClusterStatus,
+  Fence,
+  NamedQueue,
+  NamedQueueStats,
+  NamedTopic,
+  OperationOutcome,
+} from '../../contract/contract.ts'
+import type { CompleteDriver } from '../../contract/middleware/complete.ts'
+import { knownOutcome } from '../../contract/shared/known-outcome.ts'
+import type { LogLevel } from '../../telemetry/log/event.ts'
+import { HandlerMeters } from '../../telemetry/metric/handler-meters.ts'
+import { traceWork } from '../../telemetry/trace/traced-work.ts'
+import type { Tracer } from '../../telemetry/trace/tracer.ts'
+import { createProgram } from '../actor/actors.ts'
+import { ActorMeters } from '../actor/inspect/actor-meters.ts'
+import type { ProgramActors } from '../actor/inspect/census.ts'
+import type { ActorRef, Handlers } from '../actor/process/actor-ref.ts'
+import type { HandlersOf, ProcessBody, Spawnable } from '../actor/process/definition.ts'
+import type { Program } from '../actor/process/program.ts'
+import { referenceTo } from '../actor/process/reference.ts'
+import { blueprintOf, type SpawnOptions, spawn } from '../actor/process/spawn.ts'
+import type { ActorGroup } from '../actor/remote/group.ts'
+import { Groups } from '../actor/remote/groups.ts'
+import { Names } from '../actor/remote/names.ts'
+import { type ProgramInfo, Programs } from '../actor/remote/programs.ts'
+import { Survey } from '../actor/remote/survey.ts'
+import { type Barrier, barrier, type Latch, latch, once } from '../data/barrier.ts'
+import { badFence, CALL_OPTIONS, checkCall, checkFence, NO_OPTIONS } from '../data/call.ts'
+import {
+  type CampaignOptions,
+  campaign,
+  type ObserveOptions,
+  type Office,
+  observe,
+  runReplaceableSingleton,
+} from '../data/election.ts'
+import type { Lease, Lock, LockOptions, LockState, ReadWriteLockOptions } from '../data/lock.ts'
+import { acquireLock, acquireSemaphore, lockState, openLease, useHeld } from '../data/lock.ts'
+import type { HandleParts } from '../data/map-handle.ts'
+import { checkDefinition } from '../data/name.ts'
+import { type AnyMapDefinition, openMap } from '../data/open-map.ts'
+import { readSequencer } from '../data/sequencer.ts'
+import { endingQuietly } from '../data/stream.ts'
+import { type HandlerName, Succession } from '../data/succession.ts'
+import { UpdateQueues } from '../data/update-queue.ts'
+import { WriteLines } from '../data/write-lines.ts'
+import { Entities, type EntityParts } from '../entity/call/entities.ts'
+import type { EntityCollection } from '../entity/definition/collection.ts'
+import type { EntityDefinition, EntityHandle, EntityHandlers } from '../entity/definition/entity.ts'
+import { NO_CONTEXTS } from '../entity/run/context.ts'
+import { readNextFirings } from '../message/next-firings.ts'
+import type { QueueDefinition } from '../message/queue.ts'
+import { QueueHandle } from '../message/queue-handle.ts'
+import { allQueueStats } from '../message/queue-stats.ts'
+import {
+  listSchedules,
+  pauseSchedule,
+  removeSchedule,
+  type ScheduleOptions,
+  type ScheduleState,
+  type ScheduleTime,
+  setSchedule,
+} from '../message/schedule.ts'
+import type { PatternSubscribeOptions, TopicBatch, TopicDefinition, TroupeTopic } from '../message/topic.ts'
+import { TopicHandle } from '../message/topic-handle.ts'
+import { subscribePattern } from '../message/topic-pattern.ts'
+import { type TenantTransaction, type Transaction, transact, transactForTenant } from '../message/transaction.ts'
+import type { TroupeQueue } from '../message/troupe-queue.ts'
+import { WorkerTroubles } from '../message/worker-troubles.ts'
+import { ClusterCalls } from './cluster-calls.ts'
+import { driverLayers } from './driver-layers.ts'
+import { Ending } from './ending.ts'
+import { type Health, HealthChecks, type RetireOptions } from './health.ts'
+import { listMaps, type NamedMap } from './list-maps.ts'
+import { Metrics } from './metrics.ts'
+import { type Events, type EventsOptions, type NodeReport, NodeSurvey, type NodesOptions } from './nodes.ts'
+import type { TroupeParts } from './parts.ts'
+import { placementsIn, type TenantPlacement } from './tenants.ts'
+import type { DrainOptions, MetricsOptions, MetricsText, TraceOptions, Troupe } from './troupe.ts'
+
+export function createTroupe(parts: TroupeParts): Troupe {
+  return new OpenTroupe(parts)
+}
+
+const METRICS_OPTIONS: ReadonlySet<string> = new Set(['accept', 'timeout'])
+const TRACE_OPTIONS: ReadonlySet<string> = new Set(['headers'])
+const DRAIN_OPTIONS: ReadonlySet<string> = new Set(['timeout'])
+
+class OpenTroupe extends ClusterCalls implements Troupe {
+  readonly #driver: CompleteDriver
+  readonly #tracer: Tracer | undefined
+  readonly #handleParts: HandleParts & EntityParts
+  readonly #ending: Ending
+  readonly #actors: Program
+  readonly #programs: Programs
+  readonly #names: Names
+  readonly #survey: Survey
+  readonly #nodes: NodeSurvey
+  #isShared = false
+  readonly #health: HealthChecks
+  readonly #groups: Groups
+  readonly #metrics: Metrics
+  /** The entities of this program, created when they are needed. */
+  #entities: Entities | undefined
+
+  constructor(parts: TroupeParts) {
+    super(() => this.#handleParts)
+    const { driver, untraced, tracer } = driverLayers(parts)
+    this.#tracer = tracer
+    this.#driver = driver
+    const counting = parts.metrics?.counting
+    const aborts = new Aborts<() => void>((told) => told())
+    this.#ending = new Ending({ ...parts, aborts, closing: () => this.#tracer?.flush() }, () => ({
+      driver: untraced,
+      actors: this.#actors,
+      programs: this.#programs,
+    }))
+    this.#handleParts = {
+      handlers: counting && new HandlerMeters(counting.meters),
+      tracer: this.#tracer,
+      driver: this.#driver,
+      scheduler: parts.scheduler,
+      random: parts.random,
+      codec: new ValueCodec(),
+      pool: parts.driver.borrowsValues === true ? new BytePool() : undefined,
+      clock: parts.clock,
+      aborts,
+      updates: new UpdateQueues(),
+      writes: new WriteLines(),
+      ending: this.signal,
+      closed: this.#ending.closed,
+      workers: this.#ending.workers,
+      misfits: new Map(),
+      troubles: new WorkerTroubles(parts.clock),
+      log: parts.log,
+      handling: parts.handling,
+      contexts: parts.contexts ?? NO_CONTEXTS,
+      succession: parts.troupes && new Succession(parts.troupes, parts.namespace ?? '', (name) => this.#stopOf(name)),
+    }
+    this.#health = new HealthChecks({
+      ...this.#handleParts,
+      status: (options) => this.#driver.status(options),
+      ping: async (options) => this.#driver.ping?.(options),
+      retire: () => parts.retire?.() ?? false,
+    })
+    this.#actors = createProgram({ ...parts, tracer: this.#tracer, handlers: this.#handleParts.handlers })
+    this.#programs = new Programs(this.#actors, () => this.#driver.peers, undefined, parts.room)
+    this.#names = new Names(this.#programs, this.#driver)
+    this.#survey = new Survey(this.#actors, this.#programs, this.#names)
+    this.#groups = new Groups(this.#programs, this.#ending.closed)
+    if (counting !== undefined) {
+      const actors = new ActorMeters(this.#actors, counting.meters, parts.clock)
+      counting.regularly(() => actors.measure())
+    }
+    this.#metrics = new Metrics({ ...parts, source: parts.metrics, measures: this.#driver.measures })
+    this.#nodes = new NodeSurvey(this.#driver, parts.clock)
+    if (parts.entities !== undefined && parts.entities.length > 0)
+      this.#entities = new Entities(this.#handleParts, parts.entities)
+    this.signal.addEventListener('abort', () => this.#handleParts.succession?.leave())
+    const { failed } = parts
+    if (failed?.aborted === true) this.#ending.end(failed.reason)
+    else failed?.addEventListener('abort', () => this.#ending.fail(failed.reason), { once: true })
+  }
+
+  get signal(): AbortSignal {
+    return this.#ending.signal
+  }
+
+  map(definition: AnyMapDefinition): never {
+    checkDefinition('definition', definition, 'map')
+    // The declaration of `Troupe` says which handle belongs to which definition.
+    return openMap(definition, this.#handleParts) as never
+  }
+
+  queue<Value, Input>(definition: QueueDefinition<Value, Input>): TroupeQueue<Value, Input> {
+    checkDefinition('definition', definition, 'queue')
+    return new QueueHandle(definition, this.#handleParts)
+  }
+
+  topic<Value, Input>(definition: TopicDefinition<Value, Input>): TroupeTopic<Value, Input> {
+    checkDefinition('definition', definition, 'topic')
+    return new TopicHandle(definition, this.#handleParts)
+  }
+
+  entity<Handlers extends EntityHandlers<never>, Queries extends EntityHandlers<never>>(
+    definition: EntityDefinition<Handlers, Queries>,
+    id: string,
+  ): EntityHandle<Handlers, Queries> {
+    checkDefinition('definition', definition, 'entity')
+    return this.#entitiesOf().handle(definition, id) as unknown as EntityHandle<Handlers, Queries>
+  }
+
+  entities(definition: EntityDefinition): EntityCollection {
+    checkDefinition('definition', definition, 'entity')
+    return this.#entitiesOf().collection(definition)
+  }
+
+  transaction<Result>(
+    placement: string,
+    key: string,
+    use: (transaction: Transaction) => Result | Promise<Result>,
+    options: CallOptions & { readonly fence?: Fence } = NO_OPTIONS,
+  ): Promise<Result> {
+    return transact(this.#handleParts, { placement, key, use }, options)
+  }
+
+  tenantTransaction<Result>(
+    tenant: string,
+    use: (transaction: TenantTransaction) => Result | Promise<Result>,
+    options: CallOptions = NO_OPTIONS,
+  ): Promise<Result> {
+    return transactForTenant(this.#handleParts, { tenant, use }, options)
+  }
+
+  subscribe(pattern: string, options: PatternSubscribeOptions = NO_OPTIONS): AsyncIterable<TopicBatch<unknown>> {
+    return subscribePattern(this.#handleParts, pattern, options)
+  }
+
+  async maps(options: CallOptions = NO_OPTIONS): Promise<readonly NamedMap[]> {
+    checkCall('troupe.maps', options, CALL_OPTIONS)
+    return listMaps(this.#driver, options)
+  }
+
+  async queueStats(options: CallOptions = NO_OPTIONS): Promise<readonly NamedQueueStats[]> {
+    checkCall('troupe.queueStats', options, CALL_OPTIONS)
+    return allQueueStats(this.#driver.queueAdmin, options)
+  }
+
+  async queues(options: CallOptions = NO_OPTIONS): Promise<readonly NamedQueue[]> {
+    checkCall('troupe.queues', options, CALL_OPTIONS)
+    return this.#driver.queueAdmin.queues(options)
+  }
+
+  async topics(options: CallOptions = NO_OPTIONS): Promise<readonly NamedTopic[]> {
+    checkCall('troupe.topics', options, CALL_OPTIONS)
+    return this.#driver.topicAdmin.topics(options)
+  }
+
+  async schedule<Value, Input>(
+    queue: QueueDefinition<Value, Input>,
+    id: string,
+    time: ScheduleTime,
+    options: ScheduleOptions<Input>,
+  ): Promise<void> {
+    checkDefinition('queue', queue, 'queue')
+    return setSchedule(this.#handleParts, queue, { id, time }, options)
+  }
+
+  unschedule(queue: { readonly name: string }, id: string, options: CallOptions = NO_OPTIONS): Promise<boolean> {
+    return removeSchedule(this.#handleParts, queue, id, options)
+  }
+
+  pauseSchedule(queue: { readonly name: string }, id: string, options: CallOptions = NO_OPTIONS): Promise<boolean> {
+    return pauseSchedule(this.#handleParts, { queue, id }, true, options)
+  }
+
+  resumeSchedule(queue: { readonly name: string }, id: string, options: CallOptions = NO_OPTIONS): Promise<boolean> {
+    return pauseSchedule(this.#handleParts, { queue, id }, false, options)
+  }
+
+  nextFirings(
+    queue: { readonly name: string },
+    id: string,
+    options: CallOptions & { readonly count?: number } = NO_OPTIONS,
+  ): Promise<readonly WallMillis[] | undefined> {
+    return readNextFirings(this.#handleParts, { queue, id }, options)
+  }
+
+  schedules(options: CallOptions = NO_OPTIONS): Promise<readonly ScheduleState[]> {
+    return listSchedules(this.#handleParts, options)
+  }
+
+  lock(name: string, options: ReadWriteLockOptions = NO_OPTIONS): Promise<Lock> {
+    return acquireLock(this.#handleParts, name, options)
+  }
+
+  async withLock<Result>(
+    name: string,
+    use: (lock: Lock) => Result | Promise<Result>,
+    options: ReadWriteLockOptions = NO_OPTIONS,
+  ): Promise<Result> {
+    checkFunction('use', use)
+    return useHeld(acquireLock(this.#handleParts, name, options), use)
+  }
+
+  semaphore(name: string, permits: number, options: LockOptions = NO_OPTIONS): Promise<Lock> {
+    return acquireSemaphore(this.#handleParts, name, permits, options)
+  }
+
+  campaign(name: string, options: CampaignOptions = NO_OPTIONS): Promise<Office> {
+    return endingQuietly(campaign(this.#handleParts, name, options), this.signal)
+  }
+
+  observe(name: string, options: ObserveOptions = NO_OPTIONS): AsyncIterable<LockState> {
+    return observe(this.#handleParts, name, options)
+  }
+
+  singleton<Result>(
+    name: string,
+    task: (office: Office) => Result | Promise<Result>,
+    options: CampaignOptions = NO_OPTIONS,
+  ): Promise<Result> {
+    return endingQuietly(runReplaceableSingleton(this.#handleParts, name, task, options), this.signal)
+  }
+
+  async verify(given: Fence | string, options: CallOptions = NO_OPTIONS): Promise<boolean> {
+    checkCall('troupe.verify', options, CALL_OPTIONS)
+    const fence = typeof given === 'string' ? readSequencer(given) : given
+    if (fence === undefined) throw badFence(fence)
+    checkFence(fence)
+    return this.#driver.locks.verify(fence.name, fence.token, options)
+  }
+
+  async locks(options: CallOptions = NO_OPTIONS): Promise<readonly LockState[]> {
+    checkCall('troupe.locks', options, CALL_OPTIONS)
+    return (await this.#driver.locks.locks(options)).map((status) => lockState(this.#handleParts, status))
+  }
+
+  lease(options: CallOptions & { readonly ttl?: Millis } = NO_OPTIONS): Promise<Lease> {
+    return openLease(this.#handleParts, options)
+  }
+
+  latch(name: string, count: number): Latch {
+    return latch(this.#handleParts, name, count)
+  }
+
+  barrier(name: string, count: number): Barrier {
+    return barrier(this.#handleParts, name, count)
+  }
+
+  once<Result>(name: string, task: () => Result | Promise<Result>, options: CallOptions = NO_OPTIONS): Promise<Result> {
+    return once(this.#handleParts, name, task, options)
+  }
+
+  async spawn<Known extends Handlers, Input>(
+    definition: Spawnable<Known, Input> | ProcessBody,
+    options: SpawnOptions<Input> = NO_OPTIONS,
+  ): Promise<ActorRef<Known>> {
+    this.signal.throwIfAborted()
+    this.#handleParts.handling?.()
+    if (!this.#isShared) this.#share()
+    const blueprint = blueprintOf(this.#actors, definition as Spawnable | ProcessBody)
+    const replaced = typeof options?.name === 'string' && this.#handleParts.succession?.replace(`actor ${options.name}`)
+    if (replaced) await replaced
+    return (await spawn(this.#actors, blueprint, options, undefined)) as ActorRef<Known>
+  }
+
+  async actors(options: CallOptions = NO_OPTIONS): Promise<readonly ProgramActors[]> {
+    return this.#survey.actors(options)
+  }
+
+  async findActors(name: string, options: CallOptions = NO_OPTIONS): Promise<readonly ActorRef[]> {
+    return this.#survey.find(name, options)
+  }
+
+  whereis<Definition extends Spawnable>(name: string): ActorRef<HandlersOf<Definition>> | undefined {
+    const process = this.#actors.find(name)
+    return process === undefined ? undefined : (referenceTo(process) as ActorRef<HandlersOf<Definition>>)
+  }
+
+  async offer(...definitions: readonly Spawnable[]): Promise<void> {
+    this.signal.throwIfAborted()
+    await this.#programs.offer(definitions)
+  }
+
+  async programs(): Promise<readonly ProgramInfo[]> {
+    this.signal.throwIfAborted()
+    return await this.#programs.list()
+  }
+
+  async spawnOn<Known extends Handlers, Input>(
+    program: string,
+    definition: Spawnable<Known, Input>,
+    options: SpawnOptions<Input> = NO_OPTIONS,
+  ): Promise<ActorRef<Known>> {
+    this.signal.throwIfAborted()
+    return (await this.#programs.spawn(program, definition as Spawnable, options)) as ActorRef<Known>
+  }
+
+  async register(name: string, actor: ActorRef, options: CallOptions = NO_OPTIONS): Promise<Lock> {
+    this.signal.throwIfAborted()
+    const replaced = this.#handleParts.succession?.replace(`registered ${name}`)
+    if (replaced) await replaced
+    return this.#names.register(name, actor, options)
+  }
+
+  async lookup<Definition extends Spawnable>(
+    name: string,
+    options: CallOptions = NO_OPTIONS,
+  ): Promise<ActorRef<HandlersOf<Definition>> | undefined> {
+    return (await this.#names.lookup(name, options)) as ActorRef<HandlersOf<Definition>> | undefined
+  }
+
+  group<Message, Meta>(name: string): ActorGroup<Message, Meta> {
+    return this.#groups.group(name) as ActorGroup<Message, Meta>
+  }
+
+  async health(options: CallOptions = NO_OPTIONS): Promise<Health> {
+    checkCall('troupe.health', options, CALL_OPTIONS)
+    return this.#health.ask(options)
+  }
+
+  async status(options: CallOptions = NO_OPTIONS): Promise<ClusterStatus> {
+    checkCall('troupe.status', options, CALL_OPTIONS)
+    return this.#driver.status(options)
+  }
+
+  async placements(options: CallOptions = NO_OPTIONS): Promise<readonly TenantPlacement[]> {
+    return placementsIn(await this.status(options))
+  }
+
+  async metrics(options: MetricsOptions = NO_OPTIONS): Promise<MetricsText> {
+    refuseUnknownOptions('troupe.metrics', options, METRICS_OPTIONS)
+    return this.#metrics.text(options.accept, options.timeout)
+  }
+
+  async nodes(options: NodesOptions = NO_OPTIONS): Promise<readonly NodeReport[]> {
+    return this.#nodes.nodes(options)
+  }
+
+  async events(options: EventsOptions = NO_OPTIONS): Promise<Events> {
+    return this.#nodes.events(options)
+  }
+
+  async setLogLevel(module: string, level: LogLevel, options: CallOptions = NO_OPTIONS): Promise<readonly string[]> {
+    const nodes = await this.#nodes.setLogLevel(module, level, options)
+    return [...nodes, ...(await this.#survey.setLogLevel(module, level, options))]
+  }
+
+  trace<Result>(
+    name: string,
+    work: () => Result | Promise<Result>,
+    options: TraceOptions = NO_OPTIONS,
+  ): Promise<Result> {
+    checkFunction('work', work)
+    refuseUnknownOptions('troupe.trace', options, TRACE_OPTIONS)
+    return traceWork(this.#tracer, name, work, options.headers)
+  }
+
+  async outcome(operationId: string, options: CallOptions = NO_OPTIONS): Promise<OperationOutcome> {
+    checkCall('troupe.outcome', options, CALL_OPTIONS)
+    if (typeof operationId !== 'string')
+      throw badArgument('operationId', 'the string in `error.details.operationId`', operationId)
+    return knownOutcome(operationId) ?? this.#driver.outcome(operationId, options)
+  }
+
+  async retire(options: RetireOptions = NO_OPTIONS): Promise<void> {
+    return this.#health.retire(options)
+  }
+
+  async drain(options: DrainOptions = NO_OPTIONS): Promise<void> {
+    refuseUnknownOptions('troupe.drain', options, DRAIN_OPTIONS)
+    const { timeout = DEFAULT_DRAIN_MS } = options
+    if (!(typeof timeout === 'number' && timeout >= 0))
+      throw badArgument('timeout', 'a number of milliseconds of at least 0', timeout)
+    await this.#ending.drain(timeout)
+  }
+
+  close(): Promise<void> {
+    return this.#ending.close()
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  /** Returns the function that stops the actor with this name, if this program runs it. */
+  #stopOf(handler: HandlerName): (() => unknown) | undefined {
+    const name = handler.slice(handler.indexOf(' ') + 1)
+    const isNamed = handler.startsWith('actor ')
+    const actor = isNamed ? this.whereis(name) : handler.startsWith('registered ') ? this.#names.held(name) : undefined
+    return actor && (() => actor.stop('shutdown', { timeout: DEFAULT_DRAIN_MS }))
+  }
+
+  #entitiesOf(): Entities {
+    this.#entities ??= new Entities(this.#handleParts, [])
+    return this.#entities
+  }
+
+  /** Shows the actors of this program to other programs, from the first actor on, if the engine connects programs. */
+  #share(): void {
+    this.#isShared = true
+    try {
+      this.#programs.join().catch(() => undefined)
+    } catch {
+      // Ignore the error: the engine connects no programs, so no other program sees these actors.
+    }
+  }
+}

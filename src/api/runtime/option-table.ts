@@ -1,0 +1,498 @@
+/** Describes every option of `open` in one table, which drives parsing, checks and the reference page. */
+
+import type { NodeId } from '../../base/identity.ts'
+import type { Millis } from '../../base/time.ts'
+import type { Driver, FacetDriver } from '../../contract/contract.ts'
+import type { Drivers } from '../../contract/middleware/combined.ts'
+import type { LevelTable } from '../../telemetry/log/levels.ts'
+import type { Logger } from '../../telemetry/log/logger.ts'
+import type { EntityDefinition } from '../entity/definition/entity.ts'
+import type { Address } from './address.ts'
+import { parseAddress } from './address.ts'
+import { OTLP, parseCollector, ZIPKIN } from './collector-url.ts'
+import {
+  addresses,
+  copies,
+  driver,
+  drivers,
+  entities,
+  id,
+  integer,
+  levels,
+  logger,
+  MEMORY_MB,
+  memory,
+  names,
+  namespace,
+  number,
+  oneOf,
+  secret,
+  text,
+} from './option-value.ts'
+
+/**
+ * Where an acknowledged write is, on a majority of the replicas: on disk, in the operating system's cache, or in
+ * memory.
+ */
+export type Durability = 'disk' | 'os' | 'memory'
+/** Where the engine runs: in a thread of its own, or on the event loop of the application. */
+export type EngineMode = 'thread' | 'inline'
+/** How a leader makes sure that its answer to a read is current. */
+export type ReadProof = 'quorum' | 'lease'
+/** Whether the cluster takes a step by itself, or waits for the command of an operator. */
+export type Trigger = 'automatic' | 'manual'
+/** How events are printed: as warnings for people, or as lines of JSON. */
+export type LogFormat = 'text' | 'json'
+
+export interface OptionValues {
+  readonly dataDir: string
+  readonly listen: Address
+  readonly advertise: Address
+  readonly join: readonly Address[]
+  readonly founders: number
+  readonly connect: readonly Address[]
+  readonly waitForClusterMs: Millis
+  readonly node: NodeId
+  readonly cluster: string
+  readonly namespace: string
+  readonly secret: string
+  readonly secretFile: string
+  readonly tlsCertificate: string
+  readonly tlsKey: string
+  readonly tlsAuthority: string
+  readonly durability: Durability
+  readonly shards: number
+  readonly copies: number
+  readonly takeOverAfterMs: Millis
+  readonly rejoin: Trigger
+  readonly activation: Trigger
+  readonly balancing: Trigger
+  readonly reads: ReadProof
+  readonly engine: EngineMode
+  readonly electionTimeoutMs: Millis
+  readonly heartbeatMs: Millis
+  readonly memory: number
+  readonly memoryMb: number
+  readonly http: Address
+  readonly httpHosts: readonly string[]
+  readonly otlp: string
+  readonly zipkin: string
+  readonly logLevel: LevelTable
+  readonly logFormat: LogFormat
+  readonly logErrors: 'hidden' | 'shown'
+  readonly logger: Logger
+  readonly entities: readonly EntityDefinition[]
+  readonly driver: Driver | FacetDriver
+  readonly drivers: Drivers
+}
+
+export type OptionName = keyof OptionValues
+
+export interface Option<Value> {
+  /**
+   * The form in which `read` gets the text of an environment variable: unchanged, as a number, or as a list that was
+   * split at commas. An `'object'` has no variable.
+   */
+  readonly kind: 'text' | 'number' | 'list' | 'object'
+  readonly type: string
+  readonly unit?: string
+  readonly default: string
+  /** The environment variable; undefined if a text cannot express the option. */
+  readonly variable: string | undefined
+  readonly meaning: string
+  /** The consequences of the option, for the reference page. */
+  readonly cost: string
+  /** Checks the value of the option. `name` is the option or variable that an error names. */
+  readonly read: (raw: unknown, name: string) => Value
+}
+
+/** All options. Other code derives their names from this table. */
+export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]> } = {
+  dataDir: {
+    kind: 'text',
+    type: 'path',
+    default: 'none (in memory)',
+    variable: 'TROUPE_DATA_DIR',
+    meaning: 'The directory for the log, the snapshots and the identity of the node.',
+    cost: 'Without it, all data is lost when the process ends. If the directory is lost, start the node with a copy from before its last start while all other nodes run: they bring it up to date.',
+    read: text,
+  },
+  listen: {
+    kind: 'text',
+    type: 'address',
+    default: 'none; with `join` 127.0.0.1:7400',
+    variable: 'TROUPE_LISTEN',
+    meaning: 'The address on which this node serves other nodes and clients. Port 0 takes a free port.',
+    cost: 'An address that other machines can reach needs a `secret`.',
+    read: (raw, name) => parseAddress(text(raw, name), true),
+  },
+  advertise: {
+    kind: 'text',
+    type: 'address',
+    default: 'the `listen` address',
+    variable: 'TROUPE_ADVERTISE',
+    meaning: 'The address under which others reach this node, if it differs from `listen` (containers, NAT).',
+    cost: 'With a wrong address the node starts, but no other node can reach it.',
+    read: (raw, name) => parseAddress(text(raw, name)),
+  },
+  join: {
+    kind: 'list',
+    type: 'addresses',
+    default: 'none (a cluster of one)',
+    variable: 'TROUPE_JOIN',
+    meaning:
+      'The addresses of some members. If the address of this node is among them, the named nodes create a cluster together: give each of them the same list. Otherwise this node joins the cluster of the others.',
+    cost: 'Three members survive the loss of one. With more members, each shard still lives on three. Two nodes cannot create a cluster, because each shard would live on only one of them.',
+    read: addresses,
+  },
+  founders: {
+    kind: 'number',
+    type: 'integer, 1 to 64',
+    unit: 'nodes',
+    default: 'as many as `join` names; 0 if this node is not among them',
+    variable: 'TROUPE_FOUNDERS',
+    meaning:
+      'How many new nodes at least create a cluster together. Set it if `join` names a service behind which all nodes are, such as a headless service of Kubernetes.',
+    cost: 'The nodes wait until so many of them have met, and while an address in `join` is silent. Nodes that start later join the cluster, whatever their number is.',
+    read: integer(1, 64),
+  },
+  connect: {
+    kind: 'list',
+    type: 'addresses',
+    default: 'none',
+    variable: 'TROUPE_CONNECT',
+    meaning:
+      'The addresses of some nodes. The process is then a client: it starts no node, and finds the other nodes by itself.',
+    cost: 'Each call crosses the network. A client that starts or stops costs the cluster nothing.',
+    read: addresses,
+  },
+  waitForClusterMs: {
+    kind: 'number',
+    type: 'number, 0 to Infinity',
+    unit: 'ms',
+    default: '0 (no wait)',
+    variable: 'TROUPE_WAIT_FOR_CLUSTER_MS',
+    meaning:
+      'How long `open` waits until the cluster takes writes, with `join` or `connect`. Then it fails with `NO_QUORUM` or `UNREACHABLE`, and names the missing nodes.',
+    cost: 'Without it, `open` does not wait for other nodes, and calls fail if these take longer than the `timeout`. With it, a program that opens several nodes must open them at the same time.',
+    read: number(0, Number.POSITIVE_INFINITY),
+  },
+  node: {
+    kind: 'text',
+    type: 'id',
+    default: 'random, kept in `dataDir`',
+    variable: 'TROUPE_NODE',
+    meaning:
+      'The name of this node in the cluster. It has 1 to 64 characters: A-Z, a-z, 0-9, dot, underscore or hyphen.',
+    cost: 'Two nodes with the same name refuse each other. A name belongs to its data directory for ever.',
+    read: id,
+  },
+  cluster: {
+    kind: 'text',
+    type: 'id',
+    default: 'none',
+    variable: 'TROUPE_CLUSTER',
+    meaning:
+      'The name of the cluster, in the same form as that of a node. Nodes and clients with another name are refused.',
+    cost: 'It is fixed as soon as there is data.',
+    read: id,
+  },
+  namespace: {
+    kind: 'text',
+    type: 'id',
+    default: 'none',
+    variable: 'TROUPE_NAMESPACE',
+    meaning:
+      "The namespace of this application, in the same form as the name of a node. Applications with different namespaces can use the same names for maps, queues, topics, locks and everything else. With '*', lists show all namespaces.",
+    cost: 'Nothing moves when you change it: data that was stored without a namespace, or in another one, stays there.',
+    read: namespace,
+  },
+  secret: {
+    kind: 'text',
+    type: 'text',
+    unit: 'at least 32 bytes',
+    default: 'none',
+    variable: 'TROUPE_SECRET',
+    meaning: 'A text that every node and client of the cluster must know. It is never sent.',
+    cost: 'It keeps strangers out, but does not encrypt. To change it without a restart, use `secretFile`.',
+    read: secret,
+  },
+  secretFile: {
+    kind: 'text',
+    type: 'path',
+    default: 'none',
+    variable: 'TROUPE_SECRET_FILE',
+    meaning:
+      'The file with the secret of the cluster. Use it instead of `secret` to change the secret without a restart: the file is read again when it changes, and a second line may have the former secret, which is accepted too.',
+    cost: 'When the secret changes, connections with the former one are opened again, which takes some milliseconds.',
+    read: text,
+  },
+  tlsCertificate: {
+    kind: 'text',
+    type: 'path',
+    default: 'none (no encryption)',
+    variable: 'TROUPE_TLS_CERTIFICATE',
+    meaning:
+      'The file with the certificate of this process, in the format PEM. All connections between nodes and clients then use TLS 1.3. It needs `tlsKey` and `tlsAuthority`. The files are read again when they change.',
+    cost: 'Every node and every client of the cluster needs a certificate. A process without one is refused. Encryption takes processor time for each frame.',
+    read: text,
+  },
+  tlsKey: {
+    kind: 'text',
+    type: 'path',
+    default: 'none',
+    variable: 'TROUPE_TLS_KEY',
+    meaning: 'The file with the private key of the certificate, in the format PEM and without a password.',
+    cost: 'A program that can read the file can pose as this process.',
+    read: text,
+  },
+  tlsAuthority: {
+    kind: 'text',
+    type: 'path',
+    default: 'none',
+    variable: 'TROUPE_TLS_AUTHORITY',
+    meaning: 'The file with the authorities whose certificates this process accepts, in the format PEM.',
+    cost: 'Every process with a certificate of these authorities can connect: use an authority that serves only this cluster, or set a `secret` too.',
+    read: text,
+  },
+  durability: {
+    kind: 'text',
+    type: "'disk' | 'os' | 'memory'",
+    default: "'disk' with `dataDir`, else 'memory'",
+    variable: 'TROUPE_DURABILITY',
+    meaning:
+      'Where an acknowledged write is, on a majority of the replicas: on their disks, in the caches of their operating systems, or in the memory of their processes.',
+    cost: "'os' loses the newest writes when a majority of the machines lose power at once, 'memory' when a majority of the processes end.",
+    read: oneOf('disk', 'os', 'memory'),
+  },
+  shards: {
+    kind: 'number',
+    type: 'integer, 1 to 1024',
+    unit: 'shards',
+    default: '16',
+    variable: 'TROUPE_SHARDS',
+    meaning: 'The number of shards over which keys are divided. Each shard has its own leader.',
+    cost: 'It is fixed when the cluster is created. More shards spread the load over more nodes, but make batches smaller.',
+    read: integer(1, 1024),
+  },
+  copies: {
+    kind: 'number',
+    type: '3 | 5',
+    unit: 'copies',
+    default: '3',
+    variable: 'TROUPE_COPIES',
+    meaning:
+      'How many nodes keep a copy of each shard, if there are as many. With 3, the data survives the loss of one node, with 5 that of two. The highest number that a node asks for holds for the whole cluster.',
+    cost: 'Five copies need more disk, memory and network, and nothing reduces them to three again. You can change the option while the cluster serves: restart one node with it.',
+    read: copies,
+  },
+  takeOverAfterMs: {
+    kind: 'number',
+    type: 'number, 60000 to 2592000000',
+    unit: 'ms',
+    default: 'none (never)',
+    variable: 'TROUPE_TAKE_OVER_AFTER_MS',
+    meaning:
+      'How long a node may stay away before the others take over its copies of the data: one node at a time, never during an upgrade, and only if there are enough others. The node gets its share again when it is back. Set it on all nodes.',
+    cost: 'Lower: the data has all its copies again sooner, but also moves when a machine is only restarted.',
+    read: number(60_000, 2_592_000_000),
+  },
+  rejoin: {
+    kind: 'text',
+    type: "'manual' | 'automatic'",
+    default: "'manual'",
+    variable: 'TROUPE_REJOIN',
+    meaning:
+      "With 'manual', the cluster refuses a member that returns with an empty data directory, until you run `troupe replace`. With 'automatic', the cluster replaces that member by itself, as long as all other members are up. Set it on all nodes.",
+    cost: "With 'automatic', a node whose disk was only not mounted counts as emptied, and its old directory is never accepted again.",
+    read: oneOf('manual', 'automatic'),
+  },
+  activation: {
+    kind: 'text',
+    type: "'automatic' | 'manual'",
+    default: "'automatic'",
+    variable: 'TROUPE_ACTIVATION',
+    meaning:
+      "With 'automatic', an upgraded cluster uses the new version's formats once all members run that version. With 'manual', it waits for `troupe activate`. You cannot roll back after that. Set it on all nodes.",
+    cost: "With 'manual', the new version's features and changes of members wait for the command, too.",
+    read: oneOf('automatic', 'manual'),
+  },
+  balancing: {
+    kind: 'text',
+    type: "'automatic' | 'manual'",
+    default: "'automatic'",
+    variable: 'TROUPE_BALANCING',
+    meaning:
+      "With 'automatic', the cluster splits range shards that are busy or large, and merges them when they are idle. With 'manual', only `troupe split` and `troupe merge` do. Set it on all nodes.",
+    cost: 'A split or merge copies the keys that move, whose calls pause for a moment at its end.',
+    read: oneOf('automatic', 'manual'),
+  },
+  reads: {
+    kind: 'text',
+    type: "'quorum' | 'lease'",
+    default: "'quorum'",
+    variable: 'TROUPE_READS',
+    meaning:
+      "How a leader makes sure that its answer to a read is current. With 'quorum' it asks a majority in each turn. With 'lease' the others promise for half a second at a time to elect nobody else, and the leader answers alone. Set it on all nodes.",
+    cost: "With 'lease', nodes compare their clocks, and ask a majority again while the speeds differ by more than 11 %. A sudden change is noticed too late: reads may return old data just after a clock changes its speed, or has stood still while a virtual machine was suspended. A new leader may have to wait half a second longer.",
+    read: oneOf('quorum', 'lease'),
+  },
+  engine: {
+    kind: 'text',
+    type: "'thread' | 'inline'",
+    default: "'thread'",
+    variable: 'TROUPE_ENGINE',
+    meaning: 'Where the engine runs: in a thread of its own, or on the event loop of the application.',
+    cost: "'inline' saves each call the way to another thread and back, which takes as long as a write to a fast disk. In return the engine waits for your code and your code for the disk, and a handler that computes for a second makes the node lose its leaderships. Use it for a single node.",
+    read: oneOf('thread', 'inline'),
+  },
+  electionTimeoutMs: {
+    kind: 'number',
+    type: 'number, 100 to 60000',
+    unit: 'ms',
+    default: '1000',
+    variable: 'TROUPE_ELECTION_TIMEOUT_MS',
+    meaning: 'How long a follower hears nothing from its leader before it starts an election.',
+    cost: 'Lower: a failed leader is replaced sooner, but so are healthy leaders after a long pause (garbage collection, a busy machine).',
+    read: number(100, 60_000),
+  },
+  heartbeatMs: {
+    kind: 'number',
+    type: 'number, 10 to 10000',
+    unit: 'ms',
+    default: '50',
+    variable: 'TROUPE_HEARTBEAT_MS',
+    meaning:
+      'How often a leader repeats messages that a follower has not confirmed. At most a third of `electionTimeoutMs`.',
+    cost: 'Lower: lost messages are repeated sooner, for more packets.',
+    read: number(10, 10_000),
+  },
+  memory: {
+    kind: 'text',
+    type: 'size',
+    default: "the container's limit, else the memory of the machine",
+    variable: 'TROUPE_MEMORY',
+    meaning:
+      'How much memory the process of the node may use, such as `512 MB` or `4 GB`. Near this limit, a node with a `dataDir` moves maps, waiting messages and records to its disk, and reads them from there. About 50 bytes for each key always stay in memory, and count towards the limit. If nothing more can leave the memory, writes that need more fail with `OVERLOADED`; reads and deletions still work.',
+    cost: 'Lower: more room for other processes, and more reads from the disk. Below 256 MB, the process itself takes nearly all of it under load. Set it to the same value on all nodes, because each keeps a copy of all data.',
+    read: memory,
+  },
+  memoryMb: {
+    kind: 'number',
+    type: 'integer, 128 to 16777216',
+    unit: 'MB',
+    default: 'that of `memory`',
+    variable: 'TROUPE_MEMORY_MB',
+    meaning: 'The same as `memory`, as a number.',
+    cost: 'If both are set, `memory` counts.',
+    read: integer(...MEMORY_MB),
+  },
+  http: {
+    kind: 'text',
+    type: 'address',
+    default: 'none',
+    variable: 'TROUPE_HTTP',
+    meaning:
+      'The address of the HTTP server with the console, the HTTP API, health checks and metrics. Port 0 takes a free port.',
+    cost: 'The server runs in a thread of its own, which takes about 30 MB of memory. An address that other machines can reach needs a `secret`. If the port is taken, there is a warning, and the rest works.',
+    read: (raw, name) => parseAddress(text(raw, name), true),
+  },
+  httpHosts: {
+    kind: 'list',
+    type: 'names',
+    default: 'none',
+    variable: 'TROUPE_HTTP_HOSTS',
+    meaning:
+      "The names by which browsers reach the HTTP server, such as `ops.example.org` behind a proxy. `localhost` and the server's own addresses need not be listed.",
+    cost: 'The console refuses to load under any other name, because a malicious site could use one.',
+    read: names,
+  },
+  otlp: {
+    kind: 'text',
+    type: 'URL',
+    default: 'none',
+    variable: 'TROUPE_OTLP',
+    meaning:
+      'The collector to which traces and metrics go by OTLP/HTTP, such as `http://localhost:4318`: Jaeger, Grafana Tempo, the OpenTelemetry Collector or a vendor.',
+    cost: 'A thread of its own sends them. A collector that is away delays nothing; `troupe_spans_lost_total` counts the spans that it misses.',
+    read: (raw, name) => parseCollector(raw, name, OTLP),
+  },
+  zipkin: {
+    kind: 'text',
+    type: 'URL',
+    default: 'none',
+    variable: 'TROUPE_ZIPKIN',
+    meaning: 'The Zipkin server to which traces go, such as `http://localhost:9411`.',
+    cost: 'A thread of its own sends them. A server that is away delays nothing; `troupe_spans_lost_total` counts the spans that it misses.',
+    read: (raw, name) => parseCollector(raw, name, ZIPKIN),
+  },
+  logLevel: {
+    kind: 'text',
+    type: 'levels',
+    default: "'info'",
+    variable: 'TROUPE_LOG_LEVEL',
+    meaning:
+      "The least important events that are logged: 'debug', 'info', 'warn' or 'error'. Modules can differ: 'info,disk=debug,actor:cart=debug'. `troupe log level` changes it while the program runs.",
+    cost: "'debug' logs each start and end of an actor, and each election.",
+    read: levels,
+  },
+  logFormat: {
+    kind: 'text',
+    type: "'text' | 'json'",
+    default: "'text'",
+    variable: 'TROUPE_LOG_FORMAT',
+    meaning:
+      "How events are printed on stderr if there is no `logger`: 'text' as warnings of Node, which `process.on('warning')` receives too, 'json' as one line of JSON for each event.",
+    cost: "With 'json' there are no `'warning'` events.",
+    read: oneOf('text', 'json'),
+  },
+  logErrors: {
+    kind: 'text',
+    type: "'hidden' | 'shown'",
+    default: "'hidden'",
+    variable: 'TROUPE_LOG_ERRORS',
+    meaning:
+      'Whether events contain the messages of errors that your code has thrown. By default they name only type, code and place of an error.',
+    cost: "With 'shown', payloads and passwords that an error quotes are in the log.",
+    read: oneOf('hidden', 'shown'),
+  },
+  logger: {
+    kind: 'object',
+    type: 'logger',
+    default: 'stderr',
+    variable: undefined,
+    meaning:
+      'A logger with the methods `debug`, `info`, `warn` and `error`, such as one of pino. Each gets an object with the fields of the event, then its message.',
+    cost: 'Events then no longer appear as warnings of Node. If the logger throws, the event is printed on stderr.',
+    read: logger,
+  },
+  entities: {
+    kind: 'object',
+    type: 'definitions',
+    default: 'none',
+    variable: undefined,
+    meaning: 'The entities that this process runs, as `defineEntity` returns them. Others can only call them.',
+    cost: 'The entities are spread evenly over all processes that list them. If no running process lists a definition, calls of its entities time out.',
+    read: entities,
+  },
+  driver: {
+    kind: 'object',
+    type: 'Driver',
+    default: "Troupe's own engine",
+    variable: undefined,
+    meaning:
+      'Another engine for the same API. Of the other options, only `entities` and those of the log can be combined with it, and environment variables are ignored.',
+    cost: 'The guarantees are those of that engine.',
+    read: driver,
+  },
+  drivers: {
+    kind: 'object',
+    type: 'Drivers',
+    default: "Troupe's own engine for everything",
+    variable: undefined,
+    meaning:
+      "Other engines for `maps`, `queues`, `topics` or `locks`. The rest belongs to Troupe's own engine if an option for a node or a client is set in the code; otherwise it is missing, and environment variables are ignored.",
+    cost: 'A handler cannot commit changes in several engines together. Entities need maps, queues and locks in Troupe itself.',
+    read: drivers,
+  },
+}

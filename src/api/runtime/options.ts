@@ -1,0 +1,491 @@
+/** Turns the options of `open` and the environment variables into checked settings. */
+
+import { badArgument, invalidArgument, refuseUnknownOptions, unknownName } from '../../base/argument.ts'
+import { TroupeError } from '../../base/error.ts'
+import type { NodeId } from '../../base/identity.ts'
+import { MEMBERS_LIMIT } from '../../base/limit.ts'
+import type { Millis } from '../../base/time.ts'
+import type { Driver, FacetDriver } from '../../contract/contract.ts'
+import type { Drivers } from '../../contract/middleware/combined.ts'
+import { DEFAULT_LEVELS, type LevelTable } from '../../telemetry/log/levels.ts'
+import type { Logger } from '../../telemetry/log/logger.ts'
+import type { EntityDefinition } from '../entity/definition/entity.ts'
+import type { Address } from './address.ts'
+import { formatAddress, isLoopback, isWildcard, parseAddress } from './address.ts'
+import type { Durability, EngineMode, LogFormat, OptionName, OptionValues, ReadProof, Trigger } from './option-table.ts'
+import { OPTIONS } from './option-table.ts'
+
+/**
+ * Options of `open`. The reference page `options.md` describes each of them with its environment variable, its limits and
+ * its consequences.
+ */
+export interface OpenOptions extends LogOptions {
+  /** The directory for the node's data. Default: none, the data is only in memory. */
+  readonly dataDir?: string
+  /**
+   * The address `host:port` on which this node serves other nodes and clients. Default: none, or with `join`
+   * 127.0.0.1:7400.
+   */
+  readonly listen?: string
+  /** The address `host:port` under which others reach this node. Default: the `listen` address. */
+  readonly advertise?: string
+  /**
+   * The addresses `host:port` of some members. If this node's own address is among them, the named nodes found a
+   * cluster together. Otherwise this node joins the cluster of the others.
+   */
+  readonly join?: readonly string[]
+  /**
+   * How many new nodes create a cluster together, if `join` names a service behind which they are. Default: as many as
+   * `join` names.
+   */
+  readonly founders?: number
+  /** The addresses `host:port` of some nodes. The process is then a client of their cluster, and starts no node. */
+  readonly connect?: readonly string[]
+  /**
+   * How long `open` waits until the cluster takes writes, in milliseconds or `Infinity`. Its error then names the missing
+   * nodes. Default 0: `open` does not wait for other nodes.
+   */
+  readonly waitForClusterMs?: Millis
+  /**
+   * The name of the node, 1 to 64 characters of `A–Z a–z 0–9 . _ -`. Default: a random name, which is kept in
+   * `dataDir`.
+   */
+  readonly node?: string
+  /** The name of the cluster, in the form of `node`. Nodes of clusters with different names refuse each other. */
+  readonly cluster?: string
+  /**
+   * The namespace of this application: 1 to 64 characters of `A–Z a–z 0–9 . _ -`. Applications with different
+   * namespaces can use the same names for everything. With `'*'`, lists show all namespaces. Default: none.
+   */
+  readonly namespace?: string
+  /** A text of at least 32 bytes that every node and client of the cluster must know. It is never sent. */
+  readonly secret?: string
+  /**
+   * The file with the secret, instead of `secret`. It is read again when it changes. A second line may have the former
+   * secret, which is accepted too.
+   */
+  readonly secretFile?: string
+  /**
+   * The file with the certificate of this process, in the format PEM. All connections then use TLS, and both sides need
+   * a certificate. The three files are read again when they change. Default: none, nothing is encrypted.
+   */
+  readonly tlsCertificate?: string
+  /** The file with the private key of `tlsCertificate`. */
+  readonly tlsKey?: string
+  /** The file with the authorities whose certificates this process accepts. */
+  readonly tlsAuthority?: string
+  /**
+   * Where an acknowledged write is, on a majority of the replicas. Default `'disk'` with `dataDir`, otherwise
+   * `'memory'`.
+   */
+  readonly durability?: Durability
+  /** The number of shards, 1 to 1,024, which is fixed when the cluster is created. Default 16. */
+  readonly shards?: number
+  /**
+   * How many nodes keep a copy of each shard, 3 or 5. The highest number that a node asks for holds for the whole
+   * cluster. Default 3.
+   */
+  readonly copies?: number
+  /**
+   * How long a node may stay away before the others take over its copies of the data, in milliseconds. Default: for
+   * ever.
+   */
+  readonly takeOverAfterMs?: Millis
+  /**
+   * Whether a member that returns with an empty data directory joins again by itself, or only after `troupe replace`.
+   * Default `'manual'`.
+   */
+  readonly rejoin?: Trigger
+  /**
+   * Whether an upgraded cluster uses the formats of its new version by itself, or only after `troupe activate`. Default
+   * `'automatic'`.
+   */
+  readonly activation?: Trigger
+  /** Whether the cluster splits and merges range shards by itself, or only on request. Default `'automatic'`. */
+  readonly balancing?: Trigger
+  /**
+   * How a leader makes sure that its answer to a read is current: it asks a majority, or it has a lease, which needs
+   * clocks that run within 5 % of true speed. Default `'quorum'`.
+   */
+  readonly reads?: ReadProof
+  /** Where the engine runs: in a thread of its own, or on the event loop of the application. Default `'thread'`. */
+  readonly engine?: EngineMode
+  /** How long a follower hears nothing from its leader before it starts an election, in milliseconds. Default 1000. */
+  readonly electionTimeoutMs?: Millis
+  /** How often a leader repeats unconfirmed messages, in milliseconds. Default 50. */
+  readonly heartbeatMs?: Millis
+  /**
+   * How much memory the process of the node may use, such as `'512 MB'`. Beyond that, maps and waiting messages are on
+   * its disk. Default: the container's limit, otherwise the memory of the machine.
+   */
+  readonly memory?: string
+  /**
+   * The same as `memory`, in MB. Default: the container's limit, otherwise the memory of the
+   * machine.
+   */
+  readonly memoryMb?: number
+  /** The address `host:port` of the HTTP server with the console, the HTTP API, health checks and metrics. Default: none. */
+  readonly http?: string
+  /** The names by which browsers reach the HTTP server, for example behind a proxy. Default: none but its addresses. */
+  readonly httpHosts?: readonly string[]
+  /** The URL of the collector to which traces and metrics go by OTLP/HTTP, such as `http://localhost:4318`. Default: none. */
+  readonly otlp?: string
+  /** The URL of the Zipkin server to which traces go, such as `http://localhost:9411`. Default: none. */
+  readonly zipkin?: string
+  /** The entities that this process runs. Others can only call them. Default: none. */
+  readonly entities?: readonly EntityDefinition[]
+  /**
+   * Another engine instead of Troupe's own. Of the other options, only `entities` and those of the log can be combined
+   * with it.
+   */
+  readonly driver?: Driver
+  /**
+   * Other engines for some kinds of data. The rest belongs to Troupe's own engine if an option for a node or a client is
+   * set, such as `join`, `connect` or `dataDir`. Without such an option, the Troupe has only what `drivers` names.
+   */
+  readonly drivers?: Drivers
+}
+
+/** The options of `open` for its log. */
+export interface LogOptions {
+  /** Gets the events of this process and its node. Default: they are printed on stderr, as warnings of Node. */
+  readonly logger?: Logger
+  /**
+   * The least important events that are logged: `'debug'`, `'info'`, `'warn'` or `'error'`; with other levels for some
+   * modules: `'info,disk=debug'`. Default `'info'`.
+   */
+  readonly logLevel?: string
+  /** How events are printed if there is no `logger`. Default `'text'`. */
+  readonly logFormat?: LogFormat
+  /** Whether events contain the messages of errors that your code has thrown. Default `'hidden'`. */
+  readonly logErrors?: 'hidden' | 'shown'
+}
+
+/** The option of `open` with a driver whose type tells its facets. */
+export interface DriverOptions<Given extends FacetDriver = FacetDriver> extends LogOptions {
+  /** The driver of the engine that keeps the data. */
+  readonly driver: Given
+  /** The namespace of this application. */
+  readonly namespace?: string
+  /** The entities that this process runs. */
+  readonly entities?: readonly EntityDefinition[]
+}
+
+/** The options of `open` with an engine for each kind of data. */
+export interface DriversOptions<Given extends Drivers = Drivers> extends LogOptions {
+  /** The drivers of several engines, each for its kind of data. */
+  readonly drivers: Given
+  /** The namespace of this application. */
+  readonly namespace?: string
+}
+
+/** All options after parsing: complete, checked and consistent. */
+export interface Settings {
+  readonly dataDir: string | undefined
+  /** The address on which the node listens. Undefined: the node opens no port. */
+  readonly listen: Address | undefined
+  /** The address under which others reach the node. Undefined: the address on which the node actually listens. */
+  readonly advertise: Address | undefined
+  /**
+   * The addresses of members. Empty: the node is a cluster by itself. With the node's own address, these are the first
+   * members of a new cluster; without it, the node joins an existing one.
+   */
+  readonly join: readonly Address[]
+  /** How many new nodes create a cluster together. Undefined: as many as `join` names. */
+  readonly founders: number | undefined
+  /** The addresses of a cluster's nodes. Not empty: this process is a client, and starts no node. */
+  readonly connect: readonly Address[]
+  readonly waitForClusterMs: Millis
+  readonly node: NodeId | undefined
+  readonly cluster: string | undefined
+  /** `''` for none. */
+  readonly namespace: string
+  readonly secret: string | undefined
+  readonly secretFile: string | undefined
+  readonly tlsCertificate: string | undefined
+  readonly tlsKey: string | undefined
+  readonly tlsAuthority: string | undefined
+  readonly durability: Durability
+  readonly shards: number
+  readonly copies: number | undefined
+  readonly takeOverAfterMs: Millis | undefined
+  readonly rejoin: Trigger
+  readonly activation: Trigger
+  readonly balancing: Trigger
+  readonly reads: ReadProof
+  readonly engine: EngineMode
+  readonly electionTimeoutMs: Millis
+  readonly heartbeatMs: Millis
+  readonly memoryMb: number | undefined
+  /** The address of the HTTP server. Undefined: this process has none. */
+  readonly http: Address | undefined
+  readonly httpHosts: readonly string[]
+  readonly otlp: string | undefined
+  readonly zipkin: string | undefined
+  readonly logLevel: LevelTable
+  readonly logFormat: LogFormat
+  readonly logErrors: 'hidden' | 'shown'
+  readonly logger: Logger | undefined
+  readonly entities: readonly EntityDefinition[]
+  readonly driver: Driver | FacetDriver | undefined
+  readonly drivers: Drivers | undefined
+  /** False: the Troupe has only what `driver` or `drivers` name. */
+  readonly hasEngine: boolean
+}
+
+export type Environment = Readonly<Record<string, string | undefined>>
+
+const NAMES = Object.keys(OPTIONS) as readonly OptionName[]
+const KNOWN: ReadonlySet<string> = new Set(NAMES)
+const VARIABLE_PREFIX = 'TROUPE_'
+/**
+ * Matches variables of Kubernetes, which sets some for each service in every pod. Those of a service named `troupe` or
+ * `troupe-…` have our prefix, and are ignored.
+ */
+const SERVICE_VARIABLE = /_SERVICE_(HOST|PORT(_\w+)?)$|_PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?$/
+const SERVICE_ADDRESS = /^(tcp|udp|sctp):\/\//
+const DEFAULT_LISTEN = '127.0.0.1:7400'
+/** The options that every program can have, whatever engine it uses. */
+const PROGRAM_OPTIONS = ['namespace', 'entities', 'logger', 'logLevel', 'logFormat', 'logErrors'] as const
+/** The options by which a process proves who it is. */
+const CREDENTIAL_OPTIONS = ['secret', 'secretFile', 'tlsCertificate', 'tlsKey', 'tlsAuthority'] as const
+/** The options of a client, which starts no node. */
+const CLIENT_OPTIONS: ReadonlySet<OptionName> = new Set([
+  'connect',
+  'waitForClusterMs',
+  'cluster',
+  ...CREDENTIAL_OPTIONS,
+  'http',
+  'httpHosts',
+  'otlp',
+  'zipkin',
+  'drivers',
+  ...PROGRAM_OPTIONS,
+])
+/** The variables of a client that the code opens. The HTTP address in the same environment is that of a node. */
+const CLIENT_VARIABLES: ReadonlySet<OptionName> = new Set([
+  'connect',
+  'waitForClusterMs',
+  'cluster',
+  'namespace',
+  ...CREDENTIAL_OPTIONS,
+  'otlp',
+  'zipkin',
+  'logLevel',
+  'logFormat',
+  'logErrors',
+])
+const DRIVER_OPTIONS: ReadonlySet<OptionName> = new Set(['driver', ...PROGRAM_OPTIONS])
+
+/**
+ * Parses options and environment variables. An option in the code takes precedence over its variable.
+ *
+ * @throws TroupeError `INVALID_ARGUMENT`, `ADDRESS_INVALID` or `INSECURE`, which names the option or variable
+ */
+export function parseOptions(
+  options: OpenOptions | DriverOptions | DriversOptions = {},
+  environment: Environment = {},
+): Settings {
+  refuseUnknownOptions('open', options, KNOWN)
+  const given = readOptions(options)
+  if (given.driver !== undefined) {
+    refuseBeside('driver', given, DRIVER_OPTIONS)
+    return settle(given)
+  }
+  if (given.drivers !== undefined && !startsEngine(given)) return { ...settle(given), hasEngine: false }
+  const complete = { ...ofTheSameRole(readEnvironment(environment), given), ...given }
+  if (complete.connect !== undefined) refuseBeside('connect', complete, CLIENT_OPTIONS)
+  const settings = settle(complete)
+  checkSettings(settings)
+  return settings
+}
+
+type Given = Partial<OptionValues>
+
+/**
+ * Selects the variables that apply to the node or client that the code opens. A node ignores `TROUPE_CONNECT`, and a
+ * client ignores the settings of a node, because both may run in the same environment.
+ */
+function ofTheSameRole(environment: Given, given: Given): Given {
+  const isClient = given.connect !== undefined
+  // A secret in the code also replaces the other form of a secret in the environment.
+  const hasSecret = given.secret !== undefined || given.secretFile !== undefined
+  const isNode = NAMES.some((name) => given[name] !== undefined && !CLIENT_OPTIONS.has(name))
+  const concerns = (name: OptionName): boolean => {
+    if (hasSecret && (name === 'secret' || name === 'secretFile')) return false
+    if (isClient === isNode) return true
+    return isClient ? CLIENT_VARIABLES.has(name) : name !== 'connect'
+  }
+  return Object.fromEntries(Object.entries(environment).filter(([name]) => concerns(name as OptionName)))
+}
+
+function readOptions(options: Readonly<Partial<Record<OptionName, unknown>>>): Given {
+  const given: Record<string, unknown> = {}
+  for (const name of NAMES) {
+    const raw = options[name]
+    if (raw !== undefined) given[name] = OPTIONS[name].read(raw, name)
+  }
+  return given
+}
+
+/**
+ * Reads the variables. An empty one counts as not set, because shells and compose files unset variables in this way.
+ */
+function readEnvironment(environment: Environment): Given {
+  const byVariable = new Map(NAMES.map((name) => [OPTIONS[name].variable, name]))
+  const given: Record<string, unknown> = {}
+  for (const [variable, text] of Object.entries(environment)) {
+    if (!variable.startsWith(VARIABLE_PREFIX) || text === undefined || text === '') continue
+    const name = byVariable.get(variable)
+    if (name === undefined && isOfService(variable, text)) continue
+    if (name === undefined) {
+      const known = [...byVariable.keys()].filter((candidate) => candidate !== undefined)
+      throw invalidArgument(unknownName('Troupe has no environment variable', variable, known))
+    }
+    const { kind, read } = OPTIONS[name]
+    // Remove a carriage return at the end: a file of variables from Windows leaves a carriage return behind each value.
+    // A secret may end with blanks.
+    const trimmed = name === 'secret' ? text : text.trim()
+    if (trimmed.includes('\ufffd')) throw badArgument(variable, 'a text in UTF-8', trimmed)
+    if (trimmed !== '') given[name] = read(parsedAs(kind, trimmed), variable)
+  }
+  return given
+}
+
+function isOfService(variable: string, text: string): boolean {
+  return SERVICE_VARIABLE.test(variable) || (variable.endsWith('_PORT') && SERVICE_ADDRESS.test(text))
+}
+
+function parsedAs(kind: 'text' | 'number' | 'list' | 'object', text: string): unknown {
+  if (kind === 'number') return /^(\d+(\.\d+)?|Infinity)$/.test(text) ? Number(text) : text
+  if (kind !== 'list') return text
+  return text.split(',').flatMap((item) => item.trim() || [])
+}
+
+function settle(given: Given): Settings {
+  const listen = given.listen ?? (given.join === undefined ? undefined : parseAddress(DEFAULT_LISTEN))
+  return {
+    dataDir: given.dataDir,
+    listen,
+    advertise: given.advertise,
+    join: given.join ?? [],
+    founders: given.founders,
+    connect: given.connect ?? [],
+    waitForClusterMs: given.waitForClusterMs ?? 0,
+    node: given.node,
+    cluster: given.cluster,
+    namespace: given.namespace ?? '',
+    secret: given.secret,
+    secretFile: given.secretFile,
+    tlsCertificate: given.tlsCertificate,
+    tlsKey: given.tlsKey,
+    tlsAuthority: given.tlsAuthority,
+    durability: given.durability ?? (given.dataDir === undefined ? 'memory' : 'disk'),
+    shards: given.shards ?? 16,
+    copies: given.copies,
+    takeOverAfterMs: given.takeOverAfterMs,
+    rejoin: given.rejoin ?? 'manual',
+    activation: given.activation ?? 'automatic',
+    balancing: given.balancing ?? 'automatic',
+    reads: given.reads ?? 'quorum',
+    engine: given.engine ?? 'thread',
+    electionTimeoutMs: given.electionTimeoutMs ?? 1000,
+    heartbeatMs: given.heartbeatMs ?? 50,
+    memoryMb: given.memory ?? given.memoryMb,
+    http: given.http,
+    httpHosts: given.httpHosts ?? [],
+    otlp: given.otlp,
+    zipkin: given.zipkin,
+    logLevel: given.logLevel ?? DEFAULT_LEVELS,
+    logFormat: given.logFormat ?? 'text',
+    logErrors: given.logErrors ?? 'hidden',
+    logger: given.logger,
+    entities: given.entities ?? [],
+    driver: given.driver,
+    drivers: given.drivers,
+    hasEngine: given.driver === undefined,
+  }
+}
+
+/** Whether the code sets an option of Troupe's own engine. */
+function startsEngine(given: Given): boolean {
+  return NAMES.some((name) => given[name] !== undefined && name !== 'drivers' && !DRIVER_OPTIONS.has(name))
+}
+
+function refuseBeside(mode: OptionName, given: Given, allowed: ReadonlySet<OptionName>): void {
+  const stray = NAMES.find((name) => given[name] !== undefined && !allowed.has(name))
+  if (stray === undefined) return
+  const variable = OPTIONS[stray].variable
+  const where = variable === undefined ? `\`${stray}\`` : `\`${stray}\` (or ${variable})`
+  throw invalidArgument(
+    `${where} cannot be combined with \`${mode}\`, which starts no node in this process: leave one of them out`,
+  )
+}
+
+function checkSettings(settings: Settings): void {
+  const { dataDir, durability, electionTimeoutMs, heartbeatMs } = settings
+  if (dataDir === undefined && durability !== 'memory') {
+    throw badArgument('durability', "'memory' without `dataDir`", durability, {
+      remedy: 'set `dataDir` (or TROUPE_DATA_DIR), or leave `durability` out',
+    })
+  }
+  if (heartbeatMs * 3 > electionTimeoutMs) {
+    throw badArgument('heartbeatMs', `at most a third of \`electionTimeoutMs\` (${electionTimeoutMs})`, heartbeatMs)
+  }
+  checkCredentials(settings)
+  checkReach(settings)
+  checkMembers(settings)
+}
+
+function checkCredentials({ secret, secretFile, tlsCertificate, tlsKey, tlsAuthority }: Settings): void {
+  if (secret !== undefined && secretFile !== undefined)
+    throw invalidArgument('`secret` and `secretFile` cannot be combined: leave one of them out')
+  const files = { tlsCertificate, tlsKey, tlsAuthority }
+  const missing = Object.entries(files).flatMap(([name, file]) => (file === undefined ? [`\`${name}\``] : []))
+  if (missing.length === 0 || missing.length === 3) return
+  throw invalidArgument(
+    `TLS needs \`tlsCertificate\`, \`tlsKey\` and \`tlsAuthority\`: set ${missing.join(' and ')} too`,
+  )
+}
+
+/**
+ * Requires a secret for a port that other machines can reach. Certificates also keep strangers out, but the HTTP server
+ * does not use them.
+ */
+function checkReach({ listen, advertise, http, secret, secretFile, tlsCertificate }: Settings): void {
+  if (advertise !== undefined && listen === undefined) {
+    throw invalidArgument('`advertise` needs `listen`, without which this node opens no port: set `listen` too')
+  }
+  if (secret !== undefined || secretFile !== undefined) return
+  const exposed = tlsCertificate === undefined ? [listen, advertise, http] : [http]
+  const open = exposed.find((address) => address !== undefined && !isLoopback(address))
+  if (open === undefined) return
+  throw new TroupeError(
+    'INSECURE',
+    `other machines can reach ${formatAddress(open)}, and no \`secret\` is set: set one of at least 32 bytes (or TROUPE_SECRET), or listen on 127.0.0.1`,
+    { details: { address: formatAddress(open) } },
+  )
+}
+
+/** Checks the list of members, in which nodes recognise themselves by their address. */
+function checkMembers({ join, founders, listen, advertise }: Settings): void {
+  if (founders !== undefined && join.length === 0)
+    throw invalidArgument('`founders` needs `join`, without which this node is a cluster by itself: set `join` too')
+  if (founders === 2) throw badArgument('founders', '1, or at least 3', founders)
+  const texts = join.map(formatAddress)
+  const repeated = texts.find((text, at) => texts.indexOf(text) !== at)
+  if (repeated !== undefined) throw invalidArgument(`\`join\` must name each address once, got ${repeated} twice`)
+  if (join.length > MEMBERS_LIMIT) {
+    throw invalidArgument(`\`join\` must name at most ${MEMBERS_LIMIT} nodes, got ${join.length}: remove some`)
+  }
+  const own = advertise ?? listen
+  if (join.length === 0 || own === undefined) return
+  if (texts.includes(formatAddress(own))) {
+    if (join.length === 2 && founders === undefined)
+      throw invalidArgument('`join` must name 1 node, or at least 3, got 2: add a third node')
+  } else if (isWildcard(own)) {
+    throw invalidArgument(
+      `others cannot reach this node at ${formatAddress(own)}: set \`advertise\` to its own address, as \`join\` names it`,
+    )
+  }
+}

@@ -1,0 +1,48 @@
+import type { Random } from '../../base/random.ts'
+import type { Millis, TimePorts } from '../../base/time.ts'
+import type { Driver, FacetDriver } from '../../contract/contract.ts'
+import type { Log } from '../../telemetry/log/log.ts'
+import type { TracerPorts } from '../../telemetry/trace/tracer.ts'
+import type { ActorPorts } from '../actor/actors.ts'
+import type { Predecessor } from '../data/succession.ts'
+import type { EntityDefinition } from '../entity/definition/entity.ts'
+import type { AsyncContexts } from '../entity/run/context.ts'
+import type { MetricSource } from './metrics.ts'
+
+/** The parts from which a Troupe is made: its driver, and its access to clock, node and threads. */
+export interface TroupeParts extends TimePorts {
+  readonly driver: Driver | FacetDriver
+  readonly random: Random
+  /** The namespace of the program; see `namespacedDriver`. Default: none. */
+  readonly namespace?: string
+  readonly entities?: readonly EntityDefinition[]
+  /** The open Troupes of this process on the same node, whose handlers this one replaces; see `Succession`. */
+  readonly troupes?: Set<Predecessor> | undefined
+  /** Lets the node in this process finish its work and hand over its leaderships. Absent if there is none. */
+  readonly drain?: (timeout: Millis) => Promise<void>
+  /** Lets the health checks of this process fail. Returns whether somebody uses them. */
+  readonly retire?: () => boolean
+  /** Ends the engine and the threads that were started together with the driver. Called when the driver has closed. */
+  readonly close?: () => Promise<void>
+  /** Aborts with the error of the engine if the engine fails. */
+  readonly failed?: AbortSignal
+  /** The parts that make spans. Without them, this program makes no spans. */
+  readonly tracing?: Pick<TracerPorts, 'service' | 'scopes' | 'sdk'>
+  /** Called before the first actor or worker begins, and perhaps again later. */
+  readonly handling?: () => void
+  /** Finds out which actor's code runs; see `ActorPorts`. */
+  readonly trackProcesses?: ActorPorts['trackProcesses']
+  /** Gives the handlers of entities the async contexts of their callers. */
+  readonly contexts?: AsyncContexts
+  /** Starts threads for isolated actors; see `ActorPorts`. */
+  readonly startThread?: ActorPorts['startThread']
+  /**
+   * The name under which programs join: only programs with the same name see each other. Default: that of all
+   * applications.
+   */
+  readonly room?: string
+  /** Where this process keeps its counters, from which metrics are made. */
+  readonly metrics?: MetricSource
+  /** Gets events that no call can report, such as the end of a worker. */
+  readonly log?: Log
+}

@@ -1,0 +1,201 @@
+/** Derives from the type of a driver which calls of `Troupe` it supports. */
+
+import type { FacetDriver, FacetName, Feature } from '../../contract/contract.ts'
+import type { MapDefinition, TroupeMap } from '../data/map.ts'
+import type {
+  BatchHandler,
+  BatchWorkOptions,
+  Handler,
+  HandlerContext,
+  Worker,
+  WorkOptions,
+} from '../message/handler.ts'
+import type { QueueDefinition } from '../message/queue.ts'
+import type { TopicDefinition, TroupeTopic } from '../message/topic.ts'
+import type { ReceivedMessage, ReceiveOptions, TroupeQueue } from '../message/troupe-queue.ts'
+import type { Troupe } from './troupe.ts'
+
+/** The facets and features that methods need: of `Troupe`, of its maps, queues and topics, and of handlers. */
+export interface FacetNeeds {
+  readonly troupe: {
+    readonly map: 'maps'
+    readonly maps: 'maps'
+    readonly entity: 'maps' | 'queues' | 'locks' | 'transactions'
+    readonly entities: 'maps' | 'queues' | 'locks' | 'transactions'
+    readonly transaction: 'maps' | 'transactions'
+    readonly tenantTransaction: 'maps' | 'transactions'
+    readonly latch: 'maps' | 'watches'
+    readonly barrier: 'maps' | 'watches'
+    readonly once: 'maps' | 'locks'
+    readonly queue: 'queues'
+    readonly queues: 'queueAdmin'
+    readonly queueStats: 'queueAdmin'
+    readonly schedule: 'schedules'
+    readonly unschedule: 'schedules'
+    readonly pauseSchedule: 'schedules'
+    readonly resumeSchedule: 'schedules'
+    readonly schedules: 'schedules'
+    readonly nextFirings: 'schedules'
+    readonly topic: 'topics'
+    readonly subscribe: 'topics'
+    readonly topics: 'topicAdmin'
+    readonly lock: 'locks'
+    readonly withLock: 'locks'
+    readonly semaphore: 'locks'
+    readonly verify: 'locks'
+    readonly locks: 'locks'
+    readonly campaign: 'elections'
+    readonly singleton: 'elections'
+    readonly observe: 'elections'
+    readonly lease: 'leases'
+    readonly nodes: 'nodes'
+    readonly removeNode: 'nodes'
+    readonly replaceNode: 'nodes'
+    readonly activateVersion: 'nodes'
+    readonly transferLeadership: 'nodes'
+    readonly splitMap: 'nodes'
+    readonly mergeMap: 'nodes'
+    readonly resizeMap: 'nodes'
+    readonly moves: 'nodes'
+    readonly changeMoves: 'nodes'
+    readonly placeTenant: 'nodes'
+    readonly placements: 'nodes'
+    readonly events: 'nodes'
+    readonly setLogLevel: 'nodes' | 'peers'
+    readonly actors: 'peers'
+    readonly findActors: 'peers' | 'locks' | 'elections'
+    readonly offer: 'peers'
+    readonly programs: 'peers'
+    readonly spawnOn: 'peers'
+    readonly register: 'peers' | 'locks' | 'elections'
+    readonly lookup: 'peers' | 'locks' | 'elections'
+    readonly group: 'peers'
+  }
+  readonly map: {
+    readonly watch: 'watches'
+  }
+  readonly queue: {
+    readonly sendFlow: 'flows'
+    readonly request: 'flows'
+    readonly result: 'flows'
+    readonly stats: 'queueAdmin'
+    readonly pause: 'queueAdmin'
+    readonly resume: 'queueAdmin'
+    readonly purge: 'queueAdmin'
+    readonly delete: 'queueAdmin'
+    readonly peek: 'messages'
+    readonly inspect: 'messages'
+    readonly move: 'messages'
+    readonly remove: 'messages'
+    readonly deadLetters: 'messages'
+    readonly redrive: 'messages'
+  }
+  readonly handler: {
+    readonly emit: 'queues.effects'
+    readonly set: 'queues.effects' | 'maps'
+    readonly delete: 'queues.effects' | 'maps'
+    readonly publish: 'queues.effects' | 'topics'
+    readonly result: 'flows'
+    readonly children: 'flows'
+    readonly childOutcomes: 'flows'
+    readonly progress: 'queues.progress'
+  }
+  readonly topic: {
+    readonly peek: 'topicAdmin'
+    readonly table: 'topicAdmin'
+    readonly groups: 'topicAdmin'
+    readonly partitions: 'topicAdmin'
+    readonly reset: 'topicAdmin'
+    readonly delete: 'topicAdmin'
+  }
+}
+
+/** The type `Whole` without the methods that need a facet outside `Has`. */
+export type Carried<Whole, Needs, Has> = Omit<
+  Whole,
+  { [Method in keyof Needs]: [Needs[Method]] extends [Has] ? never : Method }[keyof Needs]
+>
+
+/** The methods of a queue that give messages to your code. It can use only the facets and features in `Has`. */
+export interface Consuming<Value, Has, Context = Carried<HandlerContext, FacetNeeds['handler'], Has>> {
+  /** See {@link TroupeQueue.work}. */
+  work(handler: Handler<Value, Context>, options?: WorkOptions<Value>): Worker
+  /** See {@link TroupeQueue.workBatches}. */
+  workBatches(handler: BatchHandler<Value, Context>, options: BatchWorkOptions<Value>): Worker
+  /** See {@link TroupeQueue.receive}. */
+  receive(options?: ReceiveOptions): AsyncIterable<Carried<ReceivedMessage<Value>, FacetNeeds['handler'], Has>>
+}
+
+/** The option with which a call uses a feature. */
+export interface FeatureOptions {
+  readonly 'queues.delay': 'delay' | 'at'
+  readonly 'queues.priority': 'priority'
+  readonly 'queues.ttl': 'ttl'
+  readonly 'queues.deduplication': 'deduplicate'
+  readonly 'queues.fence': 'fence'
+  readonly 'topics.fence': 'fence'
+  readonly 'maps.fence': 'fence'
+}
+
+/** The options of a facet's calls that need a feature which the driver lacks. */
+export type LackedOptions<Facet extends string, Lacks> = {
+  [Name in keyof FeatureOptions]: Name extends Lacks & `${Facet}.${string}` ? FeatureOptions[Name] : never
+}[keyof FeatureOptions]
+
+/** The type `Handle`, whose `Methods` lack these options. */
+export type WithoutOptions<Handle, Methods extends keyof Handle, Options extends string> = [Options] extends [never]
+  ? Handle
+  : Omit<Handle, Methods> & {
+      [Method in Methods]: Handle[Method] extends (value: infer Value, options?: infer All) => infer Result
+        ? (value: Value, options?: Omit<NonNullable<All>, Options>) => Result
+        : Handle[Method] extends (key: infer Key, value: infer Value, options?: infer All) => infer Result
+          ? (key: Key, value: Value, options?: Omit<NonNullable<All>, Options>) => Result
+          : Handle[Method]
+    }
+
+/**
+ * A {@link Troupe} on a driver that has some of the facets and features. Methods and options that need another facet
+ * or feature do not exist, also on its maps, queues and topics. `Has` and `Lacks` follow from the type of the driver.
+ *
+ * @example
+ * function start(troupe: TroupeWith<typeof driver>) {}
+ */
+export type TroupeWith<
+  Given extends FacetDriver,
+  Has = {
+    [Name in FacetName]: Name extends keyof Given ? ([Given[Name]] extends [undefined] ? never : Name) : never
+  }[FacetName],
+  Lacks = Given extends { readonly lacks: readonly (infer Name)[] } ? (Feature extends Name ? never : Name) : never,
+> = [Exclude<FacetName, 'eventualMaps' | 'registers'>, Lacks] extends [Has, never]
+  ? Troupe
+  : Carried<
+      Omit<Troupe, 'map' | 'queue' | 'topic'> & {
+        map<Value, Input>(
+          definition: MapDefinition<Value, Input>,
+        ): Carried<
+          WithoutOptions<TroupeMap<Value, Input>, 'set' | 'delete', LackedOptions<'maps', Lacks>>,
+          FacetNeeds['map'],
+          Has
+        >
+        queue<Value, Input>(
+          definition: QueueDefinition<Value, Input>,
+        ): Carried<
+          Omit<
+            WithoutOptions<TroupeQueue<Value, Input>, 'send' | 'sendAll', LackedOptions<'queues', Lacks>>,
+            keyof Consuming<Value, Has>
+          > &
+            Consuming<Value, Has | Exclude<Feature, Lacks>>,
+          FacetNeeds['queue'],
+          Has
+        >
+        topic<Value, Input>(
+          definition: TopicDefinition<Value, Input>,
+        ): Carried<
+          WithoutOptions<TroupeTopic<Value, Input>, 'publish' | 'publishAll', LackedOptions<'topics', Lacks>>,
+          FacetNeeds['topic'],
+          Has
+        >
+      },
+      FacetNeeds['troupe'],
+      Has
+    >

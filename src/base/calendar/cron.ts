@@ -1,0 +1,148 @@
+import { Cron } from 'croner'
+import { badArgument, nearestName } from '../argument.ts'
+import { daysOf, isCalendar, neverFires, readCalendar } from './calendar.ts'
+import { civilOf } from './civil.ts'
+import { PlainCrons } from './plain-cron.ts'
+
+const SECOND_MICROS = 1_000_000
+const DAY_SECONDS = 86_400
+const DAY_MICROS = DAY_SECONDS * SECOND_MICROS
+
+/** The number of cron expressions whose next times are cached. */
+const KNOWN_LIMIT = 4096
+
+interface KnownTimes {
+  readonly after: number
+  readonly times: readonly number[]
+  /** Whether the expression never fires after the cached times. */
+  readonly isAll: boolean
+}
+
+/**
+ * Caches the next times of cron expressions. Thousands of schedules often share a few expressions, and each takes
+ * milliseconds to compute.
+ */
+export class CronTimes {
+  readonly #known = new Map<string, KnownTimes>()
+  readonly #plain = new PlainCrons()
+
+  /** Like {@link planCron}, but uses cached times: may return fewer times than `most`, down to `fewest`. */
+  next(
+    { cron, timeZone }: { readonly cron: string; readonly timeZone: string },
+    after: number,
+    { fewest, most }: { readonly fewest: number; readonly most: number },
+  ): readonly number[] {
+    const key = `${timeZone} ${cron}`
+    const known = this.#known.get(key)
+    if (known !== undefined && known.after <= after) {
+      const later = known.times.filter((time) => time > after)
+      if (later.length >= fewest || known.isAll) return later.slice(0, most)
+    }
+    const plain = this.#plain.next(cron, timeZone, after, most)
+    const isKnown = plain.length >= fewest
+    const times = isKnown ? plain : planCron(cron, timeZone, after, most)
+    this.#known.delete(key)
+    this.#known.set(key, { after, times, isAll: !isKnown && times.length < most })
+    const [oldest] = this.#known.keys()
+    if (this.#known.size > KNOWN_LIMIT && oldest !== undefined) this.#known.delete(oldest)
+    return times
+  }
+
+  /** Whether at least `fewest` times later than `after` are cached. */
+  has(
+    { cron, timeZone }: { readonly cron: string; readonly timeZone: string },
+    after: number,
+    fewest: number,
+  ): boolean {
+    const known = this.#known.get(`${timeZone} ${cron}`)
+    return known !== undefined && known.after <= after && (known.isAll || (known.times.at(-fewest) ?? 0) > after)
+  }
+
+  /** Throws `INVALID_ARGUMENT` for an invalid expression or time zone, and for an expression that never fires. */
+  check(cron: string, timeZone: string): void {
+    if (this.next({ cron, timeZone }, 0, { fewest: 1, most: 1 }).length > 0) return
+    throw neverFires(cron)
+  }
+}
+
+/**
+ * The next times after `afterMicros` in microseconds, ascending, at most `count`. There are fewer, or none, if the
+ * expression fires no more often before 2255, where microseconds exceed the safe integers.
+ *
+ * `spec` has five fields (minute, hour, day of month, month, day of week), six with seconds before them, or seven with
+ * years after them; or it is a calendar such as `every 2 weeks on friday at 09:00 from 2026-12-25`. `timeZone` is an IANA
+ * name, or `''` for UTC. Throws `INVALID_ARGUMENT` if either is invalid.
+ *
+ * When the clocks change, a fixed time of day that is skipped fires right after the gap, and one that comes twice fires
+ * the first time. An expression with wildcards, steps or lists of times follows the clock: it skips what is skipped,
+ * and fires both times.
+ */
+export function planCron(spec: string, timeZone: string, afterMicros: number, count: number): readonly number[] {
+  if (isCalendar(spec)) return planCalendar(spec, timeZone, afterMicros, count)
+  // Refuse a date, which the library croner accepts as a single firing: schedules have an option of their own for that.
+  if (!/^\S+(\s+\S+){4,6}$|^@[a-z]+$/i.test(spec.trim())) {
+    throw badArgument('cron', "an expression of five fields, such as '0 3 * * *' for 3:00 each day", spec)
+  }
+  checkTimeZone(timeZone)
+  return planFields(spec, timeZone, afterMicros, count)
+}
+
+function planCalendar(spec: string, timeZone: string, afterMicros: number, count: number): readonly number[] {
+  const calendar = readCalendar(spec)
+  checkTimeZone(timeZone)
+  const plain = new PlainCrons()
+  // Use a set, because two times of a calendar become one if the clocks skip both.
+  const times = new Set<number>()
+  // Begin a day earlier, because it may still be the day before in the calendar's time zone.
+  for (const day of daysOf(calendar, Math.floor(afterMicros / DAY_MICROS) - 1)) {
+    if (times.size >= count) break
+    for (const minute of calendar.minutes) {
+      const time = plain.timeOf(day, minute, timeZone) ?? changedTimeOf(day, minute, timeZone)
+      if (time !== undefined && time > afterMicros) times.add(time)
+    }
+  }
+  return [...times].filter(Number.isSafeInteger).slice(0, count)
+}
+
+/** Like `PlainCrons.timeOf`, but also for a day on which the clocks of the time zone change. */
+function changedTimeOf(day: number, minute: number, timeZone: string): number | undefined {
+  const { year, month, dayOfMonth } = civilOf(day)
+  const spec = `0 ${minute % 60} ${Math.floor(minute / 60)} ${dayOfMonth} ${month} * ${year}`
+  return planFields(spec, timeZone, (day - 2) * DAY_MICROS, 1)[0]
+}
+
+function planFields(spec: string, timeZone: string, afterMicros: number, count: number): readonly number[] {
+  try {
+    const cron = new Cron(spec.trim(), { timezone: timeZone || 'UTC', paused: true })
+    const times = cron.nextRuns(count, isoText(afterMicros)).map((time) => time.getTime() * 1000)
+    return times.filter(Number.isSafeInteger)
+  } catch (cause) {
+    const reason = cause instanceof Error ? cause.message : String(cause)
+    throw badArgument('cron', 'a valid cron expression', spec, { remedy: reason, cause })
+  }
+}
+
+function checkTimeZone(timeZone: string): void {
+  try {
+    new Intl.DateTimeFormat('en', { timeZone: timeZone || 'UTC' })
+  } catch (cause) {
+    const near = nearestName(timeZone, Intl.supportedValuesOf('timeZone'))
+    const remedy = near === undefined ? {} : { remedy: `did you mean '${near}'?` }
+    throw badArgument('timeZone', "an IANA name such as 'Europe/Berlin'", timeZone, { cause, ...remedy })
+  }
+}
+
+/** A time in microseconds as ISO 8601 text in UTC, rounded down to the second. */
+function isoText(micros: number): string {
+  const seconds = Math.floor(micros / SECOND_MICROS)
+  const days = Math.floor(seconds / DAY_SECONDS)
+  const ofDay = seconds - days * DAY_SECONDS
+  const { year, month, dayOfMonth } = civilOf(days)
+  const date = `${String(year).padStart(4, '0')}-${twoDigits(month)}-${twoDigits(dayOfMonth)}`
+  const hour = Math.floor(ofDay / 3600)
+  return `${date}T${twoDigits(hour)}:${twoDigits(Math.floor(ofDay / 60) % 60)}:${twoDigits(ofDay % 60)}Z`
+}
+
+function twoDigits(number: number): string {
+  return String(number).padStart(2, '0')
+}

@@ -1,0 +1,148 @@
+/** Encodes an application's values as bytes and decodes them. The first byte of a value says its format. */
+
+import { Packr, RESET_BUFFER_MODE } from 'msgpackr'
+import type { BytePool } from '../binary/byte-pool.ts'
+import { malformed } from '../binary/bytes.ts'
+import { DATE_PROTOTYPE, dateAt } from '../calendar/date.ts'
+import { isTroupeError, TroupeError } from '../error.ts'
+import { VALUE_LIMIT_BYTES } from '../limit.ts'
+import { NOT_SHORT, ShortValues } from './short-value.ts'
+import { SimpleCheck } from './simple-value.ts'
+import { tooLarge } from './value-size.ts'
+import { restored, type StandIns, TableBuilder, type ValueTable } from './value-table.ts'
+
+/** The format of a `Uint8Array`, whose bytes are copied unchanged. */
+const RAW = 0
+/**
+ * The format of most values: MessagePack with the extensions of msgpackr: records, references, maps, sets, dates,
+ * errors, typed arrays, big integers.
+ */
+const MESSAGE_PACK = 1
+/** The least limit that needs no check for a short value, because short values always have fewer bytes than this. */
+const SHORTEST_LIMIT = 128
+/** The format of a value that plain MessagePack would change: a {@link ValueTable} in MessagePack. */
+const TABLE = 2
+
+/** Replaces -0 while msgpackr encodes a value, because msgpackr turns -0 into 0. No application uses this number. */
+const STAND_IN = 2.134e-310
+
+/**
+ * Encodes every value that structured clone supports, and decodes it as structured clone would copy it: cycles and
+ * shared references are kept, class instances become plain objects, instances of subclasses become their built-in type.
+ * An error keeps its name, message, cause and `errors`. Boxed primitives, such as `new Number(3)`, and host objects are
+ * refused.
+ */
+export class ValueCodec {
+  readonly #packr: Packr
+  /** The prototypes of the built-in types that msgpackr recognises. */
+  readonly #own: ReadonlySet<unknown>
+  readonly #standIns: StandIns | undefined
+  readonly #short = new ShortValues()
+  readonly #limit: number
+
+  /** @param limit the most bytes of a value, unless `encode` gets a limit of its own */
+  constructor(standIns?: StandIns, limit: number = VALUE_LIMIT_BYTES) {
+    this.#standIns = standIns
+    this.#limit = limit
+    const options = { structuredClone: true, moreTypes: true, useToJSON: false, copyBuffers: true }
+    this.#packr = new Packr(options)
+    const errors = [Error, EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError]
+    const numbers = [Int8Array, Uint8Array, Uint8ClampedArray, Int16Array, Uint16Array, Int32Array, Uint32Array]
+    const others = [Float32Array, Float64Array, BigInt64Array, BigUint64Array, ArrayBuffer, DataView, Map, Set, RegExp]
+    // Find the prototype of Node's `Buffer`, if there is one, by the output of msgpackr, which is a buffer.
+    const packed = this.#packr.pack(0)
+    const ofBuffers: unknown = packed instanceof Uint8Array ? Object.getPrototypeOf(packed) : undefined
+    this.#own = new Set(
+      [...errors, ...numbers, ...others].map(({ prototype }): unknown => prototype).concat(DATE_PROTOTYPE, ofBuffers),
+    )
+  }
+
+  /**
+   * Returns bytes that nothing else refers to: a new buffer, or a part of the pool. Throws `UNSERIALIZABLE` with the
+   * path of a part that cannot be stored, and `TOO_LARGE` above `limit` bytes.
+   */
+  encode(value: unknown, limit: number = this.#limit, pool?: BytePool): Uint8Array {
+    try {
+      return this.#encode(value, limit, pool)
+    } catch (cause) {
+      if (isTroupeError(cause)) throw cause
+      const why = cause instanceof Error ? cause.message : 'see `cause`'
+      throw new TroupeError(
+        'UNSERIALIZABLE',
+        `a part of the value cannot be read (${why}): remove getters and proxies that throw, and detached buffers`,
+        { cause },
+      )
+    }
+  }
+
+  #encode(value: unknown, limit: number, pool: BytePool | undefined): Uint8Array {
+    const short = limit < SHORTEST_LIMIT ? undefined : this.#short.encode(value, MESSAGE_PACK)
+    if (short !== undefined) return short
+    if (isBytes(value)) return tagged(RAW, value, limit, pool)
+    const check = new SimpleCheck(this.#own, limit, this.#standIns !== undefined)
+    if (check.isSimple(value)) return tagged(MESSAGE_PACK, this.#pack(value), limit, pool)
+    const table = new TableBuilder(value, limit, dateAt, this.#standIns)
+    // Prefer the MessagePack format, which is the only one that the first version of Troupe reads.
+    const plain = table.isPlain ? this.#packPlain(table) : undefined
+    if (plain !== undefined) return tagged(MESSAGE_PACK, plain, limit)
+    return tagged(TABLE, this.#pack([table.root, table.rows]), limit)
+  }
+
+  /** Throws `DATA_DAMAGED` for bytes that `encode` did not write. */
+  decode(bytes: Uint8Array): unknown {
+    const format = bytes[0]
+    if (format === undefined) throw malformed('an encoded value must have at least 1 byte, got none')
+    if (format === RAW && bytes.constructor === Uint8Array) return bytes.slice(1)
+    const short = format === MESSAGE_PACK ? this.#short.decode(bytes) : NOT_SHORT
+    if (short !== NOT_SHORT) return short
+    const content = new Uint8Array(bytes.buffer, bytes.byteOffset + 1, bytes.length - 1)
+    if (format === RAW) return content.slice()
+    if (format !== MESSAGE_PACK && format !== TABLE)
+      throw malformed(`the format of an encoded value must be 0 to ${TABLE}, got ${format}`)
+    try {
+      const value: unknown = this.#packr.unpack(content)
+      if (format === MESSAGE_PACK) return value
+      const [root, rows] = value as [unknown, ValueTable['rows']]
+      return restored({ root, rows }, -0, this.#standIns)
+    } catch (cause) {
+      throw new TroupeError('DATA_DAMAGED', 'malformed bytes: a value cannot be decoded', { cause })
+    }
+  }
+
+  /** Encodes a value as plain MessagePack. Undefined when the value itself contains the number {@link STAND_IN}. */
+  #packPlain(table: TableBuilder): Uint8Array | undefined {
+    const bytes = this.#pack(restored(table, STAND_IN))
+    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
+    const found: number[] = []
+    for (let at = 0; at + 9 <= bytes.length && table.negativeZeros > 0; at++) {
+      if (bytes[at] === 0xcb && view.getFloat64(at + 1) === STAND_IN) found.push(at + 1)
+    }
+    if (found.length !== table.negativeZeros) return undefined
+    for (const at of found) view.setFloat64(at, -0)
+    return bytes
+  }
+
+  /** Encodes a value into this codec's own buffer. The result is a view, valid until the next call. */
+  #pack(value: unknown): Uint8Array {
+    try {
+      return this.#packr.pack(value, RESET_BUFFER_MODE)
+    } catch (cause) {
+      throw new TroupeError('UNSERIALIZABLE', 'the value cannot be encoded: `cause` says why', { cause })
+    }
+  }
+}
+
+/** Whether the value is a `Uint8Array`, also one of a subclass or of another realm. */
+function isBytes(value: unknown): value is Uint8Array {
+  if (value instanceof Uint8Array) return true
+  return ArrayBuffer.isView(value) && Object.prototype.toString.call(value) === '[object Uint8Array]'
+}
+
+function tagged(format: number, content: Uint8Array, limit: number, pool?: BytePool): Uint8Array {
+  const length = content.length + 1
+  if (length > limit) throw tooLarge(`${length}`, length, limit)
+  const bytes = pool === undefined ? new Uint8Array(length) : pool.take(length)
+  bytes[0] = format
+  bytes.set(content, 1)
+  return bytes
+}

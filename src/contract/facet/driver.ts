@@ -1,0 +1,116 @@
+/** A driver: what every driver has, and the facets of which it may have any. */
+
+import type { ClusterStatus } from '../model/status.ts'
+import type { CallOptions, OperationOutcome } from './call.ts'
+import type { EventualMaps } from './eventual.ts'
+import type { Feature } from './feature.ts'
+import type { Flows } from './flow.ts'
+import type { Elections, Leases, Locks } from './lock.ts'
+import type { Maps, Watches } from './map.ts'
+import type { Measures } from './measures.ts'
+import type { Nodes } from './nodes.ts'
+import type { Peers } from './peers.ts'
+import type { Queues } from './queue.ts'
+import type { Messages, QueueAdmin } from './queue-admin.ts'
+import type { Registers } from './registers.ts'
+import type { Schedules } from './schedule.ts'
+import type { SpanExchange } from './spans.ts'
+import type { TopicAdmin, Topics } from './topic.ts'
+import type { Transactions } from './transaction.ts'
+
+/** All facets of the contract. One object can implement several of them. */
+export interface Facets {
+  readonly maps: Maps
+  readonly watches: Watches
+  readonly eventualMaps: EventualMaps
+  readonly registers: Registers
+  readonly queues: Queues
+  readonly queueAdmin: QueueAdmin
+  readonly messages: Messages
+  readonly flows: Flows
+  readonly schedules: Schedules
+  readonly topics: Topics
+  readonly topicAdmin: TopicAdmin
+  readonly locks: Locks
+  readonly elections: Elections
+  readonly leases: Leases
+  readonly peers: Peers
+  readonly transactions: Transactions
+  readonly nodes: Nodes
+}
+
+/** The name of a facet. */
+export type FacetName = keyof Facets
+
+/** A facet or feature that an engine does not have, and that its driver provides nevertheless. */
+export interface Emulation {
+  /** The facet or feature. */
+  readonly name: FacetName | Feature
+  /** How the driver provides it, and what that costs, as one or two sentences. */
+  readonly cost: string
+}
+
+/** The members that every driver has. */
+export interface Connection {
+  /** The name of the engine, for error messages. */
+  readonly name: string
+  /**
+   * The features that the engine does not support. Calls that need one are refused with `UNSUPPORTED` before they reach
+   * the driver. If the type of this member names the features, such calls of a Troupe do not compile.
+   */
+  readonly lacks?: readonly Feature[]
+  /**
+   * The facets and features that the driver builds from others of its engine, each with its cost. Troupe logs a facet
+   * at `open`, and a feature when a call first uses it.
+   */
+  readonly emulates?: readonly Emulation[]
+  /**
+   * Set this if the driver keeps no value or payload after its call has settled. Troupe then passes them as parts of
+   * larger buffers, which is faster. Default: each has a buffer of its own.
+   */
+  readonly borrowsValues?: boolean
+  /**
+   * Prepares the driver. `open` calls this function, and rejects if it rejects. Reject if the engine is out of reach,
+   * refuses the login, or lacks a setting that the driver's promises need. Omit this method if there is nothing to
+   * check.
+   */
+  connect?(options: CallOptions): Promise<void>
+  /**
+   * Tells the outcome of the operation with this `error.details.operationId`. An operation that has not happened yet is
+   * cancelled, so that `'not-committed'` is final. Omit this method if the engine cannot tell.
+   */
+  outcome?(operationId: string, options: CallOptions): Promise<OperationOutcome>
+  /**
+   * Asks the engine whether it accepts writes now, for `troupe.health`. Reject within the `timeout` if it does not. Omit
+   * this method if `status` tells that.
+   */
+  ping?(options: CallOptions): Promise<void>
+  /** Describes the cluster for people and tools. Omit this method if the engine has no members. */
+  status?(options: CallOptions): Promise<ClusterStatus>
+  /** Exchanges spans between programs, for tracing. Omit this property if the engine cannot carry spans. */
+  readonly spans?: SpanExchange
+  /**
+   * Returns the figures of the shards that the node of this process leads, for metrics. The nodes of a cluster
+   * together report each queue and each consumer group once. Omit this method if this process has no node.
+   */
+  measures?(options: CallOptions): Promise<Measures>
+  /** Resolves when all writes that are under way now have ended. Engines whose writes end at once omit it. */
+  settled?(): Promise<void>
+  /**
+   * Closes the engine's connections. Calls under way reject with `CLOSED`, or with `OUTCOME_UNKNOWN` if a write may
+   * have happened.
+   */
+  close(): Promise<void>
+}
+
+/**
+ * A driver has the facets that its engine supports, and omits the others. Declare it with `satisfies FacetDriver`, so
+ * that its type tells which ones it has: `open` then returns a Troupe without the calls that need another facet.
+ *
+ * @example
+ * const driver = { name: 'sqs', queues, close: async () => {} } satisfies FacetDriver
+ */
+export interface FacetDriver extends Connection, Partial<Facets> {
+  /** Only a {@link Driver} of the first contract has this member. */
+  readonly keyValue?: never
+}

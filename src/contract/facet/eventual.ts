@@ -1,0 +1,82 @@
+/** The facet of eventually consistent maps, which every node can read and write without the others. */
+
+import type { Dot } from '../../base/causality/dot.ts'
+import type { EventualItem } from '../model/eventual/item.ts'
+import type { EventualStep } from '../model/eventual/step.ts'
+import type { MapSize } from '../model/status.ts'
+import type { CallOptions, Receipt } from './call.ts'
+import type { KeyRange } from './map.ts'
+
+export type { Dot } from '../../base/causality/dot.ts'
+export type { Stamp } from '../../base/causality/hybrid-clock.ts'
+export type { EventualCount, EventualItem, EventualKind } from '../model/eventual/item.ts'
+export type { EventualStep } from '../model/eventual/step.ts'
+
+/** Options of every call on eventually consistent maps. */
+export interface EventualOptions extends CallOptions {
+  /** The call waits until its node has these changes and all earlier ones of the same nodes. */
+  readonly after?: readonly Dot[]
+}
+
+/** Options of a read. */
+export interface EventualReadOptions extends EventualOptions {
+  /** Whether only the newest value counts, so that those that have lost against it are left out. */
+  readonly isNewest: boolean
+}
+
+/** Options of a scan. */
+export interface EventualScanOptions extends EventualReadOptions {
+  /** The most entries that the scan returns; Infinity for no limit. */
+  readonly limit: number
+  /** Whether the scan returns only keys whose values are in conflict. */
+  readonly isContested: boolean
+}
+
+/** A key with the parts of its value. */
+export interface EventualEntry {
+  readonly key: string
+  readonly items: readonly EventualItem[]
+}
+
+/** The steps of a write, which take effect together, and the items that the write replaces. */
+export interface EventualWrite {
+  /** The changes of the key. */
+  readonly steps: readonly EventualStep[]
+  /** The items that the writer has read, and replaces. */
+  readonly context: readonly Dot[]
+}
+
+/** The result of a read. */
+export interface EventualFound {
+  /** The parts of the key's value; empty if it has none. */
+  readonly items: readonly EventualItem[]
+  /** The node had these changes and all earlier ones of the same nodes. Unlike `items`, they include removals. */
+  readonly seen: readonly Dot[]
+  readonly receipt: Receipt
+}
+
+/** The result of a write. */
+export interface EventualWritten {
+  /** The last change of the write. */
+  readonly change: Dot
+  /** Whether the write has replaced or removed something. */
+  readonly hasFound: boolean
+  readonly receipt: Receipt
+}
+
+/**
+ * Eventually consistent maps. Any node answers with what it has, even without the others. An acknowledged write is stored
+ * where the node's durability says, and reaches all other nodes that can be reached.
+ *
+ * A write whose answer is lost rejects with `OUTCOME_UNKNOWN`, and is not repeated: a counter would count twice.
+ */
+export interface EventualMaps {
+  /** Reads a key. */
+  read(map: string, key: string, options: EventualReadOptions): Promise<EventualFound>
+  /** Changes a key. */
+  write(map: string, key: string, write: EventualWrite, options: EventualOptions): Promise<EventualWritten>
+  /** Yields keys with a value in key order, page by page. */
+  scan(map: string, range: KeyRange, options: EventualScanOptions): AsyncIterable<EventualEntry>
+  /** Lists the maps that have keys, in the order of their names. In large maps, keys that were just deleted count, too. */
+  list(options: CallOptions): Promise<readonly MapSize[]>
+}

@@ -1,0 +1,204 @@
+/** The facets of maps: records, and watches of their changes. */
+
+import type { ErrorCode } from '../../base/error.ts'
+import type { Millis } from '../../base/time.ts'
+import type { MapSize } from '../model/status.ts'
+import type { CallOptions, Fence, Receipt, Revision } from './call.ts'
+
+/** A value as an engine stores it: encoded, with its revision. */
+export interface StoredValue {
+  readonly value: Uint8Array
+  readonly revision: Revision
+  readonly receipt: Receipt
+}
+
+/** The result of a read that found no value. */
+export interface Absent {
+  readonly value: undefined
+  readonly receipt: Receipt
+}
+
+/** The result of a write. */
+export interface Written {
+  readonly revision: Revision
+  readonly receipt: Receipt
+}
+
+/** The result of a write with `ack: 'leader'`. It has no revision, because the write may not have been executed yet. */
+export interface Accepted {
+  readonly receipt: Receipt
+}
+
+/**
+ * How fresh a read is. `'linearizable'`: it sees every write that was acknowledged before the call. `'local'`: the
+ * nearest replica answers with what it has, and `receipt.ageMs` says how old that is. `{ maxStalenessMs }`: the same,
+ * but the read fails when that replica is older.
+ */
+export type ReadLevel = 'linearizable' | 'local' | { readonly maxStalenessMs: Millis }
+
+/** Options of every read. */
+export interface ReadOptions extends CallOptions {
+  /** How fresh the read must be; default `'linearizable'`. */
+  readonly read?: ReadLevel
+}
+
+/**
+ * The behaviour of a read while a majority of the replicas is out of reach. `'refuse'`: it fails with `NO_QUORUM`.
+ * `'read-stale'`: the nearest replica answers, as with `read: 'local'`.
+ */
+export type OnPartition = 'refuse' | 'read-stale'
+
+/** Options of a read of one key. */
+export interface KeyReadOptions extends ReadOptions {
+  /** Default `'refuse'`. Engines whose replicas do not know how old they are refuse in both cases. */
+  readonly onPartition?: OnPartition
+}
+
+/** Options of every write of a map. */
+export interface WriteOptions extends CallOptions {
+  /**
+   * The write happens only if the key still has this revision, or for `0n` only if the key is absent. Otherwise the
+   * call rejects with `CONFLICT`.
+   */
+  readonly ifRevision?: Revision
+  /**
+   * A lock or office that the write relies on. The write rejects with `FENCED` if the key's shard has seen a newer
+   * token of this name.
+   */
+  readonly fence?: Fence
+}
+
+/** Options of a write that waits for fewer or more replicas than a majority. */
+export interface AckOptions extends WriteOptions {
+  /** Which replicas must have the write. With `'leader'`, there is no `ifRevision` and no `fence`. */
+  readonly ack: 'leader' | 'all'
+}
+
+/**
+ * The keys of a map from `from` (included) to `until` (excluded), in the order of their UTF-8 bytes. `until: ''` means
+ * to the end.
+ */
+export interface KeyRange {
+  readonly from: string
+  readonly until: string
+}
+
+/** The direction of a scan and the number of its entries. */
+export interface ScanOptions extends ReadOptions {
+  /** Whether the scan goes from the last key to the first. */
+  readonly reverse: boolean
+  /** The most entries that the scan returns; Infinity for no limit. */
+  readonly limit: number
+  /**
+   * Called with the error of a shard that does not answer, maybe more than once. The scan then goes on without the rest of
+   * that shard. A driver without shards ignores this option, and fails.
+   */
+  readonly onMissing?: (missing: MissingShard) => void
+}
+
+/** A shard whose keys a scan has left out, from some key on. */
+export interface MissingShard {
+  /** The number of the shard, as in `troupe status`. */
+  readonly shard: number
+  /** Why the shard gave no answer: `NO_QUORUM` or `TIMEOUT`. */
+  readonly error: Error & { readonly code: ErrorCode }
+}
+
+/** An entry that a scan yields. */
+export interface ScannedEntry {
+  readonly key: string
+  readonly value: Uint8Array
+  readonly revision: Revision
+}
+
+/**
+ * Maps. The caller has already checked that keys have at most 4 KiB of UTF-8, and values at most 1 MiB.
+ *
+ * An engine promises that an acknowledged write is stored where its receipt's `durability` says, that each key is
+ * linearizable, and that each call takes effect at most once.
+ *
+ * Calls reject with a `TroupeError`: `CONFLICT`, `FENCED`, `NO_QUORUM`, `TIMEOUT`, `OUTCOME_UNKNOWN`, `OVERLOADED`,
+ * `CLOSED` or `UNREACHABLE`.
+ */
+export interface Maps {
+  /** Reads a key. */
+  get(map: string, key: string, options: KeyReadOptions): Promise<StoredValue | Absent>
+  /**
+   * Reads a key, and resolves with the result of `convert`, or rejects with its error. This saves a promise for each
+   * read, which is slow while an application traces its requests. If this method is omitted, Troupe calls `get`.
+   */
+  getAs?<Result>(
+    map: string,
+    key: string,
+    options: KeyReadOptions,
+    convert: (found: StoredValue | Absent) => Result,
+  ): Promise<Result>
+  /** Writes a key. */
+  set(map: string, key: string, value: Uint8Array, options: WriteOptions): Promise<Written>
+  /** Deletes a key. `existed` in the result is false if the key was absent. */
+  delete(map: string, key: string, options: WriteOptions): Promise<Written & { readonly existed: boolean }>
+  /**
+   * Writes a key, or deletes it if `value` is undefined, and waits for the replicas that `ack` names. With `'all'`, the
+   * result is that of `set` or `delete`. If this method is omitted, Troupe calls `set` or `delete` for `'leader'`, and
+   * refuses `'all'` with `UNSUPPORTED`.
+   */
+  writeWithAck?(map: string, key: string, value: Uint8Array | undefined, options: AckOptions): Promise<Accepted>
+  /**
+   * Deletes all keys of a map, and resolves with the number of deleted keys. Each shard deletes its keys at one moment:
+   * keys that are written there later stay. Watches see the deletions, or end with `COMPACTED`. Omit this method if the
+   * engine would have to delete key by key.
+   */
+  clear?(map: string, options: CallOptions): Promise<number>
+  /**
+   * Yields entries in key order across all shards. The engine fetches them page by page as the caller asks for more,
+   * and each page is a read of its own.
+   */
+  scan(map: string, range: KeyRange, options: ScanOptions): AsyncIterable<ScannedEntry>
+  /** Lists the maps that have keys, in the order of their names. Omit this method if the engine cannot tell. */
+  list?(options: CallOptions): Promise<readonly MapSize[]>
+}
+
+/** One change in a watched map. `cursor` lets a later watch resume right after it. */
+export type Change =
+  | {
+      readonly type: 'set'
+      readonly key: string
+      readonly value: Uint8Array
+      readonly revision: Revision
+      readonly cursor: string
+      /** The trace of the write, for `troupe.trace`. Only a change of a recorded trace may have it. */
+      readonly headers?: Readonly<Record<string, string>>
+    }
+  | {
+      readonly type: 'delete'
+      readonly key: string
+      readonly revision: Revision
+      readonly cursor: string
+      /** The trace of the write, for `troupe.trace`. Only a change of a recorded trace may have it. */
+      readonly headers?: Readonly<Record<string, string>>
+    }
+
+/** Where a watch begins, and when it ends. */
+export interface WatchOptions {
+  /** Ends the watch when it aborts. The watch then rejects with the signal's reason. */
+  readonly signal?: AbortSignal
+  /**
+   * The watch begins after this revision (in every shard), or right after the change that had this cursor. Default: at
+   * the changes that happen from now on.
+   */
+  readonly from?: Revision | string
+  /**
+   * Called when the watch has started: every later change will be delivered. The watch starts when `next` is first
+   * called, and waits for shards without a leader. If this function throws or rejects, the watch ends with that error.
+   */
+  readonly onStanding?: () => unknown
+}
+
+/** Watches of maps. They show the changes that the {@link Maps} of the same driver make. */
+export interface Watches {
+  /**
+   * Yields every change in the range, for each shard in the order of revisions and without gaps. The watch ends with
+   * `COMPACTED` when it has fallen too far behind. The watch starts when `next` is first called.
+   */
+  watch(map: string, range: KeyRange, options: WatchOptions): AsyncIterable<Change>
+}

@@ -1,0 +1,173 @@
+/** The facets with which operators and tools look at queues and messages, and change them. */
+
+import type { Millis, WallMillis } from '../../base/time.ts'
+import type { ConsumerStatus } from '../model/status.ts'
+import type { CallOptions } from './call.ts'
+import type { DeathReason, NamedQueue } from './queue.ts'
+
+/** The state of a queue, added up over its shards. */
+export interface QueueStats {
+  /** The number of messages that could be delivered now. */
+  readonly waiting: number
+  /** The number of messages that are not due yet, including those that wait for their next attempt. */
+  readonly delayed: number
+  /** The number of messages that workers have received and not settled yet. */
+  readonly leased: number
+  /** The number of dead letters. */
+  readonly dead: number
+  /** Whether deliveries are stopped by `pause`. */
+  readonly isPaused: boolean
+  /** How long ago the oldest waiting message was sent; 0 if none waits. */
+  readonly oldestWaitingMs: Millis
+  /** The workers and receivers of the queue. */
+  readonly consumers: readonly ConsumerStatus[]
+}
+
+/** The state of a queue, with its name. */
+export interface NamedQueueStats extends QueueStats {
+  /** The name with its placement, if it has one: `name` or `name@placement`. */
+  readonly name: string
+  /** Whether a shard has as many messages as the `limit` of the queue allows. Missing if the engine cannot tell. */
+  readonly isFull?: boolean
+}
+
+/** The administration of queues. */
+export interface QueueAdmin {
+  /** Lists all queues in the order of their names. `rules` is missing where the engine does not tell them. */
+  queues(options: CallOptions): Promise<readonly NamedQueue[]>
+  /** Counts the messages of a queue, and lists its consumers. */
+  stats(queue: string, options: CallOptions): Promise<QueueStats>
+  /**
+   * Returns the state of all queues in the order of their names. Omit this method if it costs as much as asking for
+   * one queue after the other.
+   */
+  overview?(options: CallOptions): Promise<readonly NamedQueueStats[]>
+  /** Stops or resumes the deliveries of a queue. Sending still works. */
+  pause(queue: string, isPaused: boolean, options: CallOptions): Promise<void>
+  /**
+   * Removes messages from a queue, and resolves with the number of removed messages. `'waiting'` means all messages
+   * that are not dead letters.
+   */
+  purge(queue: string, what: 'waiting' | 'dead' | 'all', options: CallOptions): Promise<number>
+  /**
+   * Deletes the queue: its messages, dead letters, results, deduplication ids and rules, and the pause. Resolves with
+   * the number of deleted messages. Rejects with `CONFLICT` while the queue has consumers or schedules.
+   *
+   * The next use of the name creates a new queue. Its ids continue to grow, and settling a message of the old queue is
+   * refused. Messages that handlers emitted to the old queue, and that are still on their way, arrive in the new one.
+   */
+  delete(queue: string, options: CallOptions): Promise<number>
+}
+
+/**
+ * The state of a message. `'waiting'`: it can be delivered now. `'delayed'`: it is not due yet. `'leased'`: a worker
+ * has it. `'dead'`: it is a dead letter. `'done'`: it was acknowledged.
+ */
+export type MessageState = 'waiting' | 'delayed' | 'leased' | 'dead' | 'done'
+
+/**
+ * A message as `peek` and `inspect` show it. If it is done, only `id`, `state` and `result` are known; everything else
+ * is empty or 0.
+ */
+export interface InspectedMessage {
+  /** The id of the message. */
+  readonly id: string
+  /** The key of the message; `''` for none. */
+  readonly key: string
+  /** Whether the message waits, is delayed, is with a consumer, is a dead letter, or is done. */
+  readonly state: MessageState
+  /** The encoded value of the message; empty for a large payload, which only a worker can fetch. */
+  readonly payload: Uint8Array
+  /** The headers of the message, by their names. */
+  readonly headers: Readonly<Record<string, string>>
+  /** The number of failed attempts to handle the message. */
+  readonly attempts: number
+  /** When the message was sent, by the clock of its shard's leader. */
+  readonly sentAt: WallMillis
+  /** The earliest time at which the message can be delivered. */
+  readonly dueAt: WallMillis
+  /** The priority of the message, from 0 to 9. Higher priorities are delivered first. */
+  readonly priority: number
+  /** Why the message is a dead letter; undefined if it is none. */
+  readonly death: DeathReason | undefined
+  /** When the message became a dead letter. Missing if it is none, or if the engine does not tell. */
+  readonly diedAt?: WallMillis
+  /** The error of the first failed attempt, as it was passed to `retry` or `reject`. */
+  readonly firstError: Uint8Array | undefined
+  /** The error of the latest failed attempt. */
+  readonly lastError: Uint8Array | undefined
+  /** The latest value that was stored with `progress`. */
+  readonly progress: Uint8Array | undefined
+  /** The result that was committed with the acknowledgement. */
+  readonly result: Uint8Array | undefined
+  /** The worker or receiver that has the message; absent if none has it, or if the engine cannot tell. */
+  readonly holder?: MessageHolder
+}
+
+/** The worker or receiver that has a message. */
+export interface MessageHolder {
+  /** The name of the worker or receiver, from its option `consumer`. */
+  readonly consumer: string
+  /** The number of this attempt to handle the message, from 1. */
+  readonly attempt: number
+  /** When the attempt began; undefined while the message waits in the worker for a free handler. */
+  readonly startedAt: WallMillis | undefined
+}
+
+/**
+ * The dead letters that `redrive` sends back: at most `limit` of them, only those with `reason` if it is set, or
+ * exactly those with these ids.
+ */
+export type RedriveFilter =
+  | { readonly limit: number; readonly reason?: DeathReason }
+  | { readonly ids: readonly string[] }
+
+/** The part of a queue's messages that `peek` yields. */
+export interface PeekRange {
+  /** The most messages to yield. */
+  readonly limit: number
+  /** The id of a message: `peek` continues behind it. */
+  readonly after?: string
+}
+
+/** Access to single messages that wait, are with a worker, or are dead letters. */
+export interface Messages {
+  /** Yields the messages of a queue in their order, and changes nothing. */
+  peek(
+    queue: string,
+    state: 'waiting' | 'delayed' | 'dead',
+    options: CallOptions & PeekRange,
+  ): AsyncIterable<InspectedMessage>
+  /** Yields the messages of a queue that consumers have, in their order. Omit this method if the engine cannot tell. */
+  held?(queue: string, options: CallOptions & PeekRange): AsyncIterable<InspectedMessage>
+  /**
+   * Finds the id of the message that has this deduplication id, or of the newest dead letter that had it. Undefined if
+   * there is none. Omit this method if the engine cannot tell.
+   */
+  find?(queue: string, deduplicationId: string, options: CallOptions): Promise<string | undefined>
+  /** Describes a message; undefined if the queue does not know it. */
+  inspect(queue: string, id: string, options: CallOptions): Promise<InspectedMessage | undefined>
+  /**
+   * Changes the time at which a message is due. Resolves with false if the message does not exist, or is a flow that
+   * waits for its children.
+   */
+  move(queue: string, id: string, to: { readonly dueAt: WallMillis }, options: CallOptions): Promise<boolean>
+  /** Removes a message, whatever its state. Resolves with false if the message does not exist. */
+  remove(queue: string, id: string, options: CallOptions): Promise<boolean>
+  /**
+   * Sends dead letters back to the queue, oldest first. Each message takes its old place among the messages of its key.
+   * Resolves with the number of messages.
+   */
+  redrive(queue: string, filter: RedriveFilter, options: CallOptions): Promise<number>
+  /**
+   * Deletes dead letters that `peek` has yielded, or moves them to the end of the queue `to`. Ignores a message that
+   * was redriven since `peek` showed it, even if it has died again. Resolves with the number of changed dead letters. A
+   * moved dead letter is in exactly one of both queues, whatever fails. Flows and payloads above 1 MiB cannot be moved,
+   * and are not counted. An engine may omit this method.
+   */
+  forget?(
+    queue: string,
+    letters: readonly InspectedMessage[],
+    options: CallOptions & { readonly to?: NamedQueue },
+  ): Promise<number>
+}

@@ -1,0 +1,225 @@
+/** The facet of message queues. */
+
+import type { Millis, WallMillis } from '../../base/time.ts'
+import type { QueueRules } from '../model/rules.ts'
+import type { CallOptions, Fence, Receipt, Revision } from './call.ts'
+import type { NamedTopic } from './topic.ts'
+
+/**
+ * The treatment of a message whose deduplication id is known. `'drop'`: the new message is dropped. `'replace'`: its
+ * value replaces the earlier one. `'debounce'`: its value replaces the earlier one, and the delay starts again.
+ * `'requeue'`: the new message waits, and is sent when the earlier message is done or dead. Of several such messages
+ * only the latest is sent.
+ */
+export type DeduplicationMode = 'drop' | 'replace' | 'debounce' | 'requeue'
+/**
+ * Why a message became a dead letter: it failed `maxAttempts` times, was rejected, was not done within its `ttl`, had
+ * to make room in a full queue, or no longer fits the schema.
+ */
+export type DeathReason = 'attempts' | 'rejected' | 'expired' | 'overflow' | 'validation'
+
+/** A queue with its rules. The engine learns the rules with the first call, and whenever they change. */
+export interface NamedQueue {
+  /** The name with its placement, if it has one: `name` or `name@placement`. */
+  readonly name: string
+  /** The rules of the queue. If they are undefined, the queue keeps the rules that it has. */
+  readonly rules?: QueueRules | undefined
+}
+
+/** A message to send. */
+export interface OutgoingMessage {
+  /**
+   * The key of the message, by which messages keep their order; `''` for none: the message may then go to any shard.
+   */
+  readonly key: string
+  /** The encoded value: at most 256 MiB, or 1 MiB in an effect, a flow or a schedule. */
+  readonly payload: Uint8Array
+  /** Strings that travel with the message. `traceparent` and `tracestate` are W3C trace context. */
+  readonly headers: Readonly<Record<string, string>>
+  /** The delay of the message in milliseconds, or the time of its delivery. 0 means now. */
+  readonly delay: Millis | { readonly at: WallMillis }
+  /**
+   * Milliseconds after which the message becomes a dead letter unless it is acknowledged, even while a worker has it.
+   * Infinity for never.
+   */
+  readonly ttl: Millis
+  /** The priority of the message, 0 to 9. Higher priorities are delivered first. */
+  readonly priority: number
+  /**
+   * The id by which duplicates are recognised, what happens to them, and for how many milliseconds the id is
+   * remembered.
+   */
+  readonly deduplication: { readonly id: string; readonly mode: DeduplicationMode; readonly window: Millis } | undefined
+}
+
+/** The result of sending a message. */
+export interface Sent {
+  /** The id of the message, for `inspect`, `remove` and others. */
+  readonly id: string
+  /** True if the queue knew the deduplication id already. */
+  readonly isDuplicate: boolean
+  /** Tells how safely the message is stored. */
+  readonly receipt: Receipt
+}
+
+/** A large payload that the engine still keeps. */
+export interface LargePayload {
+  /** The length of the payload. */
+  readonly bytes: number
+  /**
+   * Fetches the whole payload, and extends the lease of its message meanwhile. Rejects with `FENCED` when the lease is
+   * over, and with `DATA_DAMAGED` when the payload cannot be read.
+   */
+  fetch(): Promise<Uint8Array>
+}
+
+/** A message that a consumer has under a lease until it settles the message. */
+export interface Delivery {
+  /** The id of the message. */
+  readonly id: string
+  /** The key of the message; `''` for none. */
+  readonly key: string
+  /** The encoded value of the message; empty if the payload is `large`. */
+  readonly payload: Uint8Array
+  /** The payload, if it is too large to be delivered with the message. */
+  readonly large: LargePayload | undefined
+  /** The headers of the message, by their names. */
+  readonly headers: Readonly<Record<string, string>>
+  /**
+   * The number of the attempt to handle the message, 1 for the first. A delivery does not count if its worker never
+   * began to work on it.
+   */
+  readonly attempt: number
+  /** When the message was sent, by the clock of its shard's leader. */
+  readonly sentAt: WallMillis
+  /** The full length of the lease. */
+  readonly leaseMs: Millis
+  /**
+   * How long the attempt may take, as the queue's rules say; undefined for no limit. The consumer measures this time,
+   * and settles the message as failed when it is over.
+   */
+  readonly attemptMs?: Millis | undefined
+  /**
+   * Aborts with `LEASE_LOST` when the lease is over. Removing, replacing, moving, dropping or expiring the message ends
+   * the lease too.
+   */
+  readonly lost: AbortSignal
+  /**
+   * Calls `tell` when `lost` aborts, or at once if it has aborted. Call this method at most once for each delivery.
+   * This method avoids the signal `lost`, which costs more than the rest of a delivery.
+   */
+  onLost(tell: (reason: Error) => void): void
+  /**
+   * Announces that work on the message begins. `begun` is called when the announcement has left this process, or when
+   * the lease turns out to be over. From then on the lease has its full time, and the consumer keeps the message if its
+   * connection breaks or another node becomes leader. See {@link ConsumeOptions.begins}.
+   */
+  begin?(begun: () => void): void
+  /**
+   * Settles the message as handled. `acknowledge`, `retry`, `reject`, `release`, `postpone` and `commit` settle the
+   * message. Only the first of these calls takes effect. After the end of the lease, all reject with `FENCED`.
+   */
+  acknowledge(options: CallOptions): Promise<void>
+  /** Settles the message as failed. The next attempt follows after `delay` milliseconds. */
+  retry(delay: Millis, error: Uint8Array, options: CallOptions): Promise<void>
+  /** Turns the message into a dead letter. */
+  reject(reason: DeathReason, error: Uint8Array, options: CallOptions): Promise<void>
+  /** Gives the message back to the queue. The attempt does not count. */
+  release(options: CallOptions): Promise<void>
+  /**
+   * Delivers the message again after `delay` milliseconds, and does not count the attempt. Workers use this when this
+   * process cannot read the message but another may, and when a handler emitted to a full queue. Rejects with
+   * `UNSUPPORTED` until all nodes can do this.
+   */
+  postpone?(delay: Millis, error: Uint8Array, options: CallOptions): Promise<void>
+  /** Makes the lease end this many milliseconds from now. */
+  extend(lease: Millis, options: CallOptions): Promise<void>
+  /**
+   * Stores the progress of the message, a value that `inspect` shows. An engine without the facet `messages` may omit
+   * it.
+   */
+  progress?(value: Uint8Array, options: CallOptions): Promise<void>
+  /**
+   * Acknowledges the message and applies the effects, or does neither. An engine without the facets `transactions` and
+   * `flows` may omit this method: then handlers can only return or throw.
+   */
+  commit?(effects: readonly Effect[], options: CallOptions): Promise<void>
+}
+
+/** A delivery of an engine that can commit effects and store progress, as every driver of the first contract can. */
+export interface Delivered extends Delivery {
+  progress(value: Uint8Array, options: CallOptions): Promise<void>
+  commit(effects: readonly Effect[], options: CallOptions): Promise<void>
+}
+
+/**
+ * A change that takes effect together with the acknowledgement of a message. Changes of keys in the message's own shard
+ * are part of the same log entry. Messages and records for other shards follow a moment later, each exactly once. A map
+ * change or condition for a key in another shard is refused with `INVALID_ARGUMENT`: give the map the placement of the
+ * queue, and use the message's key.
+ */
+export type Effect =
+  | {
+      readonly type: 'set'
+      readonly map: string
+      readonly key: string
+      readonly value: Uint8Array
+      readonly ifRevision?: Revision
+    }
+  | { readonly type: 'delete'; readonly map: string; readonly key: string; readonly ifRevision?: Revision }
+  | { readonly type: 'send'; readonly queue: NamedQueue; readonly message: OutgoingMessage }
+  | {
+      readonly type: 'publish'
+      readonly topic: NamedTopic
+      readonly key: string
+      readonly payload: Uint8Array
+      readonly headers: Readonly<Record<string, string>>
+    }
+  | { readonly type: 'result'; readonly value: Uint8Array; readonly keep: Millis }
+  /** The result of a child of a flow. `parent` is the child's header `troupe-parent`. */
+  | { readonly type: 'arrive'; readonly parent: string; readonly value: Uint8Array }
+
+/** How to consume a queue. */
+export interface ConsumeOptions {
+  /** Ends the consumption when it aborts. The loop then rejects with the signal's reason. */
+  readonly signal?: AbortSignal
+  /** The name of the worker, shown in `stats`. */
+  readonly consumer: string
+  /**
+   * The most messages that this consumer may have unsettled at once, over all shards. In a cluster, a burst can bring
+   * more, because two nodes may use the same credit while it moves between them.
+   */
+  readonly credit: number
+  /**
+   * Whether the consumer calls `begin` before it works on a message, so that a delivery that ends earlier costs no
+   * attempt. Default false: each delivery is an attempt.
+   */
+  readonly begins?: boolean
+  /**
+   * Aborts when the consumer drains. The engine then delivers nothing more, except messages that are already on their
+   * way. The consumer can still settle the messages that it has.
+   */
+  readonly draining?: AbortSignal
+}
+
+/**
+ * Queues.
+ *
+ * An engine promises that a message whose `send` resolved is delivered at least once and until it is settled, whatever
+ * fails. With order `'key'` no message is delivered before an older one of the same key is settled or dead. Settling a
+ * message after its lease is over is refused.
+ *
+ * When a queue is full, `send` rejects with `FULL` under overflow `'reject'`, and waits for room under `'block'`.
+ */
+export interface Queues {
+  /**
+   * Sends a message. With a `fence`, the call rejects with `FENCED` if the message's shard has seen a newer token of
+   * this name.
+   */
+  send(queue: NamedQueue, message: OutgoingMessage, options: CallOptions & { readonly fence?: Fence }): Promise<Sent>
+  /**
+   * Yields the messages of a queue as they are delivered. When the consumer leaves the loop, unsettled messages are
+   * released and their `lost` signals abort.
+   */
+  consume(queue: NamedQueue, options: ConsumeOptions): AsyncIterable<Delivery>
+}

@@ -1,0 +1,44 @@
+/**
+ * Spreads messages and records without a key. All items of one turn of the event loop go to the same shard or
+ * partition, so that they share a batch.
+ */
+
+import type { Scheduler } from '../../base/time.ts'
+
+/**
+ * How many items of one turn of the event loop go to the same place, which is a shard or a partition. Further items go
+ * to the next place, as with Kafka's sticky partitioner (KIP-480).
+ */
+const MOST_IN_A_ROW = 256
+
+export class Spread {
+  readonly #scheduler: Scheduler
+  #place = 0
+  #inARow = Number.POSITIVE_INFINITY
+  #inTurn = 0
+  readonly #turnEnded = (): void => {
+    if (this.#inTurn > 1) this.#inARow = Number.POSITIVE_INFINITY
+    this.#inTurn = 0
+  }
+
+  constructor(scheduler: Scheduler) {
+    this.#scheduler = scheduler
+  }
+
+  /**
+   * Chooses the shard or partition for the next item, as a number from 0 to `places - 1`.
+   *
+   * @param alone how many items go to one place in a row if each comes in its own turn of the event loop; the place's
+   * data is then still in the processor's caches
+   */
+  among(places: number, alone = 1): number {
+    if (this.#inTurn === 0) this.#scheduler.defer(this.#turnEnded)
+    if (this.#inARow >= (this.#inTurn === 0 ? alone : MOST_IN_A_ROW)) {
+      this.#place += 1
+      this.#inARow = 0
+    }
+    this.#inTurn += 1
+    this.#inARow += 1
+    return this.#place % Math.max(1, places)
+  }
+}

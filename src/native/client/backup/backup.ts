@@ -1,0 +1,166 @@
+/** Backs up a cluster: copies all shards as they are at one moment, and reads the copies. */
+
+import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
+import { dateAt } from '../../../base/calendar/date.ts'
+import { TroupeError } from '../../../base/error.ts'
+import { readIntervals } from '../../../base/key/key-interval.ts'
+import { type Random, randomId } from '../../../base/random.ts'
+import type { Millis, TimePorts } from '../../../base/time.ts'
+import type { CallOptions, EventualOptions } from '../../../contract/contract.ts'
+import { COPY_ANSWER, type CopyRequest, writeCopyRequest } from '../../format/wire/copy.ts'
+import { OPERATION } from '../../format/wire/request.ts'
+import { Bodies, leaderVerb } from '../route/body.ts'
+import { Operation } from '../route/operation.ts'
+import type { Router } from '../route/router.ts'
+import { EntryBlocks, type LeaderlessMaps, leaderlessBlocks } from './entries.ts'
+import { type BackupBlock, type BackupHeader, FORMAT } from './format.ts'
+import { addRecords, areComplete } from './ranges.ts'
+
+export interface BackupPorts extends TimePorts {
+  readonly random: Random
+}
+
+/** How often all shards are copied again, after one of them has not stood still or has lost its leader. */
+const ATTEMPTS = 20
+/** The pause before the second attempt. It grows by as much each time. */
+const PAUSE_MS: Millis = 100
+
+/** How often the next part of each waiting shard is read, because a leader drops a copy that nobody reads. */
+const RENEW_MS: Millis = 120_000
+
+interface CopyAnswer {
+  readonly state: number
+  readonly part: Uint8Array
+}
+
+const COPY = leaderVerb<CopyAnswer>(OPERATION.copy, (bytes) => {
+  const reader = new ByteReader(bytes)
+  return { state: reader.u8(), part: reader.raw(reader.remaining) }
+})
+
+export interface BackupOptions extends CallOptions {
+  /** The members that need not answer. Writes to eventually consistent maps that only they have are left out. */
+  readonly without?: readonly string[]
+}
+
+/** Where an interrupted backup continues. */
+export interface BackupPosition {
+  readonly header: BackupHeader
+  /** The number of parts of each shard that were stored. */
+  readonly parts: readonly number[]
+}
+
+export class Backup {
+  readonly #router: Router
+  readonly #ports: BackupPorts & LeaderlessMaps
+  readonly #bodies = new Bodies()
+
+  constructor(router: Router, ports: BackupPorts & LeaderlessMaps) {
+    this.#router = router
+    this.#ports = ports
+  }
+
+  /**
+   * Yields the blocks of a backup. If the leader of a shard is lost, the backup begins again, with a new header.
+   *
+   * @param from where an earlier backup has stopped; it begins again if the cluster does not have its copies any more
+   */
+  async *blocks({ without = [], ...options }: BackupOptions, from?: BackupPosition): AsyncGenerator<BackupBlock> {
+    const after = await this.#ports.eventualMaps.allChanges(without, options)
+    let position = from
+    for (let attempt = 1; ; attempt++) {
+      if (position === undefined) {
+        const header = await this.#copy(options)
+        position = { header, parts: Array.from({ length: header.shards }, () => 0) }
+        yield { type: 'header', ...header }
+      }
+      const parts = yield* this.#content(position, { ...options, after })
+      await this.#inAll(shardsOf(position.header), { step: 'end', backup: position.header.backup, part: 0 }, options)
+      if (parts !== undefined) {
+        yield { type: 'ending', parts, without }
+        return
+      }
+      if (attempt >= ATTEMPTS) throw unsettled()
+      position = undefined
+    }
+  }
+
+  /** Yields the missing parts of all shards, and all entries. Returns the numbers of parts; undefined if a copy is gone. */
+  async *#content(
+    { header, parts }: BackupPosition,
+    options: EventualOptions,
+  ): AsyncGenerator<BackupBlock, readonly number[] | undefined> {
+    const { backup } = header
+    const counts = [...parts]
+    const entries = new EntryBlocks()
+    const waiting = shardsOf(header)
+    let renewedAt = this.#ports.clock.now()
+    for (let shard = waiting.shift(); shard !== undefined; shard = waiting.shift()) {
+      const isRange = shard >= header.shards
+      let part = counts[shard] ?? 0
+      for (; ; part++) {
+        if (this.#ports.clock.now() - renewedAt >= RENEW_MS) {
+          renewedAt = this.#ports.clock.now()
+          for (const other of waiting)
+            await this.#ask(other, { step: 'read', backup, part: counts[other] ?? 0 }, options)
+        }
+        const found = await this.#ask(shard, { step: 'read', backup, part }, options)
+        if (found.state === COPY_ANSWER.gone) return undefined
+        if (found.state === COPY_ANSWER.done) break
+        if (isRange) addRecords(found.part, entries)
+        else yield { type: 'part', shard, part, frames: found.part }
+        yield* entries.take()
+      }
+      if (!isRange) counts[shard] = part
+    }
+    yield* leaderlessBlocks(this.#ports, entries, options)
+    return counts
+  }
+
+  /** Copies all shards at one moment. Each leader confirms that its log has stood still until all had their copies. */
+  async #copy(options: CallOptions): Promise<BackupHeader> {
+    const { clock, scheduler, random } = this.#ports
+    for (let attempt = 1; attempt <= ATTEMPTS; attempt++) {
+      const backup = randomId(random)
+      const { length: shards } = await this.#router.whenReady(options)
+      const ranged = this.#router.lanes.rangeShards
+      const all = [...this.#router.shards, ...ranged]
+      const begun = await this.#inAll(all, { step: 'begin', backup, part: 0 }, options)
+      const savedAt = dateAt(clock.wallTime()).toISOString()
+      const confirmed = await this.#inAll(all, { step: 'confirm', backup, part: 0 }, options)
+      const ranges = begun
+        .slice(shards)
+        .map(({ part }, at) => ({ shard: ranged[at] ?? 0, owned: readIntervals(new ByteReader(part)) }))
+      const hasNewRanges = ranged.length === 0 && this.#router.lanes.ranges.length > 0
+      if (confirmed.every(({ state }) => state === COPY_ANSWER.done) && areComplete(ranges) && !hasNewRanges) {
+        const { cluster, sessions } = this.#router
+        return { format: FORMAT, backup, cluster, savedAt, shards, level: sessions.level, ranges }
+      }
+      await this.#inAll(all, { step: 'end', backup, part: 0 }, options)
+      await new Promise<void>((resolve) => void scheduler.at(clock.now() + attempt * PAUSE_MS, resolve))
+    }
+    throw unsettled()
+  }
+
+  #inAll(shards: readonly number[], request: CopyRequest, options: CallOptions): Promise<readonly CopyAnswer[]> {
+    return Promise.all(shards.map((shard) => this.#ask(shard, request, options)))
+  }
+
+  #ask(shard: number, request: CopyRequest, options: CallOptions): Promise<CopyAnswer> {
+    const value = this.#bodies.write((writer: ByteWriter) => writeCopyRequest(writer, request))
+    return this.#router.submit(new Operation(COPY, { shard, value }), options)
+  }
+}
+
+function shardsOf({ shards, ranges = [] }: BackupHeader): number[] {
+  return [...Array(shards).keys(), ...ranges.map(({ shard }) => shard)]
+}
+
+function unsettled(): TroupeError {
+  return new TroupeError(
+    'TIMEOUT',
+    `${ATTEMPTS} attempts to copy all shards in the state of one moment have failed. Their leaders change, are ` +
+      "overloaded, or are near their memory limit while programs write: see 'troupe status', and try again with fewer " +
+      'writes or more memory',
+  )
+}

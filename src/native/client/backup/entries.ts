@@ -1,0 +1,116 @@
+/** The maps that a backup has as single entries: Paxos registers, eventually consistent and range-sharded maps. */
+
+import { ByteReader, ByteWriter, malformed } from '../../../base/binary/bytes.ts'
+import { isTroupeError } from '../../../base/error.ts'
+import { SLOT_BYTES } from '../../../base/key/hash-range.ts'
+import { isHashRanged } from '../../../base/key/ranged-name.ts'
+import type { CallOptions, EventualEntry, EventualOptions, Maps } from '../../../contract/contract.ts'
+import { checkWhole } from '../../../contract/facet/eventual-parts.ts'
+import { readItems, writeItems } from '../../format/wire/eventual.ts'
+import type { NativeEventualMaps } from '../eventual.ts'
+import type { NativeRegisters } from '../registers.ts'
+import type { BackupBlock, BackupEntries } from './format.ts'
+
+/** The kinds of entries. Backups contain these numbers. */
+const KIND = { register: 1, eventual: 2, ranged: 3 } as const
+/** About how many bytes a block has. */
+const BLOCK_BYTES: number = 512 * 1024
+/** How many keys of range-sharded maps are written at once. */
+const AT_ONCE = 512
+const ALL = { from: '', until: '' }
+
+/** The facets that take the entries of a backup. */
+export interface RestoredMaps extends LeaderlessMaps {
+  readonly maps: Required<Pick<Maps, 'set' | 'clear'>>
+}
+
+/** The facets whose maps are copied. */
+export interface LeaderlessMaps {
+  readonly eventualMaps: NativeEventualMaps
+  readonly registers: NativeRegisters
+}
+
+/** Gathers entries in blocks. */
+export class EntryBlocks {
+  readonly #writer = new ByteWriter()
+  #part = 0
+
+  /** Begins an entry. Returns the writer for its value. */
+  add(kind: keyof typeof KIND, { map, key }: { readonly map: string; readonly key: string }): ByteWriter {
+    this.#writer.u8(KIND[kind])
+    this.#writer.text(map)
+    this.#writer.text(key)
+    return this.#writer
+  }
+
+  /** Yields a block if the entries have at least this many bytes. */
+  *take(least: number = BLOCK_BYTES): Generator<BackupBlock> {
+    if (this.#writer.length >= least) yield { type: 'entries', part: this.#part++, entries: this.#writer.copy() }
+  }
+}
+
+/** Yields the entries of the maps without a leader, each as it is when it is read. Any node that answers has `after`. */
+export async function* leaderlessBlocks(
+  maps: LeaderlessMaps,
+  blocks: EntryBlocks,
+  { after = [], ...options }: EventualOptions,
+): AsyncGenerator<BackupBlock> {
+  for await (const { map, key, value } of maps.registers.all(ALL, { ...options, limit: Number.POSITIVE_INFINITY })) {
+    blocks.add('register', { map, key }).blob(value)
+    yield* blocks.take()
+  }
+  for (const { name } of await maps.eventualMaps.list({ ...options, after })) {
+    for await (const { key, items } of allEntries(maps.eventualMaps, name, { ...options, after })) {
+      checkWhole(name, key, items)
+      writeItems(blocks.add('eventual', { map: name, key }), items)
+      yield* blocks.take()
+    }
+  }
+  yield* blocks.take(1)
+}
+
+interface Loading {
+  /** Whether an interrupted restoration may have got this far; false after the first key that was new. */
+  readonly mayExist: boolean
+  /** Awaited before each key without a leader is written. */
+  readonly claim: () => Promise<void>
+}
+
+/**
+ * Writes the entries of a block. Keys without a leader that exist stay as they are, so a block can be loaded again.
+ * Returns `mayExist` for the next block.
+ */
+export async function loadEntries(
+  { eventualMaps, registers, maps }: RestoredMaps,
+  { entries }: BackupEntries,
+  { mayExist, claim }: Loading,
+  options: CallOptions,
+): Promise<boolean> {
+  const reader = new ByteReader(entries)
+  const ranged: (() => Promise<unknown>)[] = []
+  let isKnown = mayExist
+  while (reader.remaining > 0) {
+    const kind = reader.u8()
+    const [map, key] = [reader.text(), reader.text()]
+    if (kind !== KIND.ranged) await claim()
+    if (kind === KIND.register) {
+      await registers.set(map, key, reader.blob(), { ...options, ifRevision: 0n }).catch(ignoreConflict)
+    } else if (kind === KIND.ranged) {
+      const given = isHashRanged(map) ? key.slice(SLOT_BYTES) : key
+      ranged.push(maps.set.bind(maps, map, given, reader.blob(), options))
+    } else if (kind === KIND.eventual) {
+      isKnown = await eventualMaps.load(map, { key, items: readItems(reader) }, isKnown, options)
+    } else throw malformed(`an entry has the unknown kind ${kind}`)
+  }
+  for (let at = 0; at < ranged.length; at += AT_ONCE)
+    await Promise.all(ranged.slice(at, at + AT_ONCE).map((write) => write()))
+  return isKnown
+}
+
+function ignoreConflict(error: unknown): void {
+  if (!isTroupeError(error, 'CONFLICT')) throw error
+}
+
+function allEntries(maps: NativeEventualMaps, map: string, options: EventualOptions): AsyncIterable<EventualEntry> {
+  return maps.scan(map, ALL, { ...options, isNewest: false, isContested: false, limit: Number.POSITIVE_INFINITY })
+}

@@ -1,0 +1,188 @@
+/** Eventually consistent maps: any node answers, and all calls go to the same one as long as it can be reached. */
+
+import { ByteReader, ByteWriter } from '../../base/binary/bytes.ts'
+import { type Dot, readDots } from '../../base/causality/dot.ts'
+import { isTroupeError } from '../../base/error.ts'
+import type { Clock } from '../../base/time.ts'
+import type {
+  CallOptions,
+  EventualEntry,
+  EventualFound,
+  EventualMaps,
+  EventualOptions,
+  EventualReadOptions,
+  EventualScanOptions,
+  EventualWrite,
+  EventualWritten,
+  KeyRange,
+  Receipt,
+} from '../../contract/contract.ts'
+import type { MapSize } from '../../contract/model/status.ts'
+import type { Page, Selection } from '../engine/protocol/eventual/reading.ts'
+import {
+  type EventualCall,
+  readItems,
+  readMapSizes,
+  readPage,
+  readWritten,
+  type WrittenAnswer,
+  writeEventualRequest,
+} from '../format/wire/eventual.ts'
+import { NO_SHARD, OPERATION } from '../format/wire/request.ts'
+import { conditionOf, NodeTimes, WriteRequest } from './eventual-request.ts'
+import { type Asked, Operation, type Verb } from './route/operation.ts'
+import type { Router } from './route/router.ts'
+
+type Place = Pick<Asked, 'map' | 'key'>
+
+const COMMON = {
+  operation: OPERATION.eventual,
+  isForAnyNode: true,
+  encode(writer: ByteWriter, { value }: { readonly value: Uint8Array }): void {
+    writer.raw(value)
+  },
+} as const
+
+const READ: Verb<Pick<EventualFound, 'items' | 'seen'> & Pick<Receipt, 'ageMs'>> = {
+  ...COMMON,
+  isWrite: false,
+  decode(bytes) {
+    const reader = new ByteReader(bytes)
+    return { ageMs: reader.f64(), seen: readDots(reader), items: readItems(reader) }
+  },
+  measured: { kind: 'map', operation: 'get' },
+}
+
+const SCAN: Verb<Page> = { ...COMMON, isWrite: false, decode: (bytes) => readPage(new ByteReader(bytes)) }
+
+/** A load with `mayExist` changes nothing the second time. So it is sent again without a session, like a read. */
+const LOAD: Verb<WrittenAnswer> = { ...COMMON, isWrite: false, decode: (bytes) => readWritten(new ByteReader(bytes)) }
+const LOAD_ONCE: Verb<WrittenAnswer> = { ...LOAD, isWrite: true, isSentOnce: true }
+
+const LIST: Verb<readonly MapSize[]> = {
+  ...COMMON,
+  isWrite: false,
+  decode: (bytes) => readMapSizes(new ByteReader(bytes)),
+}
+
+const WRITE: Verb<WrittenAnswer> = {
+  ...COMMON,
+  isWrite: true,
+  isSentOnce: true,
+  encode: (writer, { request }) => request?.encode(writer),
+  decode(bytes, { request }) {
+    const answer = readWritten(new ByteReader(bytes))
+    if (request instanceof WriteRequest) request.answered(answer)
+    return answer
+  },
+  measured: { kind: 'map', operation: 'set' },
+}
+
+const PAGE_ENTRIES = 1000
+/** A change that no node has ever made. */
+const NO_CHANGE: Dot = { life: 0, number: 1 }
+
+export class NativeEventualMaps implements EventualMaps {
+  readonly #router: Router
+  readonly #times: NodeTimes
+  readonly #writer = new ByteWriter()
+  #receipt: Receipt = { guarantee: 'eventual', shard: NO_SHARD, ageMs: 0, durability: 'memory', copies: 1 }
+
+  constructor(router: Router, clock: Clock) {
+    this.#router = router
+    this.#times = new NodeTimes(clock)
+  }
+
+  async read(map: string, key: string, options: EventualReadOptions): Promise<EventualFound> {
+    const request = { type: 'read', map, key, isNewest: options.isNewest } as const
+    const { items, seen, ageMs } = await this.#submit(READ, { map, key }, request, options)
+    return { items, seen, receipt: { ...this.#written, ageMs } }
+  }
+
+  write(
+    map: string,
+    key: string,
+    { steps, context }: EventualWrite,
+    options: EventualOptions,
+  ): Promise<EventualWritten> {
+    const times = this.#times
+    const request = new WriteRequest({ map, key, context, steps, shown: times.shown }, options, times)
+    const operation = new Operation(WRITE, { map, key, request })
+    // `router.submit` with `then` would cost a second promise for each write.
+    return new Promise((resolve, reject) => {
+      const answered = ({ change, hasFound }: WrittenAnswer): void =>
+        resolve({ change, hasFound, receipt: this.#written })
+      const failed = (error: unknown): void => {
+        // Give the next write a later time than this one, which may still take effect.
+        if (isTroupeError(error, 'OUTCOME_UNKNOWN')) times.shown = Math.max(times.shown, request.until)
+        reject(error)
+      }
+      operation.resolve = answered
+      operation.reject = failed
+      this.#router.admit(operation, options)
+    })
+  }
+
+  /** The receipt of writes. One object for all, because most callers do not read it. */
+  get #written(): Receipt {
+    const { durability } = this.#router
+    if (this.#receipt.durability !== durability) this.#receipt = { ...this.#receipt, durability }
+    return this.#receipt
+  }
+
+  async *scan(map: string, range: KeyRange, options: EventualScanOptions): AsyncGenerator<EventualEntry> {
+    const { isNewest, isContested } = options
+    let selection: Selection = { map, from: range.from, until: range.until, isNewest, isContested }
+    for (let left = options.limit; left > 0; ) {
+      const request = { type: 'scan', selection, limit: Math.min(left, PAGE_ENTRIES) } as const
+      const { entries, next } = await this.#submit(SCAN, { map }, request, options)
+      yield* entries
+      left -= entries.length
+      if (next === undefined) return
+      selection = { ...selection, from: next }
+    }
+  }
+
+  /**
+   * Adds a key from a backup, unless the key exists. Returns whether it did exist. Two nodes must not both add a key,
+   * because that would double its values and counts.
+   *
+   * @param mayExist whether an earlier call may have added the key; then the call needs all members, and takes longer
+   */
+  async load(map: string, entry: EventualEntry, mayExist: boolean, options: CallOptions): Promise<boolean> {
+    try {
+      const request = { type: 'load', map, entry, mayExist } as const
+      return (await this.#submit(mayExist ? LOAD : LOAD_ONCE, { map, key: entry.key }, request, options)).hasFound
+    } catch (error) {
+      if (mayExist || !isTroupeError(error, 'OUTCOME_UNKNOWN')) throw error
+      return this.load(map, entry, true, options)
+    }
+  }
+
+  /**
+   * Returns the changes that all members but `without` have now, as a value for `after`. Rejects with `TIMEOUT`, which
+   * names the members that have not answered.
+   */
+  async allChanges(without: readonly string[], options: CallOptions): Promise<readonly Dot[]> {
+    const read = { type: 'read', map: '', key: '', isNewest: true } as const
+    try {
+      return (await this.#submit(READ, {}, { ...read, without }, { ...options, after: [NO_CHANGE] })).seen
+    } catch (error) {
+      // A node of version 0.2.0 has searched all members for the change, and so has their changes now.
+      if (!isTroupeError(error, 'CONFLICT')) throw error
+      return (await this.#submit(READ, {}, read, options)).seen
+    }
+  }
+
+  list(options: EventualOptions): Promise<readonly MapSize[]> {
+    return this.#submit(LIST, {}, { type: 'list' }, options)
+  }
+
+  #submit<Answer>(verb: Verb<Answer>, place: Place, request: EventualCall, options: EventualOptions): Promise<Answer> {
+    // An earlier request may have been refused when a part of it was written.
+    this.#writer.length = 0
+    writeEventualRequest(this.#writer, request, conditionOf(options))
+    const { map = '', key = '' } = place
+    return this.#router.submit(new Operation(verb, { map, key, value: this.#writer.copy() }), options)
+  }
+}

@@ -1,0 +1,482 @@
+/** Locks, elections and leases. A lock lives as long as its holder's session lease in its shard. */
+
+import { badArgument } from '../../../base/argument.ts'
+import { equalBytes } from '../../../base/binary/bytes.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis } from '../../../base/time.ts'
+import { JoinedSignal } from '../../../call/aborts.ts'
+import { atDeadline, timeLeft } from '../../../call/deadline.ts'
+import type {
+  AcquireOptions,
+  CallOptions,
+  Change,
+  Hold,
+  LeaseFacet,
+  LeaseHold,
+  LockStatus,
+} from '../../../contract/contract.ts'
+import { standing } from '../../../contract/facet/standing.ts'
+import { otherPermits } from '../../../contract/shared/in-use.ts'
+import type { Measured } from '../../../telemetry/metric/call-meters.ts'
+import { ANSWER_HEAD_BYTES, COMMAND, decodeCommandReply } from '../../format/command/command.ts'
+import {
+  type AcquireCommand,
+  attachPart,
+  decodeLockState,
+  decodeLocks,
+  encodeAcquire,
+  encodeLetGo,
+  encodeLockQuery,
+  encodeLocks,
+  encodeVerify,
+  GRANT_MAP,
+  LEASE_COMMAND,
+  LOCK_MAP,
+  type LockState,
+  placeOfLock,
+} from '../../format/command/lease.ts'
+import { CORRECTED_LEVEL } from '../../format/command/level.ts'
+import { changePart } from '../map/change.ts'
+import type { BackoffPorts } from '../route/backoff.ts'
+import { ASK, Bodies, commandVerb } from '../route/body.ts'
+import { tokenNumber } from '../route/fence.ts'
+import { Operation, type Verb } from '../route/operation.ts'
+import type { Router } from '../route/router.ts'
+import type { Subscriber } from '../route/router-options.ts'
+import { watch } from '../stream/watch.ts'
+import { KnownLock } from './known-lock.ts'
+import { type LeaseParts, SessionLease } from './session-lease.ts'
+import { Turnstile } from './turnstile.ts'
+
+const ACQUIRE = commandVerb(LEASE_COMMAND.acquire)
+const ACQUIRED: Measured = { kind: 'lock', operation: 'acquire' }
+const LET_GO = commandVerb(LEASE_COMMAND.letGo)
+const TRANSACTION = commandVerb(COMMAND.transaction)
+const PAGE_LIMIT = 1000
+const KNOWN_LIMIT = 1000
+const LEAST_TTL_MS: Millis = 1000
+/** Pause before a place in a lock's queue is asked for again, after an outage or overload. */
+const AGAIN_MS: Millis = 200
+/** The errors after which a waiting client may have lost its place in the lock's queue. */
+const PLACE_LOST = ['LEASE_LOST', 'FENCED', 'OUTCOME_UNKNOWN'] as const
+/** Errors after which a waiting client joins the lock's queue again. */
+const TRANSIENT = [...PLACE_LOST, 'NO_QUORUM', 'UNREACHABLE', 'OVERLOADED', 'TIMEOUT'] as const
+
+export class NativeLeases implements LeaseFacet {
+  readonly #parts: LeaseParts
+  readonly #known = new Map<string, KnownLock>()
+  readonly #turnstile: Turnstile
+
+  constructor(router: Router, ports: BackoffPorts) {
+    this.#parts = { router, ports, bodies: new Bodies() }
+    this.#turnstile = new Turnstile(ports.scheduler)
+  }
+
+  acquire(name: string, options: AcquireOptions): Promise<Hold> {
+    const { meters } = this.#parts.router
+    const acquire = (): Promise<Hold> => this.#acquire(name, options)
+    return meters === undefined ? acquire() : meters.measure(ACQUIRED, name, acquire)
+  }
+
+  async #acquire(name: string, options: AcquireOptions): Promise<Hold> {
+    const known = this.#knownLock(name)
+    const before = known.token
+    const hold = await this.#acquireInTime(name, options, known)
+    if (hold.token <= before)
+      this.#parts.router.invariants?.violated('one-owner', `lock '${name}' gave out a token that is not new`)
+    if (hold.token > known.token) known.token = hold.token
+    return hold
+  }
+
+  /** Returns what this process remembers about a lock. Only the locks that were asked for last are remembered. */
+  #knownLock(name: string): KnownLock {
+    const known = this.#known.get(name) ?? new KnownLock()
+    this.#known.delete(name)
+    this.#known.set(name, known)
+    const [oldest = name] = this.#known.keys()
+    if (this.#known.size > KNOWN_LIMIT) this.#known.delete(oldest)
+    return known
+  }
+
+  async #acquireInTime(name: string, options: AcquireOptions, known: KnownLock): Promise<Hold> {
+    const { clock } = this.#parts.ports
+    checkTtl(options.ttl)
+    const deadline = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
+    for (;;) {
+      try {
+        return await this.#acquireOnce(name, { ...options, timeout: Math.max(0, deadline - clock.now()) }, known)
+      } catch (error) {
+        // The failed attempt has released whatever it had acquired, so an abort needs no more.
+        options.signal?.throwIfAborted()
+        const isLate = clock.now() + AGAIN_MS >= deadline
+        if (isLate && isTroupeError(error, ...PLACE_LOST)) throw timeoutOf(name)
+        if (isLate || !isTroupeError(error, ...TRANSIENT)) throw error
+        await this.#pause()
+      }
+    }
+  }
+
+  #pause(): Promise<void> {
+    const { clock, scheduler } = this.#parts.ports
+    return new Promise((resolve) => void scheduler.at(clock.now() + AGAIN_MS, resolve))
+  }
+
+  async #acquireOnce(name: string, options: AcquireOptions, known: KnownLock): Promise<Hold> {
+    await new Promise<void>((resolve) => this.#turnstile.pass(resolve))
+    const call = callOf(options)
+    await this.#parts.router.whenReady(call)
+    const { permits, of, wait, value, lockDelay, ttl, pauseLimit } = options
+    if (pauseLimit !== undefined) await this.#parts.router.options.deputy?.ready()
+    const { clock } = this.#parts.ports
+    const begun = clock.now()
+    const { lease, granted } = SessionLease.begin(this.#parts, this.#shardOf(name), known.ttlFor(ttl), call)
+    granted.then(
+      () => known.granted(clock.now() - begun),
+      () => {},
+    )
+    try {
+      const asked = { lock: name, lease: lease.id, permits, of, wait, delayMs: lockDelay, value }
+      const [token] = await Promise.all([this.#waitForToken(asked, lease, call), granted])
+      lease.lost.throwIfAborted()
+      // Only a holder gets this help: a blocked program that waits should lose its place to one that can work.
+      if (pauseLimit !== undefined) lease.delegate(pauseLimit)
+      return new NativeHold(this, name, token, lease)
+    } catch (error) {
+      // The end of the lease also removes its place in the queue of the lock.
+      lease.end({}).catch(() => {})
+      throw error
+    }
+  }
+
+  observe(name: string, { signal }: { readonly signal?: AbortSignal }): AsyncIterable<LockStatus> {
+    return { [Symbol.asyncIterator]: () => this.#observed(name, signal) }
+  }
+
+  /**
+   * Yields the states of a lock. Returns an iterator that can be left while it waits for the next change, which a
+   * generator cannot.
+   */
+  #observed(name: string, signal: AbortSignal | undefined): AsyncIterator<LockStatus, undefined> {
+    const leaving = new JoinedSignal(this.#parts.router.aborts, [signal])
+    const states = this.#states(name, { signal: leaving.signal, timeout: Number.POSITIVE_INFINITY })
+    let hasLeft = false
+    const end = { done: true, value: undefined } as const
+    return {
+      async next() {
+        try {
+          const { done, value } = await states.next()
+          return done === true ? end : { done: false, value: statusOf(name, value) }
+        } catch (error) {
+          leaving.release()
+          if (hasLeft) return end
+          throw error
+        }
+      },
+      async return() {
+        hasLeft = true
+        leaving.release()
+        leaving.abort(undefined)
+        await states.return(undefined)
+        return end
+      },
+    }
+  }
+
+  async verify(name: string, token: bigint, options: CallOptions): Promise<boolean> {
+    const value = this.#parts.bodies.write((writer) => encodeVerify(writer, name, tokenNumber(token)))
+    const answer = await this.#parts.router.submit(onLock(ASK, name, value), options)
+    return decodeCommandReply(answer).status === 'ok'
+  }
+
+  async lease({ ttl, ...options }: CallOptions & { readonly ttl: Millis }): Promise<LeaseHold> {
+    checkTtl(ttl)
+    await this.#parts.router.whenReady(options)
+    if (this.#parts.router.isClosed) throw this.#parts.router.closedError
+    return new NativeLeaseHold(this.#parts, ttl)
+  }
+
+  async locks(options: CallOptions): Promise<readonly LockStatus[]> {
+    const groups = await this.#parts.router.whenReady(options)
+    const found: LockStatus[] = []
+    for (let shard = 0; shard < groups.length; shard++) {
+      for (let after: string | undefined = ''; after !== undefined; ) {
+        const from: string = after
+        const value = this.#parts.bodies.write((writer) => encodeLocks(writer, from, PAGE_LIMIT))
+        const page = decodeLocks(await this.#parts.router.submit(new Operation(ASK, { shard, value }), options))
+        for (const { name, state } of page.locks) found.push(statusOf(name, state))
+        after = page.hasMore ? page.locks.at(-1)?.name : undefined
+      }
+    }
+    return found.sort((a, b) => (a.name < b.name ? -1 : 1))
+  }
+
+  /**
+   * Releases a lock.
+   *
+   * @param to the value of the waiting candidate that gets the lock next
+   */
+  async letGo(name: string, lease: SessionLease, to: Uint8Array | undefined, options: CallOptions): Promise<void> {
+    try {
+      if (to !== undefined && !lease.isOver) await this.#passOn(name, lease, to, options)
+    } catch (error) {
+      // End the lease: if the handover has not happened, this process would keep a lock that it has given up.
+      lease.end({}).catch(() => {})
+      throw isTroupeError(error) ? givenUp(error) : error
+    }
+    await lease.end(options)
+  }
+
+  async #passOn(name: string, lease: SessionLease, to: Uint8Array, options: CallOptions): Promise<void> {
+    const state = await this.#ask(name, options)
+    // The newest place of a candidate in the queue of an office. If the candidate lost its lease and returned, its old
+    // place remains until the old lease has ended.
+    const next = state?.waiters.findLast(({ value }) => equalBytes(value, to))?.lease ?? 0
+    const command = { lock: name, lease: lease.id, to: next }
+    const value = this.#parts.bodies.write((writer) => encodeLetGo(writer, command))
+    await this.#parts.router.submit(onLock(LET_GO, name, value), options)
+  }
+
+  /** Asks for the lock, and waits in its queue. Returns the token. */
+  async #waitForToken(asked: AcquireCommand, lease: SessionLease, options: CallOptions): Promise<bigint> {
+    const first = await this.#claim(asked, options)
+    if (first !== undefined) return first
+    const { clock } = this.#parts.ports
+    const deadline = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
+    const end = new JoinedSignal(this.#parts.router.aborts, [lease.lost, options.signal])
+    const giveUp = (): void => end.abort(timeoutOf(asked.lock))
+    const timing = atDeadline(this.#parts.ports, deadline, () => this.#turnstile.pass(giveUp))
+    try {
+      const call = { signal: end.signal, timeout: Number.POSITIVE_INFINITY }
+      // Until all members have level 3, a waiting client gets no notice of its own, so it watches every change of the
+      // lock.
+      const isTold = this.#parts.router.sessions.level >= CORRECTED_LEVEL
+      const news = isTold ? { map: GRANT_MAP, key: `${lease.id}` } : { map: LOCK_MAP, key: asked.lock }
+      // The leader ends the lease of a waiting client that has no watch open, and cannot tell it. So ask again.
+      const onResumed = (): void =>
+        void this.#claim(asked, call).catch((error: unknown) => isTroupeError(error, 'FENCED') && lease.ended())
+      for await (const _ of this.#changes(asked.lock, news, call, onResumed)) {
+        const token = await this.#claim(asked, callOf(call, timeLeft(deadline, clock.now())))
+        if (token !== undefined) return token
+      }
+      throw timeoutOf(asked.lock)
+    } finally {
+      timing.cancel()
+      end.release()
+    }
+  }
+
+  /** Sends the request for a lock. Returns the token, or undefined if the client has to wait. */
+  async #claim(asked: AcquireCommand, options: CallOptions): Promise<bigint | undefined> {
+    const { bodies, router } = this.#parts
+    const value = bodies.write((writer) => encodeAcquire(writer, asked))
+    try {
+      const done = await router.submit(onLock(ACQUIRE, asked.lock, value), options)
+      return done.status === 'waiting' ? undefined : BigInt(done.revision)
+    } catch (error) {
+      if (!isTroupeError(error, 'CONFLICT')) throw error
+      const of = Number(error.details.revision ?? 0)
+      if (of === 0)
+        throw new TroupeError('LOCKED', `the lock '${asked.lock}' is held: try again later, or wait for it`, {
+          cause: error,
+        })
+      throw otherPermits(asked.lock, of, error)
+    }
+  }
+
+  /** Yields the state of a lock now and after each change. */
+  async *#states(name: string, options: CallOptions): AsyncGenerator<LockState | undefined> {
+    for await (const change of this.#changes(name, { map: LOCK_MAP, key: name, isObserver: true }, options)) {
+      if (change === undefined) yield await this.#ask(name, options)
+      else yield change.type === 'set' ? decodeLockState(change.value) : undefined
+    }
+  }
+
+  /** Yields undefined once no change can be missed any more, then each change of this key in the lock's shard. */
+  async *#changes(
+    name: string,
+    { key, ...watched }: { readonly map: string; readonly key: string; readonly isObserver?: boolean },
+    options: CallOptions,
+    onResumed?: () => void,
+  ): AsyncGenerator<Change | undefined> {
+    const { router, ports } = this.#parts
+    await router.whenReady(options)
+    const range = { ...watched, from: key, until: `${key}\0`, shard: this.#shardOf(name) }
+    for (;;) {
+      const signal = options.signal === undefined ? {} : { signal: options.signal }
+      // The watch begins before the state is read, so that no change is missed in between.
+      const { changes, first } = await standing((onStanding) =>
+        watch(router, ports, range, { ...signal, onStanding, onResumed }),
+      )
+      let change = first
+      try {
+        yield undefined
+        for (let next = await change; next.done !== true; next = await change) {
+          change = changes.next()
+          change.catch(() => {})
+          yield next.value
+        }
+        return
+      } catch (error) {
+        if (!isTroupeError(error, 'COMPACTED')) throw error
+      } finally {
+        await changes.return?.()
+      }
+    }
+  }
+
+  /** Returns the shard of a lock. The driver must know the shards already. */
+  #shardOf(name: string): number {
+    const { map, key } = placeOfLock(name)
+    return this.#parts.router.shardOf(map, key)
+  }
+
+  async #ask(name: string, options: CallOptions): Promise<LockState | undefined> {
+    const { bodies, router } = this.#parts
+    const value = bodies.write((writer) => encodeLockQuery(writer, name))
+    const answer = await router.submit(onLock(ASK, name, value), options)
+    return decodeCommandReply(answer).status === 'ok' ? decodeLockState(answer.subarray(ANSWER_HEAD_BYTES)) : undefined
+  }
+}
+
+class NativeHold implements Hold {
+  readonly name: string
+  readonly token: bigint
+  readonly #leases: NativeLeases
+  readonly #lease: SessionLease
+
+  constructor(leases: NativeLeases, name: string, token: bigint, lease: SessionLease) {
+    this.#leases = leases
+    this.name = name
+    this.token = token
+    this.#lease = lease
+  }
+
+  get lost(): AbortSignal {
+    return this.#lease.lost
+  }
+
+  release({ to, ...options }: CallOptions & { readonly to?: Uint8Array }): Promise<void> {
+    return this.#leases.letGo(this.name, this.#lease, to, options)
+  }
+}
+
+/** The keys of a lease lie in several shards, and each shard has a session lease of its own. */
+class NativeLeaseHold implements LeaseHold, Subscriber {
+  readonly #parts: LeaseParts
+  readonly #ttl: Millis
+  readonly #controller = new AbortController()
+  readonly #leases = new Map<number, Promise<SessionLease>>()
+  readonly #granted: SessionLease[] = []
+  #isOver = false
+
+  constructor(parts: LeaseParts, ttl: Millis) {
+    this.#parts = parts
+    this.#ttl = ttl
+    parts.router.subscribers.add(this)
+  }
+
+  /** Ends the lease, even if it has no key and so no session lease yet. */
+  driverClosed(cause: TroupeError): void {
+    this.#lose(
+      new TroupeError('LEASE_LOST', 'the lease ended with its driver: stop the work that relies on it', { cause }),
+    )
+  }
+
+  /** Reads the signals of all session leases, because a lease compares the clock only when its signal is read. */
+  get lost(): AbortSignal {
+    for (const { lost } of this.#granted) if (lost.aborted) this.#lose(lost.reason)
+    return this.#controller.signal
+  }
+
+  async set(map: string, key: string, value: Uint8Array, options: CallOptions): Promise<void> {
+    this.lost.throwIfAborted()
+    if (this.#isOver) throw new TroupeError('FENCED', 'the lease has ended: create a new one with `troupe.lease`')
+    const { router, bodies } = this.#parts
+    const shard = router.shardOf(map, key)
+    const lease = await this.#leaseOf(shard, options)
+    lease.lost.throwIfAborted()
+    const body = bodies.transaction([changePart({ type: 'set', map, key, value }), attachPart(map, key, lease.id)])
+    try {
+      await router.submit(new Operation(TRANSACTION, { shard, value: body }), options)
+    } catch (error) {
+      if (!isTroupeError(error, 'FENCED')) throw error
+      lease.ended()
+      lease.lost.throwIfAborted()
+      throw error
+    }
+  }
+
+  async end(options: CallOptions): Promise<void> {
+    this.#isOver = true
+    this.#parts.router.subscribers.delete(this)
+    // A shard that has refused to grant its lease has none to end.
+    const leases = await Promise.allSettled(this.#leases.values())
+    const granted = leases.flatMap((lease) => (lease.status === 'fulfilled' ? [lease.value] : []))
+    await Promise.all(granted.map((lease) => lease.end(options)))
+  }
+
+  #leaseOf(shard: number, options: CallOptions): Promise<SessionLease> {
+    const known = this.#leases.get(shard)
+    if (known !== undefined) return known
+    const granted = SessionLease.grant(this.#parts, shard, this.#ttl, options)
+    this.#leases.set(shard, granted)
+    granted.then(
+      (lease) => {
+        const { lost } = lease
+        this.#granted.push(lease)
+        // If the grant took longer than the lease lasts, the lease is over already.
+        if (lost.aborted) this.#lose(lost.reason)
+        else lost.addEventListener('abort', () => this.#lose(lost.reason), { once: true })
+      },
+      () => this.#leases.delete(shard),
+    )
+    return granted
+  }
+
+  /** Ends the lease in all shards, because it was lost in one of them. */
+  #lose(reason: unknown): void {
+    if (this.#controller.signal.aborted) return
+    this.#controller.abort(reason)
+    this.end({}).catch(() => {})
+  }
+}
+
+function statusOf(name: string, state: LockState | undefined): LockStatus {
+  const holders = (state?.holders ?? []).map(({ number, value, permits }) => ({
+    token: BigInt(number),
+    value,
+    permits,
+  }))
+  return { name, holders, waiting: state?.waiting ?? 0 }
+}
+
+function onLock<Answer>(verb: Verb<Answer>, name: string, value: Uint8Array): Operation<Answer> {
+  const { map, key } = placeOfLock(name)
+  return new Operation(verb, { map, key, value })
+}
+
+function callOf({ signal, timeout }: CallOptions, limit: Millis | undefined = timeout): CallOptions {
+  return {
+    ...(signal === undefined ? {} : { signal }),
+    ...(limit === undefined ? {} : { timeout: limit }),
+  }
+}
+
+/**
+ * The error of a handover that failed: the holder has given up the office, even if the named candidate does not get it.
+ */
+function givenUp(cause: TroupeError): TroupeError {
+  const message = `${cause.message}; the office is given up anyway, and another candidate may be elected`
+  return new TroupeError(cause.code, message, { details: cause.details, cause, outcome: 'unknown' })
+}
+
+function timeoutOf(lock: string): TroupeError {
+  return new TroupeError(
+    'TIMEOUT',
+    `the lock '${lock}' was still held when the timeout passed: try again, or allow more time`,
+  )
+}
+
+function checkTtl(ttl: Millis): void {
+  if (!(ttl >= LEAST_TTL_MS)) throw badArgument('ttl', `a number of milliseconds of at least ${LEAST_TTL_MS}`, ttl)
+}

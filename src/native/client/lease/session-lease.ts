@@ -1,0 +1,229 @@
+/** Keeps a session lease alive: it tells one shard that this process is alive. */
+
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { randomId } from '../../../base/random.ts'
+import type { Millis, Timer } from '../../../base/time.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
+import { encodeGrant, encodeLease, LEASE_COMMAND } from '../../format/command/lease.ts'
+import type { BackoffPorts } from '../route/backoff.ts'
+import { type Bodies, commandVerb, type Done } from '../route/body.ts'
+import type { Renewals } from '../route/deputy.ts'
+import { Operation, type Verb } from '../route/operation.ts'
+import type { Router } from '../route/router.ts'
+import type { Subscriber } from '../route/router-options.ts'
+import { KEEP_ALIVE } from './errand.ts'
+
+const GRANT = commandVerb(LEASE_COMMAND.grant)
+/** A lease may be revoked twice, so the command needs no session and may be sent again. */
+const REVOKE: Verb<Done> = { ...commandVerb(LEASE_COMMAND.revoke), isWrite: false, isRelease: true }
+
+/**
+ * The part of the ttl by which the owner gives up earlier than the cluster, as a margin for clocks of different speed.
+ */
+const MARGIN = 1 / 16
+/** Pause before a lease is revoked again after a failure. */
+const AGAIN_MS: Millis = 1000
+
+export interface LeaseParts {
+  readonly router: Router
+  readonly bodies: Bodies
+  readonly ports: BackoffPorts
+}
+
+/**
+ * Keeps a lease of this process alive. The owner trusts the lease by its own clock, from the moment when it sent the
+ * last answered keep-alive. The cluster counts from the arrival of this keep-alive, which is later.
+ */
+export class SessionLease implements Subscriber {
+  readonly id: number
+  readonly shard: number
+  readonly ttl: Millis
+  readonly #parts: LeaseParts
+  readonly #controller = new AbortController()
+  /** When the last answered keep-alive was sent, by this thread or by the deputy. */
+  #renewedAt: Millis
+  #renewals: Renewals | undefined
+  #timer: Timer | undefined
+  #isEnded = false
+  /** Whether the cluster has confirmed that the lease is over. */
+  #isGone = false
+  /** Whether the lease is being revoked in the background, because the cluster could not be reached. */
+  #isRevoking = false
+
+  private constructor(parts: LeaseParts, id: number, shard: number, ttl: Millis) {
+    this.#parts = parts
+    this.id = id
+    this.shard = shard
+    this.ttl = ttl
+    this.#renewedAt = parts.ports.clock.now()
+  }
+
+  /**
+   * Aborts with `LEASE_LOST` when the lease is lost. Reading this property compares the clock, so that the signal is
+   * right even before a timer has run.
+   */
+  get lost(): AbortSignal {
+    if (this.#hasRunOut(this.#parts.ports.clock.now())) this.#lose('was not kept alive in time')
+    return this.#controller.signal
+  }
+
+  get isOver(): boolean {
+    return this.#isEnded
+  }
+
+  static async grant(parts: LeaseParts, shard: number, ttl: Millis, options: CallOptions): Promise<SessionLease> {
+    const { lease, granted } = SessionLease.begin(parts, shard, ttl, options)
+    await granted
+    return lease
+  }
+
+  /**
+   * Asks for a lease. Later requests to the same shard may rely on the lease at once, because they arrive after this
+   * one.
+   */
+  static begin(
+    parts: LeaseParts,
+    shard: number,
+    ttl: Millis,
+    options: CallOptions,
+  ): { readonly lease: SessionLease; readonly granted: Promise<void> } {
+    const begun = parts.ports.clock.now()
+    const lease = new SessionLease(parts, randomId(parts.ports.random), shard, Math.ceil(ttl))
+    const value = parts.bodies.write((writer) => encodeGrant(writer, lease.id, lease.ttl))
+    const granted = parts.router.submit(new Operation(GRANT, { shard, value }), options).then(() => {
+      if (lease.#isEnded) return
+      parts.router.subscribers.add(lease)
+      // The lease lasts from the moment when it was asked for.
+      lease.#keepFrom(begun)
+    })
+    return { lease, granted }
+  }
+
+  /** Lets the deputy renew the lease while the event loop is blocked, for at most `pauseLimit`. */
+  delegate(pauseLimit: Millis): void {
+    const errand = { renewed: { shard: this.shard, lease: this.id }, ttl: this.ttl, pauseLimit }
+    this.#renewals = this.#parts.router.options.deputy?.take(errand, this.#renewedAt)
+  }
+
+  /** Ends the lease at once, so that others need not wait until it runs out. */
+  driverClosed(error: TroupeError): void {
+    this.#lose('ended with its driver', error)
+    this.#revoke({}).catch(() => {})
+  }
+
+  /** Ends the lease here, because the cluster says that it does not exist any more. */
+  ended(): void {
+    this.#isGone = true
+    this.#lose('has ended in the cluster')
+  }
+
+  /**
+   * Ends the lease in the cluster. Also resolves if the lease was over already. A lease that this process considers
+   * lost may still exist in the cluster and block others, so it is revoked in the background. Rejects if the cluster
+   * does not answer in time, and then also continues in the background.
+   */
+  async end(options: CallOptions): Promise<void> {
+    this.#stop()
+    if (this.#isGone) return
+    if (this.#controller.signal.aborted) {
+      this.#keepRevoking()
+      return
+    }
+    try {
+      await this.#revoke(options)
+    } catch (error) {
+      this.#keepRevoking()
+      throw isTroupeError(error) ? this.#later(error) : error
+    }
+  }
+
+  #later(cause: TroupeError): TroupeError {
+    const message =
+      `${cause.message}; the lease ends once the cluster can be reached, ` +
+      `at the latest after its ttl of ${this.ttl} ms`
+    return new TroupeError(cause.code, message, { details: cause.details, cause, outcome: 'unknown' })
+  }
+
+  /** Revokes the lease repeatedly until it has certainly run out, though a new leader may extend it. */
+  #keepRevoking(): void {
+    if (this.#isRevoking || this.#isGone) return
+    this.#isRevoking = true
+    const { clock, scheduler } = this.#parts.ports
+    const end = clock.now() + 2 * this.ttl
+    const again = (): void => {
+      const left = end - clock.now()
+      if (left <= 0 || this.#isGone || this.#parts.router.isClosed) return
+      this.#revoke({ timeout: left }).catch(() => void scheduler.at(clock.now() + AGAIN_MS, again))
+    }
+    again()
+  }
+
+  async #revoke(options: CallOptions): Promise<void> {
+    await this.#parts.router.submit(new Operation(REVOKE, { shard: this.shard, value: this.#body() }), options)
+    this.#isGone = true
+  }
+
+  #body(): Uint8Array {
+    return this.#parts.bodies.write((writer) => encodeLease(writer, this.id))
+  }
+
+  get #validUntil(): Millis {
+    return this.#renewedAt + this.ttl * (1 - MARGIN)
+  }
+
+  #hasRunOut(now: Millis): boolean {
+    if (now < this.#validUntil) return false
+    this.#renewedAt = Math.max(this.#renewedAt, this.#renewals?.deputyAt ?? this.#renewedAt)
+    return now >= this.#validUntil
+  }
+
+  #renewed(sentAt: Millis): void {
+    this.#renewedAt = Math.max(this.#renewedAt, sentAt)
+    if (this.#renewals === undefined) return
+    this.#renewals.sentAt = sentAt
+    this.#renewals.answeredAt = this.#parts.ports.clock.now()
+  }
+
+  #keepFrom(last: Millis): void {
+    const at = Math.min(last + this.ttl / 3, this.#validUntil)
+    this.#timer = this.#parts.ports.scheduler.at(at, () => this.#keep())
+  }
+
+  /** Extends the lease three times in each ttl. An answer counts if it arrives before the lease ends. */
+  #keep(): void {
+    if (this.#isEnded) return
+    const { clock } = this.#parts.ports
+    const now = clock.now()
+    if (this.#hasRunOut(now)) {
+      this.#lose('was not kept alive in time')
+      return
+    }
+    this.#keepFrom(now)
+    const asked = new Operation(KEEP_ALIVE, { shard: this.shard, value: this.#body() })
+    this.#parts.router
+      .submit(asked, { timeout: this.#renewals === undefined ? this.#validUntil - now : this.ttl })
+      .then(
+        (exists) => {
+          if (exists) this.#renewed(now)
+          else this.ended()
+        },
+        // A failed keep-alive needs no handling, because the next one follows in time.
+        () => {},
+      )
+  }
+
+  #lose(why: string, cause?: unknown): void {
+    if (this.#isEnded) return
+    this.#stop()
+    this.#controller.abort(
+      new TroupeError('LEASE_LOST', `lease ${this.id} ${why}: stop the work that relies on it`, { cause }),
+    )
+  }
+
+  #stop(): void {
+    this.#isEnded = true
+    this.#parts.router.subscribers.delete(this)
+    this.#timer?.cancel()
+    if (this.#renewals !== undefined) this.#renewals.isEnded = true
+  }
+}

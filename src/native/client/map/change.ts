@@ -1,0 +1,37 @@
+import type { Effect, Expectation, TransactionEffect } from '../../../contract/contract.ts'
+import { COMMAND, encodeDelete, encodeSet } from '../../format/command/command.ts'
+import { encodeSplice } from '../../format/command/splice.ts'
+import type { Part } from '../../format/command/transaction.ts'
+
+export type ChangeEffect = Extract<Effect, { type: 'set' | 'delete' }>
+
+export function changePart(change: ChangeEffect): Part {
+  const { map, key } = change
+  const ifRevision = revisionNumber(change.ifRevision)
+  if (change.type === 'delete')
+    return { kind: COMMAND.delete, encode: (writer) => encodeDelete(writer, { map, key, ifRevision }) }
+  const { value } = change
+  return { kind: COMMAND.set, encode: (writer) => encodeSet(writer, { map, key, value, ifRevision }) }
+}
+
+/** Encodes a changed value by the parts that differ, where these parts are known. All members must have level 3. */
+export function splicePart(change: Extract<TransactionEffect, { type: 'set' }>): Part {
+  const { map, key, hunks } = change
+  const ifRevision = revisionNumber(change.ifRevision)
+  if (hunks === undefined || ifRevision === undefined) return changePart(change)
+  return { kind: COMMAND.splice, encode: (writer) => encodeSplice(writer, { map, key, ifRevision, hunks }) }
+}
+
+/** Turns a revision into the number that shards store. A revision above the safe integers never matches. */
+export function revisionNumber(revision: bigint | undefined): number | undefined {
+  if (revision === undefined) return undefined
+  return revision >= 0n && revision < NEVER ? Number(revision) : Number(NEVER)
+}
+
+/** Encodes a condition that changes nothing. All members must have level 3. */
+export function expectPart({ map, key, ifRevision }: Expectation): Part {
+  const expected = { map, key, ifRevision: revisionNumber(ifRevision) }
+  return { kind: COMMAND.expect, encode: (writer) => encodeDelete(writer, expected) }
+}
+
+const NEVER = BigInt(Number.MAX_SAFE_INTEGER)

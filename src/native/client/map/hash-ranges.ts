@@ -1,0 +1,70 @@
+/** Translates the calls of maps with `sharding: 'hash-range'` to calls with their stored keys; see `hash-range.ts`. */
+
+import { TroupeError } from '../../../base/error.ts'
+import { rangeInSlot, SLOT_BYTES, SLOTS, storedKey } from '../../../base/key/hash-range.ts'
+import { compareKeys } from '../../../base/key/key-order.ts'
+import { KEY_LIMIT_BYTES } from '../../../base/limit.ts'
+import type { Change, KeyRange, ScanOptions } from '../../../contract/contract.ts'
+import type { Pages } from './paged.ts'
+import type { RangedMaps } from './ranged.ts'
+import { mergePages, type PageReader } from './scan.ts'
+
+/** The size of a page of one slot. A scan has up to two pages of each slot in memory. */
+const PAGE_BYTES = 16 * 1024
+const ALL: KeyRange = { from: '', until: '' }
+
+/** Yields the keys of a range in their order. Each slot may have some of them. */
+export async function* scanSlots(
+  ranged: RangedMaps,
+  { map, range }: { readonly map: string; readonly range: KeyRange },
+  options: ScanOptions,
+): Pages {
+  for (const bound of [range.from, range.until]) checkBound(map, bound)
+  await ranged.whenReady(options)
+  if (options.limit <= 0) return
+  const read: PageReader = async (rest) => {
+    const page = await ranged.page(map, rest, options, PAGE_BYTES)
+    const entries = (page?.entries ?? []).map(({ key, value, revision }) => ({
+      key: key.slice(SLOT_BYTES),
+      revision,
+      value,
+    }))
+    return { entries, rest: page?.rest, missing: page?.missing }
+  }
+  yield* mergePages(
+    Array.from({ length: SLOTS }, (_, slot) => ({ range: rangeInSlot(slot, range), read })),
+    options,
+  )
+}
+
+/** Watches one key in its slot. For other ranges, it watches the whole map, and leaves out the changes of other keys. */
+export function watchSlots(
+  watch: (stored: KeyRange) => AsyncIterable<Change>,
+  { from, until }: KeyRange,
+): AsyncIterable<Change> {
+  const stored = until === `${from}\0` ? { from: storedKey(from), until: `${storedKey(from)}\0` } : ALL
+  const isMeant = (key: string): boolean => compareKeys(from, key) <= 0 && (until === '' || compareKeys(key, until) < 0)
+  return {
+    // A generator could not end while it waits for a change.
+    [Symbol.asyncIterator]: () => {
+      const changes = watch(stored)[Symbol.asyncIterator]()
+      return {
+        async next() {
+          for (let next = await changes.next(); next.done !== true; next = await changes.next()) {
+            const key = next.value.key.slice(SLOT_BYTES)
+            if (isMeant(key)) return { done: false, value: { ...next.value, key } }
+          }
+          return { done: true, value: undefined }
+        },
+        return: async () => (await changes.return?.()) ?? { done: true, value: undefined },
+      }
+    },
+  }
+}
+
+function checkBound(map: string, bound: string): void {
+  const { length } = new TextEncoder().encode(bound)
+  const most = KEY_LIMIT_BYTES - SLOT_BYTES
+  if (length > most)
+    throw new TroupeError('TOO_LARGE', `a bound of a scan of '${map}' must have at most ${most} bytes, got ${length}`)
+}

@@ -1,0 +1,32 @@
+import type { CallOptions, MapSize } from '../../../contract/contract.ts'
+import { decodeMaps, encodeMaps } from '../../format/command/command.ts'
+import { intervalsOf } from '../../format/sharding/ranges.ts'
+import { type ListQuery, readList } from '../route/lists.ts'
+import type { Router } from '../route/router.ts'
+import { despiteMoves } from './moving.ts'
+
+const MAPS: ListQuery<MapSize> = { encode: encodeMaps, decode: decodeMaps, nameOf: ({ name }) => name }
+
+export async function listMaps(router: Router, options: CallOptions): Promise<readonly MapSize[]> {
+  return summed((await Promise.all([readList(router, MAPS, options), listRangedMaps(router, options)])).flat())
+}
+
+/** Lists the maps with keys in range shards, and asks no other shard. */
+export async function listRangedMaps(router: Router, options: CallOptions): Promise<readonly MapSize[]> {
+  await router.whenReady(options)
+  const { lanes } = router
+  const readShard = (shard: number): Promise<readonly MapSize[]> => {
+    const intervals = intervalsOf(lanes.ranges, shard)
+    const encode: typeof MAPS.encode = (writer, after, limit) => encodeMaps(writer, after, limit, intervals)
+    return readList(router, { ...MAPS, encode }, options, [shard])
+  }
+  return summed(
+    (await despiteMoves(router.options, options, () => Promise.all(lanes.rangeShards.map(readShard)))).flat(),
+  )
+}
+
+function summed(parts: readonly MapSize[]): readonly MapSize[] {
+  const sizes = new Map<string, number>()
+  for (const { name, keys } of parts) sizes.set(name, (sizes.get(name) ?? 0) + keys)
+  return Array.from(sizes, ([name, keys]) => ({ name, keys })).sort((a, b) => (a.name < b.name ? -1 : 1))
+}

@@ -1,0 +1,199 @@
+/** Reads, deletes and finds the keys of maps that are sharded by ranges. */
+
+import { isTroupeError } from '../../../base/error.ts'
+import { boundsOf } from '../../../base/key/key-interval.ts'
+import { compareKeys } from '../../../base/key/key-order.ts'
+import type { Millis } from '../../../base/time.ts'
+import type { CallOptions, KeyRange, ScanOptions } from '../../../contract/contract.ts'
+import { allEnded, inSteps, type Step } from '../../../contract/facet/steps.ts'
+import { COMMAND, type Page, type ScanQuery } from '../../format/command/command.ts'
+import { partsOf } from '../../format/sharding/ranges.ts'
+import { type Bodies, commandVerb } from '../route/body.ts'
+import { Moved, Operation, RANGES_READY, READY } from '../route/operation.ts'
+import type { Router } from '../route/router.ts'
+import type { WatchedPlace } from '../stream/spread.ts'
+import { FirstRange } from './first-range.ts'
+import { despiteMoves } from './moving.ts'
+import { readPage } from './page.ts'
+import type { Pages } from './paged.ts'
+import { DELETE } from './record.ts'
+import { missingOf, PAGE_BYTES, PAGE_ENTRIES, type RangePage } from './scan.ts'
+
+/** How long a watch that begins waits for the revision of a shard whose keys it does not watch. */
+const REVISION_MS: Millis = 1000
+const ALL: KeyRange = { from: '', until: '' }
+const CLEAR = commandVerb(COMMAND.clear)
+
+export class RangedMaps {
+  readonly #router: Router
+  readonly #firstRange: FirstRange
+  /** The questions for the revisions of shards that are under way. Watches that begin together share them. */
+  readonly #asked = new Map<number, Promise<number | undefined>>()
+
+  constructor(router: Router) {
+    this.#router = router
+    this.#firstRange = new FirstRange(router)
+  }
+
+  /** Resolves once the cluster has range shards. The first call on a ranged map of a cluster creates the first one. */
+  async whenReady(options: CallOptions): Promise<void> {
+    await this.submit(new Operation(RANGES_READY, {}), options)
+  }
+
+  /**
+   * Submits an operation, and asks for the first range shard if there is none. The operation waits for that
+   * shard in the router, so that later ones do not overtake it.
+   *
+   * @param written the keys that the operation changes, from `orderedKey`
+   */
+  submit<Answer>(operation: Operation<Answer>, options: CallOptions, written?: readonly string[]): Promise<Answer> {
+    operation.ordered = written
+    const answer = this.#router.submit(operation, options)
+    const isAdmitted = operation.number > 0
+    if (isAdmitted && this.#router.lanes.ranges.length === 0) this.#firstRange.askFor(operation, answer)
+    return answer
+  }
+
+  /** Yields the keys of a range, shard by shard. It asks only the shards that have keys of the range. */
+  async *scan(map: string, range: KeyRange, options: ScanOptions): Pages {
+    await this.whenReady(options)
+    let rest: KeyRange | undefined = range
+    let following = this.page(map, rest, options)
+    for (let left = options.limit; left > 0 && rest !== undefined; ) {
+      const page: RangePage | undefined = await following
+      if (page === undefined) return
+      if (page.missing !== undefined) options.onMissing?.(page.missing)
+      rest = page.rest
+      // Read the next page while the consumer takes this one.
+      if (rest !== undefined && left > page.entries.length) {
+        following = this.page(map, rest, { ...options, limit: left - page.entries.length })
+        following.catch(() => {})
+      }
+      if (page.entries.length > 0) yield page.entries.slice(0, left)
+      left -= page.entries.length
+    }
+  }
+
+  /** Deletes all keys of a map, and resolves with their number. Each shard is cleared once, so later writes stay. */
+  async clear(bodies: Bodies, map: string, options: CallOptions): Promise<number> {
+    await this.#afterWrites(map, options)
+    await this.whenReady(options)
+    const parts = await despiteMoves(this.#router.options, options, () =>
+      Promise.all(
+        partsOf(this.#router.lanes.ranges, { map, ...ALL }).map(async (part) => {
+          const place = { map, ...boundsOf(map, part), shard: part.shard }
+          return { ...place, revision: await this.#revision(place, options) }
+        }),
+      ),
+    )
+    const value = bodies.write((writer) => writer.text(map))
+    const clear = async (shard: number): Promise<number> =>
+      (await this.#router.submit(new Operation(CLEAR, { shard, value }), options).catch(ignoreMoved))?.revision ?? 0
+    return inSteps(async (step) => {
+      const counts = await allEnded([...new Set(parts.map(({ shard }) => shard))].map((shard) => step(clear(shard))))
+      for (const part of parts) {
+        const hasMoved = (await this.#revision(part, options).catch(ignoreMoved)) === undefined
+        if (hasMoved) counts.push(await this.#deleteOlder(part, options, step))
+      }
+      return counts.reduce((total, count) => total + count, 0)
+    })
+  }
+
+  /** Deletes the keys that have missed a `clear` because they moved: those that have not changed since `revision`. */
+  async #deleteOlder(
+    { map, from, until, revision }: WatchedPlace & { readonly revision: number },
+    options: CallOptions,
+    step: Step,
+  ): Promise<number> {
+    let count = 0
+    const all = { ...options, reverse: false, limit: Number.POSITIVE_INFINITY }
+    for await (const entries of this.scan(map, { from, until }, all)) {
+      const deletions = entries
+        .filter((entry) => entry.revision <= revision)
+        .map(async ({ key, revision: ifRevision }) => {
+          try {
+            await step(this.#router.submit(new Operation(DELETE, { map, key, ifRevision }), options))
+            count++
+          } catch (error) {
+            if (!isTroupeError(error, 'CONFLICT')) throw error
+          }
+        })
+      await allEnded(deletions)
+    }
+    return count
+  }
+
+  /** Resolves with the present revision of a shard; with undefined if the shard does not answer soon. */
+  revisionOf(place: WatchedPlace): Promise<number | undefined> {
+    const asked =
+      this.#asked.get(place.shard) ??
+      this.#revision(place, { timeout: REVISION_MS })
+        .catch(() => undefined)
+        .finally(() => this.#asked.delete(place.shard))
+    this.#asked.set(place.shard, asked)
+    return asked
+  }
+
+  /** Resolves with the present revision of a shard. Rejects with `Moved` if the shard does not have these keys. */
+  async #revision({ shard, map, from, until }: WatchedPlace, options: CallOptions): Promise<number> {
+    const query = { map, from, until, reverse: false, limit: 1, byteLimit: PAGE_BYTES }
+    return (await readPage(this.#router, shard, query, options)).revision
+  }
+
+  /** Reads the next entries of a range from the first of its shards, which may have none; undefined for an empty range. */
+  async page(
+    map: string,
+    range: KeyRange,
+    options: ScanOptions,
+    byteLimit: number = PAGE_BYTES,
+  ): Promise<RangePage | undefined> {
+    const { reverse } = options
+    if (range.until !== '' && compareKeys(range.from, range.until) >= 0) return undefined
+    /** The page that is being read, for the case that its shard does not answer. */
+    let asked: { readonly shard: number; readonly rest: KeyRange | undefined } | undefined
+    const read = async (): Promise<RangePage | undefined> => {
+      const parts = partsOf(this.#router.lanes.ranges, { map, ...range })
+      const part = parts.at(reverse ? -1 : 0)
+      if (part === undefined) return undefined
+      const bounds = boundsOf(map, part)
+      const query = { map, ...bounds, reverse, limit: Math.min(PAGE_ENTRIES, options.limit), byteLimit }
+      const whole = parts.length > 1 ? range : undefined
+      asked = { shard: part.shard, rest: restOf(undefined, query, whole) }
+      const { entries, next } = await readPage(this.#router, part.shard, query, options)
+      return { entries, rest: restOf(next, query, whole) }
+    }
+    try {
+      return await despiteMoves(this.#router.options, options, read)
+    } catch (error) {
+      if (asked === undefined) throw error
+      return { entries: [], rest: asked.rest, missing: missingOf(asked.shard, error, options) }
+    }
+  }
+
+  /** Resolves once the writes to a map that are under way now have ended. */
+  #afterWrites(map: string, options: CallOptions): Promise<unknown> {
+    const operation = new Operation(READY, {})
+    operation.ordered = this.#router.order.keysOf(map)
+    return this.#router.submit(operation, options)
+  }
+}
+
+function ignoreMoved(error: unknown): undefined {
+  if (!(error instanceof Moved)) throw error
+}
+
+/**
+ * The keys that follow a page.
+ *
+ * @param range the keys that the scan still had before the page; undefined if they all lie in the shard of the page
+ */
+function restOf(
+  next: Page['next'],
+  { from, until, reverse }: ScanQuery,
+  range: KeyRange | undefined,
+): KeyRange | undefined {
+  const bounds = range ?? { from, until }
+  if (next !== undefined) return reverse ? { ...bounds, until: next } : { ...bounds, from: next }
+  if (range === undefined) return undefined
+  return reverse ? { from: range.from, until: from } : { from: until, until: range.until }
+}

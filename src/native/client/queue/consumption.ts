@@ -1,0 +1,366 @@
+/** Consumes a queue from all shards, and moves credit to the nodes that have messages. */
+
+import { DeadlineQueue } from '../../../base/collection/deadline-queue.ts'
+import { randomId } from '../../../base/random.ts'
+import type { Millis, Timer } from '../../../base/time.ts'
+import type { ConsumeOptions, Delivered } from '../../../contract/contract.ts'
+import { onReady } from '../route/on-ready.ts'
+import { Feed, type FeedSource } from '../stream/feed.ts'
+import { Allowance } from './allowance.ts'
+import type { DeliveredMessage } from './delivered.ts'
+import { type ConsumptionHandler, type ConsumptionParts, ShardConsumer } from './shard-consumer.ts'
+
+/** How long new credit counts as used at most. It counts as used until the node says that its messages have arrived. */
+const ON_ITS_WAY_MS: Millis = 100
+/** The most credit of a consumer. A higher number has the same effect as no limit, and would not fit into a request. */
+const MOST_CREDIT = 2 ** 31 - 1
+/** How long a node keeps its credit while others have less: each move costs two requests and an event. */
+const TURN_MS: Millis = 100
+/**
+ * Credit that nodes have given back goes to other nodes once it reaches this number of messages. It goes earlier if no
+ * more credit is owed, or if a node that needs credit has none.
+ */
+const WORTH_MOVING = 16
+/** How long the end of a consumer waits for the answers to its acknowledgements. */
+const ENDING_MS: Millis = 2000
+/** A consumer is busy if it has used at least this fraction, 1/4, of its credit at once. */
+const BUSY_PART = 4
+
+/**
+ * Distributes the credit, which limits the unsettled messages, among the nodes. Each node has a part for all shards
+ * that it leads. A node with more messages than credit says so, and gets credit that others do not use. A busy consumer
+ * moves all idle credit, so that a burst is delivered and settled together. Otherwise it moves half, so that a message
+ * finds credit in any shard.
+ *
+ * While credit moves between two nodes, both may use it. The consumer then has more messages than credit.
+ *
+ * Credit is stored for each shard, because a stream keeps its credit when its shard changes the leader.
+ *
+ * The client assumes that the shards of one leader share their credit. They do not if the client has guessed the wrong
+ * leader, or if their streams reach it through different nodes. So a shard that still asks for credit after a moment gets
+ * the idle credit of the other shards in its allowance.
+ */
+export class Consumption implements FeedSource, ConsumptionHandler {
+  readonly feed: Feed<Delivered>
+  readonly #queue: string
+  readonly #options: ConsumeOptions
+  readonly #parts: ConsumptionParts
+  readonly #deadlines = new DeadlineQueue<DeliveredMessage>()
+  #timer: Timer | undefined
+  #firesAt: Millis = Number.POSITIVE_INFINITY
+  readonly id: number
+  #shards: ShardConsumer[] = []
+  /** The credit that each node has, with the shards that the node leads. */
+  readonly #allowances = new Map<string, Allowance>()
+  /** The allowances of nodes that need more credit, with the shard that has said so. */
+  readonly #needing = new Map<Allowance, ShardConsumer>()
+  /** The shards whose request for credit is not answered. Their nodes do not repeat it. */
+  readonly #asking = new Set<ShardConsumer>()
+  /** Credit that no node has at present. */
+  #spare = 0
+  /** Credit that nodes have promised to give back as soon as messages are settled. */
+  #owed = 0
+  /** The most messages that were unsettled at once since credit was last moved. */
+  #most = 0
+  /** Whether credit is distributed again at the end of the turn of the event loop. */
+  #isSharing = false
+  /** Runs while a node has not confirmed a grant of credit, or asks for credit although it seems to have some. */
+  #patience: Timer | undefined
+  #isEnded = false
+  /** Shards that have revoked leases, and whose leaders wait for a sign that this consumer is alive. */
+  readonly #unanswered = new Set<ShardConsumer>()
+
+  constructor(queue: string, options: ConsumeOptions, parts: ConsumptionParts) {
+    this.#queue = queue
+    this.#options = options
+    this.#parts = parts
+    this.feed = new Feed(parts.router, options.signal, this)
+    this.id = randomId(parts.ports.random)
+  }
+
+  begin(): void {
+    this.#options.draining?.addEventListener('abort', this.#drain, { once: true })
+    const { router } = this.#parts
+    const fail = (error: unknown): void => this.feed.fail(error)
+    this.#parts.prepare().then(() => onReady(router, (shards) => this.#spread(shards), fail), fail)
+  }
+
+  /** Resolves when the streams have ended, so that the queue can be deleted right afterwards. */
+  end(): Promise<void> {
+    this.#isEnded = true
+    this.#options.draining?.removeEventListener('abort', this.#drain)
+    this.#timer?.cancel()
+    this.#patience?.cancel()
+    return new Promise((resolve) => {
+      const { clock, scheduler } = this.#parts.ports
+      let left = this.#shards.length
+      let timer: Timer | undefined
+      const ended = (): void => {
+        if (--left > 0) return
+        timer?.cancel()
+        resolve()
+      }
+      for (const shard of this.#shards) shard.end(ended)
+      if (left === 0) resolve()
+      else timer = scheduler.at(clock.now() + ENDING_MS, resolve)
+    })
+  }
+
+  delivered(message: DeliveredMessage, now: Millis): void {
+    this.prolong(message, now + message.leaseMs)
+    this.feed.push(message)
+  }
+
+  /** Sets the local deadline of a lease. The cluster's own deadline is a little earlier, and decides. */
+  prolong(message: DeliveredMessage, until: Millis): void {
+    this.#deadlines.remove(message.deadline)
+    message.deadline = this.#deadlines.add(message, until)
+    this.#arm(until)
+  }
+
+  /** Handles a lease that the leader has ended early. */
+  revoked(message: DeliveredMessage): void {
+    this.forget(message)
+    this.#expel(message)
+  }
+
+  /**
+   * Shows the leader that this consumer is alive, as soon as the consumer asks for messages. A consumer that hangs does
+   * not ask.
+   */
+  revoking(shard: ShardConsumer): void {
+    this.#unanswered.add(shard)
+    if (this.feed.isAwaited) this.asked()
+  }
+
+  asked(): void {
+    if (this.#unanswered.size === 0) return
+    for (const shard of this.#unanswered) shard.answer()
+    this.#unanswered.clear()
+  }
+
+  forget(message: DeliveredMessage): void {
+    this.#deadlines.remove(message.deadline)
+    message.deadline = undefined
+  }
+
+  /** Returns the credit at the node that a stream of this shard will probably use. */
+  allowanceOf(shard: number): Allowance {
+    const node = this.#parts.router.leaderOf(shard)
+    const known = this.#allowances.get(node)
+    if (known !== undefined) return known
+    const allowance = new Allowance(this.#parts.ports.clock.now())
+    this.#allowances.set(node, allowance)
+    return allowance
+  }
+
+  /** Notes that the shard's node has more messages than credit. */
+  needsCredit(shard: ShardConsumer): void {
+    this.#asking.add(shard)
+    this.#needing.set(shard.allowance, shard)
+    this.#share()
+  }
+
+  /** Notes that the shard's node has more credit than messages, so that other nodes can have some of it. */
+  hasSpareCredit(shard: ShardConsumer): void {
+    const { allowance } = shard
+    if (!this.#answered(shard) || this.#needing.size === 0 || allowance.idle <= 0) return
+    this.#spare += allowance.giveIdle('half')
+    this.#share()
+  }
+
+  /** Notes that messages have arrived, and so how many are unsettled at once. */
+  used(): void {
+    let inUse = 0
+    for (const { unsettled } of this.#allowances.values()) inUse += unsettled
+    this.#most = Math.max(this.#most, inUse)
+  }
+
+  /** Notes that all messages for the shard's credit have arrived: the rest of the credit is idle. */
+  served(): void {
+    if (this.#needing.size > 0) this.#shareSoon()
+  }
+
+  /**
+   * Lets a node promise credit to another one that needs more and has less: half of the difference. A node that has
+   * just got credit itself keeps it for a while.
+   */
+  settling({ allowance }: ShardConsumer): void {
+    if (this.#needing.size === 0 || allowance.credit === 0) return
+    const least = this.#leastCredit(allowance)
+    if (least === undefined) return
+    const excess = allowance.credit - least.credit
+    if (excess < (least.credit === 0 ? 1 : 2)) return
+    if (allowance.grantedAt + TURN_MS > this.#parts.ports.clock.now()) return
+    this.#owed += allowance.owe(Math.ceil(excess / 2))
+  }
+
+  settled({ allowance }: ShardConsumer): void {
+    if (allowance.pay()) {
+      this.#owed--
+      this.#spare++
+    }
+    if (this.#needing.size === 0) return
+    if (this.#spare === 0) {
+      // Move no credit away from a node that needs credit itself.
+      if (this.#needing.has(allowance)) this.#askAgain()
+      else this.#shareSoon()
+    } else if (this.#owed === 0 || this.#spare >= WORTH_MOVING || this.#leastCredit()?.credit === 0) this.#shareSoon()
+  }
+
+  /** Removes messages that the consumer of this shard no longer has. */
+  lost(shard: ShardConsumer, messages: ReadonlySet<DeliveredMessage>): void {
+    this.#answered(shard)
+    this.#collect(shard.allowance)
+    this.feed.drop((message) => messages.has(message as DeliveredMessage))
+    for (const message of messages) {
+      this.forget(message)
+      message.lose()
+    }
+    this.#share()
+  }
+
+  /** Notes that a stream and its unsettled messages have left this node for another one. */
+  left(allowance: Allowance): void {
+    this.#collect(allowance)
+    this.served()
+  }
+
+  /** Takes promised credit at once if the node has no unsettled message that could free it. */
+  #collect(allowance: Allowance): void {
+    for (; allowance.hasOverpromised && allowance.pay(); this.#owed--) this.#spare++
+  }
+
+  readonly #drain = (): void => {
+    for (const shard of this.#shards) shard.grant(-shard.credit)
+  }
+
+  get #isDraining(): boolean {
+    return this.#options.draining?.aborted === true
+  }
+
+  #spread(shards: readonly number[]): void {
+    if (this.#isEnded) return
+    const { consumer, begins = false } = this.#options
+    const credit = this.#isDraining ? 0 : Math.min(MOST_CREDIT, this.#options.credit)
+    const each = Math.floor(credit / shards.length)
+    this.#spare = credit - each * shards.length
+    this.#shards = shards.map((shard) => {
+      const place = { shard, queue: this.#queue, consumer, credit: each, begins }
+      return new ShardConsumer(place, this.#parts, this)
+    })
+    for (const shard of this.#shards) shard.begin()
+  }
+
+  #share(): void {
+    while (this.#needing.size > 0 && !this.#isEnded && !this.#isDraining) {
+      const least = this.#leastCredit()
+      if (least === undefined) return
+      const found = this.#spare > 0 ? this.#takeSpare() : this.#takeIdle()
+      if (found === 0) break
+      least.grantedAt = this.#parts.ports.clock.now()
+      const shard = this.#needing.get(least)
+      if (shard !== undefined) this.#answered(shard)
+      shard?.grant(found)
+    }
+    for (const shard of this.#asking) if (shard.allowance.hasIdleBeside(shard)) this.#askAgain()
+  }
+
+  /** Moves idle credit within each allowance to the shard that asks for credit. */
+  #shareWithin(): void {
+    for (const shard of Array.from(this.#asking)) {
+      const found = this.#isDraining ? 0 : shard.allowance.giveIdle('all', shard)
+      if (found === 0) continue
+      this.#answered(shard)
+      shard.grant(found)
+    }
+  }
+
+  /**
+   * Returns the allowance that needs credit most: the one with the least credit, and among equals the one that waits
+   * longest.
+   */
+  #leastCredit(except?: Allowance): Allowance | undefined {
+    let least: Allowance | undefined
+    for (const allowance of this.#needing.keys()) {
+      if (allowance !== except && allowance.credit < (least?.credit ?? Number.POSITIVE_INFINITY)) least = allowance
+    }
+    return least
+  }
+
+  /** Distributes credit at the end of the turn of the event loop, because many messages are settled in one turn. */
+  #shareSoon(): void {
+    if (this.#isSharing) return
+    this.#isSharing = true
+    this.#parts.ports.scheduler.defer(() => {
+      this.#isSharing = false
+      this.#share()
+    })
+  }
+
+  /**
+   * Removes a shard's request for credit. Returns true if that was the last request of its allowance.
+   */
+  #answered(shard: ShardConsumer): boolean {
+    const { allowance } = shard
+    if (!this.#asking.delete(shard)) return false
+    this.#needing.delete(allowance)
+    for (const other of this.#asking) if (other.allowance === allowance) this.#needing.set(allowance, other)
+    return !this.#needing.has(allowance)
+  }
+
+  #takeSpare(): number {
+    const share = Math.ceil(this.#spare / this.#needing.size)
+    this.#spare -= share
+    return share
+  }
+
+  /** Takes idle credit from the nodes that need no more. */
+  #takeIdle(): number {
+    const since = this.#parts.ports.clock.now() - ON_ITS_WAY_MS
+    let found = 0
+    let credit = 0
+    for (const allowance of this.#allowances.values()) credit += allowance.credit
+    const part = this.#most * BUSY_PART >= credit ? 'all' : 'half'
+    for (const allowance of this.#allowances.values()) {
+      if (this.#needing.has(allowance)) continue
+      if (allowance.granting === 0 || allowance.grantedAt <= since) found += allowance.giveIdle(part)
+      else this.#askAgain()
+    }
+    if (found > 0) this.#most = 0
+    return found
+  }
+
+  /** Distributes credit again later, even if the node has not confirmed its new credit by then: it may hang. */
+  #askAgain(): void {
+    if (this.#isEnded || this.#isDraining) return
+    const { clock, scheduler } = this.#parts.ports
+    this.#patience ??= scheduler.at(clock.now() + ON_ITS_WAY_MS, () => {
+      this.#patience = undefined
+      this.#shareWithin()
+      this.#share()
+    })
+  }
+
+  #expel(message: DeliveredMessage): void {
+    this.feed.drop((other) => other === message)
+    message.expire()
+  }
+
+  #arm(at: Millis): void {
+    if (at >= this.#firesAt || this.#isEnded) return
+    this.#timer?.cancel()
+    this.#firesAt = at
+    this.#timer = this.#parts.ports.scheduler.at(at, () => this.#expire())
+  }
+
+  #expire(): void {
+    const now = this.#parts.ports.clock.now()
+    this.#firesAt = Number.POSITIVE_INFINITY
+    for (let due = this.#deadlines.takeDue(now); due !== undefined; due = this.#deadlines.takeDue(now)) {
+      due.deadline = undefined
+      this.#expel(due)
+    }
+    this.#arm(this.#deadlines.earliest)
+  }
+}

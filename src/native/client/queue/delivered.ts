@@ -1,0 +1,346 @@
+/** A message that this process holds under a lease, with the ways to settle it. */
+
+import { badArgument } from '../../../base/argument.ts'
+import { decodeHeaders, type Headers } from '../../../base/binary/headers.ts'
+import type { Deadline } from '../../../base/collection/deadline-queue.ts'
+import type { Place } from '../../../base/collection/linked-list.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import type { Millis, WallMillis } from '../../../base/time.ts'
+import type { CallOptions, DeathReason, Delivered, Effect, LargePayload } from '../../../contract/contract.ts'
+import { messageId } from '../../../contract/shared/message-id.ts'
+import type { Measured } from '../../../telemetry/metric/call-meters.ts'
+import { COMMAND, decodeCommandReply } from '../../format/command/command.ts'
+import { QUEUE_COMMAND } from '../../format/command/queue.ts'
+import { encodeMessageId, encodeProgress, encodeReject, encodeRetry } from '../../format/command/queue-encode.ts'
+import { type Delivery, writeExtendRequest } from '../../format/wire/delivery.ts'
+import { OPERATION } from '../../format/wire/request.ts'
+import { type Bodies, type Done, leaderVerb, settleVerb } from '../route/body.ts'
+import { type Bundling, bundleVerb } from '../route/bundle.ts'
+import { Caller, Operation, type Verb } from '../route/operation.ts'
+import { refusal } from '../route/refusal.ts'
+import type { Router } from '../route/router.ts'
+import type { Beginning, BeginningReporter } from './beginnings.ts'
+import type { EffectParts } from './effects.ts'
+import { type LargeName, type LargePayloads, largeOf, PieceMissing } from './large.ts'
+import type { Begun } from './notes.ts'
+
+const ACKNOWLEDGED: Measured = { kind: 'queue', operation: 'acknowledge' }
+const ACKNOWLEDGE = settleVerb(QUEUE_COMMAND.acknowledge, ACKNOWLEDGED)
+const ACKNOWLEDGEMENTS: Bundling<Done> = {
+  one: ACKNOWLEDGE,
+  all: bundleVerb(settleVerb(QUEUE_COMMAND.acknowledgeAll, ACKNOWLEDGED)),
+  encodeHead: (writer, queue) => writer.text(queue),
+  answerOf: (done) => done,
+}
+const RETRY = settleVerb(QUEUE_COMMAND.retry, { kind: 'queue', operation: 'retry' })
+const POSTPONE = settleVerb(QUEUE_COMMAND.postpone)
+const REJECT = settleVerb(QUEUE_COMMAND.reject, { kind: 'queue', operation: 'reject' })
+const RELEASE = settleVerb(QUEUE_COMMAND.release)
+const PROGRESS = settleVerb(QUEUE_COMMAND.progress)
+const COMMIT = settleVerb(COMMAND.transaction, ACKNOWLEDGED)
+const EXTEND = leaderVerb(OPERATION.extend, (bytes) => {
+  const { status, revision } = decodeCommandReply(bytes)
+  if (status !== 'ok') throw refusal(status, revision)
+})
+
+/** The part of its length that a lease must still have when a handler begins. Otherwise the lease is extended. */
+const FRESH_PART = 0.9
+
+/** The consumer of one shard, which holds the message. */
+export interface Holder {
+  readonly router: Router
+  readonly bodies: Bodies
+  readonly effects: EffectParts
+  readonly large: LargePayloads
+  readonly queue: string
+  readonly consumer: string
+  readonly shard: number
+  now(): Millis
+  /** Called when the message is about to be settled. */
+  settling(message: DeliveredMessage): void
+  /** Called when the message is settled, or its lease is over. */
+  settled(message: DeliveredMessage): void
+  prolonged(message: DeliveredMessage, until: Millis): void
+  /** Tells the leader that the message's handler begins, and calls `begun` after that. */
+  announce(message: DeliveredMessage, begun: () => void): void
+  /** Called when the message's handler begins, and its lease may have to be extended. */
+  noteBeginning(message: DeliveredMessage, isRenewed: boolean): void
+  reportBeginnings(): void
+}
+
+export class DeliveredMessage implements Delivered, Beginning, Begun {
+  readonly key: string
+  readonly payload: Uint8Array
+  readonly attempt: number
+  readonly leaseMs: Millis
+  readonly attemptMs: Millis | undefined
+  readonly number: number
+  readonly token: number
+  readonly #sentId: number
+  readonly #holder: Holder
+  readonly #headers: Uint8Array
+  #decoded: Headers | undefined
+  readonly #time: number
+  /** The end of the lease by this process's clock. */
+  deadline: Deadline<DeliveredMessage> | undefined
+  /** The message's places among the holder's messages, and in the notes. */
+  held: Place<DeliveredMessage> | undefined
+  noted: Place<Begun> | undefined
+  /** Whether the handler has begun: an end without a settlement then costs an attempt. */
+  get isBegun(): boolean {
+    return this.begunAt !== undefined
+  }
+  begunAt: Millis | undefined
+  #state: 'open' | 'settling' | 'settled' | 'lost' = 'open'
+  #controller: AbortController | undefined
+  #tell: ((reason: Error) => void) | undefined
+
+  constructor(holder: Holder, delivery: Delivery) {
+    this.#holder = holder
+    this.key = delivery.key
+    this.payload = delivery.payload
+    this.attempt = delivery.attempt
+    this.leaseMs = delivery.leaseMs
+    this.attemptMs = delivery.attemptMs
+    this.number = delivery.id
+    this.token = delivery.token
+    this.#sentId = delivery.sentId
+    this.#headers = delivery.headers
+    this.#time = delivery.time
+  }
+
+  get queue(): string {
+    return this.#holder.queue
+  }
+
+  get consumer(): string {
+    return this.#holder.consumer
+  }
+
+  get shard(): number {
+    return this.#holder.shard
+  }
+
+  get id(): string {
+    return messageId(this.#holder.shard, this.#sentId)
+  }
+
+  get headers(): Headers {
+    this.#decoded ??= decodeHeaders(this.#headers)
+    return this.#decoded
+  }
+
+  get large(): LargePayload | undefined {
+    if (this.payload.length > 0) return undefined
+    const name = largeOf(this.headers)
+    return name && { bytes: name.bytes, fetch: () => this.#fetch(name) }
+  }
+
+  get sentAt(): WallMillis {
+    return this.#time / 1000
+  }
+
+  get lost(): AbortSignal {
+    if (this.#controller === undefined) {
+      this.#controller = new AbortController()
+      if (this.#state === 'lost') this.#controller.abort(lostError(this.id))
+    }
+    return this.#controller.signal
+  }
+
+  onLost(tell: (reason: Error) => void): void {
+    if (this.#state === 'lost') tell(lostError(this.id))
+    else this.#tell = tell
+  }
+
+  begin(begun: () => void): void {
+    this.#holder.announce(this, begun)
+  }
+
+  /** Notes that the handler begins. A process that was suspended notices here that its leases are over. */
+  noteBeginning(dirty: Set<BeginningReporter>, now: Millis): void {
+    if (this.#state !== 'open') return
+    const left = (this.deadline?.at ?? 0) - now
+    if (left <= 0) {
+      this.expire()
+      return
+    }
+    this.begunAt = now
+    const isRenewed = left < this.leaseMs * FRESH_PART
+    if (isRenewed) this.#holder.prolonged(this, now + this.leaseMs)
+    this.#holder.noteBeginning(this, isRenewed)
+    dirty.add(this.#holder)
+  }
+
+  acknowledge(options: CallOptions): Promise<void> {
+    const { router, queue, shard } = this.#holder
+    if (!router.bundler.takes(options)) return this.#settle(ACKNOWLEDGE, this.#ownBody(), options)
+    return this.#settleBy((caller) => {
+      router.bundler.begin(ACKNOWLEDGEMENTS, { queue, shard, timeout: options.timeout }, 0).u53(this.number)
+      router.bundler.add(caller)
+    })
+  }
+
+  retry(delay: Millis, error: Uint8Array, options: CallOptions): Promise<void> {
+    if (!(delay >= 0)) return Promise.reject(badArgument('delay', 'a number of milliseconds of at least 0', delay))
+    const body = this.#holder.bodies.write((writer) => encodeRetry(writer, this.#name, Math.ceil(delay), error))
+    return this.#settle(RETRY, body, options)
+  }
+
+  reject(reason: DeathReason, error: Uint8Array, options: CallOptions): Promise<void> {
+    const body = this.#holder.bodies.write((writer) => encodeReject(writer, this.#name, reason, error))
+    return this.#settle(REJECT, body, options)
+  }
+
+  postpone(delay: Millis, error: Uint8Array, options: CallOptions): Promise<void> {
+    const body = this.#holder.bodies.write((writer) => encodeRetry(writer, this.#name, Math.ceil(delay), error))
+    return this.#settle(POSTPONE, body, options)
+  }
+
+  release(options: CallOptions): Promise<void> {
+    return this.#settle(RELEASE, this.#ownBody(), options)
+  }
+
+  async extend(lease: Millis, options: CallOptions): Promise<void> {
+    if (!(lease > 0)) throw badArgument('lease', 'a number of milliseconds above 0', lease)
+    this.#checkHeld()
+    const { bodies, router, shard } = this.#holder
+    const value = bodies.write((writer) =>
+      writeExtendRequest(writer, { tokens: [this.token], leaseMs: Math.ceil(lease) }),
+    )
+    const sentAt = this.#holder.now()
+    try {
+      await router.submit(new Operation(EXTEND, { shard, value }), options)
+    } catch (error) {
+      throw this.#declined(error)
+    }
+    if (this.#state === 'open') this.#holder.prolonged(this, sentAt + lease)
+  }
+
+  async progress(value: Uint8Array, options: CallOptions): Promise<void> {
+    this.#checkHeld()
+    const { bodies, router, shard } = this.#holder
+    const body = bodies.write((writer) => encodeProgress(writer, this.#name, value))
+    try {
+      await router.submit(new Operation(PROGRESS, { shard, value: body, token: this.token }), options)
+    } catch (error) {
+      throw this.#declined(error)
+    }
+  }
+
+  async commit(effects: readonly Effect[], options: CallOptions): Promise<void> {
+    // Check the lease before the effects are prepared, because the preparation tells the shards the rules of their
+    // queues and topics.
+    this.#checkHeld()
+    const parts = await this.#holder.effects.partsOf(effects, this.#name, this.#holder.shard, options)
+    return this.#settle(COMMIT, this.#holder.bodies.transaction(parts), options)
+  }
+
+  lose(): void {
+    if (this.#state === 'settled' || this.#state === 'lost') return
+    this.#state = 'lost'
+    const reason = lostError(this.id)
+    this.#controller?.abort(reason)
+    this.#tell?.(reason)
+  }
+
+  /** Ends a lease that has run out by this process's clock. A settlement that is under way may still be in time. */
+  expire(): void {
+    if (this.#state === 'settling') return
+    this.lose()
+    this.#holder.settled(this)
+  }
+
+  /**
+   * Fetches a large payload, and extends the message's lease meanwhile. If the payload cannot be read, an extension of
+   * the lease shows whether the message still exists.
+   */
+  async #fetch(name: LargeName): Promise<Uint8Array> {
+    const { large, queue, shard } = this.#holder
+    let keepAt = this.#holder.now() + this.leaseMs / 2
+    const keep = async (): Promise<void> => {
+      this.#checkHeld()
+      if (this.#holder.now() < keepAt) return
+      keepAt = this.#holder.now() + this.leaseMs / 2
+      await this.extend(this.leaseMs, {})
+    }
+    try {
+      return await large.fetch(name, { queue, shard }, keep)
+    } catch (error) {
+      if (error instanceof PieceMissing) await this.extend(this.leaseMs, {})
+      throw error
+    }
+  }
+
+  get #name(): { readonly queue: string; readonly id: number } {
+    return { queue: this.#holder.queue, id: this.number }
+  }
+
+  #ownBody(): Uint8Array {
+    const { bodies, queue } = this.#holder
+    encodeMessageId(bodies.begin(), queue, this.number)
+    return bodies.end()
+  }
+
+  #settle(verb: Verb<Done>, value: Uint8Array, options: CallOptions): Promise<void> {
+    const { router, shard, queue } = this.#holder
+    return this.#settleBy(({ token, resolve, reject }) => {
+      const operation = new Operation(verb, { map: queue, shard, value, token })
+      operation.resolve = resolve
+      operation.reject = reject
+      router.admit(operation, options)
+    })
+  }
+
+  #settleBy(send: (caller: Caller<Done>) => void): Promise<void> {
+    if (this.#state !== 'open') return Promise.reject(this.#notHeld())
+    this.#state = 'settling'
+    this.#holder.settling(this)
+    // `router.submit` with `then` would cost a second promise for each message.
+    return new Promise((resolve, reject) => {
+      const settled = (): void => {
+        this.#state = 'settled'
+        this.#holder.settled(this)
+        resolve()
+      }
+      const failed = (error: unknown): void => reject(this.#failed(error))
+      send(new Caller(this.token, settled, failed))
+    })
+  }
+
+  /** Handles a failed extension or progress. Once a settlement has begun, only its own answer counts. */
+  #declined(error: unknown): unknown {
+    return this.#state === 'open' ? this.#failed(error) : error
+  }
+
+  /** Handles a failed settlement. While the lease lasts, the message can be settled again. */
+  #failed(error: unknown): unknown {
+    if (isTroupeError(error, 'FENCED')) {
+      this.lose()
+      this.#holder.settled(this)
+    } else if (this.#state === 'settling') {
+      this.#state = 'open'
+      // The lease has run out while the answer was awaited.
+      if (this.deadline === undefined) this.expire()
+    }
+    return error
+  }
+
+  #checkHeld(): void {
+    if (this.#state !== 'open') throw this.#notHeld()
+  }
+
+  #notHeld(): TroupeError {
+    const message = `message ${this.id} of '${this.#holder.queue}'`
+    if (this.#state === 'lost')
+      return new TroupeError('FENCED', `the lease of ${message} is over: stop handling the message`)
+    return new TroupeError('FENCED', `${message} is settled already: settle each message once`)
+  }
+}
+
+function lostError(id: string): TroupeError {
+  return new TroupeError(
+    'LEASE_LOST',
+    `the lease of message ${id} has ended, so another worker may get the message: stop handling it`,
+  )
+}

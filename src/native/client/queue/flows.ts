@@ -1,0 +1,180 @@
+/** Sends a flow in one transaction with its children. Each child names the flow in a header. */
+
+import { checkInteger } from '../../../base/argument.ts'
+import type { ByteWriter } from '../../../base/binary/bytes.ts'
+import { encodeHeaders, HEADERS_LIMIT_BYTES, type Headers, PARENT_HEADER } from '../../../base/binary/headers.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { CHILDREN_LIMIT } from '../../../base/limit.ts'
+import { type Random, randomId } from '../../../base/random.ts'
+import type { CallOptions, EndOfChild, OutgoingFlow, OutgoingMessage } from '../../../contract/contract.ts'
+import { messageId } from '../../../contract/shared/message-id.ts'
+import { decodeOutcomes, type EncodedOutcome, encodeOutcomesQuery } from '../../format/command/child-loss.ts'
+import { COMMAND, decodeCommandReply } from '../../format/command/command.ts'
+import { headerOf } from '../../format/command/flow-parent.ts'
+import { QUEUE_COMMAND } from '../../format/command/queue.ts'
+import {
+  decodeChildren,
+  encodeChildrenQuery,
+  encodeContent,
+  encodeFlowHead,
+  type MessageName,
+} from '../../format/command/queue-encode.ts'
+import { ASK, type Bodies, commandVerb, type Done } from '../route/body.ts'
+import { Operation, type Verb } from '../route/operation.ts'
+import type { Router } from '../route/router.ts'
+import type { EffectParts } from './effects.ts'
+import { sendCommand } from './outgoing.ts'
+import type { QueueRuleBook, RuledQueue } from './rules.ts'
+
+const TRANSACTION = commandVerb(COMMAND.transaction)
+/** Sends a flow in a transaction. A conflict is no error: the flow exists already, and nothing of this one was sent. */
+const START: Verb<Done> = {
+  ...TRANSACTION,
+  decode(bytes, operation) {
+    const { status, revision } = decodeCommandReply(bytes)
+    if (status !== 'conflict') return TRANSACTION.decode(bytes, operation)
+    return { status: 'duplicate', revision, shard: operation.shard, receipt: operation.receipt }
+  },
+}
+/** How long the deduplication id of a child counts on old clusters, where a repeated flow sends its children twice. */
+const WINDOW_MS = 300_000
+
+/** How a flow is sent. That depends on the level that the members have agreed on. */
+interface Way {
+  readonly verb: Verb<Done>
+  readonly kind: number
+  /** The name by which children refer to the flow. */
+  readonly name: string
+  /** The prefix of the children's deduplication ids, which spread the children over the shards. */
+  readonly ids: string
+  readonly window: number
+}
+
+export interface FlowPorts {
+  readonly router: Router
+  readonly bodies: Bodies
+  readonly rules: QueueRuleBook
+  readonly effects: EffectParts
+  readonly random: Random
+}
+
+export class Flows {
+  readonly #ports: FlowPorts
+
+  constructor(ports: FlowPorts) {
+    this.#ports = ports
+  }
+
+  async send(flow: OutgoingFlow, options: CallOptions): Promise<Done> {
+    const { router } = this.#ports
+    const { children, message } = flow
+    checkInteger('the number of children', children.length, 1, CHILDREN_LIMIT)
+    await router.whenReady(options)
+    const queue = await this.#ports.rules.current(flow.queue, options)
+    const shard = router.shardOf(queue.name, queue.rules.single ? '' : message.key === '' ? flow.name : message.key)
+    const place = { queue, shard }
+    const instance = randomId(this.#ports.random)
+    // A random part tells this flow's children from those of an earlier flow of this name.
+    const name = `${flow.name}\0${instance}`
+    const start = { verb: START, kind: QUEUE_COMMAND.startFlow, name, ids: `${instance}`, window: 0 }
+    try {
+      return await this.#submit(flow, place, start, options)
+    } catch (error) {
+      // On `UNSUPPORTED`, not all members of the cluster can execute `startFlow` yet.
+      if (!isTroupeError(error, 'UNSUPPORTED') || children.some(({ ifDead = 'wait' }) => ifDead !== 'wait')) throw error
+      const old = { verb: TRANSACTION, kind: QUEUE_COMMAND.sendFlow, name: flow.name, window: WINDOW_MS }
+      return this.#submit(flow, place, { ...old, ids: `${queue.name}/${flow.name}` }, options)
+    }
+  }
+
+  async #submit(
+    flow: OutgoingFlow,
+    { queue, shard }: { readonly queue: RuledQueue; readonly shard: number },
+    { verb, kind, name, ids, window }: Way,
+    options: CallOptions,
+  ): Promise<Done> {
+    const { router, bodies, effects } = this.#ports
+    const parts = await Promise.all(
+      flow.children.map((child, at) => {
+        const header = headerOf({ shard, queue: queue.name, flow: name, child: at, ifDead: child.ifDead })
+        const deduplication = child.message.deduplication ?? { id: `${ids}#${at}`, mode: 'drop', window }
+        const message = { ...child.message, headers: headersOf(child.message, header), deduplication }
+        return effects.sendPart(child.queue, message, shard, options)
+      }),
+    )
+    const encode = (writer: ByteWriter): void => {
+      encodeFlowHead(writer, queue.name, name, flow.children.length)
+      encodeContent(writer, sendCommand(queue, flow.message))
+    }
+    const value = bodies.transaction([...parts, { kind, encode }])
+    return router.submit(new Operation(verb, { shard, value }), options)
+  }
+
+  children(queue: string, place: Place, options: CallOptions): Promise<readonly (Uint8Array | undefined)[]> {
+    return this.#all({ queue, id: place.number }, place.shard, options, {
+      encode: encodeChildrenQuery,
+      decode(answer) {
+        const page = decodeChildren(answer)
+        return page && { count: page.count, items: page.results }
+      },
+    })
+  }
+
+  async outcomes(queue: string, place: Place, options: CallOptions): Promise<readonly (EndOfChild | undefined)[]> {
+    const all = await this.#all({ queue, id: place.number }, place.shard, options, {
+      encode: encodeOutcomesQuery,
+      decode(answer) {
+        const page = decodeOutcomes(answer)
+        return page && { count: page.count, items: page.outcomes }
+      },
+    })
+    return all.map(endOf)
+  }
+
+  /** Reads the answer to a query about children page by page, because results may be large. */
+  async #all<Item>(
+    name: MessageName,
+    shard: number,
+    options: CallOptions,
+    { encode, decode }: ChildQuery<Item>,
+  ): Promise<readonly Item[]> {
+    const { router, bodies } = this.#ports
+    const all: Item[] = []
+    for (;;) {
+      const value = bodies.write((writer) => encode(writer, name, all.length))
+      const page = decode(await router.submit(new Operation(ASK, { shard, value }), options))
+      all.push(...(page?.items ?? []))
+      if (all.length >= (page?.count ?? 0)) return all
+    }
+  }
+}
+
+interface Place {
+  readonly shard: number
+  readonly number: number
+}
+
+/** A query for something about each child of a flow. */
+interface ChildQuery<Item> {
+  readonly encode: (writer: ByteWriter, name: MessageName, from: number) => void
+  readonly decode: (answer: Uint8Array) => { readonly count: number; readonly items: readonly Item[] } | undefined
+}
+
+function endOf(outcome: EncodedOutcome): EndOfChild | undefined {
+  if (outcome === undefined) return undefined
+  if (outcome instanceof Uint8Array) return { state: 'done', result: outcome }
+  const { death, queue, shard, id, error } = outcome
+  if (death === undefined) return { state: 'removed' }
+  return { state: 'dead', queue, id: messageId(shard, id), death, lastError: error.length === 0 ? undefined : error }
+}
+
+/** The headers of a child, with the one that names its flow. */
+function headersOf({ headers }: OutgoingMessage, parent: string): Headers {
+  const all = { ...headers, [PARENT_HEADER]: parent }
+  const { length } = encodeHeaders(all)
+  if (length <= HEADERS_LIMIT_BYTES) return all
+  throw new TroupeError(
+    'TOO_LARGE',
+    `the headers of a flow's child may take at most ${HEADERS_LIMIT_BYTES} bytes with the flow's name, got ${length}`,
+  )
+}

@@ -1,0 +1,244 @@
+/** Sends and fetches payloads that are too large for one command, in pieces. */
+
+import type { ByteWriter } from '../../../base/binary/bytes.ts'
+import { encodeHeaders, HEADERS_LIMIT_BYTES, type Headers, LARGE_HEADER } from '../../../base/binary/headers.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { PAYLOAD_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../base/limit.ts'
+import { type Random, randomId } from '../../../base/random.ts'
+import type { Clock } from '../../../base/time.ts'
+import type { CallOptions, OutgoingMessage, Sent } from '../../../contract/contract.ts'
+import { checkLargePayload } from '../../../contract/shared/large-payload.ts'
+import { ANONYMOUS, ANSWER_HEAD_BYTES, decodeCommandReply, encodeHead } from '../../format/command/command.ts'
+import { QUEUE_COMMAND, QUEUE_QUERY } from '../../format/command/queue.ts'
+import { encodePieceName } from '../../format/command/queue-encode.ts'
+import { OPERATION } from '../../format/wire/request.ts'
+import { ASK, type Bodies } from '../route/body.ts'
+import { Operation, type Verb } from '../route/operation.ts'
+import { refusal } from '../route/refusal.ts'
+import type { Router } from '../route/router.ts'
+
+/** How payloads are cut. */
+export interface PieceSizes {
+  /** The length up to which a payload is sent in one command, at most 1 MiB. */
+  readonly whole: number
+  /**
+   * The length of a piece, at most 1 MiB. Larger ones delay other writes of the shard; smaller ones need more log
+   * entries.
+   */
+  readonly piece: number
+}
+
+/** All pieces that are under way fit together into one slab of the log's payload cache. */
+const SIZES: PieceSizes = { whole: VALUE_LIMIT_BYTES, piece: 120 * 1024 }
+
+/**
+ * How many pieces of one payload are sent, or fetched, at the same time. This bounds the memory that a transfer needs.
+ */
+const MOST_SENT = 4
+const MOST_FETCHED = 2
+const NOTHING = new Uint8Array(0)
+
+/** The upload that holds a payload, and the payload's length. */
+export interface LargeName {
+  readonly upload: number
+  readonly bytes: number
+}
+
+export interface Destination {
+  readonly queue: string
+  readonly shard: number
+}
+
+export interface LargePorts {
+  readonly clock: Clock
+  readonly random: Random
+  readonly sizes?: PieceSizes | undefined
+}
+
+export class LargePayloads {
+  readonly #router: Router
+  readonly #bodies: Bodies
+  readonly #ports: LargePorts
+  readonly #sizes: PieceSizes
+
+  constructor(router: Router, bodies: Bodies, ports: LargePorts) {
+    this.#router = router
+    this.#bodies = bodies
+    this.#ports = ports
+    this.#sizes = ports.sizes ?? SIZES
+  }
+
+  isLarge(message: OutgoingMessage): boolean {
+    return message.payload.length > this.#sizes.whole
+  }
+
+  /**
+   * Uploads the payload to its shard, then calls `send` for the message that refers to it. Repeats both if the shard
+   * has dropped the payload before the message came. A `timeout` covers the whole transfer; without one, each piece has
+   * the default timeout.
+   */
+  async send(
+    whole: OutgoingMessage,
+    to: Destination,
+    options: CallOptions,
+    send: (message: OutgoingMessage, large: LargeName, options: CallOptions) => Promise<Sent>,
+  ): Promise<Sent> {
+    checkLargePayload(whole, this.#sizes.whole)
+    const { payload, ...message } = whole
+    const remaining = this.#remaining(options)
+    for (;;) {
+      const large = { upload: randomId(this.#ports.random), bytes: payload.length }
+      const headers = headersOf(message, large)
+      try {
+        await this.#upload(payload, large.upload, to, remaining)
+        return await send({ ...message, headers, payload: NOTHING }, large, remaining())
+      } catch (error) {
+        if (isTroupeError(error, 'CONFLICT')) continue
+        this.#discard(large.upload, to)
+        throw error
+      }
+    }
+  }
+
+  /**
+   * Fetches a payload.
+   *
+   * @param between called before each further piece is fetched
+   */
+  async fetch({ upload, bytes }: LargeName, from: Destination, between: () => Promise<void>): Promise<Uint8Array> {
+    const payload = new Uint8Array(bytes)
+    const first = await this.#fetchPiece(upload, 0, from)
+    payload.set(first)
+    // All pieces but the last have the same length.
+    const offsets = offsetsOf(bytes, first.length).slice(1)
+    await inLanes(offsets, MOST_FETCHED, async (offset) => {
+      await between()
+      payload.set(await this.#fetchPiece(upload, offset, from), offset)
+    })
+    return payload
+  }
+
+  async #upload(payload: Uint8Array, upload: number, to: Destination, remaining: () => CallOptions): Promise<void> {
+    await inLanes(offsetsOf(payload.length, this.#sizes.piece), MOST_SENT, async (offset) => {
+      const value = payload.subarray(offset, offset + this.#sizes.piece)
+      await this.#router.submit(
+        new Operation(uploadVerb(to.queue, upload, offset), { shard: to.shard, value }),
+        remaining(),
+      )
+    })
+  }
+
+  /** Discards a payload, unless a message refers to it after all. If that fails, the shard drops it later. */
+  #discard(upload: number, { queue, shard }: Destination): void {
+    const operation = new Operation(discardVerb(queue, upload), { shard, value: NOTHING })
+    this.#router.submit(operation, {}).catch(() => undefined)
+  }
+
+  async #fetchPiece(upload: number, offset: number, { queue, shard }: Destination): Promise<Uint8Array> {
+    const value = this.#bodies.write((writer) => {
+      writer.u8(QUEUE_QUERY.piece)
+      encodePieceName(writer, queue, upload, offset)
+    })
+    const answer = await this.#router.submit(new Operation(ASK, { shard, value }), {})
+    const { status } = decodeCommandReply(answer)
+    if (status !== 'ok' || answer.length === ANSWER_HEAD_BYTES) throw new PieceMissing(upload, offset)
+    return answer.subarray(ANSWER_HEAD_BYTES)
+  }
+
+  #remaining({ signal, timeout }: CallOptions): () => CallOptions {
+    const { clock } = this.#ports
+    const deadline = clock.now() + (timeout ?? 0)
+    const signalled = signal === undefined ? {} : { signal }
+    if (timeout === undefined) return () => signalled
+    return () => ({ ...signalled, timeout: Math.max(0, deadline - clock.now()) })
+  }
+}
+
+/** The error for a piece of which the shard has no undamaged copy. */
+export class PieceMissing extends TroupeError {
+  constructor(upload: number, offset: number) {
+    const file = `pieces-*-${upload}`
+    super(
+      'DATA_DAMAGED',
+      `the payload is damaged at byte ${offset} on every replica that could be asked. Restore the file ${file} in ` +
+        "the nodes' data directories from a copy and redrive the message, or send it again.",
+      { details: { file, offset } },
+    )
+  }
+}
+
+/** The headers of a large message, with the one that says where its payload is. */
+function headersOf({ headers }: Pick<OutgoingMessage, 'headers'>, { bytes, upload }: LargeName): Headers {
+  const all = { ...headers, [LARGE_HEADER]: `${bytes}.${upload}` }
+  const { length } = encodeHeaders(all)
+  if (length <= HEADERS_LIMIT_BYTES) return all
+  throw new TroupeError(
+    'TOO_LARGE',
+    `headers may take at most ${HEADERS_LIMIT_BYTES} bytes, got ${length} with the header \`${LARGE_HEADER}\`, which ` +
+      'Troupe adds to a large message: shorten the others',
+  )
+}
+
+/** Reads where the payload of a message is; undefined for a message that is not large. */
+export function largeOf(headers: Readonly<Record<string, string>>): LargeName | undefined {
+  const [, bytes, upload] = LARGE_NAME.exec(headers[LARGE_HEADER] ?? '') ?? []
+  const name = { upload: Number(upload), bytes: Number(bytes) }
+  return upload === undefined || name.bytes > PAYLOAD_LIMIT_BYTES ? undefined : name
+}
+
+const LARGE_NAME = /^(\d{1,9})\.(\d{1,16})$/
+
+/** Uploads a piece. It may be sent twice, so it needs no session. */
+function uploadVerb(queue: string, upload: number, offset: number): Verb<void> {
+  return {
+    operation: OPERATION.command,
+    isWrite: false,
+    encode(writer: ByteWriter, operation: Operation<void>): void {
+      encodeHead(writer, QUEUE_COMMAND.upload, ANONYMOUS)
+      encodePieceName(writer, queue, upload, offset)
+      writer.blob(operation.value)
+    },
+    decode(bytes: Uint8Array): void {
+      const { status, revision } = decodeCommandReply(bytes)
+      if (status === 'ok') return
+      if (status !== 'full') throw refusal(status, revision)
+      throw new TroupeError(
+        'OVERLOADED',
+        'a shard is receiving as many payloads above 1 MiB as it accepts at once: send more slowly, and try again',
+      )
+    },
+  }
+}
+
+function discardVerb(queue: string, upload: number): Verb<void> {
+  return {
+    operation: OPERATION.command,
+    isWrite: false,
+    encode(writer: ByteWriter): void {
+      encodeHead(writer, QUEUE_COMMAND.discard, ANONYMOUS)
+      writer.text(queue)
+      writer.u53(upload)
+    },
+    decode(): void {},
+  }
+}
+
+function offsetsOf(bytes: number, step: number): number[] {
+  return Array.from({ length: Math.ceil(bytes / step) }, (_, at) => at * step)
+}
+
+/** Calls `task` for each offset, with `lanes` calls at a time. After a rejection no other call begins. */
+async function inLanes(offsets: number[], lanes: number, task: (offset: number) => Promise<void>): Promise<void> {
+  const waiting = offsets.reverse()
+  const lane = async (): Promise<void> => {
+    for (let offset = waiting.pop(); offset !== undefined; offset = waiting.pop()) {
+      try {
+        await task(offset)
+      } catch (error) {
+        waiting.length = 0
+        throw error
+      }
+    }
+  }
+  await Promise.all(Array.from({ length: lanes }, lane))
+}

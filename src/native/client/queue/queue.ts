@@ -1,0 +1,442 @@
+/** The queues of the native driver. Messages go to the shard of their key; consumers read from all shards. */
+
+import type { ByteWriter } from '../../../base/binary/bytes.ts'
+import { CronTimes } from '../../../base/calendar/cron.ts'
+import { isTroupeError } from '../../../base/error.ts'
+import type {
+  CallOptions,
+  ConsumeOptions,
+  ConsumerStatus,
+  Delivered,
+  EndOfChild,
+  InspectedMessage,
+  NamedQueue,
+  NamedQueueStats,
+  OutgoingFlow,
+  OutgoingMessage,
+  PeekRange,
+  QueueFacet,
+  QueueStats,
+  RedriveFilter,
+  ScheduleRule,
+  ScheduleStatus,
+  Sent,
+} from '../../../contract/contract.ts'
+import { allEnded, inSteps } from '../../../contract/facet/steps.ts'
+import { movedBeyondTtl, removedMessage } from '../../../contract/shared/dead-letter.ts'
+import { checkUnused } from '../../../contract/shared/in-use.ts'
+import { mergeConsumers } from '../../../contract/shared/merge-consumers.ts'
+import { messageId, readMessageId } from '../../../contract/shared/message-id.ts'
+import type { NoteFile } from '../../engine/host/port.ts'
+import { decodeCommandReply } from '../../format/command/command.ts'
+import { QUEUE_COMMAND, QUEUE_QUERY, WAS_REMOVED } from '../../format/command/queue.ts'
+import {
+  decodeInspect,
+  decodePeek,
+  decodeQueues,
+  decodeStats,
+  encodeDelete,
+  encodeFind,
+  encodeInspect,
+  encodeMessageId,
+  encodeMove,
+  encodePause,
+  encodePeek,
+  encodePurge,
+  encodeQueueQuery,
+  encodeQueues,
+  encodeRedrive,
+} from '../../format/command/queue-encode.ts'
+import { type ConsumersRequest, writeConsumersRequest } from '../../format/wire/delivery.ts'
+import { OPERATION } from '../../format/wire/request.ts'
+import type { BackoffPorts } from '../route/backoff.ts'
+import { ASK, Bodies, commandVerb, type Done, leaderVerb } from '../route/body.ts'
+import { type ListQuery, readList } from '../route/lists.ts'
+import { Operation, type Verb } from '../route/operation.ts'
+import type { Router } from '../route/router.ts'
+import type { RulePorts } from '../route/rule-book.ts'
+import { Beginnings } from './beginnings.ts'
+import { readConsumers } from './consumer-status.ts'
+import { Consumption } from './consumption.ts'
+import { forgetAll } from './dead-letters.ts'
+import { EffectParts, type EffectPorts } from './effects.ts'
+import { Flows } from './flows.ts'
+import { askHeld, askHolder, type HeldPorts } from './held.ts'
+import type { FencedOptions } from './key-order.ts'
+import { LargePayloads, type LargePorts } from './large.ts'
+import { reportLosses } from './losses.ts'
+import { Notes, type SharedNotes } from './notes.ts'
+import { consumersOfAll, readOverview, sumOf } from './overview.ts'
+import { present } from './present.ts'
+import { Results } from './results.ts'
+import { QueueRuleBook } from './rules.ts'
+import { NativeSchedules } from './schedule.ts'
+import { Sender, sentOf } from './sending.ts'
+import { NativeTransactions } from './transactions.ts'
+
+const PAUSE = commandVerb(QUEUE_COMMAND.pause)
+const PURGE = commandVerb(QUEUE_COMMAND.purge)
+const DELETE = commandVerb(QUEUE_COMMAND.queueDelete)
+const REDRIVE = commandVerb(QUEUE_COMMAND.redrive)
+const REVIVE = commandVerb(QUEUE_COMMAND.revive)
+const MOVE = commandVerb(QUEUE_COMMAND.move)
+const REMOVE = commandVerb(QUEUE_COMMAND.remove)
+const CONSUMERS = leaderVerb(OPERATION.consumers, readConsumers)
+
+const PAGE_LIMIT = 1000
+const QUEUES: ListQuery<string> = { encode: encodeQueues, decode: decodeQueues, nameOf: (name) => name }
+/** How many messages one command purges or redrives at most. */
+const SLICE = 5000
+
+type Submit = (operation: Operation<Done>) => Promise<Done>
+
+interface Place {
+  readonly shard: number
+  readonly number: number
+}
+
+interface Slices {
+  readonly shard: number
+  readonly count: number
+  readonly encode: (writer: ByteWriter, most: number) => void
+}
+
+interface QueuePorts extends RulePorts, LargePorts {
+  /** A file whose content survives when this process is killed together with its node. */
+  readonly notes?: NoteFile | undefined
+  readonly sharedNotes?: SharedNotes | undefined
+}
+
+export class NativeQueues implements QueueFacet {
+  readonly #router: Router
+  readonly #ports: BackoffPorts
+  readonly #bodies: Bodies
+  readonly #rules: QueueRuleBook
+  readonly #sender: Sender
+  readonly #effects: EffectParts
+  readonly transactions: NativeTransactions
+  readonly #flows: Flows
+  readonly #results: Results
+  readonly #schedules: NativeSchedules
+  readonly #large: LargePayloads
+  readonly #heldPorts: HeldPorts
+  readonly #cronTimes: CronTimes = new CronTimes()
+  readonly #beginnings: Beginnings
+  /**
+   * Settles when the losses of the previous process were reported. Consumers wait for this, so that messages that
+   * killed that process have a counted attempt.
+   */
+  #lossesReported: Promise<void> | undefined
+  #ownNotes: Notes | undefined
+  /** Takes over the notes of the data directory, when this program has started its node. */
+  readonly keepNotes: (file: NoteFile) => void
+
+  constructor(router: Router, ports: QueuePorts, prepareTopic: EffectPorts['prepareTopic']) {
+    const bodies = new Bodies()
+    this.#schedules = new NativeSchedules(router, bodies)
+    this.#router = router
+    this.#ports = ports
+    this.#bodies = bodies
+    this.#heldPorts = { router, bodies, wallTime: () => ports.clock.wallTime() }
+    const { sharedNotes = {} } = ports
+    this.#beginnings = new Beginnings({ ...ports, flush: () => router.flush() }, sharedNotes)
+    this.keepNotes = (file) => {
+      this.#ownNotes = new Notes(file, ports)
+      sharedNotes.notes = this.#ownNotes
+      this.#lossesReported = reportLosses(this.#ownNotes, { ...ports, router, bodies })
+    }
+    if (ports.notes !== undefined) this.keepNotes(ports.notes)
+    this.#rules = new QueueRuleBook(router, ports, bodies)
+    const rules = this.#rules
+    this.#large = new LargePayloads(router, bodies, ports)
+    this.#sender = new Sender({ ...ports, router, bodies, rules, large: this.#large })
+    this.#effects = new EffectParts({ router, rules, sender: this.#sender, prepareTopic })
+    this.transactions = new NativeTransactions(router, bodies, this.#effects)
+    this.#results = new Results(router, ports)
+    this.#flows = new Flows({ router, bodies, rules, effects: this.#effects, random: ports.random })
+  }
+
+  /** Closes the notes: the application closes the driver, so the running handlers have not killed the process. */
+  close(): void {
+    this.#ownNotes?.close()
+  }
+
+  async sendFlow(flow: OutgoingFlow, options: CallOptions): Promise<Sent> {
+    return sentOf(await this.#flows.send(flow, options))
+  }
+
+  async children(queue: string, id: string, options: CallOptions): Promise<readonly (Uint8Array | undefined)[]> {
+    return this.#flows.children(queue, await this.#place(id, options), options)
+  }
+
+  async outcomes(queue: string, id: string, options: CallOptions): Promise<readonly (EndOfChild | undefined)[]> {
+    return this.#flows.outcomes(queue, await this.#place(id, options), options)
+  }
+
+  async result(queue: string, id: string, options: CallOptions): Promise<Uint8Array | undefined> {
+    const place = await this.#place(id, options)
+    const inspect = async (call: CallOptions): Promise<InspectedMessage | undefined> => {
+      const answer = await this.#askInspect(queue, place, call)
+      const found = decodeInspect(answer)
+      if (decodeCommandReply(answer).revision === WAS_REMOVED) throw removedMessage(queue, id)
+      return found && present(found, place.shard)
+    }
+    return this.#results.wait({ ...place, queue, id, inspect }, options)
+  }
+
+  send(queue: NamedQueue, message: OutgoingMessage, options: FencedOptions): Promise<Sent> {
+    return this.#sender.send(queue, message, options)
+  }
+
+  consume(queue: NamedQueue, options: ConsumeOptions): AsyncIterable<Delivered> {
+    const parts = {
+      router: this.#router,
+      ports: this.#ports,
+      bodies: this.#bodies,
+      effects: this.#effects,
+      large: this.#large,
+      beginnings: this.#beginnings,
+      // Sends the queue's rules again: a process that only consumes does not notice that the queue was deleted.
+      prepare: async () => {
+        await this.#lossesReported
+        this.#rules.renew(queue.name)
+        return this.#rules.prepare(queue, { timeout: Number.POSITIVE_INFINITY })
+      },
+    }
+    return { [Symbol.asyncIterator]: () => new Consumption(queue.name, options, parts).feed }
+  }
+
+  async stats(queue: string, options: CallOptions): Promise<QueueStats> {
+    const query = this.#bodies.write((writer) => encodeQueueQuery(writer, QUEUE_QUERY.stats, queue))
+    const [answers, consumers] = await Promise.all([
+      this.#everywhere(ASK, query, options),
+      this.#consumers({ queue }, options),
+    ])
+    const all = answers.map(decodeStats)
+    return sumOf(all, consumers, this.#ports.clock.wallTime())
+  }
+
+  async overview(options: CallOptions): Promise<readonly NamedQueueStats[]> {
+    const consumers = await this.#everywhere(CONSUMERS, consumersOfAll(this.#bodies), options)
+    return readOverview(this.#router, consumers.flat(), this.#ports.clock.wallTime(), options)
+  }
+
+  async *peek(
+    queue: string,
+    state: 'waiting' | 'delayed' | 'dead',
+    { limit, after: last, ...options }: CallOptions & PeekRange,
+  ): AsyncIterable<InspectedMessage> {
+    const groups = await this.#router.whenReady(options)
+    const begin = last === undefined ? { shard: 0, number: 0 } : readMessageId(last, groups.length)
+    let left = limit
+    for (let { shard } = begin; shard < groups.length; shard++) {
+      for (let after = shard === begin.shard ? begin.number : 0; left > 0; ) {
+        const page = { after, limit: Math.min(left, PAGE_LIMIT) }
+        const value = this.#bodies.write((writer) => encodePeek(writer, queue, state, page))
+        const messages = decodePeek(await this.#router.submit(new Operation(ASK, { shard, value }), options))
+        for (const message of messages) yield present(message, shard)
+        left -= messages.length
+        const newest = messages.at(-1)
+        if (newest === undefined) break
+        after = newest.id
+      }
+    }
+  }
+
+  async *held(queue: string, { limit, after, ...options }: CallOptions & PeekRange): AsyncIterable<InspectedMessage> {
+    const groups = await this.#router.whenReady(options)
+    const begin = after === undefined ? { shard: 0, number: 0 } : readMessageId(after, groups.length)
+    let left = limit
+    for (let { shard } = begin; shard < groups.length; shard++) {
+      for (let last = shard === begin.shard ? begin.number : 0; left > 0; ) {
+        const range = { after: last, limit: Math.min(left, PAGE_LIMIT) }
+        const page = await askHeld(this.#heldPorts, { queue, shard }, range, options)
+        const found = await allEnded(page.map(({ number }) => this.#read(queue, { shard, number }, options)))
+        for (const [at, message] of found.entries()) {
+          // Skip a message that was settled meanwhile.
+          if (message?.state !== 'leased' || page[at] === undefined) continue
+          yield { ...message, holder: page[at].holder }
+          left--
+        }
+        const newest = page.at(-1)
+        if (newest === undefined) break
+        last = newest.number
+      }
+    }
+  }
+
+  async find(queue: string, deduplicationId: string, options: CallOptions): Promise<string | undefined> {
+    const value = this.#bodies.write((writer) => encodeFind(writer, queue, deduplicationId)).slice()
+    const numbers = (await this.#everywhere(ASK, value, options)).map((answer) => decodeCommandReply(answer).revision)
+    // If messages in several shards have the id, the newest counts.
+    const newest = Math.max(...numbers)
+    return newest === 0 ? undefined : messageId(numbers.indexOf(newest), newest)
+  }
+
+  async inspect(queue: string, id: string, options: CallOptions): Promise<InspectedMessage | undefined> {
+    const place = await this.#place(id, options)
+    const found = await this.#read(queue, place, options)
+    if (found?.state !== 'leased') return found
+    const holder = await askHolder(this.#heldPorts, { ...place, queue }, options)
+    return holder === undefined ? found : { ...found, holder }
+  }
+
+  async move(queue: string, id: string, { dueAt }: { readonly dueAt: number }, options: CallOptions): Promise<boolean> {
+    const { shard, number } = await this.#place(id, options)
+    const due = Math.max(0, Math.round(dueAt * 1000))
+    const value = this.#bodies.write((writer) => encodeMove(writer, { queue, id: number }, '', due))
+    try {
+      return (await this.#router.submit(new Operation(MOVE, { shard, value }), options)).status === 'ok'
+    } catch (error) {
+      throw isTroupeError(error, 'CONFLICT') ? movedBeyondTtl(queue, id) : error
+    }
+  }
+
+  remove(queue: string, id: string, options: CallOptions): Promise<boolean> {
+    return this.#onMessage(REMOVE, queue, id, options)
+  }
+
+  async pause(queue: string, isPaused: boolean, options: CallOptions): Promise<void> {
+    const value = this.#bodies.write((writer) => encodePause(writer, queue, isPaused))
+    const shards = await this.#router.whenReady(options)
+    await inSteps((step) =>
+      allEnded(shards.map((_, shard) => step(this.#router.submit(new Operation(PAUSE, { shard, value }), options)))),
+    )
+  }
+
+  async purge(queue: string, what: 'waiting' | 'dead' | 'all', options: CallOptions): Promise<number> {
+    const query = this.#bodies.write((writer) => encodeQueueQuery(writer, QUEUE_QUERY.stats, queue))
+    const answers = await this.#everywhere(ASK, query, options)
+    const slices = answers.map((answer, shard) => {
+      const { waiting, delayed, leased, dead } = decodeStats(answer)
+      const living = what === 'dead' ? 0 : waiting + delayed + leased
+      const count = living + (what === 'waiting' ? 0 : dead)
+      return { shard, count, encode: (writer: ByteWriter, most: number) => encodePurge(writer, queue, what, most) }
+    })
+    return this.#inSlices(PURGE, slices, options)
+  }
+
+  async delete(queue: string, options: CallOptions): Promise<number> {
+    const consumers = await this.#consumers({ queue, isPatient: true }, options)
+    const schedules = await this.#schedules.count(queue, options)
+    checkUnused(`queue '${queue}'`, { consumers: consumers.length, schedules })
+    const shards = await this.#router.whenReady(options)
+    const encode = (writer: ByteWriter, most: number): void => encodeDelete(writer, queue, most)
+    const slices = shards.map((_, shard) => ({ shard, count: Number.POSITIVE_INFINITY, encode }))
+    const deleted = await this.#inSlices(DELETE, slices, options)
+    this.#rules.forget(queue)
+    this.#router.meters?.deleted('queue', queue)
+    return deleted
+  }
+
+  /** Sends dead letters back shard by shard, so that never more than the limit are sent back. */
+  async redrive(queue: string, filter: RedriveFilter, options: CallOptions): Promise<number> {
+    if ('ids' in filter) return this.#revive(queue, filter.ids, options)
+    const groups = await this.#router.whenReady(options)
+    const { limit, reason = '' } = filter
+    const encode = (writer: ByteWriter, most: number): void => encodeRedrive(writer, queue, most, reason)
+    return inSteps(async (step) => {
+      let count = 0
+      for (let shard = 0; shard < groups.length && count < limit; shard++) {
+        const submit: Submit = (operation) => step(this.#router.submit(operation, options))
+        count += await this.#sliceBySlice(REDRIVE, { shard, count: limit - count, encode }, submit)
+      }
+      return count
+    })
+  }
+
+  forget(
+    queue: string,
+    letters: readonly InspectedMessage[],
+    options: CallOptions & { readonly to?: NamedQueue },
+  ): Promise<number> {
+    return forgetAll({ router: this.#router, bodies: this.#bodies, effects: this.#effects }, queue, letters, options)
+  }
+
+  async queues(options: CallOptions): Promise<readonly NamedQueue[]> {
+    const names = new Set(await readList(this.#router, QUEUES, options))
+    return [...names].sort().map((name) => ({ name }))
+  }
+
+  async schedule(queue: NamedQueue, id: string, rule: ScheduleRule, options: CallOptions): Promise<void> {
+    if ('cron' in rule.rule) this.#cronTimes.check(rule.rule.cron, rule.rule.timeZone)
+    await this.#schedules.set(await this.#rules.current(queue, options), id, rule, options)
+  }
+
+  unschedule(queue: string, id: string, options: CallOptions): Promise<boolean> {
+    return this.#schedules.remove(queue, id, options)
+  }
+
+  pauseSchedule(
+    name: { readonly queue: string; readonly id: string },
+    isPaused: boolean,
+    options: CallOptions,
+  ): Promise<boolean> {
+    return this.#schedules.pause(name, isPaused, options)
+  }
+
+  schedules(options: CallOptions): Promise<readonly ScheduleStatus[]> {
+    return this.#schedules.all(options)
+  }
+
+  async #revive(queue: string, ids: readonly string[], options: CallOptions): Promise<number> {
+    const ends = await inSteps((step) => allEnded(ids.map((id) => step(this.#onMessage(REVIVE, queue, id, options)))))
+    return ends.filter((end) => end).length
+  }
+
+  async #onMessage(verb: Verb<Done>, queue: string, id: string, options: CallOptions): Promise<boolean> {
+    const { shard, number } = await this.#place(id, options)
+    const value = this.#bodies.write((writer) => encodeMessageId(writer, queue, number))
+    const { status } = await this.#router.submit(new Operation(verb, { shard, value }), options)
+    return status === 'ok'
+  }
+
+  async #read(queue: string, place: Place, options: CallOptions): Promise<InspectedMessage | undefined> {
+    const found = decodeInspect(await this.#askInspect(queue, place, options))
+    return found && present(found, place.shard)
+  }
+
+  #askInspect(queue: string, { shard, number }: Place, options: CallOptions): Promise<Uint8Array> {
+    const value = this.#bodies.write((writer) => encodeInspect(writer, queue, number))
+    return this.#router.submit(new Operation(ASK, { shard, value }), options)
+  }
+
+  /** Runs a command slice by slice, in all shards in parallel. Returns how many messages it has changed. */
+  async #inSlices(verb: Verb<Done>, slices: readonly Slices[], options: CallOptions): Promise<number> {
+    const counts = await inSteps((step) => {
+      const submit: Submit = (operation) => step(this.#router.submit(operation, options))
+      return allEnded(slices.map((slice) => this.#sliceBySlice(verb, slice, submit)))
+    })
+    return counts.reduce((total, count) => total + count, 0)
+  }
+
+  /**
+   * Repeats a command until it has changed `count` messages or finds no more. A single command for all messages would
+   * block the shard.
+   */
+  async #sliceBySlice(verb: Verb<Done>, { shard, count, encode }: Slices, submit: Submit): Promise<number> {
+    let total = 0
+    while (total < count) {
+      const most = Math.min(count - total, SLICE)
+      const value = this.#bodies.write((writer) => encode(writer, most))
+      const { revision } = await submit(new Operation(verb, { shard, value }))
+      total += revision
+      if (revision < most) break
+    }
+    return total
+  }
+
+  async #consumers(request: ConsumersRequest, options: CallOptions): Promise<readonly ConsumerStatus[]> {
+    const value = this.#bodies.write((writer) => writeConsumersRequest(writer, request))
+    return mergeConsumers((await this.#everywhere(CONSUMERS, value, options)).flat())
+  }
+
+  async #everywhere<Answer>(verb: Verb<Answer>, value: Uint8Array, options: CallOptions): Promise<Answer[]> {
+    const groups = await this.#router.whenReady(options)
+    return Promise.all(groups.map((_, shard) => this.#router.submit(new Operation(verb, { shard, value }), options)))
+  }
+
+  async #place(id: string, options: CallOptions): Promise<Place> {
+    return readMessageId(id, (await this.#router.whenReady(options)).length)
+  }
+}

@@ -1,0 +1,167 @@
+/**
+ * Waits for the results of messages, with one watch for each queue and shard. The watch wakes the calls that wait, and
+ * each of them then reads its result.
+ */
+
+import { TroupeError } from '../../../base/error.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis, type Timer } from '../../../base/time.ts'
+import { atDeadline, timeLeft } from '../../../call/deadline.ts'
+import type { CallOptions, InspectedMessage } from '../../../contract/contract.ts'
+import { deadLetter } from '../../../contract/shared/dead-letter.ts'
+import { RESULT_MAP, resultKey } from '../../format/command/queue.ts'
+import type { BackoffPorts } from '../route/backoff.ts'
+import type { Router } from '../route/router.ts'
+import { watch } from '../stream/watch.ts'
+
+/**
+ * How often waiting callers look at their message without an event. A message that ends without a result causes no
+ * event for a watch.
+ */
+const LOOK_MS: Millis = 1000
+
+export interface Awaited {
+  readonly queue: string
+  readonly shard: number
+  readonly number: number
+  readonly id: string
+  readonly inspect: (options: CallOptions) => Promise<InspectedMessage | undefined>
+}
+
+export class Results {
+  readonly #router: Router
+  readonly #ports: BackoffPorts
+  readonly #watches = new Map<string, ResultWatch>()
+
+  constructor(router: Router, ports: BackoffPorts) {
+    this.#router = router
+    this.#ports = ports
+  }
+
+  async wait(awaited: Awaited, options: CallOptions): Promise<Uint8Array | undefined> {
+    const { clock } = this.#ports
+    const { queue, shard, number, id } = awaited
+    const deadline = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
+    const name = `${shard} ${queue}`
+    const results = this.#watches.get(name) ?? new ResultWatch(this.#router, this.#ports, { queue, shard })
+    this.#watches.set(name, results)
+    const waiter = results.join(resultKey(queue, number))
+    try {
+      // After a blocked event loop, news that came in time leads to one more look.
+      do {
+        waiter.isWoken = false
+        const now = clock.now()
+        const found = await awaited.inspect({ ...options, timeout: timeLeft(deadline, now) })
+        if (found === undefined || found.state === 'done') return found?.result
+        if (found.state === 'dead') throw deadLetter(queue, found)
+        if (now >= deadline) break
+        await this.#sleep(waiter, deadline, options.signal)
+      } while (waiter.isWoken)
+      throw new TroupeError(
+        'TIMEOUT',
+        `message ${id} of '${queue}' was not done when the timeout passed: ask for its result again`,
+      )
+    } finally {
+      if (results.leave(waiter)) this.#watches.delete(name)
+    }
+  }
+
+  #sleep(waiter: Waiter, deadline: Millis, signal: AbortSignal | undefined): Promise<void> {
+    if (waiter.isWoken) return Promise.resolve()
+    const { aborts } = this.#router
+    return new Promise((resolve, reject) => {
+      const end = (settle: () => void): void => {
+        timer.cancel()
+        if (signal !== undefined) aborts.remove(aborted, signal)
+        waiter.wake = undefined
+        settle()
+      }
+      const aborted = (): void => end(() => reject(signal?.reason))
+      const wake = (): void => end(resolve)
+      const timer = atDeadline(this.#ports, deadline, wake)
+      waiter.wake = wake
+      if (signal !== undefined) aborts.add(aborted, signal)
+    })
+  }
+}
+
+/** A caller that waits for the result of one message. */
+interface Waiter {
+  readonly key: string
+  isWoken: boolean
+  wake: (() => void) | undefined
+}
+
+class ResultWatch {
+  readonly #ports: BackoffPorts
+  readonly #changes: AsyncIterable<{ readonly key: string }>
+  readonly #waiters = new Map<string, Set<Waiter>>()
+  readonly #end = new AbortController()
+  #look: Timer | undefined
+  #isFollowing = false
+
+  constructor(
+    router: Router,
+    ports: BackoffPorts,
+    { queue, shard }: { readonly queue: string; readonly shard: number },
+  ) {
+    this.#ports = ports
+    const range = { map: RESULT_MAP, from: `${queue}\0`, until: `${queue}\x01`, shard }
+    this.#changes = watch(router, ports, range, { signal: this.#end.signal })
+    void this.#follow()
+    this.#lookLater()
+  }
+
+  join(key: string): Waiter {
+    const waiter: Waiter = { key, isWoken: false, wake: undefined }
+    const waiters = this.#waiters.get(key) ?? new Set()
+    this.#waiters.set(key, waiters.add(waiter))
+    return waiter
+  }
+
+  /** Removes a waiter. Returns whether it was the last one. */
+  leave(waiter: Waiter): boolean {
+    const waiters = this.#waiters.get(waiter.key)
+    waiters?.delete(waiter)
+    if (waiters?.size === 0) this.#waiters.delete(waiter.key)
+    if (this.#waiters.size > 0) return false
+    this.#end.abort()
+    this.#look?.cancel()
+    return true
+  }
+
+  /**
+   * Wakes a waiter when the watch reports its message. If the watch fails, all waiters wake up and read their results,
+   * and the next regular check starts another watch.
+   */
+  async #follow(): Promise<void> {
+    if (this.#isFollowing) return
+    this.#isFollowing = true
+    try {
+      for await (const { key } of this.#changes) this.#wake(this.#waiters.get(key))
+    } catch {
+      // If the driver has closed, the waiters get the error when they read their results.
+      this.#wakeAll()
+    }
+    this.#isFollowing = false
+  }
+
+  #lookLater(): void {
+    const { clock, scheduler } = this.#ports
+    this.#look = scheduler.at(clock.now() + LOOK_MS, () => {
+      void this.#follow()
+      this.#wakeAll()
+      this.#lookLater()
+    })
+  }
+
+  #wakeAll(): void {
+    for (const waiters of this.#waiters.values()) this.#wake(waiters)
+  }
+
+  #wake(waiters: ReadonlySet<Waiter> | undefined): void {
+    for (const waiter of waiters ?? []) {
+      waiter.isWoken = true
+      waiter.wake?.()
+    }
+  }
+}

@@ -1,0 +1,261 @@
+import { ByteReader } from '../../../base/binary/bytes.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { DEFAULT_TIMEOUT_MS, type TimePorts } from '../../../base/time.ts'
+import type { CallOptions, Fence, NamedQueue, OutgoingMessage, Sent } from '../../../contract/contract.ts'
+import { messageId } from '../../../contract/shared/message-id.ts'
+import { Spread } from '../../../contract/shared/spread.ts'
+import type { Measured } from '../../../telemetry/metric/call-meters.ts'
+import { COMMAND, STATUS } from '../../format/command/command.ts'
+import { CORRECTED_LEVEL } from '../../format/command/level.ts'
+import { QUEUE_COMMAND } from '../../format/command/queue.ts'
+import { encodeBody, encodeSend } from '../../format/command/queue-encode.ts'
+import type { Part } from '../../format/command/transaction.ts'
+import { answeringVerb, type Bodies, commandVerb, type Done, ruledVerb } from '../route/body.ts'
+import { type BundleName, type Bundling, bundleVerb } from '../route/bundle.ts'
+import { fenceOf } from '../route/fence.ts'
+import { Caller, Operation, type Verb } from '../route/operation.ts'
+import type { Router } from '../route/router.ts'
+import { type FencedOptions, KeyOrder, type Sending } from './key-order.ts'
+import type { LargePayloads } from './large.ts'
+import { encodeLarge, encodePlainHead, mayBundle, type StoredPayload, sendCommand, unspread } from './outgoing.ts'
+import type { QueueRuleBook, RuledQueue } from './rules.ts'
+
+interface SenderPorts extends TimePorts {
+  readonly router: Router
+  readonly bodies: Bodies
+  readonly rules: QueueRuleBook
+  readonly large: LargePayloads
+}
+
+/** How many messages without a key go to one shard in a row, unless that is a large part of the queue's limit. */
+const MOST_ALONE = 64
+const FIRST_PAUSE_MS = 5
+const LONGEST_PAUSE_MS = 500
+/** How long before its timeout a sender that waits for room tries a last time. */
+const LAST_TRY_MS = 50
+const SEND: Measured = { kind: 'queue', operation: 'send' }
+const FENCED = commandVerb(COMMAND.transaction, SEND)
+
+/** A message has up to four steps: upload of a large payload, wait for room, transaction with a fence, command. */
+export class Sender {
+  readonly #ports: SenderPorts
+  readonly #sendVerb: Verb<Sent>
+  readonly #sendLargeVerb: Verb<Sent>
+  readonly #bundling: Bundling<Sent>
+  /** Chooses the shards of messages without a key. */
+  readonly #spread: Spread
+  readonly #keyOrder: KeyOrder
+
+  constructor(ports: SenderPorts) {
+    this.#ports = ports
+    this.#spread = new Spread(ports.scheduler)
+    this.#keyOrder = new KeyOrder({ ...ports, aborts: ports.router.aborts })
+    const unruled = (name: string): void => ports.rules.renew(name)
+    this.#sendVerb = spreadingVerb(answeringVerb(ruledVerb(QUEUE_COMMAND.send, SEND, unruled), sentOf), ports)
+    this.#sendLargeVerb = answeringVerb(ruledVerb(QUEUE_COMMAND.sendLarge, SEND, unruled), sentOf)
+    this.#bundling = {
+      one: this.#sendVerb,
+      all: bundleVerb(ruledVerb(QUEUE_COMMAND.sendAll, SEND, unruled)),
+      encodeHead: encodePlainHead,
+      answerOf: ({ revision, shard, receipt }, later) => ({
+        id: messageId(shard, revision - later),
+        isDuplicate: false,
+        receipt,
+      }),
+    }
+  }
+
+  send(queue: NamedQueue, message: OutgoingMessage, options: FencedOptions): Promise<Sent> {
+    const { rules } = this.#ports
+    const known = rules.known(queue)
+    return known !== undefined
+      ? this.#begin(known, message, options)
+      : rules.prepare(queue, options).then((ruled) => this.#begin(ruled, message, options))
+  }
+
+  #begin(queue: RuledQueue, message: OutgoingMessage, options: FencedOptions): Promise<Sent> {
+    const isLarge = this.#ports.large.isLarge(message)
+    const isBlocking = queue.rules.overflow === 'block'
+    if (!isLarge && this.#keyOrder.isIdle)
+      return isBlocking ? this.#sendOrWait(queue, message, options) : this.#submit(queue, message, options)
+    const send = (left: FencedOptions): Promise<Sent> =>
+      isLarge ? this.#upload(queue, message, left) : this.#deliver(queue, message, left)
+    return this.#inTurn(queue, message, { isSlow: isLarge || isBlocking, send }, options)
+  }
+
+  /** Sends a message after those of its key that are under way and slow. */
+  #inTurn(
+    { name, rules }: RuledQueue,
+    { key }: OutgoingMessage,
+    sending: Omit<Sending, 'key'>,
+    options: FencedOptions,
+  ): Promise<Sent> {
+    if (key === '' || rules.order === 'none') return sending.send(options)
+    return this.#keyOrder.send({ ...sending, key: JSON.stringify([name, key]) }, options)
+  }
+
+  /** Sends a message. If the queue is full, the message waits for room, and later ones of its key wait behind it. */
+  async #sendOrWait(queue: RuledQueue, message: OutgoingMessage, options: FencedOptions): Promise<Sent> {
+    const { clock } = this.#ports
+    const deadline = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
+    try {
+      return await this.#submit(queue, message, options)
+    } catch (error) {
+      if (!isTroupeError(error, 'FULL')) throw error
+    }
+    const send = (left: FencedOptions): Promise<Sent> => this.#awaitRoom(queue, message, left)
+    const left = { ...options, timeout: Math.max(0, deadline - clock.now()) }
+    return this.#inTurn(queue, message, { isSlow: true, send }, left)
+  }
+
+  shardOf(queue: RuledQueue, message: OutgoingMessage): number {
+    const { router } = this.#ports
+    if (this.#isSingle(queue)) return router.shardOf(queue.name, '')
+    if (message.key !== '') return router.shardOf(queue.name, message.key)
+    if (message.deduplication !== undefined) return router.shardOf(queue.name, message.deduplication.id)
+    return this.#spread.among(router.shards.length, Math.min(MOST_ALONE, queue.rules.limit / MOST_ALONE))
+  }
+
+  async #upload(ruled: RuledQueue, whole: OutgoingMessage, { fence, ...options }: FencedOptions): Promise<Sent> {
+    const queue = await this.#ports.rules.placed(ruled, options)
+    const shard = this.shardOf(queue, whole)
+    const fenced = fence === undefined ? {} : { fence }
+    return this.#ports.large.send(whole, { queue: queue.name, shard }, options, (message, large, left) =>
+      this.#deliver(queue, message, { ...left, ...fenced }, { ...large, shard }),
+    )
+  }
+
+  /**
+   * Sends a message to its shard.
+   *
+   * @param payload the message's payload, if it is in its shard already
+   */
+  #deliver(
+    queue: RuledQueue,
+    message: OutgoingMessage,
+    options: FencedOptions,
+    payload?: StoredPayload,
+  ): Promise<Sent> {
+    return queue.rules.overflow === 'block'
+      ? this.#awaitRoom(queue, message, options, payload)
+      : this.#submit(queue, message, options, payload)
+  }
+
+  /** Sends the message again while the queue has no room, until the timeout. */
+  async #awaitRoom(
+    queue: RuledQueue,
+    message: OutgoingMessage,
+    options: FencedOptions,
+    payload?: StoredPayload,
+  ): Promise<Sent> {
+    const { clock, scheduler } = this.#ports
+    const deadline = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
+    for (let pause = FIRST_PAUSE_MS; ; pause = Math.min(pause * 2, LONGEST_PAUSE_MS)) {
+      try {
+        const left = { ...options, timeout: Math.max(0, deadline - clock.now()) }
+        return await this.#submit(queue, message, left, payload)
+      } catch (error) {
+        if (!isTroupeError(error, 'FULL')) throw error
+        if (clock.now() + LAST_TRY_MS >= deadline) throw noRoomError(queue.name, error)
+      }
+      const again = Math.min(clock.now() + pause, deadline - LAST_TRY_MS)
+      await new Promise<void>((resolve) => scheduler.at(again, resolve))
+      options.signal?.throwIfAborted()
+    }
+  }
+
+  #submit(queue: RuledQueue, message: OutgoingMessage, options: FencedOptions, payload?: StoredPayload): Promise<Sent> {
+    const { bodies, router } = this.#ports
+    if (options.fence !== undefined) return this.#submitFenced(queue, { message, payload }, options.fence, options)
+    if (payload !== undefined) {
+      const value = bodies.write((writer) => encodeLarge(writer, queue, message, payload))
+      return router.submit(
+        new Operation(this.#sendLargeVerb, { map: queue.name, shard: payload.shard, value }),
+        options,
+      )
+    }
+    const shard = this.shardOf(queue, message)
+    const isSpread = router.sessions.level >= CORRECTED_LEVEL && !this.#isSingle(queue)
+    if (isSpread && mayBundle(queue, message) && router.bundler.takes(options))
+      return this.#bundle({ queue: queue.name, shard, timeout: options.timeout }, message)
+    encodeSend(bodies.begin(message.payload.length), sendCommand(queue, message, isSpread))
+    return router.submit(new Operation(this.#sendVerb, { map: queue.name, shard, value: bodies.end() }), options)
+  }
+
+  #bundle(name: BundleName, message: OutgoingMessage): Promise<Sent> {
+    const { bundler } = this.#ports.router
+    encodeBody(bundler.begin(this.#bundling, name, message.payload.length), message)
+    return new Promise((resolve, reject) => bundler.add(new Caller(0, resolve, reject)))
+  }
+
+  async #submitFenced(
+    ruled: RuledQueue,
+    { message, payload }: { readonly message: OutgoingMessage; readonly payload: StoredPayload | undefined },
+    fence: Fence,
+    options: CallOptions,
+  ): Promise<Sent> {
+    const { bodies, router, rules } = this.#ports
+    const queue = payload === undefined ? await rules.placed(ruled, options) : ruled
+    const shard = payload?.shard ?? this.shardOf(queue, message)
+    const part: Part =
+      payload === undefined
+        ? { kind: QUEUE_COMMAND.send, encode: (writer) => encodeSend(writer, sendCommand(queue, message)) }
+        : { kind: QUEUE_COMMAND.sendLarge, encode: (writer) => encodeLarge(writer, queue, message, payload) }
+    const value = bodies.transaction([fenceOf(router, fence, shard), part])
+    const done = await router.submit(new Operation(FENCED, { map: queue.name, shard, value }), options)
+    if (done.status === 'unruled') rules.renew(queue.name)
+    return sentOf(done)
+  }
+
+  #isSingle({ name, rules }: RuledQueue): boolean {
+    return rules.single || this.#ports.rules.isSingle(name)
+  }
+}
+
+/**
+ * Like `send`, for messages with a mark that says that the sender spreads the queue over all shards. If a shard refuses
+ * the mark, the message is sent again without it.
+ */
+function spreadingVerb(send: Verb<Sent>, ports: SenderPorts): Verb<Sent> {
+  return {
+    ...send,
+    decode(bytes, sent) {
+      const status = bytes[0]
+      const isRefused = status === STATUS.elsewhere || status === STATUS.malformed
+      const again = isRefused ? sendAgain(send, sent, status === STATUS.elsewhere, ports) : undefined
+      // If the message is sent again, the call settles as the second attempt does.
+      return again === undefined ? send.decode(bytes, sent) : (again as unknown as Sent)
+    },
+  }
+}
+
+/**
+ * Sends the message again without the flag `isSpread`: to the queue's only shard, or to a leader whose version may not
+ * know the flag.
+ */
+function sendAgain(
+  verb: Verb<Sent>,
+  { value, shard, deadline, signal }: Operation<Sent>,
+  isElsewhere: boolean,
+  { clock, router, rules }: SenderPorts,
+): Promise<Sent> | undefined {
+  const body = unspread(value)
+  if (body === undefined) return undefined
+  const name = new ByteReader(body).text()
+  if (isElsewhere) rules.markSingle(name)
+  const place = isElsewhere ? router.shardOf(name, '') : shard
+  const options = { timeout: Math.max(0, deadline - clock.now()), ...(signal && { signal }) }
+  return router.submit(new Operation(verb, { map: name, shard: place, value: body }), options)
+}
+
+export function sentOf({ status, revision, shard, receipt }: Done): Sent {
+  return { id: messageId(shard, revision), isDuplicate: status === 'duplicate', receipt }
+}
+
+function noRoomError(queue: string, cause: unknown): TroupeError {
+  return new TroupeError(
+    'TIMEOUT',
+    `queue '${queue}' stayed full until the timeout, and the message was not sent: try again later, or add workers`,
+    { cause },
+  )
+}

@@ -1,0 +1,131 @@
+/** Builds the errors of unanswered operations. Each says whether its operation may have had an effect. */
+
+import { ByteReader } from '../../../base/binary/bytes.ts'
+import { ERROR_CODES, type ErrorCode, isTroupeError, TroupeError } from '../../../base/error.ts'
+import { isRanged } from '../../../base/key/ranged-name.ts'
+import { UNKNOWABLE_OPERATION } from '../../../contract/shared/known-outcome.ts'
+import { closed } from '../../../contract/shared/refused.ts'
+import { type Operation, RANGES_READY } from './operation.ts'
+
+export interface Reach {
+  readonly isConnected: boolean
+  readonly addresses: readonly string[]
+  readonly lastFailure: unknown
+}
+
+export function timeoutError(call: Operation<unknown>, reach: Reach): unknown {
+  const operation = call.batch ?? call
+  const timeout = call.timeout + call.spent
+  if (operation.mayHaveHappened) {
+    return unknownOutcome(operation, `no answer within ${timeout} ms`, undefined)
+  }
+  const when = `within ${timeout} ms`
+  if (operation.delay !== undefined) {
+    return new TroupeError('TIMEOUT', `${nameOf(operation)} gave no answer ${when}: ${operation.delay}`, {
+      details: { shard: operation.shard },
+    })
+  }
+  if (operation.isLeaderless && operation.shard < 0) {
+    return new TroupeError(
+      'NO_QUORUM',
+      `the cluster has not started ${when}: its first start needs all nodes that \`join\` names. ` +
+        'Start the missing ones, or let `open` wait for them with `waitForClusterMs`',
+    )
+  }
+  if (operation.isLeaderless) {
+    return new TroupeError(
+      'NO_QUORUM',
+      `${nameOf(operation)} has had no leader for ${timeout} ms, because too few of its nodes can be reached: start missing nodes, or repair the network`,
+      { details: { shard: operation.shard } },
+    )
+  }
+  if (!reach.isConnected) {
+    return new TroupeError(
+      'UNREACHABLE',
+      `no node answers at ${reach.addresses.join(', ') || 'any address'}: check that one is running`,
+      {
+        details: { addresses: reach.addresses },
+        cause: reach.lastFailure,
+      },
+    )
+  }
+  if (operation.shard < 0 && (isRanged(operation.map) || operation.verb === RANGES_READY))
+    return new TroupeError('TIMEOUT', 'the cluster has not created its first range shard yet: try again')
+  return new TroupeError('TIMEOUT', `${nameOf(operation)} gave no answer ${when}: try again, or allow more time`, {
+    details: { shard: operation.shard },
+  })
+}
+
+/** The error of an operation whose signal has aborted. */
+export function abortError(operation: Operation<unknown>): unknown {
+  const reason: unknown = operation.signal?.reason
+  return operation.mayHaveHappened ? unknownOutcome(operation, 'aborted while under way', reason) : reason
+}
+
+/** The error of an operation that was under way when the driver closed. */
+export function closeError(operation: Operation<unknown>, reason: unknown): unknown {
+  return operation.mayHaveHappened
+    ? unknownOutcome(operation, 'this Troupe was closed during the write', reason, ASK_ANOTHER)
+    : closedError(reason)
+}
+
+const ASK = '`troupe.outcome(error.details.operationId)` tells'
+const ASK_ANOTHER = 'open another one, and call its `outcome(error.details.operationId)`'
+
+/**
+ * The error of a write without an answer.
+ *
+ * @param remedy how the caller finds out whether the write has happened
+ */
+export function unknownOutcome(
+  operation: Operation<unknown>,
+  why: string,
+  cause: unknown,
+  remedy: string = ASK,
+): TroupeError {
+  const { isSentOnce = false } = operation.verb
+  const { id, shard } = operation.batch ?? operation
+  const advice = isSentOnce ? 'read the key to find out' : remedy
+  return new TroupeError('OUTCOME_UNKNOWN', `${why}: the write may have happened, or may still happen; ${advice}`, {
+    details: isSentOnce ? { operationId: UNKNOWABLE_OPERATION } : { operationId: id, shard },
+    cause,
+  })
+}
+
+/**
+ * The error of calls on a closed driver.
+ *
+ * @param reason why the engine has ended by itself, if it did
+ */
+export function closedError(reason: unknown): TroupeError {
+  if (isTroupeError(reason)) return reason
+  return closed()
+}
+
+/** The error of a write after which another cluster has taken the place of the one that got it. */
+export function replacedCluster(operation: Operation<unknown>): TroupeError {
+  const why = 'another cluster answers now at the addresses of the one that got the write'
+  return unknownOutcome(operation, why, undefined, 'read the data to find out')
+}
+
+export function overloadedError(limit: string): TroupeError {
+  return new TroupeError(
+    'OVERLOADED',
+    `too many calls wait for an answer (at most ${limit}): wait until some have finished`,
+  )
+}
+
+/** Reads the body of a refusal: an error code and a message. */
+export function readRefusal(bytes: Uint8Array): TroupeError {
+  const reader = new ByteReader(bytes)
+  const code = reader.text()
+  return new TroupeError(isErrorCode(code) ? code : 'INTERNAL', reader.text())
+}
+
+function isErrorCode(code: string): code is ErrorCode {
+  return Object.hasOwn(ERROR_CODES, code)
+}
+
+function nameOf(operation: Operation<unknown>): string {
+  return operation.shard < 0 ? 'the cluster' : `shard ${operation.shard}`
+}

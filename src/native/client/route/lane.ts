@@ -1,0 +1,146 @@
+/** The route to one shard: it knows where the shard's leader is, and holds the operations that wait for a leader. */
+
+import type { Random } from '../../../base/random.ts'
+import type { Millis, Timer } from '../../../base/time.ts'
+import type { Receipt } from '../../../contract/contract.ts'
+import type { ShardOwner } from '../../format/wire/topology.ts'
+import type { Link } from './link.ts'
+import type { Links } from './links.ts'
+import type { Operation } from './operation.ts'
+import type { Session } from './session.ts'
+
+const FIRST_PAUSE_MS: Millis = 10
+const LONGEST_PAUSE_MS: Millis = 200
+
+const UNOWNED: ShardOwner = { group: 0, replicas: [], leader: '', term: 0, copies: 0 }
+
+export class Lane {
+  readonly shard: number
+  /** The receipt of linearizable answers, shared by all of them until the number of copies changes. */
+  receipt: Receipt
+  /** Operations that wait for the end of the pause, or for any connection at all. */
+  readonly parked: Set<Operation<unknown>> = new Set()
+  /** The group that owns the shard, as far as is known, with its leader. */
+  owner: ShardOwner = UNOWNED
+  /** The link to the leader's node; undefined while that is unknown or not connected. */
+  link: Link | undefined
+  /** The timer of a pause, in which nothing is sent because the shard had no leader a moment ago. */
+  pause: Timer | undefined
+  /** The link that all operations use while the leader cannot be reached. */
+  #detour: Link | undefined
+  /** The link, the request and the call of the newest write that was sent. */
+  #lastLink: Link | undefined
+  #lastRequest = 0
+  #lastCall = 0
+  #pauses = 0
+  /** The session of the next write, unless it is full or retired. */
+  session: Session | undefined
+  /** How far ahead of this driver's clock the sequences of the next session begin, as the shard has required. */
+  lead = 0
+
+  constructor(shard: number, receipt: Receipt) {
+    this.shard = shard
+    this.receipt = receipt
+  }
+
+  /**
+   * Chooses the link for an operation: to the leader, or while that cannot be reached, to one other node. Undefined if a
+   * write must wait for an earlier one that is under way over another link, because it could overtake that one.
+   */
+  linkFor({ verb, number }: Operation<unknown>, links: Pick<Links, 'any'>): Link | undefined {
+    const link = this.openLink ?? this.#wayAround(links)
+    const last = this.#lastLink
+    if (link === last || last === undefined || !verb.isWrite || number <= this.#lastCall) return link
+    return last.isOpen && !last.isSilent && last.awaits(this.#lastRequest) ? undefined : link
+  }
+
+  /** The link that all operations use while the leader cannot be reached. */
+  #wayAround(links: Pick<Links, 'any'>): Link | undefined {
+    if (this.#detour?.isOpen !== true || this.#detour.isSilent) this.#detour = links.any()
+    return this.#detour
+  }
+
+  /** The last known term of the group that `owner` names; 0 if that is another group than before. */
+  termOf({ group }: ShardOwner): number {
+    return this.owner.group === group ? this.owner.term : 0
+  }
+
+  /**
+   * Whether to follow what a node says about the shard's owner. A node that is cut off from the others knows no leader,
+   * so only the leader itself can say that it no longer leads.
+   */
+  believes(owner: ShardOwner, from: string): boolean {
+    const term = this.termOf(owner)
+    if (owner.leader !== '' || owner.term !== term || this.openLink === undefined) return owner.term >= term
+    return this.openLink.node !== this.owner.leader || this.owner.leader === from
+  }
+
+  /** Notes which group owns the shard, and who leads it. Returns whether that is a new leader. */
+  follow(owner: ShardOwner): boolean {
+    const term = this.termOf(owner)
+    this.owner = owner.leader === '' ? { ...owner, term } : owner
+    const { copies } = owner
+    if (copies > 0 && copies !== this.receipt.copies) this.receipt = { ...this.receipt, copies }
+    return owner.leader !== '' && owner.term > term
+  }
+
+  /** Notes that an operation was sent over this link. `Waves` orders the writes that are sent only once. */
+  sent({ verb, number, requestId }: Operation<unknown>, link: Link): void {
+    if (!verb.isWrite || verb.isSentOnce === true || number < this.#lastCall) return
+    this.#lastLink = link
+    this.#lastRequest = requestId
+    this.#lastCall = number
+  }
+
+  /** The link to the leader's node, if that is open and answers. */
+  get openLink(): Link | undefined {
+    return this.link?.isOpen === true && !this.link.isSilent ? this.link : undefined
+  }
+
+  /**
+   * Returns how long to wait before the next attempt. The pause doubles each time, and is random, so that clients
+   * spread.
+   */
+  nextPause(random: Random): Millis {
+    // The node that was asked knows no leader, but another node may.
+    this.#detour = undefined
+    const longest = Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** this.#pauses)
+    this.#pauses = Math.min(this.#pauses + 1, 10)
+    return longest * (0.5 + random.next() / 2)
+  }
+
+  answered(): void {
+    this.#pauses = 0
+  }
+
+  /** Forgets what belongs to a cluster that another one has replaced. */
+  reset(): void {
+    this.owner = UNOWNED
+    this.link = undefined
+    this.session = undefined
+    this.lead = 0
+  }
+
+  /**
+   * Whether a write must not be sent again, because its timeout is near and the shard has no leader. A node would
+   * refuse the write. If that refusal came after the timeout, the outcome would be unknown although no node has
+   * executed it. A batch is too late only until its urgent members have ended, so it is tried again after a pause.
+   */
+  isTooLate(operation: Operation<unknown>, now: Millis): boolean {
+    if (this.owner.leader !== '' || operation.isExposed) return false
+    const { members = [operation] } = operation
+    return [...members].some(({ verb, deadline }) => verb.isWrite && deadline - now < LONGEST_PAUSE_MS)
+  }
+
+  /** Gives a write its session and sequence, in a new session if needed. */
+  assignSession(operation: Operation<unknown>, sessions: { begin(lane: Lane): Session }): void {
+    let { session } = this
+    if (session === undefined || session.isRetired || session.isFull) {
+      session = sessions.begin(this)
+      this.session = session
+    }
+    operation.source = session
+    operation.session = session.id
+    operation.sequence = session.nextSequence()
+  }
+}

@@ -1,0 +1,228 @@
+/** The links of a driver: channels to the nodes that it needs, opened again when they are lost. */
+
+import { isTroupeError, type TroupeError } from '../../../base/error.ts'
+import type { Random } from '../../../base/random.ts'
+import { detached, type Millis, type Timer } from '../../../base/time.ts'
+import type { Channel } from '../../format/wire/channel.ts'
+import type { Topology } from '../../format/wire/topology.ts'
+import { Link, type LinkPorts } from './link.ts'
+
+const FIRST_PAUSE_MS: Millis = 20
+const LONGEST_PAUSE_MS: Millis = 1000
+/** How long a replaced link is remembered. Another silence in this time means that the network may only be slow. */
+const REMEMBERED_MS: Millis = 300_000
+/** For how many checks of a link a ping may stay without an answer, at most. That is 16 seconds. */
+const MOST_PATIENCE = 32
+
+/** Opens a channel to the engine at an address; rejects when nobody answers there. */
+export type Connect = (address: string) => Promise<Channel>
+
+interface Dial {
+  failures: number
+  /** The timer of the pause before the next attempt to connect. */
+  pause: Timer | undefined
+  isDialling: boolean
+  link: Link | undefined
+  /** Whether another connection is being opened, because the link is silent. */
+  isRenewing: boolean
+  /** When a silent link was last replaced, and for how many checks the new link waits for a ping's answer. */
+  renewal: { readonly at: Millis; readonly patience: number } | undefined
+}
+
+export interface LinksPorts extends Omit<LinkPorts, 'others' | 'patience'> {
+  readonly random: Random
+  readonly connect: Connect
+  readonly seeds: readonly string[]
+  /** Whether the driver connects to other nodes than its seeds. */
+  readonly direct: boolean
+}
+
+/** Invariant: each address has at most one link, open or being opened, and one more while a silent link is replaced. */
+export class Links {
+  readonly #ports: LinksPorts
+  readonly #dials = new Map<string, Dial>()
+  #wanted: ReadonlySet<string> = new Set()
+  #nodes: Topology['nodes'] | undefined
+  #open: readonly Link[] = []
+  #turn = 0
+  #isClosed = false
+  /** Why the last attempt to connect failed. */
+  lastFailure: unknown
+
+  constructor(ports: LinksPorts) {
+    this.#ports = ports
+  }
+
+  get open(): readonly Link[] {
+    return this.#open
+  }
+
+  get isConnected(): boolean {
+    return this.#open.length > 0
+  }
+
+  /** All addresses to which the driver has ever tried to connect. */
+  get addresses(): readonly string[] {
+    return [...this.#dials.keys()]
+  }
+
+  /** Keeps links to the leaders; while no link is open, to all known addresses. Others stay until they are lost. */
+  dial(nodes: Topology['nodes'] | undefined, leaders: ReadonlySet<string>): void {
+    const { direct, seeds } = this.#ports
+    const isCutOff = !this.isConnected
+    const wanted = new Set(isCutOff || !direct ? seeds : [])
+    for (const { node, address } of direct ? (nodes ?? []) : []) {
+      const isNeeded = leaders.has(node) || isCutOff
+      if (address !== '' && isNeeded && this.byNode(node) === undefined) wanted.add(address)
+    }
+    this.#nodes = nodes
+    this.#wanted = wanted
+    for (const address of wanted) this.#dial(address)
+  }
+
+  /** Connects to one more node, because those that are connected may hang or be partitioned from the others. */
+  tryAnother(): void {
+    const { direct, seeds, random } = this.#ports
+    if (!direct) return
+    const nodes = this.#nodes?.filter(({ node }) => this.byNode(node) === undefined)
+    const addresses = nodes?.map(({ address }) => address).filter((address) => address !== '') ?? seeds
+    const address = addresses[random.below(addresses.length)]
+    if (address !== undefined) this.#dial(address)
+  }
+
+  byNode(node: string): Link | undefined {
+    return node === '' ? undefined : this.#open.find((link) => link.node === node)
+  }
+
+  /** Whether another node, or this one a little later, may accept an operation. */
+  concernsOneNode(refusal: TroupeError): boolean {
+    const isRemoved = isTroupeError(refusal, 'CLOSED')
+    if (isRemoved) this.tryAnother()
+    return isRemoved ? this.#ports.direct : isTroupeError(refusal, 'UNREACHABLE')
+  }
+
+  /** Returns a link to a node that collects spans. */
+  findCollector(): Link | undefined {
+    return this.#open.find((link) => link.isOpen && link.collectsSpans)
+  }
+
+  /** Whether a link other than this one leads to a known node. */
+  hasNodeBeside(link: Link): boolean {
+    return this.#open.some((other) => other !== link && other.node !== '')
+  }
+
+  /** Returns a link to one of these nodes that answers, or else any link. */
+  anyOf(nodes: readonly string[]): Link | undefined {
+    return this.#open.find(({ node, isSilent }) => !isSilent && nodes.includes(node)) ?? this.any()
+  }
+
+  /** Returns the open link with the fewest operations under way, round-robin among equals. A silent link comes last. */
+  any(): Link | undefined {
+    if (this.#open.length < 2) return this.#open[0]
+    this.#turn = (this.#turn + 1) % this.#open.length
+    const inTurn = [...this.#open.slice(this.#turn), ...this.#open.slice(0, this.#turn)]
+    return inTurn.reduce((best, link) => (isBetter(link, best) ? link : best))
+  }
+
+  /**
+   * Opens another connection beside a silent one. After an outage TCP repeats lost packets ever more rarely, and
+   * packets that a firewall drops never arrive. The new connection takes over if the old one is still silent by then.
+   *
+   * A slow network looks silent too, while it carries a large frame, which each new connection would begin again. So
+   * each further renewal doubles the time for an answer.
+   */
+  renew(silent: Link): void {
+    const { address } = silent
+    const dial = this.#dials.get(address)
+    if (this.#isClosed || dial?.link !== silent || dial.isRenewing) return
+    dial.isRenewing = true
+    this.#connect(address).then(
+      (channel) => {
+        dial.isRenewing = false
+        if (!silent.isSilent || dial.link !== silent) {
+          channel.close()
+          return
+        }
+        const patience = Math.min(MOST_PATIENCE, 2 * this.#recentPatience(dial)) || 1
+        dial.renewal = { at: this.#ports.clock.now(), patience }
+        this.#connected(address, dial, channel)
+        silent.close()
+      },
+      (error: unknown) => {
+        dial.isRenewing = false
+        this.lastFailure = error
+      },
+    )
+  }
+
+  /** Call this when a link has closed. */
+  closed(link: Link): void {
+    this.#open = this.#open.filter((other) => other !== link)
+    const dial = this.#dials.get(link.address)
+    if (dial?.link !== link) return
+    dial.link = undefined
+    this.#pause(link.address, dial)
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const dial of this.#dials.values()) dial.pause?.cancel()
+    for (const link of this.#open) link.close()
+  }
+
+  #dial(address: string): void {
+    const dial = this.#dials.get(address) ?? newDial()
+    this.#dials.set(address, dial)
+    if (this.#isClosed || dial.isDialling || dial.link !== undefined || dial.pause !== undefined) return
+    dial.isDialling = true
+    this.#connect(address).then(
+      (channel) => this.#connected(address, dial, channel),
+      (error: unknown) => {
+        dial.isDialling = false
+        this.lastFailure = error
+        this.#pause(address, dial)
+      },
+    )
+  }
+
+  /** A connection serves all callers, so its events must not have the async context of one. */
+  #connect(address: string): Promise<Channel> {
+    return detached(this.#ports.scheduler, () => this.#ports.connect(address))
+  }
+
+  #connected(address: string, dial: Dial, channel: Channel): void {
+    dial.isDialling = false
+    if (this.#isClosed) {
+      channel.close()
+      return
+    }
+    dial.failures = 0
+    const patience = (): number => this.#recentPatience(dial) || 1
+    dial.link = new Link(address, channel, { ...this.#ports, others: () => this.#open, patience })
+    this.#open = [...this.#open, dial.link]
+  }
+
+  /** The patience that the last renewal has set; 0 if there was none lately. */
+  #recentPatience({ renewal }: Dial): number {
+    return renewal !== undefined && this.#ports.clock.now() < renewal.at + REMEMBERED_MS ? renewal.patience : 0
+  }
+
+  #pause(address: string, dial: Dial): void {
+    if (this.#isClosed || dial.pause !== undefined) return
+    const { clock, scheduler, random } = this.#ports
+    const longest = Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** dial.failures)
+    dial.failures = Math.min(dial.failures + 1, 10)
+    dial.pause = scheduler.at(clock.now() + longest * (0.5 + random.next() / 2), () => {
+      dial.pause = undefined
+      if (this.#wanted.has(address)) this.#dial(address)
+    })
+  }
+}
+
+function newDial(): Dial {
+  return { failures: 0, pause: undefined, isDialling: false, link: undefined, isRenewing: false, renewal: undefined }
+}
+
+function isBetter(link: Link, other: Link): boolean {
+  return link.isSilent === other.isSilent ? link.count < other.count : other.isSilent
+}

@@ -1,0 +1,43 @@
+/** Reads lists that have a part in each shard, page by page. */
+
+import type { ByteWriter } from '../../../base/binary/bytes.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
+import { ASK, Bodies } from './body.ts'
+import { Operation } from './operation.ts'
+import type { Router } from './router.ts'
+
+const PAGE_LIMIT = 1000
+
+/** A query whose answer has at most `limit` items whose names come after `after`, in their order. */
+export interface ListQuery<Item> {
+  readonly encode: (writer: ByteWriter, after: string, limit: number) => void
+  readonly decode: (answer: Uint8Array) => readonly Item[]
+  readonly nameOf: (item: Item) => string
+}
+
+/**
+ * Reads the items of all shards. A name that several shards have comes several times.
+ *
+ * @param chosen the shards to read; default: those of hashed keys
+ */
+export async function readList<Item>(
+  router: Router,
+  { encode, decode, nameOf }: ListQuery<Item>,
+  options: CallOptions,
+  chosen?: readonly number[],
+): Promise<readonly Item[]> {
+  const bodies = new Bodies()
+  const readShard = async (shard: number): Promise<readonly Item[]> => {
+    const items: Item[] = []
+    for (;;) {
+      const last = items.at(-1)
+      const after = last === undefined ? '' : nameOf(last)
+      const value = bodies.write((writer) => encode(writer, after, PAGE_LIMIT))
+      const page = decode(await router.submit(new Operation(ASK, { shard, value }), options))
+      for (const item of page) items.push(item)
+      if (page.length < PAGE_LIMIT) return items
+    }
+  }
+  const shards = chosen ?? (await router.whenReady(options))
+  return (await Promise.all(shards.map(readShard))).flat()
+}

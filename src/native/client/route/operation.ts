@@ -1,0 +1,312 @@
+/** An operation: one call of the driver, with its request, its present place, and the promise that it settles. */
+
+import type { ByteWriter } from '../../../base/binary/bytes.ts'
+import type { SessionId } from '../../../base/identity.ts'
+import type { Millis } from '../../../base/time.ts'
+import type { Receipt } from '../../../contract/contract.ts'
+import type { Measured } from '../../../telemetry/metric/call-meters.ts'
+import type { TracedCall } from '../../../telemetry/span.ts'
+import { NO_SHARD } from '../../format/wire/request.ts'
+import { operationId } from './operation-id.ts'
+import type { Session } from './session.ts'
+
+/** How an operation is encoded and its answer decoded. Each kind has one constant object: no closures. */
+export interface Verb<Answer> {
+  /** The operation's number in requests, from `OPERATION`. */
+  readonly operation: number
+  /**
+   * Whether the operation is a write, which happens at most once and can end as `OUTCOME_UNKNOWN`. Other operations may
+   * be repeated.
+   */
+  readonly isWrite: boolean
+  /** Whether a write must not be sent again, because no node would notice the second copy. */
+  readonly isSentOnce?: true
+  /** Whether the write is a `set` of the operation's value, which can be a part of a `Batch`. */
+  readonly isSet?: true
+  /** Whether the operation releases something, such as a lease: it is then sent even while the driver closes. */
+  readonly isRelease?: true
+  /** Whether the operation keeps a lease alive. It passes the limits of the driver, which other calls may have reached. */
+  readonly isRenewal?: true
+  /** Whether any node can answer the operation, which then belongs to no shard. */
+  readonly isForAnyNode?: true
+  /**
+   * The read that takes the place of this one while no leader is known. A replica answers it only if a majority of its
+   * group is out of reach.
+   */
+  readonly stale?: Verb<Answer>
+  /** The read in whose place this one was sent; see `stale`. */
+  readonly fresh?: Verb<Answer>
+  encode(writer: ByteWriter, operation: Operation<Answer>): void
+  /** Reads the answer from a view. Throws the error with which the call rejects, or {@link SendAgain}. */
+  decode(bytes: Uint8Array, operation: Operation<Answer>): Answer
+  /** The labels of the operation in metrics. Undefined if the operation is not a call of the application. */
+  readonly measured?: Measured | undefined
+}
+
+/** Thrown by {@link Verb.decode} if this copy was certainly not executed, and the operation must be sent again. */
+export class SendAgain {
+  /** Whether the shard has dropped the session, so that the operation needs a new one. */
+  readonly isExpired: boolean
+  /** The first sequence number that a new session may have; 0 if the shard has not said. */
+  readonly restart: number
+  /** Whether another shard has the key. */
+  readonly isMoved: boolean = false
+
+  constructor(isExpired: boolean, restart = 0) {
+    this.isExpired = isExpired
+    this.restart = restart
+  }
+}
+
+/**
+ * Thrown by {@link Verb.decode} if another shard has the keys of the operation. An operation that names its shard is
+ * rejected with this.
+ */
+export class Moved extends SendAgain {
+  override readonly isMoved: boolean = true
+
+  constructor() {
+    super(false)
+  }
+}
+
+/** Thrown by {@link Verb.decode} if the shard has refused a bundle, so that its calls must be sent one by one. */
+export class Unbundled {}
+
+/** TypeScript compares methods bivariantly, so operations with different types of answers can share a table. */
+interface Settler<Answer> {
+  resolve(answer: Answer): void
+}
+
+/** A call in a bundle; see `Bundler`. It is a class for the reason that `youngCopy` gives. */
+export class Caller<Answer> {
+  /** The token of the lease on which the call relies; 0 for none. */
+  readonly token: number
+  readonly resolve: Settler<Answer>['resolve']
+  readonly reject: (error: unknown) => void
+
+  constructor(token: number, resolve: (answer: Answer) => void, reject: (error: unknown) => void) {
+    this.token = token
+    this.resolve = resolve
+    this.reject = reject
+  }
+}
+
+/** The link over which an operation was sent; see `Link`. */
+export interface Carrier {
+  /** Called when the answer to this request is not needed any more. */
+  forget(requestId: number): void
+  /** Sends the request at once, and not at the end of the turn of the event loop. */
+  flush(): void
+}
+
+/** A request that writes itself straight into a frame. */
+export interface LazyRequest {
+  /** About how many bytes the request has. */
+  readonly length: number
+  encode(writer: ByteWriter): void
+  /** Called before the request is sent as the first of a wave; see `Waves`. */
+  lead(): void
+  /** Joins the wave of an earlier request. Returns false if it is too late for that. */
+  follow(first: LazyRequest | undefined): boolean
+}
+
+/** The parts of an operation that its verb reads. All have the same shape: unused parts keep their defaults. */
+export interface Asked {
+  /**
+   * The map of the operation's key. If there is a `shard`, this may be the name of a queue or topic, which only metrics
+   * read.
+   */
+  readonly map?: string
+  readonly key?: string
+  readonly value?: Uint8Array
+  /** The request, if it is encoded only when it is sent. */
+  readonly request?: LazyRequest
+  readonly ifRevision?: number | undefined
+  /** The token of the lease on which the operation relies. */
+  readonly token?: number
+  /** The greatest age for a local read in milliseconds; Infinity for any. */
+  readonly maxAge?: Millis
+  /** The shard, for an operation without a key. */
+  readonly shard?: number
+  /** The calls of a bundle. */
+  readonly callers?: readonly Caller<unknown>[]
+}
+
+/** The receipt of answers that do not come from a shard. */
+export const NO_RECEIPT: Receipt = { guarantee: 'linearizable', shard: NO_SHARD, ageMs: 0, durability: 'memory' }
+
+const NOTHING = new Uint8Array(0)
+
+/**
+ * Invariant: `link` is set while a copy is under way on it, and its table then holds the operation as `requestId`.
+ * Invariant: `parked` is set while the operation waits for a link, a leader, the topology or the end of the turn.
+ */
+export class Operation<Answer> {
+  /** Changes only between a read and the `stale` one in its place. */
+  verb: Verb<Answer>
+  readonly map: string
+  readonly key: string
+  /**
+   * The argument of the operation, often encoded. The caller must not change it before the promise settles, because a
+   * retry reads it again.
+   */
+  readonly value: Uint8Array
+  readonly request: LazyRequest | undefined
+  /** An estimate of the memory that the operation takes until it is answered. */
+  readonly bytes: number
+  readonly ifRevision: number | undefined
+  readonly token: number
+  readonly maxAge: Millis
+  readonly callers: readonly Caller<unknown>[] | undefined
+  /** The shard of the operation. For an operation with a key, {@link NO_SHARD} until the topology is known. */
+  shard: number
+  /** Whether the caller relies on the shard, so that only the caller can choose another one. */
+  isBound: boolean
+  /** The keys whose earlier writes must end before the operation is sent, each once; see `WriteOrder`. */
+  ordered: readonly string[] | undefined
+  /** The transaction that is sent in the place of this write; see `Batch`. */
+  batch: Operation<unknown> | undefined
+  /** For such a transaction, the writes whose callers wait for it. They have the timeouts. */
+  members: ReadonlySet<Operation<unknown>> | undefined
+  receipt: Receipt = NO_RECEIPT
+  /** The session of a write; undefined until the write is sent for the first time. */
+  source: Session | undefined
+  session: SessionId
+  sequence = 0
+  acknowledged = 0
+
+  link: Carrier | undefined
+  requestId = 0
+  parked: Set<Operation<unknown>> | undefined
+  /** Whether the operation was sent before, and that copy may have been executed or still may be. */
+  isExposed = false
+  /** Whether a node has answered that the shard has no leader. */
+  isLeaderless = false
+  /** Why a node could not answer yet. The operation is sent again. */
+  delay: string | undefined
+  /** How many times in a row a node named another one as the leader. */
+  hops = 0
+  isDone = false
+  /** The number of the call: later calls of the driver have higher ones. */
+  number = 0
+
+  /** The neighbours among the operations with the same timeout; see `Deadlines`. */
+  previous: Operation<unknown> | undefined
+  next: Operation<unknown> | undefined
+  timeout: Millis
+  /** The part of the caller's timeout that a refused bundle has used up. */
+  spent: Millis = 0
+  deadline: Millis = 0
+  /** When an operation without a deadline began. */
+  endlessSince: Millis
+
+  signal: AbortSignal | undefined
+  /** The trace of the call; undefined unless the call is traced. */
+  trace: TracedCall | undefined
+  resolve: Settler<Answer>['resolve'] = ignore
+  reject: (error: unknown) => void = ignore
+
+  constructor(verb: Verb<Answer>, asked: Asked) {
+    this.verb = verb
+    this.map = asked.map ?? ''
+    this.key = asked.key ?? ''
+    this.value = asked.value ?? NOTHING
+    this.request = asked.request
+    this.callers = asked.callers
+    const names = this.map.length + this.key.length * 3
+    this.bytes = OPERATION_BYTES * this.calls + names + (this.request ?? this.value).length
+    this.ifRevision = asked.ifRevision
+    this.token = asked.token ?? 0
+    this.maxAge = asked.maxAge ?? -1
+    this.shard = asked.shard ?? NO_SHARD
+    this.isBound = this.shard !== NO_SHARD
+    this.session = 0 as SessionId
+    // With an initializer, V8 would box these numbers in all operations, once one operation has no deadline.
+    this.timeout = 0
+    this.endlessSince = 0
+  }
+
+  /** How many calls of the application the operation stands for. */
+  get calls(): number {
+    return this.callers === undefined ? 1 : this.callers.length
+  }
+
+  get isAdmitted(): boolean {
+    return this.number > 0
+  }
+
+  /** When the application made the call. */
+  get startedAt(): Millis {
+    return this.timeout === Number.POSITIVE_INFINITY ? this.endlessSince : this.deadline - this.timeout
+  }
+
+  /** Whether a copy of this write was sent, and may have had its effect. */
+  get mayHaveHappened(): boolean {
+    const { isExposed, link } = this.batch ?? this
+    return this.verb.isWrite && (isExposed || link !== undefined)
+  }
+
+  /** The id by which a caller can ask for an unknown outcome; see `operation-id.ts`. */
+  get id(): string {
+    return operationId(this)
+  }
+}
+
+/** Bytes of the object, its promise and its places in tables; measured roughly. */
+const OPERATION_BYTES = 256
+
+function ignore(): void {}
+
+/** Waits until the topology is known, and sends nothing. Resolves with the shards. */
+export const READY: Verb<readonly number[]> = {
+  operation: 0,
+  isWrite: false,
+  encode(): void {},
+  decode: () => [],
+}
+
+/** Like {@link READY}, but also waits for the first range shard. */
+export const RANGES_READY: Verb<readonly number[]> = { ...READY }
+
+/** Ignores the answer to the request that is under way. */
+export function detach(operation: Operation<unknown>): void {
+  operation.link?.forget(operation.requestId)
+  operation.link = undefined
+}
+
+/** Calls `task` as soon as all these operations have ended, and their callers were told. */
+export function afterAll(operations: readonly Operation<unknown>[], task: () => void): void {
+  let left = operations.length
+  if (left === 0) task()
+  for (const operation of operations) {
+    const { resolve, reject } = operation
+    operation.resolve = (answer) => {
+      resolve(answer)
+      if (--left === 0) task()
+    }
+    operation.reject = (error) => {
+      reject(error)
+      if (--left === 0) task()
+    }
+  }
+}
+
+/** Puts the operation into this queue. It must not be in another queue. */
+export function wait(operation: Operation<unknown>, queue: Set<Operation<unknown>>): void {
+  queue.add(operation)
+  operation.parked = queue
+}
+
+/** Sorts operations by the order of their calls, because an operation that was sent again has a newer request. */
+export function inOrder(operations: Operation<unknown>[]): Operation<unknown>[] {
+  return operations.sort((a, b) => a.number - b.number)
+}
+
+/** Empties a queue. Returns its operations in the order of their calls. */
+export function takeAll(queue: Set<Operation<unknown>>): readonly Operation<unknown>[] {
+  const all = inOrder([...queue])
+  queue.clear()
+  for (const operation of all) operation.parked = undefined
+  return all
+}

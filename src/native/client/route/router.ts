@@ -1,0 +1,504 @@
+/** Sends each operation to a node that can answer it, and to another one if that node cannot. */
+
+import { badArgument } from '../../../base/argument.ts'
+import { ByteReader } from '../../../base/binary/bytes.ts'
+import { isTroupeError, type TroupeError } from '../../../base/error.ts'
+import { Aborts } from '../../../call/aborts.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
+import { Invariants } from '../../../telemetry/metric/invariants.ts'
+import { CORRECTED_LEVEL } from '../../format/command/level.ts'
+import { NO_SHARD, REPLY, type Reply } from '../../format/wire/request.ts'
+import { isOtherCluster, type ShardOwner, type Topology } from '../../format/wire/topology.ts'
+import { Admission } from './admission.ts'
+import { Backoff, MOVE_GROWTH } from './backoff.ts'
+import type { BatchPorts } from './batch.ts'
+import { Bundler } from './bundle.ts'
+import { Closing } from './closing.ts'
+import { closedError, readRefusal, replacedCluster, timeoutError, unknownOutcome } from './failure.ts'
+import type { Lane } from './lane.ts'
+import { Lanes } from './lanes.ts'
+import type { Link, LinkHandler } from './link.ts'
+import { Links } from './links.ts'
+import { detach, inOrder, Operation, RANGES_READY, READY, SendAgain, takeAll, wait } from './operation.ts'
+import { OperationMeters } from './operation-meters.ts'
+import type { RouterOptions, Subscriber } from './router-options.ts'
+import { Sessions } from './sessions.ts'
+import { Waves } from './waves.ts'
+import { WriteOrder } from './write-order.ts'
+
+/** How often in a row a node may name another one as the leader before the operation pauses. */
+const HOPS_LIMIT = 3
+
+export class Router implements LinkHandler {
+  readonly subscribers: Set<Subscriber> = new Set()
+  /** Abort listeners of calls that wait for something other than an operation. */
+  readonly aborts: Aborts<() => void> = new Aborts((aborted) => aborted())
+  /** The link to a node that collects spans. */
+  collector: Link | undefined
+  /** Whether a node has said if it collects spans. */
+  isInformed = false
+  readonly options: RouterOptions
+  readonly sessions: Sessions
+  readonly meters: OperationMeters | undefined
+  readonly invariants: Invariants | undefined
+  readonly order: WriteOrder
+  readonly bundler: Bundler
+  readonly #admission: Admission
+  readonly #links: Links
+  readonly #waves: Waves
+  readonly lanes: Lanes = new Lanes()
+  /** Operations that wait for the topology. */
+  readonly #waiting = new Set<Operation<unknown>>()
+  /** The pause before operations whose shard is unknown are placed again. A move's new epoch resets it. */
+  readonly #replacing: Backoff
+  #topology: Topology | undefined
+  readonly #closing: Closing
+
+  constructor(options: RouterOptions) {
+    this.options = options
+    this.sessions = new Sessions(options)
+    this.meters = options.meters && new OperationMeters(options.meters, options.clock)
+    this.invariants = options.meters && new Invariants(options.meters, options.log)
+    const ports: BatchPorts = {
+      admit: (transaction) => this.#admission.add(transaction, Number.POSITIVE_INFINITY),
+      send: (operation) => this.#place(operation),
+      settle: (operation, answer) => this.#settle(operation, answer),
+      reject: (operation, error) => this.reject(operation, error),
+    }
+    this.order = new WriteOrder(options, ports)
+    this.#waves = new Waves({ ...ports, scheduler: options.scheduler })
+    this.bundler = new Bundler({
+      ...options,
+      isOn: () => this.sessions.level >= CORRECTED_LEVEL && !this.isClosed,
+      admit: (operation, call) => this.admit(operation, call),
+      operations: () => this.#admission.operations(),
+      linkTo: (shard) => this.lanes.at(shard)?.openLink ?? this.#links.any(),
+    })
+    this.#replacing = new Backoff(options, MOVE_GROWTH)
+    this.#links = new Links({ ...options, handler: this })
+    this.#admission = new Admission({
+      ...options,
+      late: (operation) => {
+        this.#links.tryAnother()
+        this.reject(operation, timeoutError(operation, this.#links))
+      },
+      aborted: (operation, error) => this.reject(operation, error),
+    })
+    this.#closing = new Closing({
+      ...options,
+      admission: this.#admission,
+      links: this.#links,
+      subscribers: this.subscribers,
+      reject: (operation, error) => this.reject(operation, error),
+      lanes: this.lanes,
+      sessions: this.sessions,
+      replacing: this.#replacing,
+    })
+    this.#dial()
+  }
+
+  get shards(): readonly number[] {
+    return this.lanes.shards
+  }
+
+  shardOf(map: string, key: string): number {
+    return this.lanes.shardOf(map, key)
+  }
+
+  /** The name of the cluster; `''` until it is known. */
+  get cluster(): string {
+    return this.#topology?.cluster ?? ''
+  }
+
+  get identity(): number | undefined {
+    return this.#topology?.identity
+  }
+
+  /** Where the nodes store acknowledged writes. */
+  get durability(): Topology['durability'] {
+    return this.#topology?.durability ?? 'memory'
+  }
+
+  get closedError(): TroupeError {
+    return closedError(this.options.failed?.reason)
+  }
+
+  get isClosed(): boolean {
+    return this.#closing.hasBegun
+  }
+
+  submit<Answer>(operation: Operation<Answer>, options: CallOptions): Promise<Answer> {
+    return new Promise((resolve, reject) => {
+      operation.resolve = resolve
+      operation.reject = reject
+      this.admit(operation, options)
+    })
+  }
+
+  /** Resolves with all shards, like `shards`, once they are known. */
+  whenReady(options: CallOptions): Promise<readonly number[]> {
+    return this.submit(new Operation(READY, {}), options)
+  }
+
+  /** The node that leads the shard, as far as is known; `''` for none. */
+  leaderOf(shard: number): string {
+    return this.lanes.at(shard)?.owner.leader ?? ''
+  }
+
+  /**
+   * Whether the node of this process leads the shard: see `Shards.isNear`. A driver that connects to all leaders has no
+   * node of its own.
+   */
+  isNear(shard: number): boolean | undefined {
+    const leader = this.leaderOf(shard)
+    if (this.options.direct) return false
+    return leader === '' ? undefined : leader === this.#topology?.self
+  }
+
+  /** A link to the shard's leader, or else to a node that may know it. */
+  linkTo(shard: number): Link | undefined {
+    const link = this.lanes.at(shard)?.openLink
+    if (link === undefined) this.#links.tryAnother()
+    return link ?? this.#links.any()
+  }
+
+  /** Sends all requests that wait for the end of the turn. */
+  flush(): void {
+    this.bundler.send()
+    for (const link of this.#links.open) link.flush()
+  }
+
+  /** See `Admission.settled`. */
+  settled(): Promise<void> {
+    this.bundler.send()
+    return this.#admission.settled()
+  }
+
+  /** Handles the refusal of a node that was removed. A program that knows no other node ends its streams with it. */
+  excluded(refusal: TroupeError): void {
+    if (this.options.direct || this.options.seeds.length > 1) this.#links.tryAnother()
+    else for (const subscriber of this.subscribers) subscriber.driverClosed(refusal)
+  }
+
+  /** Ends all operations that are under way. Only those that end leases have one second for their answers. */
+  close(): Promise<void> {
+    this.bundler.send()
+    return this.#closing.begin()
+  }
+
+  leaving(): void {
+    this.bundler.send()
+  }
+
+  received(): void {
+    this.meters?.received()
+  }
+
+  answered(operation: Operation<unknown>, bytes: Uint8Array): void {
+    let answer: unknown
+    try {
+      answer = operation.verb.decode(bytes, operation)
+    } catch (error) {
+      this.#answerFailed(operation, error)
+      return
+    }
+    operation.source?.answered()
+    this.lanes.of(operation).answered()
+    if (operation.verb.isSentOnce === true) this.#waves.answered(operation)
+    this.#settle(operation, answer)
+  }
+
+  notAnswered(link: Link, operation: Operation<unknown>, reply: Reply): void {
+    this.#waves.refused(operation)
+    if (reply.status === REPLY.notLeader) {
+      const leader = new ByteReader(reply.bytes).text()
+      detach(operation)
+      this.#redirect(link, operation, leader)
+      return
+    }
+    const refusal = reply.status === REPLY.refused ? readRefusal(reply.bytes) : undefined
+    detach(operation)
+    if (refusal === undefined) operation.isExposed = true
+    operation.delay = refusal?.message
+    const isFinal = refusal !== undefined && !operation.mayHaveHappened && operation.verb.fresh === undefined
+    if (isFinal && !this.#links.concernsOneNode(refusal)) this.reject(operation, refusal)
+    else this.#park(operation, this.lanes.of(operation))
+  }
+
+  topology(link: Link, topology: Topology): void {
+    if (isOtherCluster(this.#topology, topology)) {
+      // Never use two clusters at once. Another one of this name can replace the old one, such as after a restoration.
+      if (this.#topology?.cluster !== topology.cluster || this.#links.hasNodeBeside(link)) {
+        link.close()
+        return
+      }
+      this.#leaveCluster()
+    }
+    const twin = this.#links.byNode(topology.self)
+    link.node = topology.self
+    link.collectsSpans = topology.collectsSpans
+    this.isInformed = true
+    this.collector = this.#links.findCollector()
+    if (twin !== undefined && twin !== link) {
+      link.close()
+      return
+    }
+    if (topology.shards.length > 0 && topology.epoch >= (this.#topology?.epoch ?? 0)) this.#adopt(topology)
+    else if (this.#topology === undefined) for (const operation of this.#waiting) operation.isLeaderless = true
+    for (const open of this.#links.open) open.announce(this.#topology?.epoch ?? 0)
+    this.#dial()
+    this.#resume()
+  }
+
+  /** Rejects writes that the old cluster may have executed: the new cluster may have them from a backup. */
+  #leaveCluster(): void {
+    this.#topology = undefined
+    for (const lane of this.lanes.toShards) lane.reset()
+    for (const operation of this.#admission.operations()) {
+      if (operation.verb.isWrite && operation.isExposed) this.reject(operation, replacedCluster(operation))
+    }
+  }
+
+  /** Sends the operations on a silent link to another node, too. A write happens once, however often it is sent. */
+  silent(link: Link): void {
+    this.#links.renew(link)
+    this.#links.tryAnother()
+    if (this.#links.any()?.isSilent !== false) return
+    this.#waves.abandon(link)
+    for (const operation of link.operations()) {
+      if (operation.verb.isSentOnce === true) continue
+      operation.isExposed = true
+      detach(operation)
+      this.#dispatch(operation, this.lanes.of(operation))
+    }
+  }
+
+  closed(link: Link, operations: readonly Operation<unknown>[]): void {
+    this.#links.closed(link)
+    this.collector = this.#links.findCollector()
+    if (this.#closing.isShut) return
+    for (const lane of this.lanes.all) if (lane.link === link) lane.link = undefined
+    for (const operation of operations) {
+      if (operation.verb.isSentOnce !== true) this.#park(operation, this.lanes.of(operation))
+      else this.reject(operation, unknownOutcome(operation, 'the connection was lost', undefined))
+    }
+    this.#dial()
+  }
+
+  admit(operation: Operation<unknown>, options: CallOptions): void {
+    this.bundler.send()
+    try {
+      options.signal?.throwIfAborted()
+      if (this.#closing.isShut || (this.isClosed && operation.verb.isRelease !== true)) throw this.closedError
+      this.#admission.admit(operation, options)
+    } catch (error) {
+      operation.reject(error)
+      return
+    }
+    if (operation.ordered === undefined || !this.order.holds(operation, operation.ordered)) this.#place(operation)
+  }
+
+  /** Finds the shard of a new operation, and sends it there. */
+  #place(operation: Operation<unknown>): void {
+    if (operation.verb.isForAnyNode === true) this.#follow(operation, this.lanes.anywhere)
+    else if (!this.lanes.isKnown) {
+      operation.isLeaderless = this.#links.open.some(({ node }) => node !== '')
+      wait(operation, this.#waiting)
+    } else if (operation.verb === READY || operation.verb === RANGES_READY) {
+      if (operation.verb === READY || this.lanes.ranges.length > 0) this.#settle(operation, this.shards)
+      else wait(operation, this.#waiting)
+    } else this.#toShard(operation)
+  }
+
+  #toShard(operation: Operation<unknown>): void {
+    if (!operation.isBound) operation.shard = this.shardOf(operation.map, operation.key)
+    const lane = this.lanes.at(operation.shard)
+    if (lane !== undefined) {
+      operation.receipt = lane.receipt
+      this.#follow(operation, lane)
+    } else if (operation.shard === NO_SHARD) wait(operation, this.#waiting)
+    else this.reject(operation, badArgument('the shard', 'a shard of this cluster', operation.shard))
+  }
+
+  /** A write must not overtake earlier ones that wait for a connection or a leader. */
+  #follow(operation: Operation<unknown>, lane: Lane): void {
+    if (operation.verb.isWrite && lane.parked.size > 0) this.#park(operation, lane)
+    else this.#dispatch(operation, lane)
+  }
+
+  #dispatch(operation: Operation<unknown>, lane: Lane): void {
+    if (lane.pause !== undefined) operation.verb = operation.verb.stale ?? operation.verb
+    const isLocal = operation.maxAge >= 0 || operation.verb.fresh !== undefined
+    const link = isLocal ? this.#links.anyOf(lane.owner.replicas) : lane.linkFor(operation, this.#links)
+    if (link === undefined || link.isCongested || (lane.pause !== undefined && !isLocal)) {
+      this.#park(operation, lane)
+      return
+    }
+    if (operation.verb.isSentOnce === true && this.#waves.holds(operation, link)) return
+    const needsSession = operation.verb.isWrite && operation.verb.isSentOnce !== true
+    if (needsSession && operation.source === undefined) lane.assignSession(operation, this.sessions)
+    if (operation.source !== undefined) operation.acknowledged = operation.source.acknowledged
+    link.send(operation)
+    if (!isLocal) lane.sent(operation, link)
+  }
+
+  /** Lets the operation wait for the end of the lane's pause, or for a link or a leader if one comes sooner. */
+  #park(operation: Operation<unknown>, lane: Lane): void {
+    operation.verb = operation.verb.fresh ?? operation.verb
+    wait(operation, lane.parked)
+    if (lane.pause !== undefined || this.#links.open.length === 0) return
+    const { clock, scheduler, random } = this.options
+    lane.pause = scheduler.at(clock.now() + lane.nextPause(random), () => this.#unpark(lane))
+  }
+
+  #unpark(lane: Lane): void {
+    lane.pause?.cancel()
+    lane.pause = undefined
+    for (const operation of takeAll(lane.parked)) {
+      operation.hops = 0
+      if (lane.isTooLate(operation, this.options.clock.now())) wait(operation, lane.parked)
+      else this.#dispatch(operation, lane)
+    }
+    for (const operation of lane.parked) if (operation.members !== undefined) this.#park(operation, lane)
+  }
+
+  /** Handles the reply of a node that does not lead the shard, and may name the leader. */
+  #redirect(link: Link, operation: Operation<unknown>, leader: string): void {
+    const lane = this.lanes.of(operation)
+    this.meters?.redirected(operation)
+    // A program that uses only its own node cannot ask the named leader itself.
+    operation.isLeaderless ||= leader === '' || !this.options.direct
+    if (leader === '') {
+      operation.delay = undefined
+      this.#links.tryAnother()
+    }
+    if (lane.link === link) lane.link = undefined
+    const { stale } = operation.verb
+    if (leader === '' && stale !== undefined) {
+      operation.verb = stale
+      this.#dispatch(operation, lane)
+      return
+    }
+    const next = this.options.direct && leader !== link.node ? this.#links.byNode(leader) : undefined
+    if (next === undefined || operation.hops >= HOPS_LIMIT || operation.verb.fresh !== undefined) {
+      this.#park(operation, lane)
+      return
+    }
+    operation.hops++
+    lane.link = next
+    this.#dispatch(operation, lane)
+  }
+
+  /** Handles an answer that is malformed, or says that the operation was not executed. */
+  #answerFailed(operation: Operation<unknown>, error: unknown): void {
+    if (isTroupeError(error, 'DATA_DAMAGED')) throw error
+    if (!(error instanceof SendAgain)) {
+      operation.source?.answered()
+      this.#finish(operation)
+      this.meters?.failed(operation, error)
+      operation.reject(error)
+      return
+    }
+    detach(operation)
+    const lane = this.lanes.of(operation)
+    if (!error.isExpired) {
+      if (error.isMoved) this.#replace(operation, error)
+      else if (!this.#waves.takeBack(operation)) this.#park(operation, lane)
+      return
+    }
+    if (operation.source !== undefined) operation.source.isRetired = true
+    this.sessions.forgotten(lane, error.restart)
+    if (operation.isExposed) {
+      const why = 'the connection was lost for long'
+      this.reject(operation, unknownOutcome(operation, why, undefined, 'read the data to find out'))
+      return
+    }
+    operation.source = undefined
+    this.#dispatch(operation, lane)
+  }
+
+  /**
+   * Finds the new shard of an operation. A write keeps its session, which the new shard has taken over, so that it
+   * happens once. Until then it also keeps its old shard, which can tell the outcome.
+   */
+  #replace(operation: Operation<unknown>, moved: SendAgain): void {
+    this.meters?.redirected(operation)
+    if (operation.isBound) this.reject(operation, moved)
+    else {
+      operation.delay = 'its keys are moving to another shard'
+      wait(operation, this.#waiting)
+      this.#replacing.retry(() => this.#resume())
+    }
+  }
+
+  #settle(operation: Operation<unknown>, answer: unknown): void {
+    this.#finish(operation)
+    this.meters?.answered(operation, answer)
+    operation.resolve(answer)
+  }
+
+  /** Ends an operation without an answer, unless it has ended. */
+  reject(operation: Operation<unknown>, error: unknown): void {
+    if (operation.isDone) return
+    // The sequence of the write stays unacknowledged, so that the shard keeps the reply for a caller who asks for the
+    // outcome.
+    this.#finish(operation, operation.mayHaveHappened)
+    this.meters?.failed(operation, error)
+    operation.reject(error)
+  }
+
+  #finish(operation: Operation<unknown>, isUnknown = false): void {
+    detach(operation)
+    operation.parked?.delete(operation)
+    operation.parked = undefined
+    this.#admission.ended(operation)
+    if (operation.verb.isSentOnce === true) this.#waves.ended(operation)
+    if (operation.ordered !== undefined) this.order.ended(operation, operation.ordered)
+    if (operation.source !== undefined && (isUnknown || operation.isExposed)) operation.source.hasUnknownOutcome = true
+    if (!isUnknown) operation.source?.settle(operation.sequence)
+    if (this.#admission.isEmpty) this.#closing.idle()
+  }
+
+  #adopt(topology: Topology): void {
+    if (topology.epoch !== this.#topology?.epoch) this.#replacing.reset()
+    this.#topology = topology
+    this.sessions.level = topology.level
+    const owners = this.lanes.adopt(topology)
+    const renewed = this.lanes.toShards.filter((lane) => this.#learn(lane, owners.get(lane.shard), topology.self))
+    if (renewed.length > 0) this.#resend(new Set(renewed.map(({ shard }) => shard)))
+  }
+
+  /** Stores what a node says about the leader of a shard. Returns whether there is a new leader. */
+  #learn(lane: Lane, owner: ShardOwner | undefined, from: string): boolean {
+    if (owner === undefined || !lane.believes(owner, from)) return false
+    const isNew = lane.follow(owner)
+    lane.link = this.options.direct ? this.#links.byNode(owner.leader) : undefined
+    if (owner.leader !== '' && lane.pause !== undefined) this.#unpark(lane)
+    return isNew
+  }
+
+  /** Sends operations that wait for an old leader to the new leader, too: the old one may never answer. */
+  #resend(renewed: ReadonlySet<number>): void {
+    for (const link of this.#links.open) link.move(renewed)
+    for (const operation of inOrder(this.#links.open.flatMap((link) => link.operations()))) {
+      const lane = this.lanes.of(operation)
+      if (operation.maxAge >= 0 || !renewed.has(operation.shard)) continue
+      operation.isExposed = true
+      detach(operation)
+      this.#dispatch(operation, lane)
+    }
+  }
+
+  /** Sends the operations that waited for the topology or for a link. */
+  #resume(): void {
+    for (const operation of takeAll(this.#waiting)) this.#place(operation)
+    for (const lane of this.lanes.all) {
+      lane.link ??= this.options.direct ? this.#links.byNode(lane.owner.leader) : undefined
+      if (lane.pause === undefined && lane.parked.size > 0) this.#unpark(lane)
+    }
+  }
+
+  #dial(): void {
+    this.#links.dial(this.#topology?.nodes, new Set(this.lanes.toShards.map(({ owner }) => owner.leader)))
+  }
+}

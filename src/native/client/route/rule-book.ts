@@ -1,0 +1,304 @@
+/** Tells every shard the rules of a queue or topic before anything is sent that relies on them. */
+
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis } from '../../../base/time.ts'
+import { atDeadline } from '../../../call/deadline.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
+import { replacedRules } from '../../../contract/shared/replaced-rules.ts'
+import { fieldsOf } from '../../format/command/differing.ts'
+import { TOPIC_IDLE_MICROS } from '../../format/command/topic.ts'
+import type { BackoffPorts } from './backoff.ts'
+import type { Bodies, Done } from './body.ts'
+import { overloadedError } from './failure.ts'
+import { Operation, type Verb } from './operation.ts'
+import type { Router } from './router.ts'
+
+interface Known {
+  /** The object with the rules that the last call passed. Most calls pass the same one. */
+  rules: object
+  readonly body: Uint8Array
+  /** The body as text. */
+  readonly signature: string
+  /** Earlier rules of this name: an old definition that is still in use does not restore them. */
+  readonly earlier: ReadonlySet<string>
+  isDone: boolean
+  /** When the rules must be sent again, because shards drop those of unused topics. */
+  staleAt: Millis
+  /** When `remind` sends the rules again. */
+  remindsAt: Millis
+  done: Promise<void>
+  /** The calls that wait to be sent. Later calls must not overtake them. */
+  waiting: number
+  /** The error of the last attempt to send the rules. */
+  failure: unknown
+}
+
+type Said = Pick<Known, 'rules' | 'body' | 'signature' | 'earlier'>
+
+/**
+ * For how many queues and topics the rules are remembered. Beyond that, the oldest are sent again when they are used.
+ */
+const NAMES_LIMIT = 10_000
+/** Earlier rules that are remembered for each name. Older definitions are sent again when they are used. */
+const EARLIER_LIMIT = 16
+/** The most calls that may wait for rules. The same limit applies to the calls that are under way. */
+const WAITING_LIMIT = 65_536
+/** Half of the time after which shards drop unused rules; see `TOPIC_IDLE_MICROS`. */
+const FRESH_MS: Millis = TOPIC_IDLE_MICROS / 2000
+/** How often `remind` sends the rules at most. */
+const REMINDER_MS: Millis = 10_000
+/** How long to wait for an answer. One that takes longer may be lost. */
+export const ATTEMPT_MS: Millis = 3000
+const ATTEMPT: CallOptions = { timeout: ATTEMPT_MS }
+export const TRANSIENT = ['TIMEOUT', 'OUTCOME_UNKNOWN', 'NO_QUORUM', 'UNREACHABLE'] as const
+
+/** The differences between the rules of queues and those of topics. */
+export interface RuleKind {
+  readonly noun: 'queue' | 'topic'
+  /** Replaces all earlier rules. Returns a bit for each of `fields` that was different. */
+  readonly configure: Verb<Done>
+  /** Sets the rules only where a shard has none. */
+  readonly confirm: Verb<Done>
+  readonly fields: readonly string[]
+}
+
+export interface RulePorts extends BackoffPorts {
+  readonly warn?: ((message: string) => void) | undefined
+  /** The shard that gets the rules first, if the first definition fixes some of them for good. */
+  readonly home?: (name: string) => number
+  /** Rejects if the rules conflict with those of the shard. All shards are asked before one of them gets the rules. */
+  readonly check?: (shard: number, body: Uint8Array, options: CallOptions) => Promise<void>
+}
+
+export class RuleBook {
+  readonly #router: Router
+  readonly #bodies: Bodies
+  readonly #kind: RuleKind
+  readonly #ports: RulePorts
+  readonly #known = new Map<string, Known>()
+  /** The number of calls that wait to be sent, with their bodies in memory. */
+  #waiting = 0
+
+  constructor(router: Router, ports: RulePorts, bodies: Bodies, kind: RuleKind) {
+    this.#router = router
+    this.#ports = ports
+    this.#bodies = bodies
+    this.#kind = kind
+  }
+
+  /** Whether all shards have these rules, as far as this driver knows. */
+  has(name: string, rules: object): boolean {
+    const known = this.#known.get(name)
+    return known?.rules === rules && known.isDone && known.waiting === 0 && this.#ports.clock.now() < known.staleAt
+  }
+
+  /** Forgets the rules, which were deleted in the cluster: the next call sends them again. */
+  forget(name: string): void {
+    if (this.#known.get(name)?.isDone === true) this.#known.delete(name)
+  }
+
+  /** Sends the rules to shards that have none, because they may have been deleted. */
+  renew(name: string): void {
+    const known = this.#known.get(name)
+    if (known?.isDone === true) this.#begin(name, known, this.#kind.confirm)
+  }
+
+  /**
+   * Like `renew`, for the effects of a transaction, whose answer does not tell that the rules are missing. No call waits
+   * for the reminder, and it is not repeated.
+   */
+  remind(name: string): void {
+    const known = this.#known.get(name)
+    const now = this.#ports.clock.now()
+    if (known === undefined || now < known.remindsAt) return
+    known.remindsAt = now + REMINDER_MS
+    const tell = (shard: number): Promise<Done> =>
+      this.#router.submit(new Operation(this.#kind.confirm, { shard, value: known.body }), ATTEMPT)
+    const tellAll = (): Promise<unknown> => Promise.all([...this.#router.shards.keys()].map(tell))
+    const home = this.#ports.home?.(name)
+    const told = home === undefined ? tellAll() : tell(home).then(tellAll)
+    told.catch(() => undefined)
+  }
+
+  /**
+   * Sends the rules to all shards. Callers share the work, which continues until it succeeds, but each waits only as
+   * long as its own timeout.
+   *
+   * @param encode writes the body of the command that sets the rules
+   */
+  async publish(
+    name: string,
+    rules: object,
+    encode: Parameters<Bodies['write']>[0],
+    options: CallOptions,
+  ): Promise<void> {
+    if (this.#waiting >= WAITING_LIMIT)
+      throw overloadedError(`${WAITING_LIMIT} calls that wait for the options of their queue`)
+    const entry = this.#entryOf(name, rules, encode)
+    const { clock } = this.#ports
+    const deadline = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
+    this.#waiting++
+    entry.waiting++
+    try {
+      await this.#router.whenReady(options)
+      await waitFor(
+        entry,
+        { ...this.#ports, aborts: this.#router.aborts },
+        { ...options, timeout: Math.max(0, deadline - clock.now()) },
+      )
+    } finally {
+      this.#waiting--
+      // Count this call as waiting until it was sent, which happens only after this function has returned.
+      this.#ports.scheduler.defer(() => {
+        entry.waiting--
+      })
+    }
+  }
+
+  #entryOf(name: string, rules: object, encode: Parameters<Bodies['write']>[0]): Known {
+    if (this.#ports.clock.now() >= (this.#known.get(name)?.staleAt ?? Number.POSITIVE_INFINITY)) this.renew(name)
+    const known = this.#known.get(name)
+    if (known?.rules === rules) return known
+    const body = this.#bodies.write(encode).slice()
+    const signature = body.join()
+    const isSaid = known?.signature === signature || known?.earlier.has(signature) === true
+    const given = { rules, body, signature, earlier: earlierOf(known) }
+    const entry = known !== undefined && isSaid ? known : this.#begin(name, given, this.#kind.configure)
+    entry.rules = rules
+    return entry
+  }
+
+  #begin(name: string, { rules, body, signature, earlier }: Said, verb: Verb<Done>): Known {
+    const isNews = {
+      isDone: false,
+      waiting: 0,
+      staleAt: Number.POSITIVE_INFINITY,
+      remindsAt: Number.POSITIVE_INFINITY,
+      failure: undefined,
+      done: Promise.resolve(),
+    }
+    const entry: Known = { rules, body, signature, earlier, ...isNews }
+    entry.done = this.#publish(name, entry, verb)
+    this.#known.delete(name)
+    this.#known.set(name, entry)
+    for (const oldest of this.#known.keys()) {
+      if (this.#known.size <= NAMES_LIMIT) break
+      this.#known.delete(oldest)
+    }
+    entry.done.then(
+      () => {
+        entry.isDone = true
+        entry.staleAt = this.#ports.clock.now() + FRESH_MS
+        entry.remindsAt = this.#ports.clock.now() + REMINDER_MS
+      },
+      () => {
+        if (this.#known.get(name) === entry) this.#known.delete(name)
+      },
+    )
+    return entry
+  }
+
+  async #publish(name: string, entry: Known, verb: Verb<Done>): Promise<void> {
+    const groups = await this.#router.whenReady({ timeout: Number.POSITIVE_INFINITY })
+    await this.#check(groups, entry)
+    const home = this.#ports.home?.(name)
+    const atHome = home === undefined ? 0 : await this.#tell(home, entry, verb)
+    const others = [...groups.keys()].filter((shard) => shard !== home)
+    const answers = await Promise.all(others.map((shard) => this.#tell(shard, entry, verb)))
+    const replaced = [atHome, ...answers].find((bits) => bits !== 0)
+    if (replaced === undefined || verb !== this.#kind.configure) return
+    if (await this.#compares(home ?? 0, entry)) this.#warn(name, entry.rules, replaced)
+  }
+
+  /** Asks all shards whether they would accept the rules. After a refusal, shards that are down are not asked again. */
+  async #check(shards: readonly number[], entry: Known): Promise<void> {
+    const { check } = this.#ports
+    if (check === undefined) return
+    let isOver = false
+    const ask = async (shard: number): Promise<void> => (isOver ? undefined : check(shard, entry.body, ATTEMPT))
+    try {
+      await Promise.all(shards.map((shard) => persist(entry, () => ask(shard))))
+    } finally {
+      isOver = true
+    }
+  }
+
+  /** Whether answers say which rules differed. Earlier versions answer with a number of partitions. */
+  #compares(shard: number, { body }: Known): Promise<boolean> {
+    const operation = new Operation(this.#kind.confirm, { shard, value: body })
+    return this.#router.submit(operation, ATTEMPT).then(
+      () => true,
+      () => false,
+    )
+  }
+
+  #warn(name: string, rules: object, replaced: number): void {
+    const { noun, fields } = this.#kind
+    this.#ports.warn?.(replacedRules(`${noun} '${name}'`, rules, fieldsOf(replaced, fields)))
+  }
+
+  /** Sends the rules to one shard. Repeating this is harmless. Returns which of them were different. */
+  async #tell(shard: number, entry: Known, verb: Verb<Done>): Promise<number> {
+    try {
+      const tell = (): Promise<Done> => this.#router.submit(new Operation(verb, { shard, value: entry.body }), ATTEMPT)
+      return (await persist(entry, tell)).revision
+    } catch (error) {
+      // `UNSUPPORTED` means that not all members have this version yet.
+      if (verb !== this.#kind.confirm || !isTroupeError(error, 'UNSUPPORTED')) throw error
+      return this.#tell(shard, entry, this.#kind.configure)
+    }
+  }
+}
+
+/** Repeats a request until it is answered, and notes the last failure for the calls that wait. */
+async function persist<Answer>(entry: Known, attempt: () => Promise<Answer>): Promise<Answer> {
+  for (;;) {
+    try {
+      return await attempt()
+    } catch (error) {
+      if (!isTroupeError(error, ...TRANSIENT)) throw error
+      entry.failure = error
+    }
+  }
+}
+
+function earlierOf(known: Known | undefined): ReadonlySet<string> {
+  return new Set(known === undefined ? [] : [...known.earlier, known.signature].slice(-EARLIER_LIMIT))
+}
+
+/** Waits for the rules, but no longer than the options allow. */
+export async function waitFor(
+  entry: Pick<Known, 'done' | 'failure'>,
+  { clock, scheduler, aborts }: BackoffPorts & Pick<Router, 'aborts'>,
+  { signal, timeout = DEFAULT_TIMEOUT_MS }: CallOptions,
+): Promise<void> {
+  signal?.throwIfAborted()
+  const late = (): unknown =>
+    isTroupeError(entry.failure, 'NO_QUORUM', 'UNREACHABLE')
+      ? entry.failure
+      : new TroupeError(
+          'TIMEOUT',
+          'the cluster did not confirm the settings of this queue or topic in time, so the call was not carried out: try again. ' +
+            'If its nodes are still starting, let `open` wait for them with `waitForClusterMs`',
+          {
+            cause: entry.failure,
+          },
+        )
+  let end = (): void => {}
+  const ended = new Promise<void>((_, reject) => {
+    const timer = Number.isFinite(timeout)
+      ? atDeadline({ clock, scheduler }, clock.now() + timeout, () => reject(late()))
+      : undefined
+    const aborted = (): void => reject(signal?.reason)
+    if (signal !== undefined) aborts.add(aborted, signal)
+    end = () => {
+      timer?.cancel()
+      if (signal !== undefined) aborts.remove(aborted, signal)
+    }
+  })
+  try {
+    await Promise.race([entry.done, ended])
+  } finally {
+    end()
+  }
+}

@@ -1,0 +1,59 @@
+/**
+ * Opens the sessions that identify a driver's writes, and ends them. Once all members support level 3, their sequence
+ * numbers begin at the shard's time.
+ */
+
+import type { Random } from '../../../base/random.ts'
+import type { Clock } from '../../../base/time.ts'
+import { ANONYMOUS, COMMAND, encodeEndSession, encodeHead, sequenceAt } from '../../format/command/command.ts'
+import { CORRECTED_LEVEL, type Level } from '../../format/command/level.ts'
+import { OPERATION } from '../../format/wire/request.ts'
+import type { Lane } from './lane.ts'
+import type { Link } from './link.ts'
+import { Operation, type Verb } from './operation.ts'
+import { Session } from './session.ts'
+
+/** Ends the session that the operation carries. */
+const END_SESSION: Verb<undefined> = {
+  operation: OPERATION.command,
+  isWrite: false,
+  encode(writer, { session }): void {
+    encodeHead(writer, COMMAND.endSession, ANONYMOUS)
+    encodeEndSession(writer, session)
+  },
+  decode: () => undefined,
+}
+
+export class Sessions {
+  readonly #clock: Clock
+  readonly #random: Random
+  /** The level on which the cluster's members have agreed. Dated sessions, which count from a time, need level 3. */
+  level: Level = 0
+
+  constructor({ clock, random }: { readonly clock: Clock; readonly random: Random }) {
+    this.#clock = clock
+    this.#random = random
+  }
+
+  begin(lane: Lane): Session {
+    return new Session(this.#random, this.level >= CORRECTED_LEVEL ? this.#sequence() + lane.lead : 1)
+  }
+
+  /** Notes that the shard has dropped a session. The next one may count from `restart`, unless that is 0. */
+  forgotten(lane: Lane, restart: number): void {
+    if (restart > 0) lane.lead = restart - this.#sequence()
+  }
+
+  /** Ends a session without waiting for an answer: a shard drops unused sessions by itself after an hour. */
+  end({ session, shard }: Lane, link: Link | undefined): void {
+    if (session?.isOver !== true) return
+    const operation = new Operation(END_SESSION, { shard })
+    operation.session = session.id
+    link?.send(operation)
+  }
+
+  /** The first sequence number of a session that begins now, by this driver's clock. */
+  #sequence(): number {
+    return sequenceAt(Math.floor(this.#clock.wallTime() * 1000))
+  }
+}

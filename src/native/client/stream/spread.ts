@@ -1,0 +1,71 @@
+/** Divides a watch among the shards that have its keys, and knows how far it has come in each. */
+
+import { invalidCursor } from '../../../contract/shared/cursor.ts'
+import type { Selection } from '../../format/command/change.ts'
+import { Cursor, readCursor } from './cursor.ts'
+
+/** Keys that lie in one shard. */
+export interface WatchedPlace extends Selection {
+  readonly shard: number
+}
+
+/** The part of a watch in one shard. */
+export interface WatchPart extends WatchedPlace {
+  /** The revision after which changes are reported; undefined means from now on. */
+  readonly after: number | undefined
+}
+
+/** How far the consumer of a watch has come. */
+export interface Spread {
+  /** The parts with which the watch begins. Those of a range-sharded map are in the order of their keys. */
+  readonly parts: readonly WatchPart[]
+  /** Notes that the consumer has taken all changes of a part up to a revision. */
+  advance(part: WatchPart, revision: number): void
+  /** The keys of the map in other shards than those of the parts, if the cursor still needs their revisions. */
+  readonly unknown?: readonly WatchedPlace[]
+  /** Lets the cursor reach a revision for the keys of a shard that are not watched: a watch of them may resume from it. */
+  pass?(shard: number, revision: number): void
+  /** Returns the parts that follow one whose shard has given away some of its keys; undefined if it goes on. */
+  divide(part: WatchPart, through: number | undefined): readonly WatchPart[] | undefined
+  /** The text from which another watch can go on. */
+  readonly cursor: string
+}
+
+/** The keys that a watch covers. If they all lie in one shard, only that shard is watched. */
+export interface WatchedRange extends Selection {
+  readonly shard?: number
+  /** See `WatchRequest`. */
+  readonly isObserver?: boolean
+}
+
+/** A watch of hashed keys has a part in each shard. */
+export class HashSpread implements Spread {
+  readonly parts: readonly WatchPart[]
+  readonly #cursor: Cursor
+
+  constructor(
+    shards: readonly number[],
+    { shard: only, ...selection }: WatchedRange,
+    from: string | bigint | undefined,
+  ) {
+    const positions = typeof from === 'string' ? readCursor(from) : undefined
+    if (positions !== undefined && positions.length !== shards.length) throw invalidCursor(String(from))
+    const revision = typeof from === 'bigint' ? Number(from) : undefined
+    this.#cursor = new Cursor(shards.map((shard) => positions?.[shard] ?? revision ?? 0))
+    this.parts = shards
+      .filter((shard) => shard === (only ?? shard))
+      .map((shard) => ({ ...selection, shard, after: positions?.[shard] ?? revision }))
+  }
+
+  advance({ shard }: WatchPart, revision: number): void {
+    this.#cursor.advance(shard, revision)
+  }
+
+  divide(): undefined {
+    return undefined
+  }
+
+  get cursor(): string {
+    return this.#cursor.toString()
+  }
+}

@@ -1,0 +1,300 @@
+/** Yields every change of a key range: in order for each shard, and as they arrive between shards. */
+
+import { decodeHeaders } from '../../../base/binary/headers.ts'
+import { TroupeError } from '../../../base/error.ts'
+import { isRanged } from '../../../base/key/ranged-name.ts'
+import type { Change, WatchOptions } from '../../../contract/contract.ts'
+import type { MapChange } from '../../format/command/change.ts'
+import type { RangeOwner } from '../../format/wire/topology.ts'
+import type { BackoffPorts } from '../route/backoff.ts'
+import { onReady } from '../route/on-ready.ts'
+import type { Router } from '../route/router.ts'
+import type { Subscriber } from '../route/router-options.ts'
+import { align, joinOf } from './join.ts'
+import { RangeSpread } from './range-spread.ts'
+import { type Chunk, ShardWatch, type ShardWatchHandler } from './shard-watch.ts'
+import { HashSpread, type Spread, type WatchedPlace, type WatchedRange, type WatchPart } from './spread.ts'
+
+/**
+ * How many bytes of changes may wait for the consumer, divided among the shards. Each shard may exceed its part by one
+ * change.
+ */
+const ROOM_BYTES = 1024 * 1024
+const LEAST_ROOM_BYTES = 16 * 1024
+
+export function watch(
+  router: Router,
+  ports: WatchPorts,
+  selection: WatchedRange,
+  options: ResumingOptions,
+): AsyncIterable<Change> {
+  return { [Symbol.asyncIterator]: () => new Watch(router, ports, selection, options) }
+}
+
+interface ResumingOptions extends WatchOptions {
+  /** Called when the watch of a shard is open again after it was lost. */
+  readonly onResumed?: (() => void) | undefined
+}
+
+interface WatchPorts extends BackoffPorts {
+  /** Resolves once the cluster has shards for range-sharded maps. */
+  readonly ready?: () => Promise<void>
+  /** Resolves with the present revision of a range shard; with undefined if the shard does not answer. */
+  readonly revisionOf?: (place: WatchedPlace) => Promise<number | undefined>
+}
+
+interface Waiting {
+  readonly resolve: (result: IteratorResult<Change, undefined>) => void
+  readonly reject: (error: unknown) => void
+}
+
+class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subscriber {
+  readonly #router: Router
+  readonly #ports: WatchPorts
+  readonly #selection: WatchedRange
+  readonly #options: ResumingOptions
+  readonly #aborted = (): void => this.#fail(this.#options.signal?.reason)
+  readonly #waiting: Waiting[] = []
+  /** The watches of the parts, in the order of `Spread.parts`. */
+  #shards: readonly ShardWatch[] = []
+  /** The parts of the watch that were not open yet, and the other keys whose revisions the cursor still lacks. */
+  readonly #missing = new Set<ShardWatch | WatchedPlace>()
+  /** The parts that have taken the place of others, and were not open yet. */
+  readonly #moved = new WeakSet<ShardWatch>()
+  #spread: Spread | undefined
+  /** The shards of hashed keys. */
+  #hashShards: readonly number[] = []
+  #chunks: Chunk[] = []
+  /** How many changes of the first chunk the consumer has taken. */
+  #taken = 0
+  #state: 'new' | 'open' | 'ended' = 'new'
+  /** The error that is thrown once the consumer has taken all earlier changes. */
+  #failure: { readonly error: unknown } | undefined
+
+  constructor(router: Router, ports: WatchPorts, selection: WatchedRange, options: ResumingOptions) {
+    this.#router = router
+    this.#ports = ports
+    this.#selection = selection
+    this.#options = options
+  }
+
+  next(): Promise<IteratorResult<Change, undefined>> {
+    if (this.#state === 'new') this.#begin()
+    return new Promise((resolve, reject) => {
+      this.#waiting.push({ resolve, reject })
+      this.#serve()
+    })
+  }
+
+  return(): Promise<IteratorResult<Change, undefined>> {
+    this.#end()
+    return Promise.resolve({ done: true, value: undefined })
+  }
+
+  opened(from: ShardWatch): void {
+    const hasMoved = this.#moved.delete(from)
+    // The old shard does not know the changes of the keys any more, so later cursors must be those of the new one.
+    if (hasMoved) this.#queueProgress(from)
+    if (this.#missing.delete(from)) this.#stood(from)
+    else this.#options.onResumed?.()
+    align(this.#shards, from)
+  }
+
+  changed(chunk: Chunk): void {
+    this.#chunks.push(chunk)
+    align(this.#shards, chunk.from)
+    this.#serve()
+  }
+
+  progressed(from: ShardWatch): void {
+    // A cursor of hashed keys must not pass changes of other keys: it has one revision for all keys of a shard.
+    if (!isRanged(this.#selection.map)) return
+    this.#queueProgress(from)
+    const join = joinOf(this.#shards, from)
+    if (join !== undefined) this.#replace(join.old, [join.part])
+  }
+
+  compacted(from: ShardWatch): void {
+    const details = { shard: from.part.shard, revision: BigInt(from.through) }
+    this.#failure ??= {
+      error: new TroupeError(
+        'COMPACTED',
+        `changes after revision ${from.through} are no longer kept: start a new watch without \`from\`, then read the map`,
+        { details },
+      ),
+    }
+    this.#missing.clear()
+    for (const shardWatch of this.#shards) shardWatch.end()
+    this.#serve()
+  }
+
+  moved(from: ShardWatch): boolean {
+    const parts = this.#spread?.divide(from.part, from.position)
+    if (parts === undefined) return false
+    this.#replace([from], parts)
+    return true
+  }
+
+  /** Ends a watch that is still beginning. One that has begun waits until the shard accepts its part. */
+  refused(from: ShardWatch, refusal: TroupeError): void {
+    if (this.#missing.has(from)) this.#fail(refusal)
+  }
+
+  driverClosed(error: TroupeError): void {
+    this.#fail(error)
+  }
+
+  #begin(): void {
+    const { signal } = this.#options
+    this.#state = 'open'
+    try {
+      signal?.throwIfAborted()
+      if (this.#router.isClosed) throw this.#router.closedError
+      this.#router.subscribers.add(this)
+      if (signal !== undefined) this.#router.aborts.add(this.#aborted, signal)
+      this.#beginShards()
+    } catch (error) {
+      this.#fail(error)
+    }
+  }
+
+  /**
+   * Begins the watch in each shard. If the shards are known, this happens in this turn of the event loop, before any
+   * later write.
+   */
+  #beginShards(): void {
+    const fail = (error: unknown): void => this.#fail(error)
+    const begin = (shards: readonly number[]): void => {
+      try {
+        if (this.#state === 'open') this.#beginParts(shards)
+      } catch (error) {
+        fail(error)
+      }
+    }
+    const needsRanges = isRanged(this.#selection.map) && this.#router.lanes.ranges.length === 0
+    if (needsRanges && this.#ports.ready !== undefined) this.#ports.ready().then(() => begin([]), fail)
+    else onReady(this.#router, begin, fail)
+  }
+
+  #beginParts(shards: readonly number[]): void {
+    const { from } = this.#options
+    const ranges = (): readonly RangeOwner[] => this.#router.lanes.ranges
+    this.#spread = isRanged(this.#selection.map)
+      ? new RangeSpread(ranges, this.#selection, from)
+      : new HashSpread(shards, this.#selection, from)
+    this.#hashShards = shards
+    this.#shards = this.#spread.parts.map((part) => this.#watchOf(part))
+    for (const shardWatch of this.#shards) this.#missing.add(shardWatch)
+    for (const place of this.#spread.unknown ?? []) void this.#locate(place)
+    for (const shardWatch of this.#shards) shardWatch.begin()
+  }
+
+  async #locate(place: WatchedPlace): Promise<void> {
+    this.#missing.add(place)
+    const revision = await this.#ports.revisionOf?.(place)
+    if (!this.#missing.delete(place) || this.#state !== 'open') return
+    if (revision !== undefined) this.#spread?.pass?.(place.shard, revision)
+    this.#stand()
+  }
+
+  #watchOf(part: WatchPart): ShardWatch {
+    const shards = isRanged(part.map) ? this.#router.lanes.ranges : this.#hashShards
+    const roomBytes = Math.max(LEAST_ROOM_BYTES, Math.floor(ROOM_BYTES / shards.length))
+    return new ShardWatch(part, roomBytes, this.#router, { ports: this.#ports, handler: this })
+  }
+
+  /** Handles a part that is open for the first time. */
+  #stood(from: ShardWatch): void {
+    this.#spread?.advance(from.part, from.through)
+    if (this.#options.from === undefined) this.#spread?.pass?.(from.part.shard, from.through)
+    this.#stand()
+  }
+
+  #stand(): void {
+    const { onStanding } = this.#options
+    if (this.#missing.size === 0 && onStanding !== undefined) {
+      Promise.resolve()
+        .then(onStanding)
+        .catch((error: unknown) => this.#fail(error))
+    }
+    this.#serve()
+  }
+
+  /** Lets the cursor reach a part's position once the consumer has taken the part's changes. */
+  #queueProgress(from: ShardWatch): void {
+    const last = this.#chunks.findLast((chunk) => chunk.from === from)
+    if (last?.through === undefined) this.#chunks.push({ from, changes: [], bytes: 0, through: from.through })
+    else last.through = from.through
+  }
+
+  /** Ends adjacent parts, and begins others with the same keys. The old parts' changes stay ahead in the queue. */
+  #replace(old: readonly ShardWatch[], parts: readonly WatchPart[]): void {
+    const next = parts.map((part) => this.#watchOf(part))
+    const at = this.#shards.findIndex((shardWatch) => old.includes(shardWatch))
+    this.#shards = this.#shards.toSpliced(at, old.length, ...next)
+    for (const from of old) {
+      from.end()
+      if (this.#missing.delete(from)) for (const shardWatch of next) this.#missing.add(shardWatch)
+    }
+    for (const shardWatch of next) this.#moved.add(shardWatch)
+    for (const shardWatch of next) shardWatch.begin()
+  }
+
+  /** Resolves waiting calls, as far as there are changes. */
+  #serve(): void {
+    while (this.#waiting.length > 0 && this.#state !== 'ended') {
+      const change = this.#missing.size === 0 ? this.#take() : undefined
+      if (change === undefined) break
+      this.#waiting.shift()?.resolve({ done: false, value: change })
+    }
+    if (this.#state === 'ended') this.#end()
+    if (this.#failure === undefined || this.#waiting.length === 0 || this.#chunks.length > 0) return
+    this.#waiting.shift()?.reject(this.#failure.error)
+    this.#end()
+  }
+
+  #take(): Change | undefined {
+    let chunk = this.#chunks[0]
+    for (; chunk?.through !== undefined; chunk = this.#chunks[0]) {
+      this.#spread?.advance(chunk.from.part, chunk.through)
+      this.#chunks.shift()
+    }
+    const change = chunk?.changes[this.#taken]
+    if (chunk === undefined || change === undefined) return undefined
+    this.#taken++
+    // The cursor is that of the change, not of the watch: a watch of other keys may resume from it.
+    this.#spread?.advance(chunk.from.part, change.revision)
+    this.#spread?.pass?.(chunk.from.part.shard, change.revision)
+    if (this.#taken === chunk.changes.length) {
+      this.#chunks.shift()
+      this.#taken = 0
+      chunk.from.taken(chunk)
+    }
+    return this.#present(change)
+  }
+
+  #present({ type, key, value, revision, trace }: MapChange): Change {
+    if (trace !== undefined) return { ...this.#present({ type, key, value, revision }), headers: decodeHeaders(trace) }
+    const cursor = this.#spread?.cursor ?? ''
+    if (type === 'delete') return { type, key, revision: BigInt(revision), cursor }
+    return { type, key, value, revision: BigInt(revision), cursor }
+  }
+
+  /** Ends the watch with an error, and drops the changes that were not taken. */
+  #fail(error: unknown): void {
+    this.#failure = { error }
+    this.#chunks = []
+    for (const shardWatch of this.#shards) shardWatch.end()
+    this.#serve()
+  }
+
+  #end(): void {
+    this.#state = 'ended'
+    this.#chunks = []
+    this.#router.subscribers.delete(this)
+    const { signal } = this.#options
+    if (signal !== undefined) this.#router.aborts.remove(this.#aborted, signal)
+    for (const shardWatch of this.#shards) shardWatch.end()
+    for (const { resolve } of this.#waiting.splice(0)) resolve({ done: true, value: undefined })
+  }
+}

@@ -1,0 +1,398 @@
+/** The topics of the native driver. The partitions of a topic and its groups are spread over the shards. */
+
+import { ByteReader } from '../../../base/binary/bytes.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import type {
+  CallOptions,
+  Fence,
+  GroupLag,
+  GroupOffsets,
+  NamedTopic,
+  OutgoingRecord,
+  PartitionStatus,
+  Position,
+  Published,
+  ReadRecord,
+  RecordBatch,
+  RecordRange,
+  SubscribeOptions,
+  TopicFacet,
+} from '../../../contract/contract.ts'
+import { allEnded, inSteps } from '../../../contract/facet/steps.ts'
+import { checkUnused, groupInUse, otherPartitions } from '../../../contract/shared/in-use.ts'
+import { checkOffset, recordsBehind } from '../../../contract/shared/offset.ts'
+import { partitionOf } from '../../../contract/shared/partition.ts'
+import { Spread } from '../../../contract/shared/spread.ts'
+import { matchesPattern } from '../../../contract/shared/topic-pattern.ts'
+import type { Measured } from '../../../telemetry/metric/call-meters.ts'
+import { ANSWER_HEAD_BYTES, COMMAND, decodeCommandReply } from '../../format/command/command.ts'
+import {
+  decodeGroupState,
+  decodePartitionOffsets,
+  decodeRecords,
+  decodeTopicSettings,
+  encodeCommit,
+  encodeFetch,
+  encodeGroup,
+  encodeGroupDelete,
+  encodeOffsets,
+  encodePage,
+  encodePublish,
+  encodeTopicConfigure,
+  GROUP_MAP,
+  type GroupState,
+  MEMBERS,
+  type PartitionOffsets,
+  type PublishCommand,
+  TOPIC_COMMAND,
+  TOPIC_QUERY,
+  TOPIC_SETTINGS,
+} from '../../format/command/topic.ts'
+import type { BackoffPorts } from '../route/backoff.ts'
+import { ASK, answeringVerb, Bodies, commandVerb, type Done } from '../route/body.ts'
+import { fenceOf } from '../route/fence.ts'
+import { Operation } from '../route/operation.ts'
+import type { Router } from '../route/router.ts'
+import { RuleBook, type RuleKind, type RulePorts } from '../route/rule-book.ts'
+import { Member } from './member.ts'
+import type { Beginning } from './partition.ts'
+import { checkPartitions } from './partition-count.ts'
+import { countRecords, readRecords } from './read.ts'
+import { batches, GrouplessSubscription, type SubscriptionParts } from './subscription.ts'
+
+const DELETE = commandVerb(TOPIC_COMMAND.topicDelete)
+const DELETE_GROUP = commandVerb(TOPIC_COMMAND.groupDelete)
+const PUBLISH: Measured = { kind: 'topic', operation: 'publish' }
+const PUBLISH_ALONE = commandVerb(TOPIC_COMMAND.publish, PUBLISH)
+const TRANSACTION = commandVerb(COMMAND.transaction, PUBLISH)
+const COMMIT = commandVerb(TOPIC_COMMAND.commit)
+const KIND: RuleKind = {
+  noun: 'topic',
+  configure: commandVerb(TOPIC_COMMAND.topicConfigure),
+  confirm: commandVerb(TOPIC_COMMAND.topicConfirm),
+  fields: TOPIC_SETTINGS,
+}
+const PAGE_LIMIT = 1000
+const ENDLESS: CallOptions = { timeout: Number.POSITIVE_INFINITY }
+
+export class NativeTopics implements TopicFacet {
+  readonly #router: Router
+  readonly #ports: BackoffPorts
+  readonly #bodies = new Bodies()
+  readonly #rules: RuleBook
+  /** Chooses the partitions of records without a key. */
+  readonly #spread: Spread
+  /** The key of its operations is the partition. */
+  readonly #publishVerb = answeringVerb<Published>(PUBLISH_ALONE, (done, { map, key }) =>
+    this.#published(done, map, Number(key)),
+  )
+
+  constructor(router: Router, ports: RulePorts) {
+    this.#router = router
+    this.#ports = ports
+    this.#spread = new Spread(ports.scheduler)
+    const home = (name: string): number => router.shardOf(name, '')
+    const check = checkPartitions.bind(undefined, router)
+    this.#rules = new RuleBook(router, { ...ports, home, check }, this.#bodies, KIND)
+  }
+
+  publish(
+    topic: NamedTopic,
+    record: OutgoingRecord,
+    options: CallOptions & { readonly fence?: Fence },
+  ): Promise<Published> {
+    if (this.#rules.has(topic.name, topic.rules)) return this.#publish(topic, record, options)
+    return this.prepare(topic, options).then(() => this.#publish(topic, record, options))
+  }
+
+  subscribe(topic: NamedTopic, options: SubscribeOptions): AsyncIterable<RecordBatch> {
+    const isPattern = /[*>]/.test(topic.name)
+    const from = options.from ?? (options.group === undefined ? 'latest' : 'earliest')
+    const offsets = typeof from === 'object' && 'offsets' in from ? [...from.offsets.keys()] : []
+    const parts: SubscriptionParts = {
+      router: this.#router,
+      ports: this.#ports,
+      bodies: this.#bodies,
+      isPattern,
+      prepare: async () => {
+        // Send the rules again: a process that only reads would not notice that the topic was deleted meanwhile.
+        this.#rules.renew(topic.name)
+        await (isPattern ? this.#router.whenReady(ENDLESS) : this.prepare(topic, ENDLESS))
+        // An invalid offset ends the subscription before its group has begun anywhere.
+        await Promise.all(offsets.splice(0).map((partition) => this.#resolve(topic.name, partition, from, ENDLESS)))
+      },
+      beginning: (name, partition) => this.#resolve(name, partition, from, ENDLESS),
+      shardOf: (name, partition) => this.#router.shardOf(name, String(partition)),
+      topics: async () =>
+        isPattern ? (await this.topics(ENDLESS)).filter(({ name }) => matchesPattern(topic.name, name)) : [topic],
+      isMeant: (name) => matchesPattern(topic.name, name),
+    }
+    const { group } = options
+    const name = { topic: topic.name, partitions: topic.rules.partitions }
+    return {
+      [Symbol.asyncIterator]: () =>
+        batches(
+          group === undefined
+            ? new GrouplessSubscription(options, parts)
+            : new Member({ ...name, group }, options, parts),
+        ),
+    }
+  }
+
+  async groups(topic: string, options: CallOptions): Promise<readonly GroupOffsets[]> {
+    const found: GroupOffsets[] = []
+    for (const group of await this.#groupNames(topic, options)) {
+      found.push(await this.#groupOffsets(topic, group, options))
+    }
+    return found
+  }
+
+  async reset(topic: NamedTopic, group: string, to: Position, options: CallOptions): Promise<void> {
+    await this.prepare(topic, options)
+    const state = await this.#groupState(topic.name, group, options)
+    if (state !== undefined && state.members.length > 0) {
+      throw new TroupeError(
+        'CONFLICT',
+        `group '${group}' of topic '${topic.name}' has members: end their subscriptions before you reset the group`,
+      )
+    }
+    const partitions = Array.from({ length: topic.rules.partitions }, (_, partition) => partition)
+    const resolved = partitions.map((partition) => this.#resolve(topic.name, partition, to, options))
+    for (const [partition, { offset }] of (await Promise.all(resolved)).entries()) {
+      const command = { topic: topic.name, group, partition, offset, lease: 0, generation: state?.generation ?? 0 }
+      const value = this.#bodies.write((writer) => encodeCommit(writer, command))
+      const asked = { map: GROUP_MAP, key: `${topic.name}/${group}`, value }
+      await this.#router.submit(new Operation(COMMIT, asked), options)
+    }
+  }
+
+  async deleteGroup(
+    topic: string,
+    group: string,
+    { force, ...options }: CallOptions & { readonly force: boolean },
+  ): Promise<boolean> {
+    await this.#router.whenReady(options)
+    try {
+      return await this.#deleteGroup({ topic, group }, force ? MEMBERS.end : MEMBERS.keep, options)
+    } catch (error) {
+      if (!isTroupeError(error, 'CONFLICT')) throw error
+      throw groupInUse(topic, group, Number(error.details.revision))
+    }
+  }
+
+  async partitions({ name, rules }: NamedTopic, options: CallOptions): Promise<readonly PartitionStatus[]> {
+    const all = Array.from({ length: rules.partitions }, async (_, partition): Promise<PartitionStatus> => {
+      const { first, next, count, bytes, lastTime } = await this.#offsets(name, partition, { time: 0, options })
+      const newest = lastTime === 0 ? undefined : lastTime / 1000
+      return { partition, first: BigInt(first), end: BigInt(next), records: count, bytes, newest }
+    })
+    return Promise.all(all)
+  }
+
+  read(topic: string, range: RecordRange, options: CallOptions): Promise<readonly ReadRecord[]> {
+    return readRecords(this.#router, topic, range, options)
+  }
+
+  async delete(topic: string, options: CallOptions): Promise<void> {
+    const groups = await this.groups(topic, options)
+    checkUnused(`topic '${topic}'`, { members: groups.reduce((total, { members }) => total + members.length, 0) })
+    const shards = await this.#router.whenReady(options)
+    const value = this.#bodies.write((writer) => writer.text(topic))
+    await inSteps(async (step) => {
+      await allEnded(
+        shards.map((_, shard) => step(this.#router.submit(new Operation(DELETE, { shard, value }), options))),
+      )
+      // A group that was joined in the meantime has offsets of the old topic. Its members join again.
+      const joined = await this.#groupNames(topic, options)
+      for (const group of joined) await step(this.#deleteGroup({ topic, group }, MEMBERS.renew, options))
+    })
+    this.#rules.forget(topic)
+    this.#router.meters?.deleted('topic', topic)
+  }
+
+  /** Lists all topics that have rules. Every shard knows them. */
+  async topics(options: CallOptions): Promise<readonly NamedTopic[]> {
+    const found = new Map<string, NamedTopic>()
+    const read = (reader: ByteReader): string => {
+      const name = reader.text()
+      found.set(name, { name, rules: decodeTopicSettings(reader) })
+      return name
+    }
+    await this.#pages({ kind: TOPIC_QUERY.topics, prefix: '' }, options, read)
+    return [...found.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
+  }
+
+  /** Makes sure that all shards have the topic's rules. */
+  async prepare({ name, rules }: NamedTopic, options: CallOptions): Promise<void> {
+    if (this.#rules.has(name, rules)) return this.#rules.remind(name)
+    try {
+      await this.#rules.publish(name, rules, (writer) => encodeTopicConfigure(writer, name, rules), options)
+    } catch (error) {
+      if (!isTroupeError(error, 'CONFLICT')) throw error
+      throw otherPartitions(name, Number(error.details.revision))
+    }
+  }
+
+  #publish(
+    { name, rules }: NamedTopic,
+    { key, headers, payload }: OutgoingRecord,
+    options: CallOptions & { readonly fence?: Fence },
+  ): Promise<Published> {
+    const partition = key === '' ? this.#spread.among(rules.partitions) : partitionOf(key, rules.partitions)
+    const command = { topic: name, partition, key, headers, payload }
+    if (options.fence !== undefined) return this.#publishFenced(command, options.fence, options)
+    encodePublish(this.#bodies.begin(payload.length), command)
+    const asked = { map: name, key: String(partition), value: this.#bodies.end() }
+    return this.#router.submit(new Operation(this.#publishVerb, asked), options)
+  }
+
+  async #publishFenced(command: PublishCommand, fence: Fence, options: CallOptions): Promise<Published> {
+    const { topic, partition } = command
+    const shard = this.#router.shardOf(topic, String(partition))
+    const value = this.#bodies.transaction([
+      fenceOf(this.#router, fence, shard),
+      { kind: TOPIC_COMMAND.publish, encode: (writer) => encodePublish(writer, command) },
+    ])
+    const done = await this.#router.submit(new Operation(TRANSACTION, { map: topic, shard, value }), options)
+    return this.#published(done, topic, partition)
+  }
+
+  #published({ status, revision, receipt }: Done, topic: string, partition: number): Published {
+    if (status === 'unruled') this.#rules.renew(topic)
+    return { partition, offset: BigInt(revision), receipt }
+  }
+
+  async #resolve(topic: string, partition: number, position: Position, options: CallOptions): Promise<Beginning> {
+    const given = typeof position === 'object' && 'offsets' in position ? position.offsets.get(partition) : undefined
+    const time = typeof position === 'object' && 'time' in position ? Math.max(0, Math.round(position.time * 1000)) : 0
+    const { first, next, at, lastTime } = await this.#offsets(topic, partition, { time, options })
+    const beginning = (offset: number): Beginning => ({ offset, newest: lastTime })
+    if (given !== undefined) return beginning(Number(checkOffset(given, { topic, partition, end: BigInt(next) })))
+    if (position === 'latest') return beginning(next)
+    return beginning(time > 0 ? at : first)
+  }
+
+  async #offsets(
+    topic: string,
+    partition: number,
+    { time, options }: { readonly time: number; readonly options: CallOptions },
+  ): Promise<PartitionOffsets> {
+    const value = this.#bodies.write((writer) => {
+      writer.u8(TOPIC_QUERY.offsets)
+      encodeOffsets(writer, topic, partition, time)
+    })
+    const asked = new Operation(ASK, { map: topic, key: String(partition), value })
+    return decodePartitionOffsets(new ByteReader(await this.#router.submit(asked, options), 1))
+  }
+
+  /** Reads the time on the leader's clock of the first record at this offset or later. */
+  async #timeAt(
+    place: { readonly topic: string; readonly partition: number; readonly offset: number },
+    options: CallOptions,
+  ): Promise<number | undefined> {
+    const value = this.#bodies.write((writer) => {
+      writer.u8(TOPIC_QUERY.fetch)
+      encodeFetch(writer, { ...place, limitBytes: 1 })
+    })
+    const asked = new Operation(ASK, { map: place.topic, key: String(place.partition), value })
+    const reader = new ByteReader(await this.#router.submit(asked, options), ANSWER_HEAD_BYTES)
+    if (reader.u32() === 0) return undefined
+    const [record] = decodeRecords(reader.raw(reader.remaining))
+    return record?.time
+  }
+
+  async #groupState(topic: string, group: string, options: CallOptions): Promise<GroupState | undefined> {
+    const value = this.#bodies.write((writer) => {
+      writer.u8(TOPIC_QUERY.group)
+      encodeGroup(writer, topic, group)
+    })
+    const asked = new Operation(ASK, { map: GROUP_MAP, key: `${topic}/${group}`, value })
+    const answer = await this.#router.submit(asked, options)
+    if (decodeCommandReply(answer).status !== 'ok') return undefined
+    return decodeGroupState(new ByteReader(answer, ANSWER_HEAD_BYTES))
+  }
+
+  async #groupNames(topic: string, options: CallOptions): Promise<readonly string[]> {
+    const names: string[] = []
+    await this.#pages({ kind: TOPIC_QUERY.groups, prefix: `${topic}/` }, options, (reader) => {
+      const key = reader.text()
+      const at = key.lastIndexOf('/')
+      if (key.slice(0, at) === topic) names.push(key.slice(at + 1))
+      return key
+    })
+    return names
+  }
+
+  async #deleteGroup(
+    name: { readonly topic: string; readonly group: string },
+    members: number,
+    options: CallOptions,
+  ): Promise<boolean> {
+    const value = this.#bodies.write((writer) => encodeGroupDelete(writer, name, members))
+    const shard = this.#router.shardOf(GROUP_MAP, `${name.topic}/${name.group}`)
+    return (await this.#router.submit(new Operation(DELETE_GROUP, { shard, value }), options)).status === 'ok'
+  }
+
+  async #groupOffsets(topic: string, group: string, options: CallOptions): Promise<GroupOffsets> {
+    const state = await this.#groupState(topic, group, options)
+    const partitions = (state?.partitions ?? []).map(({ committed }, partition) =>
+      this.#progress({ topic, partition }, committed, options),
+    )
+    const members = (state?.members ?? []).map((lease) => ({
+      member: String(lease),
+      partitions: (state?.partitions ?? []).flatMap(({ owner }, partition) => (owner === lease ? [partition] : [])),
+    }))
+    return { group, members, partitions: await Promise.all(partitions) }
+  }
+
+  /** Computes how far a consumer group is behind. */
+  async lagOf(topic: string, group: string, options: CallOptions): Promise<GroupLag> {
+    const { partitions } = await this.#groupOffsets(topic, group, options)
+    const records = partitions.reduce((sum, partition) => sum + recordsBehind(partition), 0)
+    return { topic, group, records, ms: Math.max(0, ...partitions.map(({ lagMs }) => lagMs)) }
+  }
+
+  /** Computes how far a group that has committed this offset is behind in a partition. */
+  async #progress(
+    { topic, partition }: { readonly topic: string; readonly partition: number },
+    given: number | undefined,
+    options: CallOptions,
+  ): Promise<GroupOffsets['partitions'][number]> {
+    const { first, next, count } = await this.#offsets(topic, partition, { time: 0, options })
+    const committed = given ?? first
+    const place = { topic, partition, offset: Math.max(committed, first) }
+    const since = place.offset >= next ? undefined : await this.#timeAt(place, options)
+    const end = BigInt(next)
+    // After the last record there may be a gap, because a restored topic leaves out the offsets since its backup.
+    if (since === undefined)
+      return { partition, committed: BigInt(Math.max(committed, next)), end, lagMs: 0, lagRecords: 0 }
+    const lagMs = Math.max(0, this.#ports.clock.wallTime() - since / 1000)
+    const counted = count === next - first ? undefined : await countRecords(this.#router, place, options)
+    const lagRecords = counted ?? Math.min(count, next - place.offset)
+    return { partition, committed: BigInt(committed), end, lagMs, lagRecords }
+  }
+
+  /** Reads the items whose keys begin with `prefix`, from all shards. `read` reads an item, and returns its key. */
+  async #pages(
+    { kind, prefix }: { readonly kind: number; readonly prefix: string },
+    options: CallOptions,
+    read: (reader: ByteReader) => string,
+  ): Promise<void> {
+    const groups = await this.#router.whenReady(options)
+    for (let shard = 0; shard < groups.length; shard++) {
+      for (let after: string | undefined = prefix; after !== undefined; ) {
+        const from: string = after
+        const value = this.#bodies.write((writer) => {
+          writer.u8(kind)
+          encodePage(writer, from, PAGE_LIMIT)
+        })
+        const answer = await this.#router.submit(new Operation(ASK, { shard, value }), options)
+        const reader = new ByteReader(answer, ANSWER_HEAD_BYTES)
+        const hasMore = reader.u8() === 1
+        const keys: string[] = []
+        for (let left = reader.u32(); left > 0; left--) keys.push(read(reader))
+        after = hasMore && keys.every((key) => key.startsWith(prefix)) ? keys.at(-1) : undefined
+      }
+    }
+  }
+}

@@ -1,0 +1,217 @@
+/** A stream of deliveries from a queue of this shard to one consumer, with its unsettled messages. */
+
+import { ByteWriter } from '../../../../base/binary/bytes.ts'
+import type { Deadline } from '../../../../base/collection/deadline-queue.ts'
+import type { Millis } from '../../../../base/time.ts'
+import type { ConsumerStatus } from '../../../../contract/model/status.ts'
+import {
+  type ConsumeRequest,
+  signalEvent,
+  writeAttemptLimit,
+  writeDelivery,
+  writeRevocation,
+  writeSentId,
+} from '../../../format/wire/delivery.ts'
+import { REPLY } from '../../../format/wire/request.ts'
+import type { HeldMessage } from '../../machine/table/leader-view.ts'
+import type { Allowance, Member } from '../stream/allowance.ts'
+import type { Source } from '../stream/source.ts'
+import type { Settlement } from './settlement.ts'
+
+/** The length from which on an event is sent before the turn of the event loop ends. */
+const EVENT_BYTES = 64 * 1024
+const CREDIT_LIMIT = 65_535
+
+/** The lease of a delivery. It is a class for the reason that `youngCopy` gives. */
+export class Lease {
+  readonly token: number
+  /** The consumer of the message. It is replaced when the same client returns over another connection. */
+  consumer: Consumer
+  readonly message: number
+  /** The id that the message's `send` returned; see `HeldMessage`. */
+  readonly sentId: number
+  /** The number of this delivery, from 1. */
+  readonly attempt: number
+  readonly bytes: number
+  readonly since: Millis
+  until: Millis
+  /** Undefined while a command that ends the lease is under way. */
+  deadline: Deadline<Lease> | undefined
+  settlement: Settlement<Lease> | undefined
+  /** Whether the message was removed, moved or replaced since, so that another consumer may hold it. */
+  isRevoked = false
+  /** Whether the handler has begun; undefined if the consumer does not report that. */
+  isBegun: boolean | undefined
+  /** When the handler began. For a consumer that does not report that: when the consumer got the message. */
+  begunAt: Millis | undefined
+
+  constructor(token: number, consumer: Consumer, message: HeldMessage, since: Millis) {
+    this.token = token
+    this.consumer = consumer
+    this.message = message.id
+    this.sentId = message.sentId
+    this.attempt = message.attempts + 1
+    this.bytes = message.body.length
+    this.since = since
+    this.until = since + message.leaseMs
+    this.isBegun = consumer.reportsStarts ? false : undefined
+    this.begunAt = consumer.reportsStarts ? undefined : since
+  }
+}
+
+export interface ConsumerSettings {
+  readonly id: number
+  readonly request: ConsumeRequest
+  readonly now: Millis
+}
+
+export class Consumer implements Member {
+  readonly source: Source
+  readonly id: number
+  readonly queue: string
+  readonly name: string
+  readonly #consumption: number
+  /** The limits that all streams of the same worker to this node share. */
+  readonly allowance: Allowance
+  readonly #serve: () => void
+  #unsettled = 0
+  #bytes = 0
+  /** This consumer's part of the shared credit. */
+  #credit: number
+  #lastPoll: Millis
+  readonly #event = new ByteWriter(1024)
+  isClosed = false
+  /** Whether the consumer reports which handlers begin; a client of version 0.1.0 does not. */
+  readonly reportsStarts: boolean
+  /** Whether the client is newer than version 0.1.0, and understands the notes that precede some deliveries. */
+  readonly #isCurrent: boolean
+  /**
+   * Whether a lease of the consumer has expired, and it has sent nothing since. It gets no messages until it sends
+   * something.
+   */
+  isSilent = false
+  /**
+   * Whether the consumer has ended the stream itself, and gives back all messages, even those whose handlers have
+   * begun.
+   */
+  releasesAll = false
+
+  /** @param serve delivers the messages that wait in the consumer's queue */
+  constructor(source: Source, { id, request, now }: ConsumerSettings, serve: () => void) {
+    this.source = source
+    this.id = id
+    this.queue = request.queue
+    this.name = request.consumer
+    this.reportsStarts = request.claims !== undefined
+    this.#isCurrent = request.readsSentIds === true
+    this.#consumption = request.consumption
+    this.#credit = Math.min(request.credit, CREDIT_LIMIT)
+    this.#lastPoll = now
+    this.#serve = serve
+    this.allowance = source.allowance(request.consumption)
+    this.allowance.join(this.#credit)
+  }
+
+  get hasRoom(): boolean {
+    return !this.isSilent && this.allowance.hasRoomFor(this)
+  }
+
+  polled(now: Millis): void {
+    this.#lastPoll = now
+    this.isSilent = false
+  }
+
+  credit(messages: number): void {
+    const before = this.#credit
+    this.#credit = Math.max(0, Math.min(CREDIT_LIMIT, before + messages))
+    this.allowance.add(this.#credit - before)
+  }
+
+  take(lease: Lease): void {
+    this.#unsettled++
+    this.#bytes += lease.bytes
+    this.allowance.begin(lease.bytes)
+  }
+
+  begin(lease: Lease, message: HeldMessage): void {
+    this.take(lease)
+    if (this.#isCurrent) this.#announce(message)
+    writeDelivery(this.#event, message, lease)
+    if (this.#event.length >= EVENT_BYTES) this.flush()
+  }
+
+  #announce({ id, sentId, attemptMs }: HeldMessage): void {
+    if (sentId !== id) writeSentId(this.#event, sentId)
+    if (attemptMs !== undefined) writeAttemptLimit(this.#event, attemptMs)
+  }
+
+  revoke(token: number): void {
+    writeRevocation(this.#event, token)
+  }
+
+  end(lease: Lease): void {
+    this.#unsettled--
+    this.#bytes -= lease.bytes
+    this.allowance.end(1, lease.bytes)
+  }
+
+  /** Ends the deliveries to this consumer. Unsettled messages count until they are settled. */
+  close(): void {
+    this.isClosed = true
+    this.allowance.leave(this, this.#credit)
+    this.#credit = 0
+    this.source.ended(this.id)
+    this.source.leave(this.#consumption)
+  }
+
+  /** Ends the deliveries to this consumer, and drops all of its leases. */
+  abandon(): void {
+    this.close()
+    this.allowance.end(this.#unsettled, this.#bytes)
+    this.#unsettled = 0
+    this.#bytes = 0
+  }
+
+  flush(): void {
+    if (this.#event.length === 0) return
+    this.source.reply(this.id, REPLY.event, this.#event.bytes.subarray(0, this.#event.length))
+    this.#event.length = 0
+  }
+
+  serve(): void {
+    this.#serve()
+  }
+
+  /** Tells the consumer that the leader checks its claims. A claim that is not revoked right after this is granted. */
+  tellClaimsFollow(): void {
+    this.source.reply(this.id, REPLY.event, CLAIMS_FOLLOW)
+  }
+
+  /** Tells the client that it was sent everything that its credit allows. */
+  tellAllSent(): void {
+    this.source.reply(this.id, REPLY.event, ALL_SENT)
+  }
+
+  tellMoreWait(): void {
+    this.source.reply(this.id, REPLY.event, MORE_WAIT)
+  }
+
+  tellNoneWaits(): void {
+    this.source.reply(this.id, REPLY.event, NONE_WAITS)
+  }
+
+  /** @param oldest the oldest unsettled lease of the consumer */
+  facts(now: Millis, oldest: Lease | undefined): ConsumerStatus {
+    return {
+      consumer: this.name,
+      lastPollMs: now - this.#lastPoll,
+      unsettled: this.#unsettled,
+      oldestUnsettledMs: oldest === undefined ? 0 : now - oldest.since,
+    }
+  }
+}
+
+const CLAIMS_FOLLOW = signalEvent('claims-follow')
+const ALL_SENT = signalEvent('all-sent')
+const MORE_WAIT = signalEvent('more-wait')
+const NONE_WAITS = signalEvent('none-waits')

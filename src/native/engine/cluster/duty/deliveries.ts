@@ -1,0 +1,511 @@
+/** Delivers the messages of a shard's queues to consumers, each under a lease that only the shard's leader knows. */
+
+import { ByteReader, malformed } from '../../../../base/binary/bytes.ts'
+import type { Millis, TimePorts, Timer } from '../../../../base/time.ts'
+import type { LeaderMicros } from '../../../format/command/batch.ts'
+import {
+  ANONYMOUS,
+  COMMAND_HEAD_BYTES,
+  type CommandHead,
+  isCommitted,
+  NO_SESSION,
+  readHead,
+} from '../../../format/command/command.ts'
+import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
+import {
+  type Claim,
+  type ConsumeRequest,
+  type ConsumersRequest,
+  type ExtendRequest,
+  RELEASE_ALL,
+  readSettleRequest,
+} from '../../../format/wire/delivery.ts'
+import { REPLY } from '../../../format/wire/request.ts'
+import type { QueueView } from '../../machine/table/leader-view.ts'
+import type { Allowance } from '../stream/allowance.ts'
+import { leaderHint } from '../stream/refusal.ts'
+import type { ReplyTarget, Source } from '../stream/source.ts'
+import { Claims } from './claims.ts'
+import { Consumer, type Lease } from './consumer.ts'
+import { DeliveryLeases } from './delivery-leases.ts'
+import { consumerFacts, heldFacts } from './holders.ts'
+import type { LeaderTime } from './leader-time.ts'
+import { lossOf } from './loss.ts'
+import { refuse, statusReply, textOf } from './replies.ts'
+import { Rotation } from './rotation.ts'
+import { Settlement } from './settlement.ts'
+
+export interface DeliveryPorts extends TimePorts {
+  readonly time: LeaderTime
+  /** Whether this replica leads the group, and has executed everything that was committed before. */
+  isActive(): boolean
+  queues(): QueueView
+  term(): number
+  /** Makes sure that the replies are sent soon. */
+  touch(): void
+  propose(target: ReplyTarget, id: number, command: Uint8Array): void
+}
+
+const LEASE_LIMIT_MS: Millis = 86_400_000
+/** How long to wait before proposing the end of an expired lease again. */
+const EXPIRE_AGAIN_MS: Millis = 100
+/** How long a consumer whose connection is lost may take to return for the messages that it works on. */
+const RETURN_MS: Millis = 2000
+const CONSUMERS_LIMIT = 10_000
+
+/** Invariant: a message is held in the machine's view exactly while there is a lease for it. */
+export class Deliveries {
+  readonly #ports: DeliveryPorts
+  readonly #rotations = new Map<string, Rotation>()
+  readonly #consumers = new Set<Consumer>()
+  readonly #leases: DeliveryLeases
+  readonly #settledBy = (settlement: Settlement<Lease>, status: number, machineStatus: number): void =>
+    this.#settled(settlement, status, machineStatus)
+  /** The head of the command that settles messages. One object is reused for each settlement. */
+  readonly #head: CommandHead = { kind: 0, session: 0, sequence: 0, acknowledged: 0 }
+  #dirty: Rotation[] = []
+  /** Allowances (limits on unsettled messages) that may have room again. */
+  readonly #freed = new Set<Allowance>()
+  readonly #claims: Claims
+  /** The time since which this replica leads; undefined before it does. */
+  #ledSince: LeaderMicros | undefined
+  #pausedUntil: Millis = 0
+  #pauseTimer: Timer | undefined
+
+  constructor(ports: DeliveryPorts) {
+    this.#ports = ports
+    this.#leases = new DeliveryLeases(ports, (lease) => this.#expire(lease))
+    this.#claims = new Claims(ports, () => this.#serveAll())
+  }
+
+  open(source: Source, id: number, request: ConsumeRequest): void {
+    if (this.#consumers.size >= CONSUMERS_LIMIT) {
+      source.reply(id, REPLY.ended, textOf('OVERLOADED'))
+      return
+    }
+    const rotation = this.#rotation(request.queue)
+    const now = this.#ports.clock.now()
+    const consumer = new Consumer(source, { id, request, now }, () => this.#serve(rotation))
+    rotation.consumers.push(consumer)
+    source.open(id, {
+      credit: (messages) => this.#credit(consumer, messages | 0),
+      resume: () => {},
+      close: () => this.#close(consumer),
+    })
+    this.#consumers.add(consumer)
+    if (request.claims !== undefined) this.#takeClaims(consumer, request.claims)
+    this.#serve(rotation)
+    consumer.allowance.offerRoom()
+    consumer.tellAllSent()
+  }
+
+  #credit(consumer: Consumer, messages: number): void {
+    if (messages === RELEASE_ALL) {
+      consumer.releasesAll = true
+      return
+    }
+    consumer.polled(this.#ports.clock.now())
+    consumer.credit(messages)
+    this.#serve(this.#rotation(consumer.queue))
+    consumer.allowance.offerRoom()
+    if (messages > 0) consumer.tellAllSent()
+  }
+
+  /**
+   * Ends a consumer whose connection is lost. Messages whose handlers have not begun go to other consumers at once. If
+   * the connection is lost, all of its consumers end together, so that none gets the messages of another.
+   */
+  #close(consumer: Consumer): void {
+    const { source, isClosed } = consumer
+    if (isClosed) return
+    this.#drop(source.isClosed ? [...this.#consumers].filter((other) => other.source === source) : [consumer])
+  }
+
+  /**
+   * Handles a command that ends deliveries. If a token is stale, the refusal goes through the log: for a copy of a
+   * command that was executed, the session then returns the first answer.
+   */
+  settle(source: Source, id: number, bytes: Uint8Array): void {
+    const { tokens, command } = readSettleRequest(new ByteReader(bytes))
+    if (command.length < COMMAND_HEAD_BYTES)
+      throw malformed(`a request that settles messages must contain a command, got ${command.length} bytes`)
+    const head = this.#head
+    readHead(new ByteReader(command), head)
+    const leases = tokens.map(this.#leaseToSettle)
+    if (!leases.every((lease) => lease !== undefined)) {
+      const token = tokens[leases.indexOf(undefined)] ?? 0
+      if (!this.#awaitsClaim(source, id, bytes, token)) this.#ports.propose(source, id, refuse(command))
+      return
+    }
+    for (const lease of leases) this.#heard(lease.consumer)
+    if (head.kind === QUEUE_COMMAND.progress) {
+      this.#ports.propose(source, id, command)
+      return
+    }
+    this.#end(new Settlement(leases, head, source, this.#settledBy), id, command)
+  }
+
+  /** Finds a lease that no command settles, except a copy of the one in `#head`. */
+  readonly #leaseToSettle = (token: number): Lease | undefined => {
+    const lease = this.#leases.find(token)
+    const under = lease?.settlement
+    if (under === undefined) return lease
+    const { session, sequence } = this.#head
+    return under.session === session && under.sequence === sequence && session !== NO_SESSION ? lease : undefined
+  }
+
+  /** Lets a settlement wait if a consumer may still claim the lease of an earlier leader. */
+  #awaitsClaim(source: Source, id: number, bytes: Uint8Array, token: number): boolean {
+    if (this.#leases.find(token) !== undefined || !this.#claims.areOpen || !this.#leases.isEarlier(token)) return false
+    const copy = bytes.slice()
+    return this.#claims.wait({ source, id, again: () => this.settle(source, id, copy) })
+  }
+
+  /** Extends all of the leases, or none if a token is stale. */
+  extend(source: Source, id: number, request: ExtendRequest): void {
+    if (request.isBeginning === true) {
+      this.#begin(request)
+      // Answer a node that has forwarded the request, because it waits. An application does not wait.
+      if (source.isPeer) source.reply(id, REPLY.answered, statusReply(true))
+      return
+    }
+    const { tokens, leaseMs } = request
+    const leases = tokens.map((token) => this.#leases.find(token))
+    const mayCome = tokens.some((token, at) => leases[at] === undefined && this.#leases.isEarlier(token))
+    if (mayCome && this.#claims.wait({ source, id, again: () => this.extend(source, id, request) })) return
+    const doStand = leases.every((lease) => lease !== undefined && lease.settlement === undefined)
+    for (const lease of doStand ? leases : []) if (lease !== undefined) this.#prolong(lease, leaseMs)
+    source.reply(id, REPLY.answered, statusReply(doStand))
+  }
+
+  /** Counts a failed attempt for each message that a killed process had. Answers for each whether it is counted. */
+  lose(source: Source, id: number, request: ConsumeRequest): void {
+    if (!this.#leads()) {
+      source.reply(id, REPLY.notLeader, leaderHint(undefined))
+      return
+    }
+    const consumer = new Consumer(source, { id, request, now: this.#ports.clock.now() }, () => {})
+    consumer.close()
+    const ends = Array.from(request.claims ?? [], (claim) => (this.#isLossCounted(consumer, claim) ? 1 : 0))
+    source.reply(id, REPLY.answered, Uint8Array.from(ends))
+  }
+
+  /** Proposes to count a failed attempt. True if it is counted, or if the message is settled or delivered again. */
+  #isLossCounted(consumer: Consumer, claim: Claim): boolean {
+    const { token, id, attempt } = claim
+    const queues = this.#ports.queues()
+    if (!queues.isAt(consumer.queue, id, attempt - 1)) return true
+    const message = queues.claim(consumer.queue, id, attempt - 1)
+    if (message !== undefined) this.#leases.adopt(claim, consumer, message)
+    const lease = this.#leases.find(token)
+    if (lease?.message === id && lease.settlement === undefined) this.#expire(lease)
+    return false
+  }
+
+  /** Answers with the consumers of a queue, or with the messages that they hold, as JSON text. */
+  tellConsumers(source: Source, id: number, request: ConsumersRequest): void {
+    const ports = this.#ports
+    if (request.isPatient === true && this.#leads() && ports.clock.now() < this.#claims.returnedAt) {
+      ports.scheduler.at(this.#claims.returnedAt, () => {
+        this.tellConsumers(source, id, request)
+        ports.touch()
+      })
+    } else if (ports.isActive()) source.reply(id, REPLY.status, this.#factsOf(request))
+    else source.reply(id, REPLY.notLeader, leaderHint(undefined))
+  }
+
+  #factsOf({ queue, held }: ConsumersRequest): Uint8Array {
+    const now = this.#ports.clock.now()
+    const consumers = queue === '' ? this.#consumers : (this.#rotations.get(queue)?.consumers ?? [])
+    const facts =
+      held === undefined
+        ? consumerFacts(queue, consumers, this.#leases.all(), now)
+        : heldFacts(queue, held, this.#leases.all(), now)
+    return new TextEncoder().encode(JSON.stringify(facts))
+  }
+
+  get hasUnsettled(): boolean {
+    return this.#leases.size > 0
+  }
+
+  /** Pauses deliveries until the given time, so that consumers can settle their messages before the leader changes. */
+  pause(until: Millis): void {
+    this.#pausedUntil = until
+    this.#pauseTimer?.cancel()
+    this.#pauseTimer = this.#ports.scheduler.at(until, () => this.#serveAll())
+  }
+
+  /** Delivers the messages that applied entries have made available. */
+  advance(): void {
+    if (this.#leads() && this.#rotations.size > 0) this.#advance()
+    this.#offerRoom()
+  }
+
+  /** Drops all leases, because this replica no longer leads. Consumers claim their messages from the next leader. */
+  stepDown(): void {
+    this.#ledSince = undefined
+    this.#ports.queues().unholdAll()
+    this.#leases.clear()
+    for (const { consumers, opening } of this.#rotations.values()) {
+      opening.set(Number.POSITIVE_INFINITY)
+      for (const consumer of consumers) {
+        consumer.abandon()
+        this.#freed.add(consumer.allowance)
+        consumer.source.reply(consumer.id, REPLY.ended, textOf('moved'))
+      }
+    }
+    this.#claims.end()
+    this.#pausedUntil = 0
+    this.#pauseTimer?.cancel()
+    this.#rotations.clear()
+    this.#consumers.clear()
+    this.#dirty = []
+    this.#offerRoom()
+  }
+
+  /** Whether this replica leads. The first call after its election also sets up rates and claims. */
+  #leads(): boolean {
+    if (!this.#ports.isActive()) return false
+    if (this.#ledSince !== undefined) return true
+    this.#ledSince = this.#ports.time.now()
+    this.#ports.queues().lead(this.#ledSince)
+    this.#claims.begin(this.#ports.term())
+    return true
+  }
+
+  #advance(): void {
+    const queues = this.#ports.queues()
+    const revoked = queues.takeRevoked()
+    if (revoked.length > 0) {
+      const messages = new Set(revoked)
+      this.#revoke((lease) => {
+        lease.isRevoked ||= messages.has(lease.message)
+        return lease.isRevoked
+      })
+    }
+    for (const queue of queues.takeChanged()) this.#markDirty(this.#rotations.get(queue))
+    for (const rotation of this.#dirty) this.#serve(rotation)
+    this.#dirty.length = 0
+  }
+
+  #serveAll(): void {
+    for (const rotation of this.#rotations.values()) this.#serve(rotation)
+    this.#offerRoom()
+    this.#ports.touch()
+  }
+
+  /** Checks the claims of a consumer, once this replica has executed everything that was committed before it led. */
+  #takeClaims(consumer: Consumer, claims: readonly Claim[]): void {
+    consumer.tellClaimsFollow()
+    if (claims.length === 0) return
+    const { source, id } = consumer
+    if (this.#leads()) this.#checkClaims(consumer, claims)
+    else this.#claims.wait({ source, id, again: () => this.#checkClaims(consumer, claims) })
+  }
+
+  #checkClaims(consumer: Consumer, claims: readonly Claim[]): void {
+    if (consumer.isClosed) return
+    for (const claim of claims) if (!this.#grant(consumer, claim)) consumer.revoke(claim.token)
+    consumer.flush()
+    this.#claims.retry()
+  }
+
+  /** Grants the claim of a consumer, unless another consumer has the message, or the attempt was counted as failed. */
+  #grant(consumer: Consumer, claim: Claim): boolean {
+    const { token, id, attempt } = claim
+    const lease = this.#leases.find(token)
+    if (lease !== undefined) {
+      if (lease.message !== id || lease.consumer.queue !== consumer.queue) return false
+      lease.consumer.end(lease)
+      lease.consumer = consumer
+      lease.isBegun = true
+      lease.begunAt ??= this.#ports.clock.now() - (claim.begunMs ?? 0)
+      consumer.take(lease)
+      if (lease.settlement === undefined) this.#leases.setDeadline(lease, lease.until)
+      return true
+    }
+    if (!this.#leases.isEarlier(token)) return false
+    const message = this.#ports.queues().claim(consumer.queue, id, attempt - 1)
+    if (message !== undefined) this.#leases.adopt(claim, consumer, message)
+    return message !== undefined
+  }
+
+  #rotation(queue: string): Rotation {
+    const known = this.#rotations.get(queue)
+    if (known !== undefined) return known
+    const rotation = new Rotation(queue, this.#ports, (opened) => {
+      this.#serve(opened)
+      this.#ports.touch()
+    })
+    this.#rotations.set(queue, rotation)
+    return rotation
+  }
+
+  #serve(rotation: Rotation): void {
+    rotation.isDirty = false
+    const since = this.#ports.clock.now()
+    if (!this.#leads() || since < this.#pausedUntil || (this.#claims.areOpen && this.#mayBeHeld(rotation))) return
+    const view = this.#ports.queues()
+    const now = this.#ports.time.now()
+    let consumer = rotation.next()
+    for (; consumer !== undefined; consumer = rotation.next()) {
+      const message = view.hold(rotation.queue, now)
+      if (message === undefined) break
+      consumer.begin(this.#leases.give(consumer, message, since), message)
+    }
+    if (consumer === undefined && rotation.wantsMore && view.isReady(rotation.queue, now)) rotation.wait()
+    for (const consumer of rotation.consumers) consumer.flush()
+    rotation.opening.set(rotation.wantsMore ? view.nextAt(rotation.queue, now) : Number.POSITIVE_INFINITY)
+    this.#leases.arm()
+  }
+
+  /** Whether an earlier leader may have delivered a message of this queue. */
+  #mayBeHeld({ queue }: Rotation): boolean {
+    return this.#ports.queues().oldestAt(queue) < (this.#ledSince ?? 0)
+  }
+
+  /** Notes that the handlers of these messages begin. From now on, an end without a settlement is a failed attempt. */
+  #begin({ tokens, leaseMs }: ExtendRequest): void {
+    const now = this.#ports.clock.now()
+    let heard: Consumer | undefined
+    for (const token of tokens) {
+      const lease = this.#leases.find(token)
+      if (lease === undefined) continue
+      lease.isBegun = true
+      lease.begunAt ??= now
+      if (leaseMs > 0 && lease.settlement === undefined) this.#prolong(lease, leaseMs)
+      else if (lease.consumer !== heard) {
+        heard = lease.consumer
+        this.#heard(heard)
+      }
+    }
+  }
+
+  #prolong(lease: Lease, leaseMs: Millis): void {
+    lease.until = this.#ports.clock.now() + Math.min(leaseMs, LEASE_LIMIT_MS)
+    this.#leases.setDeadline(lease, lease.until)
+    this.#heard(lease.consumer)
+  }
+
+  /**
+   * Notes that the consumer is alive. If the leader had assumed that the consumer hangs, it delivers messages to it
+   * again.
+   */
+  #heard(consumer: Consumer): void {
+    const wasSilent = consumer.isSilent
+    consumer.polled(this.#ports.clock.now())
+    const rotation = wasSilent ? this.#rotations.get(consumer.queue) : undefined
+    if (rotation !== undefined) this.#serve(rotation)
+  }
+
+  /** Marks the leases as being settled, and proposes the command that settles them. */
+  #end(settlement: Settlement<Lease>, id: number, command: Uint8Array): void {
+    for (const lease of settlement.leases) this.#leases.settle(lease, settlement)
+    this.#ports.propose(settlement, id, command)
+  }
+
+  #settled({ leases, isExpiry }: Settlement<Lease>, status: number, machineStatus: number): void {
+    const isOver = status === REPLY.answered && (isExpiry || isCommitted(machineStatus))
+    for (const lease of leases) {
+      // The lease is gone if a copy of the command has ended it, or if this replica no longer leads.
+      if (this.#leases.find(lease.token) !== lease) continue
+      lease.settlement = undefined
+      if (isOver || lease.isRevoked) this.#release(lease)
+      else if (isExpiry) this.#leases.setDeadline(lease, this.#ports.clock.now() + EXPIRE_AGAIN_MS)
+      else if (lease.consumer.isClosed) this.#reserve(lease)
+      else this.#leases.setDeadline(lease, lease.until)
+    }
+    if (status !== REPLY.answered) this.advance()
+  }
+
+  #release(lease: Lease): void {
+    const { consumer } = lease
+    this.#leases.remove(lease)
+    consumer.end(lease)
+    this.#freed.add(consumer.allowance)
+    if (!lease.isRevoked) this.#ports.queues().unhold(consumer.queue, lease.message)
+    this.#markDirty(this.#rotations.get(consumer.queue))
+  }
+
+  /** Marks a queue that may have messages to deliver, so that it is served soon. */
+  #markDirty(rotation: Rotation | undefined): void {
+    if (rotation === undefined || rotation.isDirty) return
+    rotation.isDirty = true
+    this.#dirty.push(rotation)
+  }
+
+  /** Ends leases and tells their consumers. A lease with a settlement under way is left to that settlement. */
+  #revoke(isMeant: (lease: Lease) => boolean): void {
+    const told = new Set<Consumer>()
+    for (const lease of this.#leases.all()) {
+      if (!isMeant(lease) || lease.settlement !== undefined) continue
+      lease.consumer.revoke(lease.token)
+      told.add(lease.consumer)
+      this.#release(lease)
+    }
+    for (const consumer of told) consumer.flush()
+  }
+
+  /**
+   * Handles a lease that has run out. If the handler had begun, that is a failed attempt, and the log must say so
+   * before another consumer gets the message. The leader then assumes that the consumer hangs. It delivers nothing more
+   * to this consumer until the consumer sends something, and gives messages whose handlers have not begun to others at
+   * once.
+   */
+  #expire(lease: Lease): void {
+    const { consumer } = lease
+    // A consumer that only forgot to settle a message answers the revocation, and then gets messages again.
+    if (consumer.reportsStarts) {
+      consumer.revoke(lease.token)
+      consumer.flush()
+    }
+    if (lease.isBegun === false) this.#release(lease)
+    else this.#end(new Settlement<Lease>([lease], ANONYMOUS, undefined, this.#settledBy), 0, lossOf(lease))
+    if (!consumer.reportsStarts || consumer.isClosed || consumer.isSilent) return
+    consumer.isSilent = true
+    this.#revoke((other) => other.consumer === consumer && other.isBegun === false)
+    this.advance()
+    this.#ports.touch()
+  }
+
+  #drop(dropped: readonly Consumer[]): void {
+    const rotations = new Set<Rotation>()
+    for (const consumer of dropped) {
+      const rotation = this.#rotation(consumer.queue)
+      rotation.consumers.splice(rotation.consumers.indexOf(consumer), 1)
+      rotations.add(rotation)
+      this.#consumers.delete(consumer)
+      consumer.close()
+    }
+    const gone = new Set(dropped)
+    for (const lease of this.#leases.all()) {
+      if (lease.settlement === undefined && gone.has(lease.consumer)) this.#reserve(lease)
+    }
+    for (const rotation of rotations) {
+      if (rotation.consumers.length > 0) this.#serve(rotation)
+      else this.#forget(rotation)
+    }
+    this.#offerRoom()
+  }
+
+  /** Handles a lease whose consumer is gone. A message whose handler has begun stays reserved for 2 s. */
+  #reserve(lease: Lease): void {
+    if (lease.isBegun !== true || lease.consumer.releasesAll) this.#release(lease)
+    else this.#leases.setDeadline(lease, Math.min(lease.until, this.#ports.clock.now() + RETURN_MS))
+  }
+
+  /** Offers freed credit to the shards of this node that wait for it. */
+  #offerRoom(): void {
+    if (this.#freed.size === 0) return
+    for (const allowance of this.#freed) {
+      this.#freed.delete(allowance)
+      allowance.offerRoom()
+    }
+  }
+
+  #forget(rotation: Rotation): void {
+    rotation.opening.set(Number.POSITIVE_INFINITY)
+    this.#rotations.delete(rotation.queue)
+    this.#dirty = this.#dirty.filter((other) => other !== rotation)
+  }
+}

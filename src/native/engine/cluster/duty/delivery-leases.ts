@@ -1,0 +1,157 @@
+/** The leases of a shard's deliveries, by token and by deadline. */
+
+import { DeadlineQueue } from '../../../../base/collection/deadline-queue.ts'
+import { TurnoverMap } from '../../../../base/collection/turnover.ts'
+import type { Millis, TimePorts, Timer } from '../../../../base/time.ts'
+import type { Claim } from '../../../format/wire/delivery.ts'
+import type { HeldMessage } from '../../machine/table/leader-view.ts'
+import { type Consumer, Lease } from './consumer.ts'
+import type { Settlement } from './settlement.ts'
+
+export interface DeliveryLeasePorts extends TimePorts {
+  term(): number
+}
+
+const TERM = 2 ** 32
+const LAST_COUNT = TERM - 1
+
+/** Invariant: a lease is among the deadlines unless a settlement of it is under way. */
+export class DeliveryLeases {
+  readonly #ports: DeliveryLeasePorts
+  readonly #expired: (lease: Lease) => void
+  /** Leases that this leader has given, by the count in their tokens, oldest first. */
+  readonly #given = new TurnoverMap<number, Lease>()
+  /** Leases of earlier leaders that consumers have claimed, by their tokens. */
+  readonly #claimed = new Map<number, Lease>()
+  readonly #deadlines = new DeadlineQueue<Lease>()
+  #count = 0
+  #countTerm = 0
+  #timer: Timer | undefined
+  #firesAt: Millis = Number.POSITIVE_INFINITY
+
+  /** @param expired handles a lease that has run out */
+  constructor(ports: DeliveryLeasePorts, expired: (lease: Lease) => void) {
+    this.#ports = ports
+    this.#expired = expired
+  }
+
+  get size(): number {
+    return this.#given.size + this.#claimed.size
+  }
+
+  *all(): Generator<Lease> {
+    yield* this.#claimed.values()
+    yield* this.#given.values()
+  }
+
+  find(token: number): Lease | undefined {
+    const lease = this.#given.get(countOf(token))
+    if (lease?.token === token) return lease
+    return this.#claimed.size === 0 ? undefined : this.#claimed.get(token)
+  }
+
+  /** Whether an earlier leader has given this token. */
+  isEarlier(token: number): boolean {
+    return Math.floor(token / TERM) < this.#ports.term()
+  }
+
+  give(consumer: Consumer, message: HeldMessage, since: Millis): Lease {
+    const lease = this.#add(this.#nextToken(), consumer, message, since)
+    this.#given.set(countOf(lease.token), lease)
+    return lease
+  }
+
+  /** Adopts the lease of an earlier leader, whose message the consumer works on. */
+  adopt({ token, begunMs = 0 }: Claim, consumer: Consumer, message: HeldMessage): void {
+    const now = this.#ports.clock.now()
+    const lease = this.#add(token, consumer, message, now)
+    lease.isBegun = true
+    lease.begunAt = now - begunMs
+    this.#claimed.set(token, lease)
+    consumer.take(lease)
+    this.arm()
+  }
+
+  setDeadline(lease: Lease, deadline: Millis): void {
+    this.#deadlines.remove(lease.deadline)
+    lease.deadline = this.#deadlines.add(lease, deadline)
+    this.arm()
+  }
+
+  /** Leaves the end of a lease to a settlement. The lease has no deadline from now on. */
+  settle(lease: Lease, settlement: Settlement<Lease>): void {
+    lease.settlement = settlement
+    this.#clearDeadline(lease)
+  }
+
+  remove(lease: Lease): void {
+    if (this.#claimed.size === 0 || !this.#claimed.delete(lease.token)) this.#given.delete(countOf(lease.token))
+    this.#clearDeadline(lease)
+  }
+
+  clear(): void {
+    for (const lease of this.all()) this.#clearDeadline(lease)
+    this.#given.clear()
+    this.#claimed.clear()
+    this.#timer?.cancel()
+    this.#timer = undefined
+    this.#firesAt = Number.POSITIVE_INFINITY
+  }
+
+  /** Sets the timer for the next deadline. Call this after leases were given. */
+  arm(): void {
+    const at = this.#deadlines.earliest
+    if (at >= this.#firesAt) return
+    this.#timer?.cancel()
+    this.#firesAt = at
+    this.#timer = this.#ports.scheduler.at(at, () => this.#expire())
+  }
+
+  #add(token: number, consumer: Consumer, message: HeldMessage, since: Millis): Lease {
+    const lease = new Lease(token, consumer, message, since)
+    lease.deadline = this.#deadlines.add(lease, lease.until)
+    return lease
+  }
+
+  #nextToken(): number {
+    const term = this.#ports.term()
+    if (term !== this.#countTerm && this.#given.size === 0) {
+      this.#countTerm = term
+      this.#count = 0
+    }
+    this.#count = countAfter(this.#count, this.#given)
+    return term * TERM + this.#count
+  }
+
+  #clearDeadline(lease: Lease): void {
+    this.#deadlines.remove(lease.deadline)
+    lease.deadline = undefined
+  }
+
+  #expire(): void {
+    const now = this.#ports.clock.now()
+    this.#timer = undefined
+    this.#firesAt = Number.POSITIVE_INFINITY
+    for (let lease = this.#deadlines.takeDue(now); lease !== undefined; lease = this.#deadlines.takeDue(now)) {
+      lease.deadline = undefined
+      this.#expired(lease)
+    }
+    this.arm()
+  }
+}
+
+/** The count in a token: its lower 32 bits. */
+function countOf(token: number): number {
+  return token >>> 0
+}
+
+/**
+ * The next count that no lease has. After 2^32 deliveries the counts begin again, because a higher one would make the
+ * token look like one of the next leader.
+ */
+export function countAfter(count: number, given: Pick<ReadonlyMap<number, unknown>, 'has'>): number {
+  let next = count
+  do next = (next % LAST_COUNT) + 1
+  while (given.has(next))
+  return next
+}

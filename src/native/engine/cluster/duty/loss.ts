@@ -1,0 +1,14 @@
+/** Encodes the failed attempt of a worker that ended or hung: the leader records it, because the worker cannot. */
+
+import { lossRecord } from '../../../../contract/shared/loss-record.ts'
+import { anonymousCommand } from '../../../format/command/command.ts'
+import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
+import { encodeRetry } from '../../../format/command/queue-encode.ts'
+import type { Lease } from './consumer.ts'
+
+/** Makes the command that counts the failed attempt and makes the message available again. */
+export function lossOf({ consumer, message }: Lease): Uint8Array {
+  const { name, queue, isClosed } = consumer
+  const error = lossRecord(name, isClosed)
+  return anonymousCommand(QUEUE_COMMAND.retry, (writer) => encodeRetry(writer, { queue, id: message }, 0, error))
+}

@@ -1,0 +1,131 @@
+/**
+ * Answers commands earlier or later than at their commit: once the leader's own disk has them (`ack: 'leader'`), or once
+ * the disks of all voters have them (`ack: 'all'`). The log and the machine treat them like any other command.
+ */
+
+import { isCommitted } from '../../../format/command/command.ts'
+import { REPLY } from '../../../format/wire/request.ts'
+import type { LogIndex, LogPosition } from '../../protocol/core.ts'
+import type { Raft } from '../../protocol/raft/raft.ts'
+import { NO_BYTES, refusal } from '../stream/refusal.ts'
+import type { ReplyTarget } from '../stream/source.ts'
+
+/** How many replies of one shard may wait for a replica. */
+const MOST_HELD = 16_384
+
+export const TOO_MANY_HELD: Uint8Array = refusal(
+  'OVERLOADED',
+  `${MOST_HELD} writes of this shard with \`ack: 'all'\` wait for a replica that is down or slow: ` +
+    "start or replace its node, or write with `ack: 'quorum'`",
+)
+
+/** Passes on only the first reply to a command: that of the leader's disk, or that of the log. */
+class FirstReply implements ReplyTarget {
+  #target: ReplyTarget | undefined
+  readonly id: number
+
+  constructor(target: ReplyTarget, id: number) {
+    this.#target = target
+    this.id = id
+  }
+
+  reply(id: number, status: number, bytes: Uint8Array): void {
+    this.#target?.reply(id, status, bytes)
+    this.#target = undefined
+  }
+}
+
+/** The machine's reply to a command, which waits until all voters have the log up to `index`. */
+interface Held {
+  readonly index: LogIndex
+  readonly target: ReplyTarget
+  readonly id: number
+  readonly reply: Uint8Array
+}
+
+export class Acks {
+  readonly #core: Raft
+  /** The early replies to the commands of the next entry, of proposed entries, and of entries in the log. */
+  #gathering: FirstReply[] = []
+  readonly #submitted = new Map<number, readonly FirstReply[]>()
+  readonly #placed = new Map<LogPosition, readonly FirstReply[]>()
+  /** In the order of the log. */
+  readonly #held = new Set<Held>()
+
+  constructor(core: Raft) {
+    this.#core = core
+  }
+
+  /** Whether too many replies wait for all voters. */
+  get isFull(): boolean {
+    return this.#held.size >= MOST_HELD
+  }
+
+  /** Returns the target for a command of the next entry, which gets an empty answer once this node's disk has it. */
+  early(target: ReplyTarget, id: number): ReplyTarget {
+    const first = new FirstReply(target, id)
+    this.#gathering.push(first)
+    return first
+  }
+
+  /** Returns the target for a command whose success is told only once all voters have it. */
+  late(target: ReplyTarget): ReplyTarget {
+    return {
+      reply: (id, status, bytes) => {
+        if (status !== REPLY.answered || !isCommitted(bytes[0] ?? 0)) target.reply(id, status, bytes)
+        else this.#held.add({ index: this.#core.commit, target, id, reply: new Uint8Array(bytes) })
+      },
+    }
+  }
+
+  /** Notes that the next entry was proposed under this number. */
+  taken(number: number): void {
+    if (this.#gathering.length === 0) return
+    this.#submitted.set(number, this.#gathering)
+    this.#gathering = []
+  }
+
+  /** Notes the position of a proposed entry in the log; undefined if the entry was refused. */
+  placed(number: number, position: LogPosition | undefined): void {
+    const replies = this.#submitted.get(number)
+    this.#submitted.delete(number)
+    if (replies !== undefined && position !== undefined) this.#placed.set(position, replies)
+  }
+
+  /** Sends the replies whose entries are on enough disks now. */
+  review(): void {
+    if (this.#core.role !== 'leader') return
+    if (this.#placed.size > 0) this.#answerEarly()
+    if (this.#held.size > 0) this.#answerLate()
+  }
+
+  /** Ends the waiting, because this replica no longer leads. Clients send their commands to the next leader. */
+  abandon(): void {
+    this.#placed.clear()
+    for (const { target, id } of this.#held) target.reply(id, REPLY.leaderLost, NO_BYTES)
+    this.#held.clear()
+  }
+
+  #answerEarly(): void {
+    const core = this.#core
+    for (const [position, replies] of this.#placed) {
+      if (position.index > core.persistedIndex) return
+      this.#placed.delete(position)
+      // A committed entry is about to be executed, and that reply promises more.
+      if (position.index <= core.commit || position.term !== core.term) continue
+      for (const first of replies) first.reply(first.id, REPLY.answered, NO_BYTES)
+    }
+  }
+
+  #answerLate(): void {
+    const { incoming, outgoing } = this.#core.configuration
+    const voters = new Set([...incoming, ...outgoing])
+    const followers = this.#core.progress().filter(({ node }) => voters.has(node))
+    const everywhere = Math.min(this.#core.persistedIndex, ...followers.map(({ match }) => match))
+    for (const held of this.#held) {
+      if (held.index > everywhere) return
+      this.#held.delete(held)
+      held.target.reply(held.id, REPLY.answered, Uint8Array.of(...held.reply, followers.length + 1))
+    }
+  }
+}

@@ -1,0 +1,215 @@
+/** Copies the state of a shard for backups, and hands the copies out in parts. */
+
+import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
+import { isTroupeError, TroupeError } from '../../../../base/error.ts'
+import { writeInterval } from '../../../../base/key/key-interval.ts'
+import type { Millis, TimePorts, Timer } from '../../../../base/time.ts'
+import { COPY_ANSWER, type CopyRequest, readCopyRequest } from '../../../format/wire/copy.ts'
+import { REPLY } from '../../../format/wire/request.ts'
+import type { FrozenState, Machine } from '../../machine/machine.ts'
+import { encodePiece } from '../../machine/shard/snapshot.ts'
+import type { Piece } from '../../machine/table/pieces.ts'
+import type { LogIndex } from '../../protocol/core.ts'
+import { refusalOf } from '../stream/refusal.ts'
+import type { ReplyTarget } from '../stream/source.ts'
+import { ownedRecords } from './owned-records.ts'
+
+/** A part ends once it has this many bytes. Its last frame can add 2 MiB. */
+const PART_BYTES = 512 * 1024
+/**
+ * How long a copy is kept while its backup does not read it. A copy can take as much memory as was written since it was
+ * made.
+ */
+const KEEP_MS: Millis = 600_000
+/** How many copies a shard keeps. A further one replaces the copy that was read longest ago. */
+const MOST_COPIES = 4
+
+export interface CopyPorts extends TimePorts {
+  readonly shards: { readonly shard: number }
+  readonly machine: Machine
+  /** Keeps new entries of this shard out of the log, until `release` or for a second. Returns the log's last index. */
+  standStill(): LogIndex
+  isStandingStill(): boolean
+  release(): void
+  /** The last index of the log that the replica has executed. */
+  applied(): LogIndex
+}
+
+interface Copy {
+  readonly frozen: FrozenState
+  /** The shard's time and revision in the copy. */
+  readonly at: Pick<Machine, 'time' | 'revision'>
+  readonly parts: Iterator<Uint8Array, void>
+  next: number
+  /** The answer with the part that was sent last, to repeat it if it gets lost. */
+  answer: Uint8Array
+  /** Deletes the copy when nobody reads it. */
+  timer: Timer
+}
+
+/** A backup's request to copy the shard. It waits until this replica has executed its log up to `index`. */
+interface Beginning {
+  readonly target: ReplyTarget
+  readonly id: number
+  readonly backup: number
+  readonly index: LogIndex
+}
+
+const GONE: Uint8Array = Uint8Array.of(COPY_ANSWER.gone)
+const DONE: Uint8Array = Uint8Array.of(COPY_ANSWER.done)
+
+/**
+ * A backup needs the state of all shards at one moment, or a message on its way between two of them would be lost or
+ * doubled. So all leaders stand still, copy, and confirm that their log has not moved before any of them goes on. Both
+ * requests wait for the confirmation of a majority: a deposed leader cannot confirm.
+ */
+export class Copies {
+  readonly #ports: CopyPorts
+  /** The copies by the ids of their backups, the one that was read last at the end. */
+  readonly #copies = new Map<number, Copy>()
+  /** The backup for which the shard stands still. */
+  #present = 0
+  #beginning: Beginning | undefined
+
+  constructor(ports: CopyPorts) {
+    this.#ports = ports
+  }
+
+  answer(target: ReplyTarget, id: number, bytes: Uint8Array): void {
+    try {
+      const request = readCopyRequest(new ByteReader(bytes))
+      const { backup } = request
+      if (request.step === 'begin') this.#begin({ target, id, backup })
+      else target.reply(id, REPLY.answered, this.#answer(request))
+    } catch (error) {
+      if (!isTroupeError(error, 'DATA_DAMAGED')) throw error
+      target.reply(id, REPLY.refused, refusalOf(error))
+    }
+  }
+
+  /** Copies the state, if a backup waits for that and the log is executed. */
+  advance(): void {
+    const beginning = this.#beginning
+    if (beginning === undefined || this.#ports.applied() < beginning.index) return
+    this.#beginning = undefined
+    const { target, id, backup } = beginning
+    this.#add(backup)
+    const answer = new ByteWriter()
+    answer.u8(COPY_ANSWER.done)
+    for (const interval of this.#ports.machine.view.intervals.owned) writeInterval(answer, interval)
+    target.reply(id, REPLY.answered, answer.take())
+  }
+
+  /** Frees memory: forgets the copies that can hold old values, because the shard has executed commands since. */
+  dropOutdated(): void {
+    const { time, revision } = this.#ports.machine
+    for (const [backup, { at }] of this.#copies) if (at.time !== time || at.revision !== revision) this.#delete(backup)
+  }
+
+  /** Forgets all copies, because this replica no longer leads. */
+  abandon(): void {
+    const beginning = this.#beginning
+    this.#beginning = undefined
+    beginning?.target.reply(beginning.id, REPLY.answered, GONE)
+    for (const backup of this.#copies.keys()) this.#delete(backup)
+  }
+
+  #begin(request: Omit<Beginning, 'index'>): void {
+    const replaced = this.#beginning
+    replaced?.target.reply(replaced.id, REPLY.answered, GONE)
+    this.#present = request.backup
+    this.#beginning = { ...request, index: this.#ports.standStill() }
+    this.advance()
+  }
+
+  #answer({ step, backup, part }: CopyRequest): Uint8Array {
+    if (step === 'read') return this.#read(backup, part)
+    if (step === 'end') {
+      this.#delete(backup)
+      return DONE
+    }
+    const hasStoodStill = backup === this.#present && this.#ports.isStandingStill() && this.#copies.has(backup)
+    if (backup === this.#present) this.#ports.release()
+    return hasStoodStill ? DONE : GONE
+  }
+
+  #read(backup: number, part: number): Uint8Array {
+    const copy = this.#copies.get(backup)
+    if (copy === undefined) return GONE
+    copy.timer.cancel()
+    copy.timer = this.#expire(backup)
+    this.#copies.delete(backup)
+    this.#copies.set(backup, copy)
+    if (part === copy.next - 1) return copy.answer
+    if (part !== copy.next) return GONE
+    const found = this.#nextPart(backup, copy)
+    const writer = new ByteWriter(1 + (found.value?.length ?? 0))
+    writer.u8(found.done === true ? COPY_ANSWER.done : COPY_ANSWER.more)
+    if (found.value !== undefined) writer.raw(found.value)
+    copy.answer = writer.take()
+    copy.next++
+    return copy.answer
+  }
+
+  /**
+   * Returns the next part of a copy. If a part cannot be read, forgets the copy: otherwise the backup would take it for
+   * complete.
+   */
+  #nextPart(backup: number, { parts }: Copy): IteratorResult<Uint8Array, void> {
+    try {
+      return parts.next()
+    } catch (error) {
+      this.#delete(backup)
+      throw error
+    }
+  }
+
+  #add(backup: number): void {
+    const { machine } = this.#ports
+    this.#delete(backup)
+    const [oldest] = this.#copies.keys()
+    if (this.#copies.size >= MOST_COPIES && oldest !== undefined) this.#delete(oldest)
+    const pieces = [...machine.pieces()]
+    const frozen = machine.freeze()
+    const { owned, version } = machine.view.intervals
+    const parts = version > 0 ? ownedRecords(frozen, owned, PART_BYTES) : partsOf(frozen, pieces, this.#ports)
+    const at = { time: machine.time, revision: machine.revision }
+    this.#copies.set(backup, { frozen, at, parts, next: 0, answer: GONE, timer: this.#expire(backup) })
+  }
+
+  #delete(backup: number): void {
+    const copy = this.#copies.get(backup)
+    copy?.timer.cancel()
+    copy?.frozen.release()
+    this.#copies.delete(backup)
+  }
+
+  #expire(backup: number): Timer {
+    const { clock, scheduler } = this.#ports
+    return scheduler.at(clock.now() + KEEP_MS, () => this.#delete(backup))
+  }
+}
+
+/** Yields the frames of the frozen state, then the pieces of its large payloads, in parts of whole frames. */
+function* partsOf(frozen: FrozenState, pieces: readonly Piece[], ports: CopyPorts): Generator<Uint8Array, void> {
+  const part = new ByteWriter(PART_BYTES)
+  for (const frame of frozen.chunks()) {
+    part.raw(frame)
+    if (part.length >= PART_BYTES) yield part.copy()
+  }
+  for (const piece of pieces) {
+    part.raw(encodePiece(piece, pieceOf(piece, ports)))
+    if (part.length >= PART_BYTES) yield part.copy()
+  }
+  if (part.length > 0) yield part.copy()
+}
+
+function pieceOf(piece: Piece, { machine, shards: { shard } }: CopyPorts): Uint8Array {
+  const bytes = machine.readPiece(piece)
+  if (bytes !== undefined) return bytes
+  throw new TroupeError(
+    'DATA_DAMAGED',
+    `the leader of shard ${shard} has a damaged large message on its disk: let another node lead with ` +
+      `'troupe transfer --shard ${shard} --to NODE', and repeat the backup`,
+  )
+}

@@ -1,0 +1,278 @@
+/** Loads a group's snapshot, then executes its committed entries with the state machines of its shards. */
+
+import { required } from '../../../../base/assert.ts'
+import { isTroupeError } from '../../../../base/error.ts'
+import type { GroupId } from '../../../../base/identity.ts'
+import type { Millis, TimePorts } from '../../../../base/time.ts'
+import { readNamed } from '../../../format/command/batch.ts'
+import { REPLY } from '../../../format/wire/request.ts'
+import { catchDiskError } from '../../host/catch-disk-error.ts'
+import type { ImageFiles } from '../../host/cold/image-files.ts'
+import type { LogDevice, StoredSnapshot } from '../../host/log-device.ts'
+import type { ShardSet } from '../../machine/shard/shard-set.ts'
+import type { LogIndex, LogPosition } from '../../protocol/core.ts'
+import type { HintEvent } from '../../protocol/eventual/hints.ts'
+import type { Entry, RaftMessage } from '../../protocol/raft/message.ts'
+import type { Raft } from '../../protocol/raft/raft.ts'
+import { NO_BYTES } from '../stream/refusal.ts'
+import type { Containment } from './containment.ts'
+import { replyTo, replyToAll } from './proposals.ts'
+import { Restorer } from './restorer.ts'
+import type { ShardReplica } from './shard-replica.ts'
+
+/** Measures the work of the leaders on a node. Times are those of batches, not of single commands. */
+export interface NodeMeters {
+  /** Called when a majority has an entry with this many commands, with the time since its proposal. */
+  replicated(shard: number, duration: Millis, commands: number): void
+  /** Called when the machines have executed some entries. */
+  executed(duration: Millis): void
+  /** Called regularly with the number of keys whose values are in conflict, once the node has such maps. */
+  conflicted(keys: number): void
+  /** Called when a comparison with another node has brought changes of eventually consistent maps. */
+  repaired(keys: number): void
+  /** Called regularly with the room for new data on the node's disk. */
+  diskMeasured(spareBytes: number, isFull: boolean): void
+  /** Counts the hints of eventually consistent maps for nodes that are away. */
+  hinted(event: HintEvent, hints: number): void
+}
+
+export interface ExecutionPorts extends Pick<TimePorts, 'clock'> {
+  readonly meters: NodeMeters | undefined
+  readonly id: GroupId
+  readonly core: Raft
+  readonly machine: ShardSet
+  readonly shards: readonly ShardReplica[]
+  readonly log: LogDevice
+  readonly images: ImageFiles | undefined
+  readonly containment: Containment
+  snapshot(): StoredSnapshot | undefined
+  executed(): void
+  /** Called when the state of a snapshot has replaced the old one. */
+  restored(): void
+  /** Makes sure that the host runs once more. */
+  touch(): void
+}
+
+/**
+ * How many bytes of entries a replica applies before it lets the network run. All groups may do so in the same turn of
+ * the event loop.
+ */
+const APPLY_BYTES = 256 * 1024
+/** The same limit in entries, because small entries take much longer than their size suggests. */
+const APPLY_ENTRIES = 512
+/** A follower gathers at most about a quarter of such a portion, so that one portion normally makes it current for a local read. */
+const [LAZY_BYTES, LAZY_ENTRIES] = [APPLY_BYTES / 4, APPLY_ENTRIES / 4]
+/** How long after its proposal a leader may execute an entry before it counts as too slow. */
+const TIMELY_MS: Millis = 3000
+
+export class Execution {
+  readonly #ports: ExecutionPorts
+  /** The shard of the entries that name no shard. */
+  readonly #first: ShardReplica
+  #applied: LogPosition = { index: 0, term: 0 }
+  #committed: LogIndex = 0
+  /** The object that loads a snapshot into the machines; undefined once that is done. No entry is applied meanwhile. */
+  #restorer: Restorer | undefined
+  /**
+   * The leader's term, and its commit index when it first sent this replica entries. Entries of this term after that
+   * index are new, so their time is the leader's present time.
+   */
+  #joinedAt = { term: 0, index: 0 }
+  #isCatchingUp = false
+  /** When the present portion of entries began to be executed, by the monotonic clock. */
+  #begunAt: Millis = 0
+  /** Whether this replica has executed the last one of its own proposals in time. */
+  isTimely = true
+  /** The index of the entry after whose execution `#task` runs; -1 if there is no such task. */
+  #awaited: LogIndex = -1
+  #task: () => void = () => {}
+
+  constructor(ports: ExecutionPorts) {
+    this.#ports = ports
+    this.#first = required(ports.shards[0], 'a shard')
+  }
+
+  get applied(): LogPosition {
+    return this.#applied
+  }
+
+  get isRestoring(): boolean {
+    return this.#restorer !== undefined
+  }
+
+  /** Whether at most one portion of the committed entries is left to execute. */
+  get isNearlyDone(): boolean {
+    return !this.isRestoring && this.#ports.core.bytes(this.#applied.index, this.#committed) <= APPLY_BYTES
+  }
+
+  get isBehind(): boolean {
+    return this.#applied.index < this.#committed && this.#mayExecute()
+  }
+
+  get isFarBehind(): boolean {
+    if (!this.isBehind) return false
+    const { index } = this.#applied
+    return this.#committed - index >= LAZY_ENTRIES || this.#ports.core.bytes(index, this.#committed) >= LAZY_BYTES
+  }
+
+  #mayExecute(): boolean {
+    return !this.#isCatchingUp && !this.isRestoring && this.#ports.containment.reason === undefined
+  }
+
+  /** Allows the execution of entries up to this index. */
+  commit(index: LogIndex): void {
+    this.#committed = Math.max(this.#committed, index)
+  }
+
+  /**
+   * Calls `task` when the machine has executed exactly the entries up to this index; never if it is further already. A
+   * later call replaces an earlier one.
+   */
+  whenExecuted(index: LogIndex, task: () => void): void {
+    this.#awaited = index
+    this.#task = task
+    if (this.#applied.index === index && !this.isRestoring) this.#reach()
+  }
+
+  #reach(): void {
+    this.#awaited = -1
+    this.#task()
+  }
+
+  /** Notes what an append from the leader says about the commit index. */
+  received({ term, commit }: Extract<RaftMessage, { type: 'append' }>): void {
+    if (term > this.#joinedAt.term) this.#joinedAt = { term, index: commit }
+  }
+
+  /** Executes committed entries, in portions, so that a long log does not delay the node's heartbeats. */
+  execute(): void {
+    if (this.#mayExecute()) this.#ports.containment.run(this.#executeSome)
+  }
+
+  /** Loads the group's image, or its snapshot if it has no image that can be read. */
+  start(): void {
+    const { id, images, machine, containment } = this.#ports
+    const failed = (): void => {
+      images?.discard(id, 'its file is damaged, or cannot be read')
+      this.restore()
+    }
+    let image: StoredSnapshot | undefined
+    const error = catchDiskError(() => {
+      image = images?.open(id)
+    })
+    if (error !== undefined) failed()
+    else if (image === undefined) this.restore()
+    else {
+      this.#restorer = new Restorer(image, machine.beginRestore(true), {
+        defer: (task) => containment.defer(task),
+        restored: (position) => this.#restored(position),
+        unreadable: failed,
+        failed,
+      })
+    }
+  }
+
+  /**
+   * Loads the newest snapshot. It may be newer than the one that was installed, because snapshots hold only committed
+   * entries.
+   */
+  restore(): void {
+    this.cancel()
+    const { id, images, machine, containment } = this.#ports
+    images?.remove(id)
+    const snapshot = this.#ports.snapshot()
+    if (snapshot === undefined) return
+    this.#restorer = new Restorer(snapshot, machine.beginRestore(), {
+      defer: (task) => containment.defer(task),
+      restored: (position) => this.#restored(position),
+      unreadable: (error) => {
+        throw error
+      },
+      failed: (error) => containment.fail('its snapshot cannot be read', error),
+    })
+  }
+
+  cancel(): void {
+    this.#restorer?.cancel()
+    this.#restorer = undefined
+  }
+
+  readonly #executeSome = (): void => {
+    const { id, log, containment, clock, meters } = this.#ports
+    const { machine } = this.#first
+    if (this.#applied.index < this.#committed) {
+      const last = Math.min(this.#committed, this.#applied.index + APPLY_ENTRIES)
+      const range = { from: this.#applied.index + 1, until: last + 1, bytes: APPLY_BYTES }
+      const entries = log.entries(id, range)
+      this.#begunAt = clock.now()
+      const { overdueMs } = machine
+      for (const entry of entries) {
+        this.#apply(entry)
+        if (containment.reason !== undefined) return
+        if (machine.overdueMs > overdueMs) break
+      }
+      meters?.executed(clock.now() - this.#begunAt)
+      this.#ports.executed()
+    }
+    if (this.#applied.index >= this.#committed) return
+    this.#isCatchingUp = true
+    containment.defer(() => {
+      this.#isCatchingUp = false
+      this.execute()
+      this.#ports.touch()
+    })
+  }
+
+  #restored(position: LogPosition): void {
+    this.#restorer = undefined
+    this.#applied = position
+    this.commit(position.index)
+    for (const { watches, time, machine } of this.#ports.shards) {
+      watches.stepDown()
+      time.observe(machine.time, false)
+    }
+    this.execute()
+    this.#ports.restored()
+    this.#ports.touch()
+  }
+
+  #apply(entry: Entry): void {
+    if (entry.kind === 'command') {
+      const named = readNamed(entry.payload)
+      const shard = named === undefined ? this.#first : this.#shardOf(named.shard)
+      if (!this.#execute(shard, entry, named?.batch ?? entry.payload)) return
+    }
+    this.#applied = { index: entry.index, term: entry.term }
+    if (entry.index === this.#awaited) this.#reach()
+  }
+
+  #shardOf(number: number): ShardReplica {
+    const replica = this.#ports.shards.find(({ shard }) => shard === number)
+    return required(replica, 'a shard of this group')
+  }
+
+  /** Executes an entry. Returns false if it cannot be executed. */
+  #execute({ machine, proposals, time, shard, watches }: ShardReplica, entry: Entry, batch: Uint8Array): boolean {
+    const waiters = proposals.applied(entry)
+    const { clock, meters } = this.#ports
+    waiters?.stages?.committed(clock.now())
+    if (waiters !== undefined) {
+      const duration = this.#begunAt - waiters.at
+      this.isTimely = duration < TIMELY_MS
+      meters?.replicated(shard, duration, waiters.ids.length)
+    }
+    try {
+      machine.apply(batch, replyTo(waiters, watches))
+      waiters?.stages?.executed(clock.now())
+    } catch (error) {
+      if (isTroupeError(error)) throw error
+      if (waiters !== undefined) replyToAll(waiters, REPLY.leaderLost, NO_BYTES)
+      this.#ports.containment.fail(`entry ${entry.index} of its log cannot be executed`, error)
+      return false
+    }
+    const { term, leader } = this.#ports.core
+    const isNews = entry.term === this.#joinedAt.term && entry.index > this.#joinedAt.index
+    time.observe(machine.time, isNews && entry.term === term && leader !== undefined)
+    return true
+  }
+}

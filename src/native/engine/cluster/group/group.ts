@@ -1,0 +1,507 @@
+/** This node's replica of a group: its log, the machine that executes the log, and the requests that wait for it. */
+
+import { TroupeError } from '../../../../base/error.ts'
+import { type GroupId, META_GROUP, type NodeId } from '../../../../base/identity.ts'
+import type { Millis, TimePorts } from '../../../../base/time.ts'
+import type { Level } from '../../../format/command/level.ts'
+import { OPERATION, REPLY, type Request } from '../../../format/wire/request.ts'
+import type { ImageFiles } from '../../host/cold/image-files.ts'
+import type { Hosted } from '../../host/host.ts'
+import type { LogDevice, StoredSnapshot } from '../../host/log-device.ts'
+import type { Machine } from '../../machine/machine.ts'
+import type { ShardSet } from '../../machine/shard/shard-set.ts'
+import type { Liveness, LogIndex, LogPosition, Written } from '../../protocol/core.ts'
+import type { RaftEvent, RaftMessage, RaftOutput, RaftRequest, RaftWrite } from '../../protocol/raft/message.ts'
+import type { PeerProgress, Raft } from '../../protocol/raft/raft.ts'
+import { readLeases } from '../duty/leases.ts'
+import { LOADING, leaderHint, refusal, staleMessage } from '../stream/refusal.ts'
+import type { ReplyTarget, Source } from '../stream/source.ts'
+import { ColdReads } from './cold-reads.ts'
+import { Containment } from './containment.ts'
+import { Execution, type NodeMeters } from './execution.ts'
+import type { Question } from './piece-repair.ts'
+import { OVERLOADED_READS, type Read, Reads } from './reads.ts'
+import { ShardReplica } from './shard-replica.ts'
+import { Standstill } from './standstill.ts'
+
+export interface GroupPorts extends TimePorts {
+  readonly self: NodeId
+  readonly liveness: Liveness
+  readonly log: LogDevice
+  readonly images?: ImageFiles | undefined
+  /** Sends a command to the leader of a shard, on whichever node that is. */
+  sendToLeader(shard: number, command: Uint8Array, target: ReplyTarget, id: number): void
+  /** The level that the members have agreed on. */
+  level(): Level
+  send(to: NodeId, group: GroupId, message: RaftMessage): void
+  /** Called when the role, the term or the leader of the group has changed. */
+  leadershipChanged(group: Group): void
+  /** Sends a snapshot to a peer that needs entries which the log no longer has. */
+  sendSnapshot(group: Group, to: NodeId, term: number): void
+  snapshot(group: GroupId): StoredSnapshot | undefined
+  /** Queries a peer's replica of a shard, however stale it is. The answer is that of a local query. */
+  ask(to: NodeId, shard: number, question: Question): void
+  /** Called when a damaged piece of a large payload was replaced with the copy of this peer. */
+  mended(group: Group, from: NodeId): void
+  applied(group: Group): void
+  observe(group: Group, event: RaftEvent): void
+  /** Called when this replica cannot execute its log, and leaves its group. The node and its other groups go on. */
+  failed(group: Group, error: TroupeError): void
+  readonly meters?: NodeMeters | undefined
+  /** Called when the disk has damaged data of this replica. Its leader must send everything again. */
+  damaged(group: Group, error: TroupeError): void
+  /** Called when an invariant is broken, or the disk failed: the node must stop. */
+  fatal(error: unknown): void
+}
+
+type LocalQuery = Pick<Request, 'id' | 'shard'> & { readonly ageLimit: Millis; readonly query: Uint8Array }
+
+/** A replica as it was read from disk. Its `machine` has executed nothing yet. */
+export interface GroupReplica {
+  readonly core: Raft
+  readonly machine: ShardSet
+}
+
+export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftWrite, RaftEvent> {
+  readonly id: GroupId
+  readonly core: Raft
+  readonly machine: ShardSet
+  readonly #ports: GroupPorts
+  /** Most groups have one shard, so a search takes less time than a `Map`. */
+  readonly #shards: readonly ShardReplica[]
+  readonly #reads = new Reads()
+  readonly #coldReads = new ColdReads((task) => {
+    this.contain(task)
+    this.#touch()
+  })
+  readonly #containment: Containment
+  readonly #execution: Execution
+  readonly #standstill: Standstill
+  /** Whether the regular reviews look at this replica next time. Nothing has happened to any other. */
+  needsReview = true
+  /** How many reads clients have asked of this replica. */
+  readCount = 0
+  #isStopped = false
+  #wasCurrent = false
+  /** The last number of a proposal or read. They share one sequence, because a refusal carries only the number. */
+  #requests = 0
+  #touch: () => void = () => {}
+
+  constructor(id: GroupId, replica: GroupReplica, ports: GroupPorts) {
+    this.id = id
+    this.core = replica.core
+    this.machine = replica.machine
+    this.#ports = ports
+    this.#containment = new Containment({
+      clock: ports.clock,
+      scheduler: ports.scheduler,
+      successors: () => (this.core.role === 'leader' ? this.#followers().map(({ node }) => node) : undefined),
+      transfer: (to) => this.submit({ type: 'transfer', to }),
+      failed: (reason) => this.#failed(reason),
+      leave: () => this.stop(),
+      damaged: (reason) => {
+        this.#abandon()
+        this.submit({ type: 'damaged' })
+        ports.damaged(this, reason)
+      },
+      fatal: (error) => ports.fatal(error),
+    })
+    const { clock } = ports
+    this.#standstill = new Standstill({ clock, scheduler: this.#containment, touch: () => this.#touch() })
+    const { shards } = replica.machine
+    this.#shards = Array.from(shards, ([shard, machine], at) => this.#serve(shard, machine, at > 0))
+    this.#execution = new Execution({
+      id,
+      clock: ports.clock,
+      meters: ports.meters,
+      ...replica,
+      shards: this.#shards,
+      log: ports.log,
+      images: ports.images,
+      containment: this.#containment,
+      snapshot: () => ports.snapshot(id),
+      executed: () => {
+        for (const { watches } of this.#shards) watches.advance()
+        this.#advanced()
+      },
+      restored: () => this.#advanced(),
+      touch: () => this.#touch(),
+    })
+    this.#execution.start()
+  }
+
+  #serve(shard: number, machine: Machine, isNamed: boolean): ShardReplica {
+    const ports = this.#ports
+    return new ShardReplica(machine, {
+      clock: ports.clock,
+      scheduler: this.#containment,
+      shards: { shard, send: (to, command, target, id) => ports.sendToLeader(to, command, target, id) },
+      isNamed,
+      isActive: () => this.#isActive() && !machine.isClosed,
+      core: this.core,
+      level: () => ports.level(),
+      standstill: this.#standstill,
+      last: () => this.core.last.index,
+      applied: () => this.applied.index,
+      term: () => this.core.term,
+      peers: () => this.core.configuration.incoming.filter((node) => node !== ports.self && this.#isConnected(node)),
+      ask: (to, question) => ports.ask(to, shard, question),
+      mended: (from) => ports.mended(this, from),
+      touch: () => this.#touch(),
+      filled: (full) => this.#propose(full),
+    })
+  }
+
+  /** Sets the function that tells the host about new input for the core. */
+  onTouch(touch: () => void): void {
+    this.#touch = touch
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#coldReads.abandon()
+    this.#containment.stop()
+    this.#execution.cancel()
+  }
+
+  get isStopped(): boolean {
+    return this.#isStopped
+  }
+
+  get applied(): LogPosition {
+    return this.#execution.applied
+  }
+
+  get isLeader(): boolean {
+    return this.core.role === 'leader' && this.failure === undefined
+  }
+
+  get leader(): NodeId | undefined {
+    return this.failure === undefined ? this.core.leader : undefined
+  }
+
+  /** Why this replica has stopped executing; undefined while it works. */
+  get failure(): TroupeError | undefined {
+    return this.#containment.reason
+  }
+
+  /** Whether this replica has failed, and no other can take over. */
+  get hasGivenUp(): boolean {
+    return this.#containment.hasGivenUp || (this.isDamaged && this.isAlone)
+  }
+
+  /** Whether this replica is the only voter of its group. */
+  get isAlone(): boolean {
+    const { incoming, outgoing } = this.core.configuration
+    return [...incoming, ...outgoing].every((voter) => voter === this.#ports.self)
+  }
+
+  /** Whether the disk has damaged data that this replica needs, so that a new replica must take its place. */
+  get isDamaged(): boolean {
+    return this.failure?.code === 'DATA_DAMAGED'
+  }
+
+  fail(what: string, cause: unknown): void {
+    this.#containment.fail(what, cause)
+  }
+
+  /** Runs a task, whose failure stops only this replica. */
+  contain(task: () => void): void {
+    this.#containment.run(task)
+  }
+
+  whenExecuted(index: LogIndex, task: () => void): void {
+    this.contain(() => this.#execution.whenExecuted(index, task))
+  }
+
+  /** Stops this replica, whose state differs from that of most others at this entry, until a new one replaces it. */
+  differs(index: LogIndex): void {
+    const message = `the replica has another state than most others at entry ${index} of the log`
+    this.contain(() => {
+      throw new TroupeError('DATA_DAMAGED', message, { details: { index } })
+    })
+  }
+
+  /**
+   * The last log index that all connected followers have; Infinity without followers, or if this replica does not lead.
+   */
+  get caughtUp(): LogIndex {
+    return Math.min(...this.#followers().map(({ match }) => match))
+  }
+
+  #followers(): readonly PeerProgress[] {
+    return this.core.progress().filter(({ node }) => this.#isConnected(node))
+  }
+
+  #isConnected(node: NodeId): boolean {
+    return Number.isFinite(this.#ports.liveness.lastHeard(node))
+  }
+
+  /**
+   * Whether this replica has loaded its snapshot and executed nearly all committed entries, or has failed. A leader may be
+   * behind for a moment, because a change of leader would delay its clients more than their burst does.
+   */
+  get isLoaded(): boolean {
+    if (this.failure !== undefined || (this.#isActive() && this.#execution.isTimely)) return true
+    return this.#execution.isNearlyDone && !this.core.isRecovering
+  }
+
+  /** Whether this replica leads, and has executed everything that was committed before. */
+  #isActive(): boolean {
+    return this.isLeader && this.applied.term === this.core.term
+  }
+
+  /** Whether this replica has failed, or has had all writes of its group at some time, executed or not. */
+  get wasCurrent(): boolean {
+    this.#wasCurrent ||= this.isLoaded && this.core.currentAt(this.core.commit, this.#ports.clock.now()) > -Infinity
+    return this.#wasCurrent || this.failure !== undefined
+  }
+
+  /** How stale this replica is, as `native/engine/protocol/raft/freshness.ts` defines it; Infinity while that is unknown. */
+  get ageMs(): Millis {
+    const now = this.#ports.clock.now()
+    return this.#execution.isRestoring ? Number.POSITIVE_INFINITY : now - this.core.currentAt(this.applied.index, now)
+  }
+
+  receive(from: NodeId, message: RaftMessage): void {
+    if (this.#isStopped) return
+    if (message.type === 'append') this.#execution.received(message)
+    this.core.receive(from, message, this.#ports.clock.now())
+    this.#touch()
+  }
+
+  submit(request: RaftRequest): void {
+    if (this.#isStopped) return
+    // Send the leader's time to a replica that returns: it could only extrapolate this time while it was disconnected.
+    if (request.type === 'reachable' && this.isLeader) for (const shard of this.#shards) shard.tellTime()
+    this.core.submit(request, this.#ports.clock.now())
+    this.#touch()
+  }
+
+  /**
+   * Returns this replica of a shard. Undefined if this group does not own the shard. A group keeps the shards with
+   * which it began.
+   */
+  shard(shard: number): ShardReplica | undefined {
+    return this.#shards.find((replica) => replica.shard === shard)
+  }
+
+  command(shard: ShardReplica, source: Source, request: Request): void {
+    if (this.#execution.isRestoring) source.reply(request.id, REPLY.refused, LOADING)
+    else shard.command(source, request)
+  }
+
+  /**
+   * Answers a query or extends leases, once a majority has confirmed that this replica still leads. Without this
+   * confirmation, a deposed leader would extend a lease that the new leader has given to another client.
+   */
+  read(source: Source, { id, operation, shard, bytes }: Request): void {
+    this.readCount++
+    if (operation === OPERATION.keepAlive) readLeases(bytes)
+    if (this.#execution.isRestoring) source.reply(id, REPLY.refused, LOADING)
+    else if (this.#reads.add({ source, id, operation, shard, bytes })) this.#touch()
+    else source.reply(id, REPLY.refused, OVERLOADED_READS)
+  }
+
+  /**
+   * Answers a query from this replica's state, unless that is older than `ageLimit`. Call this only for a replica
+   * without failure.
+   */
+  localQuery(source: Source, request: LocalQuery): void {
+    this.readCount++
+    const shard = this.shard(request.shard)
+    const answer = (): void => this.#answerLocally(source, request)
+    const mayWait = shard !== undefined && this.#mayPreload(shard)
+    if (mayWait && this.#coldReads.add(shard.machine, { source, id: request.id, bytes: request.query }, answer)) return
+    answer()
+  }
+
+  #answerLocally(source: Source, request: LocalQuery): void {
+    if (this.#execution.isRestoring) {
+      source.reply(request.id, REPLY.refused, LOADING)
+      return
+    }
+    this.execute()
+    const age = this.ageMs
+    if (age > request.ageLimit) {
+      const message = staleMessage(age, request.ageLimit)
+      source.reply(request.id, REPLY.refused, refusal('NO_QUORUM', message))
+      return
+    }
+    this.shard(request.shard)?.answers.answerLocally(source, request, age)
+  }
+
+  /** Deletes the copies for backups that can hold old values, because the node needs the memory. */
+  dropOutdatedCopies(): void {
+    for (const { copies } of this.#shards) copies.dropOutdated()
+  }
+
+  /** Pauses deliveries until the given time. Returns whether consumers have unsettled messages. */
+  pauseDeliveries(until: Millis): boolean {
+    let hasUnsettled = false
+    for (const { duties } of this.#shards) {
+      duties.pause(until)
+      hasUnsettled ||= duties.hasUnsettled
+    }
+    return hasUnsettled
+  }
+
+  prepare(now: Millis): void {
+    this.needsReview = true
+    if (this.#standstill.hasReleased) {
+      for (const { id, payload } of this.#standstill.takeReleased())
+        this.core.submit({ type: 'propose', id, payload }, now)
+    }
+    for (const shard of this.#shards) {
+      shard.acks?.review()
+      this.#propose(shard)
+    }
+    const id = ++this.#requests
+    if (this.#reads.take(id)) this.core.submit({ type: 'read', id }, now)
+  }
+
+  send(to: NodeId, message: RaftMessage): void {
+    if (!this.#isStopped) this.#ports.send(to, this.id, message)
+  }
+
+  stage(write: RaftWrite): void {
+    this.#ports.log.stage(this.id, write)
+  }
+
+  written(): Written {
+    return this.core.written
+  }
+
+  observe(event: RaftEvent): void {
+    this.#ports.observe(this, event)
+  }
+
+  persisted(upTo: Written): boolean {
+    const hasNews = this.core.persisted(upTo)
+    for (const shard of this.#shards) shard.synced(upTo.index)
+    return hasNews
+  }
+
+  perform(output: RaftOutput): void {
+    switch (output.type) {
+      case 'proposed':
+        for (const shard of this.#shards) if (shard.placed(output.id, output.position)) break
+        break
+      case 'refused':
+        this.#refused(output)
+        break
+      case 'readable':
+        this.#reads.indexed(output.id, output.index)
+        this.#answerReads()
+        break
+      case 'commit':
+        this.#execution.commit(output.index)
+        break
+      case 'send-entries':
+        this.#containment.run(() => this.#sendEntries(output))
+        break
+      case 'send-snapshot':
+        this.#ports.sendSnapshot(this, output.to, output.term)
+        break
+      case 'restore':
+        this.#execution.restore()
+        break
+      case 'leadership':
+        this.execute()
+        this.#containment.run(() => this.#led(output.role))
+        this.#ports.leadershipChanged(this)
+        break
+    }
+  }
+
+  get isBehind(): boolean {
+    return this.#execution.isBehind
+  }
+
+  get isFarBehind(): boolean {
+    return this.#execution.isFarBehind
+  }
+
+  /**
+   * Whether somebody waits until this replica has executed its entries: clients, or in the meta group the node itself.
+   */
+  get isAwaited(): boolean {
+    return this.isLeader || this.#reads.isWaiting || this.id === META_GROUP
+  }
+
+  execute(): void {
+    this.needsReview = true
+    this.#execution.execute()
+  }
+
+  #propose(shard: ShardReplica): void {
+    if (!shard.hasProposal) return
+    const id = ++this.#requests
+    const payload = shard.take(id, this.#ports.level())
+    if (!this.#standstill.keeps(id, payload))
+      this.core.submit({ type: 'propose', id, payload }, this.#ports.clock.now())
+  }
+
+  #led(role: Extract<RaftOutput, { type: 'leadership' }>['role']): void {
+    if (role !== 'leader') this.#stepDown()
+    else if (this.failure === undefined) this.#lead()
+  }
+
+  #failed(reason: TroupeError): void {
+    this.#ports.failed(this, reason)
+    this.#abandon()
+  }
+
+  /** Ends everything that this replica does for clients. */
+  #abandon(): void {
+    this.#execution.cancel()
+    this.#reads.abandon()
+    this.#coldReads.abandon()
+    this.#stepDown()
+  }
+
+  /** Answers the reads that have waited for this state, does the work of a leader, and tells the node. */
+  #advanced(): void {
+    this.#answerReads()
+    if (this.isLeader) this.#lead()
+    this.#ports.applied(this)
+  }
+
+  #lead(): void {
+    for (const shard of this.#shards) shard.lead(this.applied.index)
+  }
+
+  #refused(output: Extract<RaftOutput, { type: 'refused' }>): void {
+    const reads = this.#reads.refused(output.id) ?? []
+    for (const read of reads) read.source.reply(read.id, REPLY.notLeader, leaderHint(output.leader))
+    for (const shard of this.#shards) shard.refused(output, () => this.applied.index)
+  }
+
+  #stepDown(): void {
+    this.#standstill.abandon()
+    for (const shard of this.#shards) shard.stepDown()
+  }
+
+  #answerReads(): void {
+    this.#reads.release(this.applied.index, (read: Read) => {
+      const shard = this.shard(read.shard)
+      if (shard === undefined) return
+      const mayWait = this.#mayPreload(shard) && read.operation === OPERATION.query
+      if (mayWait && this.#coldReads.add(shard.machine, read, () => shard.answers.answer(read))) return
+      shard.answers.answer(read)
+    })
+  }
+
+  #mayPreload({ machine }: ShardReplica): boolean {
+    return machine.isDiskSlow && !this.#isStopped
+  }
+
+  #sendEntries(output: Extract<RaftOutput, { type: 'send-entries' }>): void {
+    const { from, until, term, previous, commit } = output
+    // The entries were removed from the log after Raft asked for them. Raft repairs this like a lost message.
+    if (previous.index < this.core.first.index) return
+    const range = { from, until, bytes: Number.MAX_SAFE_INTEGER }
+    const entries = from < until ? this.#ports.log.entries(this.id, range) : []
+    this.send(output.to, { type: 'append', term, previous, entries, commit })
+  }
+}

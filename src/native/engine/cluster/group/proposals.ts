@@ -1,0 +1,151 @@
+/**
+ * A leader's proposals: the commands of one turn of the event loop share a log entry, until that is full. Each is
+ * answered once its entry is applied.
+ */
+
+import type { Clock, Millis } from '../../../../base/time.ts'
+import { BatchWriter, type LeaderMicros } from '../../../format/command/batch.ts'
+import { decodeCommandReply, STATUS } from '../../../format/command/command.ts'
+import type { Level } from '../../../format/command/level.ts'
+import { REPLY } from '../../../format/wire/request.ts'
+import type { TracedKey } from '../../../format/wire/trace.ts'
+import type { ReplySink } from '../../machine/machine.ts'
+import type { LogIndex, LogPosition } from '../../protocol/core.ts'
+import type { RaftOutput } from '../../protocol/raft/message.ts'
+import { leaderHint, refusal } from '../stream/refusal.ts'
+import type { ReplyTarget } from '../stream/source.ts'
+import type { Watches } from '../stream/watches.ts'
+import { answerUntraced, Stages } from './stages.ts'
+
+/** The clients that wait for the replies to one log entry's commands, in the order of the commands. */
+export interface Waiters {
+  readonly sources: readonly ReplyTarget[]
+  readonly ids: readonly number[]
+  /** The measured stages of the entry. Undefined unless the entry has a traced command. */
+  readonly stages: Stages | undefined
+  /** When the entry was proposed, by the monotonic clock. */
+  readonly at: Millis
+}
+
+interface Placed extends Waiters {
+  readonly term: number
+}
+
+const NO_BYTES = new Uint8Array(0)
+const OVERLOADED = refusal(
+  'OVERLOADED',
+  'too many writes of this shard wait for the confirmation of a majority; slow down and try again',
+)
+
+export class Proposals {
+  #writer = new BatchWriter()
+  #sources: ReplyTarget[] = []
+  #ids: number[] = []
+  readonly #submitted = new Map<number, Waiters>()
+  readonly #placed = new Map<LogIndex, Placed>()
+  /** The stages of the next log entry, if one of its commands is traced. */
+  #stages: Stages | undefined
+  /** Whether an entry with a traced command waits for the disk. */
+  isTraced = false
+
+  /** The size of the commands of the next log entry. */
+  get bytes(): number {
+    return this.#writer.size
+  }
+
+  add(source: ReplyTarget, id: number, command: Uint8Array): void {
+    this.#writer.add(command)
+    this.#sources.push(source)
+    this.#ids.push(id)
+  }
+
+  get isEmpty(): boolean {
+    return this.#ids.length === 0
+  }
+
+  /** Measures the stages of the next log entry for a trace. */
+  trace(target: ReplyTarget, id: number, now: Millis, written: TracedKey | undefined): void {
+    if (this.isEmpty) {
+      answerUntraced(target, id)
+      return
+    }
+    this.#stages ??= new Stages(now)
+    this.#stages.add(target, id)
+    if (written !== undefined && this.#sources.at(-1) === target) this.#stages.keys.set(this.#ids.length - 1, written)
+  }
+
+  /** Returns the next log entry, which may be empty. Its outcome is reported under `number`. */
+  take(number: number, time: { readonly micros: LeaderMicros; readonly at: Millis }, level: Level): Uint8Array {
+    this.#submitted.set(number, { sources: this.#sources, ids: this.#ids, stages: this.#stages, at: time.at })
+    this.#stages = undefined
+    this.#sources = []
+    this.#ids = []
+    return this.#writer.finish(time.micros, level)
+  }
+
+  /** Notes the position of an entry in the log. Returns false if the entry was not proposed here. */
+  placed(number: number, position: LogPosition, clock: Clock): boolean {
+    const waiters = this.#submitted.get(number)
+    if (waiters === undefined) return false
+    this.#submitted.delete(number)
+    const { sources, ids, stages, at } = waiters
+    this.#placed.set(position.index, { sources, ids, stages, at, term: position.term })
+    if (stages !== undefined) {
+      stages.placed(position.index, clock.now())
+      this.isTraced = true
+    }
+    return true
+  }
+
+  /** Notes that this node's disk has confirmed the log up to `index`. */
+  synced(index: LogIndex, now: Millis): void {
+    this.isTraced = false
+    for (const [at, { stages }] of this.#placed) {
+      stages?.synced(index, now)
+      if (stages !== undefined && at > index) this.isTraced = true
+    }
+  }
+
+  refused({ id, reason, leader }: Extract<RaftOutput, { type: 'refused' }>): void {
+    const waiters = this.#submitted.get(id)
+    this.#submitted.delete(id)
+    if (waiters === undefined) return
+    if (reason === 'overloaded') replyToAll(waiters, REPLY.refused, OVERLOADED)
+    else replyToAll(waiters, REPLY.notLeader, leaderHint(leader))
+  }
+
+  /** Returns the waiting clients of the entry that is being applied. */
+  applied(position: LogPosition): Waiters | undefined {
+    const waiters = this.#placed.get(position.index)
+    if (waiters === undefined) return undefined
+    this.#placed.delete(position.index)
+    return waiters.term === position.term ? waiters : undefined
+  }
+
+  /**
+   * Answers all waiting clients, because this replica no longer leads. The next leader may or may not commit the
+   * entries that are in the log.
+   */
+  abandon(): void {
+    for (const waiters of this.#placed.values()) replyToAll(waiters, REPLY.leaderLost, NO_BYTES)
+    this.#placed.clear()
+  }
+}
+
+/** Passes each command's reply to its client, and the traces of written keys to the watches. */
+export function replyTo(waiters: Waiters | undefined, watches: Pick<Watches, 'trace'>): ReplySink {
+  if (waiters === undefined) return ignoreReply
+  const { sources, ids, stages } = waiters
+  return (position, reply) => {
+    const written = stages?.keys.get(position)
+    if (written !== undefined && reply[0] === STATUS.ok) watches.trace(decodeCommandReply(reply).revision, written)
+    sources[position]?.reply(ids[position] ?? 0, REPLY.answered, reply)
+  }
+}
+
+function ignoreReply(): void {}
+
+export function replyToAll(waiters: Waiters, status: number, bytes: Uint8Array): void {
+  for (let at = 0; at < waiters.ids.length; at++) waiters.sources[at]?.reply(waiters.ids[at] ?? 0, status, bytes)
+  waiters.stages?.abandon()
+}

@@ -1,0 +1,111 @@
+/**
+ * The linearizable reads of a replica: those of one turn of the event loop share one read index, and are answered once
+ * it is applied.
+ */
+
+import { OPERATION, REPLY } from '../../../format/wire/request.ts'
+import type { LogIndex } from '../../protocol/core.ts'
+import { leaderHint, refusal } from '../stream/refusal.ts'
+import type { Source } from '../stream/source.ts'
+
+export interface Read {
+  readonly source: Source
+  readonly id: number
+  readonly operation: number
+  readonly shard: number
+  readonly bytes: Uint8Array
+}
+
+/** The operations that wait for the confirmation of a majority, and write nothing to the log. */
+export const READS: ReadonlySet<number> = new Set([OPERATION.query, OPERATION.keepAlive, OPERATION.copy])
+
+/** How many bytes of reads may wait at one replica. Each read counts 128 bytes more. */
+export const WAITING_READ_BYTES: number = 32 * 2 ** 20
+const READ_OVERHEAD_BYTES = 128
+
+export const OVERLOADED_READS: Uint8Array = refusal(
+  'OVERLOADED',
+  'too many reads of this shard wait for the confirmation of a majority; slow down and try again',
+)
+
+interface Indexed {
+  readonly index: LogIndex
+  readonly reads: readonly Read[]
+}
+
+export class Reads {
+  #gathering: Read[] = []
+  readonly #submitted = new Map<number, readonly Read[]>()
+  #waiting: Indexed[] = []
+  #bytes = 0
+
+  /** Adds a read. Returns false if the waiting reads have too many bytes. */
+  add(read: Read): boolean {
+    if (this.#bytes > WAITING_READ_BYTES) return false
+    this.#bytes += sizeOf(read)
+    this.#gathering.push(read)
+    return true
+  }
+
+  get isWaiting(): boolean {
+    return this.#waiting.length > 0
+  }
+
+  /**
+   * Submits the reads of this turn of the event loop under `number`. Returns false if there are none, so that no read
+   * index is needed.
+   */
+  take(number: number): boolean {
+    if (this.#gathering.length === 0) return false
+    this.#submitted.set(number, this.#gathering)
+    this.#gathering = []
+    return true
+  }
+
+  /** Notes that the reads with this number see every acknowledged write once `index` is applied. */
+  indexed(number: number, index: LogIndex): void {
+    const reads = this.#submitted.get(number)
+    if (reads === undefined) return
+    this.#submitted.delete(number)
+    this.#waiting.push({ index, reads })
+  }
+
+  /** Returns the reads with this number, which got no read index: clients must send them again. */
+  refused(number: number): readonly Read[] | undefined {
+    const reads = this.#submitted.get(number)
+    this.#submitted.delete(number)
+    for (const read of reads ?? []) this.#bytes -= sizeOf(read)
+    return reads
+  }
+
+  /** Refuses all waiting reads, because this replica has stopped executing: clients ask another one. */
+  abandon(): void {
+    const waiting = this.#waiting.flatMap(({ reads }) => reads)
+    const all = [...this.#gathering, ...[...this.#submitted.values()].flat(), ...waiting]
+    for (const { source, id } of all) source.reply(id, REPLY.notLeader, leaderHint(undefined))
+    this.#gathering = []
+    this.#submitted.clear()
+    this.#waiting = []
+    this.#bytes = 0
+  }
+
+  /** Answers the reads that may be answered now that `index` is applied. */
+  release(index: LogIndex, answer: (read: Read) => void): void {
+    if (this.#waiting.length === 0) return
+    const still: Indexed[] = []
+    for (const indexed of this.#waiting) {
+      if (indexed.index > index) still.push(indexed)
+      else for (const read of indexed.reads) this.#answer(read, answer)
+    }
+    this.#waiting = still
+  }
+
+  #answer(read: Read, answer: (read: Read) => void): void {
+    this.#bytes -= sizeOf(read)
+    answer(read)
+  }
+}
+
+function sizeOf({ bytes }: Read): number {
+  return READ_OVERHEAD_BYTES + bytes.length
+}

@@ -1,0 +1,252 @@
+/** One shard of this node's replica of a group: its state machine, its proposals, and what it does for applications. */
+
+import type { NodeId } from '../../../../base/identity.ts'
+import type { TimePorts } from '../../../../base/time.ts'
+import { nameShard } from '../../../format/command/batch.ts'
+import { COMMAND } from '../../../format/command/command.ts'
+import type { Level } from '../../../format/command/level.ts'
+import { OPERATION, REPLY, type Request } from '../../../format/wire/request.ts'
+import { readTracedKey } from '../../../format/wire/trace.ts'
+import type { Machine } from '../../machine/machine.ts'
+import type { LogIndex, LogPosition } from '../../protocol/core.ts'
+import type { RaftOutput } from '../../protocol/raft/message.ts'
+import type { Raft } from '../../protocol/raft/raft.ts'
+import { Duties } from '../duty/duties.ts'
+import { LeaderTime } from '../duty/leader-time.ts'
+import type { ShardSender } from '../duty/outbox-relay.ts'
+import { DueTimer } from '../duty/timers.ts'
+import { CLOSED_SHARD, leaderHint } from '../stream/refusal.ts'
+import type { ReplyTarget, Source } from '../stream/source.ts'
+import { Watches } from '../stream/watches.ts'
+import { Acks, TOO_MANY_HELD } from './acks.ts'
+import { Answers, refuseFailed } from './answers.ts'
+import { Copies } from './copies.ts'
+import type { Question } from './piece-repair.ts'
+import { Proposals } from './proposals.ts'
+import type { Standstill } from './standstill.ts'
+import type { Traffic } from './traffic.ts'
+
+export interface ShardPorts extends TimePorts {
+  readonly shards: ShardSender
+  /** Whether the group's log has other shards before this one, so that its entries must name it. */
+  readonly isNamed: boolean
+  /** Whether this replica leads the group, and has executed everything that was committed before. */
+  isActive(): boolean
+  readonly core: Raft
+  /** The level that the members have agreed on. */
+  level(): Level
+  readonly standstill: Standstill
+  /** The last index of the group's log. */
+  last(): LogIndex
+  /** The last index that the replica has executed. */
+  applied(): LogIndex
+  term(): number
+  peers(): readonly NodeId[]
+  ask(to: NodeId, question: Question): void
+  mended(from: NodeId): void
+  /** Tells the host that there is something to propose or to send. */
+  touch(): void
+  /** Called when the commands so far fill a log entry. */
+  filled(shard: ShardReplica): void
+}
+
+/**
+ * The size of its commands at which a log entry is full, so that the next one begins. For much larger entries, the writer
+ * could not reuse its buffer, and they would leave the log's cache before the followers execute them.
+ */
+const ENTRY_BYTES = 64 * 1024
+
+export class ShardReplica {
+  /** The shard's number. */
+  readonly shard: number
+  readonly machine: Machine
+  readonly duties: Duties
+  readonly watches: Watches
+  readonly answers: Answers
+  readonly proposals: Proposals = new Proposals()
+  readonly time: LeaderTime
+  readonly copies: Copies
+  /** Undefined until a command asks for another acknowledgement than that of a majority. */
+  acks: Acks | undefined = undefined
+  /** Undefined unless this replica leads a range shard that the cluster may split. */
+  traffic: Traffic | undefined = undefined
+  readonly #ports: ShardPorts
+  readonly #dueTimer: DueTimer
+  #isDue = false
+  /** Whether the work that only a leader does rests, because the shard is being restored from a backup. */
+  #isResting = false
+  /** The batch that was proposed because something is due: its number, and its index in the log once known. */
+  #due: { readonly number: number; index: LogIndex } | undefined
+
+  constructor(machine: Machine, ports: ShardPorts) {
+    this.shard = ports.shards.shard
+    this.machine = machine
+    this.#ports = ports
+    this.watches = new Watches(machine)
+    this.time = new LeaderTime(ports.clock, machine.time)
+    // Begin each object with a named field. Otherwise V8 gives the ports of each shard another shape, which is slow.
+    const parts = { time: this.time, machine, ...ports }
+    this.#dueTimer = new DueTimer(parts, () => {
+      this.#isDue = true
+      ports.touch()
+    })
+    this.duties = new Duties({
+      isWatched: (map, key) => this.watches.has(map, key),
+      propose: (target, id, command) => this.add(target, id, command),
+      ...parts,
+    })
+    const { standstill } = ports
+    this.copies = new Copies({
+      ...parts,
+      standStill: () => {
+        standstill.begin(this.shard)
+        return ports.last()
+      },
+      isStandingStill: () => standstill.has(this.shard),
+      release: () => standstill.end(this.shard),
+    })
+    this.answers = new Answers({
+      copy: (source, id, bytes) => this.copies.answer(source, id, bytes),
+      asked: (query) => this.traffic?.query(query),
+      keepAlive: (source, id, leases) => this.duties.keepAlive(source, id, leases),
+      ...parts,
+    })
+  }
+
+  /** Whether this replica leads the shard, and has executed everything that was committed before. */
+  get isActive(): boolean {
+    return this.#ports.isActive()
+  }
+
+  /**
+   * Adds a command to the next log entry. The reply is that of the state machine, or says why the command was refused.
+   */
+  add(target: ReplyTarget, id: number, command: Uint8Array): void {
+    this.#proposeIfFull()
+    this.proposals.add(target, id, command)
+    this.#ports.touch()
+  }
+
+  /** A full entry waits for the next command, because a request for the trace of its last one may follow. */
+  #proposeIfFull(): void {
+    if (this.proposals.bytes > ENTRY_BYTES) this.#ports.filled(this)
+  }
+
+  /** Adds a client's command, unless the shard is being restored. */
+  command(source: Source, request: Request): void {
+    const { id, operation, bytes } = request
+    this.traffic?.command(bytes)
+    if (this.machine.isClosed && bytes[0] !== COMMAND.restore) source.reply(id, REPLY.refused, CLOSED_SHARD)
+    else if (operation === OPERATION.command) this.add(source, id, bytes)
+    else this.#addWithAck(source, request)
+  }
+
+  #addWithAck(source: Source, { id, operation, bytes }: Request): void {
+    // An early answer must belong to the entry that gets the command.
+    this.#proposeIfFull()
+    this.acks ??= new Acks(this.#ports.core)
+    if (operation === OPERATION.commandOnLeader) {
+      // After an early answer, the client would not learn of a refusal. So a command in doubt waits for its commit.
+      const isCertain = this.isActive && this.machine.willRun(bytes, this.time.next(), this.#ports.level())
+      this.add(isCertain ? this.acks.early(source, id) : source, id, bytes)
+    } else if (this.acks.isFull) source.reply(id, REPLY.refused, TOO_MANY_HELD)
+    else this.add(this.acks.late(source), id, bytes)
+  }
+
+  /** Handles a request that only a leader answers. Throws `malformed` if its bytes are not such a request. */
+  request(source: Source, request: Request): void {
+    if (this.machine.isClosed) {
+      source.reply(request.id, REPLY.notLeader, leaderHint(undefined))
+      return
+    }
+    try {
+      this.duties.request(source, request)
+    } catch (error) {
+      refuseFailed(source, request.id, error)
+    }
+  }
+
+  /** Measures the write that this connection has just sent, for a trace. */
+  trace(source: Source, { id, bytes }: Pick<Request, 'id' | 'bytes'>): void {
+    this.proposals.trace(source, id, this.#ports.clock.now(), readTracedKey(bytes))
+  }
+
+  /** Notes that this node's disk has confirmed the log up to `index`. */
+  synced(index: LogIndex): void {
+    if (this.proposals.isTraced) this.proposals.synced(index, this.#ports.clock.now())
+    this.acks?.review()
+  }
+
+  get hasProposal(): boolean {
+    return this.#isDue || !this.proposals.isEmpty
+  }
+
+  /** Returns the next log entry. Its outcome is reported under `number`. */
+  take(number: number, level: Level): Uint8Array {
+    const batch = this.proposals.take(number, { micros: this.time.next(), at: this.time.at }, level)
+    this.acks?.taken(number)
+    if (this.#isDue) this.#due = { number, index: Number.POSITIVE_INFINITY }
+    this.#isDue = false
+    return this.#ports.isNamed ? nameShard(batch, this.#ports.shards.shard) : batch
+  }
+
+  /**
+   * Notes the position of the entry with this number in the log. Returns false if the entry is not one of this shard.
+   */
+  placed(number: number, position: LogPosition): boolean {
+    if (!this.proposals.placed(number, position, this.#ports.clock)) return false
+    this.acks?.placed(number, position)
+    if (this.#due?.number === number) this.#due.index = position.index
+    return true
+  }
+
+  refused(output: Extract<RaftOutput, { type: 'refused' }>, applied: () => LogIndex): void {
+    if (this.#due?.number === output.id) this.#due = undefined
+    this.proposals.refused(output)
+    this.acks?.placed(output.id, undefined)
+    if (output.reason === 'transferring') this.duties.leadLater(() => this.lead(applied()))
+  }
+
+  /** Does a leader's work after the entries up to `applied`. One batch for due items is under way at a time. */
+  lead(applied: LogIndex): void {
+    this.acks?.review()
+    this.copies.advance()
+    if (this.machine.isClosed) {
+      this.#rest()
+      return
+    }
+    this.#isResting = false
+    if (this.#due !== undefined && applied >= this.#due.index) this.#due = undefined
+    if (this.time.isStale) this.tellTime()
+    if (this.#due === undefined && !this.#isDue) this.#dueTimer.set(this.machine.dueAt)
+    this.duties.advance()
+  }
+
+  /**
+   * Proposes a batch without commands, which tells the replicas the time. They need the time only if something will be
+   * due.
+   */
+  tellTime(): void {
+    if (this.#due === undefined && Number.isFinite(this.machine.dueAt)) this.#dueTimer.fire()
+  }
+
+  #rest(): void {
+    if (this.#isResting) return
+    this.#isResting = true
+    this.#dueTimer.set(Number.POSITIVE_INFINITY)
+    this.duties.stepDown()
+  }
+
+  stepDown(): void {
+    this.traffic = undefined
+    this.copies.abandon()
+    this.#isResting = false
+    this.#dueTimer.set(Number.POSITIVE_INFINITY)
+    this.#isDue = false
+    this.#due = undefined
+    this.proposals.abandon()
+    this.acks?.abandon()
+    this.watches.stepDown()
+    this.duties.stepDown()
+  }
+}

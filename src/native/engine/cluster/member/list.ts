@@ -1,0 +1,87 @@
+/** The changes of the list of members, and the rules for nodes that want to join. */
+
+import { MEMBERS_LIMIT } from '../../../../base/limit.ts'
+import type { ListedMember, Member, MemberList } from '../../../format/wire/member.ts'
+
+export function sameMember(one: Member, other: Member): boolean {
+  return one.node === other.node && one.directory === other.directory
+}
+
+export function sameMembers(some: readonly Member[], others: readonly Member[]): boolean {
+  return (
+    some.length === others.length &&
+    some.every((member, at) => sameMember(member, others[at] ?? member) && others[at] !== undefined)
+  )
+}
+
+/** Why a node without a cluster may not join this one; undefined if it may. */
+export function refusalOfCandidate(list: MemberList, candidate: Member): string | undefined {
+  const { node } = candidate
+  const removal = removalOf(list, node)
+  if (removal !== undefined) return removal
+  const namesake = list.members.find((member) => member.node === node)
+  if (namesake === undefined)
+    return list.members.length < MEMBERS_LIMIT ? undefined : `a cluster has at most ${MEMBERS_LIMIT} members`
+  if (namesake.departure === 'replaced' || sameMember(namesake, candidate)) return
+  return `${node} has returned with another data directory: if the old one is lost, run \`troupe replace ${node}\``
+}
+
+/** Whether a node has the name of a member that stays, but another data directory. */
+export function isEmptied({ members }: MemberList, { node, directory }: Member): boolean {
+  return members.some((one) => one.node === node && one.directory !== directory && one.departure === undefined)
+}
+
+/** Says that an operator has removed the node with this name, and how to let another one join. */
+export function removalOf({ members, removed }: MemberList, node: string): string | undefined {
+  const isRemoved = removed.includes(node) || members.some((one) => one.node === node && one.departure === 'removed')
+  if (!isRemoved) return
+  return `an operator has removed ${node}: to let a new node of this name join, run \`troupe replace ${node}\``
+}
+
+/** Adds a node. Returns undefined if the list has its name: the earlier node of this name must have left. */
+export function withMember(list: MemberList, { node, directory, address }: Member): MemberList | undefined {
+  if (list.members.some((member) => member.node === node) || list.members.length >= MEMBERS_LIMIT) return
+  const members = [...list.members, { node, directory, address, departure: undefined }]
+  return changed(list, { members: members.sort((one, other) => (one.node < other.node ? -1 : 1)) })
+}
+
+/**
+ * Lets a node leave, or lets a new node take its name. Returns undefined if that changes nothing: once a node is to be
+ * replaced, a request to remove it only waits for its departure.
+ */
+export function withDeparture(
+  list: MemberList,
+  node: string,
+  departure: 'removed' | 'replaced',
+): MemberList | undefined {
+  const member = list.members.find((other) => other.node === node)
+  if (member === undefined) {
+    if (departure === 'removed' || !list.removed.includes(node)) return
+    return changed(list, { removed: list.removed.filter((other) => other !== node) })
+  }
+  if (member.departure === departure || member.departure === 'replaced') return
+  return changed(list, { members: list.members.map((other) => (other === member ? { ...member, departure } : other)) })
+}
+
+/** Lets several nodes leave in one change, so that no replica moves to a node that leaves next. */
+export function withRemovals(list: MemberList, nodes: readonly string[]): MemberList | undefined {
+  const next = nodes.reduce((last, node) => withDeparture(last, node, 'removed') ?? last, list)
+  return next === list ? undefined : changed(list, { members: next.members })
+}
+
+export function withoutMember(list: MemberList, { node, departure }: ListedMember): MemberList {
+  const removed = list.removed.filter((other) => other !== node)
+  return changed(list, {
+    members: list.members.filter((member) => member.node !== node),
+    removed: departure === 'removed' ? [...removed, node].slice(-MEMBERS_LIMIT) : removed,
+  })
+}
+
+/** Raises the number of replicas of each group. */
+export function withCopies(list: MemberList, copies: number): MemberList | undefined {
+  return copies > list.copies ? changed(list, { copies }) : undefined
+}
+
+function changed(list: MemberList, change: Partial<MemberList>): MemberList {
+  return { ...list, ...change, version: list.version + 1 }
+}

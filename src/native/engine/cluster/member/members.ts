@@ -1,0 +1,311 @@
+/**
+ * Changes the members of the cluster and of its groups, while they serve. The leader of the meta group decides who is a
+ * member, and which nodes have the replicas of each group. The leader of each group follows, one vote at a time.
+ */
+
+import { TroupeError } from '../../../../base/error.ts'
+import type { GroupId, NodeId } from '../../../../base/identity.ts'
+import type { Millis } from '../../../../base/time.ts'
+import type { LeaderChange, MemberProgress, PlanRequest } from '../../../../contract/model/member.ts'
+import { CORRECTED_LEVEL } from '../../../format/command/level.ts'
+import { ownerOf, type ShardMap } from '../../../format/sharding/shard-map.ts'
+import type { Member, MemberList } from '../../../format/wire/member.ts'
+import type { Group } from '../group/group.ts'
+import { appliedAcceptors, appliedReplicas, proposeMembers, proposeReplicas, proposeShardMap } from '../group/meta.ts'
+import { abandonedMember } from './abandonment.ts'
+import { Absences } from './absences.ts'
+import { activate, awaitLevel } from './activation.ts'
+import { Bridge, type BridgePorts } from './bridge.ts'
+import { checkDeparture, checkHeirs } from './departure.ts'
+import { GroupChanges, type GroupChangesPorts } from './group-changes.ts'
+import { withLeaders } from './leaders.ts'
+import { sameMember, withCopies, withDeparture, withRemovals } from './list.ts'
+import { changeMoves, planOf, refusePaused } from './moves.ts'
+import { type ClusterState, countReplicas, listWithoutEmptied, nextList, nextShardMap, staying } from './plan.ts'
+import { RangeChanges, type RangeChangesPorts } from './range-changes.ts'
+import { isRangeReport, type MemberRequest } from './request.ts'
+
+export interface MembersPorts
+  extends Omit<GroupChangesPorts, 'isAbandoned'>,
+    Pick<RangeChangesPorts, 'balance' | 'observe' | 'clock' | 'towardsMeta'>,
+    Pick<BridgePorts, 'isInContact' | 'readiness'> {
+  /** How many replicas of each group this node asks for. */
+  readonly copies: number
+  /** How long a member may stay away before the others take over its replicas; undefined for any time. */
+  readonly takeOverAfterMs?: Millis | undefined
+  readonly isUpgrading: () => boolean
+  readonly leaderOf: (group: GroupId) => NodeId | undefined
+  readonly handOverMeta: () => void
+  /** Whether a peer has eventually consistent maps that it has not handed over. */
+  readonly keepsData: (node: NodeId) => boolean
+}
+
+/** The facts from which the last plan followed, when it had nothing left to change. */
+interface Planned {
+  readonly list: MemberList
+  readonly shardMap: ShardMap
+}
+
+interface Leading {
+  readonly meta: Group
+  readonly shardMap: ShardMap
+}
+
+type Departing = Extract<MemberRequest, { type: 'remove' | 'replace' }>
+
+export class Members {
+  readonly #ports: MembersPorts
+  readonly #groupChanges: GroupChanges
+  readonly #rangeChanges: RangeChanges
+  readonly #bridge: Bridge
+  readonly #absences = new Absences()
+  /** The connected nodes that have no cluster and want to join this one. */
+  readonly #candidates = new Map<NodeId, Member>()
+  #planned: Planned | undefined
+
+  constructor(ports: MembersPorts) {
+    const isAlive = (node: NodeId): boolean => node === ports.self || (ports.isAlive(node) && !this.#isOutside(node))
+    this.#ports = { ...ports, isAlive }
+    this.#rangeChanges = new RangeChanges(this.#ports)
+    this.#bridge = new Bridge(this.#ports)
+    this.#groupChanges = new GroupChanges({ ...this.#ports, isAbandoned: (node) => this.#isAbandoned(node) })
+  }
+
+  met(candidate: Member): void {
+    this.#candidates.set(candidate.node as NodeId, candidate)
+  }
+
+  lost(node: NodeId): void {
+    this.#candidates.delete(node)
+    this.#groupChanges.lost(node)
+  }
+
+  touch(group: GroupId): void {
+    this.#groupChanges.touch(group)
+  }
+
+  /** Whether the connected node of this name only asks to join. It has none of the data of a member with its name. */
+  #isOutside(node: NodeId): boolean {
+    const candidate = this.#candidates.get(node)
+    const { members } = this.#ports.groups.memberList
+    return candidate !== undefined && !members.some((member) => sameMember(member, candidate))
+  }
+
+  /** Forgets the candidate that has joined, so that it cannot join again after it was replaced. */
+  #joined(member: Member): void {
+    const candidate = this.#candidates.get(member.node as NodeId)
+    if (candidate !== undefined && sameMember(candidate, member)) this.#candidates.delete(candidate.node as NodeId)
+  }
+
+  /** Takes the next steps that this node is responsible for. Returns whether more will follow soon. */
+  review(): boolean {
+    const { groups } = this.#ports
+    const { shardMap, meta, level } = groups
+    if (shardMap === undefined || meta === undefined || level < CORRECTED_LEVEL) return false
+    const { memberList: list } = groups
+    for (const member of list.members) this.#joined(member)
+    if (list.copies < this.#ports.copies) this.#askForCopies(meta)
+    const isCut = this.#bridge.review(meta)
+    const isUntouched = list.version === 0 && shardMap.epoch === 1 && this.#ports.takeOverAfterMs === undefined
+    if (isUntouched && this.#candidates.size === 0) return isCut
+    const isPlanning = this.#plan(meta, shardMap)
+    const isDividing = this.#rangeChanges.review(shardMap)
+    return this.#groupChanges.review(shardMap) || isPlanning || isDividing || isCut
+  }
+
+  /** Whether the entries that a group has just executed call for a review at once. */
+  hasNextStep(group: Group): boolean {
+    const ranges = this.#ports.groups.shardMap?.ranges
+    return (
+      ranges !== undefined && ranges.moves.length > 0 && group.isLeader && this.#rangeChanges.hasNextStep(group, ranges)
+    )
+  }
+
+  /** Asks the leader to raise the number of replicas to that of this node's settings. Nothing lowers it again. */
+  #askForCopies(meta: Group): void {
+    const { copies, self } = this.#ports
+    if (meta.isLeader) this.handle({ type: 'copies', copies })
+    else if (meta.leader !== undefined && meta.leader !== self)
+      this.#ports.tell(meta.leader, { type: 'copies', copies })
+  }
+
+  /** Handles a request on the leader of the meta group. Throws if it must be refused. */
+  handle(request: Exclude<MemberRequest, { readonly type: 'acceptor' }>): MemberProgress {
+    const { groups, isAlive } = this.#ports
+    const { shardMap, meta, memberList: list } = groups
+    if (shardMap === undefined || meta?.isLeader !== true) {
+      throw new TroupeError('NO_QUORUM', 'no node leads the changes of members at present: try again in a moment')
+    }
+    if (request.type === 'settled') {
+      proposeReplicas(meta, request.group, request)
+      return { isDone: true, replicas: 0 }
+    }
+    if (request.type === 'bridge') {
+      this.#bridge.handle(request, meta)
+      return { isDone: true, replicas: 0 }
+    }
+    if (request.type === 'plan') return this.#tellPlan(request, { meta, shardMap })
+    if (isRangeReport(request)) {
+      this.#rangeChanges.reported(request, { meta, shardMap })
+      return { isDone: true, replicas: 0 }
+    }
+    if (request.type === 'activate') {
+      this.#checkMember(request.without)
+      return activate(this.#ports, request.without as NodeId | undefined)
+    }
+    if (groups.level < CORRECTED_LEVEL) {
+      // A lost node can never be upgraded.
+      const lost = request.type === 'replace' && !isAlive(request.node as NodeId) ? (request.node as NodeId) : undefined
+      return awaitLevel(this.#ports, lost)
+    }
+    if (request.type === 'copies') {
+      const next = withCopies(list, request.copies)
+      if (next !== undefined) proposeMembers(meta, next)
+      return { isDone: next === undefined, replicas: 0 }
+    }
+    if (request.type === 'moves') return changeMoves(meta, this.#stateOf(meta, shardMap), request)
+    if (request.type === 'place') this.#checkMember(request.node)
+    if (request.type === 'ranges' || request.type === 'split' || request.type === 'merge' || request.type === 'place')
+      return this.#rangeChanges.handle(request, { meta, shardMap })
+    return request.type === 'lead'
+      ? this.#changeLeaders(request, { meta, shardMap })
+      : this.#letGo(request, { meta, shardMap })
+  }
+
+  #tellPlan(request: PlanRequest, { meta, shardMap }: Leading): MemberProgress {
+    const { adding = [], removing = [] } = request
+    const state = this.#stateOf(meta, shardMap)
+    const present = staying(state.list)
+    const known = adding.find((node) => present.includes(node as NodeId))
+    if (known !== undefined) throw new TroupeError('CONFLICT', `${known} is a member already: name a new node`)
+    for (const node of removing) this.#checkMember(node)
+    const room = { present: [...present, ...(adding as NodeId[])], copies: state.list.copies, fewerCopies: false }
+    const isAlive = (node: NodeId): boolean => adding.includes(node) || this.#ports.isAlive(node)
+    if (removing.length > 0) checkDeparture(removing, { ...room, isAlive })
+    return { isDone: true, replicas: 0, plan: planOf(meta, state, request) }
+  }
+
+  #changeLeaders(change: LeaderChange, { meta, shardMap }: Leading): MemberProgress {
+    const { self, isAlive, leaderOf, handOverMeta } = this.#ports
+    const node = 'node' in change ? change.node : undefined
+    for (const name of [node, change.to]) this.#checkMember(name)
+    const next = withLeaders(shardMap, change, { isAlive, leaderOf })
+    if (next !== undefined) proposeShardMap(meta, next)
+    const left = shardMap.groups.filter(({ group }) => {
+      if (!('shard' in change)) return leaderOf(group) === node
+      return group === ownerOf(shardMap, change.shard) && leaderOf(group) !== change.to
+    })
+    const isMetaLeft = node === self
+    if (next === undefined && left.length === 0 && isMetaLeft) handOverMeta()
+    return { isDone: next === undefined && left.length === 0 && !isMetaLeft, replicas: left.length }
+  }
+
+  #checkMember(node: string | undefined): void {
+    const { members } = this.#ports.groups
+    if (node !== undefined && !members.includes(node as NodeId)) throw unknownNode(node, members)
+  }
+
+  /** Lets a node leave, or lets a new one take its name. */
+  #letGo(request: Departing, { meta, shardMap }: Leading): MemberProgress {
+    const { groups } = this.#ports
+    const { memberList: list } = groups
+    const { node } = request
+    const member = list.members.find((other) => other.node === node)
+    if (member === undefined && !list.removed.includes(node)) {
+      if (request.type === 'remove') throw unknownNode(node, groups.members)
+      // The name is free, perhaps since an earlier request: any new node may join under it.
+      return { isDone: true, replicas: 0 }
+    }
+    // The node that was to leave has left, and a new one has its name.
+    if ((request.directory ?? member?.directory) !== member?.directory) return { isDone: true, replicas: 0 }
+    const others = request.type === 'remove' ? (request.others ?? []) : []
+    // Check the names only at first: the caller takes a later `NOT_FOUND` to mean that `node` has left.
+    const unchecked = request.directory === undefined ? others : []
+    for (const other of unchecked) if (!list.removed.includes(other)) this.#checkMember(other)
+    const next =
+      request.type === 'remove' ? withRemovals(list, [node, ...others]) : withDeparture(list, node, 'replaced')
+    const state = this.#stateOf(meta, shardMap)
+    const leaving = [node, ...others].filter((name) => staying(list).includes(name as NodeId))
+    if (member?.departure !== undefined) checkHeirs(state, node)
+    if (leaving.length > 0) this.#checkDeparture(request, leaving, { ...state, list: next ?? list })
+    if (next !== undefined) proposeMembers(meta, next)
+    if (member === undefined) return { isDone: next === undefined || request.type === 'remove', replicas: 0 }
+    return { isDone: false, directory: member.directory, replicas: countReplicas(state, member) }
+  }
+
+  #checkDeparture(request: Departing, leaving: readonly string[], state: ClusterState): void {
+    const { groups, isAlive } = this.#ports
+    const { memberList: list } = groups
+    const isReplaced = request.type === 'replace'
+    const fewerCopies = isReplaced || request.fewerCopies
+    checkDeparture(leaving, { present: staying(list), copies: list.copies, fewerCopies, isAlive })
+    // Let a replaced node wait even if only a missing member could take over its data, because that member may be
+    // replaced next.
+    if (!isReplaced) for (const name of leaving) checkHeirs({ ...state, isAway: (node) => !isAlive(node) }, name)
+    refusePaused(groups.pace.rules)
+  }
+
+  /** Plans the members and the places of the replicas, if this node leads the meta group. */
+  #plan(meta: Group, shardMap: ShardMap): boolean {
+    const { groups, isAlive, clock } = this.#ports
+    const { memberList: list } = groups
+    if (!meta.isLeader) {
+      this.#planned = undefined
+      this.#absences.clear()
+      return false
+    }
+    if (this.#absences.review(groups.members, isAlive, clock.now())) this.#planned = undefined
+    const isLeaving = list.members.some(({ departure }) => departure !== undefined)
+    const isPlanned = this.#planned?.list === list && this.#planned.shardMap === shardMap
+    const known = this.#stateOf(meta, shardMap)
+    const abandoned = this.#abandoned(known)
+    if (isPlanned && !isLeaving && this.#candidates.size === 0 && abandoned === undefined) return false
+    const state = { ...known, abandoned }
+    const candidates = [...this.#candidates.values()]
+    const members = nextList(state, candidates) ?? listWithoutEmptied(state, candidates, isAlive)
+    const { isPaused } = groups.pace.rules
+    const map = isPaused ? undefined : nextShardMap(state)
+    if (members !== undefined) proposeMembers(meta, members)
+    if (map !== undefined) proposeShardMap(meta, map)
+    const isChanging = members !== undefined || map !== undefined
+    this.#planned = isChanging || isPaused ? undefined : { list, shardMap }
+    return isChanging || isLeaving
+  }
+
+  #isAbandoned(node: NodeId): boolean {
+    const { shardMap } = this.#ports.groups
+    return this.#absences.isAway(node) && shardMap?.groups.every(({ replicas }) => !replicas.includes(node)) === true
+  }
+
+  #abandoned(state: ClusterState): NodeId | undefined {
+    const { takeOverAfterMs: limitMs, isUpgrading, clock } = this.#ports
+    if (limitMs === undefined) return
+    const silentMs = (node: NodeId): Millis => this.#absences.silentMs(node, clock.now())
+    return abandonedMember(state, { limitMs, silentMs, isUpgrading: isUpgrading() })
+  }
+
+  #stateOf(meta: Group, shardMap: ShardMap): ClusterState {
+    const { groups } = this.#ports
+    const { incoming, outgoing, learners } = meta.core.configuration
+    return {
+      list: groups.memberList,
+      shardMap,
+      metaVoters: [...incoming, ...outgoing],
+      metaLearners: learners,
+      replicas(group) {
+        // The first shard map names the replicas with which the groups began, so nobody reports them.
+        if (shardMap.epoch === 1) return groups.placed(group)?.replicas
+        const settled = appliedReplicas(meta, group)
+        return settled?.epoch === shardMap.epoch ? settled.nodes : undefined
+      },
+      holders: (group) => groups.holders(group),
+      isAway: (node) => this.#absences.isAway(node),
+      keepsData: (node) => this.#ports.isAlive(node) && this.#ports.keepsData(node),
+      acceptors: appliedAcceptors(meta)?.present.map(({ node }) => node) ?? [],
+    }
+  }
+}
+
+function unknownNode(node: string, members: readonly NodeId[]): TroupeError {
+  return new TroupeError('NOT_FOUND', `the cluster has no member '${node}': its members are ${members.join(', ')}`)
+}

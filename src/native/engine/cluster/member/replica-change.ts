@@ -1,0 +1,81 @@
+/**
+ * Chooses the next change of a group's members. Only a replica that has caught up gets a vote, so a new machine that
+ * dies never stops the healthy ones.
+ */
+
+import type { NodeId } from '../../../../base/identity.ts'
+import type { Configuration } from '../../protocol/raft/message.ts'
+
+export interface WantedMembers {
+  readonly voters: readonly NodeId[]
+  /** The nodes that follow the group's log without a vote. */
+  readonly learners: readonly NodeId[]
+}
+
+export interface Peers {
+  /** Whether a learner has nearly the whole log. */
+  readonly hasCaughtUp: (node: NodeId) => boolean
+  /** Whether a node answers: the votes of lost nodes are replaced first. */
+  readonly isAlive: (node: NodeId) => boolean
+  /** The nodes that must not begin to copy this group yet. Default: none. */
+  readonly waiting?: readonly NodeId[]
+}
+
+/** Returns the next change that brings a group closer to the wanted members; undefined if there is none now. */
+export function nextChange(
+  present: Configuration,
+  wanted: WantedMembers,
+  { hasCaughtUp, isAlive, waiting = [] }: Peers,
+): WantedMembers | undefined {
+  if (present.outgoing.length > 0) return
+  const voters = present.incoming
+  const missing = wanted.voters.filter((node) => !voters.includes(node))
+  const leaving = voters.filter((node) => !wanted.voters.includes(node))
+  const candidates = nextVoters(voters, {
+    leaving: leaving.find((node) => !isAlive(node)) ?? leaving[0],
+    missing: missing.length,
+    ready: missing.filter(hasCaughtUp),
+  })
+  // Give the new members their votes only if a majority of them answers: otherwise the group would stop.
+  const next = 2 * candidates.filter(isAlive).length > candidates.length ? candidates : voters
+  const learners = [...missing, ...wanted.learners].filter((node) => !next.includes(node) && !waiting.includes(node))
+  if (sameNodes(next, voters) && sameNodes(learners, present.learners)) return
+  return { voters: next, learners }
+}
+
+/** Whether a group has the wanted voters, or as many as it can have: see `nextVoters`. */
+export function isSettled(present: Configuration, wanted: WantedMembers): boolean {
+  if (present.outgoing.length > 0) return false
+  const missing = wanted.voters.filter((node) => !present.incoming.includes(node))
+  const hasLeft = present.incoming.every((node) => wanted.voters.includes(node))
+  return hasLeft && (missing.length === 0 || (missing.length === 1 && present.incoming.length % 2 === 1))
+}
+
+interface Votes {
+  /** The voter that leaves next; undefined if all stay. */
+  readonly leaving: NodeId | undefined
+  /** How many nodes are still to get a vote. */
+  readonly missing: number
+  /** The nodes that are still to get a vote and have caught up. */
+  readonly ready: readonly NodeId[]
+}
+
+/**
+ * Replaces one vote, removes one that needs no successor, or adds votes so that their number is odd: with an even
+ * number, a group survives no more failures, and needs one more node that answers.
+ */
+function nextVoters(voters: readonly NodeId[], { leaving, missing, ready }: Votes): readonly NodeId[] {
+  const [first, second] = ready
+  const staying = voters.filter((node) => node !== leaving)
+  if (leaving !== undefined) {
+    if (first !== undefined) return [...staying, first]
+    return missing === 0 ? staying : voters
+  }
+  if (first === undefined) return voters
+  if (voters.length % 2 === 0) return [...voters, first]
+  return second === undefined ? voters : [...voters, first, second]
+}
+
+function sameNodes(some: readonly NodeId[], others: readonly NodeId[]): boolean {
+  return some.length === others.length && some.every((node) => others.includes(node))
+}

@@ -1,0 +1,216 @@
+/**
+ * Tracks when each peer was last heard. Each pair of nodes exchanges one heartbeat, instead of one for each group.
+ *
+ * The network may carry data in one direction only. So a node tells each peer that it does not hear, and both then ask
+ * other nodes instead of each other.
+ */
+
+import type { NodeId } from '../../../../../base/identity.ts'
+import type { Clock, Millis, Scheduler, TimePorts, Timer } from '../../../../../base/time.ts'
+import type { Liveness } from '../../../protocol/core.ts'
+import type { NodePorts } from '../ports.ts'
+import type { NodeSettings } from '../settings.ts'
+import { ClockRates } from './clock-rates.ts'
+import { Delay } from './delay.ts'
+
+/** How often a node sends each peer a heartbeat, unless it has sent something else. */
+const NODE_HEARTBEAT_MS: Millis = 100
+/** How long a peer may be silent. One that is silent for longer hangs, is cut off, or is very busy. */
+const SILENCE_MS: Millis = 3 * NODE_HEARTBEAT_MS
+/** The time within which a live peer sends something, however busy its machine is. */
+const ANSWER_MS: Millis = 2000
+/** After how long without a sign of a peer this node no longer waits for the peer's answers. */
+const PATIENCE_MS: Millis = 1000
+/** A node that uses leases asks its peers for their time once in this many heartbeats. */
+const BEATS_PER_READING = 2
+/** A node without leases asks less often, because it measures only the round trip. */
+const BEATS_PER_ROUND_TRIP = 5
+
+interface Peer {
+  lastHeard: Millis
+  readonly delay: Delay
+  hasSpoken: boolean
+  /** When the peer last said that it does not hear this node. */
+  unheardAt: Millis
+  /** Whether `contactLost` was called for the present silence. */
+  isLost: boolean
+  /** Whether the peer has been heard at each tick since it was connected, or since its last silence. */
+  isSteady: boolean
+}
+
+/** The connections to the peers. */
+interface Contacts {
+  /** Sends a peer a heartbeat. Called if nothing else was sent for a while. */
+  beat(peer: NodeId): void
+  /** Tells a peer that this node does not hear it. */
+  complain(peer: NodeId): void
+  /** Asks a peer for its time. Returns false if the peer would not answer. */
+  askTime(peer: NodeId, now: Millis): boolean
+  /** Called when data no longer passes in both directions, although the connection is open. */
+  contactLost(peer: NodeId): void
+  /** Called when a peer that was steady has sent nothing for 300 ms. */
+  silent(peer: NodeId): void
+}
+
+export class NodeLiveness implements Liveness {
+  readonly #clock: Clock
+  readonly #scheduler: Scheduler
+  readonly #contacts: () => Contacts
+  readonly #peers = new Map<NodeId, Peer>()
+  /** Undefined unless this node uses leases for reads. */
+  readonly #rates: ClockRates | undefined
+  /** This node asks its peers for their time once in this many heartbeats. */
+  readonly #beatsPerQuestion: number
+  #ticks = 0
+  #timer: Timer | undefined
+  #tickAt: Millis = Infinity
+  /** Whether the last tick was late. */
+  #wasLate = false
+
+  constructor(
+    ports: TimePorts & Pick<NodePorts, 'observe'>,
+    contacts: () => Contacts,
+    { leaseReads = false }: Pick<NodeSettings, 'leaseReads'>,
+  ) {
+    this.#rates = leaseReads ? new ClockRates(ports) : undefined
+    this.#beatsPerQuestion = leaseReads ? BEATS_PER_READING : BEATS_PER_ROUND_TRIP
+    this.#clock = ports.clock
+    this.#scheduler = ports.scheduler
+    this.#contacts = contacts
+  }
+
+  lastHeard(node: NodeId): Millis {
+    return this.#peers.get(node)?.lastHeard ?? Number.NEGATIVE_INFINITY
+  }
+
+  lastSent(node: NodeId): Millis {
+    const peer = this.#peers.get(node)
+    return peer === undefined ? Number.NEGATIVE_INFINITY : peer.delay.sentAt(peer.lastHeard)
+  }
+
+  connected(node: NodeId): void {
+    this.#peers.set(node, {
+      lastHeard: this.#clock.now(),
+      delay: new Delay(),
+      hasSpoken: false,
+      unheardAt: -Infinity,
+      isLost: false,
+      isSteady: true,
+    })
+    if (this.#timer === undefined) this.#tick()
+  }
+
+  disconnected(node: NodeId): void {
+    this.#peers.delete(node)
+    this.#rates?.forget(node)
+  }
+
+  heard(node: NodeId): void {
+    const peer = this.#peers.get(node)
+    if (peer !== undefined) peer.lastHeard = this.#clock.now()
+  }
+
+  /** Notes that a peer has said that it does not hear this node. */
+  unheard(node: NodeId): void {
+    const peer = this.#peers.get(node)
+    if (peer === undefined) return
+    const isNews = !this.#isDeaf(peer)
+    peer.unheardAt = this.#clock.now()
+    if (isNews) this.#contacts().contactLost(node)
+  }
+
+  /** Notes that something was sent to this peer, which serves as a heartbeat. */
+  spoke(node: NodeId): void {
+    const peer = this.#peers.get(node)
+    if (peer !== undefined) peer.hasSpoken = true
+  }
+
+  isSteady(node: NodeId): boolean {
+    return this.#peers.get(node)?.isSteady === true
+  }
+
+  /** This node's time, for a peer that asks. */
+  get time(): Millis {
+    return this.#clock.now()
+  }
+
+  /** Notes a peer's answer to the question for its time that this node sent at `asked`. */
+  toldTime(node: NodeId, asked: Millis, time: Millis): void {
+    this.#peers.get(node)?.delay.answered(asked, this.#clock.now())
+    this.#rates?.read(node, asked, time)
+  }
+
+  clockAgrees(node: NodeId): boolean {
+    return this.#rates?.agrees(node) === true
+  }
+
+  isConnected(node: NodeId): boolean {
+    return this.#peers.has(node)
+  }
+
+  /** Whether something came from the peer within the last 300 ms, and the peer hears this node, as far as it has said. */
+  isInContact(node: NodeId): boolean {
+    const peer = this.#peers.get(node)
+    return peer !== undefined && this.#clock.now() - peer.lastHeard <= SILENCE_MS && !this.#isDeaf(peer)
+  }
+
+  /** Whether something came from the peer within the last 2 s. If not, another process may have replaced the peer. */
+  hasAnswered(node: NodeId): boolean {
+    return this.#clock.now() - this.lastHeard(node) <= ANSWER_MS
+  }
+
+  stop(): void {
+    this.#timer?.cancel()
+    this.#peers.clear()
+  }
+
+  #isDeaf({ unheardAt }: Peer): boolean {
+    return this.#clock.now() - unheardAt <= SILENCE_MS
+  }
+
+  #tick(): void {
+    this.#timer = undefined
+    if (this.#peers.size === 0) {
+      this.#tickAt = Infinity
+      return
+    }
+    const now = this.#clock.now()
+    // After this node was busy, frames of its peers may still wait to be read. They are by the next tick.
+    const isLate = now - this.#tickAt > NODE_HEARTBEAT_MS && !this.#wasLate
+    if (this.#ticks++ % this.#beatsPerQuestion === 0) this.#askForTimes(now)
+    for (const [node, peer] of Array.from(this.#peers)) this.#review(node, peer, isLate ? 0 : now - peer.lastHeard)
+    this.#wasLate = isLate
+    this.#tickAt = now + this.#untilNextBeat()
+    this.#timer = this.#scheduler.at(this.#tickAt, () => this.#tick())
+  }
+
+  /** A question takes the place of a heartbeat. */
+  #askForTimes(now: Millis): void {
+    for (const [node, peer] of Array.from(this.#peers)) {
+      if (!this.#contacts().askTime(node, now)) continue
+      peer.delay.asked(now)
+      peer.hasSpoken = true
+    }
+  }
+
+  /**
+   * All nodes send their heartbeats at the same calendar times. So an idle node wakes once to send and to receive them,
+   * and not once for each peer.
+   */
+  #untilNextBeat(): Millis {
+    const rest = NODE_HEARTBEAT_MS - (this.#clock.wallTime() % NODE_HEARTBEAT_MS)
+    return rest < NODE_HEARTBEAT_MS / 2 ? rest + NODE_HEARTBEAT_MS : rest
+  }
+
+  #review(node: NodeId, peer: Peer, silentMs: Millis): void {
+    const contacts = this.#contacts()
+    const { isLost, isSteady, hasSpoken } = peer
+    peer.hasSpoken = false
+    peer.isLost = silentMs > PATIENCE_MS
+    peer.isSteady = silentMs <= SILENCE_MS
+    if (peer.isLost) contacts.complain(node)
+    else if (!hasSpoken) contacts.beat(node)
+    if (isSteady && !peer.isSteady) contacts.silent(node)
+    if (peer.isLost && !isLost) contacts.contactLost(node)
+  }
+}

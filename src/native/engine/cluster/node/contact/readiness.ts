@@ -1,0 +1,105 @@
+/**
+ * Tells the other nodes whether this node is ready to lead, and knows whether they are. A node is ready when it has
+ * loaded its data and its disk responds.
+ *
+ * The same report says whether the node has caught up since its start. Until then nobody knows whether its data
+ * directory is complete. It also says whether the node must stay a member for its eventually consistent maps,
+ * whether it leads the meta group, whether its shard map has range shards, and whether its disk is full.
+ */
+
+import type { NodeId } from '../../../../../base/identity.ts'
+import type { Groups } from '../../group/groups.ts'
+
+/** The bits of a report. */
+export const READY = 1
+const CAUGHT_UP = 2
+const KEEPS_DATA = 4
+const LEADS_META = 8
+const HAS_RANGES = 16
+const DISK_FULL = 32
+
+type MetaState = Partial<Pick<Groups, 'meta' | 'shardMap'>>
+
+export class Readiness {
+  /** Whether the next report says that the disk of this node is full. */
+  isDiskFull = false
+  /** The connected peers whose last report said so. */
+  full: readonly NodeId[] = []
+  readonly #tell: (peer: NodeId, report: number) => void
+  readonly #peers = new Map<NodeId, number>()
+  #report = 0
+
+  constructor(tell: (peer: NodeId, report: number) => void) {
+    this.#tell = tell
+  }
+
+  /**
+   * Tracks the readiness of the nodes.
+   *
+   * @param tells false for an earlier version, which does not report its readiness and counts as ready
+   */
+  met(peer: NodeId, tells: boolean): void {
+    this.#peers.set(peer, tells ? 0 : READY | CAUGHT_UP)
+    this.#tell(peer, this.#report)
+  }
+
+  lost(peer: NodeId): void {
+    this.#peers.delete(peer)
+    this.full = this.full.filter((node) => node !== peer)
+  }
+
+  heard(peer: NodeId, report: number): void {
+    if (!this.#peers.has(peer)) return
+    this.#peers.set(peer, report)
+    this.full = [...this.full.filter((node) => node !== peer), ...((report & DISK_FULL) === 0 ? [] : [peer])]
+  }
+
+  /** Whether a member is connected, and its last report said that it is ready. */
+  isReady(peer: NodeId): boolean {
+    return ((this.#peers.get(peer) ?? 0) & READY) !== 0
+  }
+
+  /** Whether all members but this node are ready. */
+  areReady(members: readonly NodeId[], self: NodeId): boolean {
+    return members.every((member) => member === self || this.isReady(member))
+  }
+
+  get ready(): readonly NodeId[] {
+    return [...this.#peers.keys()].filter((peer) => this.isReady(peer))
+  }
+
+  /** Whether a peer has reported that it has caught up since its start. Without a peer: whether this node has. */
+  hasCaughtUp(peer?: NodeId): boolean {
+    return ((peer === undefined ? this.#report : (this.#peers.get(peer) ?? 0)) & CAUGHT_UP) !== 0
+  }
+
+  /** Whether a peer is connected, and has reported data that it has not handed over to the members that stay. */
+  keepsData(peer: NodeId): boolean {
+    return ((this.#peers.get(peer) ?? 0) & KEEPS_DATA) !== 0
+  }
+
+  /** Whether a peer is connected, and its last report said that it leads the meta group. */
+  leadsMeta(peer: NodeId): boolean {
+    return ((this.#peers.get(peer) ?? 0) & LEADS_META) !== 0
+  }
+
+  /** Whether the shard map of this node or of a peer has range shards. */
+  get knowsOfRanges(): boolean {
+    return [this.#report, ...this.#peers.values()].some((report) => (report & HAS_RANGES) !== 0)
+  }
+
+  /**
+   * Sends this node's readiness to all peers, even if it is unchanged, because a peer ignores it until it trusts this
+   * node.
+   *
+   * @param isCurrent says whether each replica has had all writes of its group; not called after it has once said so
+   */
+  review(isReady: boolean, isCurrent: () => boolean, keepsData = false, { meta, shardMap }: MetaState = {}): void {
+    this.#report = (isReady ? READY : 0) | (this.hasCaughtUp() || isCurrent() ? CAUGHT_UP : 0)
+    if (this.isDiskFull) this.#report |= DISK_FULL
+    if (keepsData) this.#report |= KEEPS_DATA
+    if (meta?.isLeader === true) this.#report |= LEADS_META
+    if (shardMap?.ranges !== undefined) this.#report |= HAS_RANGES
+    for (const peer of this.#peers.keys()) this.#tell(peer, this.#report)
+  }
+}

@@ -1,0 +1,262 @@
+/**
+ * The charter: a file with the facts that a node needs to restart without the others, such as the first members
+ * (founders) of the cluster and the last shard map.
+ */
+
+import { ByteReader, ByteWriter, equalBytes } from '../../../../../base/binary/bytes.ts'
+import { isTroupeError, TroupeError } from '../../../../../base/error.ts'
+import type { GroupId } from '../../../../../base/identity.ts'
+import { FIRST_LEVEL, type Level } from '../../../../format/command/level.ts'
+import { decodeShardMap, encodeShardMap, type ShardMap } from '../../../../format/sharding/shard-map.ts'
+import {
+  listOf,
+  type Member,
+  type MemberList,
+  readMember,
+  readMemberList,
+  writeMember,
+  writeMemberList,
+} from '../../../../format/wire/member.ts'
+import { describeLoss } from '../../../host/describe-loss.ts'
+import { isLocal, LOCAL_GROUP } from '../../../host/local-log.ts'
+import type { LogDevice, Loss } from '../../../host/log-device.ts'
+import { REMEDY } from '../../../host/remedy.ts'
+import { toPromise } from '../../../host/to-promise.ts'
+import { type LogPosition, ORIGIN } from '../../../protocol/core.ts'
+import type { Membership } from './founding.ts'
+import type { Incarnation } from './incarnation.ts'
+
+export interface Charter {
+  readonly membership: Membership
+  /** The newest known shard map of the meta group; undefined before the first. */
+  readonly shardMap: ShardMap | undefined
+  /** The highest known level that the members have agreed on. */
+  readonly level: Level
+  /** The highest level that all founders could execute when they met. */
+  readonly foundingLevel: Level
+  /** The last known start of each peer, by which older copies of data directories are recognised. */
+  readonly incarnations: readonly Incarnation[]
+  /** Whether the data directory is an older copy that was not brought up to date yet. */
+  readonly isOutdated: boolean
+  readonly members: MemberList
+  /** The groups whose replicas were deleted on this node, because other nodes have them. */
+  readonly left: readonly GroupId[]
+  /** The groups that this node has joined later, and whose log it has caught up with. */
+  readonly caughtUp: readonly GroupId[]
+  /** The replicas of this node that lack entries which they had confirmed, because the disk has damaged them. */
+  readonly damaged: readonly DamagedReplica[]
+  /** Whether the replicas of this node may have made promises for leases, which a restart must not break. */
+  readonly mayHavePromised: boolean
+  /** Whether this node has met a cluster before it had one, so that it must not found another. */
+  readonly hasMetCluster?: true | undefined
+}
+
+export interface DamagedReplica {
+  readonly group: GroupId
+  /** The last position that the replica had confirmed. */
+  readonly confirmed: LogPosition
+}
+
+/** Stores the bytes of the file `charter`. `replace` is atomic. */
+export interface CharterStore {
+  read(): Uint8Array | undefined
+  replace(bytes: Uint8Array, done: (error: Error | undefined) => void): void
+}
+
+/**
+ * Replaces a damaged charter by one without members: the node learns them from the others, and has no vote until they
+ * have brought it up to date. Returns the error; undefined if the charter is intact.
+ *
+ * @param hasOthers whether the settings name other members; if not, a damaged charter is an error
+ */
+export async function replaceDamagedCharter(store: CharterStore, hasOthers: boolean): Promise<TroupeError | undefined> {
+  try {
+    store.read()
+    return
+  } catch (error) {
+    if (!isTroupeError(error, 'DATA_DAMAGED') || !hasOthers) throw error
+    await toPromise((done) => store.replace(encodeCharter(LOST_CHARTER), done))
+    return error
+  }
+}
+
+/** Reads a node's charter. If that is missing or was damaged, the node is new, unless its log has a cluster's data. */
+export function readCharter(store: CharterStore, logged: LogDevice['recovered']): Charter {
+  const stored = store.read()
+  if (stored !== undefined && !equalBytes(stored, encodeCharter(LOST_CHARTER))) return decodeCharter(stored)
+  // A new node already opens its local stores, and notes its random number in the store of registers.
+  const hasData = [...logged].some(
+    ([group, { start, log }]) => !isLocal(group) || (group !== LOCAL_GROUP.paxos && start.index + log.length > 0),
+  )
+  return hasData ? LOST_CHARTER : NO_CHARTER
+}
+
+/** Whether a node has a charter in the place of a damaged one, so that it must not found a cluster again. */
+export function hasForgotten({ isOutdated, membership }: Charter): boolean {
+  return isOutdated && membership.founders.length === 0
+}
+
+/**
+ * Accepts damaged data: the node notes which replicas have lost entries, so that they do not campaign until the other
+ * members have sent these entries again. If any replica may also have forgotten votes, the node counts as outdated.
+ * Rejects in a cluster of one node, because nobody else has the data.
+ */
+export function acceptLoss(store: CharterStore, { error, groups }: Loss): Promise<void> {
+  if (groups?.length === 0) return Promise.resolve()
+  const stored = store.read()
+  const charter = stored === undefined ? NO_CHARTER : decodeCharter(stored)
+  if (charter.members.members.length <= 1) {
+    const what = describeLoss({ error, groups })
+    const remedy = '`troupe repair DIRECTORY` lists what is lost, and can give it up.'
+    const details = error.details
+    return Promise.reject(new TroupeError('DATA_DAMAGED', `${what}. ${REMEDY} ${remedy}`, { details, cause: error }))
+  }
+  // Without its last changes, the store of the eventually consistent maps may have gaps, which look like deletions.
+  const changed = { isOutdated: charter.isOutdated || groups === undefined }
+  const damaged = withDamaged(charter.damaged, groups ?? [{ id: LOCAL_GROUP.eventual, confirmed: ORIGIN }])
+  return toPromise((done) => store.replace(encodeCharter({ ...charter, ...changed, damaged }), done))
+}
+
+/** Adds replicas to those that have lost entries. For each, the latest position counts. */
+export function withDamaged(
+  known: readonly DamagedReplica[],
+  found: readonly { readonly id: GroupId; readonly confirmed: LogPosition }[],
+): readonly DamagedReplica[] {
+  const replicas = new Map(known.map((replica) => [replica.group, replica]))
+  for (const { id, confirmed } of found) {
+    const before = replicas.get(id)?.confirmed
+    const isLater =
+      before === undefined ||
+      confirmed.term > before.term ||
+      (confirmed.term === before.term && confirmed.index > before.index)
+    if (isLater) replicas.set(id, { group: id, confirmed })
+  }
+  return [...replicas.values()]
+}
+
+/**
+ * The error for a lost charter. Without it, a node that names no others cannot learn them, and would take itself for
+ * the whole cluster.
+ */
+function charterMissing(): TroupeError {
+  return new TroupeError(
+    'DATA_DAMAGED',
+    'the data directory has lost its file `charter`, which names the members of the cluster. Restore the file from a copy, ' +
+      'or name the other members in `join`, which send its content.',
+    { details: { file: 'charter', offset: 0 } },
+  )
+}
+
+/**
+ * Checks whether a node can start with its charter and settings, and throws if it cannot.
+ *
+ * @param isForgotten whether the directory has a log, but no charter
+ * @param expected how many members the settings name
+ */
+export function checkCharter(isForgotten: boolean, expected: number): void {
+  if (isForgotten && expected === 1) throw charterMissing()
+}
+
+export const NO_CHARTER: Charter = {
+  membership: { founders: [], founded: false },
+  shardMap: undefined,
+  level: FIRST_LEVEL,
+  foundingLevel: FIRST_LEVEL,
+  incarnations: [],
+  isOutdated: false,
+  members: listOf([]),
+  left: [],
+  caughtUp: [],
+  damaged: [],
+  mayHavePromised: false,
+}
+
+/**
+ * Takes the place of a lost charter. That may have said that the node was outdated, and that the store of the eventually
+ * consistent maps lacks something.
+ */
+const LOST_CHARTER: Charter = {
+  ...NO_CHARTER,
+  isOutdated: true,
+  damaged: [{ group: LOCAL_GROUP.eventual, confirmed: ORIGIN }],
+  mayHavePromised: true,
+}
+
+export function encodeCharter(charter: Charter): Uint8Array {
+  const { membership, shardMap, level, incarnations, isOutdated, members } = charter
+  const writer = new ByteWriter()
+  writer.u8(membership.founded ? 1 : 0)
+  writer.u32(membership.founders.length)
+  for (const founder of membership.founders) writeMember(writer, founder)
+  writer.blob(shardMap === undefined ? new Uint8Array(0) : encodeShardMap(shardMap))
+  writer.u8(level)
+  writer.u8(isOutdated ? 1 : 0)
+  writer.u32(incarnations.length)
+  for (const { node, generation, start } of incarnations) {
+    writer.text(node)
+    writer.u53(generation)
+    writer.u53(start)
+  }
+  writeMemberList(writer, members)
+  for (const groups of [charter.left, charter.caughtUp]) {
+    writer.u32(groups.length)
+    for (const group of groups) writer.u32(group)
+  }
+  writer.u32(charter.damaged.length)
+  for (const { group, confirmed } of charter.damaged) {
+    writer.u32(group)
+    writer.u53(confirmed.index)
+    writer.u53(confirmed.term)
+  }
+  writer.u8(charter.mayHavePromised ? 1 : 0)
+  writer.u8(charter.foundingLevel)
+  if (charter.hasMetCluster) writer.u8(1)
+  return writer.take()
+}
+
+export function decodeCharter(bytes: Uint8Array): Charter {
+  const reader = new ByteReader(bytes)
+  const founded = reader.u8() === 1
+  const founders: Member[] = []
+  for (let left = reader.u32(); left > 0; left--) founders.push(readMember(reader))
+  const encoded = reader.blob()
+  const shardMap = encoded.length === 0 ? undefined : decodeShardMap(encoded)
+  const level = reader.remaining === 0 ? FIRST_LEVEL : reader.u8()
+  // A `charter` file of version 0.1.0 ends here.
+  const rest = reader.remaining === 0 ? { incarnations: [], isOutdated: false } : readRest(reader)
+  const hasList = reader.remaining > 0
+  const members = hasList ? readMemberList(reader) : listOf(founders)
+  const readGroups = (): GroupId[] =>
+    hasList ? Array.from({ length: reader.u32() }, () => reader.u32() as GroupId) : []
+  const groups = { left: readGroups(), caughtUp: readGroups() }
+  const damaged = reader.remaining === 0 ? [] : readDamaged(reader)
+  const mayHavePromised = reader.remaining > 0 && reader.u8() === 1
+  const levels = { level, foundingLevel: reader.remaining === 0 ? FIRST_LEVEL : reader.u8() }
+  return {
+    membership: { founders, founded },
+    shardMap,
+    ...levels,
+    ...rest,
+    members,
+    ...groups,
+    damaged,
+    mayHavePromised,
+    hasMetCluster: (reader.remaining > 0 && reader.u8() === 1) || undefined,
+  }
+}
+
+function readDamaged(reader: ByteReader): readonly DamagedReplica[] {
+  return Array.from({ length: reader.u32() }, () => {
+    const group = reader.u32() as GroupId
+    return { group, confirmed: { index: reader.u53(), term: reader.u53() } }
+  })
+}
+
+function readRest(reader: ByteReader): Pick<Charter, 'incarnations' | 'isOutdated'> {
+  const isOutdated = reader.u8() === 1
+  const incarnations: Incarnation[] = []
+  for (let left = reader.u32(); left > 0; left--) {
+    incarnations.push({ node: reader.text(), generation: reader.u53(), start: reader.u53() })
+  }
+  return { incarnations, isOutdated }
+}

@@ -1,0 +1,97 @@
+/** The ports of a node: what it needs from its environment, and the events that it reports. */
+
+import type { TroupeError } from '../../../../base/error.ts'
+import type { GroupId, NodeId } from '../../../../base/identity.ts'
+import type { Random } from '../../../../base/random.ts'
+import type { TimePorts } from '../../../../base/time.ts'
+import type { ImageFiles } from '../../host/cold/image-files.ts'
+import type { LogDevice, SnapshotStore } from '../../host/log-device.ts'
+import type { PieceStores } from '../../host/piece-files.ts'
+import type { Network } from '../../host/port.ts'
+import type { Reserve } from '../../host/reserve.ts'
+import type { LogIndex } from '../../protocol/core.ts'
+import type { RaftEvent } from '../../protocol/raft/message.ts'
+import type { ColdStore } from '../../records/cold-store.ts'
+import type { NodeMeters } from '../group/execution.ts'
+import type { RecoveryRecord } from '../group/meta.ts'
+import type { UnsplitEvent } from '../member/balancer.ts'
+import type { MovedEvent } from '../member/range-changes.ts'
+import type { CopiedEvent } from '../paxos/registers.ts'
+import type { MemoryBudget } from './budget/memory-budget.ts'
+import type { ClockEvent } from './contact/clock-rates.ts'
+import type { HealthEvent } from './contact/health.ts'
+import type { CharterStore } from './join/charter.ts'
+import type { AnswerQuestion } from './serve/inspection.ts'
+
+export interface NodePorts extends TimePorts {
+  readonly random: Random
+  readonly network: Network
+  readonly log: LogDevice
+  readonly snapshots: SnapshotStore
+  readonly pieces: PieceStores
+  /** Takes what does not fit into memory. Default: everything stays in memory. */
+  readonly cold?: ColdStore | undefined
+  /** The images that refer to `cold`. Default: each start loads the snapshots. */
+  readonly images?: ImageFiles | undefined
+  /** Default: the node does not watch the room on its disk. */
+  readonly reserve?: Reserve | undefined
+  readonly charter: CharterStore
+  /** Lists the dialled addresses at which a node may run, but is not connected. Default: none. */
+  readonly unanswered?: (() => readonly string[]) | undefined
+  /** Default: no limit. */
+  readonly memory?: MemoryBudget
+  /** Answers questions about the node and its process. Default: all questions are refused. */
+  readonly answer?: AnswerQuestion
+  /** Called when the node has stopped, because an invariant is broken or its disk failed: its process must end. */
+  fatal(error: unknown): void
+  /** Measures the work of the leaders on this node. */
+  readonly meters?: NodeMeters | undefined
+  observe(event: NodeEvent): void
+}
+
+/** The events of a node, as facts for programs. `platform/engine/event-log.ts` turns them into lines for people. */
+export type NodeEvent =
+  | HealthEvent
+  | ClockEvent
+  | CopiedEvent
+  | MovedEvent
+  | UnsplitEvent
+  | { readonly type: 'raft'; readonly group: GroupId; readonly event: RaftEvent }
+  | { readonly type: 'connected' | 'disconnected'; readonly node: NodeId }
+  /** This node refuses writes that add data, until its disk has so many more free bytes. */
+  | { readonly type: 'disk-full'; readonly lackingBytes: number }
+  | { readonly type: 'disk-back' }
+  | { readonly type: 'founded'; readonly members: readonly string[] }
+  /** This node has no cluster, and asks the cluster of a node to take it in. */
+  | { readonly type: 'joining'; readonly node: NodeId }
+  /** This node has been without a cluster for a while. */
+  | { readonly type: 'unfounded'; readonly reason: string }
+  /** The cluster of a node cannot take this node in yet, because members run an older version. */
+  | { readonly type: 'waiting'; readonly node: NodeId }
+  /** A node was removed from the cluster. */
+  | { readonly type: 'removed'; readonly node: NodeId }
+  /** A damaged piece of a large payload was repaired with the copy of another node. */
+  | { readonly type: 'mended'; readonly group: GroupId; readonly from: NodeId }
+  /** The replica of this group cannot execute its log, and has left its group; the node goes on. */
+  | { readonly type: 'failed'; readonly group: GroupId; readonly error: TroupeError }
+  /** The disk has damaged a snapshot of this node, which is written anew from memory. */
+  | { readonly type: 'renewed'; readonly group: GroupId; readonly error: TroupeError }
+  /**
+   * The disk has damaged data that the replica of this group needs. It stops until another node leads the group, which
+   * never happens if the replica is the only one.
+   */
+  | { readonly type: 'damaged'; readonly group: GroupId; readonly error: TroupeError; readonly isAlone: boolean }
+  /** The replicas of this group have different states at an entry of the log, and no state has a majority. */
+  | { readonly type: 'undecided'; readonly group: GroupId; readonly index: LogIndex }
+  /** The other members have sent everything that the disk had damaged in the replica of this group. */
+  | { readonly type: 'repaired'; readonly group: GroupId }
+  /** A peer was rejected, because it cannot be part of this cluster; the reason is for people. */
+  | { readonly type: 'stranger'; readonly node: NodeId; readonly reason: string }
+  /** The data directory of this node or of a peer is an older copy, without a vote. */
+  | { readonly type: 'outdated'; readonly node: NodeId }
+  /** The data directory of this node is up to date again. */
+  | { readonly type: 'recovered'; readonly node: NodeId }
+  /** An operator has made this cluster from one node of a lost one. Each node reports this once after each start. */
+  | { readonly type: 'rescued'; readonly record: RecoveryRecord }
+  /** A peer has sent a malformed frame. Its connection was closed. */
+  | { readonly type: 'malformed'; readonly node: NodeId; readonly error: TroupeError }

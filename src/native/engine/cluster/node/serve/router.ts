@@ -1,0 +1,521 @@
+/** Routes each request to a group of this node, or to the node that leads the group. */
+
+import { ByteReader, ByteWriter } from '../../../../../base/binary/bytes.ts'
+import { isTroupeError, TroupeError } from '../../../../../base/error.ts'
+import { type GroupId, META_GROUP, type NodeId } from '../../../../../base/identity.ts'
+import { COMMAND_LIMIT_BYTES } from '../../../../../base/limit.ts'
+import type { Millis } from '../../../../../base/time.ts'
+import type { MemberProgress } from '../../../../../contract/model/member.ts'
+import { engineKind } from '../../../../format/command/admission.ts'
+import { ownerOf } from '../../../../format/sharding/shard-map.ts'
+import { type Channel, sendView } from '../../../../format/wire/channel.ts'
+import { commandOf, isCommand } from '../../../../format/wire/command.ts'
+import {
+  FRAME,
+  NO_SHARD,
+  OPERATION,
+  REPLY,
+  type Request,
+  readRequest,
+  readWatchRequest,
+} from '../../../../format/wire/request.ts'
+import type { Group } from '../../group/group.ts'
+import type { Groups } from '../../group/groups.ts'
+import type { Question } from '../../group/piece-repair.ts'
+import { READS } from '../../group/reads.ts'
+import { isRemovalOf, type MemberRequest, readMemberRequest } from '../../member/request.ts'
+import { type ProgramPorts, Programs } from '../../program/programs.ts'
+import { Collectors } from '../../stream/collectors.ts'
+import { Forwards } from '../../stream/forwards.ts'
+import { LEFT, LOADING, leaderHint, refusal } from '../../stream/refusal.ts'
+import { type ReplyTarget, Source } from '../../stream/source.ts'
+import type { Leaders } from '../contact/leaders.ts'
+import type { Transport } from '../contact/transport.ts'
+import { type AnswerQuestion, Inspection, type Measured } from './inspection.ts'
+import { measuresOf, takeTurns } from './measures.ts'
+import type { NodeView } from './node-view.ts'
+import { OwnRequests } from './own-requests.ts'
+import { localQueryOf } from './reach.ts'
+import { statusOf, topologyOf } from './status.ts'
+
+/**
+ * The refusal of a command that takes more than half a frame. The rest is room for the log entry and the envelope that
+ * carry the command to the replicas.
+ */
+const TOO_LARGE = refusal(
+  'TOO_LARGE',
+  `a call may send at most ${COMMAND_LIMIT_BYTES} bytes, all its changes together: use several calls`,
+)
+
+export interface RouterPorts extends Omit<ProgramPorts, 'sendFrame'> {
+  readonly groups: Groups
+  readonly leaders: Leaders
+  readonly transport: Transport
+  /** Returns the refusal of a command for which the memory or a disk has no room. */
+  refusalOf(command: Uint8Array, group: Group): Uint8Array | undefined
+  disconnect(node: NodeId): void
+  /** Runs a task unless the node has stopped, and stops the node if the task throws. */
+  guard(task: () => void): void
+  view(): NodeView
+  readonly answer: AnswerQuestion | undefined
+  /** Handles a request on the leader of the meta group. Throws if it must be refused. */
+  changeMembers(request: MemberRequest): MemberProgress
+  /** Answers a request that needs no leader. False if this version does not know its operation. */
+  answerAlone(source: Source, request: Request): boolean
+}
+
+const NO_BYTES = new Uint8Array(0)
+const NOBODY: ReplyTarget = { reply: () => undefined }
+
+export class Router {
+  readonly #ports: RouterPorts
+  readonly #forwards: Forwards
+  readonly #programs: Programs
+  readonly #collectors = new Collectors(() => this.#sendTopology())
+  readonly #inspection: Inspection
+  readonly #dirty: Source[] = []
+  readonly #peers = new Map<NodeId, Source>()
+  readonly #channels = new Map<Channel, Source>()
+  /** Whether requests wait for room in the connection to another node. */
+  #isPeerFull = false
+  /** The connections whose channels have no room for their replies. */
+  readonly #congested = new Set<Source>()
+  /** The connections that get each new topology, with the id of their request. */
+  readonly #subscribers = new Map<Source, number>()
+  readonly #own: OwnRequests
+
+  constructor(ports: RouterPorts) {
+    this.#ports = ports
+    const sendFrame = (to: NodeId, frame: Uint8Array): boolean => ports.transport.sendForApplications(to, frame)
+    this.#programs = new Programs({ ...ports, sendFrame })
+    this.#forwards = new Forwards(sendFrame, (shard, asked, leader) => {
+      const owner = ports.groups.shardMap && ownerOf(ports.groups.shardMap, shard)
+      if (owner !== undefined) ports.leaders.hinted(owner, asked, leader)
+    })
+    this.#own = new OwnRequests(this.#dirty)
+    this.#inspection = new Inspection({
+      clock: ports.time.clock,
+      scheduler: ports.time.scheduler,
+      self: ports.view().settings.node,
+      answer: ports.answer,
+      schedule: () => ports.schedule(),
+      members: () => ports.groups.members,
+      isReachable: (node) => ports.transport.isTrusted(node),
+      ping: (node, target) =>
+        this.#request(node, { operation: OPERATION.ping, shard: NO_SHARD, bytes: NO_BYTES }, target),
+      forward: (source, request, node) => this.#forwards.forward(source, request, node),
+    })
+  }
+
+  /** Serves an application until its channel closes. */
+  accept(channel: Channel): void {
+    const source = new Source(false, (view) => sendView(channel, view), this.#dirty)
+    this.#channels.set(channel, source)
+    const drop = (): void => this.#drop(channel, source)
+    channel.onFrame((frame) => this.#ports.guard(() => this.#receive(source, frame, drop)))
+    channel.onClose(() => this.#ports.guard(drop))
+  }
+
+  /**
+   * Handles a frame from another node: requests that it has forwarded, or replies to requests that were forwarded to
+   * it.
+   */
+  peerFrame(from: NodeId, frame: Uint8Array): void {
+    if (frame[0] === FRAME.replies) {
+      this.#forwards.received(frame)
+      this.#ports.schedule()
+      return
+    }
+    if (frame[0] === FRAME.programs) {
+      this.#sendSoon(this.#programs.received(from, frame))
+      return
+    }
+    let source = this.#peers.get(from)
+    if (source === undefined) {
+      source = new Source(true, (view) => this.#ports.transport.sendForApplications(from, view), this.#dirty)
+      this.#peers.set(from, source)
+    }
+    this.#serve(source, frame)
+  }
+
+  /** Called when another node, whose version can relay messages of programs, is connected. */
+  peerMet(node: NodeId): void {
+    this.#programs.met(node)
+  }
+
+  peerLost(node: NodeId): void {
+    this.#programs.lost(node)
+    const source = this.#peers.get(node)
+    if (source !== undefined) this.#close(source)
+    this.#peers.delete(node)
+    this.#forwards.lost(node)
+    this.#ports.schedule()
+  }
+
+  /** Called when another node does not answer, or does not hear this node, although its connection is open. */
+  contactLost(node: NodeId): void {
+    this.#forwards.abandon(node)
+    this.#ports.schedule()
+  }
+
+  /** Sends a command of this node to the leader of a shard. */
+  sendToLeader(shard: number, command: Uint8Array, target: ReplyTarget, id: number): void {
+    this.#toLeader(this.#own.source, {
+      id: this.#own.await(target, id),
+      operation: OPERATION.command,
+      shard,
+      bytes: command,
+    })
+    this.#ports.schedule()
+  }
+
+  /** Queries another node's replica of a shard, however stale it is. */
+  ask(node: NodeId, shard: number, { query, target, id }: Question): void {
+    const writer = new ByteWriter(query.length + 8)
+    writer.f64(Number.POSITIVE_INFINITY)
+    writer.raw(query)
+    this.#request(node, { operation: OPERATION.localQuery, shard, bytes: writer.take() }, target, id)
+  }
+
+  /** Counts the calls at this node for `sampleMs`, and measures how far away the other nodes are. */
+  measure(sampleMs: Millis, done: (measured: Measured) => void): void {
+    this.#inspection.measure(sampleMs, done)
+  }
+
+  /** Sends a request to the leader of the meta group. The sender repeats it until it has taken effect. */
+  tellMembers(leader: NodeId, request: MemberRequest): void {
+    this.#request(leader, { operation: OPERATION.members, shard: NO_SHARD, bytes: json(request) })
+  }
+
+  /** Sends a request of this node to another one. */
+  #request(node: NodeId, request: Omit<Request, 'id'>, target: ReplyTarget = NOBODY, id = 0): void {
+    this.#forwards.forward(this.#own.source, { ...request, id: this.#own.await(target, id) }, node)
+    this.#ports.schedule()
+  }
+
+  /** Sends the topology to all connections that have asked for it, and gives up requests that wait for old leaders. */
+  topologyChanged(): void {
+    this.#sendTopology()
+    this.#forwards.follow((shard) => this.#ports.leaders.leaderOfShard(shard))
+  }
+
+  #sendTopology(): void {
+    if (this.#subscribers.size === 0) return
+    const topology = topologyOf(this.#ports.view(), this.#collectors.isWaiting)
+    for (const [source, id] of this.#subscribers) source.reply(id, REPLY.topology, topology)
+    this.#ports.schedule()
+  }
+
+  /** Sends the replies and forwards of the turn of the event loop. */
+  flush(): void {
+    this.#programs.flush()
+    if (!this.#forwards.flush() && !this.#isPeerFull) {
+      this.#isPeerFull = true
+      this.#ports.later(() => {
+        this.#isPeerFull = false
+        this.#ports.schedule()
+      })
+    }
+    for (let at = 0; at < this.#dirty.length; at++) {
+      const source = this.#dirty[at]
+      if (source !== undefined) this.#flush(source)
+    }
+    // Empty the list item by item, because setting the length of an array to 0 takes longer.
+    while (this.#dirty.length > 0) this.#dirty.pop()
+    // A reply to this node itself may have caused its next request, for which a running turn schedules no other.
+    if (this.#forwards.hasUnsent && !this.#isPeerFull) this.flush()
+  }
+
+  #flush(source: Source): void {
+    if (!source.flush()) this.#cutOff(source)
+    else if (source.isCongested && !this.#congested.has(source)) {
+      if (this.#congested.size === 0) this.#ports.later(() => this.#offerAgain())
+      this.#congested.add(source)
+    }
+  }
+
+  /** Offers held replies again. The streams of a connection continue once all of its replies are sent. */
+  #offerAgain(): void {
+    for (const source of this.#congested) {
+      if (!source.flush()) this.#cutOff(source)
+      if (source.isCongested) continue
+      this.#congested.delete(source)
+      source.resume()
+    }
+    if (this.#congested.size > 0) this.#ports.later(() => this.#offerAgain())
+    this.#ports.schedule()
+  }
+
+  close(): void {
+    for (const channel of this.#channels.keys()) channel.close()
+    this.#channels.clear()
+  }
+
+  #receive(source: Source, frame: Uint8Array, drop: () => void): void {
+    try {
+      this.#serve(source, frame)
+    } catch (error) {
+      if (!isTroupeError(error, 'DATA_DAMAGED')) throw error
+      drop()
+    }
+  }
+
+  #serve(source: Source, frame: Uint8Array): void {
+    const reader = new ByteReader(frame)
+    const type = reader.u8()
+    if (type === FRAME.epoch) source.epoch = reader.u53()
+    if (type !== FRAME.requests) return
+    let isSingle = false
+    let needsTurn = false
+    while (reader.remaining > 0) {
+      const request = readRequest(reader)
+      needsTurn ||= request.operation !== OPERATION.extend
+      if (request.operation === OPERATION.tell) isSingle = this.#programs.tell(source, request)
+      else if (request.operation === OPERATION.vouch) this.#programs.vouch(source, request)
+      else if (request.operation === OPERATION.report) this.#collectors.report(request)
+      else if (source.isPeer) this.#dispatchForPeer(source, request)
+      else this.#admit(source, request)
+    }
+    // `needsTurn` is false for a request that needs no answer, such as the report that a handler begins.
+    if (needsTurn || this.#dirty.length > 0 || this.#forwards.hasUnsent) this.#sendSoon(isSingle)
+  }
+
+  /**
+   * Sends the requests at the end of the turn of the event loop. A single message between programs is sent at once,
+   * because it needs no log entry.
+   */
+  #sendSoon(isSingle: boolean): void {
+    if (isSingle) this.flush()
+    else this.#ports.schedule()
+  }
+
+  /** Checks a request of an application. Requests that other nodes forward were checked there. */
+  #admit(source: Source, request: Request): void {
+    this.#inspection.activity.note(request)
+    const command = commandOf(request)
+    if (command !== undefined && command.length > COMMAND_LIMIT_BYTES) {
+      source.reply(request.id, REPLY.refused, TOO_LARGE)
+      return
+    }
+    const kind = command === undefined ? undefined : engineKind(command)
+    if (kind === undefined) this.#dispatch(source, request)
+    else {
+      source.reply(
+        request.id,
+        REPLY.refused,
+        refusal(
+          'INVALID_ARGUMENT',
+          `a client may not send commands of kind ${kind}, which only nodes make: please report this bug`,
+        ),
+      )
+    }
+  }
+
+  /** Refuses a malformed request that a node has forwarded. The node is not at fault, so its connection stays open. */
+  #dispatchForPeer(source: Source, request: Request): void {
+    try {
+      this.#dispatch(source, request)
+    } catch (error) {
+      if (!isTroupeError(error, 'DATA_DAMAGED')) throw error
+      source.reply(
+        request.id,
+        REPLY.refused,
+        refusal('INVALID_ARGUMENT', `the client sent an invalid request: please report this bug (${error.message})`),
+      )
+    }
+  }
+
+  #dispatch(source: Source, request: Request): void {
+    switch (request.operation) {
+      case OPERATION.command:
+      case OPERATION.commandOnLeader:
+      case OPERATION.commandOnAll:
+      case OPERATION.query:
+      case OPERATION.watch:
+      case OPERATION.consume:
+      case OPERATION.settle:
+      case OPERATION.extend:
+      case OPERATION.subscribe:
+      case OPERATION.keepAlive:
+      case OPERATION.consumers:
+      case OPERATION.lost:
+      case OPERATION.trace:
+      case OPERATION.copy:
+        this.#toLeader(source, request)
+        break
+      case OPERATION.localQuery:
+        this.#toReplica(source, request)
+        break
+      case OPERATION.credit:
+      case OPERATION.end:
+        toStream(source, request)
+        break
+      case OPERATION.join:
+        this.#programs.join(source, request)
+        break
+      case OPERATION.collect:
+        this.#collectors.open(source, request)
+        break
+      case OPERATION.topology:
+        this.#subscribers.set(source, request.id)
+        source.reply(request.id, REPLY.topology, topologyOf(this.#ports.view(), this.#collectors.isWaiting))
+        break
+      case OPERATION.ping:
+        source.reply(request.id, REPLY.answered, NO_BYTES)
+        break
+      case OPERATION.inspect:
+        this.#inspection.answer(source, request)
+        break
+      case OPERATION.status:
+        source.reply(request.id, REPLY.status, json(statusOf(this.#ports.view())))
+        break
+      case OPERATION.members:
+        this.#changeMembers(source, request)
+        break
+      case OPERATION.measures:
+        this.#measure(source, request)
+        break
+      default:
+        if (this.#ports.answerAlone(source, request)) break
+        source.reply(
+          request.id,
+          REPLY.refused,
+          refusal(
+            'UNSUPPORTED',
+            `a node runs an older version, which does not know operation ${request.operation}: upgrade all nodes`,
+          ),
+        )
+    }
+  }
+
+  #changeMembers(source: Source, request: Request): void {
+    const { groups, leaders } = this.#ports
+    if (groups.hasLeft && isRemovalOf(this.#ports.view().settings.node, request.bytes)) {
+      source.reply(request.id, REPLY.status, json({ isDone: true, replicas: 0 }))
+      return
+    }
+    if (groups.meta?.isLeader === true) {
+      try {
+        const change = readMemberRequest(request.bytes, source.isPeer)
+        source.reply(request.id, REPLY.status, json(this.#ports.changeMembers(change)))
+      } catch (error) {
+        if (!(error instanceof TroupeError)) throw error
+        source.reply(request.id, REPLY.refused, refusal(error.code, error.message))
+      }
+      return
+    }
+    // A node that drains relays nothing: the request may ask that it lead the meta group.
+    const node = source.isPeer ? leaders.relayFor(META_GROUP) : leaders.towardsMeta()
+    if (node !== undefined && !(source.isPeer && leaders.isDraining)) this.#forwards.forward(source, request, node)
+    else source.reply(request.id, REPLY.notLeader, leaderHint(leaders.leaderOf(META_GROUP)))
+  }
+
+  #measure(source: Source, { id }: Request): void {
+    const ports = this.#ports
+    const turns = { clock: ports.time.clock, later: (task: () => void) => ports.later(task) }
+    takeTurns(measuresOf(ports.view()), turns, (measures) => {
+      source.reply(id, REPLY.status, json(measures))
+      ports.schedule()
+    })
+  }
+
+  /**
+   * Finds the group that owns the request's shard. Undefined, with a reply that sends the client to another node, if
+   * this node does not know the shard, or has an older shard map than the client.
+   */
+  #ownerFor(source: Source, { id, shard }: Request): GroupId | undefined {
+    const { shardMap: map, hasLeft } = this.#ports.groups
+    const owner = map === undefined || source.epoch > map.epoch ? undefined : ownerOf(map, shard)
+    if (owner !== undefined) return owner
+    if (hasLeft) source.reply(id, REPLY.refused, LEFT)
+    else source.reply(id, REPLY.notLeader, leaderHint(undefined))
+    return
+  }
+
+  #toLeader(source: Source, request: Request): void {
+    const owner = this.#ownerFor(source, request)
+    if (owner === undefined) return
+    const group = this.#ports.groups.get(owner)
+    const shard = group?.isLeader === true ? group.shard(request.shard) : undefined
+    if (group === undefined || shard === undefined) this.#forward(source, request, owner)
+    else if (isCommand(request.operation)) {
+      const refused = this.#ports.refusalOf(request.bytes, group)
+      if (refused !== undefined) source.reply(request.id, REPLY.refused, refused)
+      else group.command(shard, source, request)
+    } else if (READS.has(request.operation)) group.read(source, request)
+    else if (request.operation === OPERATION.watch) {
+      shard.watches.open(source, request.id, readWatchRequest(new ByteReader(request.bytes)))
+    } else if (request.operation === OPERATION.trace) shard.trace(source, request)
+    else shard.request(source, request)
+  }
+
+  #toReplica(source: Source, request: Request): void {
+    const owner = this.#ownerFor(source, request)
+    if (owner === undefined) return
+    const group = this.#ports.groups.get(owner)
+    // A replica that is new, or has lost data, would take keys for absent.
+    if (group === undefined || group.failure !== undefined || group.core.isNew || group.core.isRecovering) {
+      this.#forward(source, request, owner)
+      return
+    }
+    const query = localQueryOf(this.#ports.view(), group, request.bytes)
+    if (query !== undefined) group.localQuery(source, { id: request.id, shard: request.shard, ...query })
+    else source.reply(request.id, REPLY.notLeader, leaderHint(this.#ports.leaders.leaderOf(owner)))
+  }
+
+  /**
+   * Forwards a request towards the group's leader. If no node can be asked, the client learns the last known leader.
+   */
+  #forward(source: Source, request: Request, group: GroupId): void {
+    const own = this.#ports.groups.get(group)
+    if (own?.hasGivenUp === true && own.failure !== undefined) {
+      const { code, message } = own.failure
+      const why = `this shard has stopped, because its leader has failed: ${message}. This is a bug in Troupe: report it, and upgrade`
+      source.reply(request.id, REPLY.refused, refusal(code, own.isDamaged ? message : why))
+      return
+    }
+    const node = source.isPeer ? this.#ports.leaders.relayFor(group) : this.#ports.leaders.nodeFor(group)
+    if (node !== undefined) this.#forwards.forward(source, request, node, this.#ports.leaders.leaderOf(group))
+    else if (this.#isLoadingAlone(group)) source.reply(request.id, REPLY.refused, LOADING)
+    else source.reply(request.id, REPLY.notLeader, leaderHint(this.#ports.leaders.leaderOf(group)))
+  }
+
+  /**
+   * Whether this node still loads the only replica of the group. If there are other replicas, one of them may lead and
+   * answer.
+   */
+  #isLoadingAlone(id: GroupId): boolean {
+    const group = this.#ports.groups.get(id)
+    return group !== undefined && !group.isLoaded && group.isAlone
+  }
+
+  /** Closes the connection of a source that does not take its replies, which cannot be kept for ever. */
+  #cutOff(source: Source): void {
+    for (const [channel, candidate] of this.#channels) if (candidate === source) this.#drop(channel, source)
+    for (const [node, candidate] of this.#peers) if (candidate === source) this.#ports.disconnect(node)
+  }
+
+  #close(source: Source): void {
+    source.close()
+    this.#congested.delete(source)
+  }
+
+  #drop(channel: Channel, source: Source): void {
+    if (!this.#channels.delete(channel)) return
+    this.#close(source)
+    this.#subscribers.delete(source)
+    channel.close()
+    this.#ports.schedule()
+  }
+}
+
+function json(report: object): Uint8Array {
+  return new TextEncoder().encode(JSON.stringify(report))
+}
+
+function toStream(source: Source, { operation, bytes }: Request): void {
+  const reader = new ByteReader(bytes)
+  const stream = source.stream(reader.u32())
+  if (operation === OPERATION.end) stream?.close()
+  else stream?.credit(reader.u32())
+}

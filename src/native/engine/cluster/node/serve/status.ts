@@ -1,0 +1,120 @@
+/** The status of a cluster as one node sees it, for people and for drivers. */
+
+import { ByteWriter } from '../../../../../base/binary/bytes.ts'
+import { type GroupId, META_GROUP, type NodeId } from '../../../../../base/identity.ts'
+import type { ClusterStatus, GroupStatus, MemberStatus } from '../../../../../contract/model/status.ts'
+import { NO_RANGES, type RangeShard } from '../../../../format/sharding/ranges.ts'
+import { NO_SHARD } from '../../../../format/wire/request.ts'
+import { type RangeOwner, type ShardOwner, writeTopology } from '../../../../format/wire/topology.ts'
+import type { Configuration } from '../../../protocol/raft/message.ts'
+import type { Groups } from '../../group/groups.ts'
+import { isSettled } from '../../member/replica-change.ts'
+import type { NodeView } from './node-view.ts'
+import { acceptanceOf, hasQuorums } from './reach.ts'
+
+export function statusOf(view: NodeView): ClusterStatus {
+  const { settings, groups } = view
+  const members = groups.memberList.members.map(({ node, departure }) => ({
+    node,
+    address: view.addresses.get(node) ?? '',
+    state: stateOf(view, node as NodeId),
+    generation: view.generations.get(node) ?? 0,
+    ...(departure === undefined ? {} : { isLeaving: true }),
+    ...(view.isDiskFull(node as NodeId) ? { isDiskFull: true } : {}),
+  }))
+  return {
+    cluster: settings.cluster,
+    answeredBy: settings.node,
+    level: groups.level,
+    mendedPieces: view.mended,
+    members,
+    membersVersion: groups.memberList.version,
+    groups: groupIds(groups).flatMap((id) => groupStatus(view, id)),
+    accepts: acceptanceOf(view),
+  }
+}
+
+/**
+ * A node that has restarted may have an older copy of its directory, which shows only when its leaders compare logs.
+ * While a group has no majority, no leader can do that, and the status says which nodes are down.
+ */
+function stateOf(view: NodeView, node: NodeId): MemberStatus['state'] {
+  const state = view.state(node)
+  const isUnchecked = (view.generations.get(node) ?? 0) > 1 && !view.hasCaughtUp(node)
+  if (state !== 'up' || !isUnchecked || view.groups.members.length <= 1) return state
+  return hasQuorums(view, groupIds(view.groups)) ? 'starting' : state
+}
+
+/** Encodes the topology, the answer with the status `REPLY.topology`. */
+export function topologyOf(view: NodeView, collectsSpans: boolean): Uint8Array {
+  const { settings, groups } = view
+  const { shards, spares } = groups.shardMap?.ranges ?? NO_RANGES
+  const rangeOwner = ({ shard, from, group }: RangeShard): RangeOwner => ({ ...ownerOf(view, group), shard, from })
+  const writer = new ByteWriter(1024)
+  writeTopology(writer, {
+    cluster: settings.cluster,
+    epoch: groups.shardMap?.epoch ?? 0,
+    self: settings.node,
+    nodes: groups.members.map((node) => ({ node, address: view.addresses.get(node) ?? '' })),
+    shards: (groups.shardMap?.shards ?? []).map((id) => ownerOf(view, id)),
+    durability: settings.durability,
+    level: groups.level,
+    collectsSpans,
+    identity: view.identity,
+    ranges: shards.map(rangeOwner),
+    spares: spares.map(rangeOwner),
+  })
+  return writer.take()
+}
+
+function groupIds(groups: Groups): readonly GroupId[] {
+  return groups.members.length === 0 ? [] : [META_GROUP, ...(groups.shardMap?.groups ?? []).map(({ group }) => group)]
+}
+
+function ownerOf({ groups, leaders }: NodeView, id: GroupId): ShardOwner {
+  const core = groups.get(id)?.core
+  const replicas = groups.placed(id)?.replicas ?? []
+  const { incoming, outgoing } = core?.configuration ?? { incoming: replicas, outgoing: [] }
+  const copies = Math.max(majorityOf(incoming), outgoing.length === 0 ? 0 : majorityOf(outgoing))
+  return { group: id, replicas, leader: leaders.leaderOf(id) ?? '', term: core?.term ?? 0, copies }
+}
+
+function majorityOf(nodes: readonly unknown[]): number {
+  return Math.floor(nodes.length / 2) + 1
+}
+
+/** Returns the status of the group for each of its shards. */
+function groupStatus({ groups, leaders }: NodeView, id: GroupId): ClusterStatus['groups'] {
+  const group = groups.get(id)
+  const { shards: ranges, moves, spares } = groups.shardMap?.ranges ?? NO_RANGES
+  const split = ranges.some((one) => one.group === id) ? undefined : moves.find((one) => one.group === id)
+  const [range = split, ...others] = ranges.filter((one) => one.group === id)
+  const replicas = groups.placed(id)?.replicas ?? []
+  const move = group === undefined ? undefined : moveOf(group.core.configuration, replicas)
+  return groups.shardsOf(id).map((shard) => ({
+    group: id,
+    shard: shard === NO_SHARD ? 'meta' : shard,
+    ...(range === undefined ? {} : { from: range.from }),
+    ...(range?.home === undefined ? {} : { home: range.home }),
+    ...(others.length === 0 ? {} : { further: others.map(({ from }) => from) }),
+    ...(split === undefined ? {} : { copies: split.source }),
+    ...(spares.some((spare) => spare.group === id) ? { isSpare: true } : {}),
+    leader: leaders.leaderOf(id),
+    term: group?.core.term ?? 0,
+    replicas,
+    ...(move === undefined ? {} : { move }),
+    commitIndex: group?.core.commit ?? 0,
+    appliedIndex: group?.applied.index ?? 0,
+    lastIndex: group?.core.last.index ?? 0,
+    ...(group?.failure === undefined ? {} : { failure: group.failure.message }),
+  }))
+}
+
+/** Compares the voters of a group with the nodes that should have its replicas. */
+function moveOf(present: Configuration, wanted: readonly NodeId[]): GroupStatus['move'] {
+  if (wanted.length === 0 || isSettled(present, { voters: wanted, learners: [] })) return undefined
+  const voters = present.outgoing.length > 0 ? present.outgoing : present.incoming
+  const from = voters.filter((node) => !wanted.includes(node))
+  const to = wanted.filter((node) => !voters.includes(node))
+  return from.length + to.length === 0 ? undefined : { from, to }
+}

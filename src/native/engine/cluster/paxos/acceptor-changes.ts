@@ -1,0 +1,94 @@
+/**
+ * Keeps the acceptors of the Paxos registers in step with the members of the cluster. Each node reports what it has; the
+ * leader of the meta group plans the next acceptors, and the meta group agrees on them. This needs no level: nodes of an
+ * earlier version do not report, and so never become acceptors.
+ *
+ * There are no acceptors before the first use of a register. So in a cluster without registers, damaged nodes do not wait
+ * until others send them some.
+ */
+
+import type { NodeId } from '../../../../base/identity.ts'
+import type { Clock, Millis } from '../../../../base/time.ts'
+import type { Term } from '../../protocol/core.ts'
+import { type Acceptors, allAcceptors, firstFloor, hasLife } from '../../protocol/paxos/acceptors.ts'
+import type { Groups } from '../group/groups.ts'
+import { appliedAcceptors, proposeAcceptors } from '../group/meta.ts'
+import { staying } from '../member/plan.ts'
+import type { AcceptorReport, MemberRequest } from '../member/request.ts'
+import { nextAcceptors } from './acceptor-plan.ts'
+import type { PaxosRegisters } from './registers.ts'
+
+export interface AcceptorChangesPorts {
+  readonly clock: Clock
+  readonly groups: Groups
+  readonly registers: PaxosRegisters
+  /** Sends a request to the leader of the meta group. */
+  tell(leader: NodeId, request: MemberRequest): void
+}
+
+/** How long a new cluster waits for the reports of all members before it chooses the first acceptors. */
+const FIRST_MS: Millis = 3000
+
+export class AcceptorChanges {
+  readonly #ports: AcceptorChangesPorts
+  readonly #reports = new Map<NodeId, AcceptorReport>()
+  /** The time since which this node could have chosen the first acceptors. */
+  #since: Millis | undefined
+  /** The Raft term whose leader has the report of this node, and needs it as soon as any node uses a register. */
+  #informedTerm: Term | undefined
+
+  constructor(ports: AcceptorChangesPorts) {
+    this.#ports = ports
+  }
+
+  reported(report: AcceptorReport): void {
+    this.#reports.set(report.node, report)
+  }
+
+  /** The last time at which the meta group certainly had agreed on no acceptors; -Infinity if none is known. */
+  get unusedAt(): Millis {
+    const { groups, clock } = this.#ports
+    const { meta } = groups
+    if (meta === undefined || meta.failure !== undefined) return Number.NEGATIVE_INFINITY
+    meta.execute()
+    const isKnown = Number.isFinite(meta.ageMs) && appliedAcceptors(meta) === undefined
+    return isKnown ? meta.core.currentAt(meta.applied.index, clock.now()) : Number.NEGATIVE_INFINITY
+  }
+
+  /** Follows the meta group, and takes the next step for which this node is responsible. Returns whether more follow. */
+  review(): boolean {
+    const { groups, registers } = this.#ports
+    const { meta } = groups
+    if (meta === undefined) return false
+    const acceptors = appliedAcceptors(meta)
+    if (acceptors !== undefined) registers.follow(acceptors)
+    const { report } = registers
+    if (meta.isLeader) {
+      if (report !== undefined) this.reported(report)
+      const next = this.#plan(acceptors)
+      if (next !== undefined) proposeAcceptors(meta, next)
+    } else if (report !== undefined && meta.leader !== undefined) {
+      const isNews =
+        acceptors === undefined ? report.isUsed || meta.core.term !== this.#informedTerm : isWanted(report, acceptors)
+      if (isNews) this.#ports.tell(meta.leader, { type: 'acceptor', ...report })
+      this.#informedTerm = meta.core.term
+    }
+    return acceptors === undefined ? report?.isUsed === true : acceptors.next.length > 0
+  }
+
+  #plan(acceptors: Acceptors | undefined): Acceptors | undefined {
+    const { groups, clock } = this.#ports
+    if (acceptors === undefined && ![...this.#reports.values()].some(({ isUsed }) => isUsed)) return
+    this.#since ??= clock.now()
+    const isLate = clock.now() - this.#since > FIRST_MS
+    const { members, memberList } = groups
+    const next = nextAcceptors({ acceptors, nodes: staying(memberList), members, reports: this.#reports, isLate })
+    return next === undefined || acceptors !== undefined ? next : { ...next, floor: firstFloor(clock.wallTime()) }
+  }
+}
+
+/** Whether the leader of the meta group may need a report to change the acceptors. */
+function isWanted({ life, scanned }: AcceptorReport, acceptors: Acceptors): boolean {
+  if (!hasLife(allAcceptors(acceptors), life)) return true
+  return acceptors.next.length > 0 && scanned === acceptors.epoch
+}

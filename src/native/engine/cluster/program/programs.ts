@@ -1,0 +1,275 @@
+/**
+ * Tells the programs that use the cluster which other programs are connected, and relays their messages. A message is
+ * lost only together with the connection of its sender or receiver, or of their nodes; then each side is told that the
+ * other has left, and whether it may return by another route.
+ */
+
+import { ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
+import type { NodeId } from '../../../../base/identity.ts'
+import type { Clock, Millis, Scheduler, Timer } from '../../../../base/time.ts'
+import {
+  ITEM,
+  ITEM_HEAD_BYTES,
+  programOf,
+  ROUTE_LOST,
+  readFacts,
+  renameProgram,
+  writeFacts,
+  writeHead,
+} from '../../../format/wire/program.ts'
+import { REPLY, type Request } from '../../../format/wire/request.ts'
+import type { Source } from '../stream/source.ts'
+import { LocalProgram } from './local-program.ts'
+import { NodeLink, RemoteProgram } from './node-link.ts'
+
+type Program = LocalProgram | RemoteProgram
+
+export interface ProgramPorts {
+  readonly time: { readonly clock: Clock; readonly scheduler: Scheduler }
+  /** Sends a frame to another node. Returns false when too much waits for that node. */
+  sendFrame(to: NodeId, frame: Uint8Array): boolean
+  /** Makes sure that `flush` is called soon, at the end of a turn of the event loop. */
+  schedule(): void
+  /** Runs a task when a connection that had no room may have some again. */
+  later(task: () => void): void
+}
+
+/** How often the node checks that its programs are alive. Each sends something every second. */
+const CHECK_MS: Millis = 1000
+/**
+ * How many checks a program may be silent. This is counted in checks, so that a node that was suspended itself does not
+ * drop its programs.
+ */
+const SILENT_CHECKS = 6
+const NO_BYTES = new Uint8Array(0)
+
+export class Programs {
+  readonly #ports: ProgramPorts
+  readonly #locals = new Set<LocalProgram>()
+  readonly #byNumber = new Map<number, Program>()
+  readonly #byId = new Map<string, Program>()
+  /** Programs that see each other, by the name under which they have joined. */
+  readonly #rooms = new Map<string, Set<Program>>()
+  readonly #links = new Map<NodeId, NodeLink>()
+  readonly #writer = new ByteWriter(256)
+  #numbers = 0
+  #sessions = 0
+  #check: Timer | undefined
+
+  constructor(ports: ProgramPorts) {
+    this.#ports = ports
+  }
+
+  /** Lets a program join, which opens a stream for this. */
+  join(source: Source, { id, bytes }: Request): void {
+    const facts = readFacts(new ByteReader(bytes))
+    const program = new LocalProgram(this.#nextNumber(), facts, { source, id }, (left) => this.#remove(left))
+    for (const other of this.#rooms.get(facts.name) ?? []) {
+      if (other.facts.id !== facts.id) program.tell(this.#joined(other))
+    }
+    program.tell(this.#item(ITEM.ready, 0))
+    if (!this.#add(program)) {
+      source.reply(id, REPLY.ended, NO_BYTES)
+      return
+    }
+    this.#locals.add(program)
+    source.open(id, program)
+    for (const link of this.#links.values()) link.write(0, this.#joined(program))
+    this.#checkLater()
+  }
+
+  /**
+   * Handles the items that a program sends: `[stream u32, item blob …]`. Without any, it only shows that it is alive.
+   * Returns whether they should be sent on at once.
+   */
+  tell(source: Source, { bytes }: Request): boolean {
+    const reader = new ByteReader(bytes)
+    const program = source.stream(reader.u32())
+    if (!(program instanceof LocalProgram)) return false
+    program.silentChecks = 0
+    while (reader.remaining > 0) this.#relay(program, reader.blob())
+    return program.pace.isSingle(this.#ports.time.clock.now())
+  }
+
+  /** Handles a sign of life that a program's deputy sends in its place. */
+  vouch(source: Source, { id, bytes }: Request): void {
+    this.#byId.get(new ByteReader(bytes).text())?.vouch()
+    source.reply(id, REPLY.answered, NO_BYTES)
+  }
+
+  /** Called when a connection to another node can carry frames. */
+  met(node: NodeId): void {
+    this.lost(node)
+    const link = new NodeLink(node, (frame) => this.#ports.sendFrame(node, frame))
+    this.#links.set(node, link)
+    this.#beginSession(link)
+  }
+
+  lost(node: NodeId): void {
+    const link = this.#links.get(node)
+    this.#links.delete(node)
+    if (link !== undefined) this.#forget(link)
+  }
+
+  /** Handles a frame of another node: `[to u32, item blob] …`. Returns whether its items should be sent on at once. */
+  received(from: NodeId, frame: Uint8Array): boolean {
+    const link = this.#links.get(from)
+    if (link === undefined) return false
+    const reader = new ByteReader(frame, 1)
+    while (reader.remaining > 0) {
+      const to = reader.u32()
+      const item = reader.blob()
+      if (to === 0) this.#learn(link, item)
+      else this.#deliver(link, to, item)
+    }
+    return link.pace.isSingle(this.#ports.time.clock.now())
+  }
+
+  /** Sends the items that this turn of the event loop has written for other nodes. */
+  flush(): void {
+    for (const link of this.#links.values()) {
+      link.flush()
+      if (link.state === 'broken') this.#repair(link)
+    }
+  }
+
+  /**
+   * Handles the loss of a frame: the programs of both nodes are told that the others have left, and then that they are
+   * back.
+   */
+  #repair(link: NodeLink): void {
+    link.state = 'waiting'
+    this.#forget(link)
+    this.#ports.later(() => {
+      if (this.#links.get(link.node) !== link) return
+      link.state = 'open'
+      this.#beginSession(link)
+    })
+    this.#ports.schedule()
+  }
+
+  #beginSession(link: NodeLink): void {
+    link.ownSession = ++this.#sessions
+    // A node that does not trust this one yet ignores the item. It asks for an answer when it begins its own session.
+    this.#introduce(link, true)
+  }
+
+  #introduce(link: NodeLink, asks: boolean): void {
+    const writer = this.#writer
+    writeHead(writer, ITEM.session, link.ownSession)
+    writer.u8(asks ? 1 : 0)
+    link.write(0, writer.copy())
+    for (const program of this.#locals) link.write(0, this.#joined(program))
+    this.#ports.schedule()
+  }
+
+  /** Handles an item in which another node describes its programs. */
+  #learn(link: NodeLink, item: Uint8Array): void {
+    // Messages to these programs would be lost unnoticed. The next session of this node asks for them again.
+    if (link.state === 'waiting') return
+    const number = programOf(item)
+    if (item[0] === ITEM.session) {
+      if (link.session !== number) this.#forget(link)
+      link.session = number
+      if (item[ITEM_HEAD_BYTES] === 1) this.#introduce(link, false)
+    } else if (item[0] === ITEM.joined && link.session !== undefined && !link.programs.has(number)) {
+      const facts = readFacts(new ByteReader(item, ITEM_HEAD_BYTES))
+      const program = new RemoteProgram(this.#nextNumber(), facts, { link, there: number })
+      if (this.#add(program)) link.programs.set(number, program)
+    } else if (item[0] === ITEM.left) {
+      const program = link.programs.get(number)
+      link.programs.delete(number)
+      if (program !== undefined) this.#remove(program, item[ITEM_HEAD_BYTES] === ROUTE_LOST)
+    } else if (item[0] === ITEM.alive) {
+      const program = this.#byNumber.get(number)
+      if (program instanceof LocalProgram) program.vouch()
+    }
+  }
+
+  #deliver(link: NodeLink, to: number, item: Uint8Array): void {
+    const sender = link.programs.get(programOf(item))
+    const receiver = this.#byNumber.get(to)
+    if (sender === undefined || !(receiver instanceof LocalProgram)) return
+    renameProgram(item, sender.number)
+    receiver.tell(item)
+  }
+
+  #relay(sender: LocalProgram, item: Uint8Array): void {
+    const receiver = this.#byNumber.get(programOf(item))
+    if (item[0] !== ITEM.message && item[0] !== ITEM.received)
+      throw malformed(`a program sent a message of the unknown type ${item[0]}`)
+    if (receiver === undefined || receiver.facts.name !== sender.facts.name) return
+    renameProgram(item, sender.number)
+    receiver.tell(item)
+  }
+
+  /** Adds a program. Returns false for an old connection of a program that has a newer one. */
+  #add(program: Program): boolean {
+    const { name, id, attempt } = program.facts
+    const former = this.#byId.get(id)
+    if (former !== undefined && former.facts.attempt > attempt) return false
+    if (former !== undefined) this.#remove(former, true)
+    const room = this.#rooms.get(name) ?? new Set()
+    this.#rooms.set(name, room)
+    const joined = this.#joined(program)
+    for (const other of room) if (other instanceof LocalProgram) other.tell(joined)
+    room.add(program)
+    this.#byId.set(id, program)
+    this.#byNumber.set(program.number, program)
+    return true
+  }
+
+  #remove(program: Program, mayReturn = false): void {
+    if (!this.#byNumber.delete(program.number)) return
+    const { name, id } = program.facts
+    const room = this.#rooms.get(name)
+    this.#byId.delete(id)
+    room?.delete(program)
+    if (room?.size === 0) this.#rooms.delete(name)
+    writeHead(this.#writer, ITEM.left, program.number)
+    if (mayReturn) this.#writer.u8(ROUTE_LOST)
+    const left = this.#writer.copy()
+    for (const other of room ?? []) if (other instanceof LocalProgram) other.tell(left)
+    if (program instanceof LocalProgram) {
+      this.#locals.delete(program)
+      program.source.ended(program.id)
+      program.source.reply(program.id, REPLY.ended, NO_BYTES)
+      for (const link of this.#links.values()) link.write(0, left)
+    }
+    this.#ports.schedule()
+  }
+
+  /** Tells this node's programs that those of another node have left. */
+  #forget(link: NodeLink): void {
+    link.session = undefined
+    for (const program of link.programs.values()) this.#remove(program, true)
+    link.programs.clear()
+  }
+
+  #joined({ number, facts }: Program): Uint8Array {
+    writeHead(this.#writer, ITEM.joined, number)
+    writeFacts(this.#writer, facts)
+    return this.#writer.copy()
+  }
+
+  #item(type: number, program: number): Uint8Array {
+    writeHead(this.#writer, type, program)
+    return this.#writer.copy()
+  }
+
+  #nextNumber(): number {
+    this.#numbers = (this.#numbers + 1) >>> 0
+    return this.#numbers === 0 || this.#byNumber.has(this.#numbers) ? this.#nextNumber() : this.#numbers
+  }
+
+  #checkLater(): void {
+    const { clock, scheduler } = this.#ports.time
+    if (this.#check !== undefined || this.#locals.size === 0) return
+    this.#check = scheduler.at(clock.now() + CHECK_MS, () => {
+      this.#check = undefined
+      const silent = [...this.#locals].filter((program) => ++program.silentChecks >= SILENT_CHECKS)
+      for (const program of silent) this.#remove(program)
+      this.#checkLater()
+    })
+  }
+}

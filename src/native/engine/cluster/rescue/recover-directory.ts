@@ -1,0 +1,156 @@
+/**
+ * Makes the data directory of one node the beginning of a new cluster, after a majority of the old one is lost for good.
+ * The new cluster has another identity, so that nodes of the old one, and their clients, never mix with it.
+ */
+
+import type { GroupId, NodeId } from '../../../../base/identity.ts'
+import { META_GROUP } from '../../../../base/identity.ts'
+import { BatchWriter } from '../../../format/command/batch.ts'
+import type { FirstNode } from '../../../format/sharding/ranges.ts'
+import type { ShardMap } from '../../../format/sharding/shard-map.ts'
+import { listOf, type MemberList } from '../../../format/wire/member.ts'
+import { CharterFile } from '../../host/directory/charter-file.ts'
+import { nameFile } from '../../host/directory/data-directory.ts'
+import { LoggedStore } from '../../host/local-store.ts'
+import type { LogDevice } from '../../host/log-device.ts'
+import type { Disk } from '../../host/port.ts'
+import type { SnapshotFiles } from '../../host/snapshot/snapshot-files.ts'
+import { toPromise } from '../../host/to-promise.ts'
+import { encodeConfiguration } from '../../protocol/raft/configuration.ts'
+import type { Entry } from '../../protocol/raft/message.ts'
+import { type RecoveryRecord, recoveryCommands } from '../group/meta.ts'
+import { EMPTY } from '../group/recovered-log.ts'
+import { type Charter, encodeCharter } from '../node/join/charter.ts'
+import { keepRegisters } from '../paxos/kept-registers.ts'
+import { assignments, withoutLostMoves } from './recover-ranges.ts'
+import { type IdleDirectory, openData, readOwner } from './repair-directory.ts'
+import { copiesOf, lastPositionOf, newerSnapshot, registersIn } from './stored-data.ts'
+
+export interface RecoveryOrder extends Pick<RecoveryRecord, 'user' | 'host'> {
+  /** A new random name of the data directory. */
+  readonly directory: string
+  readonly now: number
+}
+
+/**
+ * Makes this directory a cluster of one node. The identity changes before the log, so that after a crash in between the
+ * node has no majority. The other members stay in the charter until the end, so that the recovery can be repeated.
+ * Returns the record that it has written to the log. Throws `DATA_DAMAGED` if the directory is damaged.
+ */
+export async function recoverDirectory(directory: IdleDirectory, order: RecoveryOrder): Promise<RecoveryRecord> {
+  const { directory: name, now, user, host } = order
+  const { disk } = directory
+  const { charter, identity } = readOwner(disk)
+  const { log, snapshots } = await openData(directory)
+  const store = (next: Charter): Promise<void> =>
+    toPromise((done) => new CharterFile(disk).replace(encodeCharter(next), done))
+  const copies = copiesOf(disk, { log, snapshots })
+  const settled = { ...charter, shardMap: charter.shardMap && withoutLostMoves(charter.shardMap, copies.whole) }
+  const changed = withoutOthers(settled, identity.node, name)
+  const { membership } = changed
+  const members = charter.members.members.map((member) =>
+    member.node === identity.node ? { ...member, directory: name } : member,
+  )
+  // A repeated recovery must find the same whole copies, although the directory has another name then.
+  const found = { caughtUp: [...copies.whole], left: (charter.shardMap?.groups ?? []).map(({ group }) => group) }
+  await store({ ...charter, ...found, membership, members: { ...charter.members, members } })
+  await renameDirectory(disk, name)
+  const registers = registersIn({ log, snapshots })
+  const acceptors = keepRegisters(new LoggedStore(registers), { node: identity.node, life: directory.salt }, now)
+  registers.flush()
+  const groups = [META_GROUP, ...(changed.shardMap?.groups ?? []).map((placed) => placed.group)]
+  const lastIndexes = Object.fromEntries(
+    groups.map((group) => [group, lastPositionOf({ log, snapshots }, group).index]),
+  )
+  const record = { at: now, user, host, members: members.map(({ node }) => node), lastIndexes }
+  for (const group of groups) {
+    const commands =
+      group === META_GROUP ? recoveryCommands({ ...changed, acceptors }, record) : assignments(changed.shardMap, group)
+    becomeOnlyVoter(log, snapshots, { group, node: identity.node, payload: entryOf(commands, changed.level, now) })
+  }
+  await toPromise((done) => log.commit(done))
+  await new Promise<void>((resolve) => log.close(resolve))
+  await store(changed)
+  return record
+}
+
+/**
+ * How much later the new shard map and list of members are than those in the charter. The log may have some that the
+ * node has not executed yet, and nodes never go back to an earlier one.
+ */
+const LATER = 2 ** 20
+
+function renameDirectory(disk: Disk, name: string): Promise<void> {
+  return toPromise((done) => nameFile(disk).replace(new TextEncoder().encode(name), done))
+}
+
+/** The charter of the new cluster, whose only member and founder is this node. */
+function withoutOthers(charter: Charter, node: NodeId, directory: string): Charter & { readonly members: MemberList } {
+  const address = charter.members.members.find((member) => member.node === node)?.address ?? ''
+  const founders = [{ node, directory, address }]
+  return {
+    ...charter,
+    membership: { founders, founded: true },
+    shardMap: charter.shardMap && ownedBy(charter.shardMap, { node, directory }),
+    members: { ...listOf(founders), version: charter.members.version + LATER },
+    incarnations: [],
+    isOutdated: false,
+    left: [],
+    caughtUp: [],
+    damaged: [],
+  }
+}
+
+function ownedBy(map: ShardMap, owner: FirstNode): ShardMap {
+  const { node } = owner
+  const { ranges } = map
+  const first = [owner]
+  return {
+    ...map,
+    ...(ranges === undefined
+      ? {}
+      : {
+          ranges: {
+            shards: ranges.shards.map((range) => ({ ...range, first })),
+            moves: ranges.moves.map((move) => ({ ...move, first })),
+            spares: ranges.spares.map((spare) => ({ ...spare, first })),
+          },
+        }),
+    epoch: map.epoch + LATER,
+    groups: map.groups.map(({ group }) => ({ group, replicas: [node], leader: node })),
+  }
+}
+
+function entryOf(commands: readonly Uint8Array[], level: number, now: number): Uint8Array | undefined {
+  if (commands.length === 0) return
+  const batch = new BatchWriter()
+  for (const command of commands) batch.add(command)
+  return batch.finish(now * 1000, level)
+}
+
+interface NewVoter {
+  readonly group: GroupId
+  readonly node: NodeId
+  /** The content of an entry that follows the change of members; undefined if there is none. */
+  readonly payload: Uint8Array | undefined
+}
+
+/**
+ * How much later the term of a recovered group is than the last one that this node knows. The lost nodes may have gone on
+ * without this one. If one of them joins the new cluster, none of its entries may look like one of this node.
+ */
+const TERMS_LATER = 1024
+
+/** Appends a change of members to the log of a group, in a later term than all others of the old cluster. */
+function becomeOnlyVoter(log: LogDevice, snapshots: SnapshotFiles, { group, node, payload }: NewVoter): void {
+  const recovered = log.recovered.get(group) ?? EMPTY
+  const snapshot = newerSnapshot({ log, snapshots }, group)
+  if (snapshot !== undefined) log.stage(group, { type: 'snapshot', position: snapshot.position, chain: snapshot.chain })
+  const last = lastPositionOf({ log, snapshots }, group)
+  const term = Math.max(recovered.term, last.term) + TERMS_LATER
+  log.stage(group, { type: 'hard-state', term, vote: node })
+  const configuration = encodeConfiguration({ incoming: [node], outgoing: [], learners: [] })
+  const entries: Entry[] = [{ index: last.index + 1, term, kind: 'configuration', payload: configuration }]
+  if (payload !== undefined) entries.push({ index: last.index + 2, term, kind: 'command', payload })
+  log.stage(group, { type: 'entries', entries })
+}

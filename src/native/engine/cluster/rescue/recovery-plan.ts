@@ -1,0 +1,81 @@
+/** Says what `troupe recover` would keep and lose, from the data that a directory really has. */
+
+import { dateAt } from '../../../../base/calendar/date.ts'
+import { type GroupId, META_GROUP, type NodeId } from '../../../../base/identity.ts'
+import { FIRST_POINT, type KeyInterval, withInterval, withoutInterval } from '../../../../base/key/key-interval.ts'
+import { allRanges, intervalsOf } from '../../../format/sharding/ranges.ts'
+import { type ShardMap, shardsByGroup } from '../../../format/sharding/shard-map.ts'
+import { LoggedStore } from '../../host/local-store.ts'
+import type { LogPosition } from '../../protocol/core.ts'
+import { Registers } from '../../protocol/paxos/acceptor.ts'
+import { withoutLostMoves } from './recover-ranges.ts'
+import { type IdleDirectory, readData, readOwner } from './repair-directory.ts'
+import { copiesOf, lastPositionOf, lastWriteOf, ownedIntervals, registersIn, type StoredData } from './stored-data.ts'
+
+export interface Recovery {
+  readonly node: NodeId
+  /** The other members of the old cluster. */
+  readonly others: readonly string[]
+  /** The shards of which this node has a copy. It may lack the last writes. */
+  readonly kept: readonly number[]
+  /** The shards of which this node has no whole copy. They begin empty, except for those in `partial`. */
+  readonly lost: readonly number[]
+  /** The lost shards of which this node has some early writes. */
+  readonly partial: readonly number[]
+  /** The keys of range-sharded maps that may be lost, however old they are. */
+  readonly lostKeys: readonly KeyInterval[]
+  /** The last log entry of each shard. Of two copies, the one with the higher term is newer, then that with the higher index. */
+  readonly positions: readonly (LogPosition & { readonly shard: number | 'meta' })[]
+  /** The time of the newest write in the logs, as an ISO time; the beginning of 1970 if they have none. */
+  readonly lastWrite: string
+  /** The number of Paxos registers that this node has. */
+  readonly registers: number
+}
+
+/** Reads everything in a data directory, and changes nothing. */
+export async function planRecovery(directory: IdleDirectory): Promise<Recovery> {
+  const { charter, identity } = readOwner(directory.disk)
+  const { node } = identity
+  const { shardMap, members } = charter
+  const data = await readData(directory)
+  const damaged = data.loss?.groups?.map(({ id }) => id)
+  const { whole, partial } = copiesOf(directory.disk, data, damaged)
+  const shards = [...(shardMap === undefined ? [] : shardsByGroup(shardMap))]
+    .flatMap(([group, owned]) => owned.map((shard) => ({ shard: shard as number, group })))
+    .sort((one, other) => one.shard - other.shard)
+  const where = (isChosen: (group: GroupId) => boolean): readonly number[] =>
+    shards.filter(({ group }) => isChosen(group)).map(({ shard }) => shard)
+  const all = [{ shard: 'meta' as const, group: META_GROUP }, ...shards]
+  const time = Math.max(...all.map(({ group }) => lastWriteOf(data, group)))
+  const everything = { from: '', until: '', limit: Number.POSITIVE_INFINITY }
+  return {
+    node,
+    others: members.members.map((member) => member.node).filter((other) => other !== node),
+    kept: where((group) => whole.has(group)),
+    lost: where((group) => !whole.has(group)),
+    partial: where((group) => partial.has(group)),
+    lostKeys: shardMap === undefined ? [] : lostKeysOf(withoutLostMoves(shardMap, whole), whole, data),
+    positions: all.map(({ shard, group }) => ({ shard, ...lastPositionOf(data, group) })),
+    lastWrite: dateAt(time / 1000).toISOString(),
+    registers: new Registers(new LoggedStore(registersIn(data))).list(everything).length,
+  }
+}
+
+/** Returns the keys that the shard map gives to a shard whose copy does not own them, because it has missed a move. */
+function lostKeysOf({ ranges }: ShardMap, whole: ReadonlySet<GroupId>, data: StoredData): readonly KeyInterval[] {
+  // A node that was still copying the meta group may not know that the cluster has such maps.
+  if (ranges === undefined) return whole.has(META_GROUP) ? [] : [{ from: FIRST_POINT, until: undefined }]
+  const { shards, moves } = ranges
+  let lost: readonly KeyInterval[] = []
+  const groups = new Map(allRanges(ranges).map(({ shard, group }) => [shard, group]))
+  const owned = new Map(
+    [...groups].map(([shard, group]) => [shard, whole.has(group) ? ownedIntervals(data, group) : []]),
+  )
+  for (const [shard, intervals] of owned) {
+    const missing = intervals.reduce(withoutInterval, intervalsOf(shards, shard))
+    // The target of a move keeps the keys that it has taken.
+    const taken = moves.filter((move) => move.source === shard).flatMap((move) => owned.get(move.shard) ?? [])
+    lost = taken.reduce(withoutInterval, missing).reduce(withInterval, lost)
+  }
+  return lost
+}

@@ -1,0 +1,157 @@
+/** Examines the data directory of a stopped node, and accepts the loss of damaged data that no other node has. */
+
+import { TroupeError } from '../../../../base/error.ts'
+import { type GroupId, META_GROUP, type NodeId } from '../../../../base/identity.ts'
+import { type ShardMap, shardsByGroup } from '../../../format/sharding/shard-map.ts'
+import { hasIntactImage } from '../../host/cold/intact-image.ts'
+import { CharterFile } from '../../host/directory/charter-file.ts'
+import { readIdentity, saltsOf } from '../../host/directory/data-directory.ts'
+import { isLocal } from '../../host/local-log.ts'
+import { readOnlyLog } from '../../host/log/read-only-log.ts'
+import { inspectLog, type LogOptions, openLog } from '../../host/log/write-ahead-log.ts'
+import type { LogDevice, Loss } from '../../host/log-device.ts'
+import type { Disk } from '../../host/port.ts'
+import { SnapshotFiles } from '../../host/snapshot/snapshot-files.ts'
+import { toPromise } from '../../host/to-promise.ts'
+import { type Charter, decodeCharter, encodeCharter } from '../node/join/charter.ts'
+
+/** A shard that has lost writes. */
+export interface LostWrites {
+  /**
+   * The number of the shard; `'meta'` for the data of the cluster itself; `'local'` for data that only this node has;
+   * `'all'` if any shard may have lost writes.
+   */
+  readonly shard: number | 'meta' | 'local' | 'all'
+  readonly file: string
+  readonly offset: number
+  /** The first and the last entry of the shard's log that are lost. Undefined if they are not known. */
+  readonly entries: readonly [from: number, to: number] | undefined
+}
+
+export interface ExaminedDirectory {
+  readonly node: NodeId
+  readonly cluster: string
+  /** The other members of the cluster, which may have the lost data. */
+  readonly others: readonly string[]
+  readonly lost: readonly LostWrites[]
+  /** The damaged snapshots that lose nothing, because the node starts from images. */
+  readonly covered: readonly Pick<LostWrites, 'shard' | 'file'>[]
+}
+
+/** A data directory that no node uses. */
+export interface IdleDirectory {
+  readonly disk: Disk
+  /** A random number above 0. */
+  readonly salt: number
+  /** Whether the directory was taken over from a process that may only be suspended. Default: false. */
+  readonly isSeized?: boolean
+}
+
+/** Reads everything in a data directory, and changes nothing. */
+export async function examineDirectory(directory: IdleDirectory): Promise<ExaminedDirectory> {
+  const { charter, identity } = readOwner(directory.disk)
+  const { loss, covered } = await readData(directory)
+  const others = charter.members.members.map(({ node }) => node).filter((node) => node !== identity.node)
+  const found = loss === undefined ? [] : lostWrites(loss, charter.shardMap)
+  const missing = missingWrites(charter).filter(({ shard }) => found.every((other) => other.shard !== shard))
+  return {
+    node: identity.node,
+    cluster: identity.cluster,
+    others,
+    lost: [...found, ...missing],
+    covered: [...covered].flatMap(([group, { details }]) =>
+      shardsOf(group, charter.shardMap).map((shard) => ({ shard, file: String(details.file) })),
+    ),
+  }
+}
+
+interface CheckedSnapshots {
+  readonly snapshots: SnapshotFiles
+  /** The errors of the damaged snapshots that a start does not need, because their groups have images. */
+  readonly covered: ReadonlyMap<GroupId, TroupeError>
+}
+
+/** Reads the log and the snapshots of a directory, and changes nothing. */
+export async function readData(
+  directory: IdleDirectory,
+): Promise<CheckedSnapshots & { readonly log: LogDevice; readonly loss: Loss | undefined }> {
+  const checked = await checkSnapshots(directory)
+  const inspected = await inspectLog(optionsOf(directory, checked.snapshots))
+  return { ...checked, log: readOnlyLog(directory.disk, inspected), loss: inspected.loss }
+}
+
+/** Reads all snapshots. A damaged one counts as missing, unless the node can start from an image. */
+async function checkSnapshots(directory: IdleDirectory): Promise<CheckedSnapshots> {
+  const { disk } = directory
+  const snapshots = new SnapshotFiles(disk)
+  const covered = new Map<GroupId, TroupeError>()
+  let log: LogDevice | undefined
+  for (const [group, error] of snapshots.findDamaged()) {
+    log ??= readOnlyLog(disk, await inspectLog(optionsOf(directory, snapshots)))
+    if (await hasIntactImage(disk, group, { log, snapshots })) covered.set(group, error)
+    else snapshots.reject(group, error)
+  }
+  return { snapshots, covered }
+}
+
+/** Gives up everything that is damaged. The node then starts with what is left, and votes again. */
+export async function giveUpDamage(directory: IdleDirectory): Promise<void> {
+  const { disk } = directory
+  const { charter } = readOwner(disk)
+  const { log, snapshots } = await openData(directory, async () => {})
+  await toPromise((done) => log.commit(done))
+  snapshots.discardDamaged()
+  await new Promise<void>((resolve) => log.close(resolve))
+  const whole = encodeCharter({ ...charter, isOutdated: false, damaged: [] })
+  await toPromise((done) => new CharterFile(disk).replace(whole, done))
+}
+
+/** Opens the log and the snapshots of a directory. */
+export async function openData(
+  directory: IdleDirectory,
+  accept?: (loss: Loss) => Promise<void>,
+): Promise<{ readonly log: LogDevice; readonly snapshots: SnapshotFiles }> {
+  const { snapshots } = await checkSnapshots(directory)
+  const log = await openLog({ ...optionsOf(directory, snapshots), ...(accept && { accept }) })
+  snapshots.follow(log)
+  return { log, snapshots }
+}
+
+/** Reads whose directory this is. Throws `NOT_FOUND` if it has no data. */
+export function readOwner(disk: Disk): {
+  readonly charter: Charter
+  readonly identity: NonNullable<ReturnType<typeof readIdentity>>
+} {
+  const identity = readIdentity(disk)
+  const stored = new CharterFile(disk).read()
+  if (identity !== undefined && stored !== undefined) return { identity, charter: decodeCharter(stored) }
+  throw new TroupeError('NOT_FOUND', 'the directory has no data of a node. Name the `dataDir` of the stopped node.')
+}
+
+function optionsOf({ disk, salt, isSeized = false }: IdleDirectory, snapshots: SnapshotFiles): LogOptions {
+  const salts = saltsOf(readOwner(disk).identity)
+  return { disk, durability: 'disk', salt, salts, isSeized, check: (groups) => snapshots.check(groups) }
+}
+
+/** The writes for which a node waits that was started with damage, or with an older copy of its directory. */
+function missingWrites({ isOutdated, damaged, shardMap }: Charter): readonly LostWrites[] {
+  const place = { file: 'charter', offset: 0, entries: undefined }
+  if (isOutdated) return [{ shard: 'all', ...place }]
+  return damaged.flatMap(({ group }) => shardsOf(group, shardMap).map((shard) => ({ shard, ...place })))
+}
+
+function shardsOf(group: GroupId, shardMap: ShardMap | undefined): readonly LostWrites['shard'][] {
+  if (group === META_GROUP) return ['meta']
+  if (isLocal(group)) return ['local']
+  // Without its shard map, the node cannot tell which shards the group has.
+  return (shardMap && shardsByGroup(shardMap).get(group)) ?? ['all']
+}
+
+function lostWrites({ error, groups }: Loss, shardMap: ShardMap | undefined): readonly LostWrites[] {
+  const { file, offset = 0 } = error.details
+  if (groups === undefined) return [{ shard: 'all', file: String(file), offset: Number(offset), entries: undefined }]
+  return groups.flatMap((group) => {
+    const entries = [group.from, Math.max(group.from, group.confirmed.index)] as const
+    return shardsOf(group.id, shardMap).map((shard) => ({ shard, file: group.file, offset: group.offset, entries }))
+  })
+}

@@ -1,0 +1,115 @@
+/**
+ * Frees the space of deleted data without further writes. A *sweep* begins a new file of the log and replaces all
+ * snapshots, so that the older files are no longer needed.
+ */
+
+import type { Clock, Millis } from '../../../../base/time.ts'
+import type { ImageFiles } from '../../host/cold/image-files.ts'
+import type { Holding, LogRoom } from '../../host/log-device.ts'
+import { type Footprint, liveBytesOf } from './footprint.ts'
+
+export interface DiskUse extends Footprint {
+  /** The room for snapshots, on the disk and in the reserve. */
+  readonly roomBytes: number
+  /** The room for new data; negative on a full disk. */
+  readonly spareBytes: number
+}
+
+interface Look {
+  readonly at: Millis
+  readonly loggedBytes: number
+  readonly liveBytes: number
+}
+
+/** A node judges its load by what has happened in the last one to two periods of this length. */
+const PERIOD_MS: Millis = 5000
+/** Under load, a sweep waits until it frees this many times as much as the log has grown in that time. */
+const LOAD_FACTOR = 6
+/** The same factor for a node that is as good as idle. */
+const IDLE_FACTOR = 1000
+/** The part of the data's size that a sweep must free: under load, on an idle node, and on a nearly full disk. */
+const WORTHWHILE = { loaded: 1 / 4, idle: 1 / 16, tight: 1 / 32 } as const
+/** A node whose data has lately shrunk by this part waits, because a sweep would copy what is about to be deleted. */
+const DRAINING = 1 / 16
+/** The pause after a sweep that has not helped. It doubles with each further one. */
+const [FIRST_PAUSE_MS, LONGEST_PAUSE_MS] = [250, 30_000]
+
+export class Reclaimer {
+  readonly #clock: Clock
+  readonly #log: LogRoom
+  readonly #baseBytes: number
+  readonly #images: ImageFiles | undefined
+  #earlier: Look | undefined
+  #later: Look | undefined
+  /** The node as the last sweep found it. */
+  #last: (Look & { readonly usedBytes: number; readonly pauseMs: Millis }) | undefined
+
+  /** @param baseBytes see `Reserve.baseBytes` */
+  constructor(clock: Clock, log: LogRoom, baseBytes: number, images?: ImageFiles) {
+    this.#images = images
+    this.#clock = clock
+    this.#log = log
+    this.#baseBytes = baseBytes
+  }
+
+  /** Begins a sweep if it is worth its cost. */
+  review(holdings: readonly Holding[], use: DiskUse): void {
+    const at = this.#clock.now()
+    const { liveBytes } = use
+    if (this.#later === undefined || at - this.#later.at >= PERIOD_MS) {
+      this.#earlier = this.#later
+      this.#later = { at, loggedBytes: this.#log.loggedBytes, liveBytes }
+    }
+    if (holdings.some(({ isSaving }) => isSaving)) return
+    const gaps = this.#images?.cold.gapBytes ?? 0
+    // A replica that is still loading may need its image, which the move of blocks would delete.
+    const areGapsDue = this.#isWasteful(gaps, use) && holdings.every(({ isWell }) => isWell)
+    if (areGapsDue || gaps > Math.max(use.spareBytes, this.#baseBytes / 16)) this.#images?.compact()
+    if (!this.isUrgent(use) && !this.#isWasteful(this.#log.usedBytes + use.savedBytes - liveBytes, use)) {
+      this.#last = undefined
+      return
+    }
+    const last = this.#futile(liveBytes)
+    if (last !== undefined && at < last.at + last.pauseMs) return
+    const pauseMs = last === undefined ? FIRST_PAUSE_MS : Math.min(2 * last.pauseMs, LONGEST_PAUSE_MS)
+    const { loggedBytes, usedBytes } = this.#log
+    this.#last = { at, pauseMs, liveBytes, loggedBytes, usedBytes }
+    this.#sweep(holdings, use, last !== undefined)
+  }
+
+  /** Returns the last sweep if it has not freed the log, and little was deleted since. */
+  #futile(liveBytes: number): { readonly at: Millis; readonly pauseMs: Millis } | undefined {
+    const last = this.#last
+    if (last === undefined || liveBytes < last.liveBytes / 2) return
+    const keptBytes = this.#log.usedBytes - (this.#log.loggedBytes - last.loggedBytes)
+    return keptBytes >= last.usedBytes * (3 / 4) ? last : undefined
+  }
+
+  /** Whether a sweep would give more room than the disk has left. */
+  isUrgent({ liveBytes, shrunkBytes, neededBytes, roomBytes, spareBytes }: DiskUse): boolean {
+    const gain = this.#log.usedBytes + shrunkBytes
+    // The log is about to take the room that a sweep needs.
+    const isLastChance = roomBytes - neededBytes < this.#baseBytes / 2
+    return gain > Math.max(spareBytes, this.#baseBytes / 16, isLastChance ? 0 : liveBytes * WORTHWHILE.tight)
+  }
+
+  /** Whether so many bytes of deleted data are much, and the present load would not replace them soon. */
+  #isWasteful(waste: number, { liveBytes }: DiskUse): boolean {
+    const earlier = this.#earlier
+    if (earlier === undefined || liveBytes < earlier.liveBytes * (1 - DRAINING)) return false
+    const logged = this.#log.loggedBytes - earlier.loggedBytes
+    const part = waste > IDLE_FACTOR * logged ? WORTHWHILE.idle : WORTHWHILE.loaded
+    return waste > Math.max(LOAD_FACTOR * logged, part * liveBytes, (3 / 4) * this.#baseBytes)
+  }
+
+  /** Without room for all snapshots the log stays, and only those that shrink are worth their room. */
+  #sweep(holdings: readonly Holding[], { neededBytes, roomBytes }: DiskUse, isRepeated: boolean): void {
+    const isWhole = neededBytes <= roomBytes && holdings.every(({ isWell }) => isWell)
+    if (isWhole) this.#log.shrink(isRepeated)
+    const sized = holdings.map((holding) => ({ holding, live: liveBytesOf(holding), saved: holding.saved.bytes }))
+    for (const { holding, live, saved } of sized.toSorted((a, b) => a.live - a.saved - (b.live - b.saved))) {
+      const hasShrunk = live < saved * (1 - WORTHWHILE.tight)
+      if (isWhole || (hasShrunk && holding.isWell && live <= roomBytes)) holding.save(hasShrunk)
+    }
+  }
+}

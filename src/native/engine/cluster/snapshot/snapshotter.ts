@@ -1,0 +1,455 @@
+/**
+ * Writes snapshots of the groups to disk, a little in each turn of the event loop, so that the part of the log that a
+ * snapshot covers can be deleted.
+ */
+
+import type { TroupeError } from '../../../../base/error.ts'
+import type { GroupId } from '../../../../base/identity.ts'
+import type { Millis, TimePorts } from '../../../../base/time.ts'
+import type { ImageFiles } from '../../host/cold/image-files.ts'
+import { lacksRoom } from '../../host/disk-full.ts'
+import type { Holding, LogDevice, SnapshotStore, SnapshotWriter } from '../../host/log-device.ts'
+import type { PieceStores } from '../../host/piece-files.ts'
+import type { FrozenState } from '../../machine/machine.ts'
+import type { LogIndex } from '../../protocol/core.ts'
+import { encodeConfiguration } from '../../protocol/raft/configuration.ts'
+import type { Group } from '../group/group.ts'
+import { Drains } from './drains.ts'
+import { activityOf, isRunning, logBytesOf, writable } from './groups.ts'
+import { GroupHolding } from './holding.ts'
+import { Imager } from './imager.ts'
+import { Lull } from './lull.ts'
+import { Portions } from './portions.ts'
+import { Scrubber } from './scrubber.ts'
+
+export interface SnapshotterPorts extends TimePorts {
+  readonly log: LogDevice
+  readonly snapshots: SnapshotStore
+  readonly images?: ImageFiles | undefined
+  readonly pieces: PieceStores
+  /** Runs a task, and stops the node if the task throws. Work in later turns of the event loop needs this. */
+  readonly guard: (task: () => void) => void
+  /** Called when the disk has damaged what it has of a group. */
+  damaged(group: GroupId, error: TroupeError): void
+  /** Called when the log of a group became shorter: now the node's own stores may be what keeps old segments. */
+  shortened(): void
+  /** Whether all other members are connected, and have loaded their data. */
+  isComplete(): boolean
+  /** Whether the disk is so full that only a sweep, which knows the room, writes snapshots. Default: never. */
+  readonly isDiskFull?: () => boolean
+}
+
+export interface CompactionLimits {
+  /**
+   * How many bytes of log, for all groups together, a node may have to execute when it starts; each group has an equal
+   * share. A group whose snapshot is larger than its share waits until as many bytes of log have come, so that at most
+   * twice as much is written to snapshots as to the log. So does a group whose log consists mostly of messages that still
+   * wait; see also `stretch`. In a lull, a large group takes its snapshot earlier.
+   * Default 128 MiB. Fewer bytes: a faster start, more writing.
+   */
+  readonly bytesBetween: number
+  /**
+   * How many times its share a busy group may log, as long as that is less than four times the size of its maps.
+   * Default 1, and 2 on a disk.
+   */
+  readonly stretch?: number
+  /**
+   * After how many entries a group gets a snapshot, whatever their size. Default 65,536. A group whose snapshot exceeds
+   * 256 MiB gets one after more entries, in proportion.
+   */
+  readonly entriesBetween: number
+  /**
+   * How many entries stay in the log after a snapshot, as far as they fit into half of the group's share: a follower
+   * that is a little behind then needs no snapshot. Default 4,096.
+   */
+  readonly entriesKept: number
+  /** How often to look for groups with a long log, in milliseconds. Default 1,000. */
+  readonly reviewMs?: Millis
+  /** How often the replicas of a group compare their states, in milliseconds. Default: a day. */
+  readonly compareMs?: Millis | undefined
+}
+
+export const DEFAULT_COMPACTION: CompactionLimits = {
+  bytesBetween: 128 * 1024 * 1024,
+  stretch: 2,
+  entriesBetween: 65_536,
+  entriesKept: 4096,
+}
+
+/**
+ * How many bytes of its snapshot a group may write for each new entry. So a large snapshot, which takes longer to write
+ * than many small entries take to execute, is written less often.
+ */
+const BYTES_OF_ENTRY = 4096
+
+/** A log should be so many times as large as the maps that its snapshot copies (Ongaro's thesis, section 5.1.2). */
+const EXPANSION = 4
+
+/** In a lull, a group takes a snapshot once its log has this part of the last one's size. That shortens the next start. */
+const LULL_PART = 1 / 4
+/**
+ * The snapshot after one in a lull needs only this part of the usual log. All groups have begun anew together, and their
+ * logs grow further while they wait for their turns.
+ */
+const AFTER_LULL_PART = 1 / 2
+/** In a lull, the log grows by at most this part of `bytesBetween` in a second: by default, 256 KiB. */
+const LULL_GROWTH = 1 / 512
+
+/** How long the log waits for a lagging peer: for at most this many times `entriesBetween` entries. */
+const KEPT_SNAPSHOTS = 4
+
+/**
+ * The settings of a node that keeps its log in memory. Its log only serves followers that are a little behind, and
+ * could grow by more than 100 MB in a second.
+ */
+export const MEMORY_COMPACTION: CompactionLimits = {
+  bytesBetween: 16 * 1024 * 1024,
+  entriesBetween: 65_536,
+  entriesKept: 4096,
+  reviewMs: 100,
+}
+
+const REVIEW_MS: Millis = 1000
+/** Nearly all chunks of a snapshot fit into a buffer of this size. */
+const CHUNK_BYTES = 65_536
+
+/** A group's newest snapshot: its last index, and its size. */
+interface Taken {
+  readonly index: LogIndex
+  readonly bytes: number
+  /** The machine's estimate of the size. */
+  readonly dataBytes: number
+  /** Whether it was taken in a lull. */
+  readonly isEarly?: boolean
+}
+
+/** A snapshot that has begun. */
+interface Draft {
+  readonly group: Group
+  readonly groups: ReadonlyMap<GroupId, Group>
+  readonly frozen: FrozenState
+  readonly writer: SnapshotWriter
+  readonly finished: (error: Error | undefined, bytes: number) => void
+  /** Whether this node has left the group. The next snapshot begins then. */
+  readonly hasLeft: () => boolean
+}
+
+export class Snapshotter {
+  readonly #ports: SnapshotterPorts
+  readonly #limits: CompactionLimits
+  readonly #taken = new WeakMap<Group, Taken>()
+  /** Groups that may need a snapshot. */
+  readonly #candidates = new Set<Group>()
+  /** Groups whose newest snapshot cannot be read. */
+  readonly #damaged = new WeakSet<Group>()
+  /** The groups that a sweep has asked for a snapshot, each with whether it needs one without new entries, too. */
+  readonly #wanted = new Map<Group, boolean>()
+  readonly #holdings = new WeakMap<Group, Holding>()
+  readonly #scrubber: Scrubber
+  readonly #drains: Drains<Group>
+  readonly #lull: Lull
+  readonly #imager: Imager | undefined
+  /** How many bytes the snapshots have removed from the log. */
+  #forgottenBytes = 0
+  #active: Group | undefined
+  #isStopped = false
+
+  constructor(ports: SnapshotterPorts, limits: CompactionLimits = DEFAULT_COMPACTION) {
+    this.#ports = ports
+    this.#limits = limits
+    this.#scrubber = new Scrubber(ports)
+    this.#drains = new Drains(ports.clock, this.reviewMs)
+    this.#lull = new Lull(ports.clock, limits.bytesBetween * LULL_GROWTH)
+    const { images } = ports
+    this.#imager = images && new Imager({ ...ports, images, snapshotOf: (group) => this.#newest(group) })
+  }
+
+  /**
+   * Takes snapshots of the groups with a long log, one after the other.
+   *
+   * @param reviewed those of the groups to which something has happened since the last review
+   */
+  review(groups: ReadonlyMap<GroupId, Group>, reviewed: Iterable<Group> = groups.values()): void {
+    const share = this.#limits.bytesBetween / groups.size
+    for (const group of [...reviewed, ...this.#drains.ended()]) {
+      this.#candidates.add(group)
+      this.#imager?.add(group)
+    }
+    this.#ports.log.review?.(this.#ports.clock.now())
+    if (this.#ports.isDiskFull?.() !== true) this.#imager?.review(groups, share)
+    if (this.#active !== undefined || this.#isStopped || this.#saveWanted(groups)) return
+    this.#scrubber.review(groups.keys())
+    const pinning = this.#pinning(groups, share)
+    for (const group of pinning) this.#candidates.add(group)
+    for (const group of this.#candidates) {
+      this.#candidates.delete(group)
+      if (!isRunning(group)) continue
+      const { index } = this.#newest(group)
+      const isPinning = pinning.includes(group)
+      const isDamaged = this.#damaged.has(group)
+      if (isPinning && !isDamaged && index > group.core.first.index) this.#forget(group, index)
+      else if (!isPinning && !isDamaged && !this.#isDue(group, share)) this.#offer(group, share)
+      else if (this.#take(group, isPinning ? 0 : share, groups)) return
+    }
+    this.#useLull(groups, share)
+  }
+
+  /** Returns a group as the sweeps of the disk see it. */
+  holdingOf(group: Group): Holding {
+    const holding =
+      this.#holdings.get(group) ??
+      new GroupHolding(group, {
+        saved: () => this.#newest(group),
+        isSaving: () => this.#wanted.has(group) || this.#active === group,
+        save: (hasShrunk) => void this.#wanted.set(group, hasShrunk),
+      })
+    this.#holdings.set(group, holding)
+    return holding
+  }
+
+  /** Begins the next snapshot of a sweep. Returns false if there is none. */
+  #saveWanted(groups: ReadonlyMap<GroupId, Group>): boolean {
+    for (const [group, hasShrunk] of this.#wanted) {
+      const index = isRunning(group) ? this.#newest(group).index : undefined
+      const isNeeded = hasShrunk || this.#damaged.has(group) || group.applied.index > (index ?? 0)
+      const hasBegun = index !== undefined && isNeeded && this.#take(group, 0, groups)
+      this.#wanted.delete(group)
+      if (hasBegun) return true
+      if (index !== undefined && !isNeeded) this.#forget(group, index)
+    }
+    return false
+  }
+
+  #useLull(groups: ReadonlyMap<GroupId, Group>, share: number): void {
+    const id = this.#lull.next(() => logBytesOf(groups) + this.#forgottenBytes)
+    const group = id === undefined ? undefined : groups.get(id)
+    if (group === undefined || !isRunning(group) || !this.#isDue(group, share, true)) return
+    // A node that starts has few writes, but no time to spare. A member that is away will need the log.
+    const isCalm = [...groups.values()].every(({ isLoaded }) => isLoaded) && this.#ports.isComplete()
+    if (isCalm) this.#take(group, share, groups, true)
+    else this.#lull.add(group.id)
+  }
+
+  /** Lets a group that needs no snapshot yet take one in the next lull, if its log is long enough. */
+  #offer(group: Group, share: number): void {
+    if (this.#isDue(group, share, true)) this.#lull.add(group.id)
+  }
+
+  /**
+   * Marks the group's newest snapshot as damaged: the next review replaces it. Returns false if it is marked already.
+   */
+  renew(group: Group): boolean {
+    if (this.#damaged.has(group)) return false
+    this.#damaged.add(group)
+    this.#candidates.add(group)
+    return true
+  }
+
+  get reviewMs(): Millis {
+    return this.#limits.reviewMs ?? REVIEW_MS
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#scrubber.stop()
+    this.#imager?.stop()
+  }
+
+  /**
+   * Returns the groups that keep old segments of the log, and should give them up. A group with a large snapshot waits
+   * until the log wastes half as many bytes as all snapshots have. Otherwise a node with much data would write all of it
+   * again for each few segments.
+   */
+  #pinning(groups: ReadonlyMap<GroupId, Group>, share: number): readonly Group[] {
+    const { log } = this.#ports
+    const pinning = log
+      .groupsToCompact()
+      .flatMap((id) => groups.get(id) ?? [])
+      .filter(isRunning)
+    const cheap = pinning.filter((group) => this.#newest(group).bytes <= share)
+    if (cheap.length === pinning.length) return pinning
+    const bytes = [...groups.values()].filter(isRunning).reduce((sum, group) => sum + this.#newest(group).bytes, 0)
+    return log.groupsToCompact(bytes / 2).length > 0 ? pinning : cheap
+  }
+
+  /**
+   * Whether the group needs a snapshot. While a backlog grows, a snapshot would only copy its messages from the log. So
+   * the group waits until the backlog is at most half of what it has on disk, and is no longer being worked off.
+   */
+  #isDue(group: Group, share: number, isLull = false): boolean {
+    const { core, applied, machine } = group
+    const taken = this.#newest(group)
+    const logged = core.bytes(taken.index, applied.index)
+    const part = taken.isEarly === true ? AFTER_LULL_PART : 1
+    const isLarge =
+      logged >= Math.max(share, (isLull ? LULL_PART : part) * taken.bytes) &&
+      taken.bytes + logged >= 2 * machine.backlogBytes &&
+      (isLull || logged >= part * Math.min((this.#limits.stretch ?? 1) * share, EXPANSION * machine.mapBytes))
+    const entries = part * Math.max(this.#limits.entriesBetween, taken.bytes / BYTES_OF_ENTRY)
+    const isDraining = this.#drains.isDraining(group)
+    return (isLarge && !isDraining) || applied.index - taken.index >= entries
+  }
+
+  /**
+   * Returns the newest snapshot of the group. The store knows it if the group has just started, or got one from its
+   * leader.
+   */
+  #newest(group: Group): Taken {
+    const known = this.#taken.get(group)
+    if (known !== undefined && known.index >= group.core.first.index) return known
+    const snapshot = this.#ports.snapshots.newest(group.id)
+    const bytes = snapshot?.bytes ?? 0
+    const taken = { index: snapshot?.header.position.index ?? 0, bytes, dataBytes: bytes }
+    snapshot?.close()
+    this.#taken.set(group, taken)
+    return taken
+  }
+
+  /** About how many bytes of snapshots each byte of the group's log causes. */
+  #paceOf(group: Group, groups: number): number {
+    const { core, applied, machine } = group
+    const { bytesBetween, stretch = 1 } = this.#limits
+    const taken = this.#newest(group)
+    const bytes = Math.max(taken.bytes, machine.mapBytes + machine.backlogBytes)
+    // After a backlog, the log is much longer than the next one will be.
+    const logged = Math.min(core.bytes(taken.index, applied.index), (stretch * bytesBetween) / groups)
+    return Math.min(1, bytes / Math.max(1, logged))
+  }
+
+  /** The index up to which the limits allow the log to be deleted, after a snapshot of the applied entries. */
+  #firstKept(group: Group, bytes: number): LogIndex {
+    return Math.max(group.applied.index - this.#limits.entriesKept, firstWithin(group, bytes))
+  }
+
+  /**
+   * The index up to which no connected follower needs the log. Otherwise a follower that catches up under heavy writes
+   * would get one snapshot after the other. The log keeps at most as many bytes for a follower as a snapshot has: one
+   * that is slower than the writes never catches up, and must not fill this node's disk or memory.
+   */
+  #firstNeeded(group: Group, bytes: number): LogIndex {
+    const most = group.applied.index - KEPT_SNAPSHOTS * this.#limits.entriesBetween
+    return Math.max(group.caughtUp, firstWithin(group, bytes), most)
+  }
+
+  /**
+   * Takes a snapshot of a group. Returns false if there is nothing new, or if the log begins after the last entry that
+   * the machine has executed.
+   *
+   * @param share bytes of log that the group may have
+   */
+  #take(group: Group, share: number, groups: ReadonlyMap<GroupId, Group>, isEarly = false): boolean {
+    const { log, snapshots, scheduler, guard, isDiskFull } = this.#ports
+    const isWanted = this.#wanted.has(group)
+    const review = (): void => this.review(groups, [])
+    // A sweep has many small snapshots, whose syncs must not share one turn of the event loop.
+    const next = isWanted ? (): void => scheduler.defer(() => guard(review)) : review
+    const position = group.applied
+    const chain = log.chainAt(group.id, position.index)
+    const isForced = isWanted || this.#damaged.has(group)
+    const oldest = group.core.first.index + (isForced ? 0 : 1)
+    if (chain === undefined || position.index < oldest || (!isForced && isDiskFull?.() === true)) return false
+    const dataBytes = group.machine.savedBytes
+    const compactTo = isWanted ? position.index : this.#firstKept(group, share / 2)
+    const frozen = writable(group, () => group.machine.freeze())
+    if (frozen === undefined) return false
+    this.#active = group
+    const configuration = encodeConfiguration(group.core.configurationAt(position.index).configuration)
+    const writer = snapshots.begin(group.id, { position, chain, configuration })
+    // The log of a group that this node has left is empty, so nothing of it can be deleted.
+    const hasLeft = (): boolean => {
+      if (!group.isStopped) return false
+      this.#active = undefined
+      next()
+      return true
+    }
+    const finished = (error: Error | undefined, bytes: number) => {
+      this.#active = undefined
+      if (this.#isStopped) return
+      if (lacksRoom(error)) return this.#postpone(group)
+      if (error !== undefined) throw error
+      if (hasLeft()) return
+      this.#taken.set(group, { index: position.index, bytes, dataBytes, isEarly })
+      this.#imager?.add(group)
+      const needed = this.#firstNeeded(group, Math.max(share, bytes + pieceBytesOf(group)))
+      // The new snapshot replaces a damaged log completely.
+      this.#forget(group, this.#damaged.delete(group) ? position.index : Math.min(compactTo, needed))
+      next()
+    }
+    this.#write({ group, groups, frozen, writer, finished, hasLeft })
+    return true
+  }
+
+  /** Writes a snapshot in portions. */
+  #write({ group, groups, frozen, writer, finished, hasLeft }: Draft): void {
+    const { guard } = this.#ports
+    const chunks = frozen.chunks(new Uint8Array(CHUNK_BYTES))[Symbol.iterator]()
+    const portions = new Portions(this.#ports, this.#paceOf(group, groups.size))
+    let bytes = 0
+    const abandon = (): void => {
+      writer.abandon()
+      frozen.release()
+    }
+    const step = () => {
+      if (this.#isStopped) return
+      if (group.isStopped) abandon()
+      if (hasLeft()) return
+      portions.begin(bytes, bytes === 0 ? 0 : activityOf(groups))
+      while (portions.goesOn(bytes)) {
+        const chunk = writable(group, () => chunks.next())
+        if (chunk === undefined) {
+          abandon()
+          this.#active = undefined
+          return
+        }
+        if (chunk.done === true) {
+          frozen.release()
+          // The pieces that the snapshot refers to must be on disk before it.
+          this.#ports.pieces.sync(group.id, (error) =>
+            guard(() => {
+              if (lacksRoom(error)) writer.abandon()
+              if (error !== undefined) finished(error, bytes)
+              else if (!this.#isStopped) writer.finish((failure) => guard(() => finished(failure, bytes)))
+            }),
+          )
+          return
+        }
+        writer.write(chunk.value)
+        bytes += chunk.value.length
+      }
+      portions.plan(bytes, () => guard(step))
+    }
+    step()
+  }
+
+  /** Ends the sweep after a snapshot that lacked room. The next review tries again if the snapshot replaces a damaged one. */
+  #postpone(group: Group): void {
+    this.#wanted.clear()
+    if (this.#damaged.has(group)) this.#candidates.add(group)
+  }
+
+  /** Deletes the log up to `compactTo`, which a snapshot covers. */
+  #forget(group: Group, compactTo: LogIndex): void {
+    // Compact the log only up to the commit index. After a restart, the state machine may be ahead of this index.
+    const index = Math.min(compactTo, group.core.commit)
+    const term = group.core.termAt(index)
+    if (term === undefined || index <= group.core.first.index) return
+    this.#forgottenBytes += group.core.bytes(0, index)
+    group.submit({ type: 'compact', upTo: { index, term } })
+    this.#ports.log.compact(group.id, group.core.first)
+    this.#ports.shortened()
+  }
+}
+
+/** The size of the large payloads of a group, which a peer gets after the snapshot. */
+function pieceBytesOf({ machine }: Group): number {
+  let bytes = 0
+  for (const { length } of machine.pieces()) bytes += length
+  return bytes
+}
+
+/** The first index after which at most this many bytes were applied. */
+function firstWithin({ core, applied }: Group, bytes: number): LogIndex {
+  let index = core.first.index
+  while (core.bytes(index, applied.index) > bytes) index++
+  return index
+}

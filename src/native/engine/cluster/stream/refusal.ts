@@ -1,0 +1,86 @@
+/** A refusal tells a requester that its request was certainly not executed, and why. */
+
+import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
+import type { ErrorCode, TroupeError } from '../../../../base/error.ts'
+import type { NodeId } from '../../../../base/identity.ts'
+import type { Millis } from '../../../../base/time.ts'
+import { INTERVAL_COMMAND } from '../../../format/command/interval.ts'
+
+export const NO_BYTES: Uint8Array = new Uint8Array(0)
+
+/** Encodes a refusal, the reply with the status `REPLY.refused`. */
+export function refusal(code: ErrorCode, message: string): Uint8Array {
+  const writer = new ByteWriter()
+  writer.text(code)
+  writer.text(message)
+  return writer.take()
+}
+
+export function refusalOf({ code, message }: TroupeError): Uint8Array {
+  return refusal(code, message)
+}
+
+/** The refusal of a replica that still loads its snapshot. Clients ask again by themselves. */
+export const LOADING: Uint8Array = refusal(
+  'UNREACHABLE',
+  'the node is still loading the data of this shard: try again in a moment',
+)
+
+/** The refusal of a write by a node that is near its memory limit. */
+export const NODE_OUT_OF_MEMORY: Uint8Array = refusal(
+  'OVERLOADED',
+  'the node that received this write is near its memory limit, and refuses writes that need more memory: ' +
+    'delete data, or give all nodes more memory',
+)
+
+const LEADER_OUT_OF_MEMORY = refusal(
+  'OVERLOADED',
+  'the node that leads this shard is near its memory limit, and refuses writes that need more memory: ' +
+    'delete data, or give all nodes more memory',
+)
+const NO_ROOM_FOR_MOVE = refusal('FULL', 'the node that leads this shard has no memory for the keys of a move')
+
+/** The refusal of a command by a leader near its memory limit. A move must tell it from a passing overload. */
+export function memoryRefusal(command: Uint8Array): Uint8Array {
+  return command[0] === INTERVAL_COMMAND.load ? NO_ROOM_FOR_MOVE : LEADER_OUT_OF_MEMORY
+}
+
+/** The refusal of a write for which the disk of a node has no room. */
+export function diskRefusal(node: NodeId, command: Uint8Array = NO_BYTES): Uint8Array {
+  return refusal(
+    command[0] === INTERVAL_COMMAND.load ? 'FULL' : 'OVERLOADED',
+    `the disk of node ${node} is full, so writes that add data are refused: delete data, or make room on that disk`,
+  )
+}
+
+/** Whether a refusal of the keys of a move says that they do not fit into the memory or on the disk. */
+export function lacksMemory(refused: Uint8Array): boolean {
+  return new ByteReader(refused).text() === 'FULL'
+}
+
+/** The refusal of a node that is no member any more. */
+export const LEFT: Uint8Array = refusal(
+  'CLOSED',
+  'this node was removed from the cluster, and has no data any more: connect to a member, or stop this program',
+)
+
+/** The refusal of a shard that is being restored. Clients ask again by themselves. */
+export const CLOSED_SHARD: Uint8Array = refusal(
+  'UNREACHABLE',
+  "the cluster is being restored from a backup. If 'troupe restore' is not running any more, run it again: it continues",
+)
+
+/**
+ * The refusal of a read that allows only a limited age. An infinite age means that the replica has not caught up yet.
+ */
+export function staleMessage(ageMs: Millis, limitMs: Millis): string {
+  const state = Number.isFinite(ageMs) ? `may be ${Math.round(ageMs)} ms out of date` : 'has not caught up yet'
+  return `this replica ${state}, and \`maxStalenessMs\` is ${limitMs}: try again, or allow more`
+}
+
+/** Encodes the reply `REPLY.notLeader`, which names the leader. */
+export function leaderHint(leader: NodeId | undefined): Uint8Array {
+  const writer = new ByteWriter(64)
+  writer.text(leader ?? '')
+  return writer.take()
+}

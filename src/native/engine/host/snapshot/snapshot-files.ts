@@ -1,0 +1,189 @@
+/** Stores snapshots on disk, in one file for each group. A new snapshot is written under another name, then renamed. */
+
+import { required } from '../../../../base/assert.ts'
+import { isTroupeError, type TroupeError } from '../../../../base/error.ts'
+import type { GroupId } from '../../../../base/identity.ts'
+import type { LogIndex } from '../../protocol/core.ts'
+import { catchDiskError } from '../catch-disk-error.ts'
+import { isLocal } from '../local-log.ts'
+import type {
+  GroupStart,
+  LogDevice,
+  LostState,
+  SnapshotHeader,
+  SnapshotStore,
+  SnapshotWriter,
+  StoredSnapshot,
+} from '../log-device.ts'
+import type { Disk } from '../port.ts'
+import { FileWriter, openSnapshot } from './file.ts'
+import { BLOCK_BYTES, LEFT, missingSnapshot, PARTIAL, parseName, snapshotName } from './format.ts'
+
+export class SnapshotFiles implements SnapshotStore {
+  readonly #disk: Disk
+  readonly #newest = new Map<GroupId, LogIndex>()
+  #writers = 0
+  readonly #unfinished = new Set<FileWriter>()
+  /** For each group that this node has left, the number of the last snapshot that was begun before. */
+  readonly #left = new Map<GroupId, number>()
+  #log: Pick<LogDevice, 'whenDurable'> | undefined
+
+  /** The damaged snapshots. They stay on the disk until newer ones replace them. */
+  readonly #damaged = new Map<GroupId, { readonly index: LogIndex; readonly error: TroupeError }>()
+
+  /** Finds the newest snapshot of each group, without changing anything. Throws `VERSION_SKEW`. */
+  constructor(disk: Disk) {
+    this.#disk = disk
+    for (const { group, index } of disk
+      .list()
+      .map(parseName)
+      .filter((name) => name !== undefined)) {
+      // A local store is read as soon as the node starts, and must be known as damaged before.
+      const error = this.#damageOf(group, index, isLocal(group))
+      if (error !== undefined) this.#damaged.set(group, { index, error })
+      else if (index > (this.#newest.get(group) ?? 0)) this.#newest.set(group, index)
+    }
+    for (const [group, { index }] of this.#damaged) {
+      if (index < (this.#newest.get(group) ?? 0)) this.#damaged.delete(group)
+    }
+  }
+
+  /** Returns the error if the header of a snapshot is damaged, or with `isWhole` any part of it. */
+  #damageOf(group: GroupId, index: LogIndex, isWhole = false): TroupeError | undefined {
+    let snapshot: StoredSnapshot | undefined
+    try {
+      snapshot = this.#open(group, index)
+      for (let at = 0; isWhole && at < snapshot.bytes; at += BLOCK_BYTES) snapshot.read(at, BLOCK_BYTES)
+      return
+    } catch (error) {
+      if (isTroupeError(error, 'DATA_DAMAGED')) return error
+      throw error
+    } finally {
+      snapshot?.close()
+    }
+  }
+
+  /**
+   * Sets the log of the node, which must be open before the first call of `remove`. Removes unfinished and outdated
+   * snapshots that a crash left behind.
+   */
+  follow(log: Pick<LogDevice, 'whenDurable'>): void {
+    this.#log = log
+    this.#tidy()
+  }
+
+  /** Returns the groups whose log begins after their newest intact snapshot ends. */
+  check(groups: Iterable<GroupStart>): readonly LostState[] {
+    const lost: LostState[] = []
+    for (const { id, start } of groups) {
+      if ((this.#newest.get(id) ?? 0) < start.index) this.#takeBack(id)
+      const end = this.#newest.get(id) ?? 0
+      if (end >= start.index) continue
+      lost.push({ id, error: this.#damaged.get(id)?.error ?? missingSnapshot(id, start.index, end) })
+    }
+    return lost
+  }
+
+  #tidy(): void {
+    for (const name of this.#disk.list()) if (this.#isLeftOver(name)) this.#disk.remove(name)
+  }
+
+  /** Reads all snapshots completely, and returns the errors of those that are damaged. */
+  findDamaged(): ReadonlyMap<GroupId, TroupeError> {
+    const found = new Map<GroupId, TroupeError>()
+    for (const [group, index] of this.#newest) {
+      const error = this.#damageOf(group, index, true)
+      if (error !== undefined) found.set(group, error)
+    }
+    return found
+  }
+
+  /** Lets the damaged snapshot of a group count as missing from now on. */
+  reject(group: GroupId, error: TroupeError): void {
+    this.#damaged.set(group, { index: required(this.#newest.get(group), 'a snapshot'), error })
+    this.#newest.delete(group)
+  }
+
+  discardDamaged(): void {
+    for (const [group, { index }] of this.#damaged) this.#disk.remove(snapshotName(group, index))
+    this.#damaged.clear()
+    this.#disk.syncDirectory()
+  }
+
+  newest(group: GroupId): StoredSnapshot | undefined {
+    const index = this.#newest.get(group)
+    return index === undefined ? undefined : this.#open(group, index)
+  }
+
+  #open(group: GroupId, index: LogIndex): StoredSnapshot {
+    return openSnapshot(this.#disk, { group, index, name: snapshotName(group, index) })
+  }
+
+  remove(group: GroupId): void {
+    this.#left.set(group, this.#writers)
+    const index = this.#newest.get(group)
+    if (index === undefined) return
+    this.#newest.delete(group)
+    const name = snapshotName(group, index)
+    this.#disk.rename(name, `${name}${LEFT}`)
+    this.#disk.syncDirectory()
+    // If the disk refuses, the next start deletes the file.
+    const remove = (): void => void catchDiskError(() => this.#disk.remove(`${name}${LEFT}`))
+    required(this.#log, 'the log of the node').whenDurable(remove)
+  }
+
+  /** Restores the snapshot of a group that the node was about to leave when it crashed. */
+  #takeBack(group: GroupId): void {
+    for (const name of this.#disk.list()) {
+      const found = name.endsWith(LEFT) ? parseName(name.slice(0, -LEFT.length)) : undefined
+      if (found?.group !== group) continue
+      this.#disk.rename(name, snapshotName(group, found.index))
+      this.#newest.set(group, found.index)
+    }
+  }
+
+  begin(group: GroupId, header: SnapshotHeader): SnapshotWriter {
+    const number = ++this.#writers
+    const { index } = header.position
+    const partial = `${snapshotName(group, index)}.${this.#writers}${PARTIAL}`
+    const writer = new FileWriter(this.#disk, { group, header, partial }, () => {
+      if (number <= (this.#left.get(group) ?? 0)) {
+        this.#disk.remove(partial)
+        return
+      }
+      this.#disk.rename(partial, snapshotName(group, index))
+      this.#disk.syncDirectory()
+      this.#adopt(group, index)
+    })
+    this.#dropEnded()
+    this.#unfinished.add(writer)
+    return writer
+  }
+
+  get unfinishedBytes(): number {
+    this.#dropEnded()
+    return [...this.#unfinished].reduce((sum, { bytes = 0 }) => sum + bytes, 0)
+  }
+
+  #dropEnded(): void {
+    for (const writer of this.#unfinished) if (writer.bytes === undefined) this.#unfinished.delete(writer)
+  }
+
+  #isLeftOver(name: string): boolean {
+    if (name.startsWith('snapshot-') && (name.endsWith(PARTIAL) || name.endsWith(LEFT))) return true
+    const found = parseName(name)
+    if (found === undefined || found.index === this.#newest.get(found.group)) return false
+    return found.index !== this.#damaged.get(found.group)?.index
+  }
+
+  /** Keeps the newer of two snapshots, whichever was finished first. */
+  #adopt(group: GroupId, index: LogIndex): void {
+    const known = this.#newest.get(group)
+    const damaged = this.#damaged.get(group)
+    this.#damaged.delete(group)
+    if (damaged !== undefined && damaged.index !== index) this.#disk.remove(snapshotName(group, damaged.index))
+    if (known === index) return
+    if (known !== undefined) this.#disk.remove(snapshotName(group, Math.min(known, index)), 'later')
+    this.#newest.set(group, Math.max(known ?? 0, index))
+  }
+}

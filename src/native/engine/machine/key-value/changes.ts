@@ -1,0 +1,340 @@
+/** The change log keeps the most recent changes of a shard's maps, for watches. */
+
+import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
+import { longLivedBuffer } from '../../../../base/binary/long-lived-buffer.ts'
+import { compareSpans, type Span, spanOf } from '../../../../base/binary/span.ts'
+import { CHANGE_HEAD_BYTES, encodeChange } from '../../../format/command/change.ts'
+import type { Changes, VisitedChange } from '../machine.ts'
+import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
+import { ForgottenChanges } from './forgotten-changes.ts'
+
+/** A change to add. `ChangeLog.add` copies what it needs, so the object can be reused. */
+export interface NewChange extends Span {
+  /** `COMMAND.set` or `COMMAND.delete`. */
+  kind: number
+  map: string
+}
+
+/** How many segments the change log has at most. Beyond that, it forgets the oldest segment as a whole. */
+const SEGMENTS = 16
+/**
+ * How many segments the change log keeps until somebody first reads changes. Keeping all of them caused two fifths of a
+ * busy node's page faults.
+ */
+const UNREAD_SEGMENTS = 4
+const FEWEST_CHANGES = 16
+const FEWEST_BYTES = 4096
+const WORD_BYTES = 8
+const NO_BYTES: Uint8Array = new Uint8Array(0)
+const ENCODER = new TextEncoder()
+
+/**
+ * The log copies changes, because an entry lies in a buffer with much else. A change is `[key text, value blob]` (of a
+ * set) or `[key text]` (of a delete), as in its entry. If an entry has a change, the whole entry is copied at once,
+ * which costs less than a copy for each change.
+ *
+ * A change has the newest revision of its shard. The log takes only one change for each revision, so its revisions
+ * always grow.
+ *
+ * Invariant: no segment is empty, except for the newest.
+ * Invariant: every change that is not covered by `#forgotten` is here.
+ */
+export class ChangeLog implements Changes {
+  readonly #limits: MachineLimits
+  readonly #segments: Segment[] = [new Segment()]
+  #newest: Segment = this.#segments[0] ?? new Segment()
+  #mostSegments = UNREAD_SEGMENTS
+  readonly #forgotten: ForgottenChanges
+  /** The newest revision of the shard, which need not have changed a map. */
+  #through = 0
+  #last = 0
+  #entry: Uint8Array = NO_BYTES
+  /** Where the copy of the present log entry begins in the newest segment; -1 if the entry was not copied. */
+  #copiedAt = -1
+
+  constructor(limits: MachineLimits = MACHINE_LIMITS) {
+    this.#limits = limits
+    this.#forgotten = new ForgottenChanges(limits.forgottenMaps)
+  }
+
+  /** Notes that the following changes are in this log entry, unless they have bytes of their own. */
+  begin(entry: Uint8Array): void {
+    this.#entry = entry
+    this.#copiedAt = -1
+  }
+
+  /** Notes that the buffer of the log entry may be reused from now on. */
+  end(): void {
+    this.begin(NO_BYTES)
+  }
+
+  /**
+   * Adds a change. Ignores one that has no revision of its own. Only the deletion of a consumer group in a log entry
+   * below level 3 is such a change.
+   */
+  add(change: NewChange): void {
+    if (this.#through <= this.#last) return
+    this.#last = this.#through
+    const { bytes, start } = change
+    const isOfEntry = bytes === this.#entry
+    const isKept = isOfEntry && this.#copiedAt >= 0
+    this.#makeRoom(isKept ? 0 : bytes.length)
+    const at =
+      isOfEntry && this.#copiedAt >= 0 ? this.#copiedAt : this.#newest.keep(bytes, this.#limits.changeBytes / SEGMENTS)
+    if (isOfEntry) this.#copiedAt = at
+    this.#newest.add(change, this.#through, at + start)
+  }
+
+  /** Forgets the changes of a map up to the newest revision: its watches end, and read the map again. */
+  forget(map: string): void {
+    this.#last = this.#through
+    this.#forgotten.add(new Map([[map, this.#through]]))
+  }
+
+  /** Sets the newest revision of the shard, even if no key of a map changed at that revision. */
+  reached(revision: number): void {
+    this.#through = revision
+  }
+
+  after(
+    revision: number,
+    selection: Parameters<Changes['after']>[1],
+    limitBytes: number,
+  ): ReturnType<Changes['after']> {
+    this.#mostSegments = SEGMENTS
+    const found = new ByteWriter()
+    let count = 0
+    if (this.hasForgotten(revision, selection.map)) {
+      return { changes: found.take(), count, through: revision, compacted: true }
+    }
+    const selected = { map: selection.map, from: encode(selection.from), until: encode(selection.until) }
+    const last = selection.last ?? this.#through
+    for (const segment of this.#segments) {
+      for (let at = segment.firstAbove(revision), end = segment.firstAbove(last); at < end; at++) {
+        if (!segment.isSelected(at, selected)) continue
+        const change = segment.bytesOf(at)
+        if (count > 0 && found.length + CHANGE_HEAD_BYTES + change.length > limitBytes) {
+          return { changes: found.take(), count, through: segment.revisionOf(at) - 1, compacted: false }
+        }
+        encodeChange(found, segment.kindOf(at), segment.revisionOf(at), change)
+        count++
+      }
+    }
+    return { changes: found.take(), count, through: Math.max(last, revision), compacted: false }
+  }
+
+  hasForgotten(revision: number, map: string): boolean {
+    return revision < this.#forgotten.revisionIn(map)
+  }
+
+  visit(revision: number, maps: ReadonlyMap<string, unknown>, visit: (change: VisitedChange) => void): boolean {
+    this.#mostSegments = SEGMENTS
+    if (revision < this.#forgotten.newest) return false
+    for (const segment of this.#segments) {
+      for (let at = segment.firstAbove(revision); at < segment.count; at++) {
+        const map = segment.mapOf(at)
+        if (maps.has(map)) visit(segment.visited(at))
+      }
+    }
+    return true
+  }
+
+  /** Forgets all changes, because the state was replaced by one with this revision. */
+  reset(revision: number): void {
+    this.#newest = new Segment()
+    this.#segments.splice(0, this.#segments.length, this.#newest)
+    this.#copiedAt = -1
+    this.#forgotten.reset(revision)
+    this.#through = revision
+    this.#last = revision
+  }
+
+  /** Makes room in the newest segment for one more change, whose entry adds `length` bytes. */
+  #makeRoom(length: number): void {
+    const { changes: count, changeBytes: bytes } = this.#limits
+    const newest = this.#newest
+    if (newest.count === 0) return
+    if (newest.count < count / SEGMENTS && (length === 0 || newest.length + WORD_BYTES + length <= bytes / SEGMENTS))
+      return
+    let spare: Segment | undefined
+    while (this.#isCrowded(length)) {
+      spare = this.#segments.shift()
+      if (spare === undefined) break
+      this.#forgotten.add(spare.newestByMap())
+      spare.clear(2 * (bytes / SEGMENTS))
+    }
+    // The first segment grows from a small size. The next ones begin with about the size that it reached.
+    this.#newest = spare ?? new Segment(Math.min(newest.length, bytes / SEGMENTS), newest.count)
+    this.#segments.push(this.#newest)
+    this.#copiedAt = -1
+  }
+
+  /** Whether a new segment of `length` bytes would exceed the limit of segments, or the limit of their bytes. */
+  #isCrowded(length: number): boolean {
+    const most = (this.#limits.changeBytes / SEGMENTS) * this.#mostSegments
+    const size = this.#segments.reduce((sum, segment) => sum + segment.length, length)
+    return this.#segments.length >= this.#mostSegments || (this.#segments.length > 0 && size > most)
+  }
+}
+
+interface SelectedBytes {
+  readonly map: string
+  readonly from: Span
+  readonly until: Span
+}
+
+/** Changes in the order of their revisions, with a column for each field. Segments are reused. */
+class Segment {
+  count = 0
+  /** The size of all log entries that contain the changes. */
+  length = 0
+  #bytes: Uint8Array
+  #kinds: Uint8Array
+  #revisions: Float64Array
+  /** For each change, where its bytes begin and where they end. */
+  #bounds: Uint32Array
+  readonly #maps: string[] = []
+
+  constructor(bytes = 0, changes = 0) {
+    this.#bytes = longLivedBuffer(bytes)
+    this.#kinds = new Uint8Array(changes)
+    this.#revisions = new Float64Array(changes)
+    this.#bounds = new Uint32Array(2 * changes)
+  }
+
+  /** Forgets all changes. Releases a buffer of more than `most` bytes, which only an unusually large entry needed. */
+  clear(most: number): void {
+    this.count = 0
+    this.length = 0
+    if (this.#bytes.length > most) this.#bytes = NO_BYTES
+  }
+
+  /**
+   * Copies the bytes of a log entry and returns where they are. The copy has the same alignment, because memory that
+   * threads share is then copied word by word, and otherwise byte by byte.
+   *
+   * @param usualBytes the size beyond which the segment grows only as far as this entry needs
+   */
+  keep(bytes: Uint8Array, usualBytes: number): number {
+    const at = this.length + ((bytes.byteOffset - this.length) & (WORD_BYTES - 1))
+    if (at + bytes.length > this.#bytes.length) this.#enlarge(at + bytes.length, usualBytes)
+    this.#bytes.set(bytes, at)
+    this.length = at + bytes.length
+    return at
+  }
+
+  /** Adds a change whose bytes begin at `start` of the log entry. The copy of the entry begins at `at`. */
+  add({ kind, map, start, end }: NewChange, revision: number, at: number): void {
+    if (this.count === this.#kinds.length) this.#lengthen()
+    this.#kinds[this.count] = kind
+    this.#revisions[this.count] = revision
+    this.#bounds[2 * this.count] = at
+    this.#bounds[2 * this.count + 1] = at + end - start
+    this.#maps[this.count] = map
+    this.count++
+  }
+
+  mapOf(at: number): string {
+    return this.#maps[at] ?? ''
+  }
+
+  visited(at: number): VisitedChange {
+    return new Visited(this.mapOf(at), { kind: this.kindOf(at), revision: this.revisionOf(at) }, this.bytesOf(at))
+  }
+
+  newestByMap(): ReadonlyMap<string, number> {
+    const newest = new Map<string, number>()
+    for (let at = 0; at < this.count; at++) {
+      const map = this.mapOf(at)
+      if (at + 1 === this.count || map !== this.mapOf(at + 1)) newest.set(map, this.revisionOf(at))
+    }
+    return newest
+  }
+
+  kindOf(at: number): number {
+    return this.#kinds[at] ?? 0
+  }
+
+  revisionOf(at: number): number {
+    return this.#revisions[at] ?? 0
+  }
+
+  bytesOf(at: number): Uint8Array {
+    return this.#bytes.subarray(this.#bounds[2 * at], this.#bounds[2 * at + 1])
+  }
+
+  isSelected(at: number, { map, from, until }: SelectedBytes): boolean {
+    if (this.#maps[at] !== map) return false
+    const reader = new ByteReader(this.#bytes, this.#bounds[2 * at])
+    const start = reader.skipText()
+    const key = { bytes: this.#bytes, start, end: reader.at }
+    return compareSpans(key, from) >= 0 && (until.end === 0 || compareSpans(key, until) < 0)
+  }
+
+  firstAbove(revision: number): number {
+    let low = 0
+    let high = this.count
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      if (this.revisionOf(middle) <= revision) low = middle + 1
+      else high = middle
+    }
+    return low
+  }
+
+  #enlarge(length: number, usualBytes: number): void {
+    const larger = longLivedBuffer(Math.max(length, Math.min(2 * this.#bytes.length, usualBytes), FEWEST_BYTES))
+    larger.set(this.#bytes.subarray(0, this.length))
+    this.#bytes = larger
+  }
+
+  #lengthen(): void {
+    const size = Math.max(2 * this.count, FEWEST_CHANGES)
+    const kinds = new Uint8Array(size)
+    kinds.set(this.#kinds)
+    const revisions = new Float64Array(size)
+    revisions.set(this.#revisions)
+    const bounds = new Uint32Array(2 * size)
+    bounds.set(this.#bounds)
+    this.#kinds = kinds
+    this.#revisions = revisions
+    this.#bounds = bounds
+  }
+}
+
+/** A change that is encoded only when it is read, because nobody watches most keys of a watched map. */
+class Visited implements VisitedChange {
+  readonly map: string
+  readonly revision: number
+  readonly #kind: number
+  readonly #change: Uint8Array
+  #encoded: Uint8Array | undefined
+
+  constructor(
+    map: string,
+    { kind, revision }: { readonly kind: number; readonly revision: number },
+    change: Uint8Array,
+  ) {
+    this.map = map
+    this.revision = revision
+    this.#kind = kind
+    this.#change = change
+  }
+
+  get key(): string {
+    return new ByteReader(this.#change).text()
+  }
+
+  get encoded(): Uint8Array {
+    if (this.#encoded === undefined) {
+      const writer = new ByteWriter(CHANGE_HEAD_BYTES + this.#change.length)
+      encodeChange(writer, this.#kind, this.revision, this.#change)
+      this.#encoded = writer.take(0)
+    }
+    return this.#encoded
+  }
+}
+
+function encode(text: string): Span {
+  return spanOf(ENCODER.encode(text))
+}

@@ -1,0 +1,163 @@
+import { assert } from '../../../../base/assert.ts'
+import { type Span, spanOf } from '../../../../base/binary/span.ts'
+import type { KeyIndex } from '../../records/key-index.ts'
+import type { KeyTable } from '../../records/key-table.ts'
+import { MOST_PREFETCHED, type Prefetch } from '../../records/prefetch.ts'
+import { RecordMap } from '../../records/record-map.ts'
+import { ABSENT, NONE, type RecordNumber, type RecordStore, type Version } from '../../records/record-store.ts'
+import type { ValueArena } from '../../records/value-arena.ts'
+
+const NO_BYTES: Uint8Array = new Uint8Array(0)
+/** A cursor reads records of up to this size from the disk into one buffer. New buffers would cause garbage collections. */
+const BUFFER_BYTES = 1024
+
+/** Stands for a record that did not exist in a generation. It has no memory of its own. */
+const MISSING: Version = { revision: 0, address: 0, keyLength: 0, valueLength: ABSENT }
+
+/** The parts of a memtable that its frozen generations share. */
+export interface MemtableContent {
+  readonly records: RecordStore
+  readonly table: KeyTable
+  readonly index: KeyIndex
+  readonly values: ValueArena
+  readonly prefetch: Prefetch
+}
+
+/** A record whose key and value lie in the memtable's memory. It is valid until the next record or the next write. */
+export interface FrozenRecord {
+  readonly key: Span
+  readonly value: Span
+  revision: number
+}
+
+/**
+ * A *generation*: the state of a memtable at one moment, which stays readable while the memtable changes. Freezing
+ * copies nothing. The first later write to a record gives the old version to the newest generation, and older
+ * generations find it there. Keys that are deleted meanwhile keep their place in the index. A record that is newer than
+ * a generation, and has no older version, was absent in that generation; see `omit` for others.
+ */
+export class FrozenMemtable {
+  readonly revision: number
+  readonly content: MemtableContent
+  readonly #generations: FrozenMemtable[]
+  readonly #released: () => void
+  readonly #before: RecordMap<Version> = new RecordMap()
+  #isReleased = false
+
+  /** @param generations all generations that are not released, oldest first; the caller appends this one */
+  constructor(generations: FrozenMemtable[], content: MemtableContent, revision: number, released: () => void) {
+    this.revision = revision
+    this.#generations = generations
+    this.content = content
+    this.#released = released
+  }
+
+  /** Keeps the old version of a record that is about to be overwritten, or frees it if nobody needs it. */
+  preserve(record: RecordNumber, version: Version): void {
+    const isOlder = version.revision <= this.revision
+    if (isOlder && !this.#before.has(record)) this.#before.set(record, version)
+    else this.#free(version)
+    if (!isOlder) this.omit(record)
+  }
+
+  /**
+   * Notes that a record did not exist when the table was frozen. Its revision does not always tell: a record that is
+   * copied from another shard keeps its old one.
+   */
+  omit(record: RecordNumber): void {
+    if (!this.#before.has(record)) this.#before.set(record, MISSING)
+  }
+
+  /**
+   * Returns a cursor over the records as they were when the table was frozen, in the order of keys. Each call returns
+   * the next record, in the same object, and undefined at the end. The memtable may change between the calls.
+   */
+  cursor(): () => FrozenRecord | undefined {
+    const { index, prefetch } = this.content
+    const found = { key: spanOf(NO_BYTES), value: spanOf(NO_BYTES), revision: 0 }
+    const buffer = new Uint8Array(BUFFER_BYTES)
+    let position = index.seek(found.key)
+    let { version } = index
+    let record = NONE
+    let calls = 0
+    return () => {
+      assert(!this.#isReleased, 'a frozen generation is read before it is released')
+      if (version !== index.version) {
+        position = index.seek(record === NONE ? found.key : this.#keyOf(record))
+        if (record !== NONE) index.next(position)
+        version = index.version
+      }
+      if (calls++ % MOST_PREFETCHED === 0) prefetch.loadAfter(index, position)
+      for (let next = index.next(position); next !== NONE; next = index.next(position)) {
+        if (!this.#read(next, found, buffer)) continue
+        record = next
+        return found
+      }
+      return undefined
+    }
+  }
+
+  /**
+   * Releases the generation: frees the versions that only it needed, and passes the others on to the next older
+   * generation.
+   */
+  release(): void {
+    if (this.#isReleased) return
+    this.#isReleased = true
+    const at = this.#generations.indexOf(this)
+    const older = this.#generations[at - 1]
+    for (const [record, version] of this.#before) {
+      if (older === undefined) this.#free(version)
+      else older.preserve(record, version)
+    }
+    this.#before.clear()
+    this.#generations.splice(at, 1)
+    this.#released()
+  }
+
+  versionBefore(record: RecordNumber): Version | undefined {
+    return this.#before.get(record)
+  }
+
+  #free({ address, valueLength }: Version): void {
+    if (valueLength === ABSENT) return
+    this.content.values.free(address)
+  }
+
+  /** Reads a record into `found`. Returns false if the record was absent in this generation. */
+  #read(record: RecordNumber, found: FrozenRecord, buffer: Uint8Array): boolean {
+    const { values } = this.content
+    const { revision, address, keyLength, valueLength } = this.versionOf(record)
+    if (valueLength === ABSENT || revision > this.revision) return false
+    const { key, value } = found
+    key.bytes = values.pass(address, buffer)
+    key.start = values.startOf(address)
+    key.end = key.start + keyLength
+    value.bytes = key.bytes
+    value.start = key.end
+    value.end = key.end + valueLength
+    found.revision = revision
+    return true
+  }
+
+  /** The version of a record in this generation, unless it is absent or has a later revision. */
+  versionOf(record: RecordNumber): Version {
+    for (let at = this.#generations.indexOf(this); at < this.#generations.length; at++) {
+      const version = this.#generations[at]?.versionBefore(record)
+      if (version !== undefined) return version
+    }
+    const { records } = this.content
+    return {
+      revision: records.revision(record),
+      address: records.address(record),
+      keyLength: records.keyLength(record),
+      valueLength: records.valueLength(record),
+    }
+  }
+
+  /** The key at its current address, which the index uses. */
+  #keyOf(record: RecordNumber): Span {
+    const { records, values } = this.content
+    return values.head(records.address(record), records.keyLength(record), spanOf(NO_BYTES))
+  }
+}

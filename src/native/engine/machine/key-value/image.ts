@@ -1,0 +1,179 @@
+/**
+ * Writes and loads the *image* of a memtable: a copy of its memory. The image only refers to values in the cold store.
+ * Loading an image hashes no key, and copies no such value. It is useful only to the node that has written it.
+ */
+
+import { assert } from '../../../../base/assert.ts'
+import { type ByteReader, type ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
+import type { KeepBlock } from '../../records/cold-store.ts'
+import { ABSENT, packRecord, RECORD_WORDS } from '../../records/record-store.ts'
+import { bitsBytesOf, hasBit, type SavedSlab, SlotCollector, setBit } from '../../records/saved-slab.ts'
+import type { FrozenMemtable, MemtableContent } from './frozen-memtable.ts'
+
+/** The kinds of parts, in their order. Change `IMAGE_LAYOUT` with any of them, or with the memory that they describe. */
+const PART = { records: 1, slab: 2, hashes: 3, leaf: 4, end: 5 } as const
+const RECORDS_OF_PART = 2048
+const NO_BLOCK = -1
+const WORD_BYTES: number = Int32Array.BYTES_PER_ELEMENT
+
+/** How many keys a table has, and the size of these keys and their values. */
+export interface Totals {
+  size: number
+  bytes: number
+}
+
+/**
+ * Writes the image of a frozen generation in parts, while the table changes. The memory of the table then has newer
+ * records too, which the image leaves out. It has all records of the generation, because these keep their places.
+ */
+export class ImageWriter {
+  readonly #frozen: FrozenMemtable
+  readonly #writer: ByteWriter
+  /** A bit for each record of the generation. */
+  readonly #present: Uint8Array
+  readonly #count: number
+  readonly #slots: SlotCollector
+  readonly #totals: Totals = { size: 0, bytes: 0 }
+  #words = new Int32Array(RECORDS_OF_PART * RECORD_WORDS)
+
+  constructor(frozen: FrozenMemtable, writer: ByteWriter) {
+    const { records, values } = frozen.content
+    this.#frozen = frozen
+    this.#writer = writer
+    this.#count = records.count
+    this.#present = new Uint8Array(bitsBytesOf(this.#count))
+    this.#slots = new SlotCollector((address) => values.slotsOf(address))
+  }
+
+  /** Appends one part to the writer before each `yield`. */
+  *parts(keep: KeepBlock): Generator<undefined> {
+    const { values, table, index } = this.#frozen.content
+    const writer = this.#writer
+    for (let from = 0; from < this.#count; from += RECORDS_OF_PART) {
+      this.#writeRecords(from, Math.min(from + RECORDS_OF_PART, this.#count))
+      yield
+    }
+    for (const used of this.#slots.sorted()) {
+      const slab = values.save(used)
+      if (slab.block !== undefined) keep(slab.block, slab)
+      writeSlab(writer, slab)
+      yield
+    }
+    for (const { depth, slots } of table.segments()) {
+      writer.u8(PART.hashes)
+      writer.u8(depth)
+      this.#writeWords(this.#presentPairs(slots, 1))
+      yield
+    }
+    for (const { low, skip, words } of index.leaves()) {
+      const count = this.#presentPairs(words, 0)
+      if (count === 0) continue
+      writer.u8(PART.leaf)
+      writer.blob(low)
+      writer.u32(skip)
+      this.#writeWords(count)
+      yield
+    }
+    writer.u8(PART.end)
+    writer.u53(this.#totals.size)
+    writer.u53(this.#totals.bytes)
+    yield
+  }
+
+  #writeRecords(from: number, until: number): void {
+    const words = this.#words.fill(0, 0, RECORDS_OF_PART * RECORD_WORDS)
+    for (let record = from; record < until; record++) {
+      const version = this.#frozen.versionOf(record)
+      if (version.valueLength === ABSENT || version.revision > this.#frozen.revision) continue
+      packRecord(version, words, (record - from) * RECORD_WORDS)
+      setBit(this.#present, record)
+      this.#slots.add(version.address)
+      this.#totals.size++
+      this.#totals.bytes += version.keyLength + version.valueLength
+    }
+    this.#writer.u8(PART.records)
+    this.#writeWords((until - from) * RECORD_WORDS)
+  }
+
+  /**
+   * Copies the pairs of words whose second one names a record of the generation. Returns the number of copied words.
+   *
+   * @param first the word that names the record 0
+   */
+  #presentPairs(pairs: Int32Array, first: number): number {
+    if (this.#words.length < pairs.length) this.#words = new Int32Array(pairs.length)
+    const words = this.#words
+    let count = 0
+    for (let at = 0; at < pairs.length; at += 2) {
+      const record = (pairs[at + 1] ?? 0) - first
+      if (record < 0 || record >= this.#count || !hasBit(this.#present, record)) continue
+      words[count++] = pairs[at] ?? 0
+      words[count++] = record
+    }
+    return count
+  }
+
+  #writeWords(count: number): void {
+    this.#writer.raw(new Uint8Array(this.#words.buffer, 0, count * WORD_BYTES))
+  }
+}
+
+function writeSlab(writer: ByteWriter, slab: SavedSlab): void {
+  writer.u8(PART.slab)
+  for (const field of [slab.address, slab.slots, slab.slotBytes, slab.region, slab.headBytes, slab.sharedBytes])
+    writer.u32(field >>> 0)
+  writer.f64(slab.block ?? NO_BLOCK)
+  writer.blob(slab.bits)
+  // V8 copies from shared memory byte by byte, unless the target is aligned alike.
+  writer.blob(new Uint8Array(-(writer.length + WORD_BYTES) & 7))
+  writer.raw(slab.bytes)
+}
+
+/** Loads the parts of an image into a new memtable. */
+export class ImageReader {
+  readonly #content: MemtableContent
+  #words = new Int32Array(0)
+
+  constructor(content: MemtableContent) {
+    this.#content = content
+  }
+
+  /** Loads the next part. Returns the totals of the table after the last one. */
+  load(reader: ByteReader): Totals | undefined {
+    const { records, values, table, index } = this.#content
+    const kind = reader.u8()
+    if (kind === PART.records) records.load(this.#readWords(reader))
+    else if (kind === PART.slab) values.load(readSlab(reader))
+    else if (kind === PART.hashes) table.load(reader.u8(), this.#readWords(reader))
+    else if (kind === PART.leaf)
+      index.load({ low: reader.blob().slice(), skip: reader.u32(), words: this.#readWords(reader) })
+    else if (kind === PART.end) return this.#finish({ size: reader.u53(), bytes: reader.u53() })
+    else throw malformed(`an image has a part of unknown kind ${kind}`)
+    return undefined
+  }
+
+  #finish(totals: Totals): Totals {
+    const { index } = this.#content
+    index.finishLoading()
+    assert(index.size === totals.size, 'the index of an image has each of its records')
+    return totals
+  }
+
+  /** Returns the rest of a part, which is valid until the next call. */
+  #readWords(reader: ByteReader): Int32Array {
+    const count = reader.remaining / WORD_BYTES
+    if (this.#words.length < count) this.#words = new Int32Array(count)
+    new Uint8Array(this.#words.buffer).set(reader.raw(reader.remaining))
+    return this.#words.subarray(0, count)
+  }
+}
+
+function readSlab(reader: ByteReader): SavedSlab {
+  const word = (): number => reader.u32() | 0
+  const [address, slots, slotBytes, region, headBytes, sharedBytes] = [word(), word(), word(), word(), word(), word()]
+  const place = reader.f64()
+  const bits = reader.blob()
+  reader.blob()
+  const block = place === NO_BLOCK ? undefined : place
+  return { address, slots, slotBytes, region, headBytes, sharedBytes, block, bits, bytes: reader.raw(reader.remaining) }
+}

@@ -1,0 +1,168 @@
+/** A shard's replicated state machine: replicas that apply the same entries in the same order have the same state. */
+
+import type { ByteWriter } from '../../../base/binary/bytes.ts'
+import type { LeaderMicros } from '../../format/command/batch.ts'
+import type { Selection } from '../../format/command/change.ts'
+import type { Level } from '../../format/command/level.ts'
+import type { KeepBlock } from '../records/cold-store.ts'
+import type { LeaderView } from './table/leader-view.ts'
+import type { Piece } from './table/pieces.ts'
+
+/** Receives the reply to each command of an entry; `reply` is only valid during the call. */
+export type ReplySink = (position: number, reply: Uint8Array) => void
+
+export interface Machine {
+  /**
+   * Executes one entry: a batch of commands with the leader's time (see `batch.ts`). A malformed command gets a reply
+   * and does not throw. An entry of a higher level than the machine's own throws `VERSION_SKEW`, and nothing of it is
+   * executed.
+   */
+  apply(entry: Uint8Array, reply: ReplySink): void
+  /**
+   * Answers a query about the current state, without changing it. A malformed query gets a reply and does not throw.
+   *
+   * @param answer memory for the answer, which is then valid until this writer is used again
+   */
+  query(query: Uint8Array, answer?: ByteWriter): Uint8Array
+  /**
+   * Lets another thread wait for the disk, if this query would have to. Calls `done` once `query` would be quick.
+   * Returns false, and never calls `done`, if the caller should ask at once.
+   */
+  preload(query: Uint8Array, done: () => void): boolean
+  /** Whether `preload` can return true at present. */
+  readonly isDiskSlow: boolean
+  /** Grows when an entry makes the node wait too long for cold data: see `ColdStore.overdueMs`. */
+  readonly overdueMs: number
+  /**
+   * Whether this command is a write of a key that nothing would refuse, if it were executed next, at this time and level.
+   * False in case of doubt.
+   */
+  willRun(command: Uint8Array, time: LeaderMicros, level: Level): boolean
+  /** The revision of the newest change in the shard; 0 before the first. */
+  readonly revision: number
+  /** The time of the newest batch that was executed. */
+  readonly time: LeaderMicros
+  /**
+   * When the next timed change is due, such as a delayed message; Infinity if none is. Then the leader proposes a batch
+   * with the time.
+   */
+  readonly dueAt: LeaderMicros
+  /** Whether the shard is being restored from a backup, and refuses everything else. */
+  readonly isClosed: boolean
+  /** The parts of the state that only a leader uses. Do not keep this object: a restored snapshot replaces it. */
+  readonly view: LeaderView
+  /** Encodes the sessions for a shard that takes over keys of this one, in parts: see `INTERVAL_COMMAND.sessions`. */
+  sessions(): readonly Uint8Array[]
+  /** Returns a copy of the current state, which later entries do not change. Release it when done. */
+  freeze(): FrozenState
+  /**
+   * Begins to restore a state that `freeze` wrote, optionally followed by the bytes of its pieces (see `encodePiece`).
+   * Apply no entry before `finish`.
+   *
+   * @param isImage whether the state comes from `FrozenState.image`. The cold store must still have its blocks.
+   */
+  beginRestore(isImage?: boolean): Restoration
+  /**
+   * Moves values and messages that nobody has used lately from memory to the disk, until about `bytes` have left the
+   * memory. Returns how many have. The state stays the same.
+   *
+   * @param withKeys whether short keys may leave too, which each write needs. Default false.
+   */
+  chill(bytes: number, withKeys?: boolean): number
+  /** The size of all messages of queues and all records of topics. A snapshot has at least so many bytes. */
+  readonly backlogBytes: number
+  /** About the size of the maps in a snapshot. */
+  readonly mapBytes: number
+  /** About the size of the maps, queues and topics in a snapshot. */
+  readonly savedBytes: number
+  /** The size of the keys and values of maps in the cold store. An image spares the next start from loading them. */
+  readonly coldMapBytes: number
+  /** Deletes everything that is not in memory. The machine must not be used any more. */
+  discard(): void
+  /** A hash of the whole state (walks all of it): equal on all replicas at the same index. */
+  digest(): number
+  /** The pieces of large payloads to which the state refers; see `PieceStore`. */
+  pieces(): Iterable<Piece>
+  /** Returns the bytes of a piece of a large payload, if they are there. */
+  readPiece(piece: Piece): Uint8Array | undefined
+  /**
+   * Returns the piece that `query` asks for, if the state refers to it. After the answer `absent`, the bytes of the
+   * piece are lost.
+   */
+  lostPiece(query: Uint8Array): Piece | undefined
+  /** Stores the bytes of a piece again. Returns false if their length or checksum differs from the state. */
+  repairPiece(piece: Piece, bytes: Uint8Array): boolean
+  /** The recent changes, from which watches are served. */
+  readonly changes: Changes
+}
+
+/** The state of a group: one shard or several, whose snapshots form one. */
+export type GroupMachine = Pick<
+  Machine,
+  | 'freeze'
+  | 'beginRestore'
+  | 'backlogBytes'
+  | 'mapBytes'
+  | 'savedBytes'
+  | 'coldMapBytes'
+  | 'chill'
+  | 'discard'
+  | 'digest'
+  | 'pieces'
+  | 'readPiece'
+>
+
+/** Reads a snapshot beside the current state. Throws `DATA_DAMAGED` for an invalid one. */
+export interface Restoration {
+  /** Takes the next chunk of the snapshot; chunks may be cut anywhere. The caller may reuse the bytes. */
+  push(chunk: Uint8Array): void
+  /** Replaces the current state by that of the snapshot. Throws if the snapshot is incomplete. */
+  finish(): void
+}
+
+export interface FrozenState {
+  /**
+   * Returns the state in consecutive parts of at most 64 KiB or one record, whichever is larger.
+   *
+   * @param buffer takes each part that fits, until the next one. New buffers would cause garbage collections.
+   */
+  chunks(buffer?: Uint8Array): Iterable<Uint8Array>
+  /**
+   * Like `chunks`, but the parts only refer to the keys and values of maps in the cold store. Each part is valid until
+   * the next one.
+   *
+   * @param keep is called with each block to which the image refers
+   */
+  image(keep: KeepBlock): Iterable<Uint8Array>
+  release(): void
+}
+
+/** The most recent changes of a machine's maps, bounded in number and bytes; older ones are forgotten. */
+export interface Changes {
+  /**
+   * Returns encoded changes after `revision` in `selection`, oldest first, up to a limit of bytes. The answer is
+   * complete up to revision `through`. `compacted` says that some changes after `revision` are already forgotten.
+   * Changes after `selection.last` are left out.
+   */
+  after(
+    revision: number,
+    selection: Selection & { readonly last?: number | undefined },
+    limitBytes: number,
+  ): { readonly changes: Uint8Array; readonly count: number; readonly through: number; readonly compacted: boolean }
+  /**
+   * Calls `visit` with each change of these maps after `revision`, oldest first. Returns false, without a call, if some
+   * of them may already be forgotten.
+   */
+  visit(revision: number, maps: ReadonlyMap<string, unknown>, visit: (change: VisitedChange) => void): boolean
+  /** Whether changes of this map after `revision` may have been forgotten. */
+  hasForgotten(revision: number, map: string): boolean
+}
+
+/** A change of a map, for the watches of its key. */
+export interface VisitedChange {
+  readonly map: string
+  readonly key: string
+  readonly revision: number
+  /** The change, encoded as by {@link Changes.after} when this is first read. */
+  readonly encoded: Uint8Array
+}

@@ -1,0 +1,205 @@
+import { type ByteReader, type ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
+import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
+import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { writeOutcome } from '../../../format/command/child-loss.ts'
+import { expectQueryEnd, STATUS } from '../../../format/command/command.ts'
+import { QUEUE_QUERY, WAS_REMOVED } from '../../../format/command/queue.ts'
+import { encodeSettings, MESSAGE_STATES, writeOptional } from '../../../format/command/queue-encode.ts'
+import type { QueueFacts } from './facts.ts'
+import { FLAG, PLACE } from './messages.ts'
+import { QueueState } from './state.ts'
+import { countsOf, NO_MESSAGES, oldestWaiting } from './survey.ts'
+import type { Uploads } from './uploads.ts'
+
+const PEEKED: readonly string[] = ['waiting', 'delayed']
+const MOST_PAGE_ENTRIES = 1000
+const MOST_PAGE_BYTES = 1024 * 1024
+
+/** Answers a query about one queue. Returns false for another kind of query. */
+export function answerQuery(kind: number, state: QueueState, reader: ByteReader, reply: ByteWriter): boolean {
+  if (kind === QUEUE_QUERY.stats) answerStats(state, reader, reply)
+  else if (kind === QUEUE_QUERY.peek) answerPeek(state, reader, reply)
+  else if (kind === QUEUE_QUERY.inspect) answerInspect(state, reader, reply)
+  else if (kind === QUEUE_QUERY.children || kind === QUEUE_QUERY.outcomes) answerChildren(kind, state, reader, reply)
+  else if (kind === QUEUE_QUERY.find) answerFind(state, reader, reply)
+  else if (kind === QUEUE_QUERY.settings) {
+    expectQueryEnd(reader)
+    begin(reply, STATUS.ok)
+    encodeSettings(reply, state.settings)
+  } else return false
+  return true
+}
+
+/** Answers with the bytes of a piece of a large payload; `absent` if they are missing. */
+export function answerPiece(uploads: Uploads, reader: ByteReader, reply: ByteWriter): void {
+  const piece = uploads.find(reader.u53(), reader.u53())
+  expectQueryEnd(reader)
+  const bytes = piece === undefined ? undefined : uploads.read(piece)
+  begin(reply, bytes === undefined ? STATUS.absent : STATUS.ok)
+  if (bytes !== undefined) reply.raw(bytes)
+}
+
+/**
+ * Lists the queues after a name, in the order of their names. A queue in its compact form, which is empty, has only
+ * {@link QueueFacts}.
+ */
+type Page = (after: string, limit: number) => readonly (QueueState | QueueFacts)[]
+
+export function answerQueues(pageOf: Page, reader: ByteReader, reply: ByteWriter): void {
+  const after = reader.text(KEY_LIMIT_BYTES)
+  const limit = Math.min(reader.u32(), MOST_PAGE_ENTRIES)
+  expectQueryEnd(reader)
+  const page = pageOf(after, limit)
+  begin(reply, STATUS.ok)
+  reply.u32(page.length)
+  for (const { name } of page) reply.text(name)
+}
+
+export function answerOverview(pageOf: Page, reader: ByteReader, reply: ByteWriter): void {
+  const after = reader.text(KEY_LIMIT_BYTES)
+  const limit = Math.min(reader.u32(), MOST_PAGE_ENTRIES)
+  expectQueryEnd(reader)
+  const page = pageOf(after, limit)
+  begin(reply, STATUS.ok)
+  reply.u32(page.length)
+  for (const queue of page) {
+    const size = queue instanceof QueueState ? queue.live.size : 0
+    reply.text(queue.name)
+    reply.u8(size >= queue.settings.limit ? 1 : 0)
+    writeStats(queue, reply)
+  }
+}
+
+function answerStats(state: QueueState, reader: ByteReader, reply: ByteWriter): void {
+  expectQueryEnd(reader)
+  begin(reply, STATUS.ok)
+  writeStats(state, reply)
+}
+
+function writeStats(queue: QueueState | QueueFacts, reply: ByteWriter): void {
+  const state = queue instanceof QueueState ? queue : undefined
+  const { waiting, delayed, leased, dead } = state === undefined ? NO_MESSAGES : countsOf(state)
+  for (const count of [waiting, delayed, leased, dead]) reply.u53(count)
+  reply.u53(queue.dropped)
+  reply.u53(state === undefined ? 0 : (oldestWaiting(state) ?? 0))
+  reply.u53(state?.messages.bytes ?? 0)
+  reply.u8(queue.isPaused ? 1 : 0)
+}
+
+function answerPeek(state: QueueState, reader: ByteReader, reply: ByteWriter): void {
+  const what = reader.u8()
+  const after = reader.u53()
+  const limit = Math.min(reader.u32(), MOST_PAGE_ENTRIES)
+  expectQueryEnd(reader)
+  if (what > 2) throw malformed(`a peek must ask for waiting (0), delayed (1) or dead (2) messages, got ${what}`)
+  begin(reply, STATUS.ok)
+  const start = reply.length
+  reply.u32(0)
+  let count = 0
+  const died: number[] = []
+  const list = what === 2 ? state.dead : state.live
+  list.forEach(after, (slot) => {
+    if (count >= limit || reply.length - start > MOST_PAGE_BYTES) return false
+    if (what !== 2 && liveStateOf(state, slot) !== PEEKED[what]) return true
+    encodeMessage(reply, state, slot)
+    if (what === 2) died.push(diedOf(state, slot))
+    count++
+    return true
+  })
+  reply.patchU32(start, count)
+  for (const time of died) reply.u53(time)
+}
+
+function diedOf({ messages }: QueueState, slot: number): LeaderMicros {
+  return messages.details.get(slot)?.died ?? 0
+}
+
+function answerInspect(state: QueueState, reader: ByteReader, reply: ByteWriter): void {
+  const id = reader.u53()
+  expectQueryEnd(reader)
+  const slot = state.locate(id)
+  const result = state.results.get(id)?.value
+  const isGone = slot === -1 && result === undefined
+  begin(reply, isGone ? STATUS.absent : STATUS.ok, isGone && state.removals.has(state.name, id) ? WAS_REMOVED : 0)
+  if (slot !== -1) {
+    encodeMessage(reply, state, slot)
+    reply.u53(diedOf(state, slot))
+  } else if (result !== undefined) encodeDone(reply, id, result)
+}
+
+function answerFind(state: QueueState, reader: ByteReader, reply: ByteWriter): void {
+  const name = reader.text(KEY_LIMIT_BYTES)
+  expectQueryEnd(reader)
+  const id = state.windows.get(name)?.id ?? state.dead.newest(name)
+  reply.u8(id === 0 ? STATUS.absent : STATUS.ok)
+  reply.u53(id)
+}
+
+/**
+ * Answers with the number of a flow's children, and as many results or outcomes as fit; `absent` if the message is not
+ * a flow.
+ */
+function answerChildren(kind: number, state: QueueState, reader: ByteReader, reply: ByteWriter): void {
+  const id = reader.u53()
+  const from = reader.u16()
+  expectQueryEnd(reader)
+  const flow = state.messages.details.get(state.locate(id))?.flow
+  begin(reply, flow === undefined ? STATUS.absent : STATUS.ok)
+  if (flow === undefined) return
+  const start = reply.length
+  reply.u16(flow.results.length)
+  for (let child = from; child < flow.results.length && reply.length - start <= MOST_PAGE_BYTES; child++) {
+    if (kind === QUEUE_QUERY.children) writeOptional(reply, flow.results[child])
+    else writeOutcome(reply, flow.losses.get(child) ?? flow.results[child])
+  }
+}
+
+function encodeMessage(reply: ByteWriter, state: QueueState, slot: number): void {
+  const { messages } = state
+  const id = messages.idOf(slot)
+  const details = messages.details.get(slot)
+  reply.u53(id)
+  reply.u8(MESSAGE_STATES.indexOf(stateOf(state, slot)))
+  reply.text(messages.keyOf(slot))
+  reply.u32(messages.attempts.get(slot))
+  reply.u53(messages.timeOf(slot))
+  reply.u53(messages.dueOf(slot))
+  reply.u8(messages.priorityOf(slot))
+  reply.u8(details?.death ?? 0)
+  reply.raw(messages.body(slot))
+  writeOptional(reply, details?.firstError)
+  writeOptional(reply, details?.lastError)
+  writeOptional(reply, details?.progress)
+  writeOptional(reply, state.results.get(id)?.value)
+}
+
+function stateOf(state: QueueState, slot: number): (typeof MESSAGE_STATES)[number] {
+  return state.messages.has(slot, FLAG.dead) ? 'dead' : liveStateOf(state, slot)
+}
+
+/** The state of a message that is not dead. This reads nothing from the disk. */
+function liveStateOf({ messages }: QueueState, slot: number): (typeof MESSAGE_STATES)[number] {
+  if (messages.delayed.get(slot)) return 'delayed'
+  return messages.place[slot] === PLACE.held ? 'leased' : 'waiting'
+}
+
+/** Encodes a finished message, of which only the result is known. */
+function encodeDone(reply: ByteWriter, id: number, result: Uint8Array): void {
+  reply.u53(id)
+  reply.u8(MESSAGE_STATES.indexOf('done'))
+  reply.text('')
+  reply.u32(0)
+  reply.u53(0)
+  reply.u53(0)
+  reply.u8(0)
+  reply.u8(0)
+  reply.u32(0)
+  reply.u32(0)
+  for (let left = 3; left > 0; left--) writeOptional(reply, undefined)
+  writeOptional(reply, result)
+}
+
+function begin(reply: ByteWriter, status: number, number = 0): void {
+  reply.u8(status)
+  reply.u53(number)
+}

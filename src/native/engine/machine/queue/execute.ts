@@ -1,0 +1,398 @@
+/** Executes the commands of queues. Each command is read completely and checked before anything changes. */
+
+import { type ByteReader, malformed } from '../../../../base/binary/bytes.ts'
+import { KEY_LIMIT_BYTES, PROGRESS_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
+import type { QueueRules } from '../../../../contract/model/rules.ts'
+import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { expectEnd, STATUS } from '../../../format/command/command.ts'
+import { DEATHS, QUEUE_COMMAND } from '../../../format/command/queue.ts'
+import { decodeSettings, oneOf } from '../../../format/command/queue-encode.ts'
+import { acknowledgeAll, sendAll } from './bundle.ts'
+import { executeArrival, executeLoss } from './child.ts'
+import { executeForget } from './dead-letter.ts'
+import type { CommandExecution, Execution } from './execution.ts'
+import { flowNameOf } from './flow.ts'
+import type { IdList } from './ids.ts'
+import { FLAG } from './messages.ts'
+import { capped, type OutgoingMessage, readFlowHead, readMessage } from './read-message.ts'
+import type { QueueState } from './state.ts'
+
+const NEVER: number = Number.POSITIVE_INFINITY
+const DEATH_NAMES: readonly string[] = DEATHS
+
+/**
+ * Executes a command of a queue. Returns whether the queue may have changed. Throws `malformed` before anything has
+ * changed.
+ */
+export function executeCommand(
+  kind: number,
+  state: QueueState,
+  reader: ByteReader,
+  execution: CommandExecution,
+): boolean {
+  const { outcome } = execution
+  if (kind === QUEUE_COMMAND.send || kind === QUEUE_COMMAND.sendFlow || kind === QUEUE_COMMAND.startFlow) {
+    const flow = kind === QUEUE_COMMAND.send ? undefined : readFlowHead(reader)
+    const message = readMessage(reader, execution.time, flow, state.isCorrected)
+    expectEnd(reader, execution.end)
+    if (kind === QUEUE_COMMAND.startFlow && isStarted(state, message, execution)) return false
+    if (execution.hasRoom) return sendMessage(state, message, execution)
+    outcome.status = STATUS.full
+    return false
+  }
+  if (kind === QUEUE_COMMAND.sendAll) return sendAll(state, reader, execution)
+  if (kind === QUEUE_COMMAND.acknowledgeAll) return acknowledgeAll(state, reader, execution)
+  if (kind === QUEUE_COMMAND.sendLarge) return sendLarge(state, reader, execution)
+  if (kind === QUEUE_COMMAND.acknowledge) return acknowledge(state, reader, execution)
+  if (ABOUT_MESSAGES.has(kind)) return executeOnMessage(kind, state, reader, execution)
+  if (kind === QUEUE_COMMAND.arrive) return executeArrival(state, reader, execution)
+  if (kind === QUEUE_COMMAND.forget) return executeForget(state, reader, execution)
+  if (kind === QUEUE_COMMAND.childLost) return executeLoss(state, reader, execution)
+  const act = readQueueCommand(kind, state, reader, execution.time)
+  if (act === undefined) {
+    outcome.status = STATUS.unsupported
+    return false
+  }
+  expectEnd(reader, execution.end)
+  outcome.status = execution.hasRoom ? STATUS.ok : STATUS.full
+  if (execution.mode === 'check' || !execution.hasRoom) return false
+  outcome.revision = act()
+  return true
+}
+
+/** Whether an earlier flow with this name prevents the new one. Then the whole transaction fails. */
+function isStarted(state: QueueState, message: OutgoingMessage, { mode, outcome }: Execution): boolean {
+  if (mode === 'apply') return false
+  const window = message.deduplication === '' ? undefined : state.windows.get(message.deduplication)
+  const isDropped = message.mode === 'drop' || (message.mode === 'requeue' && state.find(window?.id ?? 0) !== -1)
+  const named = message.flow === undefined ? undefined : state.flows.get(flowNameOf(message.flow))
+  const id = named ?? (isDropped ? window?.id : undefined)
+  if (id === undefined) return false
+  outcome.status = STATUS.conflict
+  outcome.revision = id
+  return true
+}
+
+/** Checks a message and stores it; see `QUEUE_COMMAND`. */
+export function sendMessage(state: QueueState, message: OutgoingMessage, execution: Execution): boolean {
+  const { mode, time, outcome } = execution
+  const isCheck = mode === 'check'
+  if (message.isSpread === true && state.settings.single && mode !== 'apply') {
+    outcome.status = STATUS.elsewhere
+    return false
+  }
+  outcome.status = STATUS.ok
+  const same = message.flow === undefined ? undefined : state.flows.get(flowNameOf(message.flow))
+  const earlier = same ?? (message.deduplication === '' ? 0 : deduplicate(state, message, time, isCheck))
+  if (earlier !== 0) {
+    // In a transaction a duplicate passes the check, so that the other parts are executed.
+    outcome.status = isCheck ? STATUS.ok : STATUS.duplicate
+    outcome.revision = earlier
+    return !isCheck
+  }
+  const { limit, overflow } = state.settings
+  const isFull = state.live.size >= limit
+  const isRefused = (isFull && overflow !== 'drop-oldest') || (message.deduplication !== '' && state.windows.isFull)
+  if (isRefused && mode !== 'apply') {
+    outcome.status = STATUS.full
+    return false
+  }
+  if (isCheck) return false
+  if (overflow === 'drop-oldest') state.makeRoom(time)
+  outcome.revision = state.send(message, time)
+  openWindow(state, message, outcome.revision, time)
+  return true
+}
+
+/**
+ * Sends a message whose payload is an upload. If the message is a duplicate, the upload is deleted. If the queue is
+ * full, the upload is kept for a while, because the sender may try again.
+ */
+function sendLarge(state: QueueState, reader: ByteReader, execution: CommandExecution): boolean {
+  const { outcome, time } = execution
+  const upload = reader.u53()
+  const bytes = reader.u53()
+  const message = { ...readMessage(reader, time, undefined, state.isCorrected), upload }
+  expectEnd(reader, execution.end)
+  if (message.mode === 'requeue')
+    throw malformed("a message with a large payload cannot have the deduplication mode 'requeue'")
+  const { uploads } = state
+  outcome.status = STATUS.conflict
+  if (!uploads.isWhole(upload, bytes)) return false
+  outcome.status = STATUS.full
+  const isChanged = execution.hasRoom && sendMessage(state, message, execution)
+  if (execution.mode === 'check') return false
+  if (outcome.status === STATUS.full) uploads.renew(upload, time)
+  if (outcome.status === STATUS.duplicate) uploads.discard(upload)
+  return isChanged
+}
+
+/**
+ * Applies the deduplication mode. Returns the id of the message that this one duplicates, replaces or follows; 0 if
+ * this one must be sent as a new message.
+ */
+function deduplicate(state: QueueState, message: OutgoingMessage, time: LeaderMicros, isCheck: boolean): number {
+  const window = state.windows.get(message.deduplication)
+  if (window === undefined) return 0
+  const { id: present, successor } = window
+  const slot = state.live.find(present)
+  if (isCheck) return message.mode === 'drop' || slot !== -1 || !state.isCorrected ? present : 0
+  if (message.mode === 'drop') {
+    state.adopt(present, message.body)
+    return present
+  }
+  if (slot === -1) return 0
+  // The message that was to be sent after this one is dropped, so its flow now waits for this one.
+  if (successor !== undefined) state.adopt(present, successor.body)
+  if (message.mode === 'requeue') {
+    // The message of a flow cannot follow another one: its children would be done before it is sent.
+    if (message.flow === undefined) window.successor = { ...message, body: message.body.slice() }
+    return present
+  }
+  window.successor = undefined
+  if (state.isCorrected) {
+    const keepsTime = message.mode === 'replace' && message.flow === undefined && !state.isWaitingForChildren(slot)
+    state.replace(slot, { ...message, due: keepsTime ? state.messages.dueOf(slot) : message.due }, time)
+    if (message.mode === 'debounce') openWindow(state, message, present, time)
+    return present
+  }
+  // A worker may have the old content, which only the leader knows. The new content gets a new id, so that this worker
+  // cannot settle it.
+  const due = message.mode === 'replace' ? state.messages.dueOf(slot) : message.due
+  const { until } = window
+  state.finish(slot, time, 'cancelled')
+  const id = state.send({ ...message, due }, time)
+  if (message.mode === 'debounce') openWindow(state, message, id, time)
+  else state.windows.open(message.deduplication, id, until)
+  return id
+}
+
+function openWindow(state: QueueState, message: OutgoingMessage, id: number, time: LeaderMicros): void {
+  if (message.deduplication === '') return
+  state.windows.open(message.deduplication, id, message.window === 0 ? NEVER : capped(time + message.window))
+}
+
+const ABOUT_MESSAGES: ReadonlySet<number> = new Set([
+  QUEUE_COMMAND.retry,
+  QUEUE_COMMAND.postpone,
+  QUEUE_COMMAND.reject,
+  QUEUE_COMMAND.release,
+  QUEUE_COMMAND.lapse,
+  QUEUE_COMMAND.move,
+  QUEUE_COMMAND.remove,
+  QUEUE_COMMAND.progress,
+  QUEUE_COMMAND.result,
+  QUEUE_COMMAND.revive,
+])
+
+/**
+ * The kinds of commands that only the holder of a message sends. In a transaction they are `fenced` if the message is
+ * gone.
+ */
+const SETTLEMENTS: ReadonlySet<number> = new Set([
+  QUEUE_COMMAND.retry,
+  QUEUE_COMMAND.postpone,
+  QUEUE_COMMAND.reject,
+  QUEUE_COMMAND.release,
+  QUEUE_COMMAND.progress,
+  QUEUE_COMMAND.result,
+])
+
+/**
+ * Executes an acknowledgement. This is a function of its own to avoid a closure, because there is one for every
+ * message.
+ */
+function acknowledge(state: QueueState, reader: ByteReader, { mode, time, outcome, end }: CommandExecution): boolean {
+  const id = reader.u53()
+  expectEnd(reader, end)
+  const slot = state.findHeld(id)
+  const isDone = slot === -1 && mode === 'apply' && state.finishDropped(id)
+  outcome.status = slot !== -1 || isDone ? STATUS.ok : mode === 'check' ? STATUS.fenced : STATUS.absent
+  if (mode === 'check' || (slot === -1 && !isDone)) return false
+  outcome.revision = id
+  if (!isDone) state.finish(slot, time)
+  return true
+}
+
+function executeOnMessage(
+  kind: number,
+  state: QueueState,
+  reader: ByteReader,
+  { mode, time, outcome, end }: CommandExecution,
+): boolean {
+  const id = reader.u53()
+  const act = readMessageCommand(kind, state, reader, { id, time, outcome })
+  expectEnd(reader, end)
+  const slot = slotOf(kind, state, id)
+  // The result comes after the acknowledgement in its transaction, so the message may be gone.
+  const isThere = slot !== -1 || (kind === QUEUE_COMMAND.result && mode === 'apply')
+  outcome.status = isThere ? STATUS.ok : mode === 'check' && SETTLEMENTS.has(kind) ? STATUS.fenced : STATUS.absent
+  if (mode === 'check' || !isThere) return false
+  outcome.revision = id
+  act(slot)
+  return true
+}
+
+function slotOf(kind: number, state: QueueState, id: number): number {
+  if (kind === QUEUE_COMMAND.revive) return state.dead.find(id)
+  if (kind === QUEUE_COMMAND.remove) return state.locate(id)
+  if (kind !== QUEUE_COMMAND.move) return state.findHeld(id)
+  const slot = state.find(id)
+  // A flow cannot be rescheduled before its children are done.
+  return state.isCorrected && slot !== -1 && state.isWaitingForChildren(slot) ? -1 : slot
+}
+
+interface OnMessage extends Omit<Execution, 'mode'> {
+  readonly id: number
+}
+
+/** Reads the rest of a command's body. Returns a function that executes it on the message's slot. */
+function readMessageCommand(
+  kind: number,
+  state: QueueState,
+  reader: ByteReader,
+  { id, time, outcome }: OnMessage,
+): (slot: number) => void {
+  switch (kind) {
+    case QUEUE_COMMAND.retry: {
+      const delay = reader.u53() * 1000
+      const error = reader.blob(VALUE_LIMIT_BYTES)
+      return (slot) => {
+        outcome.revision = state.fail(slot, delay, error, time)
+      }
+    }
+    case QUEUE_COMMAND.postpone: {
+      const delay = reader.u53() * 1000
+      const error = reader.blob(VALUE_LIMIT_BYTES)
+      return (slot) => state.postpone(slot, delay, error, time)
+    }
+    case QUEUE_COMMAND.reject: {
+      const name = reader.text(KEY_LIMIT_BYTES)
+      const reason = oneOf(DEATHS, DEATH_NAMES.indexOf(name))
+      const error = reader.blob(VALUE_LIMIT_BYTES)
+      return (slot) => state.reject(slot, reason, error, time)
+    }
+    case QUEUE_COMMAND.lapse: {
+      const attempts = reader.u32()
+      return (slot) => lapse(state, slot, attempts, { time, outcome })
+    }
+    case QUEUE_COMMAND.move: {
+      const key = reader.text(KEY_LIMIT_BYTES)
+      const due = reader.u53()
+      return (slot) => {
+        // The message would expire before it is due.
+        if (state.isLossless && due > time && due >= state.messages.expires.get(slot)) outcome.status = STATUS.conflict
+        else state.move(slot, key === '' ? state.messages.keyOf(slot) : key, due, time)
+      }
+    }
+    case QUEUE_COMMAND.remove:
+      return (slot) =>
+        state.messages.has(slot, FLAG.dead) ? state.forget(slot, time) : state.finish(slot, time, 'cancelled')
+    case QUEUE_COMMAND.revive:
+      return (slot) => state.redrive(slot, time)
+    case QUEUE_COMMAND.progress: {
+      const value = reader.blob(PROGRESS_LIMIT_BYTES)
+      return (slot) => state.messages.detail(slot, { progress: value.slice() })
+    }
+    case QUEUE_COMMAND.result: {
+      const keep = reader.u53() * 1000
+      const value = reader.blob(VALUE_LIMIT_BYTES)
+      return (slot) => {
+        const owner = slot === -1 ? id : state.messages.idOf(slot)
+        state.keepResult(owner, capped(time + keep), value, time)
+      }
+    }
+    default:
+      return (slot) => state.order.unhold(slot)
+  }
+}
+
+/** Counts an expired lease as a failed attempt, unless that was counted already. */
+function lapse(state: QueueState, slot: number, attempts: number, { time, outcome }: Omit<Execution, 'mode'>): void {
+  const present = state.messages.attempts.get(slot)
+  outcome.status = present === attempts ? STATUS.ok : STATUS.conflict
+  outcome.revision = present === attempts ? state.fail(slot, 0, NO_ERROR, time) : present
+}
+
+const NO_ERROR: Uint8Array = new Uint8Array(0)
+
+/** Reads the body of a command for a queue. Returns a function that executes it; undefined for another kind. */
+function readQueueCommand(
+  kind: number,
+  state: QueueState,
+  reader: ByteReader,
+  time: LeaderMicros,
+): (() => number) | undefined {
+  switch (kind) {
+    case QUEUE_COMMAND.configure:
+    case QUEUE_COMMAND.confirm: {
+      const settings = decodeSettings(reader, state.isCorrected)
+      return () => (kind === QUEUE_COMMAND.confirm && state.hasRules ? 0 : configure(state, settings, time))
+    }
+    case QUEUE_COMMAND.pause: {
+      const isPaused = reader.u8()
+      if (isPaused > 1) throw malformed(`the pause of a queue must be 0 or 1, got ${isPaused}`)
+      return () => {
+        state.isPaused = isPaused === 1
+        return 0
+      }
+    }
+    case QUEUE_COMMAND.purge: {
+      const what = reader.u8()
+      if (what > 2) throw malformed(`a purge must be of waiting (0), dead (1) or all (2) messages, got ${what}`)
+      const limit = reader.u32()
+      return () => purge(state, what, limit, time)
+    }
+    case QUEUE_COMMAND.redrive: {
+      const limit = reader.u32()
+      const name = reader.text(KEY_LIMIT_BYTES)
+      const death = DEATH_NAMES.indexOf(name) + 1
+      if (name !== '' && death === 0) throw malformed(`a redrive must have a known reason of death, got ${name}`)
+      return () => redrive(state, limit, death, time)
+    }
+    default:
+      return undefined
+  }
+}
+
+function configure(state: QueueState, settings: QueueRules, time: LeaderMicros): number {
+  const changed = state.configure(settings)
+  // Delete expired dead letters at once: the next definition may keep them for longer again.
+  if (state.isCorrected) state.advance(time)
+  return changed
+}
+
+/** Removes messages, the oldest first, and live messages before dead letters. Returns how many. */
+export function purge(state: QueueState, what: number, limit: number, time: LeaderMicros): number {
+  const living = what === 1 ? [] : firstOf(state.live, limit)
+  const dead = what === 0 ? [] : firstOf(state.dead, limit - living.length)
+  for (const slot of living) state.finish(slot, time, 'cancelled')
+  for (const slot of dead) state.forget(slot, time)
+  return living.length + dead.length
+}
+
+function firstOf(list: IdList, limit: number): readonly number[] {
+  const slots: number[] = []
+  list.forEach(0, (slot) => {
+    if (slots.length >= limit) return false
+    slots.push(slot)
+    return true
+  })
+  return slots
+}
+
+/**
+ * Sends dead letters back to the queue.
+ *
+ * @param death the position of the reason in `DEATHS` plus one; 0 for any reason
+ */
+function redrive(state: QueueState, limit: number, death: number, time: LeaderMicros): number {
+  const slots: number[] = []
+  state.dead.forEach(0, (slot) => {
+    if (slots.length >= limit) return false
+    if (death === 0 || state.messages.details.get(slot)?.death === death) slots.push(slot)
+    return true
+  })
+  for (const slot of slots) state.redrive(slot, time)
+  return slots.length
+}

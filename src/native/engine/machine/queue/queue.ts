@@ -1,0 +1,454 @@
+import { type ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
+import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
+import type { QueueCounts } from '../../../../contract/model/measures.ts'
+import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { encodeChildLost } from '../../../format/command/child-loss.ts'
+import { expectEnd, STATUS } from '../../../format/command/command.ts'
+import { CORRECTED_LEVEL, FIRST_LEVEL, type Level, RULED_LEVEL } from '../../../format/command/level.ts'
+import { QUEUE_COMMAND, QUEUE_QUERY, RESULT_MAP, resultKey } from '../../../format/command/queue.ts'
+import { encodeArrive } from '../../../format/command/queue-encode.ts'
+import type { ColdStore } from '../../records/cold-store.ts'
+import type { HeldMessage, QueueView } from '../table/leader-view.ts'
+import { limitAt, MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
+import type { Piece, PieceStore } from '../table/pieces.ts'
+import {
+  type Enqueued,
+  type FrozenTable,
+  type Renewal,
+  type ShardServices,
+  TABLE,
+  type Table,
+  type Task,
+} from '../table/table.ts'
+import { answerOverview, answerPiece, answerQuery, answerQueues } from './answer.ts'
+import { MemoryBodies } from './bodies.ts'
+import type { QueueContext } from './context.ts'
+import { executeCommand, purge, sendMessage } from './execute.ts'
+import type { CommandExecution, Execution } from './execution.ts'
+import { findDeduplicated } from './firing.ts'
+import type { LeaderNotices } from './order.ts'
+import type { OutgoingMessage } from './read-message.ts'
+import { QueueRegistry } from './registry.ts'
+import { Removals } from './removals.ts'
+import { FrozenQueue, freezeRemovals, freezeUploads, frozenFacts, loadSection } from './snapshot.ts'
+import { QueueState } from './state.ts'
+import { countsOf, NO_MESSAGES, oldestWaiting, sizesOf, totalOf } from './survey.ts'
+import { checkPiece, Uploads } from './uploads.ts'
+
+/** How long the deduplication id of a schedule's message is remembered. */
+const ENQUEUE_WINDOW: LeaderMicros = 3_600_000_000
+const NOTHING: Uint8Array = new Uint8Array(0)
+/** How many messages are read to find the oldest waiting one for a report. */
+const SEARCH_LIMIT = 10_000
+const ALL = 2
+/** About the size of a message in a snapshot, without its body. */
+const SAVED_ROW_BYTES = 40
+/** Commands that find nothing to do in a queue that does not exist. */
+const CLEANUPS: ReadonlySet<number> = new Set([QUEUE_COMMAND.purge, QUEUE_COMMAND.redrive])
+const SENDS: ReadonlySet<number> = new Set([
+  QUEUE_COMMAND.send,
+  QUEUE_COMMAND.sendAll,
+  QUEUE_COMMAND.sendFlow,
+  QUEUE_COMMAND.startFlow,
+  QUEUE_COMMAND.sendLarge,
+])
+
+export class QueueTable implements Table, QueueView {
+  readonly type: number = TABLE.queue
+  readonly services: ShardServices
+  readonly #queues: QueueRegistry
+  readonly #notices: LeaderNotices = { revoked: [] }
+  /** Queues that changed since the leader last asked; undefined while this replica does not lead. */
+  #changed: Set<string> | undefined
+  readonly #context: QueueContext
+  readonly #uploads: Uploads
+  readonly #bodies: MemoryBodies
+  readonly #execution: CommandExecution = {
+    mode: 'run',
+    time: 0,
+    outcome: { status: 0, revision: 0 },
+    end: 0,
+    source: 0,
+    hasRoom: true,
+  }
+
+  /** The queue of the last command. */
+  #lastName = ''
+
+  constructor(services: ShardServices, pieces: PieceStore, limits: MachineLimits = MACHINE_LIMITS, cold?: ColdStore) {
+    this.services = services
+    this.#bodies = new MemoryBodies(cold)
+    this.#uploads = new Uploads(pieces, limits.uploads)
+    this.#context = {
+      nextId: (time) => services.revise(time),
+      announce(queue, id, time) {
+        const key = resultKey(queue, id)
+        services.revise(time)
+        services.announce({ map: RESULT_MAP, key, value: NOTHING })
+      },
+      level: FIRST_LEVEL,
+      isLeader: false,
+      parents: {
+        arrive(parent, result) {
+          const encode = (writer: ByteWriter): void => encodeArrive(writer, parent, result)
+          services.emit(parent.shard, { kind: QUEUE_COMMAND.arrive, encode })
+        },
+        lose(parent, loss, isFatal) {
+          const encode = (writer: ByteWriter): void => encodeChildLost(writer, parent, isFatal, loss)
+          services.emit(parent.shard, { kind: QUEUE_COMMAND.childLost, encode })
+        },
+      },
+      isOrdered: (queue, schedule) => services.isOrdered(queue, schedule),
+      notices: this.#notices,
+      bodies: this.#bodies,
+      cold,
+      uploads: this.#uploads,
+      removals: new Removals(),
+      limits,
+    }
+    this.#queues = new QueueRegistry(this.#context)
+  }
+
+  /** The size of the headers and payloads of all messages. */
+  get bytes(): number {
+    return this.#bodies.bytes
+  }
+
+  /** About the size of the messages and results in a snapshot. */
+  get savedBytes(): number {
+    let bytes = this.#bodies.bytes + SAVED_ROW_BYTES * this.#bodies.count
+    for (const { results } of this.#queues.allAwake) bytes += results.bytes
+    return bytes
+  }
+
+  /** @param withRows whether the rows of messages leave the memory too, if their bodies are not enough */
+  chill(bytes: number, withRows = false): number {
+    let moved = this.#bodies.chill(bytes)
+    if (!withRows) return moved
+    for (const { messages } of this.#queues.allAwake) {
+      if (moved >= bytes) break
+      moved += messages.chill(bytes - moved)
+    }
+    return moved
+  }
+
+  /** Deletes everything from the cold store. The table must not be used any more. */
+  discard(): void {
+    this.#bodies.discard()
+    for (const { messages } of this.#queues.allAwake) messages.clear()
+  }
+
+  get dueAt(): LeaderMicros {
+    return Math.min(this.#queues.dueAt, this.#uploads.dueAt, this.#context.removals.dueAt)
+  }
+
+  run(task: Task): void {
+    this.#execute(task, 'run')
+  }
+
+  check(task: Task): void {
+    this.#execute(task, 'check')
+  }
+
+  apply(task: Task): void {
+    this.#execute(task, 'apply')
+  }
+
+  query(kind: number, reader: ByteReader, reply: ByteWriter): boolean {
+    if (kind < QUEUE_QUERY.stats || kind > QUEUE_QUERY.find) return false
+    if (kind === QUEUE_QUERY.queues || kind === QUEUE_QUERY.overview) {
+      const answer = kind === QUEUE_QUERY.queues ? answerQueues : answerOverview
+      answer((after, limit) => this.#queues.page(after, limit), reader, reply)
+      return true
+    }
+    const name = reader.text(KEY_LIMIT_BYTES)
+    if (kind === QUEUE_QUERY.piece) {
+      answerPiece(this.#uploads, reader, reply)
+      return true
+    }
+    return answerQuery(kind, this.#queues.look(name), reader, reply)
+  }
+
+  /**
+   * Executes the changes that are due by now. The queues have their turns in the order of their names, so that ids do
+   * not depend on the history of the heap.
+   */
+  advance(time: LeaderMicros, level: Level = FIRST_LEVEL): void {
+    this.#context.level = level
+    this.#uploads.advance(time)
+    this.#context.removals.advance(time)
+    for (const state of this.#queues.takeDue(time)) {
+      state.advance(time)
+      this.#settle(state, time)
+    }
+  }
+
+  enqueue(message: Enqueued, time: LeaderMicros, level: Level = FIRST_LEVEL): number {
+    this.#context.level = level
+    const known = this.#queues.get(message.queue)
+    const state = known ?? this.#create(message.queue)
+    if (state === undefined) return 0
+    // The next sender or consumer is told that the queue has no rules yet.
+    if (known === undefined) state.hasRules = level < CORRECTED_LEVEL
+    const outcome = { status: 0, revision: 0 }
+    const replaced = findDeduplicated(state, message.replaces)
+    if (replaced !== -1) state.finish(replaced, time, 'cancelled')
+    // A message that replaces another one needs no further room.
+    sendMessage(state, outgoingOf(message, time), { mode: replaced === -1 ? 'run' : 'apply', time, outcome })
+    this.#settle(state, time)
+    return outcome.status === STATUS.ok ? outcome.revision : 0
+  }
+
+  isLive(queue: string, deduplicationId: string): boolean {
+    const state = this.#queues.get(queue)
+    return state !== undefined && findDeduplicated(state, deduplicationId) !== -1
+  }
+
+  isReady(queue: string, now: LeaderMicros): boolean {
+    const state = this.#queues.awake(queue)
+    return state !== undefined && !state.isPaused && state.order.isReady(now)
+  }
+
+  hold(queue: string, now: LeaderMicros): HeldMessage | undefined {
+    const state = this.#queues.awake(queue)
+    if (state === undefined || state.isPaused) return undefined
+    const slot = state.order.hold(now)
+    return slot === -1 ? undefined : heldOf(state, slot)
+  }
+
+  claim(queue: string, id: number, attempts: number): HeldMessage | undefined {
+    const state = this.#queues.awake(queue)
+    const slot = state?.findHeld(id) ?? -1
+    if (state === undefined || slot === -1 || state.messages.attempts.get(slot) !== attempts) return undefined
+    return state.order.claim(slot) ? heldOf(state, slot) : undefined
+  }
+
+  isAt(queue: string, id: number, attempts: number): boolean {
+    const state = this.#queues.awake(queue)
+    const slot = state?.findHeld(id) ?? -1
+    return slot !== -1 && state?.messages.attempts.get(slot) === attempts
+  }
+
+  oldestAt(queue: string): LeaderMicros {
+    const state = this.#queues.awake(queue)
+    const slot = state?.live.first() ?? -1
+    return state === undefined || slot === -1 ? Number.POSITIVE_INFINITY : state.messages.timeOf(slot)
+  }
+
+  unhold(queue: string, id: number): void {
+    const state = this.#queues.awake(queue)
+    const slot = state?.findHeld(id) ?? -1
+    if (slot !== -1) state?.order.unhold(slot)
+  }
+
+  lead(since: LeaderMicros): void {
+    this.#context.isLeader = true
+    this.#changed = new Set(this.#queues.names)
+    this.#queues.lead(since)
+  }
+
+  takeChanged(): readonly string[] {
+    const changed = [...(this.#changed ?? [])]
+    this.#changed?.clear()
+    return changed
+  }
+
+  takeRevoked(): readonly number[] {
+    const { revoked } = this.#notices
+    if (revoked.length > 0) this.#notices.revoked = []
+    return revoked
+  }
+
+  unholdAll(): void {
+    this.#context.isLeader = false
+    this.#changed = undefined
+    this.#notices.revoked = []
+    this.#queues.unholdAll()
+  }
+
+  nextAt(queue: string, now: LeaderMicros): LeaderMicros {
+    const state = this.#queues.awake(queue)
+    return state === undefined || state.isPaused ? Number.POSITIVE_INFINITY : state.order.nextAt(now)
+  }
+
+  total(): QueueCounts {
+    return totalOf(this.#queues.allAwake)
+  }
+
+  fullest(limit: number): ReadonlyMap<string, number> {
+    const sizes = sizesOf(this.#queues.allAwake, limit)
+    // Report empty queues too, as long as there are few: the metrics of a queue must not end when it is empty.
+    if (this.#queues.size <= limit) for (const name of this.#queues.names) if (!sizes.has(name)) sizes.set(name, 0)
+    return sizes
+  }
+
+  count(queue: string): ReturnType<QueueView['count']> {
+    const state = this.#queues.awake(queue)
+    const traffic = this.#queues.trafficOf(queue)
+    if (traffic === undefined) return undefined
+    const { waiting, delayed, leased, dead } = state === undefined ? NO_MESSAGES : countsOf(state)
+    const { sent, acknowledged, failed } = traffic
+    // Copy each field, because spreading both objects would take several times as long.
+    return { waiting, delayed, leased, dead, sent, acknowledged, failed }
+  }
+
+  oldestWaiting(queue: string): LeaderMicros | undefined {
+    const state = this.#queues.awake(queue)
+    return state === undefined ? 0 : oldestWaiting(state, SEARCH_LIMIT)
+  }
+
+  freeze(): FrozenTable {
+    const shared = [...freezeUploads(this.#uploads), ...freezeRemovals(this.#context.removals)]
+    const frozen = Array.from(this.#queues.all, (queue) =>
+      queue instanceof QueueState ? new FrozenQueue(queue) : frozenFacts(queue),
+    )
+    return {
+      *sections(): Generator<Uint8Array> {
+        yield* shared
+        for (const queue of frozen) yield* queue.sections()
+      },
+      release(): void {
+        for (const queue of frozen) queue.release()
+      },
+    }
+  }
+
+  load(section: ByteReader, renewal?: Renewal): void {
+    let loaded: QueueState | undefined
+    const queueOf = (name: string): QueueState => {
+      loaded = this.#queues.get(name) ?? this.#add(name)
+      return loaded
+    }
+    loadSection(section, this.#context, queueOf, renewal)
+    if (loaded !== undefined) this.#settle(loaded, 0)
+  }
+
+  pieces(): Iterable<Piece> {
+    return this.#uploads.pieces()
+  }
+
+  findPiece(upload: number, offset: number): Piece | undefined {
+    return this.#uploads.find(upload, offset)
+  }
+
+  /** Returns the piece that the body of a `piece` query names. */
+  namedPiece(reader: ByteReader): Piece | undefined {
+    reader.text(KEY_LIMIT_BYTES)
+    return this.#uploads.find(reader.u53(), reader.u53())
+  }
+
+  /** The uploads whose pieces this shard has, or will get. */
+  get uploads(): ReadonlySet<number> {
+    return this.#uploads.ids
+  }
+
+  #execute({ kind, reader, end, time, outcome, level, source = 0 }: Task, mode: Execution['mode']): void {
+    this.#context.level = level
+    const name = reader.likelyText(this.#lastName, KEY_LIMIT_BYTES)
+    this.#lastName = name
+    if (name === '') throw malformed('a queue must have a name')
+    outcome.revision = 0
+    if (kind === QUEUE_COMMAND.upload) {
+      const upload = reader.u53()
+      const offset = reader.u53()
+      const bytes = reader.blob(VALUE_LIMIT_BYTES)
+      if (reader.at !== end) throw malformed('an upload has bytes after its piece')
+      checkPiece(offset, bytes.length)
+      outcome.status = mode !== 'run' ? STATUS.unsupported : STATUS.ok
+      if (mode === 'run' && level >= CORRECTED_LEVEL) this.#uploads.makeRoomFor(upload, time)
+      if (mode === 'run' && !this.#uploads.add(upload, offset, bytes, time)) outcome.status = STATUS.full
+      return
+    }
+    if (kind === QUEUE_COMMAND.discard) {
+      const upload = reader.u53()
+      expectEnd(reader, end)
+      outcome.status = mode === 'run' ? STATUS.ok : STATUS.unsupported
+      if (mode === 'run') this.#uploads.discard(upload)
+      return
+    }
+    const known = this.#queues.get(name)
+    if (kind === QUEUE_COMMAND.queueDelete) {
+      const limit = reader.u32()
+      expectEnd(reader, end)
+      outcome.status = mode !== 'run' ? STATUS.unsupported : known === undefined ? STATUS.absent : STATUS.ok
+      if (mode === 'run' && known !== undefined) outcome.revision = this.#delete(known, limit, time)
+      return
+    }
+    const state = known ?? new QueueState(name, this.#context)
+    if (known === undefined) state.hasRules = level < RULED_LEVEL
+    const execution = this.#execution
+    execution.mode = mode
+    execution.time = time
+    execution.outcome = outcome
+    execution.end = end
+    execution.source = source
+    const isPromised = mode === 'apply' && level >= CORRECTED_LEVEL
+    const isCleanup = known === undefined && level >= CORRECTED_LEVEL && CLEANUPS.has(kind)
+    execution.hasRoom = known !== undefined || isPromised || isCleanup || this.#hasRoom
+    if (!executeCommand(kind, state, reader, execution) || isCleanup) return
+    if (kind === QUEUE_COMMAND.configure && level < RULED_LEVEL) outcome.revision = 0
+    if (known === undefined) this.#queues.add(state)
+    this.#settle(state, time)
+    if (outcome.status === STATUS.ok && !state.hasRules && SENDS.has(kind)) outcome.status = STATUS.unruled
+  }
+
+  /** Deletes messages up to a limit, and the queue together with its last message. */
+  #delete(state: QueueState, limit: number, time: LeaderMicros): number {
+    const count = purge(state, ALL, limit, time)
+    if (state.live.size + state.dead.size > 0) this.#settle(state, time)
+    else {
+      this.#queues.delete(state)
+      this.#changed?.delete(state.name)
+    }
+    return count
+  }
+
+  get #hasRoom(): boolean {
+    return this.#queues.size < limitAt(this.#context.level, this.#context.limits.queues)
+  }
+
+  #create(name: string): QueueState | undefined {
+    return this.#hasRoom ? this.#add(name) : undefined
+  }
+
+  #add(name: string): QueueState {
+    const state = new QueueState(name, this.#context)
+    this.#queues.add(state)
+    return state
+  }
+
+  /** Updates the place of a queue in the indexes. Call this after each change of the queue. */
+  #settle(state: QueueState, time: LeaderMicros): void {
+    this.#changed?.add(state.name)
+    this.#queues.settle(state, time)
+  }
+}
+
+function heldOf({ messages, settings }: QueueState, slot: number): HeldMessage {
+  return {
+    id: messages.editionOf(slot),
+    sentId: messages.idOf(slot),
+    key: messages.keyOf(slot),
+    attempts: messages.attempts.get(slot),
+    time: messages.timeOf(slot),
+    body: messages.body(slot),
+    leaseMs: settings.leaseMs,
+    attemptMs: settings.attemptMs,
+  }
+}
+
+function outgoingOf({ key, headers, payload, deduplicationId }: Enqueued, due: LeaderMicros): OutgoingMessage {
+  const body = new ByteWriter(headers.length + payload.length + 8)
+  body.blob(headers)
+  body.blob(payload)
+  return {
+    key,
+    priority: 0,
+    due,
+    expires: Number.POSITIVE_INFINITY,
+    deduplication: deduplicationId,
+    mode: 'drop',
+    window: ENQUEUE_WINDOW,
+    body: body.take(),
+  }
+}

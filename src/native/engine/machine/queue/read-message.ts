@@ -1,0 +1,73 @@
+/** Reads and checks the fields of a message, for all commands that send messages. */
+
+import { type ByteReader, malformed } from '../../../../base/binary/bytes.ts'
+import { HEADERS_LIMIT_BYTES } from '../../../../base/binary/headers.ts'
+import { CHILDREN_LIMIT, KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
+import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { DEDUPLICATION_MODES } from '../../../format/command/queue.ts'
+import { oneOf, SPREAD } from '../../../format/command/queue-encode.ts'
+import { beginFlow, type Flow, WAITING_FOR_CHILDREN } from './flow.ts'
+import type { NewMessage } from './messages.ts'
+import { readPriority } from './snapshot.ts'
+
+const NEVER: number = Number.POSITIVE_INFINITY
+
+export interface OutgoingMessage extends NewMessage {
+  /** `sendAll` replaces this for each message of its bundle. */
+  body: Uint8Array
+  readonly mode: (typeof DEDUPLICATION_MODES)[number]
+  /** How long the deduplication id is in use, in microseconds; 0: as long as the message exists. */
+  readonly window: number
+  /** Whether the sender does not know that all messages of the queue are in one shard. */
+  readonly isSpread?: boolean
+}
+
+export function readFlowHead(reader: ByteReader): Flow {
+  const name = reader.text(KEY_LIMIT_BYTES)
+  const children = reader.u16()
+  if (name === '') throw malformed('a flow must have a name')
+  if (children === 0 || children > CHILDREN_LIMIT)
+    throw malformed(`a flow must have 1 to ${CHILDREN_LIMIT} children, got ${children}`)
+  return beginFlow(name, children)
+}
+
+export function readMessage(
+  reader: ByteReader,
+  time: LeaderMicros,
+  flow: Flow | undefined,
+  isCorrected: boolean,
+): OutgoingMessage {
+  const key = reader.text(KEY_LIMIT_BYTES)
+  const flags = reader.u8()
+  if (flags > (isCorrected ? 7 : 3)) throw malformed(`a message has flags that this version does not know: ${flags}`)
+  const priority = readPriority(reader)
+  const due = reader.u53()
+  const expires = reader.u53()
+  const deduplication = reader.text(KEY_LIMIT_BYTES)
+  const mode = oneOf(DEDUPLICATION_MODES, reader.u8())
+  const window = reader.u53() * 1000
+  return {
+    key,
+    priority,
+    due: flow === undefined ? Math.max(time, (flags & 1) !== 0 ? capped(time + due) : due) : WAITING_FOR_CHILDREN,
+    expires: expires === 0 ? NEVER : (flags & 2) !== 0 ? capped(time + expires) : expires,
+    deduplication,
+    mode,
+    window,
+    body: readBody(reader),
+    flow,
+    isSpread: (flags & SPREAD) !== 0,
+  }
+}
+
+/** Returns a view of the headers and the payload. */
+export function readBody(reader: ByteReader): Uint8Array {
+  const start = reader.at
+  reader.skipBlob(HEADERS_LIMIT_BYTES)
+  reader.skipBlob(VALUE_LIMIT_BYTES)
+  return reader.bytes.subarray(start, reader.at)
+}
+
+export function capped(time: LeaderMicros): LeaderMicros {
+  return Math.min(time, Number.MAX_SAFE_INTEGER)
+}

@@ -1,0 +1,71 @@
+/** Results of finished messages, kept for callers that ask later. */
+
+import { Heap, type HeapEntry } from '../../../../base/collection/heap.ts'
+import type { LeaderMicros } from '../../../format/command/batch.ts'
+import type { MachineLimits } from '../table/limits.ts'
+
+export interface Result {
+  readonly id: number
+  readonly until: LeaderMicros
+  readonly value: Uint8Array
+}
+
+interface Kept extends Result {
+  readonly entry: HeapEntry<number>
+}
+
+export class Results {
+  readonly #limits: MachineLimits
+  /** Oldest first. */
+  readonly #results: Map<number, Kept> = new Map()
+  readonly #due: Heap<number> = new Heap()
+  #bytes = 0
+
+  constructor(limits: MachineLimits) {
+    this.#limits = limits
+  }
+
+  get isEmpty(): boolean {
+    return this.#results.size === 0
+  }
+
+  /** The size of all values. */
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  get dueAt(): LeaderMicros {
+    return this.#due.lowest
+  }
+
+  get(id: number): Result | undefined {
+    return this.#results.get(id)
+  }
+
+  all(): Iterable<Result> {
+    return this.#results.values()
+  }
+
+  add(id: number, until: LeaderMicros, value: Uint8Array): void {
+    this.#remove(id)
+    this.#results.set(id, { id, until, value: value.slice(), entry: this.#due.add(id, until) })
+    this.#bytes += value.length
+    const { results, resultBytes } = this.#limits
+    for (const oldest of this.#results.keys()) {
+      if (this.#results.size <= results && this.#bytes <= resultBytes) return
+      this.#remove(oldest)
+    }
+  }
+
+  advance(time: LeaderMicros): void {
+    while (this.#due.lowest <= time) this.#remove(this.#due.peek() ?? 0)
+  }
+
+  #remove(id: number): void {
+    const kept = this.#results.get(id)
+    if (kept === undefined) return
+    this.#results.delete(id)
+    this.#due.remove(kept.entry)
+    this.#bytes -= kept.value.length
+  }
+}

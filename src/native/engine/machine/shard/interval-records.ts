@@ -1,0 +1,162 @@
+/** Reads, counts, stores and deletes the keys of an interval, in all maps of a shard. */
+
+import { ByteWriter } from '../../../../base/binary/bytes.ts'
+import { hashNumber } from '../../../../base/binary/hash.ts'
+import { type Span, spanOf } from '../../../../base/binary/span.ts'
+import { boundsOf, intervalOf, type KeyInterval, overlaps } from '../../../../base/key/key-interval.ts'
+import { compareKeys } from '../../../../base/key/key-order.ts'
+import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
+import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { writeRecord } from '../../../format/command/interval.ts'
+import type { KeyValue } from '../key-value/key-value.ts'
+import type { Memtable } from '../key-value/memtable.ts'
+import type { IntervalView, MapKey } from '../table/leader-view.ts'
+import type { Task } from '../table/table.ts'
+
+/** The size at which a portion of records ends. */
+const PORTION_BYTES = 256 * 1024
+const ENCODER = new TextEncoder()
+const DECODER = new TextDecoder('utf-8', { ignoreBOM: true })
+const NOTHING = new Uint8Array(0)
+
+export class IntervalRecords {
+  protected readonly keyValue: KeyValue
+
+  constructor(keyValue: KeyValue) {
+    this.keyValue = keyValue
+  }
+
+  get bytes(): number {
+    return this.keyValue.maps().reduce((sum, [, { bytes }]) => sum + bytes, 0)
+  }
+
+  read(interval: KeyInterval, start?: MapKey): ReturnType<IntervalView['read']> {
+    const writer = new ByteWriter()
+    const isFull = this.#watchPortion(writer)
+    for (const [map, table] of this.keyValue.maps()) {
+      if (start !== undefined && compareKeys(map, start.map) < 0) continue
+      const range = commonRange(map, interval)
+      const rest = start?.map === map ? { from: spanOf(ENCODER.encode(start.key)) } : {}
+      const next = range && copyRecords(writer, { map, table }, { ...range, ...rest }, isFull)
+      if (next !== undefined) return { records: writer.take(0), next: { map, key: next } }
+    }
+    return { records: writer.take(0), next: undefined }
+  }
+
+  readKeys(keys: readonly MapKey[]): ReturnType<IntervalView['readKeys']> {
+    const writer = new ByteWriter()
+    const isFull = this.#watchPortion(writer)
+    const tables = new Map(this.keyValue.maps())
+    let count = 0
+    for (const { map, key } of keys) {
+      if (isFull()) break
+      const before = writer.length
+      const table = tables.get(map)
+      if (table !== undefined) copyRecords(writer, { map, table }, rangeOf(key, `${key}\0`), () => false)
+      if (writer.length === before)
+        writeRecord(writer, { map, key: ENCODER.encode(key) }, { revision: 0, value: NOTHING })
+      count++
+    }
+    return { records: writer.take(0), count }
+  }
+
+  /** Returns a function that tells whether a portion has enough records, or has waited long enough for the disk. */
+  #watchPortion(writer: ByteWriter): () => boolean {
+    const { overdueMs } = this.keyValue
+    return () => writer.length >= PORTION_BYTES || (writer.length > 0 && this.keyValue.overdueMs > overdueMs)
+  }
+
+  /** Reads no key and no value, which may be on the disk: a revision stands for one value of one key. */
+  tally(interval: KeyInterval): ReturnType<IntervalView['tally']> {
+    const tally = { keys: 0, digest: 0, bytes: 0 }
+    for (const [map, table] of this.keyValue.maps()) {
+      const range = commonRange(map, interval)
+      if (range === undefined) continue
+      table.scan(range, false, (record) => {
+        const length = table.lengthOf(record)
+        tally.keys++
+        tally.bytes += length
+        tally.digest = hashNumber(table.revisionOf(record), tally.digest + length)
+        return true
+      })
+    }
+    return tally
+  }
+
+  middle(): MapKey | undefined {
+    let left = this.bytes / 2
+    let found: MapKey | undefined
+    for (const [map, table] of this.keyValue.maps()) {
+      if (found !== undefined) break
+      table.scan(rangeOf('', ''), false, (record) => {
+        left -= table.lengthOf(record)
+        if (left < 0) found = { map, key: DECODER.decode(table.keyOf(record)) }
+        return left >= 0
+      })
+    }
+    return found
+  }
+
+  /** Counts the keys of one map that lie in an interval. */
+  protected count(map: string, table: Memtable, interval: KeyInterval): number {
+    const range = commonRange(map, interval)
+    let keys = 0
+    if (range !== undefined) table.scan(range, false, () => ++keys > 0)
+    return keys
+  }
+
+  /** Stores the records of the command `load`. */
+  protected store({ reader, end, time }: Task): void {
+    while (reader.at < end) {
+      const map = reader.text(KEY_LIMIT_BYTES)
+      const key = spanOf(reader.blob(KEY_LIMIT_BYTES))
+      const revision = reader.u53()
+      const value = reader.blob(VALUE_LIMIT_BYTES)
+      if (revision === 0) {
+        const text = DECODER.decode(key.bytes)
+        this.keyValue.erase(map, rangeOf(text, `${text}\0`), { limit: 1, time })
+        continue
+      }
+      this.keyValue.raise(revision)
+      this.keyValue.load(map, key, revision, value)
+    }
+  }
+
+  /** Deletes up to `limit` keys of an interval. Returns whether there may be more. */
+  protected erase(interval: KeyInterval, limit: number, time: LeaderMicros): boolean {
+    let left = limit
+    for (const [map] of this.keyValue.maps()) {
+      const range = commonRange(map, interval)
+      if (range !== undefined && left > 0) left -= this.keyValue.erase(map, range, { limit: left, time })
+    }
+    return left === 0
+  }
+}
+
+/** Copies the records of a range of keys. Returns the next key if they are too many for one portion. */
+function copyRecords(
+  writer: ByteWriter,
+  { map, table }: { readonly map: string; readonly table: Memtable },
+  range: { readonly from: Span; readonly until: Span },
+  isFull: () => boolean,
+): string | undefined {
+  let next: string | undefined
+  table.scan(range, false, (record) => {
+    const key = table.keyOf(record)
+    if (isFull()) next = DECODER.decode(key)
+    else writeRecord(writer, { map, key }, { revision: table.revisionOf(record), value: table.valueOf(record) })
+    return next === undefined
+  })
+  return next
+}
+
+function rangeOf(from: string, until: string): { readonly from: Span; readonly until: Span } {
+  return { from: spanOf(ENCODER.encode(from)), until: spanOf(ENCODER.encode(until)) }
+}
+
+/** The keys of a map that lie in an interval, as a range; undefined if there cannot be any. */
+function commonRange(map: string, interval: KeyInterval): ReturnType<typeof rangeOf> | undefined {
+  if (!overlaps(intervalOf(map, '', ''), interval)) return undefined
+  const { from, until } = boundsOf(map, interval)
+  return rangeOf(from, until)
+}

@@ -1,0 +1,419 @@
+/** The outbox of a shard keeps the commands that it emits for other shards until those have executed them. */
+
+import { ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
+import { Ring } from '../../../../base/collection/ring.ts'
+import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
+import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { ANONYMOUS, COMMAND, encodeHead, expectEnd, STATUS } from '../../../format/command/command.ts'
+import { CORRECTED_LEVEL, FIRST_LEVEL, type Level } from '../../../format/command/level.ts'
+import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
+import type { Part } from '../../../format/command/transaction.ts'
+import type { Lane, OutboxView } from '../table/leader-view.ts'
+import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
+import { type FrozenTable, TABLE, type Table, type Task, tableOf } from '../table/table.ts'
+import { expectVersion } from '../table/version.ts'
+import { Inbox } from './inbox.ts'
+
+/** Which part of the outbox a blocked lane may fill: a sixteenth, so that the others have room. */
+const LANE_SHARE = 16
+/** The longest body of an emitted command: a value with its key and headers. */
+const BODY_LIMIT_BYTES: number = VALUE_LIMIT_BYTES + 262_144
+/** The formats of a section. Version 3 adds sequences that all lanes share, and is written once there are some. */
+const [VERSION, SHARED_VERSION] = [2, 3]
+/** The length that a section does not exceed. A larger record has a section of its own. */
+const FULL_BYTES = 59_000
+/** The kinds of records, which are their first bytes. A lane comes before its commands. */
+const RECORD = { lane: 1, pending: 2, source: 3, emitted: 4, settled: 5, received: 6 } as const
+/**
+ * All lanes share one sequence from level 3 on, which begins above this number. Below level 3, each lane has a sequence
+ * of its own, which never reaches it.
+ */
+const FIRST_SHARED: number = 2 ** 40
+
+const NO_LANE: Lane = { shard: 0, name: '' }
+/** The number that stands for all shards for which nothing is pending. */
+const EVERY_OTHER = -1
+
+type Pending = ReturnType<OutboxView['pending']>[number]
+
+interface OpenLane extends Lane {
+  /** The sequence of the next command that an entry below level 3 emits on this lane. */
+  next: number
+  /** The sequence of the last command that an entry from level 3 on has emitted on this lane; 0 for none. */
+  last: number
+  /** Oldest first. */
+  readonly pending: Ring<Pending>
+  bytes: number
+  isOver: boolean
+}
+
+/**
+ * Keeps commands for other shards, each on its {@link Lane}. The commands for it belong to the machine's own range:
+ *
+ * - `emit` `[target shard u32, kind u8, body]`, only as a part, adds a command to its lane. Each queue and topic has a
+ *   lane, so that a full one does not block the others. The lane without a name has room of its own, because commands
+ *   that empty queues must not wait for full ones. Sequences grow over all lanes, and an empty lane is forgotten.
+ *   Commands of the machine itself cannot be emitted.
+ * - `carry` `[source shard u32, settled u53, sequence u53, previous u53, kind u8, body]`: the target executes a command
+ *   once everything before it on its lane has been executed: see `Inbox`.
+ * - `relay` `[source shard u32, sequence u53, kind u8, body]`: the same below level 3, where each lane counted on its
+ *   own from 1 and was never forgotten. The target executes a command when its sequence is the next of its lane.
+ * - `relayed` `[target shard u32, name text, sequence u53]`: the target has executed everything up to there, so the
+ *   outbox drops it.
+ *
+ * `carry` and `relay` answer `ok` whatever the inner command answers, except for `full`: then nothing was executed, and
+ * the command stays in the outbox and is sent again, because no caller is left to be told. They answer `duplicate` for
+ * a command that was executed before, and `conflict` for one that must wait for others.
+ *
+ * The bodies in `pending` begin at the sequence. The leader writes the head and the source before them
+ * ({@link encodeRelay}), because a shard does not know its own number.
+ */
+export class OutboxTable implements Table, OutboxView {
+  readonly type: number = TABLE.machine
+  readonly dueAt: LeaderMicros = Number.POSITIVE_INFINITY
+  version = 0
+  readonly #limits: MachineLimits
+  readonly #lanes: Map<string, OpenLane> = new Map()
+  /** The lanes with pending commands. Each lane has the commands for one queue or topic of another shard. */
+  readonly #waiting: Set<OpenLane> = new Set()
+  /** The lanes that were empty and have got commands since the last `takeFilled`. */
+  readonly #filled: Set<OpenLane> = new Set()
+  /** The next sequence of each incoming lane, for commands from shards whose log entries are below level 3. */
+  readonly #sources: Map<string, number> = new Map()
+  readonly inbox: Inbox
+  /** The last number of the sequence that all lanes share in log entries from level 3 on; 0 before the first. */
+  #emitted = 0
+  /**
+   * The cache of `settled`: for each target shard, the sequence up to which nothing is pending, as of version
+   * `#settledAt`.
+   */
+  readonly #settled: Map<number, number> = new Map()
+  #settledAt = 0
+  #count = 0
+  #bytes = 0
+
+  constructor(limits: MachineLimits = MACHINE_LIMITS) {
+    this.#limits = limits
+    this.inbox = new Inbox(limits.lanesReceived)
+  }
+
+  /**
+   * Returns the sequence number of the next command to execute on this lane (the commands of one shard for one queue or
+   * topic).
+   */
+  nextOf(source: Lane): number {
+    return this.#sources.get(keyOf(source)) ?? 1
+  }
+
+  /** Counts the next command of this lane as executed. */
+  admit(source: Lane): void {
+    this.#sources.set(keyOf(source), this.nextOf(source) + 1)
+  }
+
+  /** Whether this lane is new, and the shard already remembers as many lanes as its limit allows. */
+  exceedsLimit(source: Lane): boolean {
+    return this.#sources.size >= this.#limits.lanesReceived && !this.#sources.has(keyOf(source))
+  }
+
+  lanes(): Iterable<Lane> {
+    return this.#waiting
+  }
+
+  takeFilled(): readonly Lane[] {
+    const filled = [...this.#filled]
+    this.#filled.clear()
+    return filled
+  }
+
+  pending(lane: Lane, limit: number): readonly Pending[] {
+    const waiting = lane.isOver === true ? undefined : this.#lanes.get(keyOf(lane))?.pending
+    const found: Pending[] = []
+    for (let at = 0; at < limit; at++) {
+      const next = waiting?.at(at)
+      // Let a command with a shared sequence wait for those that the lane numbered itself, which it could overtake.
+      if (next === undefined || isShared(next) !== isShared(found[0] ?? next)) break
+      found.push(next)
+    }
+    return found
+  }
+
+  /**
+   * Returns up to which number the commands for a shard are done. Computes that only after as many changes as there are
+   * lanes, because it reads all lanes. An older result is too low, which is harmless.
+   */
+  settled(shard: number): number {
+    if (this.version - this.#settledAt >= this.#waiting.size) {
+      this.#settledAt = this.version
+      this.#settled.clear()
+      for (const lane of this.#waiting) {
+        const first = lane.pending.at(0)
+        const below = first === undefined || !isShared(first) ? 0 : first.sequence - 1
+        this.#settled.set(lane.shard, Math.min(below, this.#settled.get(lane.shard) ?? below))
+      }
+      this.#settled.set(EVERY_OTHER, this.#emitted)
+    }
+    return this.#settled.get(shard) ?? this.#settled.get(EVERY_OTHER) ?? 0
+  }
+
+  run(task: Task): void {
+    const { kind, reader, end, outcome } = task
+    outcome.status = STATUS.unsupported
+    outcome.revision = 0
+    if (kind !== COMMAND.relayed) return
+    const lane = { shard: reader.u32(), name: reader.text(KEY_LIMIT_BYTES) }
+    const sequence = reader.u53()
+    expectEnd(reader, end)
+    const sent = this.#lanes.get(keyOf(lane))
+    outcome.status = this.#drop(sent, sequence) ? STATUS.ok : STATUS.absent
+    outcome.revision = sequence
+    if (sent?.pending.length === 0 && task.level >= CORRECTED_LEVEL) this.#forget(sent)
+  }
+
+  check({ kind, reader, end, outcome, level }: Task): void {
+    outcome.status = STATUS.unsupported
+    outcome.revision = 0
+    if (kind !== COMMAND.emit) return
+    const shard = reader.u32()
+    const inner = reader.u8()
+    if (end < reader.at || end - reader.at > BODY_LIMIT_BYTES)
+      throw malformed(`an emitted command must have 0 to ${BODY_LIMIT_BYTES} bytes, got ${end - reader.at}`)
+    if (tableOf(inner) === TABLE.machine) return
+    const name = laneNameOf(inner, new ByteReader(reader.bytes, reader.at, end))
+    const lane = this.#lanes.get(keyOf({ shard, name }))
+    if (name === '' && level >= CORRECTED_LEVEL) {
+      outcome.status = this.#hasRoom(lane, 1) ? STATUS.ok : STATUS.full
+      return
+    }
+    const isFull = this.#count >= this.#limits.pending || this.#bytes >= this.#limits.pendingBytes
+    const lanes = level >= CORRECTED_LEVEL ? this.#waiting : this.#lanes
+    const hasRoom = lane === undefined ? lanes.size < this.#limits.lanes : this.#hasRoom(lane, LANE_SHARE)
+    outcome.status = isFull || !hasRoom ? STATUS.full : STATUS.ok
+  }
+
+  apply({ reader, end, outcome, level }: Task): void {
+    const shard = reader.u32()
+    outcome.status = STATUS.ok
+    outcome.revision = this.#emit(shard, reader.raw(end - reader.at), level)
+  }
+
+  /** Emits a command of a table even if there is no room, because the table has already changed its state. */
+  emit(shard: number, { kind, encode }: Part, level: Level = FIRST_LEVEL): void {
+    const writer = new ByteWriter()
+    writer.u8(kind)
+    encode(writer)
+    this.#emit(shard, writer.take(0), level)
+  }
+
+  /**
+   * Adds a command to its lane.
+   *
+   * @param command `[kind u8, body]`
+   */
+  #emit(shard: number, command: Uint8Array, level: Level): number {
+    // Log entries below level 3 kept empty lanes because each counted its own sequences. Now all lanes share one count.
+    if (level >= CORRECTED_LEVEL && this.#emitted === 0) {
+      for (const each of this.#lanes.values()) if (each.pending.length === 0) this.#forget(each)
+    }
+    const lane = this.#laneOf({ shard, name: laneNameOf(command[0] ?? 0, new ByteReader(command, 1)) })
+    const isShared = level >= CORRECTED_LEVEL
+    const sequence = isShared ? Math.max(this.#emitted, FIRST_SHARED) + 1 : lane.next++
+    const writer = new ByteWriter(16 + command.length)
+    writer.u53(sequence)
+    if (isShared) {
+      writer.u53(lane.last)
+      this.#emitted = sequence
+      lane.last = sequence
+    }
+    writer.raw(command)
+    this.#keep(lane, { sequence, body: writer.take(0) })
+    this.version++
+    return sequence
+  }
+
+  query(): boolean {
+    return false
+  }
+
+  advance(): void {}
+
+  /**
+   * Returns the content of the outbox for a snapshot. The emitted commands are not copied, because they never change.
+   */
+  freeze(): FrozenTable {
+    const lanes = Array.from(this.#lanes.values(), (lane) => ({
+      shard: lane.shard,
+      name: lane.name,
+      next: lane.next,
+      pending: lane.pending.toArray(),
+    }))
+    const shared = this.#emitted > 0 ? [[RECORD.emitted, NO_LANE, this.#emitted] as const] : []
+    const received = Array.from(this.inbox.records(), ([lane, shard, sequence]) => {
+      return [lane === undefined ? RECORD.settled : RECORD.received, lane ?? { shard, name: '' }, sequence] as const
+    })
+    const sources = [...this.#sources]
+    return { sections: () => encodeSections(lanes, sources, [...shared, ...received]), release(): void {} }
+  }
+
+  load(section: ByteReader): void {
+    const version = section.u8()
+    if (version !== SHARED_VERSION) expectVersion('outboxes', version, VERSION)
+    while (section.remaining > 0) {
+      const record = section.u8()
+      const lane = { shard: section.u32(), name: section.text(KEY_LIMIT_BYTES) }
+      if (record === RECORD.lane) this.#laneOf(lane).next = section.u53()
+      else if (record === RECORD.pending) this.#load(this.#laneOf(lane), section.blob().slice())
+      else if (record === RECORD.source) this.#sources.set(keyOf(lane), section.u53())
+      else if (record === RECORD.emitted) this.#emitted = section.u53()
+      else if (record === RECORD.settled) this.inbox.settle(lane.shard, section.u53())
+      else if (record === RECORD.received) this.inbox.admit(lane, section.u53())
+      else throw malformed(`the part of a snapshot with the outbox has a record of the unknown kind ${record}`)
+    }
+  }
+
+  #load(lane: OpenLane, body: Uint8Array): void {
+    const view = new DataView(body.buffer, body.byteOffset, body.length)
+    if (body.length < 9) throw malformed(`a pending command must have at least 9 bytes, got ${body.length}`)
+    const sequence = view.getUint32(4, true) * 2 ** 32 + view.getUint32(0, true)
+    if (sequence > FIRST_SHARED) lane.last = sequence
+    this.#keep(lane, { sequence, body })
+  }
+
+  #laneOf({ shard, name }: Lane): OpenLane {
+    const key = keyOf({ shard, name })
+    let lane = this.#lanes.get(key)
+    if (lane === undefined) {
+      lane = { shard, name, next: 1, last: 0, pending: new Ring(Number.POSITIVE_INFINITY), bytes: 0, isOver: false }
+      this.#lanes.set(key, lane)
+    }
+    return lane
+  }
+
+  #forget(lane: OpenLane): void {
+    lane.isOver = true
+    this.#lanes.delete(keyOf(lane))
+  }
+
+  #hasRoom(lane: OpenLane | undefined, share: number): boolean {
+    const { pending, pendingBytes } = this.#limits
+    return lane === undefined || (lane.pending.length < pending / share && lane.bytes < pendingBytes / share)
+  }
+
+  #keep(lane: OpenLane, pending: Pending): void {
+    lane.pending.push(pending)
+    if (lane.pending.length === 1) {
+      this.#waiting.add(lane)
+      this.#filled.add(lane)
+    }
+    lane.bytes += pending.body.length
+    this.#count++
+    this.#bytes += pending.body.length
+  }
+
+  #drop(lane: OpenLane | undefined, upTo: number): boolean {
+    if (lane === undefined) return false
+    const waiting = lane.pending
+    let dropped = 0
+    for (let first = waiting.at(0); first !== undefined && first.sequence <= upTo; first = waiting.at(0)) {
+      waiting.shift()
+      lane.bytes -= first.body.length
+      this.#count--
+      this.#bytes -= first.body.length
+      dropped++
+    }
+    if (waiting.length === 0) {
+      this.#waiting.delete(lane)
+      this.#filled.delete(lane)
+    }
+    if (dropped > 0) this.version++
+    return dropped > 0
+  }
+}
+
+function isShared({ sequence }: Pending): boolean {
+  return sequence > FIRST_SHARED
+}
+
+function keyOf({ shard, name }: Lane): string {
+  return `${shard} ${name}`
+}
+
+/**
+ * Returns the name of the queue or topic that a command is for, which is the first field of the command's body. Returns
+ * `''` for other commands, and for those that tell a flow how its children have ended: they empty a queue and so must
+ * not wait for a full one. Does not move the reader.
+ */
+export function laneNameOf(kind: number, reader: ByteReader): string {
+  const table = tableOf(kind)
+  const isOfChild = kind === QUEUE_COMMAND.arrive || kind === QUEUE_COMMAND.childLost
+  if ((table !== TABLE.queue && table !== TABLE.topic) || isOfChild) return ''
+  const { at } = reader
+  const name = reader.text(KEY_LIMIT_BYTES)
+  reader.at = at
+  return name
+}
+
+interface FrozenLane extends Lane {
+  readonly next: number
+  readonly pending: readonly Pending[]
+}
+
+type LaneRecord = readonly [record: number, lane: Lane, content: number | Uint8Array]
+
+function* encodeSections(
+  lanes: readonly FrozenLane[],
+  sources: readonly (readonly [string, number])[],
+  shared: readonly LaneRecord[],
+): Generator<Uint8Array> {
+  const writer = new ByteWriter()
+  const version = shared.length > 0 ? SHARED_VERSION : VERSION
+  for (const [record, { shard, name }, content] of [...records(lanes, sources), ...shared]) {
+    if (writer.length > 0 && writer.length + name.length * 3 + contentLength(content) > FULL_BYTES) yield writer.copy()
+    if (writer.length === 0) writer.u8(version)
+    writer.u8(record)
+    writer.u32(shard)
+    writer.text(name)
+    if (typeof content === 'number') writer.u53(content)
+    else writer.blob(content)
+  }
+  if (writer.length > 0) yield writer.copy()
+}
+
+function* records(
+  lanes: readonly FrozenLane[],
+  sources: readonly (readonly [string, number])[],
+): Generator<LaneRecord> {
+  for (const lane of lanes) {
+    yield [RECORD.lane, lane, lane.next]
+    for (const { body } of lane.pending) yield [RECORD.pending, lane, body]
+  }
+  for (const [key, next] of sources) {
+    const space = key.indexOf(' ')
+    yield [RECORD.source, { shard: Number(key.slice(0, space)), name: key.slice(space + 1) }, next]
+  }
+}
+
+function contentLength(content: number | Uint8Array): number {
+  return typeof content === 'number' ? 8 : content.length
+}
+
+/**
+ * Encodes the engine's command that makes a shard execute what another has emitted. It needs no session, because its
+ * sequence makes it safe to send again. `settled`: see `OutboxView`.
+ */
+export function encodeRelay(writer: ByteWriter, source: number, body: Uint8Array, settled = 0): void {
+  const isShared = new ByteReader(body).u53() > FIRST_SHARED
+  encodeHead(writer, isShared ? COMMAND.carry : COMMAND.relay, ANONYMOUS)
+  writer.u32(source)
+  if (isShared) writer.u53(settled)
+  writer.raw(body)
+}
+
+/**
+ * Encodes the command that tells the sending shard that the lane's shard has executed everything up to this sequence.
+ */
+export function encodeRelayed(writer: ByteWriter, { shard, name }: Lane, sequence: number): void {
+  encodeHead(writer, COMMAND.relayed, ANONYMOUS)
+  writer.u32(shard)
+  writer.text(name)
+  writer.u53(sequence)
+}

@@ -1,0 +1,172 @@
+/** Restores a shard from a backup, part by part. Each part is a command, so that all replicas load it. */
+
+import { ByteReader, malformed } from '../../../../base/binary/bytes.ts'
+import { FrameReader } from '../../../../base/binary/frame.ts'
+import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
+import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { type Outcome, STATUS } from '../../../format/command/command.ts'
+import type { Level } from '../../../format/command/level.ts'
+import type { RestoreStep } from '../../../format/command/restore.ts'
+import type { KeyValue } from '../key-value/key-value.ts'
+import type { PieceStore } from '../table/pieces.ts'
+import { NOT_RESTORED, type RestoreState } from './restore-state.ts'
+import { FRAME_LIMIT_BYTES, readSnapshotHeader, SNAPSHOT_FRAME } from './snapshot.ts'
+import type { Tables } from './tables.ts'
+
+/**
+ * How far revisions and offsets are raised beyond the time since the backup, in case the clock of the old cluster was
+ * ahead.
+ */
+const MARGIN_MICROS: LeaderMicros = 60_000_000
+
+export interface RestoredState {
+  readonly keyValue: KeyValue
+  readonly tables: Tables
+  readonly pieces: PieceStore
+}
+
+export interface RestorePorts {
+  state(): RestoredState
+  /** Replaces the state by an empty one. */
+  clear(): void
+  hasData(): boolean
+  /** Called when watches must read their maps again. */
+  changed(): void
+  /** Makes sure that the shard's time is not before that of its data, even if the clock of this cluster is behind. */
+  reached(time: LeaderMicros): void
+}
+
+interface At {
+  readonly time: LeaderMicros
+  readonly level: Level
+}
+
+/**
+ * A shard is *closed* while it is being restored: it answers nothing, and nothing in it becomes due. So nobody sees half
+ * of the data, and a restoration that was interrupted can continue or begin again.
+ */
+export class ShardRestore {
+  readonly #ports: RestorePorts
+  state: RestoreState = NOT_RESTORED
+
+  constructor(ports: RestorePorts) {
+    this.#ports = ports
+  }
+
+  get isClosed(): boolean {
+    return this.state.backup !== 0
+  }
+
+  run(step: RestoreStep, { time, level }: At): Outcome {
+    const { done } = this.state
+    if (step.type === 'cancel') return this.#cancel(step.backup)
+    if (step.backup === 0) throw malformed('the id of a backup must not be 0')
+    const isDone = !this.isClosed && step.backup === done
+    if (step.type === 'check') return this.#check(step.backup, isDone)
+    if (step.type === 'begin') {
+      const checked = this.#check(step.backup, isDone)
+      return checked.status === STATUS.ok ? this.#begin(step) : checked
+    }
+    return isDone ? answer(STATUS.duplicate, 0) : this.#goOn(step, { time, level })
+  }
+
+  #check(backup: number, isDone: boolean): Outcome {
+    const { claimed } = this.state
+    const closed = this.isClosed ? 1 : 0
+    if (claimed !== 0 && claimed !== backup) return answer(STATUS.fenced, closed)
+    if (this.isClosed || !this.#ports.hasData()) return answer(STATUS.ok, closed)
+    return answer(isDone ? STATUS.duplicate : STATUS.conflict, 0)
+  }
+
+  #goOn(step: Extract<RestoreStep, { readonly type: 'load' | 'claim' | 'open' }>, at: At): Outcome {
+    const { backup, parts } = this.state
+    if (step.backup !== backup) return answer(STATUS.conflict, 0)
+    if (step.type === 'claim') {
+      this.state = { ...this.state, claimed: backup }
+      return answer(STATUS.ok, 0)
+    }
+    if (step.type === 'open') return step.parts === parts ? this.#open(at) : answer(STATUS.conflict, parts)
+    if (step.part !== parts) return answer(step.part < parts ? STATUS.duplicate : STATUS.conflict, parts)
+    this.#load(step.frames, at)
+    this.state = { ...this.state, parts: parts + 1 }
+    return answer(STATUS.ok, parts + 1)
+  }
+
+  #begin({ backup, pausesQueues }: Extract<RestoreStep, { readonly type: 'begin' }>): Outcome {
+    const { done, claimed, parts, ...present } = this.state
+    if (present.backup === backup && present.pausesQueues === pausesQueues) return answer(STATUS.ok, parts)
+    this.#ports.clear()
+    this.state = { ...NOT_RESTORED, backup, pausesQueues, done, claimed }
+    return answer(STATUS.ok, 0)
+  }
+
+  #cancel(backup: number): Outcome {
+    if (!this.isClosed || (backup !== 0 && backup !== this.state.backup)) return answer(STATUS.absent, 0)
+    this.#ports.clear()
+    this.state = { ...NOT_RESTORED, done: this.state.done, claimed: this.state.claimed }
+    this.#ports.changed()
+    return answer(STATUS.ok, 0)
+  }
+
+  #open({ time, level }: At): Outcome {
+    const { backup, savedAt, claimed } = this.state
+    const { keyValue, tables } = this.#ports.state()
+    this.state = { ...NOT_RESTORED, done: backup, claimed }
+    keyValue.raise(time + MARGIN_MICROS)
+    this.#ports.changed()
+    tables.reopen(time, { level, gap: Math.max(0, time - savedAt) + MARGIN_MICROS })
+    return answer(STATUS.ok, 0)
+  }
+
+  /** Loads frames of a snapshot. They were checked when the backup was read. */
+  #load(frames: Uint8Array, at: At): void {
+    const reader = new FrameReader(FRAME_LIMIT_BYTES)
+    // Tables keep views of what they load, but the buffer of a log entry may be reused.
+    reader.push(frames.slice(), (frame) => this.#frame(new ByteReader(frame), at))
+    if (reader.isMidFrame) throw malformed('a part of a backup must end with a whole frame')
+  }
+
+  #frame(frame: ByteReader, { time, level }: At): void {
+    const { keyValue, tables, pieces } = this.#ports.state()
+    const kind = frame.u8()
+    if (kind === SNAPSHOT_FRAME.header) {
+      const header = readSnapshotHeader(frame)
+      if (header.level > level)
+        throw malformed(`a backup has commands of level ${header.level}, but this cluster uses only level ${level}`)
+      keyValue.raise(header.revision)
+      this.#ports.reached(header.time)
+      this.state = { ...this.state, savedAt: header.time }
+    } else if (kind === SNAPSHOT_FRAME.records) loadRecords(frame, keyValue)
+    else if (kind === SNAPSHOT_FRAME.table) {
+      const { savedAt, pausesQueues } = this.state
+      tables.load(frame.u8(), frame, { age: Math.max(0, time - savedAt), pausesQueues })
+    } else if (kind === SNAPSHOT_FRAME.piece) loadPiece(frame, tables, pieces)
+    // Skip the sessions, because they belong to clients of the old cluster, and the hash, because it covers them.
+  }
+}
+
+function loadRecords(frame: ByteReader, keyValue: KeyValue): void {
+  const map = frame.text(KEY_LIMIT_BYTES)
+  while (frame.remaining > 0) {
+    const start = frame.skipText(KEY_LIMIT_BYTES)
+    const key = { bytes: frame.bytes, start, end: frame.at }
+    const revision = frame.u53()
+    if (revision === 0 || revision > keyValue.revision)
+      throw malformed('a record in a backup has a higher revision than the backup itself')
+    keyValue.load(map, key, revision, frame.blob(VALUE_LIMIT_BYTES))
+  }
+}
+
+function loadPiece(frame: ByteReader, tables: Tables, pieces: PieceStore): void {
+  frame.u8()
+  const [upload, offset, crc] = [frame.u53(), frame.u53(), frame.u32()]
+  const bytes = frame.raw(frame.remaining)
+  const piece = tables.queues.findPiece(upload, offset)
+  if (piece?.length !== bytes.length || piece.crc !== crc)
+    throw malformed('a backup has a piece of a payload that none of its messages refers to')
+  pieces.put(upload, offset, bytes)
+}
+
+function answer(status: number, revision: number): Outcome {
+  return { status, revision }
+}

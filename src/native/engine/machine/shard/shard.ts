@@ -1,0 +1,494 @@
+/** The state machine of a shard: executes each command of its log once, on the table that the command is for. */
+
+import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
+import { crc32 } from '../../../../base/binary/crc.ts'
+import { isTroupeError } from '../../../../base/error.ts'
+import { BatchReader, type LeaderMicros } from '../../../format/command/batch.ts'
+import {
+  ANSWER_HEAD_BYTES,
+  COMMAND,
+  type CommandHead,
+  expectEnd,
+  isCommitted,
+  isSettled,
+  type Outcome,
+  QUERY,
+  RESOLUTIONS,
+  readHead,
+  STATUS,
+} from '../../../format/command/command.ts'
+import { INTERVAL_COMMAND } from '../../../format/command/interval.ts'
+import { CORRECTED_LEVEL, expectLevel, FIRST_LEVEL, LEVEL, type Level } from '../../../format/command/level.ts'
+import { QUEUE_QUERY } from '../../../format/command/queue.ts'
+import { readRestore } from '../../../format/command/restore.ts'
+import { forEachPart } from '../../../format/command/transaction.ts'
+import type { ColdStore } from '../../records/cold-store.ts'
+import { KeyHash } from '../../records/key-hash.ts'
+import { ChangeLog } from '../key-value/changes.ts'
+import { KeyValue } from '../key-value/key-value.ts'
+import type { FrozenState, Machine, ReplySink, Restoration } from '../machine.ts'
+import type { LeaderView } from '../table/leader-view.ts'
+import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
+import { MemoryPieces, type Piece, type PieceStore, PinnedPieces } from '../table/pieces.ts'
+import { TABLE, type Table, type Task, tableOf } from '../table/table.ts'
+import { runCarried, runRelayed } from './foreign.ts'
+import { encodeImage } from './image.ts'
+import { ShardRestore } from './restore.ts'
+import { NOT_RESTORED, type RestoreState } from './restore-state.ts'
+import { Sessions } from './sessions.ts'
+import { digestOf, encodeBeginning, encodeSessions, encodeSnapshot, SnapshotReader } from './snapshot.ts'
+import { Tables } from './tables.ts'
+
+export interface ShardLimits extends MachineLimits {
+  /** The highest level of log entries that the state machine executes. */
+  readonly level: Level
+  /** Whether the shard has the keys of an interval, and not those of a hash. */
+  readonly hasInterval?: boolean
+}
+
+const NO_SECRET: KeyHash = new KeyHash({ low: 0, high: 0 })
+export const SHARD_LIMITS: ShardLimits = { ...MACHINE_LIMITS, level: LEVEL }
+
+const NOTHING: Uint8Array = new Uint8Array(0)
+
+export class Shard implements Machine {
+  readonly changes: ChangeLog
+  readonly #limits: ShardLimits
+  readonly #hash: KeyHash
+  readonly #pieces: PinnedPieces
+  readonly #cold: ColdStore | undefined
+  #keyValue: KeyValue
+  #sessions: Sessions
+  #tables: Tables
+  /** The tables of a snapshot that is being loaded. */
+  #loading: Tables | undefined
+  /** The latest time of any batch: a leader whose clock is behind does not turn it back. */
+  #time: LeaderMicros = 0
+  /** The highest level of an executed entry; 1 until an entry of level 3 or higher was executed. */
+  #level: Level = FIRST_LEVEL
+  readonly #restore: ShardRestore
+  // The head of the present command. One object is reused, to avoid allocations.
+  readonly #head: CommandHead = { kind: 0, session: 0, sequence: 0, acknowledged: 0 }
+  readonly #outcome: Outcome = { status: 0, revision: 0 }
+  readonly #nothing: ByteReader = new ByteReader(NOTHING)
+  readonly #task: { -readonly [Field in keyof Task]: Task[Field] } = {
+    kind: 0,
+    reader: this.#nothing,
+    end: 0,
+    time: 0,
+    outcome: this.#outcome,
+    level: 0,
+    source: 0,
+  }
+  readonly #reply: ByteWriter = new ByteWriter(ANSWER_HEAD_BYTES)
+
+  /**
+   * An empty shard.
+   *
+   * @param hash of keys; give it a secret where untrusted users choose keys, so that they cannot cause collisions
+   * @param cold takes what does not fit into memory. Default: everything stays in memory.
+   */
+  constructor(
+    limits: ShardLimits = SHARD_LIMITS,
+    hash: KeyHash = NO_SECRET,
+    pieces: PieceStore = new MemoryPieces(),
+    cold?: ColdStore,
+  ) {
+    this.#limits = limits
+    this.#hash = hash
+    this.#pieces = new PinnedPieces(pieces)
+    this.#cold = cold
+    this.changes = new ChangeLog(limits)
+    this.#keyValue = new KeyValue(this.changes, this.#hash, cold)
+    this.#sessions = new Sessions(limits)
+    this.#tables = new Tables(this.#keyValue, this.#pieces, limits, cold)
+    this.#restore = new ShardRestore({
+      state: () => ({ keyValue: this.#keyValue, tables: this.#tables, pieces: this.#pieces }),
+      clear: () => this.#clear(),
+      hasData: () => this.#keyValue.hasKeys || this.#tables.hasData,
+      changed: () => this.changes.reset(this.#keyValue.revision),
+      reached: (time) => {
+        this.#time = Math.max(this.#time, time)
+      },
+    })
+  }
+
+  get time(): LeaderMicros {
+    return this.#time
+  }
+
+  get dueAt(): LeaderMicros {
+    return this.isClosed ? Number.POSITIVE_INFINITY : this.#tables.dueAt
+  }
+
+  get isClosed(): boolean {
+    return this.#restore.isClosed
+  }
+
+  get view(): LeaderView {
+    return this.#tables
+  }
+
+  get revision(): number {
+    return this.#keyValue.revision
+  }
+
+  apply(entry: Uint8Array, reply: ReplySink): void {
+    const batch = new BatchReader(entry)
+    expectLevel('an entry of the log is', batch.level, this.#limits.level)
+    const level = this.#levelOf(batch)
+    this.#task.level = level
+    this.#tables.level = level
+    this.changes.begin(entry)
+    this.#time = Math.max(this.#time, batch.time)
+    this.#task.time = this.#time
+    if (this.#time >= this.dueAt) this.#tables.advance(this.#time, level)
+    while (batch.next()) {
+      this.#execute(batch)
+      reply(batch.position, this.#encodeReply())
+    }
+    this.changes.end()
+    // Replace the old reader, because it would keep the received frame in memory.
+    this.#task.reader = this.#nothing
+    this.#fail(STATUS.malformed)
+    for (let position = batch.position + 1; position < batch.count; position++) reply(position, this.#encodeReply())
+  }
+
+  query(query: Uint8Array, answer: ByteWriter = new ByteWriter()): Uint8Array {
+    answer.length = 0
+    try {
+      const reader = new ByteReader(query)
+      const kind = reader.u8()
+      if (this.#limits.hasInterval === true && !this.#tables.intervals.answers(query)) {
+        this.#fail(STATUS.moved)
+        return new Uint8Array(this.#encodeReply())
+      }
+      if (kind === QUERY.get && this.#keyValue.get(reader, answer)) return answer.lend()
+      if (kind === QUERY.scan && this.#keyValue.scan(reader, answer)) return answer.lend()
+      if (kind === QUERY.maps && this.#keyValue.list(reader, answer, this.#tables.intervals)) return answer.lend()
+      if (this.#tables.asked(kind).query(kind, reader, answer)) return answer.lend()
+      this.#fail(Object.values(QUERY).some((known) => known === kind) ? STATUS.malformed : STATUS.unsupported)
+    } catch (error) {
+      this.#failWith(error)
+    }
+    return new Uint8Array(this.#encodeReply())
+  }
+
+  get isDiskSlow(): boolean {
+    return this.#cold?.isSlow === true
+  }
+
+  get overdueMs(): number {
+    return this.#keyValue.overdueMs
+  }
+
+  preload(query: Uint8Array, done: () => void): boolean {
+    try {
+      return query[0] === QUERY.get && this.#keyValue.preload(new ByteReader(query, 1), done)
+    } catch (error) {
+      this.#failWith(error)
+      return false
+    }
+  }
+
+  willRun(command: Uint8Array, time: LeaderMicros, level: Level): boolean {
+    // The keys of an interval may move to another shard at any time.
+    return this.#limits.hasInterval !== true && this.#sessions.willAdmit(command, Math.max(time, this.#time), level)
+  }
+
+  freeze(): FrozenState {
+    const { revision } = this
+    const { hasForgottenIds, dated } = this.#sessions
+    const { state: restore } = this.#restore
+    const time = this.#time
+    const header = { revision, time, hasForgottenIds, forgotten: dated.forgotten, level: this.#level, restore }
+    const beginning = encodeBeginning(header, this.#sessions)
+    const maps = this.#keyValue.maps().map(([name, table]) => ({ name, table: table.freeze(revision) }))
+    const tables = this.#tables.all.map((table) => ({ type: table.type, table: table.freeze() }))
+    const { secret } = this.#keyValue
+    const unpin = this.#pieces.pin()
+    return {
+      chunks: (buffer) => encodeSnapshot(beginning, { maps, tables }, buffer),
+      image: (keep) => encodeImage({ beginning, maps, tables, secret }, keep),
+      release() {
+        unpin()
+        for (const { table } of tables) table.release()
+        for (const { table } of maps) table.release()
+      },
+    }
+  }
+
+  restore(chunks: Iterable<Uint8Array>): void {
+    const restoration = this.beginRestore()
+    for (const chunk of chunks) restoration.push(chunk)
+    restoration.finish()
+  }
+
+  beginRestore(isImage = false): Restoration {
+    this.#loading?.discard()
+    const keyValue = new KeyValue(this.changes, this.#hash, this.#cold)
+    const sessions = new Sessions(this.#limits)
+    const tables = new Tables(keyValue, this.#pieces, this.#limits, this.#cold)
+    this.#loading = tables
+    let [time, level] = [0, FIRST_LEVEL]
+    let restore: RestoreState = NOT_RESTORED
+    const reader = new SnapshotReader({
+      header: (header) => {
+        expectLevel('a snapshot is', header.level, this.#limits.level)
+        time = header.time
+        level = header.level
+        restore = header.restore
+        keyValue.begin(header.revision)
+        sessions.begin(header)
+      },
+      session: (session) => sessions.load(session),
+      expired: (id, touched) => sessions.loadExpired(id, touched),
+      records: (map, records) => keyValue.append(map, records),
+      image: isImage ? (frame) => keyValue.loadImage(frame) : undefined,
+      section: (type, section) => tables.load(type, section),
+      piece: (upload, offset, bytes) => {
+        const piece = tables.queues.findPiece(upload, offset)
+        if (piece?.length === bytes.length) this.#pieces.put(upload, offset, bytes)
+      },
+    })
+    return {
+      push: (chunk) => reader.push(chunk),
+      finish: () => {
+        reader.finish()
+        this.#tables.discard()
+        this.#loading = undefined
+        this.#keyValue = keyValue
+        this.#sessions = sessions
+        this.#tables = tables
+        this.#time = time
+        this.#level = level
+        this.#restore.state = restore
+        this.changes.reset(keyValue.revision)
+        this.#pieces.retain(tables.queues.uploads)
+      },
+    }
+  }
+
+  get backlogBytes(): number {
+    return this.#tables.queues.bytes + this.#tables.topics.bytes
+  }
+
+  get mapBytes(): number {
+    return this.#keyValue.savedBytes
+  }
+
+  get savedBytes(): number {
+    return this.mapBytes + this.#tables.queues.savedBytes + this.#tables.topics.bytes
+  }
+
+  get coldMapBytes(): number {
+    return this.#keyValue.coldBytes
+  }
+
+  chill(bytes: number, withKeys = false): number {
+    const moved = this.#tables.chill(bytes, withKeys)
+    return moved < bytes ? moved + (this.#loading?.chill(bytes - moved, withKeys) ?? 0) : moved
+  }
+
+  discard(): void {
+    this.#tables.discard()
+    this.#loading?.discard()
+  }
+
+  sessions(): readonly Uint8Array[] {
+    return encodeSessions(this.#sessions.dated)
+  }
+
+  pieces(): Iterable<Piece> {
+    return this.#tables.queues.pieces()
+  }
+
+  readPiece(piece: Piece): Uint8Array | undefined {
+    return this.#pieces.get(piece)
+  }
+
+  lostPiece(query: Uint8Array): Piece | undefined {
+    return query[0] === QUEUE_QUERY.piece ? this.#tables.queues.namedPiece(new ByteReader(query, 1)) : undefined
+  }
+
+  repairPiece({ upload, offset }: Piece, bytes: Uint8Array): boolean {
+    const piece = this.#tables.queues.findPiece(upload, offset)
+    if (piece?.length !== bytes.length || piece.crc !== crc32(bytes)) return false
+    this.#pieces.put(upload, offset, bytes)
+    return true
+  }
+
+  digest(): number {
+    const frozen = this.freeze()
+    const digest = digestOf(frozen.chunks())
+    frozen.release()
+    return digest
+  }
+
+  /**
+   * Returns the level at which an entry is executed. A leader that does not know the cluster's new level yet still
+   * proposes entries of the old one. Once an entry of level 3 has been executed, they run at that level too, because
+   * the old rules would misread the state.
+   */
+  #levelOf({ level }: BatchReader): Level {
+    if (level >= CORRECTED_LEVEL) this.#level = Math.max(this.#level, level)
+    return Math.max(this.#level, level)
+  }
+
+  #execute(batch: BatchReader): void {
+    const head = this.#head
+    try {
+      readHead(batch.reader, head)
+      if (this.isClosed && head.kind !== COMMAND.restore) {
+        this.#fail(STATUS.overloaded)
+        return
+      }
+      const isAnonymous = head.session === 0
+      const session = isAnonymous ? undefined : this.#sessions.admit(head, this.#task)
+      if (!isAnonymous && session === undefined) return
+      if (this.#limits.hasInterval === true && !this.#admits(head.kind, batch)) return
+      this.#run(head.kind, batch.reader, batch.end)
+      if (isSettled(this.#outcome.status)) session?.settle(head.sequence, this.#outcome)
+    } catch (error) {
+      this.#failWith(error)
+    }
+  }
+
+  /** Refuses a command for keys that another shard owns. The session has already told whether it ran here before. */
+  #admits(kind: number, { reader, end }: BatchReader): boolean {
+    if (tableOf(kind) === TABLE.interval) return true
+    this.#fail(this.#tables.intervals.admission(kind, reader, end))
+    return this.#outcome.status === STATUS.ok
+  }
+
+  #run(kind: number, reader: ByteReader, end: number): void {
+    if (kind === COMMAND.set) this.#keyValue.set(reader, end, this.#time, this.#outcome)
+    else if (kind === COMMAND.delete) this.#keyValue.delete(reader, end, this.#time, this.#outcome)
+    else if (kind === COMMAND.splice && this.#task.level >= CORRECTED_LEVEL)
+      this.#keyValue.splice(reader, end, this.#time, this.#outcome)
+    else if (kind === COMMAND.clear && this.#task.level >= CORRECTED_LEVEL)
+      this.#keyValue.clear(reader, end, this.#time, this.#outcome)
+    else if (kind === INTERVAL_COMMAND.sessions)
+      this.#tables.intervals.adopt(this.#taskOf(kind, reader, end), this.#sessions.dated)
+    else if (tableOf(kind) !== TABLE.machine) this.#tableOf(kind).run(this.#taskOf(kind, reader, end))
+    else if (kind === COMMAND.transaction) this.#transact(reader, end)
+    else if (kind === COMMAND.resolve) this.#resolve(reader, end)
+    else if (kind === COMMAND.endSession && this.#task.level >= CORRECTED_LEVEL) this.#endSession(reader, end)
+    else if (kind === COMMAND.refuse) this.#fail(STATUS.fenced)
+    else if (kind === COMMAND.carry && this.#task.level >= CORRECTED_LEVEL)
+      runCarried(this.#taskOf(kind, reader, end), this.#tables.outbox, this.#runForeign)
+    else if (kind === COMMAND.relay) runRelayed(this.#taskOf(kind, reader, end), this.#tables.outbox, this.#runForeign)
+    else if (kind === COMMAND.restore && this.#task.level >= CORRECTED_LEVEL) this.#restorePart(reader, end)
+    else this.#tables.outbox.run(this.#taskOf(kind, reader, end))
+  }
+
+  /** Executes a transaction: see `native/format/command/transaction.ts`. */
+  #transact(reader: ByteReader, end: number): void {
+    const outcome = this.#outcome
+    const start = reader.at
+    let passes = true
+    forEachPart(reader, end, (kind, partEnd) => {
+      if (!passes) return
+      const task = this.#taskOf(kind, reader, partEnd)
+      if (this.#isOfMaps(kind)) this.#keyValue.check(task)
+      else this.#tableOf(kind).check(task)
+      passes = isCommitted(outcome.status)
+    })
+    if (!passes) return
+    reader.at = start
+    forEachPart(reader, end, (kind, partEnd) => {
+      const task = this.#taskOf(kind, reader, partEnd)
+      if (this.#isOfMaps(kind)) this.#keyValue.apply(task)
+      else this.#tableOf(kind).apply(task)
+    })
+  }
+
+  #isOfMaps(kind: number): boolean {
+    if (kind === COMMAND.splice || kind === COMMAND.expect) return this.#task.level >= CORRECTED_LEVEL
+    return kind === COMMAND.set || kind === COMMAND.delete
+  }
+
+  /**
+   * Runs a command from another shard. Any result counts as executed, even `malformed`, so that the next command does
+   * not wait.
+   */
+  readonly #runForeign = (kind: number, reader: ByteReader, end: number): void => {
+    try {
+      if (tableOf(kind) === TABLE.machine) this.#fail(STATUS.unsupported)
+      else this.#run(kind, reader, end)
+    } catch (error) {
+      this.#failWith(error)
+    }
+  }
+
+  #tableOf(kind: number): Table {
+    return this.#tables.of(kind, this.#task.level)
+  }
+
+  #taskOf(kind: number, reader: ByteReader, end: number): Task {
+    const task = this.#task
+    task.kind = kind
+    task.reader = reader
+    task.end = end
+    return task
+  }
+
+  #resolve(reader: ByteReader, end: number): void {
+    const session = reader.u53()
+    const sequence = reader.u53()
+    expectEnd(reader, end)
+    const resolution = this.#sessions.resolve(session, sequence, this.#task)
+    this.#outcome.status = STATUS.ok
+    this.#outcome.revision = RESOLUTIONS.indexOf(resolution)
+  }
+
+  #endSession(reader: ByteReader, end: number): void {
+    const session = reader.u53()
+    expectEnd(reader, end)
+    this.#outcome.status = this.#sessions.dated.end(session) ? STATUS.ok : STATUS.absent
+    this.#outcome.revision = 0
+  }
+
+  #restorePart(reader: ByteReader, end: number): void {
+    const step = readRestore(reader, end)
+    this.#fail(STATUS.unsupported)
+    if (step === undefined) return
+    expectEnd(reader, end)
+    const { status, revision } = this.#restore.run(step, this.#task)
+    this.#outcome.status = status
+    this.#outcome.revision = revision
+  }
+
+  /** Replaces the state by an empty one, whose revisions go on. */
+  #clear(): void {
+    const { revision } = this.#keyValue
+    for (const upload of this.#tables.queues.uploads) this.#pieces.delete(upload)
+    this.#tables.discard()
+    this.#keyValue = new KeyValue(this.changes, this.#hash, this.#cold)
+    this.#keyValue.raise(revision)
+    this.#tables = new Tables(this.#keyValue, this.#pieces, this.#limits, this.#cold)
+    this.#tables.level = this.#task.level
+  }
+
+  #fail(status: number): void {
+    this.#outcome.status = status
+    this.#outcome.revision = 0
+  }
+
+  /**
+   * Handles an error of a command. Malformed input gets a reply. Any other error is a bug, and the caller must stop
+   * this replica.
+   */
+  #failWith(error: unknown): void {
+    if (!isTroupeError(error, 'DATA_DAMAGED')) throw error
+    this.#fail(STATUS.malformed)
+  }
+
+  #encodeReply(): Uint8Array {
+    const reply = this.#reply
+    reply.length = 0
+    reply.u8(this.#outcome.status)
+    reply.u53(this.#outcome.revision)
+    return reply.bytes
+  }
+}

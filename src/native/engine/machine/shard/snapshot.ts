@@ -1,0 +1,515 @@
+/** The format of snapshots: the whole state of a shard as a stream of frames, which ends with a hash. */
+
+import { ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
+import { crc32 } from '../../../../base/binary/crc.ts'
+import { FRAME_HEADER_BYTES, FrameReader } from '../../../../base/binary/frame.ts'
+import { hashBytes } from '../../../../base/binary/hash.ts'
+import { compareSpans, type Span, spanOf } from '../../../../base/binary/span.ts'
+import { compareKeys } from '../../../../base/key/key-order.ts'
+import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
+import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { isSettled, STATUS } from '../../../format/command/command.ts'
+import { FIRST_LEVEL, type Level } from '../../../format/command/level.ts'
+import { emptyKey } from '../../records/key.ts'
+import { MOST_PREFETCHED } from '../../records/prefetch.ts'
+import type { FrozenMemtable, FrozenRecord } from '../key-value/frozen-memtable.ts'
+import type { LoadedRecord } from '../key-value/memtable.ts'
+import type { Restoration } from '../machine.ts'
+import type { Piece } from '../table/pieces.ts'
+import type { FrozenTable } from '../table/table.ts'
+import { expectVersion } from '../table/version.ts'
+import type { DatedSessions, SessionsPart } from './dated-sessions.ts'
+import { NOT_RESTORED, type RestoreState, readRestoreState, writeRestoreState } from './restore-state.ts'
+import { SESSION_WINDOW, Session } from './session.ts'
+import type { Sessions } from './sessions.ts'
+
+/**
+ * The formats of a snapshot. Version 2 adds `forgotten` and `level` to the header, and is written after an entry of
+ * level 3.
+ */
+const [VERSION, LEVEL_VERSION] = [1, 2]
+/** The length at which a frame ends. With one more small record it stays below 64 KiB. */
+const FULL_BYTES = 60_000
+const FIRST_ROOM = 1024
+/**
+ * The longest frame that is read. Written frames stay below 2 MiB. Earlier versions wrote a whole flow, up to 64 MiB,
+ * as one frame.
+ */
+export const FRAME_LIMIT_BYTES: number = 80 * 1024 * 1024
+
+/**
+ * The kinds of frames, which are their first bytes. Frames are in this order, except that the end comes after the
+ * tables.
+ */
+export const SNAPSHOT_FRAME = {
+  header: 1,
+  sessions: 2,
+  expired: 3,
+  records: 4,
+  end: 5,
+  table: 6,
+  piece: 7,
+  /** The number (u32) of another shard of the group, whose snapshot follows; see `ShardSet`. */
+  shard: 8,
+  /** A part of a map's image. These frames come first, and only in the image of a shard. */
+  image: 9,
+} as const
+const FRAME = SNAPSHOT_FRAME
+
+export interface SnapshotHeader {
+  readonly revision: number
+  readonly time: LeaderMicros
+  /** Whether the ids of expired sessions were forgotten: see `Sessions.hasForgottenIds`. */
+  readonly hasForgottenIds: boolean
+  /** The highest sequence of forgotten sessions: see `DatedSessions.forgotten`. */
+  readonly forgotten: number
+  /** The highest level of an executed entry; 1 until an entry of level 3 or higher was executed. */
+  readonly level: Level
+  readonly restore: RestoreState
+}
+
+/** Receives the content of a snapshot in order. Records have been checked; the hash is checked at the end. */
+export interface SnapshotSink {
+  header(header: SnapshotHeader): void
+  session(session: Session): void
+  expired(id: number, touched: LeaderMicros): void
+  /** Called with the next few records of a map, which are valid during the call. Maps and keys come in order. */
+  records(map: string, records: readonly LoadedRecord[]): void
+  /** Called for each section of a table (see `Table.load`). The table must read all of it. */
+  section(type: number, section: ByteReader): void
+  /** Called for each piece of a large payload. It may be newer than the state, if a later entry has added it. */
+  piece(upload: number, offset: number, bytes: Uint8Array): void
+  /** Called for each frame of the images of maps, which is valid during the call. Default: such frames are refused. */
+  readonly image?: ((frame: ByteReader) => void) | undefined
+}
+
+export interface FrozenSections {
+  readonly type: number
+  readonly table: FrozenTable
+}
+
+/** The maps and tables of a snapshot. They follow its header and sessions. */
+export interface FrozenContent {
+  readonly maps: readonly FrozenMap[]
+  readonly tables: readonly FrozenSections[]
+}
+
+export interface FrozenMap {
+  readonly name: string
+  readonly table: FrozenMemtable
+}
+
+/** Encodes the header and the sessions as frames, at once, because they change with the next log entry. */
+export function encodeBeginning(header: SnapshotHeader, sessions: Sessions): readonly Uint8Array[] {
+  const frames = new FrameWriter()
+  const { writer } = frames
+  frames.open(FRAME.header)
+  const hasLevel = header.level > FIRST_LEVEL
+  writer.u8(hasLevel ? LEVEL_VERSION : VERSION)
+  writer.u53(header.revision)
+  writer.u53(header.time)
+  writer.u8(header.hasForgottenIds ? 1 : 0)
+  if (hasLevel) writer.u53(header.forgotten)
+  if (hasLevel) writer.u8(header.level)
+  if (hasLevel) writeRestoreState(writer, header.restore)
+  const encoded = [frames.close()]
+  for (const session of sessions.live) {
+    if (frames.isOpen && writer.length > FULL_BYTES - SESSION_WINDOW * REPLY_BYTES) encoded.push(frames.close())
+    if (!frames.isOpen) frames.open(FRAME.sessions)
+    encodeSession(writer, session)
+  }
+  if (frames.isOpen) encoded.push(frames.close())
+  for (const [id, touched] of sessions.expired) {
+    if (frames.isOpen && writer.length > FULL_BYTES) encoded.push(frames.close())
+    if (!frames.isOpen) frames.open(FRAME.expired)
+    writer.u53(id)
+    writer.u53(touched)
+  }
+  if (frames.isOpen) encoded.push(frames.close())
+  return encoded
+}
+
+/**
+ * Yields the whole snapshot: the beginning, the maps in order of their names, the tables, and the hash over all.
+ *
+ * @param buffer see `FrozenState.chunks`
+ */
+export function* encodeSnapshot(
+  beginning: readonly Uint8Array[],
+  content: FrozenContent,
+  buffer?: Uint8Array,
+): Generator<Uint8Array> {
+  let hash = 0
+  for (const frame of encodeContent(beginning, content, new FrameWriter(FIRST_ROOM, buffer))) {
+    hash = hashBytes(frame.subarray(FRAME_HEADER_BYTES), hash)
+    yield frame
+  }
+  const frames = new FrameWriter()
+  frames.open(FRAME.end)
+  frames.writer.u32(hash)
+  yield frames.close()
+}
+
+/** Returns the digest of the state in a snapshot: the hash of its last chunk, which has the hash over all others. */
+export function digestOf(chunks: Iterable<Uint8Array>): number {
+  let last: Uint8Array = new Uint8Array(0)
+  for (const chunk of chunks) last = chunk
+  return hashBytes(last)
+}
+
+function* encodeContent(
+  beginning: readonly Uint8Array[],
+  content: FrozenContent,
+  frames: FrameWriter,
+): Generator<Uint8Array> {
+  yield* beginning
+  const { writer } = frames
+  for (const { name, table } of content.maps) {
+    const next = table.cursor()
+    for (let full = fillFrame(frames, name, next); full !== undefined; full = fillFrame(frames, name, next)) yield full
+    if (frames.isOpen) yield frames.close()
+  }
+  for (const { type, table } of content.tables) {
+    for (const section of table.sections()) {
+      frames.open(FRAME.table)
+      writer.u8(type)
+      writer.raw(section)
+      yield frames.close()
+    }
+  }
+}
+
+/**
+ * Writes records of a map until a frame is full, and returns that frame. The record that did not fit begins the next
+ * frame at once, because its memory can be reused later. Returns undefined after the last record.
+ */
+function fillFrame(frames: FrameWriter, map: string, next: () => FrozenRecord | undefined): Uint8Array | undefined {
+  const { writer } = frames
+  for (let record = next(); record !== undefined; record = next()) {
+    const { key, value } = record
+    const isFull = frames.isOpen && writer.length + unitsOf(key) * 3 + value.end - value.start > FULL_BYTES
+    const full = isFull ? frames.close() : undefined
+    if (!frames.isOpen) {
+      frames.open(FRAME.records)
+      writer.text(map)
+    }
+    writer.span(key)
+    writer.u53(record.revision)
+    writer.span(value)
+    if (full !== undefined) return full
+  }
+  return undefined
+}
+
+/** The size of a piece's frame before the bytes of the piece. */
+const PIECE_HEAD_BYTES: number = FRAME_HEADER_BYTES + 22
+
+/** The size of a piece's frame, whether the bytes of the piece are there or not. */
+export function pieceFrameBytes({ length }: Piece): number {
+  return PIECE_HEAD_BYTES + length
+}
+
+/**
+ * Encodes a piece of a large payload as a frame that can follow a snapshot, for a receiver that lacks the entries
+ * before it: `[isThere u8, upload u53, offset u53, crc u32, bytes]`. If the bytes are gone, `isThere` is 0 and zeros
+ * stand in their place. Normally an entry after the snapshot has deleted this piece, and the receiver will execute that
+ * entry too. Otherwise the sender's disk has damaged it, and no replica that the sender reached had it.
+ */
+export function encodePiece(piece: Piece, bytes: Uint8Array | undefined): Uint8Array {
+  const frames = new FrameWriter(pieceFrameBytes(piece))
+  const { writer } = frames
+  frames.open(FRAME.piece)
+  writer.u8(bytes === undefined ? 0 : 1)
+  writer.u53(piece.upload)
+  writer.u53(piece.offset)
+  writer.u32(piece.crc)
+  writer.raw(bytes ?? new Uint8Array(piece.length))
+  return frames.close()
+}
+
+/**
+ * Returns the length of a UTF-8 text in UTF-16 units. This length decides where a frame ends, which is part of the
+ * format.
+ */
+function unitsOf({ bytes, start, end }: Span): number {
+  let units = 0
+  for (let at = start; at < end; at++) {
+    const byte = bytes[at] ?? 0
+    units += byte >= 0xf0 ? 2 : (byte & 0xc0) === 0x80 ? 0 : 1
+  }
+  return units
+}
+
+class FrameWriter {
+  readonly writer: ByteWriter
+  readonly #buffer: Uint8Array | undefined
+
+  /** @param buffer takes each frame that fits. Default: each frame has memory of its own. */
+  constructor(room = FIRST_ROOM, buffer?: Uint8Array) {
+    this.writer = new ByteWriter(room)
+    this.#buffer = buffer
+  }
+
+  get isOpen(): boolean {
+    return this.writer.length > 0
+  }
+
+  open(kind: number): void {
+    this.writer.u32(0)
+    this.writer.u8(kind)
+  }
+
+  close(): Uint8Array {
+    const { length } = this.writer
+    this.writer.patchU32(0, length - FRAME_HEADER_BYTES)
+    if (this.#buffer === undefined || length > this.#buffer.length) return this.writer.copy()
+    this.#buffer.set(this.writer.lend())
+    return this.#buffer.subarray(0, length)
+  }
+}
+
+/** The size of a reply in a session: distance from the oldest sequence, status, revision. */
+const REPLY_BYTES = 11
+
+function encodeSession(writer: ByteWriter, session: Session): void {
+  writer.u53(session.id)
+  writer.u53(session.touched)
+  writer.u53(session.acknowledged)
+  const count = writer.length
+  writer.u32(0)
+  let replies = 0
+  session.forEach((sequence, outcome) => {
+    writer.u16(sequence - session.acknowledged)
+    writer.u8(outcome.status)
+    writer.u53(outcome.revision)
+    replies++
+  })
+  writer.patchU32(count, replies)
+}
+
+/** Encodes sessions for the command `sessions`, in parts: `[forgotten u53]`, then the sessions. */
+export function encodeSessions({ live, forgotten }: DatedSessions): readonly Uint8Array[] {
+  const parts: Uint8Array[] = []
+  const writer = new ByteWriter()
+  const begin = (): void => {
+    writer.u8(parts.length === 0 ? FIRST_PART : 0)
+    writer.u53(forgotten)
+  }
+  begin()
+  for (const session of live) {
+    encodeSession(writer, session)
+    if (writer.length < FULL_BYTES) continue
+    parts.push(writer.copy())
+    begin()
+  }
+  writer.bytes[0] = (writer.bytes[0] ?? 0) | LAST_PART
+  return [...parts, writer.take(0)]
+}
+
+const [FIRST_PART, LAST_PART] = [1, 2]
+
+export function decodeSessions(reader: ByteReader, end: number): SessionsPart {
+  const place = reader.u8()
+  const forgotten = reader.u53()
+  const live: Session[] = []
+  while (reader.at < end) live.push(decodeSession(reader))
+  return { live, forgotten, isFirst: (place & FIRST_PART) !== 0, isLast: (place & LAST_PART) !== 0 }
+}
+
+function decodeSession(reader: ByteReader): Session {
+  const session = new Session(reader.u53(), reader.u53(), reader.u53())
+  let last = -1
+  for (let left = reader.u32(); left > 0; left--) {
+    const distance = reader.u16()
+    const status = reader.u8()
+    if (distance <= last || distance >= SESSION_WINDOW || !isKept(status))
+      throw malformed('a stored session has replies out of order, or one with an unknown status')
+    last = distance
+    session.settle(session.acknowledged + distance, { status, revision: reader.u53() })
+  }
+  return session
+}
+
+/** Reads a snapshot into a sink, from chunks that may be cut anywhere. Throws `DATA_DAMAGED` for an invalid one. */
+export class SnapshotReader {
+  readonly #frames = new FrameReader(FRAME_LIMIT_BYTES, false, true)
+  readonly #parser: SnapshotParser
+
+  /** @param hasShards whether the snapshots of several shards may follow each other */
+  constructor(sink: SnapshotSink, hasShards = false) {
+    this.#parser = new SnapshotParser(sink, hasShards)
+  }
+
+  push(chunk: Uint8Array): void {
+    this.#frames.push(chunk, (frame) => {
+      // The sink may keep views of all other frames.
+      const isLent = frame[0] === FRAME.records || frame[0] === FRAME.image
+      this.#parser.frame(isLent ? frame : new Uint8Array(frame))
+    })
+  }
+
+  /** Checks that the snapshot is complete. Call this after the last chunk. */
+  finish(): void {
+    if (this.#frames.isMidFrame) throw malformed('a snapshot must end with a whole frame')
+    this.#parser.finish()
+  }
+}
+
+/**
+ * Checks the snapshot of a group, without the sections of tables. Throws `DATA_DAMAGED` for an invalid one.
+ *
+ * @param records called with the records of the maps
+ */
+export function checkSnapshot(records: SnapshotSink['records'] = () => {}): Restoration {
+  const nothing = (): void => {}
+  const section = (_: number, content: ByteReader): void => void content.raw(content.remaining)
+  const sink = { header: nothing, session: nothing, expired: nothing, records, section, piece: nothing }
+  return new SnapshotReader(sink, true)
+}
+
+/** Reads the content of the first frame, after its kind. */
+export function readSnapshotHeader(reader: ByteReader): SnapshotHeader {
+  const version = reader.u8()
+  const hasLevel = version === LEVEL_VERSION
+  if (!hasLevel) expectVersion('snapshots', version, VERSION)
+  const [revision, time, hasForgottenIds] = [reader.u53(), reader.u53(), reader.u8() === 1]
+  const [forgotten, level] = hasLevel ? [reader.u53(), reader.u8()] : [0, FIRST_LEVEL]
+  return { revision, time, hasForgottenIds, forgotten, level, restore: readRestoreState(reader) }
+}
+
+const NO_HEADER: SnapshotHeader = {
+  revision: 0,
+  time: 0,
+  hasForgottenIds: false,
+  forgotten: 0,
+  level: FIRST_LEVEL,
+  restore: NOT_RESTORED,
+}
+
+class SnapshotParser {
+  readonly #sink: SnapshotSink
+  readonly #hasShards: boolean
+  #kind = 0
+  #hash = 0
+  #header: SnapshotHeader = NO_HEADER
+  #map: string | undefined
+  #key: Span | undefined
+  /** These objects are reused for each call of the sink. */
+  readonly #records: LoadedRecord[] = []
+
+  constructor(sink: SnapshotSink, hasShards: boolean) {
+    this.#sink = sink
+    this.#hasShards = hasShards
+  }
+
+  frame(frame: Uint8Array): void {
+    const reader = new ByteReader(frame)
+    const kind = reader.u8()
+    if (kind === FRAME.image && this.#kind === 0 && this.#sink.image !== undefined) {
+      this.#sink.image(reader)
+      return
+    }
+    if (kind === FRAME.piece && this.#kind === FRAME.end) {
+      this.#readPiece(reader)
+      return
+    }
+    if (kind === FRAME.shard && this.#kind === FRAME.end && this.#hasShards) {
+      this.#kind = 0
+      this.#hash = 0
+      this.#map = undefined
+      return
+    }
+    const isNext =
+      this.#kind === 0 ? kind === FRAME.header : kind === FRAME.end || (kind > FRAME.header && kind >= this.#kind)
+    if (!isNext || this.#kind === FRAME.end || kind === FRAME.piece)
+      throw malformed(`a snapshot's frame of kind ${kind} is out of place`)
+    this.#kind = kind
+    if (kind === FRAME.header) this.#readHeader(reader)
+    else if (kind === FRAME.sessions) while (reader.remaining > 0) this.#readSession(reader)
+    else if (kind === FRAME.expired) while (reader.remaining > 0) this.#sink.expired(reader.u53(), this.#time(reader))
+    else if (kind === FRAME.records) this.#readRecords(reader)
+    else if (kind === FRAME.table) this.#sink.section(reader.u8(), reader)
+    else if (kind !== FRAME.end) throw malformed(`a snapshot has a frame of unknown kind ${kind}`)
+    else if (reader.u32() !== this.#hash) throw malformed('the hash of a snapshot does not match its content')
+    if (reader.remaining > 0) throw malformed("a snapshot's frame has bytes after its content")
+    this.#hash = hashBytes(frame, this.#hash)
+  }
+
+  finish(): void {
+    if (this.#kind !== FRAME.end) throw malformed('a snapshot ends before its last frame')
+  }
+
+  #readHeader(reader: ByteReader): void {
+    this.#header = readSnapshotHeader(reader)
+    this.#sink.header(this.#header)
+  }
+
+  #readSession(reader: ByteReader): void {
+    const session = decodeSession(reader)
+    this.#checkTime(session.touched)
+    this.#sink.session(session)
+  }
+
+  #readPiece(reader: ByteReader): void {
+    const isThere = reader.u8() === 1
+    const upload = reader.u53()
+    const offset = reader.u53()
+    const crc = reader.u32()
+    const bytes = reader.raw(reader.remaining)
+    if (!isThere) return
+    if (crc32(bytes) !== crc) throw malformed('a piece of a payload does not match its checksum')
+    this.#sink.piece(upload, offset, bytes)
+  }
+
+  #readRecords(reader: ByteReader): void {
+    const map = reader.text(KEY_LIMIT_BYTES)
+    if (map !== this.#map) {
+      if (this.#map !== undefined && compareKeys(this.#map, map) > 0)
+        throw malformed('the maps in a snapshot are not sorted by name')
+      this.#map = map
+      this.#key = undefined
+    }
+    while (reader.remaining > 0) {
+      const records: LoadedRecord[] = []
+      while (reader.remaining > 0 && records.length < MOST_PREFETCHED)
+        records.push(this.#readRecord(reader, records.length))
+      this.#sink.records(map, records)
+    }
+    // Copy the last key, because the next frame may reuse the buffer.
+    if (this.#key !== undefined) this.#key = spanOf(this.#key.bytes.slice(this.#key.start, this.#key.end))
+  }
+
+  #readRecord(reader: ByteReader, place: number): LoadedRecord {
+    this.#records[place] ??= { key: emptyKey(), revision: 0, value: spanOf(reader.bytes) }
+    const record = this.#records[place]
+    const { key, value } = record
+    if (key.bytes !== reader.bytes) key.bytes = value.bytes = reader.bytes
+    key.start = reader.skipText(KEY_LIMIT_BYTES)
+    key.end = reader.at
+    const revision = reader.u53()
+    if (this.#key !== undefined && compareSpans(this.#key, key) >= 0)
+      throw malformed('the keys of a map in a snapshot are not sorted')
+    if (revision === 0 || revision > this.#header.revision)
+      throw malformed(`a record in a snapshot must have a revision from 1 to ${this.#header.revision}, got ${revision}`)
+    this.#key = key
+    record.revision = revision
+    value.start = reader.skipBlob(VALUE_LIMIT_BYTES)
+    value.end = reader.at
+    return record
+  }
+
+  #time(reader: ByteReader): LeaderMicros {
+    const time = reader.u53()
+    this.#checkTime(time)
+    return time
+  }
+
+  #checkTime(time: LeaderMicros): void {
+    if (time > this.#header.time) throw malformed('a session was last used after the snapshot was taken')
+  }
+}
+
+/** Whether a session keeps a reply with this status. It also keeps `cancelled`, which only a `resolve` sets. */
+function isKept(status: number): boolean {
+  return isSettled(status) || status === STATUS.cancelled
+}

@@ -1,0 +1,181 @@
+/** The tables of a shard other than its maps, and the calls between them. */
+
+import { type ByteReader, malformed } from '../../../../base/binary/bytes.ts'
+import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { INTERVAL_COMMAND } from '../../../format/command/interval.ts'
+import { LEASE_COMMAND } from '../../../format/command/lease.ts'
+import { CORRECTED_LEVEL, FIRST_LEVEL, type Level } from '../../../format/command/level.ts'
+import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
+import { SCHEDULE_COMMAND } from '../../../format/command/schedule.ts'
+import { TOPIC_COMMAND } from '../../../format/command/topic.ts'
+import type { ColdStore } from '../../records/cold-store.ts'
+import type { KeyValue } from '../key-value/key-value.ts'
+import { LeaseTable } from '../lease/lease.ts'
+import { QueueTable } from '../queue/queue.ts'
+import { ScheduleTable } from '../schedule/schedule.ts'
+import { EmptyTable } from '../table/empty-table.ts'
+import type { LeaderView } from '../table/leader-view.ts'
+import type { MachineLimits } from '../table/limits.ts'
+import type { PieceStore } from '../table/pieces.ts'
+import { type Renewal, type ShardServices, type Table, tableOf } from '../table/table.ts'
+import type { RecordLog } from '../topic/record-log.ts'
+import { TopicTable } from '../topic/topic.ts'
+import { IntervalTable } from './intervals.ts'
+import { OutboxTable } from './outbox.ts'
+
+const TYPES = 8
+
+/** The kinds of commands that came with level 2. */
+const LEVEL_2_KINDS: ReadonlySet<number> = new Set([
+  QUEUE_COMMAND.queueDelete,
+  QUEUE_COMMAND.confirm,
+  TOPIC_COMMAND.topicDelete,
+  TOPIC_COMMAND.topicConfirm,
+])
+/** The kinds of commands that came with level 3. */
+const LEVEL_3_KINDS: ReadonlySet<number> = new Set([
+  QUEUE_COMMAND.startFlow,
+  QUEUE_COMMAND.postpone,
+  QUEUE_COMMAND.discard,
+  QUEUE_COMMAND.childLost,
+  QUEUE_COMMAND.forget,
+  QUEUE_COMMAND.sendAll,
+  QUEUE_COMMAND.acknowledgeAll,
+  TOPIC_COMMAND.groupKeep,
+  TOPIC_COMMAND.groupDelete,
+  LEASE_COMMAND.leaseRemaining,
+  SCHEDULE_COMMAND.schedulePut,
+  ...Object.values(INTERVAL_COMMAND),
+])
+/** The level that introduced each kind of command, indexed by kind. */
+const LEVEL_OF_KIND: Readonly<Uint8Array> = Uint8Array.from({ length: 256 }, (_, kind) =>
+  LEVEL_3_KINDS.has(kind) ? CORRECTED_LEVEL : LEVEL_2_KINDS.has(kind) ? 2 : FIRST_LEVEL,
+)
+
+export class Tables implements LeaderView {
+  /** The level of the log entry that is being executed. */
+  level: Level = FIRST_LEVEL
+  readonly outbox: OutboxTable
+  readonly queues: QueueTable
+  readonly topics: TopicTable
+  readonly leases: LeaseTable
+  readonly schedules: ScheduleTable
+  readonly intervals: IntervalTable
+  /**
+   * The tables, in the order in which `advance` runs them: leases end before the entries that depend on them, and
+   * schedules send before queues.
+   */
+  readonly all: readonly Table[]
+  readonly #byType: readonly Table[]
+  readonly #keyValue: KeyValue
+  readonly #cold: ColdStore | undefined
+  readonly #unknown: Table = new EmptyTable(TYPES)
+
+  constructor(keyValue: KeyValue, pieces: PieceStore, limits: MachineLimits, cold?: ColdStore) {
+    this.#keyValue = keyValue
+    this.#cold = cold
+    const services: ShardServices = {
+      revise: (time) => keyValue.revise(time),
+      announce: (change) => keyValue.announce(change),
+      emit: (shard, part) => this.outbox.emit(shard, part, this.level),
+      deleteKey: (map, key, since, time) => keyValue.deleteKey(map, key, since, time),
+      reportNextChange: (map, key, since) => keyValue.reportNextChange(map, key, since),
+      enqueue: (message, time, level) => this.queues.enqueue(message, time, level),
+      isLive: (queue, deduplicationId) => this.queues.isLive(queue, deduplicationId),
+      isOrdered: (queue, id) => this.schedules.isOrdered(queue, id),
+      leaseEnded: (lease, time) => this.topics.leaseEnded(lease, { time, level: this.level }),
+      hasLease: (lease) => this.leases.has(lease),
+    }
+    this.outbox = new OutboxTable(limits)
+    this.queues = new QueueTable(services, pieces, limits, cold)
+    this.topics = new TopicTable(services, limits)
+    this.leases = new LeaseTable(services, limits)
+    this.schedules = new ScheduleTable(services, limits)
+    this.intervals = new IntervalTable(keyValue)
+    this.all = [this.outbox, this.leases, this.schedules, this.queues, this.topics, this.intervals]
+    keyValue.keyChanged = (map, key) => {
+      if (this.level >= CORRECTED_LEVEL) this.leases.keyChanged(map, key)
+    }
+    keyValue.mapCleared = (map) => this.leases.mapCleared(map)
+    this.#byType = Array.from({ length: TYPES }, (_, type) => {
+      return this.all.find((table) => table.type === type) ?? new EmptyTable(type)
+    })
+  }
+
+  /**
+   * The next time at which a table has something to do. The code names each table, because V8 reads a property of five
+   * classes slowly in a loop.
+   */
+  get dueAt(): LeaderMicros {
+    const { outbox, leases, schedules, queues, topics } = this
+    return Math.min(outbox.dueAt, leases.dueAt, schedules.dueAt, queues.dueAt, topics.dueAt)
+  }
+
+  advance(time: LeaderMicros, level: Level): void {
+    for (const table of this.all) if (table.dueAt <= time) table.advance(time, level)
+  }
+
+  /** Whether there are queues, topics or schedules. */
+  get hasData(): boolean {
+    return [this.queues, this.topics, this.schedules].some((table) => {
+      const frozen = table.freeze()
+      const isEmpty = frozen.sections()[Symbol.iterator]().next().done === true
+      frozen.release()
+      return !isEmpty
+    })
+  }
+
+  /**
+   * Moves records of topics, values and messages to the cold store, until about `bytes` have left the memory. Returns how many have; see
+   * `ValueArena.chill`.
+   *
+   * @param withKeys whether keys, the rows of messages and the newest records of topics leave the memory too, if that is not enough
+   */
+  chill(bytes: number, withKeys: boolean): number {
+    const cold = this.#cold
+    let moved = 0
+    const chillLogs = (chill: (log: RecordLog, store: ColdStore) => number): void => {
+      for (const log of this.topics.logs()) if (cold !== undefined && moved < bytes) moved += chill(log, cold)
+    }
+    // Old records are read least, so they go first.
+    chillLogs((log, store) => log.chill(bytes - moved, store))
+    if (withKeys) chillLogs((log, store) => log.chillLast(store))
+    if (moved < bytes) moved += this.#keyValue.chill(bytes - moved, withKeys)
+    if (moved < bytes) moved += this.queues.chill(bytes - moved, withKeys)
+    // This second search also takes the last segments of busy partitions.
+    if (withKeys) chillLogs((log, store) => log.chillLast(store))
+    return moved
+  }
+
+  /** Deletes everything from the cold store, with the maps. The tables must not be used any more. */
+  discard(): void {
+    this.#keyValue.discard()
+    this.queues.discard()
+    for (const log of this.topics.logs()) log.discard()
+  }
+
+  /** Begins to serve after the restoration of a backup; see the tables' own functions. */
+  reopen(time: LeaderMicros, { level, gap }: { readonly level: Level; readonly gap: number }): void {
+    this.topics.reopen(time, gap, level)
+    this.schedules.reopen(time, level)
+  }
+
+  /** Returns the table for a query. For an unknown type this is an empty table, which answers nothing. */
+  asked(kind: number): Table {
+    return this.#byType[tableOf(kind)] ?? this.outbox
+  }
+
+  /**
+   * Returns the table for a command in an entry of this level. For kinds that the level lacks, this is a table that
+   * answers `unsupported`.
+   */
+  of(kind: number, level: Level): Table {
+    return (LEVEL_OF_KIND[kind] ?? FIRST_LEVEL) > level ? this.#unknown : this.asked(kind)
+  }
+
+  load(type: number, section: ByteReader, renewal?: Renewal): void {
+    const table = this.#byType[type]
+    if (table === undefined) throw malformed(`a snapshot has a section for a table of unknown type ${type}`)
+    table.load(section, renewal)
+  }
+}

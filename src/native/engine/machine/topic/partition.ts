@@ -1,0 +1,136 @@
+/** A partition: one log of a topic's records, limited by the topic's settings. */
+
+import type { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
+import type { HeapEntry } from '../../../../base/collection/heap.ts'
+import type { TopicRules } from '../../../../contract/model/rules.ts'
+import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { type Level, LOSSLESS_LEVEL } from '../../../format/command/level.ts'
+import type { TopicView } from '../table/leader-view.ts'
+import { RecordCompaction } from './record-compaction.ts'
+import { RecordLog } from './record-log.ts'
+
+const SHORTEST_GRACE = 10_000
+const LONGEST_GRACE = 60_000_000
+const MOST_GAPS = 16
+
+/** How late old records are dropped at most, so that a log does not wake its leader for each record. */
+export function graceOf(keep: number): number {
+  return Math.min(LONGEST_GRACE, Math.max(SHORTEST_GRACE, Math.floor(keep / 8)))
+}
+
+/** The offset and the time at which a partition began. */
+export interface Origin {
+  readonly offset: number
+  readonly time: LeaderMicros
+}
+
+export class Partition {
+  readonly log: RecordLog = new RecordLog()
+  /** The place in the table's plan for dropping old records; undefined if the partition has none to drop. */
+  due: HeapEntry<Partition> | undefined
+  /** Where and when the partition began. Undefined if an entry of level 1 or 2 began the partition, at offset 0. */
+  origin: Origin | undefined
+  /** The latest ranges of offsets that restorations have left out. */
+  #gaps: readonly (readonly [from: number, until: number])[] = []
+  #settings: TopicRules
+  #compaction: RecordCompaction | undefined
+
+  constructor(settings: TopicRules) {
+    this.#settings = settings
+    if (settings.compact) this.#compaction = new RecordCompaction(this.log)
+  }
+
+  /** Sets the first offset of an empty partition, and remembers when it began. */
+  begin(origin: Origin): void {
+    this.origin = origin
+    this.log.begin(origin.offset, 0)
+  }
+
+  /** Publishes a record. `content` is the encoding of the record from the key on. */
+  publish(time: LeaderMicros, key: string, content: Uint8Array): number {
+    const offset = this.log.append(time, content)
+    this.#compaction?.appended(key, offset)
+    this.#compaction?.step(time)
+    this.#limit()
+    return offset
+  }
+
+  configure(settings: TopicRules): void {
+    this.#settings = settings
+    if (!settings.compact) this.#compaction = undefined
+    else if (this.#compaction === undefined) {
+      this.#compaction = new RecordCompaction(this.log)
+      this.#compaction.begin()
+    }
+    this.#limit()
+  }
+
+  /**
+   * When old records of the partition are dropped next: rounded up to a multiple of the grace period, so that all
+   * partitions of a topic are due at the same time.
+   */
+  get dueAt(): LeaderMicros {
+    const keep = this.#settings.keepMs * 1000
+    const until = this.log.firstTime + keep
+    if (!Number.isFinite(until)) return until
+    const grace = graceOf(keep)
+    return (Math.floor(until / grace) + 1) * grace
+  }
+
+  /** Drops records that are too old, if that is due. */
+  advance(time: LeaderMicros): void {
+    if (this.dueAt <= time) this.dropBefore(this.log.offsetAt(Math.max(0, time - this.#settings.keepMs * 1000)))
+  }
+
+  /**
+   * Counts the records from this offset on that the retention has deleted. A compacted partition counts none, because
+   * it cannot tell them from superseded ones.
+   */
+  droppedFrom(offset: number): ReturnType<TopicView['dropped']> {
+    const next = this.log.first
+    if (offset >= next || this.#settings.compact) return undefined
+    const start = Math.max(offset, this.origin?.offset ?? 0)
+    let count = next - start
+    for (const [from, until] of this.#gaps) count -= Math.max(0, Math.min(until, next) - Math.max(from, start))
+    return count <= 0 ? undefined : { count, next }
+  }
+
+  /** Leaves out this many offsets before the next record. */
+  skip(offsets: number, level: Level): void {
+    const { next } = this.log
+    if (level >= LOSSLESS_LEVEL) this.#gaps = [...this.#gaps, [next, next + offsets] as const].slice(-MOST_GAPS)
+    this.log.skip(offsets)
+  }
+
+  dropBefore(offset: number): void {
+    this.#compaction?.dropping(offset)
+    this.log.dropBefore(offset)
+  }
+
+  encodeHead(writer: ByteWriter): void {
+    writer.u53(this.log.next)
+    writer.u53(this.log.lastTime)
+    this.#compaction?.encode(writer)
+    for (const offset of this.#gaps.flat()) writer.u53(offset)
+  }
+
+  /** Loads the values that `encodeHead` wrote, before the chunks of the log. */
+  loadHead(reader: ByteReader): void {
+    this.log.begin(reader.u53(), reader.u53())
+    this.#compaction?.load(reader)
+    while (reader.remaining > 0) this.#gaps = [...this.#gaps, [reader.u53(), reader.u53()]]
+  }
+
+  load(chunk: ByteReader): void {
+    const before = this.log.last + 1
+    this.log.load(chunk)
+    this.log.forEach(before, this.log.next, ({ key, offset }) => this.#compaction?.appended(key, offset))
+  }
+
+  #limit(): void {
+    const { keepBytes, keepCount } = this.#settings
+    while (this.log.count > keepCount || (this.log.bytes > keepBytes && this.log.count > 1)) {
+      this.dropBefore(this.log.first + 1)
+    }
+  }
+}

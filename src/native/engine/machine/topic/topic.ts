@@ -1,0 +1,505 @@
+/** The topics of a shard: their partitions, which are logs of records, and the groups that read them. */
+
+import { required } from '../../../../base/assert.ts'
+import { type ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
+import { HEADERS_LIMIT_BYTES } from '../../../../base/binary/headers.ts'
+import { Heap } from '../../../../base/collection/heap.ts'
+import { SortedNames } from '../../../../base/key/sorted-names.ts'
+import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
+import type { TopicRules } from '../../../../contract/model/rules.ts'
+import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { expectEnd, STATUS } from '../../../format/command/command.ts'
+import { differing } from '../../../format/command/differing.ts'
+import { CORRECTED_LEVEL, type Level, RULED_LEVEL } from '../../../format/command/level.ts'
+import {
+  decodeTopicSettings,
+  encodeTopicSettings,
+  PARTITIONS_LIMIT,
+  TOPIC_COMMAND,
+  TOPIC_IDLE_MICROS,
+  TOPIC_MAP,
+  TOPIC_QUERY,
+  TOPIC_SETTINGS,
+} from '../../../format/command/topic.ts'
+import type { KnownPosition, TopicFollower, TopicView } from '../table/leader-view.ts'
+import { limitAt, MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
+import { type FrozenTable, type ShardServices, TABLE, type Table, type Task } from '../table/table.ts'
+import { expectVersion } from '../table/version.ts'
+import { Followers } from './followers.ts'
+import { Groups, type Moment } from './groups.ts'
+import { answerPage } from './page.ts'
+import { Partition } from './partition.ts'
+import { readName, readPartition } from './place.ts'
+
+const VERSION = 1
+/** The kinds of sections, which are their second bytes. */
+const SECTION = {
+  topic: 1,
+  partition: 2,
+  records: 3,
+  group: 4,
+  origin: 5,
+  topicUse: 6,
+  groupUse: 7,
+  upkeep: 8,
+} as const
+/** How often a shard looks for unused topics and groups. */
+const SWEEP_MICROS = 3_600_000_000
+const MOST_FETCH_BYTES = 1024 * 1024
+
+/** From this level on, a topic's partitions cannot grow: keys would move, and lose the order of their records. */
+const FIXED_LEVEL: Level = 2
+
+/** The settings of a topic without rules, which keeps everything. */
+const EVERYTHING: TopicRules = {
+  partitions: PARTITIONS_LIMIT,
+  keepMs: Number.POSITIVE_INFINITY,
+  keepBytes: Number.POSITIVE_INFINITY,
+  keepCount: Number.POSITIVE_INFINITY,
+  compact: false,
+}
+
+interface Topic {
+  settings: TopicRules
+  isConfigured: boolean
+  /** The topic's partitions in this shard that have had a record; undefined if there are none. */
+  partitions: Map<number, Partition> | undefined
+  /** When an entry of level 3 or above last set the topic's rules or published to it; 0 for never. */
+  used: LeaderMicros
+}
+
+/** The table of topics. Invariant: `#due` has each partition at its `dueAt` or earlier, unless that is Infinity. */
+export class TopicTable implements Table, TopicView {
+  readonly type: number = TABLE.topic
+  readonly #due: Heap<Partition> = new Heap()
+  readonly #topics: Map<string, Topic> = new Map()
+  readonly #names: SortedNames = new SortedNames()
+  readonly #followers: Followers = new Followers()
+  /** The first offset of new partitions. It is above those of all forgotten partitions. */
+  #beginning = 0
+  /** When to look for unused topics and groups; 0 if there are none, and before the first entry of level 3. */
+  #sweepAt: LeaderMicros = 0
+  readonly #services: ShardServices
+  readonly #limits: MachineLimits
+  readonly #groups: Groups
+  /** The partition to which the following sections of records belong. */
+  #loading: Partition | undefined
+  #lastSettings: TopicRules = EVERYTHING
+
+  constructor(services: ShardServices, limits: MachineLimits = MACHINE_LIMITS) {
+    this.#services = services
+    this.#limits = limits
+    this.#groups = new Groups(services, limits)
+  }
+
+  get dueAt(): LeaderMicros {
+    return this.#sweepAt > 0 ? Math.min(this.#due.lowest, this.#sweepAt) : this.#due.lowest
+  }
+
+  /** The size of all records. Visits each partition. */
+  get bytes(): number {
+    let bytes = 0
+    for (const log of this.logs()) bytes += log.bytes
+    return bytes
+  }
+
+  *logs(): Iterable<Partition['log']> {
+    for (const { partitions } of this.#topics.values()) for (const { log } of partitions?.values() ?? []) yield log
+  }
+
+  leaseEnded(lease: number, at: Moment): void {
+    this.#groups.leaseEnded(lease, at)
+  }
+
+  run(task: Task): void {
+    if (task.kind === TOPIC_COMMAND.publish) this.#publish(task, 'run')
+    else if (task.kind === TOPIC_COMMAND.commit) this.#groups.commit(task, 'run')
+    else if (task.kind === TOPIC_COMMAND.topicConfigure || task.kind === TOPIC_COMMAND.topicConfirm)
+      this.#configure(task)
+    else if (task.kind === TOPIC_COMMAND.topicDelete) this.#delete(task)
+    else if (!this.#groups.run(task)) refuse(task)
+    this.#awaitSweep(task)
+  }
+
+  check(task: Task): void {
+    this.#part(task, 'check')
+  }
+
+  apply(task: Task): void {
+    this.#part(task, 'apply')
+    this.#awaitSweep(task)
+  }
+
+  read(topic: string, partition: number, offset: number, limitBytes: number): ReturnType<TopicView['read']> {
+    const log = this.#find(topic, partition)?.log
+    return log?.read(offset, limitBytes) ?? { records: new Uint8Array(0), count: 0, next: offset }
+  }
+
+  dropped(topic: string, partition: number, offset: number): ReturnType<TopicView['dropped']> {
+    return this.#find(topic, partition)?.droppedFrom(offset)
+  }
+
+  end(topic: string, partition: number): number {
+    return this.#find(topic, partition)?.log.next ?? this.#beginning
+  }
+
+  countFrom(topic: string, partition: number, offset: number): number {
+    return this.#find(topic, partition)?.log.countFrom(offset) ?? 0
+  }
+
+  hasMissedDeletion(topic: string, partition: number, { offset, time }: KnownPosition): boolean {
+    if (offset > this.end(topic, partition)) return true
+    const origin = this.#find(topic, partition)?.origin
+    return origin !== undefined && time > 0 && time < origin.time && offset > origin.offset
+  }
+
+  follow(follower: TopicFollower): void {
+    this.#followers.add(follower)
+  }
+
+  unfollow(follower: TopicFollower): void {
+    this.#followers.delete(follower)
+  }
+
+  takeChanged(): readonly TopicFollower[] {
+    return this.#followers.take()
+  }
+
+  query(kind: number, reader: ByteReader, reply: ByteWriter): boolean {
+    if (kind === TOPIC_QUERY.fetch) return this.#fetch(reader, reply)
+    if (kind === TOPIC_QUERY.offsets) return this.#offsets(reader, reply)
+    if (kind === TOPIC_QUERY.count) {
+      const count = this.countFrom(readName(reader), readPartition(reader), reader.u53())
+      reply.u8(STATUS.ok)
+      reply.u53(count)
+      return true
+    }
+    if (kind === TOPIC_QUERY.group) return this.#groups.queryOne(reader, reply)
+    if (kind === TOPIC_QUERY.groups)
+      return answerPage(reader, reply, this.#groups.keys, { isListed: () => true, encode: (key) => reply.text(key) })
+    if (kind !== TOPIC_QUERY.topics) return false
+    const encode = (name: string): void => {
+      reply.text(name)
+      encodeTopicSettings(reply, this.#topic(name).settings)
+    }
+    return answerPage(reader, reply, this.#names, { isListed: (name) => this.#topic(name).isConfigured, encode })
+  }
+
+  /**
+   * Begins to serve after the restoration of a backup. New records get offsets above all that were given out since the
+   * backup, and unused topics and groups are kept as long as if they had just been used.
+   *
+   * @param gap more than the number of records that a partition can have got since the backup
+   */
+  reopen(time: LeaderMicros, gap: number, level: Level): void {
+    this.#beginning += gap
+    for (const topic of this.#topics.values()) {
+      if (topic.used > 0) topic.used = time
+      for (const partition of topic.partitions?.values() ?? []) partition.skip(gap, level)
+    }
+    this.#groups.reopen(time)
+  }
+
+  advance(time: LeaderMicros): void {
+    while (this.#due.lowest <= time) {
+      const partition = required(this.#due.peek(), 'a partition that is due')
+      partition.advance(time)
+      this.#await(partition)
+    }
+    if (this.#sweepAt > 0 && time >= this.#sweepAt) this.#sweep(time)
+  }
+
+  freeze(): FrozenTable {
+    const topics = this.#names.all().map((name) => {
+      const topic = this.#topic(name)
+      const partitions = [...(topic.partitions ?? [])].sort(([a], [b]) => a - b)
+      return {
+        sections: encodeTopic(name, topic),
+        partitions: partitions.map(([number, partition]) => {
+          return { sections: encodePartition(name, number, partition), log: partition.log.freeze() }
+        }),
+      }
+    })
+    const groups = this.#groups.encode()
+    const groupUses = this.#groups.encodeUses()
+    const [beginning, sweepAt] = [this.#beginning, this.#sweepAt]
+    return {
+      *sections(): Generator<Uint8Array> {
+        for (const { sections, partitions } of topics) {
+          yield* sections
+          for (const { sections: heads, log } of partitions) {
+            yield* heads
+            for (const chunk of log.chunks()) yield sectionOf(SECTION.records, (writer) => writer.raw(chunk))
+          }
+        }
+        for (const group of groups) yield sectionOf(SECTION.group, (writer) => writer.raw(group))
+        for (const use of groupUses) yield sectionOf(SECTION.groupUse, (writer) => writer.raw(use))
+        if (beginning === 0 && sweepAt === 0) return
+        yield sectionOf(SECTION.upkeep, (writer) => {
+          writer.u53(beginning)
+          writer.u53(sweepAt)
+        })
+      },
+      release(): void {
+        for (const { partitions } of topics) for (const { log } of partitions) log.release()
+      },
+    }
+  }
+
+  load(section: ByteReader): void {
+    expectVersion('topics', section.u8(), VERSION)
+    const kind = section.u8()
+    if (kind === SECTION.topic) this.#loadTopic(section)
+    else if (kind === SECTION.partition) this.#loadPartition(section)
+    else if (kind === SECTION.group) this.#groups.load(section)
+    else if (kind === SECTION.groupUse) this.#groups.loadUse(section)
+    else if (kind === SECTION.topicUse) this.#topic(readName(section)).used = section.u53()
+    else if (kind === SECTION.upkeep) this.#loadUpkeep(section)
+    else if (this.#loading === undefined) throw malformed('a snapshot must have a partition before its records')
+    else if (kind === SECTION.origin) this.#loading.origin = { offset: section.u53(), time: section.u53() }
+    else if (kind !== SECTION.records)
+      throw malformed(`the part of a snapshot with topics has a record of the unknown kind ${kind}`)
+    else {
+      this.#loading.load(section)
+      this.#await(this.#loading)
+    }
+  }
+
+  #part(task: Task, step: 'check' | 'apply'): void {
+    if (task.kind === TOPIC_COMMAND.publish) this.#publish(task, step)
+    else if (task.kind === TOPIC_COMMAND.commit) this.#groups.commit(task, step)
+    else refuse(task)
+  }
+
+  #publish({ reader, end, time, outcome, level }: Task, step: 'check' | 'apply' | 'run'): void {
+    const name = readName(reader)
+    const number = readPartition(reader)
+    const content = reader.at
+    const key = reader.text(KEY_LIMIT_BYTES)
+    reader.blob(HEADERS_LIMIT_BYTES)
+    reader.blob(VALUE_LIMIT_BYTES)
+    expectEnd(reader, end)
+    const partitions = this.#topics.get(name)?.settings.partitions ?? PARTITIONS_LIMIT
+    outcome.status = number >= partitions ? STATUS.conflict : this.#hasRoom(name, level) ? STATUS.ok : STATUS.full
+    outcome.revision = partitions
+    if (step === 'apply') outcome.status = STATUS.ok
+    if (outcome.status !== STATUS.ok || step === 'check') return
+    const topic = this.#topic(name)
+    const partition = topic.partitions?.get(number) ?? this.#begin(topic, number)
+    if (level >= CORRECTED_LEVEL) {
+      topic.used = time
+      if (partition.log.next === 0) partition.begin({ offset: this.#beginning, time })
+    }
+    outcome.revision = partition.publish(time, key, reader.bytes.subarray(content, end))
+    if (partition.log.count === 1) this.#await(partition)
+    this.#followers.appended(name, number)
+    if (level >= RULED_LEVEL && !topic.isConfigured) outcome.status = STATUS.unruled
+  }
+
+  #configure({ kind, reader, end, outcome, time, level }: Task): void {
+    const name = readName(reader)
+    const settings = decodeTopicSettings(reader)
+    expectEnd(reader, end)
+    const known = this.#topics.get(name)
+    const present = known?.isConfigured ? known.settings.partitions : 0
+    const isOther = level < FIXED_LEVEL ? settings.partitions < present : present > 0 && settings.partitions !== present
+    outcome.status = isOther ? STATUS.conflict : this.#hasRoom(name, level) ? STATUS.ok : STATUS.full
+    outcome.revision = isOther ? present : settings.partitions
+    if (outcome.status !== STATUS.ok) return
+    if (level >= RULED_LEVEL)
+      outcome.revision = known?.isConfigured ? differing(known.settings, settings, TOPIC_SETTINGS) : 0
+    const topic = this.#topic(name)
+    if (level >= CORRECTED_LEVEL) topic.used = time
+    if (kind === TOPIC_COMMAND.topicConfirm && topic.isConfigured) return
+    if (!topic.isConfigured) this.#announce(name, settings, time)
+    topic.settings = this.#shared(settings)
+    topic.isConfigured = true
+    for (const partition of topic.partitions?.values() ?? []) {
+      partition.configure(settings)
+      this.#await(partition)
+    }
+  }
+
+  #delete({ reader, end, outcome, time, level }: Task): void {
+    const name = readName(reader)
+    expectEnd(reader, end)
+    const topic = this.#topics.get(name)
+    outcome.status = topic === undefined ? STATUS.absent : STATUS.ok
+    outcome.revision = 0
+    for (const { log } of topic?.partitions?.values() ?? []) outcome.revision += log.count
+    this.#forget(name)
+    this.#groups.deleteOf(name, level >= CORRECTED_LEVEL ? time : undefined)
+    this.#followers.deleted(name)
+  }
+
+  /** Plans the next search for unused topics and groups, for log entries from level 3 on. */
+  #awaitSweep({ level, time }: Task): void {
+    if (level < CORRECTED_LEVEL) return
+    if (this.#topics.size + this.#groups.size === 0) this.#sweepAt = 0
+    else if (this.#sweepAt === 0) this.#sweepAt = time + SWEEP_MICROS
+  }
+
+  #sweep(time: LeaderMicros): void {
+    for (const [name, topic] of this.#topics) {
+      const partitions = [...(topic.partitions?.values() ?? [])]
+      if (topic.used === 0) topic.used = time
+      if (time - topic.used < TOPIC_IDLE_MICROS || partitions.some(({ log }) => log.count > 0)) continue
+      this.#beginning = Math.max(this.#beginning, ...partitions.map(({ log }) => log.next))
+      this.#forget(name)
+    }
+    this.#groups.sweep(time)
+    this.#sweepAt = this.#topics.size + this.#groups.size > 0 ? time + SWEEP_MICROS : 0
+  }
+
+  #forget(name: string): void {
+    for (const { due, log } of this.#topics.get(name)?.partitions?.values() ?? []) {
+      if (due) this.#due.remove(due)
+      log.discard()
+    }
+    this.#topics.delete(name)
+    this.#names.delete(name)
+  }
+
+  /** Returns one object for equal settings. Topics whose names contain data mostly have equal settings. */
+  #shared(settings: TopicRules): TopicRules {
+    if (differing(this.#lastSettings, settings, TOPIC_SETTINGS) > 0) this.#lastSettings = settings
+    return this.#lastSettings
+  }
+
+  #announce(name: string, settings: TopicRules, time: LeaderMicros): void {
+    const value = new ByteWriter(64)
+    encodeTopicSettings(value, settings)
+    this.#services.revise(time)
+    this.#services.announce({ map: TOPIC_MAP, key: name, value: value.take() })
+  }
+
+  #fetch(reader: ByteReader, reply: ByteWriter): boolean {
+    const topic = readName(reader)
+    const partition = readPartition(reader)
+    const offset = reader.u53()
+    const limit = Math.min(reader.u32(), MOST_FETCH_BYTES)
+    if (reader.remaining > 0) return false
+    const { records, count, next } = this.read(topic, partition, offset, limit)
+    reply.u8(STATUS.ok)
+    reply.u53(next)
+    reply.u32(count)
+    reply.raw(records)
+    return true
+  }
+
+  #offsets(reader: ByteReader, reply: ByteWriter): boolean {
+    const log = this.#find(readName(reader), readPartition(reader))?.log
+    const time = reader.u53()
+    if (reader.remaining > 0) return false
+    reply.u8(STATUS.ok)
+    if (log === undefined) {
+      for (const number of [this.#beginning, this.#beginning, this.#beginning, 0, 0, 0]) reply.u53(number)
+      return true
+    }
+    for (const number of [log.next, log.first, log.offsetAt(time), log.lastTime, log.count, log.bytes])
+      reply.u53(number)
+    return true
+  }
+
+  #loadTopic(section: ByteReader): void {
+    const name = readName(section)
+    if (this.#topics.has(name)) throw malformed('a snapshot must have each topic only once')
+    const topic = this.#topic(name)
+    topic.isConfigured = section.u8() === 1
+    topic.settings = this.#shared(decodeTopicSettings(section))
+  }
+
+  #loadUpkeep(section: ByteReader): void {
+    this.#beginning = section.u53()
+    this.#sweepAt = section.u53()
+  }
+
+  #loadPartition(section: ByteReader): void {
+    const name = readName(section)
+    const number = readPartition(section)
+    const topic = this.#topics.get(name)
+    if (topic === undefined || topic.partitions?.has(number) === true)
+      throw malformed('a snapshot must have each partition only once, and after its topic')
+    this.#loading = this.#begin(topic, number)
+    this.#loading.loadHead(section)
+  }
+
+  /** Plans when the partition next drops old records. */
+  #await(partition: Partition): void {
+    const { due, dueAt } = partition
+    if (due?.priority === dueAt) return
+    if (due !== undefined) this.#due.remove(due)
+    partition.due = Number.isFinite(dueAt) ? this.#due.add(partition, dueAt) : undefined
+  }
+
+  #hasRoom(name: string, level: Level): boolean {
+    return this.#topics.size < limitAt(level, this.#limits.topics) || this.#topics.has(name)
+  }
+
+  #find(topic: string, partition: number): Partition | undefined {
+    return this.#topics.get(topic)?.partitions?.get(partition)
+  }
+
+  #topic(name: string): Topic {
+    let topic = this.#topics.get(name)
+    if (topic === undefined) {
+      topic = { settings: EVERYTHING, isConfigured: false, partitions: undefined, used: 0 }
+      this.#topics.set(name, topic)
+      this.#names.add(name)
+    }
+    return topic
+  }
+
+  #begin(topic: Topic, number: number): Partition {
+    const partition = new Partition(topic.settings)
+    topic.partitions ??= new Map()
+    topic.partitions.set(number, partition)
+    return partition
+  }
+}
+
+/**
+ * Encodes a topic. State that only log entries from level 3 on create has sections of its own, so that earlier versions
+ * can read all else.
+ */
+function encodeTopic(name: string, topic: Topic): readonly Uint8Array[] {
+  const section = sectionOf(SECTION.topic, (writer) => {
+    writer.text(name)
+    writer.u8(topic.isConfigured ? 1 : 0)
+    encodeTopicSettings(writer, topic.settings)
+  })
+  if (topic.used === 0) return [section]
+  const use = sectionOf(SECTION.topicUse, (writer) => {
+    writer.text(name)
+    writer.u53(topic.used)
+  })
+  return [section, use]
+}
+
+function encodePartition(name: string, number: number, partition: Partition): readonly Uint8Array[] {
+  const section = sectionOf(SECTION.partition, (writer) => {
+    writer.text(name)
+    writer.u32(number)
+    partition.encodeHead(writer)
+  })
+  const { origin } = partition
+  if (origin === undefined) return [section]
+  const beginning = sectionOf(SECTION.origin, (writer) => {
+    writer.u53(origin.offset)
+    writer.u53(origin.time)
+  })
+  return [section, beginning]
+}
+
+function sectionOf(kind: number, encode: (writer: ByteWriter) => void): Uint8Array {
+  const writer = new ByteWriter()
+  writer.u8(VERSION)
+  writer.u8(kind)
+  encode(writer)
+  return writer.take(0)
+}
+
+function refuse({ outcome }: Task): void {
+  outcome.status = STATUS.unsupported
+  outcome.revision = 0
+}

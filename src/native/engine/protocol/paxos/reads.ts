@@ -1,0 +1,159 @@
+/**
+ * Reads without a write: a state that a quorum has accepted with the same ballot is the present one. While a change is
+ * under way, the acceptors may differ. The read then asks again, and at last has a proposer settle the state.
+ */
+
+import { Heap } from '../../../../base/collection/heap.ts'
+import type { Millis } from '../../../../base/time.ts'
+import type { StoredRegister } from './acceptor.ts'
+import { allAcceptors, isQuorum } from './acceptors.ts'
+import { NO_BALLOT } from './ballot.ts'
+import { resultOf } from './change.ts'
+import type { PaxosMessage } from './message.ts'
+import {
+  LONGEST_PATIENCE_MS,
+  PATIENCE_MS,
+  type ProposerPorts,
+  type RegisterRequest,
+  sendToAcceptors,
+} from './request.ts'
+import { absentState, decodeState, isSameBallot } from './state.ts'
+
+type Found = Extract<PaxosMessage, { type: 'found' }>
+
+/** How often a read asks before a proposer settles the state. */
+const TRIES = 3
+const FIRST_PAUSE_MS: Millis = 2
+
+interface Read {
+  readonly request: RegisterRequest
+  readonly message: Extract<PaxosMessage, { type: 'read' }>
+  /** The state that this node had when the read began. Acceptors with the same ballot do not send theirs. */
+  readonly own: StoredRegister | undefined
+  readonly answers: Found[]
+  readonly tries: number
+  sentAt: Millis
+  /** How long to wait for answers before the message is sent again. */
+  patience: Millis
+  isRetrying: boolean
+}
+
+export class Reads {
+  readonly #ports: ProposerPorts
+  readonly #settle: (request: RegisterRequest, now: Millis) => void
+  readonly #reads = new Map<number, Read>()
+  readonly #retries = new Heap<Read>()
+  /** Requests that wait for the first acceptors. */
+  #waiting: RegisterRequest[] = []
+
+  /** @param settle has a proposer read a register whose acceptors differ */
+  constructor(ports: ProposerPorts, settle: (request: RegisterRequest, now: Millis) => void) {
+    this.#ports = ports
+    this.#settle = settle
+  }
+
+  get isActive(): boolean {
+    return this.#reads.size + this.#waiting.length > 0
+  }
+
+  /** When the next pause ends. */
+  get wakeAt(): Millis {
+    return this.#retries.lowest
+  }
+
+  submit(request: RegisterRequest, now: Millis, tries = 1): void {
+    const { acceptors, registers } = this.#ports
+    if (acceptors === undefined) {
+      this.#waiting.push(request)
+      return
+    }
+    const { key } = request
+    const own = registers.get(key)
+    const id = this.#ports.nextId()
+    const known = own?.accepted ?? NO_BALLOT
+    const message = { type: 'read', epoch: acceptors.epoch, id, key, known } as const
+    const read = { request, message, own, answers: [], tries, sentAt: now, patience: PATIENCE_MS, isRetrying: false }
+    this.#reads.set(id, read)
+    sendToAcceptors(this.#ports, message)
+  }
+
+  /** Starts all reads anew, because the acceptors have changed. */
+  configured(now: Millis): void {
+    for (const request of this.#waiting.splice(0)) this.submit(request, now)
+    for (const read of Array.from(this.#reads.values())) this.#again(read, now, read.tries)
+  }
+
+  receive(found: Found, now: Millis): void {
+    const read = this.#reads.get(found.id)
+    if (read === undefined || read.answers.some(({ life }) => life === found.life)) return
+    read.answers.push(found)
+    if (this.#isAgreed(read, found)) this.#finish(read, found)
+    else if (!read.isRetrying && this.#isComplete(read)) {
+      read.isRetrying = true
+      this.#retries.add(read, now + FIRST_PAUSE_MS * 2 ** read.tries * this.#ports.random.next())
+    }
+  }
+
+  /** Repeats the reads whose pauses are over. */
+  wake(now: Millis): void {
+    while (this.#retries.lowest <= now) {
+      const read = this.#retries.take()
+      if (read === undefined || !this.#reads.has(read.message.id)) continue
+      if (read.tries < TRIES) this.#again(read, now, read.tries + 1)
+      else {
+        this.#reads.delete(read.message.id)
+        if (read.request.isWhole === true) read.request.done('no-quorum')
+        else this.#settle(read.request, now)
+      }
+    }
+  }
+
+  /** Ends overdue reads, and asks the acceptors again that have not answered. */
+  review(now: Millis): void {
+    const isOverdue = ({ deadline }: RegisterRequest): boolean => deadline <= now
+    const late = this.#waiting.filter(isOverdue)
+    if (late.length > 0) this.#waiting = this.#waiting.filter((request) => !isOverdue(request))
+    for (const request of late) request.done('no-quorum')
+    for (const read of Array.from(this.#reads.values())) {
+      if (isOverdue(read.request)) {
+        this.#reads.delete(read.message.id)
+        read.request.done('no-quorum')
+      } else if (now - read.sentAt >= read.patience && !read.isRetrying) {
+        const answered = read.answers.map(({ life }) => life)
+        sendToAcceptors(this.#ports, read.message, answered)
+        read.sentAt = now
+        read.patience = Math.min(LONGEST_PATIENCE_MS, read.patience * 2)
+      }
+    }
+  }
+
+  #again(read: Read, now: Millis, tries: number): void {
+    this.#reads.delete(read.message.id)
+    this.submit(read.request, now, tries)
+  }
+
+  /** Whether a quorum, or every acceptor if the read needs all, has the same state as `found`. */
+  #isAgreed({ answers, request }: Read, found: Found): boolean {
+    const { acceptors } = this.#ports
+    if (acceptors === undefined) return false
+    const has = (life: number): boolean =>
+      answers.some((answer) => answer.life === life && isSameBallot(answer.accepted, found.accepted))
+    return request.isWhole === true ? allAcceptors(acceptors).every(({ life }) => has(life)) : isQuorum(acceptors, has)
+  }
+
+  /** Whether enough acceptors have answered, so that they differ if the read has not ended. */
+  #isComplete({ answers, request }: Read): boolean {
+    const { acceptors } = this.#ports
+    if (acceptors === undefined) return false
+    const has = (life: number): boolean => answers.some((answer) => answer.life === life)
+    return request.isWhole === true ? allAcceptors(acceptors).every(({ life }) => has(life)) : isQuorum(acceptors, has)
+  }
+
+  #finish(read: Read, { accepted }: Found): void {
+    this.#reads.delete(read.message.id)
+    const isOwn = read.own !== undefined && isSameBallot(read.own.accepted, accepted)
+    const sent = read.answers.find((answer) => answer.state !== undefined && isSameBallot(answer.accepted, accepted))
+    const state = isOwn ? read.own?.state : sent?.state
+    read.request.done(resultOf(state === undefined ? absentState(0) : decodeState(state)), accepted)
+  }
+}

@@ -1,0 +1,78 @@
+/** The state of a register: its value with a revision, and the last attempts that it includes. */
+
+import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
+import { type Ballot, compareBallots } from './ballot.ts'
+
+export interface RegisterState {
+  /** Grows with each change, also over deletions. Each round of ballots has {@link CHANGES_PER_ROUND} revisions. */
+  readonly revision: number
+  /** Undefined if the register has no value. */
+  readonly value: Uint8Array | undefined
+  /** For each of the last proposers its last ballot that this state includes, the newest first. */
+  readonly marks: readonly Ballot[]
+  /** The highest round whose ballot may be missing in `marks`, because only the latest marks stay. */
+  readonly dropped: number
+}
+
+/** The most changes that a proposer makes with one ballot. */
+export const CHANGES_PER_ROUND = 1024
+const MARKS_LIMIT = 16
+const NOTHING = new Uint8Array(0)
+
+/**
+ * The state of a register that no acceptor has.
+ *
+ * @param floor the highest round of erased registers: this one may have been among them
+ */
+export function absentState(floor: number): RegisterState {
+  return { revision: (floor + 1) * CHANGES_PER_ROUND - 1, value: undefined, marks: [], dropped: floor }
+}
+
+/** Marks a state with the ballot that proposes it. The marks of the most recent proposers stay. */
+export function marked(
+  state: Omit<RegisterState, 'marks' | 'dropped'>,
+  before: RegisterState,
+  ballot: Ballot,
+): RegisterState {
+  const marks = [ballot, ...before.marks.filter(({ proposer }) => proposer !== ballot.proposer)]
+  const dropped = marks.slice(MARKS_LIMIT).reduce((round, mark) => Math.max(round, mark.round), before.dropped)
+  return { ...state, marks: marks.slice(0, MARKS_LIMIT), dropped }
+}
+
+export function encodeState({ revision, value, marks, dropped }: RegisterState): Uint8Array {
+  const writer = new ByteWriter(18 + marks.length * 16 + (value?.length ?? 0))
+  writer.u8(value === undefined ? 0 : 1)
+  writer.u53(revision)
+  writer.u53(dropped)
+  writer.u8(marks.length)
+  for (const mark of marks) writeBallot(writer, mark)
+  writer.raw(value ?? NOTHING)
+  return writer.take()
+}
+
+export function decodeState(bytes: Uint8Array): RegisterState {
+  const reader = new ByteReader(bytes)
+  const isPresent = reader.u8() === 1
+  const revision = reader.u53()
+  const dropped = reader.u53()
+  const marks = Array.from({ length: reader.u8() }, () => readBallot(reader))
+  return { revision, value: isPresent ? reader.raw(reader.remaining) : undefined, marks, dropped }
+}
+
+/** Whether an encoded state has a value. */
+export function hasValue(state: Uint8Array): boolean {
+  return state[0] === 1
+}
+
+export function writeBallot(writer: ByteWriter, { round, proposer }: Ballot): void {
+  writer.u53(round)
+  writer.u53(proposer)
+}
+
+export function readBallot(reader: ByteReader): Ballot {
+  return { round: reader.u53(), proposer: reader.u53() }
+}
+
+export function isSameBallot(one: Ballot, other: Ballot): boolean {
+  return compareBallots(one, other) === 0
+}

@@ -1,0 +1,263 @@
+/**
+ * The changes that a proposer makes: CASPaxos (Rystsov 2018) for each register.
+ *
+ * The proposer first asks a quorum to promise a ballot (`prepare`), applies all waiting changes to the last accepted
+ * state among the answers, and asks the acceptors to accept the result. With that, they also promise the proposer's next
+ * ballot, so a proposer that repeats needs one round trip. Two proposers that race refuse each other's ballots, and try
+ * again after random pauses.
+ */
+
+import { Heap } from '../../../../base/collection/heap.ts'
+import type { Millis } from '../../../../base/time.ts'
+import { isQuorum } from './acceptors.ts'
+import type { PaxosMessage } from './message.ts'
+import {
+  LONGEST_PATIENCE_MS,
+  PATIENCE_MS,
+  type ProposerPorts,
+  type RegisterRequest,
+  sendToAcceptors,
+} from './request.ts'
+import { CHANGES_PER_ROUND, decodeState, encodeState, marked, type RegisterState } from './state.ts'
+import { type Lease, Promises, Work } from './work.ts'
+
+/** For how many registers a proposer remembers that it may skip `prepare`, and the bytes of their values. */
+const LEASES_LIMIT = 65_536
+const LEASED_BYTES_LIMIT = 32 * 1024 * 1024
+const LONGEST_PAUSE_MS: Millis = 1000
+
+export class Writes {
+  readonly #ports: ProposerPorts
+  /** The registers that this proposer has changed lately, the last one last. */
+  readonly #works = new Map<string, Work>()
+  readonly #byId = new Map<number, Work>()
+  /** The registers with waiting requests. */
+  readonly #active = new Set<Work>()
+  readonly #retries = new Heap<Work>()
+  #leasedBytes = 0
+  /** The highest round of the registers that this proposer has forgotten: it must not use a ballot twice. */
+  #spent = 0
+  /** How long a change takes without a race, roughly. */
+  #usualMs: Millis = 1
+
+  constructor(ports: ProposerPorts) {
+    this.#ports = ports
+  }
+
+  get isActive(): boolean {
+    return this.#active.size > 0
+  }
+
+  /** When the next pause ends. */
+  get wakeAt(): Millis {
+    return this.#retries.lowest
+  }
+
+  submit(request: RegisterRequest, now: Millis): void {
+    let work = this.#works.get(request.key)
+    if (work === undefined) {
+      work = new Work(request.key, this.#spent)
+      this.#works.set(request.key, work)
+    }
+    work.waiting.push(request)
+    work.isJoined = true
+    this.#active.add(work)
+    if (work.phase === 'idle') this.#begin(work, now)
+  }
+
+  /** Starts all work anew, because the acceptors have changed. */
+  configured(now: Millis): void {
+    for (const work of this.#active) this.#begin(work, now)
+  }
+
+  /** Handles the answer of an acceptor. Returns false if it belongs to no present attempt. */
+  receive(message: Extract<PaxosMessage, { type: 'promise' | 'accepted' | 'refused' }>, now: Millis): boolean {
+    const work = this.#byId.get(message.id)
+    if (work === undefined) return false
+    if (message.type === 'promise') this.#promised(work, message, now)
+    else if (message.type === 'accepted') this.#accepted(work, message.life, now)
+    else this.#refused(work, message.round, now)
+    return true
+  }
+
+  /** Starts the attempts again whose pauses are over. */
+  wake(now: Millis): void {
+    while (this.#retries.lowest <= now) {
+      const work = this.#retries.take()
+      if (work === undefined) return
+      const isDue = work.isRetrying
+      work.isRetrying = false
+      if (isDue && work.phase !== 'idle') this.#prepare(work, now)
+    }
+  }
+
+  /** Ends overdue requests, and sends unanswered messages again. */
+  review(now: Millis): void {
+    for (const work of this.#active) {
+      for (const request of work.take(({ deadline }) => deadline <= now))
+        request.done(work.mayHaveHappened(request) ? 'unknown' : 'no-quorum')
+      if (work.waiting.length === 0) this.#rest(work)
+      else if (work.message !== undefined && now - work.sentAt >= work.patience) {
+        sendToAcceptors(this.#ports, work.message, work.phase === 'prepare' ? work.promises.lives : work.accepted)
+        work.sentAt = now
+        work.patience = Math.min(LONGEST_PATIENCE_MS, work.patience * 2)
+      }
+    }
+    this.#forgetOldest()
+  }
+
+  #begin(work: Work, now: Millis): void {
+    const { acceptors } = this.#ports
+    const { lease } = work
+    this.#setLease(work, undefined)
+    if (acceptors === undefined) return
+    if (lease === undefined || lease.epoch !== acceptors.epoch || work.attempts.size > 0) this.#prepare(work, now)
+    else {
+      work.ballot = lease.ballot
+      this.#propose(work, lease.state, now)
+    }
+  }
+
+  #prepare(work: Work, now: Millis): void {
+    const { acceptors, registers, proposer } = this.#ports
+    if (acceptors === undefined) return
+    work.highest = Math.max(work.highest, registers.refusedRound(work.key)) + 1
+    work.ballot = { round: work.highest, proposer }
+    work.promises = new Promises()
+    work.isJoined = false
+    work.phase = 'prepare'
+    this.#ask(work, { type: 'prepare', epoch: acceptors.epoch, key: work.key, ballot: work.ballot }, now)
+  }
+
+  #ask(work: Work, message: Unnumbered, now: Millis): void {
+    if (work.message !== undefined) this.#byId.delete(work.message.id)
+    const id = this.#ports.nextId()
+    work.message = { ...message, id }
+    work.sentAt = now
+    work.patience = PATIENCE_MS
+    work.isRetrying = false
+    this.#byId.set(id, work)
+    sendToAcceptors(this.#ports, work.message)
+  }
+
+  #promised(work: Work, promise: Extract<PaxosMessage, { type: 'promise' }>, now: Millis): void {
+    const { acceptors } = this.#ports
+    if (acceptors === undefined || work.phase !== 'prepare') return
+    const { promises } = work
+    promises.add(promise)
+    if (isQuorum(acceptors, (life) => promises.lives.includes(life))) this.#propose(work, promises.state(), now)
+  }
+
+  #propose(work: Work, base: RegisterState, now: Millis): void {
+    const { acceptors, proposer } = this.#ports
+    if (acceptors === undefined) return
+    if (base.revision >= work.ballot.round * CHANGES_PER_ROUND) {
+      // Another proposer has used the same round. Revisions must grow, so this one needs a later round.
+      work.highest = Math.max(work.highest, Math.floor(base.revision / CHANGES_PER_ROUND))
+      this.#prepare(work, now)
+      return
+    }
+    if (work.isUncertain(base, proposer)) this.#giveUpAttempts(work)
+    const { results, next } = work.plan(base, proposer)
+    work.results = results
+    const isSettled = next === base && work.phase === 'prepare' && work.promises.isUniform && !work.isJoined
+    if (isSettled && !work.waiting.some(({ isWhole }) => isWhole)) {
+      this.#succeed(work, { epoch: acceptors.epoch, ballot: work.ballot, state: copyOf(base) }, now)
+      return
+    }
+    work.proposed = marked(next, base, work.ballot)
+    work.attempts.set(work.ballot.round, results)
+    work.accepted = []
+    work.phase = 'accept'
+    const { ballot, key } = work
+    // Reserve no next ballot for a register without a value, because the register and its promises will be erased.
+    const following = next.value === undefined ? ballot : { round: ballot.round + 1, proposer }
+    work.highest = following.round
+    const state = encodeState(work.proposed)
+    // Keep a copy of the state: its value would otherwise keep the whole received frame in memory.
+    work.proposed = decodeState(state)
+    this.#ask(work, { type: 'accept', epoch: acceptors.epoch, key, ballot, next: following, state }, now)
+  }
+
+  #accepted(work: Work, life: number, now: Millis): void {
+    const { acceptors } = this.#ports
+    const { message, proposed } = work
+    if (acceptors === undefined || message?.type !== 'accept' || proposed === undefined) return
+    if (!work.accepted.includes(life)) work.accepted.push(life)
+    if (!isQuorum(acceptors, (one) => work.accepted.includes(one))) return
+    this.#usualMs = this.#usualMs * 0.9 + Math.max(1, now - work.sentAt) * 0.1
+    this.#succeed(work, { epoch: acceptors.epoch, ballot: message.next, state: proposed }, now)
+  }
+
+  /** Answers the requests of the attempt, and begins with those that have come since. */
+  #succeed(work: Work, lease: Lease, now: Millis): void {
+    const { results } = work
+    const done = work.take((request) => results.has(request))
+    this.#rest(work)
+    if (lease.state.value !== undefined) this.#setLease(work, lease)
+    for (const request of done) request.done(results.get(request) ?? 'unknown')
+    if (work.waiting.length > 0 && work.phase === 'idle') {
+      this.#active.add(work)
+      this.#begin(work, now)
+    }
+    this.#forgetOldest()
+  }
+
+  #rest(work: Work): void {
+    if (work.message !== undefined) this.#byId.delete(work.message.id)
+    work.message = undefined
+    work.proposed = undefined
+    work.results = new Map()
+    work.phase = 'idle'
+    work.failures = 0
+    work.isRetrying = false
+    work.attempts.clear()
+    this.#active.delete(work)
+    this.#works.delete(work.key)
+    this.#works.set(work.key, work)
+  }
+
+  /** Tries again: at once if this proposer only had to learn the present round, otherwise after a random pause. */
+  #refused(work: Work, round: number, now: Millis): void {
+    work.highest = Math.max(work.highest, round)
+    if (work.isRetrying) return
+    work.failures++
+    if (work.phase === 'prepare' && work.failures === 1) {
+      this.#prepare(work, now)
+      return
+    }
+    const longest = Math.min(LONGEST_PAUSE_MS, this.#usualMs * 2 ** Math.min(work.failures, 10))
+    work.isRetrying = true
+    this.#retries.add(work, now + longest * this.#ports.random.next())
+  }
+
+  /** Ends the requests for which nobody can tell any more whether they have happened. */
+  #giveUpAttempts(work: Work): void {
+    for (const request of work.take((one) => work.mayHaveHappened(one))) request.done('unknown')
+    work.attempts.clear()
+  }
+
+  #setLease(work: Work, lease: Lease | undefined): void {
+    this.#leasedBytes += (lease?.state.value?.length ?? 0) - (work.lease?.state.value?.length ?? 0)
+    work.lease = lease
+  }
+
+  /** Keeps the memory bounded, even while every request fails. */
+  #forgetOldest(): void {
+    while (this.#works.size > LEASES_LIMIT || this.#leasedBytes > LEASED_BYTES_LIMIT) {
+      const [oldest] = this.#works.values()
+      if (oldest === undefined || this.#active.has(oldest)) return
+      this.#setLease(oldest, undefined)
+      this.#spent = Math.max(this.#spent, oldest.highest)
+      this.#works.delete(oldest.key)
+    }
+  }
+}
+
+function copyOf(state: RegisterState): RegisterState {
+  return state.value === undefined ? state : { ...state, value: state.value.slice() }
+}
+
+type Unnumbered =
+  | Omit<Extract<PaxosMessage, { type: 'prepare' }>, 'id'>
+  | Omit<Extract<PaxosMessage, { type: 'accept' }>, 'id'>

@@ -1,0 +1,54 @@
+/** The state that a replica has only while it leads: its peers, its reads and its deadlines. */
+
+import type { NodeId } from '../../../../base/identity.ts'
+import type { Millis } from '../../../../base/time.ts'
+import type { LogIndex } from '../core.ts'
+import { Lease } from './lease.ts'
+import { Progress } from './progress.ts'
+import { LeaderReads } from './read.ts'
+
+/** A leadership transfer in progress: proposals are refused until it ends. */
+export interface Transfer {
+  readonly to: NodeId
+  readonly deadline: Millis
+}
+
+export class Leadership {
+  peers: readonly Progress[] = []
+  readonly reads: LeaderReads = new LeaderReads()
+  readonly lease: Lease = new Lease()
+  /**
+   * The index of the no-op entry that began the term. Once this entry is committed, the leader's commit index is
+   * current.
+   */
+  readonly noopIndex: LogIndex
+  transfer: Transfer | undefined
+  /** When the leader sends unconfirmed entries again; Infinity when every peer has confirmed everything. */
+  heartbeatAt: Millis = Infinity
+  /**
+   * When to check next that a majority is still in contact (check-quorum); Infinity while all peers are steady, because
+   * the host reports when one falls silent.
+   */
+  checkQuorumAt: Millis
+  #byNode: ReadonlyMap<NodeId, Progress> = new Map()
+
+  constructor(noopIndex: LogIndex, checkQuorumAt: Millis) {
+    this.noopIndex = noopIndex
+    this.checkQuorumAt = checkQuorumAt
+  }
+
+  /** Replicates to these nodes from now on. The logs of new ones are probed from the entry `next` on. */
+  setPeers(nodes: readonly NodeId[], next: LogIndex, now: Millis): void {
+    this.peers = nodes.map((node) => this.peer(node) ?? new Progress(node, next, now))
+    this.#byNode = new Map(this.peers.map((peer) => [peer.node, peer]))
+  }
+
+  /** Makes sure that the majority is checked by then. */
+  checkQuorumBefore(latest: Millis): void {
+    this.checkQuorumAt = Math.min(this.checkQuorumAt, latest)
+  }
+
+  peer(node: NodeId): Progress | undefined {
+    return this.#byNode.get(node)
+  }
+}

@@ -1,0 +1,215 @@
+/** Replication sends the leader's log to each peer, and commits what a quorum has on disk. */
+
+import { required } from '../../../../base/assert.ts'
+import type { NodeId } from '../../../../base/identity.ts'
+import type { LogIndex } from '../core.ts'
+import type { Leadership } from './leadership.ts'
+import type { AppendReply, HeartbeatReply } from './message.ts'
+import type { Progress } from './progress.ts'
+import { committedIndex } from './quorum.ts'
+import type { Replica } from './replica.ts'
+
+const LEARNER_ENTRIES = 128
+
+/**
+ * The number of heartbeat intervals without progress after which the leader asks a peer whether the appends in flight
+ * have arrived. The peer acknowledges them only after its fsync, but says at once what it lacks, so a slow disk is not
+ * mistaken for a lost message.
+ */
+const STALLED_HEARTBEATS = 4
+
+/** Sends what is new or due to each peer; called once a turn of the event loop. */
+export function replicateToPeers(replica: Replica, leadership: Leadership): void {
+  for (const peer of leadership.peers) {
+    if (!peer.connected) continue
+    replicate(replica, peer)
+    if (peer.emptyAppendDue) sendEmptyAppend(replica, peer)
+    if (peer.heartbeatDue) sendHeartbeat(replica, leadership, peer)
+  }
+}
+
+export function onAppendReply(replica: Replica, leadership: Leadership, from: NodeId, reply: AppendReply): void {
+  const peer = heard(replica, leadership, from)
+  if (peer === undefined) return
+  const state = peer.state
+  peer.commit = reply.commit
+  if (reply.accepted) {
+    if (peer.accept(reply.match, replica.now) && reply.match > replica.commit) commitByCounting(replica, leadership)
+    // After a snapshot, the peer needs an append to know what is committed, even if no entry follows.
+    // The peer may also have installed a snapshot that the leader had given up.
+    const hasSnapshot = state !== 'replicate' && peer.state === 'replicate' && peer.snapshotIndex > 0
+    if (hasSnapshot) peer.snapshotIndex = 0
+    if (hasSnapshot && peer.next > replica.log.lastIndex) peer.emptyAppendDue = true
+  } else {
+    peer.refuse(reply.refused, replica.log.lastIndexWithin(reply.match, reply.matchTerm))
+  }
+  reportChange(replica, peer, state)
+}
+
+export function onHeartbeatReply(replica: Replica, leadership: Leadership, from: NodeId, reply: HeartbeatReply): void {
+  const peer = heard(replica, leadership, from)
+  if (peer === undefined) return
+  const state = peer.state
+  peer.commit = reply.commit
+  peer.round = Math.max(peer.round, reply.round)
+  if (reply.refusesPromise !== true) peer.promised = Math.max(peer.promised, reply.round)
+  if (hasStalled(replica, peer)) {
+    peer.emptyAppendDue = true
+    peer.advancedAt = replica.now
+  }
+  if (peer.state === 'snapshot') checkSnapshot(replica, peer)
+  reportChange(replica, peer, state)
+}
+
+/** Commits the highest entry of the leader's own term that a quorum has on disk, and all before (paper, figure 8). */
+export function commitByCounting(replica: Replica, leadership: Leadership): void {
+  const index = committedIndex(replica.configuration, (voter) => persistedBy(replica, leadership, voter))
+  if (index > replica.commit && replica.log.termAt(index) === replica.term) replica.commitTo(index)
+}
+
+/** Schedules another message to each peer that has not confirmed everything. Returns whether there is such a peer. */
+export function repeatUnconfirmed(replica: Replica, leadership: Leadership): boolean {
+  let any = false
+  for (const peer of leadership.peers) {
+    if (!isUnconfirmed(replica, leadership, peer)) continue
+    any = true
+    if (peer.state === 'probe') peer.emptyAppendDue = true
+    if (peer.state !== 'probe' || leadership.reads.isWaiting) peer.heartbeatDue = true
+  }
+  return any
+}
+
+/** Whether the leader must keep sending heartbeats: a connected peer has not confirmed everything. */
+export function hasUnconfirmedPeer(replica: Replica, leadership: Leadership): boolean {
+  for (const peer of leadership.peers) if (isUnconfirmed(replica, leadership, peer)) return true
+  return false
+}
+
+function isUnconfirmed(replica: Replica, leadership: Leadership, peer: Progress): boolean {
+  if (!peer.connected) return false
+  return leadership.reads.isWaiting || !peer.isConfirmed(replica.log.lastIndex, replica.commit)
+}
+
+function heard(replica: Replica, leadership: Leadership, from: NodeId): Progress | undefined {
+  const peer = leadership.peer(from)
+  if (peer === undefined) return undefined
+  peer.heardAt = replica.now
+  peer.isRecovering = false
+  peer.connected = true
+  return peer
+}
+
+function persistedBy(replica: Replica, leadership: Leadership, voter: NodeId): LogIndex {
+  return voter === replica.self ? replica.persistedIndex : (leadership.peer(voter)?.match ?? 0)
+}
+
+function hasStalled(replica: Replica, peer: Progress): boolean {
+  if (peer.state !== 'replicate' || peer.next - 1 <= peer.match) return false
+  return replica.now - peer.advancedAt > STALLED_HEARTBEATS * replica.timing.heartbeatMs
+}
+
+/**
+ * Starts again with a peer's snapshot: the snapshot or its acknowledgement may be lost after the leader has sent
+ * everything.
+ */
+function checkSnapshot(replica: Replica, peer: Progress): void {
+  if (peer.commit >= peer.snapshotIndex) peer.probeFrom(peer.commit + 1)
+  else if (replica.now - peer.snapshotSentAt > replica.timing.electionTimeoutMs) peer.snapshotFailed()
+}
+
+function replicate(replica: Replica, peer: Progress): void {
+  if (peer.state === 'snapshot' || (peer.state === 'probe' && peer.probing)) return
+  if (peer.next <= replica.log.snapshotIndex) {
+    askForSnapshot(replica, peer)
+  } else if (peer.state === 'probe') {
+    peer.offered = replica.log.lastIndex
+    const end = lastFor(replica, owedTo(replica, peer), peer.next - 1) + 1
+    const until = Math.min(end, replica.log.rangeEnd(peer.next, replica.limits.appendBytes))
+    sendRange(replica, peer, until)
+    peer.probed = until - 1
+    peer.probing = true
+    peer.emptyAppendDue = false
+  } else {
+    fillWindow(replica, peer)
+  }
+}
+
+function fillWindow(replica: Replica, peer: Progress): void {
+  const { log, limits } = replica
+  if (peer.next > log.lastIndex) return
+  if (peer.next - 1 <= peer.match) peer.advancedAt = replica.now
+  const owed = owedTo(replica, peer)
+  peer.offered = log.lastIndex
+  while (peer.inflightBytes(log) < limits.inflightBytes) {
+    const last = lastFor(replica, owed, peer.match)
+    if (peer.next > last) return
+    const until = Math.min(last + 1, log.rangeEnd(peer.next, limits.appendBytes))
+    if (until - 1 > owed) replica.pace?.spend(log.bytes(Math.max(owed, peer.next - 1), until - 1))
+    sendRange(replica, peer, until)
+    peer.next = until
+  }
+}
+
+/**
+ * Returns the last entry that a peer gets in any case. A voter gets all. A learner gets two for each new entry, so that it
+ * catches up however far away it is.
+ */
+function owedTo({ configuration, log }: Replica, { node, next, offered }: Progress): LogIndex {
+  if (!configuration.learners.includes(node)) return log.lastIndex
+  return Math.min(log.lastIndex, next - 1 + 2 * (log.lastIndex - offered))
+}
+
+/**
+ * Returns the last entry that may be sent to a peer now. A learner gets few at a time, because the messages of all other
+ * groups for its node wait behind them.
+ *
+ * @param confirmed the entry after which the others count as under way
+ */
+function lastFor({ log, pace }: Replica, owed: LogIndex, confirmed: LogIndex): LogIndex {
+  if (owed === log.lastIndex || pace?.isOpen === false) return owed
+  return Math.min(log.lastIndex, Math.max(confirmed + LEARNER_ENTRIES, owed))
+}
+
+function sendRange(replica: Replica, peer: Progress, until: LogIndex): void {
+  sendEntries(replica, peer.node, { from: peer.next, until })
+}
+
+/**
+ * Sends an empty append that follows the last sent entry, as a question. A peer that lacks this entry refuses the
+ * append.
+ */
+function sendEmptyAppend(replica: Replica, peer: Progress): void {
+  peer.emptyAppendDue = false
+  if (peer.state === 'snapshot') return
+  const from = peer.sent + 1
+  if (from > replica.log.snapshotIndex) sendEntries(replica, peer.node, { from, until: from })
+  else peer.probeFrom(peer.match + 1)
+}
+
+function sendEntries(
+  replica: Replica,
+  to: NodeId,
+  { from, until }: { readonly from: LogIndex; readonly until: LogIndex },
+): void {
+  const { log, term, commit } = replica
+  const index = from - 1
+  const previous = { index, term: required(log.termAt(index), 'the term of the entry before a range') }
+  replica.outbox.output({ type: 'send-entries', to, term, previous, from, until, commit })
+}
+
+function askForSnapshot(replica: Replica, peer: Progress): void {
+  peer.awaitSnapshot(replica.log.snapshotIndex)
+  replica.outbox.output({ type: 'send-snapshot', to: peer.node, term: replica.term })
+  replica.outbox.event({ type: 'progress', peer: peer.node, state: 'snapshot' })
+}
+
+function sendHeartbeat(replica: Replica, leadership: Leadership, peer: Progress): void {
+  peer.heartbeatDue = false
+  const commit = Math.min(peer.match, replica.commit)
+  const heartbeat = { type: 'heartbeat', term: replica.term, commit, round: leadership.reads.newest } as const
+  replica.outbox.send(peer.node, replica.usesLeases ? { ...heartbeat, asksPromise: true } : heartbeat)
+}
+
+function reportChange(replica: Replica, peer: Progress, before: Progress['state']): void {
+  if (peer.state !== before) replica.outbox.event({ type: 'progress', peer: peer.node, state: peer.state })
+}

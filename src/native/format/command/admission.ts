@@ -1,0 +1,98 @@
+/** Classifies commands of clients: which only engines may send, and which add data. */
+
+import { ByteReader } from '../../../base/binary/bytes.ts'
+import { isTroupeError } from '../../../base/error.ts'
+import { COMMAND, COMMAND_HEAD_BYTES } from './command.ts'
+import { INTERVAL_COMMAND } from './interval.ts'
+import { LEASE_COMMAND } from './lease.ts'
+import { QUEUE_COMMAND } from './queue.ts'
+import { TIMES_BYTES } from './queue-encode.ts'
+import { RESTORE_STEP } from './restore.ts'
+import { SCHEDULE_COMMAND } from './schedule.ts'
+import { TOPIC_COMMAND } from './topic.ts'
+import { forEachPart } from './transaction.ts'
+
+/** Bytes of an `emit` before the inner command: `[target shard u32]`. */
+const TARGET_BYTES = 4
+
+const ENGINES: ReadonlySet<number> = new Set([
+  COMMAND.refuse,
+  COMMAND.relay,
+  COMMAND.carry,
+  COMMAND.relayed,
+  QUEUE_COMMAND.lapse,
+  QUEUE_COMMAND.childLost,
+  LEASE_COMMAND.leaseExpire,
+  LEASE_COMMAND.leaseRemaining,
+  SCHEDULE_COMMAND.schedulePlan,
+  ...Object.values(INTERVAL_COMMAND),
+])
+
+/**
+ * Commands that add data. A node that lacks memory or disk space refuses them, except in a handler's commit, whose
+ * acknowledgement frees memory.
+ */
+const GROWING: ReadonlySet<number> = new Set([
+  COMMAND.set,
+  COMMAND.splice,
+  COMMAND.emit,
+  QUEUE_COMMAND.send,
+  QUEUE_COMMAND.sendAll,
+  QUEUE_COMMAND.sendFlow,
+  QUEUE_COMMAND.startFlow,
+  QUEUE_COMMAND.upload,
+  QUEUE_COMMAND.sendLarge,
+  TOPIC_COMMAND.publish,
+  SCHEDULE_COMMAND.scheduleSet,
+  SCHEDULE_COMMAND.schedulePut,
+  INTERVAL_COMMAND.load,
+])
+
+export function needsMemory(command: Uint8Array): boolean {
+  const kind = command[0] ?? 0
+  if (kind === COMMAND.restore) return command[COMMAND_HEAD_BYTES] === RESTORE_STEP.load
+  if (kind !== COMMAND.transaction) return GROWING.has(kind)
+  let isGrowing = false
+  let isDeletion = false
+  const reader = new ByteReader(command, COMMAND_HEAD_BYTES)
+  try {
+    forEachPart(reader, command.length, (part) => {
+      isGrowing ||= GROWING.has(part)
+      isDeletion ||= part === QUEUE_COMMAND.send && isCleanup(reader)
+    })
+  } catch (error) {
+    if (!isTroupeError(error, 'DATA_DAMAGED')) throw error
+  }
+  return isGrowing && !isDeletion
+}
+
+/** The deletion of an entity leaves a small record for a while, and sends the message that `api/entity/run/cleanup.ts` makes. */
+function isCleanup(send: ByteReader): boolean {
+  send.skipText()
+  const key = send.text()
+  send.raw(TIMES_BYTES)
+  return send.text() === `${key}\0`
+}
+
+/** Finds the first command kind that only engines may send, also within a transaction or an `emit`. */
+export function engineKind(command: Uint8Array): number | undefined {
+  const kind = command[0] ?? 0
+  if (kind !== COMMAND.transaction) return ENGINES.has(kind) ? kind : undefined
+  try {
+    return engineKindOfParts(command)
+  } catch (error) {
+    // The transaction is malformed. The state machine will answer that.
+    if (isTroupeError(error, 'DATA_DAMAGED')) return undefined
+    throw error
+  }
+}
+
+function engineKindOfParts(command: Uint8Array): number | undefined {
+  const reader = new ByteReader(command, COMMAND_HEAD_BYTES)
+  let found: number | undefined
+  forEachPart(reader, command.length, (part) => {
+    const inner = part === COMMAND.emit ? (command[reader.at + TARGET_BYTES] ?? 0) : part
+    if (ENGINES.has(inner)) found ??= inner
+  })
+  return found
+}

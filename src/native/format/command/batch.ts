@@ -1,0 +1,127 @@
+import { ByteReader, ByteWriter, putWord } from '../../../base/binary/bytes.ts'
+import { FIRST_LEVEL, type Level } from './level.ts'
+
+/** Microseconds since 1970 (UTC) on the clock of the leader that proposed the batch; 0 when it gave none. */
+export type LeaderMicros = number
+
+/** The format of a batch: `[level u8, time u53, count u32]`, then for each command `[length u32, bytes]`. */
+const HEADER_BYTES = 13
+/** The size of a writer's first buffer, and of the later ones. Each has room for several usual entries. */
+const [FIRST_ROOM, ROOM] = [4096, 32_768]
+/** A longer entry is copied to a buffer of its own, so that the writer can reuse its room. */
+const SHARED_BYTES = ROOM / 4
+/** The largest buffer that a writer keeps for reuse. */
+const MOST_ROOM = 131_072
+
+/**
+ * The first byte of an entry that names its shard: `[NAMED u8, shard u32, batch]`. A plain batch has its level there,
+ * so version 0.1.0 refuses such an entry. Entries of a group's first shard are plain batches.
+ */
+const NAMED = 255
+const NAME_BYTES = 5
+
+export function nameShard(batch: Uint8Array, shard: number): Uint8Array {
+  const writer = new ByteWriter(NAME_BYTES + batch.length)
+  writer.u8(NAMED)
+  writer.u32(shard)
+  writer.raw(batch)
+  return writer.take()
+}
+
+/** The shard that a log entry names; undefined for an entry of the group's first shard, which is a plain batch. */
+export function readNamed(entry: Uint8Array): { readonly shard: number; readonly batch: Uint8Array } | undefined {
+  if (entry[0] !== NAMED) return undefined
+  return { shard: new ByteReader(entry, 1).u32(), batch: entry.subarray(NAME_BYTES) }
+}
+
+export class BatchWriter {
+  readonly #writer: ByteWriter = new ByteWriter(FIRST_ROOM)
+  /** The offset of the present batch in the buffer. */
+  #start = 0
+  #count = 0
+
+  constructor() {
+    this.#reserveHeader()
+  }
+
+  get count(): number {
+    return this.#count
+  }
+
+  get size(): number {
+    return this.#writer.length - this.#start
+  }
+
+  /** Returns the command's position in the batch, which identifies its reply. */
+  add(command: Uint8Array): number {
+    this.#writer.blob(command)
+    return this.#count++
+  }
+
+  /**
+   * Returns the log entry, and begins the next batch. Machines need this level to execute the entry. The entry never
+   * changes. A short one shares its buffer with others, because allocating a buffer costs more than filling it.
+   */
+  finish(time: LeaderMicros, level: Level = FIRST_LEVEL): Uint8Array {
+    const writer = this.#writer
+    const isCopied = this.size > SHARED_BYTES && writer.bytes.length <= MOST_ROOM
+    const entry = isCopied
+      ? writer.bytes.slice(this.#start, writer.length)
+      : writer.bytes.subarray(this.#start, writer.length)
+    if (isCopied) writer.length = this.#start
+    if (writer.length > (ROOM * 3) / 4) writer.take(ROOM)
+    entry[0] = level
+    putWord(entry, 1, time)
+    putWord(entry, 5, Math.floor(time / 2 ** 32))
+    putWord(entry, 9, this.#count)
+    this.#reserveHeader()
+    return entry
+  }
+
+  #reserveHeader(): void {
+    this.#start = this.#writer.length
+    this.#count = 0
+    this.#writer.u8(0)
+    this.#writer.u53(0)
+    this.#writer.u32(0)
+  }
+}
+
+/**
+ * Iterates over the commands of an entry: `next` sets `reader` to the start of a command and `end` to its end. It never
+ * throws. If it returns false before it has reached `count` commands, the rest of the entry is damaged.
+ */
+export class BatchReader {
+  readonly reader: ByteReader
+  readonly time: LeaderMicros
+  /** The number of commands according to the header of the log entry; 0 if the entry is too short for them. */
+  readonly count: number
+  /** The level that a machine needs to execute the entry; 0 if the entry has no whole header. */
+  readonly level: Level
+  /** The index of the current command in the log entry; -1 before the first. */
+  position = -1
+  end: number = HEADER_BYTES
+
+  constructor(entry: Uint8Array) {
+    this.reader = new ByteReader(entry)
+    const whole = entry.length >= HEADER_BYTES
+    this.level = whole ? this.reader.u8() : 0
+    const low = whole ? this.reader.u32() : 0
+    const high = whole ? this.reader.u32() : 0
+    this.time = Math.min(high * 2 ** 32 + low, Number.MAX_SAFE_INTEGER)
+    const claimed = whole ? this.reader.u32() : 0
+    this.count = claimed * 4 <= entry.length - HEADER_BYTES ? claimed : 0
+  }
+
+  next(): boolean {
+    if (this.position + 1 >= this.count) return false
+    const { reader } = this
+    if (reader.end - this.end < 4) return false
+    reader.at = this.end
+    const length = reader.u32()
+    if (length > reader.remaining) return false
+    this.end = reader.at + length
+    this.position++
+    return true
+  }
+}

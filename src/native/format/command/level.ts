@@ -1,0 +1,34 @@
+/**
+ * A level says which commands a machine executes, and how. Each log entry has the level for which it was made, and
+ * leaders make no entry above the level that every member can execute.
+ */
+
+import { TroupeError } from '../../../base/error.ts'
+
+/** The level of a log entry, an integer up to 254. Each level includes the commands of the levels below it. */
+export type Level = number
+
+/** The first level, which every version executes. */
+export const FIRST_LEVEL: Level = 1
+
+/** From this level on, a sender or publisher is told if its queue or topic has no rules yet. */
+export const RULED_LEVEL: Level = 2
+
+/** The level that corrects wrong results of version 0.1.0. Entries of lower levels keep the old results. */
+export const CORRECTED_LEVEL: Level = 3
+
+/** The level of version 0.3.0. Entries of lower levels keep the results of version 0.2.0. */
+export const LOSSLESS_LEVEL: Level = 4
+
+/** The highest level that this version executes. Raise it when a release changes what commands do: see decision 17. */
+export const LEVEL: Level = 4
+
+/** Throws `VERSION_SKEW` for a higher level: executing unknown commands would make replicas differ. */
+export function expectLevel(what: string, found: Level, known: Level): void {
+  if (found <= known) return
+  throw new TroupeError(
+    'VERSION_SKEW',
+    `${what} of level ${found}, but this version knows only the commands up to level ${known}. Start the version that ran before, or a newer one.`,
+    { details: { level: found } },
+  )
+}

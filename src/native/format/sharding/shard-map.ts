@@ -1,0 +1,182 @@
+/** The shard map: which group owns each shard, and which nodes have the group's replicas. Each version has an epoch. */
+
+import { ByteReader, ByteWriter, malformed } from '../../../base/binary/bytes.ts'
+import { type GroupId, isNodeId, META_GROUP, type NodeId, type ShardId } from '../../../base/identity.ts'
+import { readInterval, readPoint, writeInterval, writePoint } from '../../../base/key/key-interval.ts'
+import { type Placed, place } from './placement.ts'
+import { allRanges, type RangeShard, type Ranges } from './ranges.ts'
+
+/**
+ * Invariant: every shard's group is in `groups`.
+ * Invariant: groups are in ascending order without duplicates. Each has a replica, and its leader is one of its
+ * replicas.
+ */
+export interface ShardMap {
+  /**
+   * The version of the shard map, which grows with every change. A node with a newer map redirects requests that were
+   * routed by an older one.
+   */
+  readonly epoch: number
+  /** The group that owns each shard, by the shard's number. */
+  readonly shards: readonly GroupId[]
+  readonly groups: readonly Placed[]
+  /** The shards with intervals of keys; undefined until the cluster has a range-sharded map. */
+  readonly ranges?: Ranges | undefined
+}
+
+/** The formats of a shard map. Version 3 adds range shards, and is written only if there are any. */
+const [VERSION, RANGED_VERSION] = [1, 3]
+const MOST_SHARDS = 65_536
+const MOST_REPLICAS = 16
+const NODE_ID_BYTES = 64
+
+/** How many shards a new cluster has, and how many groups own them. By default, each shard has a group of its own. */
+export interface ShardLayout {
+  readonly shards: number
+  readonly groups?: number | undefined
+}
+
+/** Creates the shard map of a new cluster. Its groups are numbered from 1. */
+export function createShardMap(layout: ShardLayout, nodes: readonly NodeId[]): ShardMap {
+  const { shards, groups: count = shards } = layout
+  const groups = Array.from({ length: Math.min(shards, count) }, (_, at) => (META_GROUP + 1 + at) as GroupId)
+  const owners = Array.from({ length: shards }, (_, shard) => (META_GROUP + 1 + (shard % groups.length)) as GroupId)
+  return { epoch: 1, shards: owners, groups: place(groups, nodes) }
+}
+
+/** The group that owns a shard; undefined for an unknown shard. */
+export function ownerOf(map: ShardMap, shard: number): GroupId | undefined {
+  return map.shards[shard] ?? allRanges(map.ranges).find((range) => range.shard === shard)?.group
+}
+
+/** The group of each shard that has keys. Spares, and new shards that wait for their keys, have none. */
+export function servingGroups(map: ShardMap | undefined): readonly GroupId[] {
+  return [...(map?.shards ?? []), ...new Set(map?.ranges?.shards.map(({ group }) => group))]
+}
+
+/** The shards that each group owns, in ascending order. */
+export function shardsByGroup(map: ShardMap): ReadonlyMap<GroupId, readonly ShardId[]> {
+  const { shards } = map
+  const found = new Map<GroupId, ShardId[]>(allRanges(map.ranges).map(({ group, shard }) => [group, [shard]]))
+  for (const [shard, group] of shards.entries()) {
+    const owned = found.get(group)
+    if (owned === undefined) found.set(group, [shard as ShardId])
+    else owned.push(shard as ShardId)
+  }
+  return found
+}
+
+export function encodeShardMap(map: ShardMap): Uint8Array {
+  const writer = new ByteWriter()
+  writer.u8(map.ranges === undefined ? VERSION : RANGED_VERSION)
+  writer.u53(map.epoch)
+  writer.u32(map.groups.length)
+  for (const { group, replicas, leader } of map.groups) {
+    writer.u32(group)
+    writer.u8(replicas.length)
+    for (const node of replicas) writer.text(node)
+    writer.u8(replicas.indexOf(leader))
+  }
+  writer.u32(map.shards.length)
+  for (const group of map.shards) writer.u32(group)
+  if (map.ranges !== undefined) writeRanges(writer, map.ranges)
+  return writer.copy()
+}
+
+function writeRanges(writer: ByteWriter, { shards, moves, spares }: Ranges): void {
+  writer.u32(shards.length)
+  for (const range of shards) writeRange(writer, range)
+  writer.u32(moves.length)
+  for (const move of moves) {
+    writeRange(writer, move)
+    writeInterval(writer, move)
+    writer.u32(move.source)
+    writer.u53(move.number)
+  }
+  writer.u32(spares.length)
+  for (const spare of spares) writeRange(writer, spare)
+}
+
+function writeRange(writer: ByteWriter, { from, shard, group, first, home, isAutomatic }: RangeShard): void {
+  writePoint(writer, from)
+  writer.u32(shard)
+  writer.u32(group)
+  writer.text(home ?? '')
+  writer.u8(isAutomatic === true ? 1 : 0)
+  writer.u8(first.length)
+  for (const { node, directory } of first) {
+    writer.text(node)
+    writer.text(directory)
+  }
+}
+
+/** Decodes a shard map. Throws `DATA_DAMAGED` for other bytes. */
+export function decodeShardMap(bytes: Uint8Array): ShardMap {
+  const reader = new ByteReader(bytes)
+  const version = reader.u8()
+  if (version !== VERSION && version !== RANGED_VERSION)
+    throw malformed(`a shard map must have the version ${VERSION} or ${RANGED_VERSION}, got ${version}`)
+  const epoch = reader.u53()
+  const groups: Placed[] = []
+  for (let left = boundedCount(reader, 'groups'); left > 0; left--) {
+    const placed = decodePlaced(reader)
+    if (placed.group <= (groups.at(-1)?.group ?? -1))
+      throw malformed('the groups of a shard map must be in the order of their numbers')
+    groups.push(placed)
+  }
+  const known = new Set(groups.map(({ group }) => group))
+  const shards: GroupId[] = []
+  for (let left = boundedCount(reader, 'shards'); left > 0; left--) {
+    const group = reader.u32() as GroupId
+    if (!known.has(group)) throw malformed('a shard map must have the group of each shard')
+    shards.push(group)
+  }
+  const ranges = version === RANGED_VERSION ? readRanges(reader) : undefined
+  if (reader.remaining > 0) throw malformed('a shard map has bytes after its last field')
+  return { epoch, shards, groups, ...(ranges === undefined ? {} : { ranges }) }
+}
+
+function readRanges(reader: ByteReader): Ranges {
+  const shards = Array.from({ length: boundedCount(reader, 'ranges') }, () => readRange(reader))
+  const moves = Array.from({ length: boundedCount(reader, 'moves') }, () => ({
+    ...readRange(reader),
+    ...readInterval(reader),
+    source: reader.u32() as ShardId,
+    number: reader.u53(),
+  }))
+  const spares = Array.from({ length: boundedCount(reader, 'spare shards') }, () => readRange(reader))
+  return { shards, moves, spares }
+}
+
+function readRange(reader: ByteReader): RangeShard {
+  const from = readPoint(reader)
+  const shard = reader.u32() as ShardId
+  const group = reader.u32() as GroupId
+  const home = reader.text(NODE_ID_BYTES) as NodeId
+  const automatic = reader.u8() === 1 ? { isAutomatic: true } : {}
+  const first = Array.from({ length: reader.u8() }, () => ({
+    node: reader.text(NODE_ID_BYTES) as NodeId,
+    directory: reader.text(NODE_ID_BYTES),
+  }))
+  return { from, shard, group, first, ...automatic, ...(home === '' ? {} : { home }) }
+}
+
+function decodePlaced(reader: ByteReader): Placed {
+  const group = reader.u32() as GroupId
+  const replicas: NodeId[] = []
+  for (let left = reader.u8(); left > 0; left--) {
+    const node = reader.text(NODE_ID_BYTES)
+    if (!isNodeId(node) || replicas.includes(node) || replicas.length >= MOST_REPLICAS)
+      throw malformed('a group has an invalid replica, a duplicate one or too many')
+    replicas.push(node)
+  }
+  const leader = replicas[reader.u8()]
+  if (leader === undefined) throw malformed('the leader of a group is not one of its replicas')
+  return { group, replicas, leader }
+}
+
+function boundedCount(reader: ByteReader, things: string): number {
+  const count = reader.u32()
+  if (count > MOST_SHARDS) throw malformed(`a shard map must have at most ${MOST_SHARDS} ${things}, got ${count}`)
+  return count
+}

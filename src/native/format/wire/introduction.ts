@@ -1,0 +1,139 @@
+/** Encodes introductions: the first frame that a node sends a peer, with its identity and its cluster. */
+
+import type { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
+import { malformed } from '../../../base/binary/bytes.ts'
+import type { GroupId } from '../../../base/identity.ts'
+import { MEMBERS_LIMIT } from '../../../base/limit.ts'
+import { FIRST_LEVEL, type Level } from '../command/level.ts'
+import {
+  listOf,
+  type Member,
+  type MemberList,
+  readMember,
+  readMemberList,
+  writeMember,
+  writeMemberList,
+} from './member.ts'
+
+export interface Introduction {
+  readonly self: Member
+  /**
+   * The members that this node, on its disk, has agreed to found a cluster with, sorted by node. Empty before the
+   * agreement.
+   */
+  readonly founders: readonly Member[]
+  /** Whether all founders have agreed, so that the cluster exists. */
+  readonly founded: boolean
+  /** How many members the node's settings name, itself included; 0 if it only joins an existing cluster. */
+  readonly expected: number
+  readonly shards: number
+  /** Whether the sender has no cluster, but has met one. */
+  readonly hasMetCluster?: true | undefined
+  readonly levels: Levels
+  readonly past: Past
+  /** The present members, as far as the sender knows; undefined while they are the founders. */
+  readonly members?: MemberList | undefined
+  /**
+   * The groups whose replicas on the sender have lost entries that they had confirmed, so that the leaders send them
+   * again. Default: none.
+   */
+  readonly damaged?: readonly GroupId[] | undefined
+}
+
+export interface Levels {
+  /** The level that the sender's version executes. */
+  readonly own: Level
+  /** The level that the members have agreed on, as far as the sender knows. */
+  readonly agreed: Level
+}
+
+/** The starts of a node: they show whether its data directory was replaced by an older copy. */
+export interface Past {
+  /** How many times the node has started, this start included. */
+  readonly generation: number
+  /** A random number for each of the last starts, this start last; empty from a node of version 0.1.0. */
+  readonly starts: readonly number[]
+  /** Whether the sender's data directory is an older copy. The sender then has no vote until it has caught up. */
+  readonly isOutdated: boolean
+  /** Whether the receiver's data directory is an older copy, which the receiver has not noticed. */
+  readonly isReceiverOutdated: boolean
+}
+
+/**
+ * The most starts that an introduction may list. Nodes list fewer, because a data directory remembers only the last
+ * ones.
+ */
+const STARTS_LIMIT = 1024
+export const NO_PAST: Past = { generation: 0, starts: [], isOutdated: false, isReceiverOutdated: false }
+const IS_OUTDATED = 1
+const IS_RECEIVER_OUTDATED = 2
+const HAS_MET_CLUSTER = 4
+const FIRST_LEVELS: Levels = { own: FIRST_LEVEL, agreed: FIRST_LEVEL }
+
+export function writeIntroduction(writer: ByteWriter, introduction: Introduction): void {
+  writeMember(writer, introduction.self)
+  writer.u32(introduction.founders.length)
+  for (const member of introduction.founders) writeMember(writer, member)
+  writer.u8(introduction.founded ? 1 : 0)
+  writer.u32(introduction.expected)
+  writer.u32(introduction.shards)
+  writer.u8(introduction.levels.own)
+  writer.u8(introduction.levels.agreed)
+  writePast(writer, introduction)
+  const { damaged = [] } = introduction
+  if (introduction.members === undefined && damaged.length === 0) return
+  writeMemberList(writer, introduction.members ?? listOf(introduction.founders))
+  if (damaged.length === 0) return
+  writer.u32(damaged.length)
+  for (const group of damaged) writer.u32(group)
+}
+
+export function readIntroduction(reader: ByteReader): Introduction {
+  const self = readMember(reader)
+  const count = reader.u32()
+  if (count > MEMBERS_LIMIT)
+    throw malformed(`an introduction must list at most ${MEMBERS_LIMIT} founders, got ${count}`)
+  const founders: Member[] = []
+  for (let at = 0; at < count; at++) founders.push(readMember(reader))
+  const rest = { founded: reader.u8() === 1, expected: reader.u32(), shards: reader.u32() }
+  // In the first versions, a node's introduction has no levels, and ends here.
+  const levels = reader.remaining === 0 ? FIRST_LEVELS : { own: reader.u8(), agreed: reader.u8() }
+  const past = reader.remaining === 0 ? { past: NO_PAST } : readPast(reader)
+  const members = reader.remaining === 0 ? undefined : readMemberList(reader)
+  return {
+    self,
+    founders,
+    ...rest,
+    levels,
+    ...past,
+    members,
+    damaged: reader.remaining === 0 ? undefined : readGroups(reader),
+  }
+}
+
+function readGroups(reader: ByteReader): readonly GroupId[] {
+  const count = reader.u32()
+  if (count * 4 > reader.remaining) throw malformed(`an introduction is too short for ${count} damaged groups`)
+  return Array.from({ length: count }, () => reader.u32() as GroupId)
+}
+
+function writePast(writer: ByteWriter, { past, hasMetCluster }: Introduction): void {
+  const { generation, starts, isOutdated, isReceiverOutdated } = past
+  const outdated = (isOutdated ? IS_OUTDATED : 0) | (isReceiverOutdated ? IS_RECEIVER_OUTDATED : 0)
+  writer.u8(outdated | (hasMetCluster ? HAS_MET_CLUSTER : 0))
+  writer.u53(generation)
+  writer.u32(starts.length)
+  for (const start of starts) writer.u53(start)
+}
+
+function readPast(reader: ByteReader): Pick<Introduction, 'past' | 'hasMetCluster'> {
+  const flags = reader.u8()
+  const generation = reader.u53()
+  const count = reader.u32()
+  if (count > STARTS_LIMIT)
+    throw malformed(`an introduction must list at most ${STARTS_LIMIT} starts of its node, got ${count}`)
+  const starts = Array.from({ length: count }, () => reader.u53())
+  const isOutdated = (flags & IS_OUTDATED) !== 0
+  const past = { generation, starts, isOutdated, isReceiverOutdated: (flags & IS_RECEIVER_OUTDATED) !== 0 }
+  return { past, hasMetCluster: (flags & HAS_MET_CLUSTER) !== 0 || undefined }
+}

@@ -1,0 +1,81 @@
+/** Encodes the members of a cluster: in introductions, in the charter, and in the data of the meta group. */
+
+import { type ByteReader, type ByteWriter, malformed } from '../../../base/binary/bytes.ts'
+import { MEMBERS_LIMIT } from '../../../base/limit.ts'
+
+export interface Member {
+  readonly node: string
+  /**
+   * A random name of the node's data directory. With an emptied directory, a node of the same name is another member.
+   */
+  readonly directory: string
+  readonly address: string
+}
+
+export interface ListedMember extends Member {
+  /**
+   * Why the node leaves the cluster as soon as other nodes have its replicas; undefined if it stays. After `'replaced'`
+   * a node with the same name may join.
+   */
+  readonly departure: 'removed' | 'replaced' | undefined
+}
+
+const DEPARTURES = [undefined, 'removed', 'replaced'] as const
+
+/** The members on which the meta group has agreed. */
+export interface MemberList {
+  /** Grows by 1 with each change; 0 for the list of the founders. */
+  readonly version: number
+  readonly members: readonly ListedMember[]
+  /** The names of the last nodes that an operator has removed: they do not join again by themselves. */
+  readonly removed: readonly string[]
+  /** How many replicas each group should have, if there are as many members. */
+  readonly copies: number
+}
+
+/** How many replicas each group has, unless a node asks for more. */
+export const DEFAULT_COPIES = 3
+
+export function listOf(founders: readonly Member[]): MemberList {
+  return {
+    version: 0,
+    members: founders.map((member) => ({ ...member, departure: undefined })),
+    removed: [],
+    copies: DEFAULT_COPIES,
+  }
+}
+
+export function writeMember(writer: ByteWriter, member: Member): void {
+  writer.text(member.node)
+  writer.text(member.directory)
+  writer.text(member.address)
+}
+
+export function readMember(reader: ByteReader): Member {
+  return { node: reader.text(64), directory: reader.text(64), address: reader.text(256) }
+}
+
+export function writeMemberList(writer: ByteWriter, { version, members, removed, copies }: MemberList): void {
+  writer.u53(version)
+  writer.u32(members.length)
+  for (const member of members) {
+    writeMember(writer, member)
+    writer.u8(DEPARTURES.indexOf(member.departure))
+  }
+  writer.u32(removed.length)
+  for (const node of removed) writer.text(node)
+  writer.u8(copies)
+}
+
+export function readMemberList(reader: ByteReader): MemberList {
+  const version = reader.u53()
+  const members = readUpTo(reader, 'members', () => ({ ...readMember(reader), departure: DEPARTURES[reader.u8()] }))
+  const removed = readUpTo(reader, 'removed nodes', () => reader.text(64))
+  return { version, members, removed, copies: reader.u8() }
+}
+
+function readUpTo<Item>(reader: ByteReader, items: string, read: () => Item): Item[] {
+  const count = reader.u32()
+  if (count > MEMBERS_LIMIT) throw malformed(`a cluster must have at most ${MEMBERS_LIMIT} ${items}, got ${count}`)
+  return Array.from({ length: count }, read)
+}

@@ -1,0 +1,163 @@
+/** Encodes the topology, by which a driver finds the leader of each shard. */
+
+import type { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
+import { malformed } from '../../../base/binary/bytes.ts'
+import { type KeyPoint, readPoint, writePoint } from '../../../base/key/key-interval.ts'
+
+export interface TopologyNode {
+  readonly node: string
+  /** The address of a node as `host:port`; `''` for a node that accepts no connections. */
+  readonly address: string
+}
+
+export interface ShardOwner {
+  readonly group: number
+  readonly replicas: readonly string[]
+  /** The node that leads the group, as far as the sender knows; `''` for none. */
+  readonly leader: string
+  /** The Raft term of the group. Terms of different groups cannot be compared. */
+  readonly term: number
+  /** How many nodes have an acknowledged write, at least; 0 if the sender does not tell. */
+  readonly copies: number
+}
+
+export interface Topology {
+  readonly cluster: string
+  /**
+   * A number that grows when a shard changes its group, but not when only a leader changes. 0 before the cluster is
+   * founded.
+   */
+  readonly epoch: number
+  /** The node that sends this topology. */
+  readonly self: string
+  readonly nodes: readonly TopologyNode[]
+  /** Indexed by the number of the shard. */
+  readonly shards: readonly ShardOwner[]
+  readonly durability: 'disk' | 'os' | 'memory'
+  /** The level that the members have agreed on (`native/format/command/level.ts`); 0 from a node of version 0.1.0. */
+  readonly level: number
+  /** Whether programs should report spans to this node. */
+  readonly collectsSpans: boolean
+  /**
+   * A number that follows from the founders of the cluster: another cluster of the same name has another one. 0 before
+   * the cluster is founded, and from a node of version 0.1.0.
+   */
+  readonly identity: number
+  /** The shards with intervals of keys, in order. Default: none. */
+  readonly ranges?: readonly RangeOwner[]
+  /** The shards that had intervals, and still know the outcomes of their writes. Default: none. */
+  readonly spares?: readonly RangeOwner[]
+}
+
+/** The group that owns a range shard, with the first point of the shard's interval. */
+export interface RangeOwner extends ShardOwner {
+  readonly shard: number
+  readonly from: KeyPoint
+}
+
+export const DURABILITIES = ['disk', 'os', 'memory'] as const
+const COUNT_LIMIT = 65_536
+
+/** Whether two topologies are of different clusters. Those of version 0.1.0 only have a name. */
+export function isOtherCluster(known: Topology | undefined, found: Topology): boolean {
+  if (known === undefined) return false
+  const isOther = known.identity !== found.identity && known.identity > 0 && found.identity > 0
+  return isOther || known.cluster !== found.cluster
+}
+
+export function writeTopology(writer: ByteWriter, topology: Topology): void {
+  writer.text(topology.cluster)
+  writer.u53(topology.epoch)
+  writer.text(topology.self)
+  writer.u8(DURABILITIES.indexOf(topology.durability))
+  writer.u32(topology.nodes.length)
+  for (const node of topology.nodes) {
+    writer.text(node.node)
+    writer.text(node.address)
+  }
+  writer.u32(topology.shards.length)
+  for (const [shard, owner] of topology.shards.entries()) writeOwner(writer, { ...owner, group: shard + 1 })
+  writer.u32(topology.shards.length)
+  for (const shard of topology.shards.keys()) writer.u32(shard + 1)
+  writer.u8(topology.level)
+  for (const { group } of topology.shards) writer.u32(group)
+  writer.u8(topology.collectsSpans ? 1 : 0)
+  writer.u32(topology.identity)
+  for (const { copies } of topology.shards) writer.u32(copies)
+  writeRanges(writer, topology.ranges)
+  writeRanges(writer, topology.spares)
+}
+
+function writeRanges(writer: ByteWriter, ranges: readonly RangeOwner[] = []): void {
+  writer.u32(ranges.length)
+  for (const { shard, from, ...owner } of ranges) {
+    writer.u32(shard)
+    writePoint(writer, from)
+    writeOwner(writer, owner)
+    writer.u32(owner.copies)
+  }
+}
+
+function writeOwner(writer: ByteWriter, { group, leader, term, replicas }: ShardOwner): void {
+  writer.u32(group)
+  writer.text(leader)
+  writer.u53(term)
+  writer.u32(replicas.length)
+  for (const replica of replicas) writer.text(replica)
+}
+
+/**
+ * Reads a topology. Nodes of version 0.1.0 send a list of groups, then the group of each shard. Clients of that version
+ * send requests to these groups. So this version lists its shards there, each as a group of its own, and adds the true
+ * groups at the end.
+ */
+export function readTopology(reader: ByteReader): Topology {
+  const cluster = reader.text()
+  const epoch = reader.u53()
+  const self = reader.text()
+  const code = reader.u8()
+  const durability = DURABILITIES[code]
+  if (durability === undefined) throw malformed(`a topology has the unknown durability ${code}`)
+  const nodes = list(reader, () => ({ node: reader.text(), address: reader.text() }))
+  const owners = new Map(list(reader, () => readOwner(reader)).map((owner) => [owner.group, owner]))
+  const listed = list(reader, () => reader.u32())
+  const level = reader.remaining > 0 ? reader.u8() : 0
+  const shards = listed.map((number) => {
+    const owner = owners.get(number)
+    if (owner === undefined) throw malformed('a topology must have the group of each shard')
+    return reader.remaining > 0 ? { ...owner, group: reader.u32() } : owner
+  })
+  const collectsSpans = reader.remaining > 0 && reader.u8() === 1
+  const identity = reader.remaining > 0 ? reader.u32() : 0
+  const counted = shards.map((owner) => (reader.remaining > 0 ? { ...owner, copies: reader.u32() } : owner))
+  const readRange = (): RangeOwner => ({
+    shard: reader.u32(),
+    from: readPoint(reader),
+    ...readOwner(reader),
+    copies: reader.u32(),
+  })
+  const ranges = reader.remaining > 0 ? list(reader, readRange) : []
+  const spares = reader.remaining > 0 ? list(reader, readRange) : []
+  return { cluster, epoch, self, durability, nodes, shards: counted, level, collectsSpans, identity, ranges, spares }
+}
+
+function readOwner(reader: ByteReader): ShardOwner {
+  return {
+    group: reader.u32(),
+    leader: reader.text(),
+    term: reader.u53(),
+    replicas: list(reader, () => reader.text()),
+    copies: 0,
+  }
+}
+
+function list<Item>(reader: ByteReader, read: () => Item): Item[] {
+  const count = reader.u32()
+  if (count > COUNT_LIMIT || count > reader.remaining)
+    throw malformed(
+      `a list in a topology must have at most ${Math.min(COUNT_LIMIT, reader.remaining)} items, got ${count}`,
+    )
+  const items: Item[] = []
+  for (let at = 0; at < count; at++) items.push(read())
+  return items
+}

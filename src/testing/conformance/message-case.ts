@@ -1,0 +1,144 @@
+/** Helpers that the cases of queues, topics and leases share. */
+
+import type { Millis } from '../../base/time.ts'
+import type { Delivery, Effect, NamedQueue, OutgoingMessage, QueueRules } from '../../contract/contract.ts'
+import { DEFAULT_QUEUE_RULES } from '../../contract/model/rules.ts'
+import {
+  bytes,
+  type Case,
+  type CaseContext,
+  ConformanceError,
+  casesIn,
+  check,
+  checkEqual,
+  limitOf,
+  patiently,
+  type Runs,
+} from './case.ts'
+
+/** The lease of messages in these cases. It is short, because a suite on the real clock waits until leases expire. */
+export const LEASE_MS: Millis = 1000
+
+const NO_LIMIT = Number.POSITIVE_INFINITY
+
+const RULES: QueueRules = { ...DEFAULT_QUEUE_RULES, maxAttempts: 3, deadKeepMs: 86_400_000, single: true }
+
+export const MESSAGE: OutgoingMessage = {
+  key: '',
+  payload: bytes('payload'),
+  headers: {},
+  delay: 0,
+  ttl: NO_LIMIT,
+  priority: 0,
+  deduplication: undefined,
+}
+
+/** A case's own queue: sends texts to it and receives them. */
+export class QueueScene implements CaseContext {
+  readonly driver: CaseContext['driver']
+  readonly name: string
+  readonly connect: CaseContext['connect']
+  readonly queue: NamedQueue
+  readonly sleep: CaseContext['sleep']
+  readonly slack: CaseContext['slack']
+  readonly needs: CaseContext['needs']
+
+  constructor(context: CaseContext, rules: Partial<QueueRules> = {}) {
+    this.driver = context.driver
+    this.name = context.name
+    this.connect = context.connect
+    this.queue = { name: context.name, rules: { ...RULES, ...rules } }
+    this.sleep = context.sleep
+    this.slack = context.slack
+    this.needs = context.needs
+  }
+
+  async send(text: string, message: Partial<OutgoingMessage> = {}): Promise<string> {
+    return (
+      await this.driver.queues.send(this.queue, { ...MESSAGE, payload: bytes(text), ...message }, patiently(this))
+    ).id
+  }
+
+  consume(credit = 1, consumer = 'consumer'): AsyncIterator<Delivery> {
+    return this.driver.queues.consume(this.queue, { consumer, credit })[Symbol.asyncIterator]()
+  }
+
+  /** Returns the next `count` messages of a consumer. Rejects when a message takes longer than `patience`. */
+  async take(consumer: AsyncIterator<Delivery>, count: number, patience: Millis = 5000): Promise<Delivery[]> {
+    const taken: Delivery[] = []
+    while (taken.length < count) {
+      const next = await Promise.race([consumer.next(), this.sleep(limitOf(this, patience))])
+      if (next === undefined) throw new ConformanceError(`wanted ${count} messages, found ${texts(taken).join(' ')}`)
+      check(next.done !== true, 'a consumer must not end before its `return` is called')
+      taken.push(next.value)
+    }
+    return taken
+  }
+
+  /** Checks that `drain` finds exactly these texts. */
+  async checkDrained(wanted: readonly string[], what: string, patience: Millis = 300): Promise<void> {
+    checkEqual(await this.drain(patience, wanted.length), wanted, what)
+  }
+
+  /**
+   * Receives and acknowledges messages until none comes for `patience`. Returns their texts.
+   *
+   * @param expected how many messages must come; a slow machine gets more time for them
+   */
+  async drain(patience: Millis = 300, expected = 0): Promise<string[]> {
+    const consumer = this.consume()
+    const drained: string[] = []
+    for (;;) {
+      const wait = drained.length < expected ? limitOf(this, patience) : patience
+      const next = await Promise.race([consumer.next(), this.sleep(wait)])
+      if (next === undefined || next.done === true) break
+      drained.push(...texts([next.value]))
+      await next.value.acknowledge({})
+    }
+    await consumer.return?.()
+    return drained
+  }
+}
+
+export function queueCases(runs: Runs<QueueScene>): readonly Case[] {
+  return casesIn((context) => new QueueScene(context), runs)
+}
+
+/** Commits the effects of a transaction. An engine without the facet `transactions` need not be able to. */
+export function commit({ driver, needs }: CaseContext, message: Delivery, effects: readonly Effect[]): Promise<void> {
+  needs?.('queues.effects')
+  if (message.commit === undefined) void driver.transactions
+  check(message.commit !== undefined, 'an engine with `transactions` or `flows` must have `commit` of deliveries')
+  return message.commit(effects, {})
+}
+
+export function texts(delivered: readonly { readonly payload: Uint8Array }[]): string[] {
+  return delivered.map(({ payload }) => new TextDecoder().decode(payload))
+}
+
+/** Returns the first item. Throws when there is none. */
+export function only<Item>(items: readonly Item[]): Item {
+  const [item] = items
+  if (item === undefined) throw new ConformanceError('wanted an item, found none')
+  return item
+}
+
+export async function gather<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
+  const gathered: Item[] = []
+  for await (const item of items) gathered.push(item)
+  return gathered
+}
+
+/** Waits up to 5 s, and longer with `slack`, until `holds` returns true. */
+export async function eventually(
+  context: Pick<CaseContext, 'sleep' | 'slack'>,
+  what: string,
+  holds: () => boolean | Promise<boolean>,
+): Promise<void> {
+  const limit = limitOf(context, 5000)
+  for (let waited = 0; waited < limit; waited += 50) {
+    if (await holds()) return
+    await context.sleep(50)
+  }
+  throw new ConformanceError(`not true after ${limit / 1000} s: ${what}`)
+}

@@ -1,0 +1,117 @@
+/** The conformance suite for drivers with any facets, for any test runner. */
+
+import { isTroupeError } from '../../base/error.ts'
+import type { Millis } from '../../base/time.ts'
+import type { Driver, FacetDriver, FacetName, Feature } from '../../contract/contract.ts'
+import { type CompleteDriver, completeDriver } from '../../contract/middleware/complete.ts'
+import { lackingDriver } from '../../contract/middleware/lacking.ts'
+import { CALL_CASES } from './call-case.ts'
+import { type Case, ConformanceError } from './case.ts'
+import { MAP_DELETES } from './delete-case.ts'
+import { EVENTUAL_CASES } from './eventual-case.ts'
+import { LOCK_CASES } from './lease.ts'
+import { NAMESPACE_CASES } from './namespace-case.ts'
+import { NODE_CASES } from './node-case.ts'
+import { PEER_CASES } from './peer.ts'
+import { QUEUE_CASES } from './queue.ts'
+import { CONDITION_CASES, RECORD_CASES } from './record-case.ts'
+import { REGISTER_CASES } from './register-case.ts'
+import { SCAN_CASES } from './scan-case.ts'
+import { TOPIC_CASES } from './topic.ts'
+import { TRANSACTION_CASES } from './transaction-case.ts'
+import { WATCH_CASES } from './watch-case.ts'
+
+/** The arguments of each case of `conformance`. */
+export interface FacetContext {
+  /** The driver under test. All cases share it, and none closes it. */
+  readonly driver: Driver | FacetDriver
+  /** A name that no other case uses, for maps, queues, topics, groups and locks. */
+  readonly name: string
+  /**
+   * Opens another connection, which the case may close: to the same engine, or a new store if the driver has no engine.
+   */
+  readonly connect: () => Promise<Driver | FacetDriver>
+  /** Waits for `duration` milliseconds of the driver's clock, which may be virtual. */
+  readonly sleep: (duration: Millis) => Promise<void>
+  /**
+   * For how many milliseconds the machine or the engine may stall. Cases lengthen their leases, delays and waits by it.
+   * Set it to a few seconds on the real clock. Default: 0.
+   */
+  readonly slack?: Millis | undefined
+}
+
+/** A conformance case: one promise of the driver contract, as a sentence. */
+export interface FacetCase {
+  /** The guarantee that the case checks, as a sentence. */
+  readonly name: string
+  /**
+   * Checks the promise. Rejects when the driver breaks it. Resolves with undefined when it keeps the promise, and with
+   * the name of a facet or feature when the promise is about one that the driver lacks.
+   */
+  readonly run: (context: FacetContext) => Promise<FacetName | Feature | undefined>
+}
+
+export const MAP_CASES: readonly Case[] = [
+  ...RECORD_CASES,
+  ...CONDITION_CASES,
+  ...SCAN_CASES,
+  ...WATCH_CASES,
+  ...MAP_DELETES,
+  ...CALL_CASES,
+]
+
+/**
+ * Cases for every promise of the contract. Those of queues, topics and locks take some seconds each on the real clock.
+ *
+ * @example
+ * for (const [at, { name, run }] of conformance.entries()) {
+ *   const missing = await run({ driver, name: `case-${at}`, connect: openMyDriver, sleep })
+ *   console.log(missing === undefined ? 'kept' : `needs ${missing}`, name)
+ * }
+ */
+export const conformance: readonly FacetCase[] = [
+  ...MAP_CASES,
+  ...REGISTER_CASES,
+  ...EVENTUAL_CASES,
+  ...QUEUE_CASES,
+  ...TOPIC_CASES,
+  ...LOCK_CASES,
+  ...PEER_CASES,
+  ...TRANSACTION_CASES,
+  ...NODE_CASES,
+  ...NAMESPACE_CASES,
+].map(({ name, run }) => ({ name, run: (context) => runWithFacets(run, context) }))
+
+async function runWithFacets(
+  run: Case['run'],
+  { driver, connect, ...rest }: FacetContext,
+): Promise<FacetName | Feature | undefined> {
+  let missing: FacetName | Feature | undefined
+  const refuse = (needed: FacetName | Feature): never => {
+    missing ??= needed
+    throw new ConformanceError(`the driver lacks \`${needed}\``)
+  }
+  const checked = (given: Driver | FacetDriver): CompleteDriver =>
+    lackingDriver(
+      completeDriver(given, (_, facet) => refuse(facet)),
+      given.lacks ?? [],
+      refuse,
+    )
+  try {
+    await run({
+      ...rest,
+      driver: checked(driver),
+      connect: async () => checked(await connect()),
+      needs: (feature) => void (driver.lacks?.includes(feature) === true && refuse(feature)),
+    })
+  } catch (error) {
+    missing ??= refusedFeature(error)
+    if (missing === undefined) throw error
+  }
+  return missing
+}
+
+/** If the driver has refused a call because only some of its queues or topics have a feature, returns that feature. */
+function refusedFeature(error: unknown): Feature | undefined {
+  return isTroupeError(error, 'UNSUPPORTED') ? (error.details.feature as Feature | undefined) : undefined
+}

@@ -1,0 +1,84 @@
+/** A consumer of the memory driver: takes deliveries of one queue, up to its credit. */
+
+import type { Millis } from '../../base/time.ts'
+import { Inbox } from '../../call/inbox.ts'
+import type { ConsumeOptions, ConsumerStatus, Delivered } from '../../contract/contract.ts'
+import type { MemoryDelivery } from './delivery.ts'
+
+export interface ConsumerOwner {
+  readonly now: () => Millis
+  register(consumer: MemoryConsumer): void
+  unregister(consumer: MemoryConsumer): void
+}
+
+export class MemoryConsumer implements AsyncIterator<Delivered, undefined> {
+  readonly deliveries: Set<MemoryDelivery> = new Set()
+  readonly #owner: ConsumerOwner
+  readonly #options: ConsumeOptions
+  readonly #inbox: Inbox<Delivered>
+  readonly #aborted = (): void => this.fail(this.#options.signal?.reason)
+  #polledAt: Millis
+
+  constructor(owner: ConsumerOwner, options: ConsumeOptions) {
+    this.#owner = owner
+    this.#options = options
+    this.#polledAt = owner.now()
+    this.#inbox = new Inbox(
+      () => this.#begin(),
+      () => this.#end(),
+    )
+  }
+
+  get name(): string {
+    return this.#options.consumer
+  }
+
+  /** Whether every delivery counts as an attempt, because the consumer does not report when its handlers begin. */
+  get countsEveryDelivery(): boolean {
+    return this.#options.begins !== true
+  }
+
+  get hasRoom(): boolean {
+    return this.deliveries.size < this.#options.credit && this.#options.draining?.aborted !== true
+  }
+
+  next(): Promise<IteratorResult<Delivered, undefined>> {
+    this.#polledAt = this.#owner.now()
+    return this.#inbox.next()
+  }
+
+  return(): Promise<IteratorResult<Delivered, undefined>> {
+    return this.#inbox.return()
+  }
+
+  push(delivery: MemoryDelivery): void {
+    this.deliveries.add(delivery)
+    this.#inbox.push(delivery)
+  }
+
+  fail(error: unknown): void {
+    this.#inbox.fail(error)
+  }
+
+  status(): ConsumerStatus {
+    const now = this.#owner.now()
+    const [oldest] = this.deliveries
+    return {
+      consumer: this.#options.consumer,
+      lastPollMs: now - this.#polledAt,
+      unsettled: this.deliveries.size,
+      oldestUnsettledMs: oldest === undefined ? 0 : now - oldest.startedAt,
+    }
+  }
+
+  #begin(): void {
+    this.#options.signal?.throwIfAborted()
+    this.#options.signal?.addEventListener('abort', this.#aborted, { once: true })
+    this.#owner.register(this)
+  }
+
+  #end(): void {
+    this.#options.signal?.removeEventListener('abort', this.#aborted)
+    this.#owner.unregister(this)
+  }
+}

@@ -1,0 +1,514 @@
+/** The state of a queue of the memory driver: waiting messages, deliveries and dead letters. */
+
+import { TroupeError } from '../../base/error.ts'
+import type { Millis, Timer, WallMillis } from '../../base/time.ts'
+import type {
+  CallOptions,
+  DeathReason,
+  Effect,
+  OutgoingMessage,
+  QueueRules,
+  QueueStats,
+  RedriveFilter,
+  Sent,
+} from '../../contract/contract.ts'
+import { movedBeyondTtl } from '../../contract/shared/dead-letter.ts'
+import { lossRecord } from '../../contract/shared/loss-record.ts'
+import { staleDelivery } from '../../contract/shared/refused.ts'
+import type { ConsumerOwner, MemoryConsumer } from './consumer.ts'
+import { countsOf } from './counts.ts'
+import { type Earlier, MemoryDeduplication } from './deduplication.ts'
+import { type DeliveryOwner, MemoryDelivery } from './delivery.ts'
+import { type ChildNews, MemoryFlows } from './flows.ts'
+import { dueTime, type Incoming, type MemoryFlow, MemoryMessage, parentsOf, sentAs } from './message.ts'
+import { MemoryOrder } from './queue-order.ts'
+import { incomingOf, type QueueParts } from './queue-parts.ts'
+import { Waiters } from './waiters.ts'
+
+export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
+  /** The messages that are neither settled nor dead, by their numbers. */
+  readonly live: Map<number, MemoryMessage> = new Map()
+  readonly dead: Map<number, MemoryMessage> = new Map()
+  /** The acknowledged messages whose results are kept for a while. */
+  readonly done: Map<number, MemoryMessage> = new Map()
+  readonly #parts: QueueParts
+  readonly #consumers: MemoryConsumer[] = []
+  readonly deliveries: Map<MemoryMessage, MemoryDelivery> = new Map()
+  readonly deduplication: MemoryDeduplication
+  /** Callers that wait for room, or for the end of the message with this number. */
+  readonly waiters: Waiters<'room' | number> = new Waiters()
+  readonly flows: MemoryFlows
+  /** Dead letters that died to make room for others. */
+  readonly #dropped = new Set<MemoryMessage>()
+  #rules: QueueRules
+  readonly #order: MemoryOrder
+  #isPaused = false
+  #opening: Timer | undefined
+
+  constructor(parts: QueueParts, rules: QueueRules) {
+    this.#parts = parts
+    this.#rules = rules
+    this.#order = new MemoryOrder(rules)
+    this.flows = new MemoryFlows(parts.name, (parent, end) => parts.effects.arrive(parent, end))
+    this.deduplication = new MemoryDeduplication(parts.clock, (number) => this.live.has(number))
+  }
+
+  readonly now = (): Millis => this.#parts.clock.now()
+
+  get rules(): QueueRules {
+    return this.#rules
+  }
+
+  get hasRoom(): boolean {
+    return this.live.size < this.#rules.limit || this.#rules.overflow === 'drop-oldest'
+  }
+
+  hasRoomFor(message: OutgoingMessage): boolean {
+    return this.hasRoom || this.deduplication.absorbs(message)
+  }
+
+  shardOf(message: OutgoingMessage): number {
+    return this.#parts.placeOf(this.#rules, message)
+  }
+
+  configure(rules: QueueRules): void {
+    const hasNewOrder = rules.order !== this.#rules.order
+    this.#rules = rules
+    for (const message of this.dead.values()) this.#keepDead(message)
+    // Delete expired dead letters at once: the next definition may keep them for longer again.
+    const diedBy = this.now() - rules.deadKeepMs
+    for (const message of Array.from(this.dead.values())) if (message.diedAt <= diedBy) this.#forgetDead(message)
+    this.#order.configure(rules, this.now())
+    for (const message of this.live.values()) {
+      if (!hasNewOrder || !message.isOrderly) continue
+      this.#order.delete(message, this.now())
+      this.#wait(message)
+    }
+    this.dispatch()
+  }
+
+  /** Lets a new flow wait for this number of children. */
+  beginFlow(name: string, children: number): MemoryFlow {
+    return this.flows.begin(name, this.#parts.nextNumber(), children)
+  }
+
+  /** Sends the message of a flow, which is due once all children are done. */
+  sendFlow(flow: MemoryFlow, message: OutgoingMessage): Sent {
+    this.#makeRoom()
+    const added = this.#add({ ...incomingOf(this.#parts, this.#rules, message), dueAt: Number.POSITIVE_INFINITY }, flow)
+    this.dispatch()
+    return sentAs(added.number, false)
+  }
+
+  arrive(news: ChildNews): void {
+    const message = this.flows.note(news)
+    if (message === undefined) return
+    if (message.isWaitingForChildren) this.#kill(message, 'rejected')
+    else {
+      message.dueAt = this.now()
+      this.#wait(message)
+    }
+    this.dispatch()
+  }
+
+  /**
+   * Sends a message. Undefined if there is no room.
+   *
+   * @param beside the shard of the message or flow that it is sent with. The caller has then checked that there is
+   * room, and calls `dispatch` once everything is sent, so that priorities decide what a waiting worker gets.
+   */
+  send(message: OutgoingMessage, beside?: number): Sent | undefined {
+    const earlier = this.deduplication.find(message)
+    const standing = earlier === undefined ? undefined : this.#meet(earlier, message)
+    if (standing === undefined && !this.hasRoom && beside === undefined) return undefined
+    if (standing === undefined) this.#makeRoom()
+    const number = standing ?? this.#add(incomingOf(this.#parts, this.#rules, message, beside)).number
+    if (standing === undefined) this.#openWindow(message, number)
+    if (beside === undefined) this.dispatch()
+    return sentAs(number, standing !== undefined)
+  }
+
+  register(consumer: MemoryConsumer): void {
+    this.#consumers.push(consumer)
+    this.dispatch()
+  }
+
+  unregister(consumer: MemoryConsumer): void {
+    const at = this.#consumers.indexOf(consumer)
+    if (at >= 0) this.#consumers.splice(at, 1)
+    for (const delivery of consumer.deliveries) {
+      this.#lose(delivery, 'its consumer has ended')
+      this.restore(delivery.message)
+    }
+    this.dispatch()
+  }
+
+  fail(error: unknown): void {
+    for (const consumer of this.#consumers.slice()) consumer.fail(error)
+    this.waiters.wakeAll()
+  }
+
+  pause(isPaused: boolean): void {
+    this.#isPaused = isPaused
+    this.dispatch()
+  }
+
+  startLease(delivery: MemoryDelivery, leaseMs: Millis): Timer {
+    const { clock, scheduler } = this.#parts
+    return scheduler.at(clock.now() + leaseMs, () => {
+      this.#lose(delivery, 'it was not settled or extended in time')
+      if (delivery.isBegun) this.retry(delivery.message, 0, lossRecord(delivery.consumer.name, false))
+      else this.restore(delivery.message)
+      this.dispatch()
+    })
+  }
+
+  settle(options: CallOptions, delivery: MemoryDelivery, act: () => void, effects?: readonly Effect[]): Promise<void> {
+    return this.#parts.calls.answer(options, () => {
+      if (delivery.isOver) throw staleDelivery(delivery.id)
+      this.#letGo(delivery, effects)
+      delivery.end()
+      act()
+      this.dispatch()
+    })
+  }
+
+  acknowledge(message: MemoryMessage): void {
+    this.flows.tellDone(message.parents, message.result)
+    // A message that the handler emitted may have pushed this one out of the full queue.
+    this.dead.delete(message.number)
+    this.#dropped.delete(message)
+    this.#forget(message)
+    this.flows.forget(message)
+    this.#follow(message)
+  }
+
+  retry(message: MemoryMessage, delay: Millis, error: Uint8Array | undefined): void {
+    message.fail(error)
+    if (message.attempts >= this.#rules.maxAttempts) this.die(message, 'attempts')
+    else this.#delay(message, delay)
+  }
+
+  postpone(message: MemoryMessage, delay: Millis, error: Uint8Array): void {
+    message.note(error)
+    this.#delay(message, delay)
+  }
+
+  #delay(message: MemoryMessage, delay: Millis): void {
+    message.dueAt = this.now() + delay
+    message.isRetried = delay > 0 && this.#parts.holdsKey(message)
+    this.#wait(message)
+  }
+
+  die(message: MemoryMessage, reason: DeathReason): void {
+    this.#forget(message)
+    message.state = 'dead'
+    message.death = reason
+    this.dead.set(message.number, message)
+    message.diedAt = this.now()
+    message.diedWall = this.#parts.clock.wallTime()
+    this.#keepDead(message)
+    this.waiters.wake(message.number)
+    this.flows.tellDead(message, parentsOf(message))
+    if (reason === 'overflow') this.#countDropped(message)
+    const follower = this.#follow(message)
+    // The queue has no room for the message that follows the dropped one either.
+    if (reason === 'overflow' && follower !== undefined) this.#kill(follower, reason)
+  }
+
+  readonly restore = (message: MemoryMessage): void => this.#wait(message, true)
+
+  check(message: MemoryMessage, effects: readonly Effect[]): void {
+    this.#parts.effects.check(effects, message)
+  }
+
+  #apply(message: MemoryMessage, effects: readonly Effect[]): void {
+    // Deliver nothing while the key is held, because its next message may have the highest priority.
+    const wasPaused = this.#isPaused
+    this.#isPaused = true
+    try {
+      this.#parts.effects.apply(effects, message)
+    } finally {
+      this.#isPaused = wasPaused
+    }
+    for (const effect of effects) {
+      if (effect.type !== 'result') continue
+      message.result = effect.value.slice()
+      message.state = 'done'
+      this.done.set(message.number, message)
+      this.#parts.scheduler.at(this.now() + effect.keep, () => this.done.delete(message.number))
+    }
+  }
+
+  remove(number: number): boolean {
+    const message = this.live.get(number)
+    if (message === undefined) {
+      const dead = this.dead.get(number)
+      if (dead !== undefined) this.#forgetDead(dead)
+      return dead !== undefined
+    }
+    this.#take(message, 'the message was removed')
+    this.#forget(message)
+    const again = this.deduplication.takeAgain(message)
+    this.deduplication.forget(message)
+    this.#parts.noteRemoval(number)
+    this.flows.tellRemoved([...parentsOf(message), ...(again === undefined ? [] : parentsOf(again.message))])
+    this.flows.forget(message)
+    this.dispatch()
+    return true
+  }
+
+  /** Removes all messages with this state, and returns how many. */
+  purge(what: 'waiting' | 'dead' | 'all'): number {
+    const numbers = [...(what === 'dead' ? [] : this.live.keys()), ...(what === 'waiting' ? [] : this.dead.keys())]
+    for (const number of numbers) this.remove(number)
+    return numbers.length
+  }
+
+  move(number: number, dueAt: WallMillis): boolean {
+    const message = this.live.get(number)
+    if (message === undefined || message.isWaitingForChildren) return false
+    const due = dueTime(this.#parts.clock, { at: dueAt })
+    if (due >= message.expiresAt) throw movedBeyondTtl(this.#parts.name, message.id)
+    this.#take(message, 'the message was moved')
+    message.isRetried = false
+    message.dueAt = due
+    this.#wait(message)
+    this.dispatch()
+    return true
+  }
+
+  redrive(filter: RedriveFilter): number {
+    const { limit, reason, ids } = { limit: Number.POSITIVE_INFINITY, reason: undefined, ids: undefined, ...filter }
+    const chosen = [...this.dead.values()]
+      .filter(({ death, id }) => (reason === undefined || death === reason) && ids?.includes(id) !== false)
+      .sort((a, b) => a.number - b.number)
+      .slice(0, limit)
+    for (const message of chosen) {
+      message.cancelTimers()
+      this.dead.delete(message.number)
+      message.death = undefined
+      message.attempts = 0
+      message.expiresAt = Number.POSITIVE_INFINITY
+      this.#dropped.delete(message)
+      this.deduplication.restore(message)
+      message.dueAt = message.isWaitingForChildren ? Number.POSITIVE_INFINITY : this.now()
+      this.live.set(message.number, message)
+      this.#wait(message)
+    }
+    const inOrder = [...this.live].sort(([a], [b]) => a - b)
+    this.live.clear()
+    for (const [number, message] of inOrder) this.live.set(number, message)
+    this.dispatch()
+    return chosen.length
+  }
+
+  stats(): QueueStats {
+    const consumers = this.#consumers.map((consumer) => consumer.status())
+    return { ...countsOf(this, this.#parts.clock.wallTime()), isPaused: this.#isPaused, consumers }
+  }
+
+  dispatch(): void {
+    if (this.hasRoom) this.waiters.wake('room')
+    while (!this.#isPaused) {
+      const at = this.#consumers.findIndex(({ hasRoom }) => hasRoom)
+      const consumer = this.#consumers[at]
+      if (consumer === undefined) return
+      const message = this.#order.take(this.now())
+      if (message === undefined) break
+      message.state = 'leased'
+      const delivery = new MemoryDelivery(this, message, {
+        consumer,
+        now: this.now(),
+        isBegun: consumer.countsEveryDelivery,
+      })
+      this.deliveries.set(message, delivery)
+      // A consumer that got a message goes to the end of the line.
+      this.#consumers.push(...this.#consumers.splice(at, 1))
+      consumer.push(delivery)
+    }
+    this.#dispatchAt(this.#order.opensAt)
+  }
+
+  #dispatchAt(time: Millis): void {
+    this.#opening?.cancel()
+    this.#opening = this.#parts.scheduler.at(time, () => this.dispatch())
+  }
+
+  /**
+   * Applies the deduplication mode. Returns the number of the message that this one duplicates, replaces or follows;
+   * undefined if this one must be sent as a new message.
+   */
+  #meet(earlier: Earlier, message: OutgoingMessage): number | undefined {
+    const { deduplication } = message
+    const { number, again } = earlier
+    if (deduplication === undefined || deduplication.mode === 'drop') {
+      this.#adopt(number, message)
+      return number
+    }
+    const known = this.live.get(number)
+    if (known === undefined) return undefined
+    // The message that was to be sent after this one is dropped, so its flow now waits for this one.
+    if (again !== undefined) this.#adopt(number, again.message)
+    const incoming = incomingOf(this.#parts, this.#rules, message)
+    earlier.again = deduplication.mode === 'requeue' ? incoming : undefined
+    if (deduplication.mode === 'requeue') return number
+    const isReplaced = deduplication.mode === 'replace'
+    this.#replace(known, isReplaced ? { ...incoming, dueAt: known.dueAt } : incoming)
+    if (!isReplaced) this.#openWindow(message, number)
+    return number
+  }
+
+  /** Replaces a message by another with the same id. Flows that wait for the old one now wait for the new one. */
+  #replace(known: MemoryMessage, incoming: Incoming): void {
+    this.#take(known, 'the message was replaced')
+    known.cancelTimers()
+    const next = new MemoryMessage(known.number, incoming, this.#parts.clock.wallTime())
+    next.place = this.#parts.nextNumber()
+    next.parents.push(...parentsOf(known))
+    this.#keep(next)
+  }
+
+  /**
+   * Handles a new message that was not sent, because message `number` has the same deduplication id. If the new message
+   * is a child of a flow, the flow now waits for message `number`.
+   */
+  #adopt(number: number, { headers }: OutgoingMessage): void {
+    const [parent] = parentsOf({ headers })
+    if (parent === undefined) return
+    const message = this.live.get(number) ?? this.dead.get(number)
+    if (message === undefined) this.flows.tellDone([parent], this.done.get(number)?.result)
+    else {
+      message.parents.push(parent)
+      this.flows.tellDead(message, [parent])
+    }
+  }
+
+  /** Counts a dead letter that the full queue has dropped. Deletes the oldest of these beyond the queue's limit. */
+  #countDropped(message: MemoryMessage): void {
+    const excess = this.#dropped.add(message).size - this.#rules.limit
+    if (excess <= 0) return
+    for (const oldest of [...this.#dropped].sort((a, b) => a.number - b.number).slice(0, excess))
+      this.#forgetDead(oldest)
+  }
+
+  #openWindow({ deduplication }: OutgoingMessage, number: number): void {
+    this.deduplication.note(deduplication?.id, number, this.now() + (deduplication?.window ?? 0))
+  }
+
+  /** With `drop-oldest`, lets the oldest messages make room for a new one. */
+  #makeRoom(): void {
+    if (this.#rules.overflow !== 'drop-oldest') return
+    for (const oldest of this.live.values()) {
+      if (this.live.size < this.#rules.limit) return
+      this.#kill(oldest, 'overflow')
+    }
+  }
+
+  /** Stores a message, even beyond the queue's limit. */
+  #add(incoming: Incoming, flow?: MemoryFlow): MemoryMessage {
+    const added = new MemoryMessage(this.#parts.nextNumber(), incoming, this.#parts.clock.wallTime())
+    added.flow = flow
+    if (flow !== undefined) flow.message = added
+    this.#keep(added)
+    return added
+  }
+
+  #keep(message: MemoryMessage): void {
+    const { expiresAt } = message
+    this.live.set(message.number, message)
+    message.life = this.#parts.scheduler.at(expiresAt, () => {
+      this.#kill(message, 'expired')
+      // First let all messages expire whose time is over at this same moment.
+      this.#dispatchAt(this.now())
+    })
+    // A message that had to wait for the end of another one may have expired meanwhile.
+    if (expiresAt < this.now()) this.#kill(message, 'expired')
+    else this.#wait(message)
+  }
+
+  /**
+   * Sends the message that was to follow `message`. The sent message occupies its deduplication id as long as it
+   * exists.
+   */
+  #follow(message: MemoryMessage): MemoryMessage | undefined {
+    const again = this.deduplication.takeAgain(message)
+    if (again === undefined) return undefined
+    const added = this.#add({ ...again, dueAt: Math.max(again.dueAt, this.now()) })
+    this.deduplication.note(added.deduplicationId, added.number, 0)
+    return added
+  }
+
+  /** Lets a message wait until it is due, then for its turn. `returns`: see `MemoryOrder.add`. */
+  #wait(message: MemoryMessage, returns = false): void {
+    const now = this.now()
+    const isDue = message.dueAt <= now
+    message.state = isDue ? 'waiting' : 'delayed'
+    if (isDue || message.keepsPlace(this.#rules)) this.#order.add(message, now, returns)
+    message.delay?.cancel()
+    if (!isDue) message.delay = this.#parts.scheduler.at(message.dueAt, () => this.#endDelays())
+  }
+
+  /** Offers all messages that are due by now. Those that become due together come in the order of their sending. */
+  #endDelays(): void {
+    const now = this.now()
+    for (const message of this.live.values()) {
+      if (message.state !== 'delayed' || message.dueAt > now) continue
+      message.delay?.cancel()
+      message.state = 'waiting'
+      if (message.keepsPlace(this.#rules)) this.#order.refresh(message, now)
+      else this.#order.add(message, now)
+    }
+    this.dispatch()
+  }
+
+  #kill(message: MemoryMessage, reason: DeathReason): void {
+    this.#take(message, `the message is dead: ${reason}`)
+    this.die(message, reason)
+  }
+
+  /** Removes a message from the order of deliveries, and revokes its delivery if there is one. */
+  #take(message: MemoryMessage, why: string): void {
+    const delivery = this.deliveries.get(message)
+    if (delivery === undefined) this.#order.delete(message, this.now())
+    else this.#lose(delivery, why)
+    message.delay?.cancel()
+  }
+
+  #lose(delivery: MemoryDelivery, why: string): void {
+    this.#letGo(delivery)
+    delivery.end(
+      new TroupeError('LEASE_LOST', `the lease of message ${delivery.id} has ended: ${why}. Stop handling it`),
+    )
+  }
+
+  /** Frees the message's key. As in the engine, messages that the effects send get their turns before this key. */
+  #letGo(delivery: MemoryDelivery, effects?: readonly Effect[]): void {
+    this.deliveries.delete(delivery.message)
+    delivery.consumer.deliveries.delete(delivery)
+    if (effects !== undefined) this.#apply(delivery.message, effects)
+    this.#order.unhold(delivery.message, this.now())
+  }
+
+  #forget(message: MemoryMessage): void {
+    message.cancelTimers()
+    this.live.delete(message.number)
+    this.waiters.wake(message.number)
+  }
+
+  #keepDead(message: MemoryMessage): void {
+    message.life?.cancel()
+    const until = message.diedAt + this.#rules.deadKeepMs
+    message.life = this.#parts.scheduler.at(until, () => this.#forgetDead(message))
+  }
+
+  #forgetDead(message: MemoryMessage): void {
+    message.cancelTimers()
+    this.dead.delete(message.number)
+    this.#dropped.delete(message)
+    this.deduplication.forget(message)
+    this.#parts.noteRemoval(message.number)
+    this.flows.forget(message)
+    this.flows.tellRemoved(parentsOf(message))
+  }
+}

@@ -1,0 +1,68 @@
+/** The connections between the programs and the nodes of a simulated cluster. */
+
+import { TroupeError } from '../../../base/error.ts'
+import type { NodeId } from '../../../base/identity.ts'
+import type { SeededRandom } from '../../../base/random.ts'
+import type { Channel } from '../../../native/format/wire/channel.ts'
+import { connectChannels, type SimulatedChannel } from '../world/client-channel.ts'
+import type { Computer } from '../world/computer.ts'
+import type { EventQueue } from '../world/event-queue.ts'
+import type { SimulatedNetwork } from '../world/network.ts'
+import type { Scenario } from '../world/scenario.ts'
+import type { Trace } from '../world/trace.ts'
+import type { Site } from './site.ts'
+
+interface World {
+  readonly queue: EventQueue
+  readonly trace: Trace
+  readonly network: SimulatedNetwork
+  readonly scenario: Scenario
+  fork(): SeededRandom
+}
+
+export class ClientConnections {
+  readonly #world: World
+  readonly #sites: ReadonlyMap<NodeId, Site>
+  readonly #channels = new Set<{ readonly computer: Computer; readonly node: NodeId; readonly far: SimulatedChannel }>()
+
+  constructor(world: World, sites: ReadonlyMap<NodeId, Site>) {
+    this.#world = world
+    this.#sites = sites
+  }
+
+  dial(computer: Computer, address: string): Promise<Channel> {
+    const { queue, trace, network, scenario } = this.#world
+    const site = this.#sites.get(address.slice(0, address.lastIndexOf(':')) as NodeId)
+    return new Promise((resolve, reject) => {
+      computer.at(computer.now() + 2 * scenario.network.delayMs[0], () => {
+        if (site?.running === undefined || site.computer.isPaused) {
+          reject(new TroupeError('UNREACHABLE', `no simulated node answers at ${address}`))
+          return
+        }
+        const ports = { queue, trace, random: this.#world.fork() }
+        const [near, far] = connectChannels([computer, site.computer], () => network.quality, ports)
+        this.#channels.add({ computer, node: site.id, far })
+        site.running.node.accept(far)
+        resolve(near)
+      })
+    })
+  }
+
+  /** Breaks the connections of a program's computer. */
+  breakFrom(computer: Computer): void {
+    for (const channel of this.#channels) {
+      if (channel.computer !== computer && !computer.threads.includes(channel.computer)) continue
+      channel.far.break()
+      this.#channels.delete(channel)
+    }
+  }
+
+  /** Closes the connections to a node. */
+  closeTo(node: NodeId): void {
+    for (const channel of this.#channels) {
+      if (channel.node !== node) continue
+      channel.far.close()
+      this.#channels.delete(channel)
+    }
+  }
+}

@@ -1,0 +1,478 @@
+/** Runs the production engine on virtual computers, disks and a virtual network. */
+
+import { isTroupeError } from '../../../base/error.ts'
+import type { NodeId } from '../../../base/identity.ts'
+import { SeededRandom } from '../../../base/random.ts'
+import type { Millis } from '../../../base/time.ts'
+import type { ClusterStatus } from '../../../contract/model/status.ts'
+import { type NativeDriver, nativeDriver } from '../../../native/client/native.ts'
+import type { PieceSizes } from '../../../native/client/queue/large.ts'
+import type { RouterOptions } from '../../../native/client/route/router-options.ts'
+import type { BalanceLimits } from '../../../native/engine/cluster/member/balancer.ts'
+import { ClusterNode } from '../../../native/engine/cluster/node/node.ts'
+import type { NodeEvent } from '../../../native/engine/cluster/node/ports.ts'
+import { sizesOf } from '../../../native/engine/cluster/node/serve/measures.ts'
+import type { NoteFile } from '../../../native/engine/host/port.ts'
+import type { Level } from '../../../native/format/command/level.ts'
+import type { Meters } from '../../../telemetry/metric/meters.ts'
+import type { NodeQuestion } from '../../../telemetry/node/facts.ts'
+import { Invariants } from '../check/invariants.ts'
+import { type Election, Violation } from '../check/ledger.ts'
+import type { Victim } from '../fault/nemesis.ts'
+import { Computer } from '../world/computer.ts'
+import { Coverage } from '../world/coverage.ts'
+import { EventQueue } from '../world/event-queue.ts'
+import { MacrotaskTurn } from '../world/macrotask-turn.ts'
+import { SimulatedNetwork } from '../world/network.ts'
+import type { Scenario } from '../world/scenario.ts'
+import type { OpenStorage, Storage } from '../world/storage.ts'
+import { Trace } from '../world/trace.ts'
+import { ClientConnections } from './client-connections.ts'
+import { SimulatedDeputy } from './deputy.ts'
+import { countEvent } from './event-coverage.ts'
+import { askMembers, changeVoters, isKnownTo, replaceMember } from './operator.ts'
+import { resourcesOf } from './resources.ts'
+import { Roster } from './roster.ts'
+import { addressOf, directoryOf, EAGER_BALANCE, recoverSite, type Site, settingsOf } from './site.ts'
+import { noteCaughtUp, noteEvent } from './site-events.ts'
+
+/** How long a node may take to hand over its leaderships before it stops. */
+const DRAIN_MS: Millis = 3000
+/** The sizes of payloads and their pieces, so small that large payloads of the queue workload have many pieces. */
+const SIZES = { whole: 200, piece: 100 }
+const START_AGAIN_MS: Millis = 1000
+
+export class SimulatedCluster implements Victim {
+  readonly queue: EventQueue
+  readonly trace: Trace
+  readonly coverage: Coverage
+  readonly network: SimulatedNetwork
+  readonly scenario: Scenario
+  readonly roster: Roster
+  /** The first failure of the run, such as a broken promise. */
+  failure: unknown
+  /** Called when a node has started and when it has stopped. */
+  /** Called with each event of each node. */
+  onEvent: (event: NodeEvent) => void = () => undefined
+  /** When the nodes that start from now on split and merge range shards. */
+  balance: BalanceLimits | undefined
+  onNode: { started(node: NodeId): void; stopped(node: NodeId): void } = { started() {}, stopped() {} }
+  /**
+   * The function that is called before every step: an event anywhere (`node` is undefined), an operation of a node on
+   * its disk, or a frame that a node sends. If the function crashes the node, the step does not happen.
+   */
+  onStep: (node: NodeId | undefined) => void = () => {}
+  readonly #random: SeededRandom
+  readonly #invariants: Invariants
+  /** Whether a node has stopped itself in the present event. Its code may go on, but a real process would have ended. */
+  #hasNodeEnded = false
+  readonly #sites: ReadonlyMap<NodeId, Site>
+  readonly #owners = new Map<Computer, Site>()
+  readonly #clients: ClientConnections
+  readonly #microtasks = new MacrotaskTurn()
+
+  /** Counts the calls of programs that connect from now on. */
+  meters: Meters | undefined
+
+  constructor(scenario: Scenario, print?: (line: string) => void) {
+    this.scenario = scenario
+    this.balance = scenario.seed % 2 === 0 ? undefined : EAGER_BALANCE
+    this.#random = new SeededRandom(scenario.seed)
+    this.queue = new EventQueue()
+    this.trace = new Trace(this.queue, print)
+    this.coverage = new Coverage()
+    this.#invariants = new Invariants(this.coverage, this.queue, scenario)
+    const { queue, trace } = this
+    this.network = new SimulatedNetwork(scenario.network, { queue, trace, random: this.#random.fork() })
+    this.network.onSend((from, to, frame) => {
+      this.#step(this.#site(from))
+      this.#guard(() => this.#invariants.sent(from, to, frame))
+    })
+    this.roster = new Roster(this, this.#invariants)
+    this.#sites = this.roster.sites
+    this.#clients = new ClientConnections(this, this.#sites)
+    for (let number = 0; number < scenario.nodes; number++) this.roster.create()
+  }
+
+  get nodes(): readonly NodeId[] {
+    return this.roster.present.map(({ id }) => id)
+  }
+
+  storageOf(node: NodeId): Storage {
+    return this.#site(node).storage
+  }
+
+  get elections(): readonly Election[] {
+    return this.#invariants.elections
+  }
+
+  start(): void {
+    for (const node of this.nodes) this.restart(node)
+  }
+
+  /**
+   * Advances virtual time to `until`, or until `isDone` returns true or something fails. Between two events, all
+   * promises that can settle do so.
+   */
+  async run(until: Millis, isDone: () => boolean = () => false): Promise<void> {
+    await this.#microtasks.pass()
+    while (this.failure === undefined && !isDone() && this.#next(until)) {
+      const owner = this.queue.lastOwner
+      if (!(owner instanceof Computer)) continue
+      const site = this.#owners.get(owner)
+      if (site !== undefined) this.#guard(() => this.#invariants.check(site.id))
+      if (owner.hasPromises) await this.#microtasks.pass()
+    }
+  }
+
+  #next(until: Millis): boolean {
+    this.onStep(undefined)
+    this.#hasNodeEnded = false
+    try {
+      return this.queue.step(until)
+    } catch (error) {
+      // Record any other uncaught error as a failure: in production it would end the process of the node.
+      if (!(error instanceof PowerCut || this.#hasNodeEnded)) this.failure ??= error
+      return true
+    }
+  }
+
+  /** Announces a step: something that a node is about to do, and that others can see. */
+  #step(site: Site): void {
+    if (!this.#invariants.isChecking) this.onStep(site.id)
+    // A crash stops a running node first, and that may use the disk.
+    if (site.computer.isOff && site.running === undefined) throw new PowerCut(`${site.id} has no power`)
+  }
+
+  /**
+   * Opens a driver on a computer of its own. With one seed node the driver uses only that node, as an embedded
+   * application does; with several it connects to each leader, as a client does.
+   *
+   * @param notes file of started messages, for a driver in the process of its node
+   */
+  connect(computer: Computer, seeds: readonly NodeId[], sizes: PieceSizes = SIZES, notes?: NoteFile): NativeDriver {
+    computer.hasPromises = true
+    if (seeds.length === 1) for (const node of seeds) this.#site(node).isNeeded = true
+    const wayOf = (thread: Computer): RouterOptions => ({
+      clock: thread,
+      scheduler: thread,
+      random: this.#random.fork(),
+      connect: (address) => this.#clients.dial(thread, address),
+      seeds: seeds.map(addressOf),
+      direct: seeds.length > 1,
+      isInProcess: seeds.length === 1,
+    })
+    return nativeDriver({
+      ...wayOf(computer),
+      deputy: new SimulatedDeputy(computer, wayOf),
+      sizes,
+      notes,
+      ...(this.meters && { meters: this.meters }),
+    })
+  }
+
+  /** Cuts the power of an application's computer. The nodes see broken connections. */
+  abandon(computer: Computer): void {
+    computer.powerOff()
+    this.#clients.breakFrom(computer)
+  }
+
+  /** Returns an independent random generator, for a program on the cluster. */
+  fork(): SeededRandom {
+    return this.#random.fork()
+  }
+
+  /** Compares the states of all running replicas. */
+  checkDigests(): void {
+    this.#guard(() => this.#invariants.checkDigests())
+    const nodes = [...this.#sites.values()].flatMap(({ running }) => running?.node ?? [])
+    if (new Set(nodes.map(({ leaderless }) => leaderless.eventual.digest)).size > 1)
+      this.failure ??= new Violation('the eventually consistent maps of the nodes differ')
+  }
+
+  /** Checks after all data was deleted that no running replica keeps more than a new one. */
+  checkEmptiness(): void {
+    this.#guard(() => this.#invariants.checkEmptiness())
+  }
+
+  close(): void {
+    for (const site of this.#sites.values()) site.computer.powerOff()
+    this.#microtasks.close()
+  }
+
+  isRunning(node: NodeId): boolean {
+    return this.#site(node).running !== undefined
+  }
+
+  leader(): NodeId | undefined {
+    for (const { id, running } of this.roster.present) {
+      for (const group of running?.node.groups.values() ?? []) if (group.id > 0 && group.isLeader) return id
+    }
+    return undefined
+  }
+
+  /** Installs a version that executes commands up to this level. The node runs it from its next start on. */
+  install(node: NodeId, level: Level): void {
+    this.#site(node).level = level
+  }
+
+  status(node: NodeId): ClusterStatus | undefined {
+    return this.#site(node).running?.node.status()
+  }
+
+  crash(node: NodeId, torn?: 'readable' | 'unreadable'): void {
+    const site = this.#site(node)
+    if (site.computer.isOff) return
+    if (site.running === undefined) this.coverage.reached('start-interrupted')
+    this.#crash(site, torn)
+  }
+
+  #crash(site: Site, torn?: 'readable' | 'unreadable'): void {
+    const node = site.id
+    this.trace.record(`crash ${node}`)
+    this.#invariants.stopped(node)
+    site.computer.powerOff()
+    // Stop the node first, which may still write to its disk. These writes are not synced, so the crash below can lose
+    // them.
+    site.running?.node.stop()
+    site.storage.crash(torn)
+    site.running = undefined
+    if (site.stage !== 'twin') this.onNode.stopped(node)
+    this.#clients.closeTo(node)
+  }
+
+  restart(node: NodeId): void {
+    const site = this.#site(node)
+    if (!site.computer.isOff || site.stage === 'gone') return
+    this.trace.record(`start ${node}`)
+    site.computer = new Computer(this.queue, node, this.scenario.clockRates[site.number])
+    this.#owners.set(site.computer, site)
+    const { computer } = site
+    computer.hasPromises = true
+    computer.defer(() => {
+      site.storage
+        .open(site.name, computer, () => this.#step(site))
+        .then(
+          (storage) => {
+            computer.hasPromises = false
+            if (!computer.isOff) this.#guard(() => this.#begin(site, storage))
+          },
+          (error: unknown) => this.#stopped(site, error),
+        )
+    })
+  }
+
+  redeploy(node: NodeId, absenceMs: Millis): void {
+    const site = this.#site(node)
+    const { computer, running } = site
+    if (running === undefined) return
+    const close = (): void => {
+      running.node.stop()
+      running.log.close(() => {
+        running.pieces.close()
+        this.#crash(site)
+        this.queue.at(this.queue.now() + absenceMs, () => this.restart(node))
+      })
+    }
+    computer.defer(() => running.node.drain(DRAIN_MS, close))
+  }
+
+  breakReplica(node: NodeId): void {
+    const site = this.#site(node)
+    const groups = [...(site.running?.node.groups.values() ?? [])]
+    const group = groups.findLast(({ isLeader }) => isLeader) ?? groups.at(-1)
+    if (group === undefined) return
+    site.isBroken = true
+    site.computer.defer(() => group.fail('the simulation has stopped it', new Error('a simulated bug')))
+  }
+
+  pause(node: NodeId): void {
+    this.#site(node).computer.pause()
+    this.network.paused(node)
+  }
+
+  resume(node: NodeId): void {
+    this.#site(node).computer.resume()
+  }
+
+  stepClock(node: NodeId, by: Millis): void {
+    this.#site(node).computer.stepWall(by)
+  }
+
+  slowDisk(node: NodeId, byMs: Millis): void {
+    this.#site(node).storage.slowDown(byMs)
+  }
+
+  failDisk(node: NodeId): void {
+    this.#site(node).storage.failNext()
+  }
+
+  fillDisk(node: NodeId, roomBytes: number): void {
+    this.#site(node).storage.leaveRoom(roomBytes)
+  }
+
+  mendDisk(node: NodeId): void {
+    this.#site(node).storage.mend()
+  }
+
+  /** Copies the disk of a node. With `isCut`, the copy lacks the end of the node's log. */
+  backUp(node: NodeId, isCut = false): void {
+    this.#site(node).storage.backUp()
+    if (isCut) this.#site(node).storage.cutBackup()
+  }
+
+  /** Starts a stopped node with the copy of its disk. */
+  restore(node: NodeId): void {
+    this.#invariants.restored(node)
+    const site = this.#site(node)
+    site.isRestored = true
+    site.isOutdated = site.isCopy = true
+    site.storage.restore()
+    this.restart(node)
+  }
+
+  /** Damages a random place of a stopped node's files, or the newest batch of its log. */
+  damageDisk(node: NodeId, chosen: 'newest' | ((file: string) => boolean) = isData): void {
+    const site = this.#site(node)
+    const damaged = chosen === 'newest' ? site.storage.damageEnd() : site.storage.decay(chosen)
+    this.trace.record(`damaged ${node} ${damaged}`)
+    this.#invariants.restored(node)
+    site.isRestored = true
+    site.isOutdated = true
+  }
+
+  /** Makes the disk of a stopped node the beginning of a new cluster. */
+  recover(node: NodeId): Promise<void> {
+    this.#invariants.continuesAlone(node)
+    return recoverSite(this.#site(node))
+  }
+
+  get hasOutdatedNode(): boolean {
+    return this.roster.present.some((site) => site.isOutdated || site.isReplaced || site.hasTwin)
+  }
+
+  replace(node: NodeId): void {
+    const site = this.#site(node)
+    this.crash(node)
+    this.#invariants.erased(node)
+    site.storage.erase()
+    const lost = { node, directory: directoryOf(site) }
+    site.losses++
+    site.isReplaced = true
+    replaceMember(
+      this.queue,
+      lost,
+      () => this.#sites,
+      () => {
+        site.isReplaced = false
+        this.coverage.reached('node-replaced')
+      },
+    )
+  }
+
+  transfer(node: NodeId): void {
+    askMembers(this.#sites, { type: 'lead', node }, () => this.coverage.reached('leadership-transferred'))
+  }
+
+  isKnown(node: NodeId): boolean {
+    const others = this.roster.present.filter(({ id }) => id !== node)
+    return isKnownTo(others, node, this.#site(node))
+  }
+
+  changeMembers(node: NodeId, choose: (replicas: readonly NodeId[]) => readonly NodeId[]): void {
+    changeVoters(this.#site(node), choose)
+  }
+
+  damage(node: NodeId, isChosen: (file: string) => boolean): number {
+    this.#invariants.damaged(node)
+    return this.#site(node).storage.damage(isChosen)
+  }
+
+  cut(from: NodeId, to: NodeId): void {
+    this.network.cut(from, to)
+  }
+
+  heal(from: NodeId, to: NodeId): void {
+    this.network.heal(from, to)
+  }
+
+  slowLink(from: NodeId, to: NodeId, bytesPerMs: number | undefined): void {
+    this.network.slowDown(from, to, bytesPerMs)
+  }
+
+  #begin(site: Site, storage: OpenStorage): void {
+    const { id, computer } = site
+    const network = this.network.join(id, computer, storage.generation, site.name)
+    const ports = {
+      ...storage,
+      ...resourcesOf(computer, this.scenario, this.coverage),
+      random: site.random.fork(),
+      network,
+      unanswered: () => this.network.unanswered(id),
+      answer: (question: NodeQuestion, reply: (answer: unknown) => void) => {
+        const now = computer.wallTime()
+        if (question.type === 'sizes') reply(sizesOf(node.groups.values()))
+        else if (question.type !== 'facts') reply(null)
+        else node.measure(question.sampleMs, (measured) => reply({ ...measured, received: now, answered: now }))
+      },
+      fatal: (error: unknown) => {
+        this.#stopped(site, error)
+        this.#hasNodeEnded = computer.isOff
+        if (computer.isOff) throw new PowerCut(`${id} has stopped, so its callers must not use its disk again`)
+      },
+      observe: (event: NodeEvent) => {
+        const bug = noteEvent(site, event, this.#invariants)
+        this.failure ??= bug
+        countEvent(this.coverage, site, event)
+        this.onEvent(event)
+      },
+    }
+    const settings = settingsOf(site, storage, { scenario: this.scenario, nodes: this.nodes })
+    const node = new ClusterNode(ports, { ...settings, balance: this.balance })
+    site.running = { node, log: storage.log, pieces: storage.pieces }
+    site.isBroken = false
+    this.#invariants.started({ id, node, log: storage.log })
+    node.start()
+    if (site.isOutdated && !site.isCopy && node.isWhole && node.isFounded) noteCaughtUp(site, this.#invariants)
+    if (site.stage !== 'twin') this.onNode.started(id)
+  }
+
+  /**
+   * Handles a node that has stopped by itself. This fails the simulation, unless the reason is a power cut, a failed
+   * disk, or that the others do not accept a replaced node yet.
+   */
+  #stopped(site: Site, error: unknown): void {
+    if (error instanceof PowerCut) return
+    if (site.isReplaced && isTroupeError(error, 'WRONG_CLUSTER')) {
+      // The service manager starts a node again that the others do not accept yet.
+      this.#crash(site)
+      this.queue.at(this.queue.now() + START_AGAIN_MS, () => this.restart(site.id))
+      return
+    }
+    if (!isTroupeError(error, 'DISK_FAILED') || this.scenario.diskBytes !== undefined) {
+      this.failure ??= error
+      return
+    }
+    this.coverage.reached('disk-failed')
+    if (error.details.errno === 'ENOSPC') this.coverage.reached('disk-full')
+    if (error.details.errno === 'EIO') this.coverage.reached('page-unreadable')
+    if (!site.computer.isOff) this.#crash(site)
+  }
+
+  #site(node: NodeId): Site {
+    return this.roster.site(node)
+  }
+
+  #guard(task: () => void): void {
+    try {
+      task()
+    } catch (error) {
+      if (!(error instanceof PowerCut)) this.failure ??= error
+    }
+  }
+}
+
+const isData = (file: string): boolean => /^(log-|snapshot-|image-|cold-|charter$)/.test(file)
+
+/** Thrown at a crash to end the code of the node that is running. */
+class PowerCut extends Error {}

@@ -1,0 +1,38 @@
+/** The deputy of a simulated program: another thread of its computer, which starts when it is first needed. */
+
+import type { Millis } from '../../../base/time.ts'
+import { runErrand } from '../../../native/client/lease/errand.ts'
+import type { Deputy, Errand, Renewals } from '../../../native/client/route/deputy.ts'
+import { Router } from '../../../native/client/route/router.ts'
+import type { RouterOptions } from '../../../native/client/route/router-options.ts'
+import type { Computer } from '../world/computer.ts'
+
+export class SimulatedDeputy implements Deputy {
+  readonly #computer: Computer
+  readonly #wayOf: (thread: Computer) => RouterOptions
+  #router: Router | undefined
+
+  constructor(computer: Computer, wayOf: (thread: Computer) => RouterOptions) {
+    this.#computer = computer
+    this.#wayOf = wayOf
+  }
+
+  async ready(): Promise<void> {
+    this.#started()
+  }
+
+  take(errand: Errand, sentAt: Millis): Renewals {
+    const renewals = { sentAt, answeredAt: this.#computer.now(), deputyAt: Number.NEGATIVE_INFINITY, isEnded: false }
+    runErrand(this.#started(), errand, renewals)
+    return renewals
+  }
+
+  close(): void {
+    void this.#router?.close()
+  }
+
+  #started(): Router {
+    this.#router ??= new Router(this.#wayOf(this.#computer.startThread('deputy')))
+    return this.#router
+  }
+}

@@ -1,0 +1,188 @@
+/** Runs the programs of a workload, each on a computer of its own. They can be killed, suspended and started again. */
+
+import type { EntityDefinition } from '../../../api/entity/definition/entity.ts'
+import { createTroupe } from '../../../api/runtime/open-troupe.ts'
+import type { Troupe } from '../../../api/runtime/troupe.ts'
+import type { NodeId } from '../../../base/identity.ts'
+import type { SeededRandom } from '../../../base/random.ts'
+import type { Millis } from '../../../base/time.ts'
+import type { NativeDriver } from '../../../native/client/native.ts'
+import { Computer } from '../world/computer.ts'
+import { SimulatedNotes } from '../world/note-file.ts'
+import { EXILE_FAULT } from '../world/scenario.ts'
+import type { SimulatedCluster } from './cluster.ts'
+
+export interface Program {
+  readonly name: string
+  /**
+   * Runs the program until it returns, and again after it was killed. The simulation fails if this function rejects.
+   */
+  run(troupe: Troupe, context: ProgramContext): Promise<void>
+  /** Whether the simulation never kills or suspends this program. */
+  readonly isSpared?: boolean
+  /** Whether the program makes spans, if somebody collects them. */
+  readonly isTraced?: boolean
+  /** The entities that the program runs. */
+  readonly entities?: readonly EntityDefinition[]
+}
+
+export interface ProgramContext {
+  /** The name of the program with the number of its start: unique in a simulation. */
+  readonly name: string
+  readonly driver: NativeDriver
+  readonly random: SeededRandom
+  /** Aborts when the faults are over: the program must start no new work. */
+  readonly closing: AbortSignal
+  /** Aborts when all work is done: the program must return. */
+  readonly ending: AbortSignal
+  /** The exact virtual time in milliseconds, without the error of any computer's clock. */
+  readonly now: () => Millis
+  readonly sleep: (duration: Millis) => Promise<void>
+  /** Blocks the program's event loop, as a computation does. Its other threads continue. */
+  readonly block: (duration: Millis) => Promise<void>
+  /** Opens another Troupe, which runs these entities. */
+  readonly open: (entities: readonly EntityDefinition[]) => Troupe
+}
+
+/** One program through all its starts. */
+interface ProgramState {
+  readonly program: Program
+  readonly beside: readonly NodeId[]
+  /** The file on the disk of its node in which its driver takes notes; undefined when the program is a client. */
+  readonly notes: SimulatedNotes | undefined
+  computer: Computer | undefined
+  /**
+   * Tells the program when the faults are over. Each start has a new controller, so that a killed program gets no
+   * signal.
+   */
+  closing: AbortController
+  ending: AbortController
+  starts: number
+  isRunning: boolean
+}
+
+export class Programs {
+  readonly #cluster: SimulatedCluster
+  readonly #states: readonly ProgramState[]
+  #isClosing = false
+
+  /**
+   * Creates the programs. Every second one uses only one node, as an embedded application does. The others connect to
+   * each leader. With the fault `exile`, all programs that can be killed use one node.
+   */
+  constructor(cluster: SimulatedCluster, programs: readonly Program[]) {
+    this.#cluster = cluster
+    const { nodes, scenario } = cluster
+    const isExiled = scenario.faults.includes(EXILE_FAULT)
+    this.#states = programs.map((program, at) => {
+      const isEmbedded = at % 2 === 1 || (isExiled && program.isSpared !== true)
+      return {
+        program,
+        beside: isEmbedded ? nodes.slice(at % nodes.length, (at % nodes.length) + 1) : nodes,
+        notes: isEmbedded ? new SimulatedNotes() : undefined,
+        computer: undefined,
+        closing: new AbortController(),
+        ending: new AbortController(),
+        starts: 0,
+        isRunning: false,
+      }
+    })
+  }
+
+  get running(): readonly string[] {
+    return this.#states.filter(({ isRunning }) => isRunning).map(({ program }) => program.name)
+  }
+
+  /** The names of the programs that may be killed and suspended. */
+  get victims(): readonly string[] {
+    return this.#states.filter(({ program }) => program.isSpared !== true).map(({ program }) => program.name)
+  }
+
+  start(): void {
+    for (const { program } of this.#states) this.restart(program.name)
+  }
+
+  close(): void {
+    this.#isClosing = true
+    for (const { closing } of this.#states)
+      closing.abort(new Error('the simulation has stopped its faults: programs start no new work'))
+  }
+
+  end(): void {
+    for (const { ending } of this.#states) ending.abort(new Error('the simulation ends, because all work is done'))
+  }
+
+  /** Ends a program at once, as `kill -9` does. */
+  kill(name: string): void {
+    const state = this.#state(name)
+    if (!state.isRunning || state.computer === undefined) return
+    this.#cluster.trace.record(`kill ${name}`)
+    state.isRunning = false
+    this.#cluster.abandon(state.computer)
+    state.computer = undefined
+  }
+
+  restart(name: string): void {
+    const state = this.#state(name)
+    if (state.computer !== undefined) return
+    const { queue } = this.#cluster
+    const computer = new Computer(queue, `${name}-${++state.starts}`)
+    state.computer = computer
+    state.isRunning = true
+    state.closing = new AbortController()
+    state.ending = new AbortController()
+    if (this.#isClosing)
+      state.closing.abort(new Error('the simulation has stopped its faults: programs start no new work'))
+    const random = this.#cluster.fork()
+    const driver = this.#cluster.connect(computer, state.beside, undefined, state.notes)
+    const { entities = [], isTraced = false } = state.program
+    const troupe = createTroupe({
+      driver,
+      clock: computer,
+      scheduler: computer,
+      random: random.fork(),
+      entities,
+      ...(isTraced ? { tracing: { service: computer.name } } : {}),
+    })
+    const context: ProgramContext = {
+      name: computer.name,
+      driver,
+      random,
+      closing: state.closing.signal,
+      ending: state.ending.signal,
+      now: () => queue.now(),
+      sleep: (duration) => new Promise((resolve) => void computer.at(computer.now() + duration, resolve)),
+      block: (duration) => computer.block(duration),
+      open: (definitions) => {
+        const ports = { clock: computer, scheduler: computer, random: random.fork() }
+        return createTroupe({ driver: this.#cluster.connect(computer, state.beside), ...ports, entities: definitions })
+      },
+    }
+    computer.defer(() => void this.#run(state, computer, () => state.program.run(troupe, context)))
+  }
+
+  /** Suspends a program, as when its computer sleeps. */
+  stall(name: string): void {
+    this.#cluster.trace.record(`stall ${name}`)
+    this.#state(name).computer?.pause()
+  }
+
+  resume(name: string): void {
+    this.#state(name).computer?.resume()
+  }
+
+  async #run(state: ProgramState, computer: Computer, task: () => Promise<void>): Promise<void> {
+    try {
+      await task()
+    } catch (error) {
+      this.#cluster.failure ??= error
+    }
+    if (state.computer === computer) state.isRunning = false
+  }
+
+  #state(name: string): ProgramState {
+    const state = this.#states.find(({ program }) => program.name === name)
+    if (state === undefined) throw new RangeError(`the simulation has no program '${name}'`)
+    return state
+  }
+}

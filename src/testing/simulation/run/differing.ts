@@ -1,0 +1,374 @@
+/**
+ * Makes the same random calls on the memory driver and on the engine, both in virtual time, and compares the answers.
+ * The engine is restarted in between. The memory driver is the specification, so every difference is a bug in one of
+ * them.
+ */
+
+import { createTroupe } from '../../../api/runtime/open-troupe.ts'
+import { planCron } from '../../../base/calendar/cron.ts'
+import type { NodeId } from '../../../base/identity.ts'
+import { VALUE_LIMIT_BYTES } from '../../../base/limit.ts'
+import { SeededRandom } from '../../../base/random.ts'
+import type { Millis } from '../../../base/time.ts'
+import type { Driver } from '../../../contract/contract.ts'
+import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
+import { MACHINE_LIMITS } from '../../../native/engine/machine/table/limits.ts'
+import { memoryDriver } from '../../memory/memory.ts'
+import { describeFailure } from '../check/ledger.ts'
+import { SimulatedCluster } from '../cluster/cluster.ts'
+import { Actor, Consumers, Memories } from '../workload/mixed/actor.ts'
+import { contentsOf } from '../workload/mixed/contents.ts'
+import { Habits } from '../workload/mixed/habits.ts'
+import { KindCalls } from '../workload/mixed/kind-calls.ts'
+import { act } from '../workload/mixed/troupe-calls.ts'
+import { Computer } from '../world/computer.ts'
+import { drawScenario, QUIET } from '../world/scenario.ts'
+import { Normalizer } from './normalizer.ts'
+
+/** A list of calls. Each number is the seed from which a call is drawn. */
+export interface DifferingProgram {
+  readonly seed: number
+  readonly calls: readonly number[]
+}
+
+/** The first different answers, with all calls until then. */
+export interface Difference {
+  readonly program: DifferingProgram
+  /** The calls and answers with the difference, one line for each call. */
+  readonly lines: readonly string[]
+  readonly memory: string
+  readonly engine: string
+}
+
+interface Timing {
+  /** The length of a slot, which is a group of calls with enough time after them for everything that is due. */
+  readonly slotMs: Millis
+  /** The time between two calls; see `workload/mixed/durations.ts`. */
+  readonly callEveryMs: Millis
+  /**
+   * The time from the first call of a slot (a group of calls) to the crash of nodes, if the slot has one. No call of the
+   * slot is still waiting by then. The next slot begins at least three seconds later, when the queue workers have
+   * connected again.
+   */
+  readonly crashMs: Millis
+}
+
+const CALLS_IN_SLOT = 4
+/** When the first call starts. Calls start half a second after each 10 s, because schedules fire at full minutes. */
+const FIRST_MS: Millis = 10_500
+/**
+ * When calls and crashes happen in a slot, which is a group of calls. The duration of a call varies: the engine answers
+ * some milliseconds later than the memory driver, and seconds later after a crash. So a worker may end, or a message
+ * expire, just before a delivery on one side and just after it on the other. A difference counts only if it appears
+ * with each of these timings.
+ */
+const TIMINGS: readonly Timing[] = [
+  { slotMs: 10_000, callEveryMs: 750, crashMs: 6740 },
+  { slotMs: 10_000, callEveryMs: 250, crashMs: 5740 },
+  { slotMs: 20_000, callEveryMs: 750, crashMs: 6240 },
+]
+/** The share of slots (groups of calls) with a crash. */
+const CRASHES = 0.15
+
+/** Each seed that this number divides makes only calls on maps, of every kind. */
+const MAPS_EVERY = 9
+
+/** The sizes of payloads and their pieces, as in production. */
+const SIZES = { whole: VALUE_LIMIT_BYTES, piece: 120 * 1024 } as const
+
+export function drawProgram(seed: number, calls: number): DifferingProgram {
+  const random = new SeededRandom(seed)
+  return { seed, calls: Array.from({ length: calls }, () => random.below(2 ** 32)) }
+}
+
+/**
+ * Runs a program on both drivers, up to the first difference. A difference that appears only with a certain timing, or
+ * only while two consumers of a queue compete, does not count.
+ *
+ * @param seen called with the cluster after each run
+ */
+export async function compare(
+  program: DifferingProgram,
+  seen: (cluster: SimulatedCluster) => void = () => {},
+): Promise<Difference | undefined> {
+  let longest: Difference | undefined
+  let mayCompete = true
+  for (const timing of TIMINGS) {
+    let consumers = [new Consumers(mayCompete), new Consumers(mayCompete)] as const
+    let found = await run(program, { timing, consumers }, seen)
+    if (found !== undefined && consumers.some(({ haveCompeted }) => haveCompeted)) {
+      mayCompete = false
+      consumers = [new Consumers(false), new Consumers(false)]
+      found = await run(program, { timing, consumers }, seen)
+    }
+    if (found === undefined) return undefined
+    if (found.program.calls.length > (longest?.program.calls.length ?? -1)) longest = found
+  }
+  return longest
+}
+
+interface Conditions {
+  readonly timing: Timing
+  readonly consumers: readonly [Consumers, Consumers]
+}
+
+async function run(
+  program: DifferingProgram,
+  { timing, consumers }: Conditions,
+  seen: (cluster: SimulatedCluster) => void,
+): Promise<Difference | undefined> {
+  const random = new SeededRandom(program.seed)
+  const nodes = random.below(4) === 0 ? 3 : 1
+  const drawn = drawScenario(program.seed, { nodes, shards: 1, faults: [] }, random.fork())
+  const limits = { ...MACHINE_LIMITS, readyQueues: 1 }
+  const cluster = new SimulatedCluster({ ...drawn, network: QUIET, syncMs: [0.1, 0.2], limits })
+  cluster.start()
+  const drivers: readonly [DriverOf, DriverOf] = [
+    (ports) => memoryDriver({ shards: 1 }, { ...ports, planCron }),
+    (ports) => cluster.connect(ports.clock, cluster.nodes, SIZES),
+  ]
+  const memory = new Side(cluster, 'memory', drivers[0], consumers[0])
+  const engine = new Side(cluster, 'engine', drivers[1], consumers[1])
+  const lines: string[] = []
+  const news = new News()
+  let made = 0
+  let hasCrashed = false
+  try {
+    for (const [at, { calls, crashes }] of slotsOf(program.calls).entries()) {
+      const from = FIRST_MS + at * timing.slotMs
+      for (const side of [memory, engine]) side.at(from, calls, timing.callEveryMs)
+      made += calls.length
+      if (crashes) {
+        crash(cluster, from + timing.crashMs)
+        hasCrashed = true
+        // Forget the cursors of older changes: after a change of leader, a watch from such a cursor may end with
+        // `COMPACTED`.
+        for (const side of [memory, engine]) side.forgetChanges(from + timing.crashMs)
+      }
+      await cluster.run(from + timing.slotMs - 1)
+      const [expected, found] = [memory.take(), engine.take()]
+      lines.push(...expected.texts, ...(crashes ? ['a crash'] : []))
+      if (cluster.failure !== undefined) found.answers.push(`the engine failed: ${describeFailure(cluster.failure)}`)
+      // Ignore this difference: after a restart from a snapshot, a leader lacks older changes, which a new watch may
+      // need.
+      else if (without(found.news, expected.news).includes('a watch ends COMPACTED')) return undefined
+      const late = news.compare(expected.news, found.news)
+      const difference = differenceOf([...expected.answers, ...late.memory], [...found.answers, ...late.engine])
+      if (difference === undefined) continue
+      // Allow another order of keys: after a crash, the leader has forgotten which key is next, so the next message may
+      // have another key.
+      const isTurn = hasCrashed && isOrder(late) && differenceOf(expected.answers, found.answers) === undefined
+      if (isTurn) return undefined
+      return { program: { ...program, calls: program.calls.slice(0, made) }, lines, ...difference }
+    }
+    return undefined
+  } finally {
+    cluster.close()
+    seen(cluster)
+  }
+}
+
+/** Shortens a program that shows a difference: removes calls while a difference remains. */
+export async function shrink(found: Difference): Promise<Difference> {
+  let best = found
+  for (let size = Math.ceil(found.program.calls.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
+    for (let at = best.program.calls.length - size; at >= 0; at -= size) {
+      if (at >= best.program.calls.length) continue
+      const calls = best.program.calls.toSpliced(at, size)
+      const smaller = await compare({ ...best.program, calls })
+      if (smaller !== undefined) best = smaller
+    }
+  }
+  return best
+}
+
+export function describeDifference({ program, lines, memory, engine }: Difference): string {
+  return [
+    `seed ${program.seed}, calls ${program.calls.join(',')}`,
+    ...lines.map((line, at) => `  ${String(at + 1).padStart(2)}  ${line}`),
+    `  memory driver: ${memory}`,
+    `  engine:        ${engine}`,
+  ].join('\n')
+}
+
+interface Slot {
+  readonly calls: readonly number[]
+  readonly crashes: boolean
+}
+
+/**
+ * Groups calls into slots. Each call's number decides whether it begins a new slot, so that removing a call changes few
+ * other slots. The last slot has no calls: it reads what is left.
+ */
+function slotsOf(calls: readonly number[]): readonly Slot[] {
+  const slots: number[][] = []
+  for (const call of calls) {
+    const last = slots.at(-1)
+    if (last === undefined || last.length === CALLS_IN_SLOT || call % 4 === 0) slots.push([call])
+    else last.push(call)
+  }
+  const crashes = (slot: readonly number[]): boolean => (slot[0] ?? 0) % 1000 < CRASHES * 1000
+  return [...slots.map((slot) => ({ calls: slot, crashes: crashes(slot) })), { calls: [], crashes: false }]
+}
+
+/**
+ * Crashes the node that leads, and restarts it later. The node leads again almost six seconds after its restart, when
+ * the calls of the next slot have ended. Crashes all nodes if there is no leader, or only one node.
+ */
+function crash(cluster: SimulatedCluster, at: Millis): void {
+  const { queue } = cluster
+  queue.at(at, () => {
+    const leader = cluster.leader()
+    const isServed = leader !== undefined && cluster.nodes.length > 1
+    const victims: readonly NodeId[] = isServed ? [leader] : cluster.nodes
+    for (const node of victims) cluster.crash(node)
+    queue.at(at + (isServed ? 2500 : 100), () => {
+      for (const node of victims) cluster.restart(node)
+    })
+  })
+}
+
+function differenceOf(
+  expected: readonly string[],
+  found: readonly string[],
+): Pick<Difference, 'memory' | 'engine'> | undefined {
+  const lacking = without(expected, found)
+  const added = without(found, expected)
+  if (lacking.length + added.length === 0) return undefined
+  const listed = (ends: readonly string[]): string => (ends.length === 0 ? 'nothing' : ends.slice(0, 4).join('; '))
+  return { memory: listed(lacking), engine: listed(added) }
+}
+
+/** Whether the two drivers have delivered different messages, and nothing else differs. */
+function isOrder({ memory, engine }: Late): boolean {
+  const isMessage = (text: string): boolean => text.startsWith('received ')
+  return memory.length > 0 && memory.length === engine.length && [...memory, ...engine].every(isMessage)
+}
+
+/**
+ * Returns the texts of one list that another one lacks. Their order does not matter, because concurrent calls end in
+ * any order.
+ */
+function without(all: readonly string[], others: readonly string[]): readonly string[] {
+  const left = [...others]
+  return all.filter((one) => {
+    const at = left.indexOf(one)
+    if (at >= 0) left.splice(at, 1)
+    return at < 0
+  })
+}
+
+interface Late {
+  readonly memory: readonly string[]
+  readonly engine: readonly string[]
+}
+
+/**
+ * Compares events that come without a call, such as messages for a handler. Events may come later from a new leader
+ * than from the memory driver, so they must come on both sides within two groups of calls.
+ */
+class News {
+  #memory: readonly string[] = []
+  #engine: readonly string[] = []
+
+  /**
+   * Returns for each driver its events of the previous slot (a group of calls) that the other driver had neither then
+   * nor in this slot.
+   */
+  compare(memory: readonly string[], engine: readonly string[]): Late {
+    const [memoryOnly, engineOnly] = [without(memory, engine), without(engine, memory)]
+    const late = { memory: without(this.#memory, engineOnly), engine: without(this.#engine, memoryOnly) }
+    const before = [this.#memory, this.#engine] as const
+    this.#memory = without(memoryOnly, before[1])
+    this.#engine = without(engineOnly, before[0])
+    return late
+  }
+}
+
+interface Ports {
+  readonly clock: Computer
+  readonly scheduler: Computer
+}
+
+type DriverOf = (ports: Ports) => Driver | CompleteDriver
+
+/** One of the two drivers with its program, on a computer of its own. */
+class Side {
+  readonly #computer: Computer
+  readonly #actor: Actor
+  readonly #normalizer = new Normalizer()
+  readonly #kinds: KindCalls | undefined
+  #texts: string[] = []
+  #answers: string[] = []
+  #news: string[] = []
+  #made = 0
+
+  constructor({ queue, scenario: { seed } }: SimulatedCluster, name: string, driverOf: DriverOf, consumers: Consumers) {
+    const computer = new Computer(queue, name)
+    computer.hasPromises = true
+    this.#computer = computer
+    const ports = { clock: computer, scheduler: computer }
+    const random = new SeededRandom(1)
+    const troupe = createTroupe({ driver: driverOf(ports), ...ports, random })
+    const parts = {
+      troupe,
+      memories: new Memories(),
+      consumers,
+      habits: new Habits(seed),
+      now: () => computer.now(),
+      sleep: (duration: Millis) => new Promise<void>((done) => void computer.at(computer.now() + duration, done)),
+      ending: new AbortController().signal,
+      note: (text: string, value?: unknown) => this.#note(text, value),
+      // Name the driver in the text, so that the text differs from every answer of the other driver.
+      broken: (text: string) => void this.#answers.push(`the ${name} driver breaks a promise: ${text}`),
+    }
+    this.#actor = new Actor(parts, random)
+    this.#kinds = seed % MAPS_EVERY === 0 ? new KindCalls() : undefined
+  }
+
+  /** Makes these calls, one every `everyMs`. Without calls, reads everything that is left instead. */
+  at(time: Millis, calls: readonly number[], everyMs: Millis): void {
+    if (calls.length === 0)
+      this.#computer.atTrue(
+        time,
+        () =>
+          void contentsOf(this.#actor, (what, found) => this.#answers.push(`${what} ${this.#normalizer.news(found)}`)),
+      )
+    for (const [at, call] of calls.entries()) {
+      this.#computer.atTrue(time + at * everyMs, () => void this.#call(new SeededRandom(call)))
+    }
+  }
+
+  forgetChanges(time: Millis): void {
+    this.#computer.atTrue(time, () => {
+      this.#actor.memories.cursors.length = 0
+      this.#actor.memories.revisions.length = 0
+    })
+  }
+
+  /** Returns all calls and answers since `take` was called last. */
+  take(): { readonly texts: readonly string[]; readonly answers: string[]; readonly news: readonly string[] } {
+    const taken = { texts: this.#texts, answers: this.#answers, news: this.#news }
+    this.#texts = []
+    this.#answers = []
+    this.#news = []
+    return taken
+  }
+
+  async #call(random: SeededRandom): Promise<void> {
+    const number = ++this.#made
+    let end: unknown
+    try {
+      const actor = this.#actor.drawing(random)
+      end = await (this.#kinds === undefined ? act(actor) : this.#kinds.act(actor))
+    } catch (error) {
+      end = error
+    }
+    this.#answers.push(this.#normalizer.answer(end, number))
+  }
+
+  #note(text: string, value: unknown): void {
+    if (value === undefined) this.#texts.push(this.#normalizer.text(text))
+    else this.#news.push(`${text} ${this.#normalizer.news(value)}`)
+  }
+}

@@ -1,0 +1,283 @@
+/** Simulates the programs of a workload on a cluster under faults, and checks what they saw. */
+
+import type { NodeId } from '../../../base/identity.ts'
+import { SeededRandom } from '../../../base/random.ts'
+import type { Millis } from '../../../base/time.ts'
+import { describeFailure, Violation } from '../check/ledger.ts'
+import { SimulatedCluster } from '../cluster/cluster.ts'
+import { Programs } from '../cluster/program.ts'
+import { ProgramNemesis } from '../cluster/program-nemesis.ts'
+import { Nemesis } from '../fault/nemesis.ts'
+import { actorWorkload } from '../workload/actor.ts'
+import { backupWorkload } from '../workload/backup.ts'
+import { bankWorkload } from '../workload/bank.ts'
+import { deletionWorkload } from '../workload/deletion.ts'
+import { deployWorkload } from '../workload/deploy.ts'
+import { drainWorkload } from '../workload/drain.ts'
+import { emptiedWorkload } from '../workload/emptied.ts'
+import { entityWorkload } from '../workload/entity.ts'
+import { eventualWorkload } from '../workload/eventual.ts'
+import { lifetimeWorkload } from '../workload/lifetime.ts'
+import { lockWorkload } from '../workload/lock.ts'
+import { mapsWorkload } from '../workload/maps.ts'
+import { mixedWorkload } from '../workload/mixed.ts'
+import { queueWorkload } from '../workload/queue.ts'
+import { rangeWorkload } from '../workload/range.ts'
+import { removalWorkload } from '../workload/removal.ts'
+import { scheduleWorkload } from '../workload/schedule.ts'
+import { shareWorkload } from '../workload/share.ts'
+import { spaceWorkload, withSmallDisks } from '../workload/space.ts'
+import { tenantWorkload } from '../workload/tenant.ts'
+import { topicWorkload } from '../workload/topic.ts'
+import { transactionWorkload } from '../workload/transaction.ts'
+import { transferWorkload } from '../workload/transfer.ts'
+import { watchWorkload } from '../workload/watch.ts'
+import type { Workload, WorkloadPorts } from '../workload/workload.ts'
+import type { RareState } from '../world/coverage.ts'
+import {
+  drawScenario,
+  drawSmallLimits,
+  EXILE_FAULT,
+  type FaultKind,
+  NEED_ALL_NODES,
+  PIECE_FAULT,
+  PROGRAM_FAULTS,
+  QUIET,
+  type Scenario,
+  type ScenarioChoice,
+} from '../world/scenario.ts'
+import { catchUp } from './catch-up.ts'
+import { checkDamage } from './damage.ts'
+import { checkRescue } from './rescue.ts'
+import { checkRestoration } from './restoration.ts'
+
+/** The workloads of `simulateWorkload`. The function `simulate` has another one, for maps. */
+export const WORKLOADS = [
+  'queue',
+  'lifetime',
+  'topic',
+  'lock',
+  'share',
+  'schedule',
+  'transaction',
+  'transfer',
+  'deletion',
+  'watch',
+  'drain',
+  'mixed',
+  'emptied',
+  'entity',
+  'deploy',
+  'eventual',
+  'range',
+  'tenant',
+  'backup',
+  'removal',
+  'bank',
+  'maps',
+  'actor',
+  'space',
+] as const
+/** The name of a workload. */
+export type WorkloadName = (typeof WORKLOADS)[number]
+
+const MAKERS: Readonly<Record<WorkloadName, (ports: WorkloadPorts) => Workload>> = {
+  queue: queueWorkload,
+  lifetime: lifetimeWorkload,
+  topic: topicWorkload,
+  lock: lockWorkload,
+  share: shareWorkload,
+  schedule: scheduleWorkload,
+  transaction: transactionWorkload,
+  transfer: transferWorkload,
+  deletion: deletionWorkload,
+  watch: watchWorkload,
+  drain: drainWorkload,
+  mixed: mixedWorkload,
+  emptied: emptiedWorkload,
+  entity: entityWorkload,
+  bank: bankWorkload,
+  deploy: deployWorkload,
+  eventual: eventualWorkload,
+  range: rangeWorkload,
+  tenant: tenantWorkload,
+  backup: backupWorkload,
+  maps: mapsWorkload,
+  removal: removalWorkload,
+  actor: actorWorkload,
+  space: spaceWorkload,
+}
+
+/** The workload and the seed of a simulated run, and settings that replace those drawn from the seed. */
+export interface WorkloadOptions extends ScenarioChoice {
+  /** The name of the workload that the programs run. */
+  readonly workload: WorkloadName
+  /** The seed, which decides everything that the other options leave open. */
+  readonly seed: number
+  /** Whether shards have small limits, so that they refuse calls of some workloads. Default: the seed decides. */
+  readonly small?: boolean
+  /** Receives a line of text for each event. */
+  readonly print?: (line: string) => void
+}
+
+/** The result of a simulated workload. */
+export interface WorkloadResult {
+  /** Whether the cluster kept all promises. */
+  readonly ok: boolean
+  /** The first broken promises; undefined if there are none. */
+  readonly failure: string | undefined
+  /** The settings of the run. */
+  readonly scenario: Scenario
+  /** A hash of all events, which is equal for runs with the same seed and code. */
+  readonly traceHash: string
+  /** How long the run took on its virtual clock. */
+  readonly virtualMs: Millis
+  /** How many steps the simulation executed, such as timers and arriving frames. */
+  readonly events: number
+  /** How many faults the simulation injected. */
+  readonly faults: number
+  /** The calls of the programs with their results. */
+  readonly history: readonly object[]
+  /** How often the run reached each rare state. */
+  readonly coverage: Record<RareState, number>
+}
+
+/** The workloads whose programs expect refused calls. */
+const REFUSED: ReadonlySet<WorkloadName> = new Set(['mixed', 'emptied', 'queue', 'topic'])
+
+/** The faults of nodes in three of four seeds of the workload `actor`. */
+const ACTOR_FAULTS: readonly (readonly FaultKind[])[] = [[], ['restart'], ['restart']]
+
+/** How long a run lasts before the first fault. */
+const CALM_MS: Millis = 2000
+/** How long a majority of healthy nodes may take to finish all work after the faults. */
+const LIVENESS_MS: Millis = 90_000
+/** How long programs may take to return when all work is done. */
+const RETURN_MS: Millis = 30_000
+/** How often replicas compare their states in the `backup` workload. */
+const COMPARE_MS: Millis = 4000
+const MOST_REPORTED = 3
+
+/**
+ * Simulates the programs of a workload while nodes and programs have faults, and checks two promises.
+ *
+ * - Safety: the invariants of Raft hold after every event, and the programs see no broken promise.
+ * - Liveness: when the faults have ended on all nodes, or on all but one, all work that was begun ends.
+ *
+ * @example
+ * const { ok, failure } = await simulateWorkload({ workload: 'lock', seed: 7, faults: ['stall', 'partition'] })
+ */
+export async function simulateWorkload(options: WorkloadOptions): Promise<WorkloadResult> {
+  const random = new SeededRandom(options.seed)
+  const adapted = adapt(drawScenario(options.seed, options, random.fork()), options, random.fork())
+  const scenario = options.workload === 'space' ? withSmallDisks(adapted) : adapted
+  const cluster = new SimulatedCluster(scenario, options.print)
+  const { queue, coverage, trace, elections } = cluster
+  const workload = MAKERS[options.workload]({ cluster, scenario, coverage, elections, random: random.fork() })
+  const programs = new Programs(cluster, workload.programs)
+  const nemesis = new Nemesis(cluster, scenario, { queue, trace, coverage, random: random.fork() })
+  const programNemesis = new ProgramNemesis(programs, scenario, { queue, random: random.fork() })
+  try {
+    cluster.start()
+    programs.start()
+    queue.at(CALM_MS, () => {
+      nemesis.start()
+      programNemesis.start()
+    })
+    await cluster.run(CALM_MS + scenario.virtualSeconds * 1000)
+    const healed = coreOf(cluster, random, workload)
+    nemesis.stop(healed)
+    programNemesis.stop()
+    cluster.network.quality = QUIET
+    await finish(cluster, healed, programs, workload)
+  } finally {
+    cluster.close()
+  }
+  if (cluster.failure === undefined) judge(cluster, workload)
+  for (const backup of workload.backups?.() ?? [])
+    cluster.failure ??= await checkRestoration(scenario, backup, queue.now())
+  if (workload.backups !== undefined) cluster.failure ??= await checkRescue(scenario)
+  return {
+    ok: cluster.failure === undefined,
+    failure: describeFailure(cluster.failure),
+    scenario,
+    traceHash: trace.hash,
+    virtualMs: queue.now(),
+    events: queue.steps,
+    faults: nemesis.faults + programNemesis.faults,
+    history: workload.history,
+    coverage: coverage.counts(),
+  }
+}
+
+/**
+ * Adapts a scenario to a workload. Most seeds also get faults of programs. Frames arrive once and in order, as on TCP:
+ * only Raft messages must tolerate more, which `simulate` tests.
+ */
+function adapt(drawn: Scenario, options: WorkloadOptions, random: SeededRandom): Scenario {
+  const { faults, virtualSeconds, workload } = options
+  const more: FaultKind[] = PROGRAM_FAULTS.filter(() => random.next() < 0.5)
+  // Most promises of the workload `deploy` hold only without faults.
+  const isQuiet = (drawn.faults.length === 0 || workload === 'deploy') && random.next() < 0.5
+  if (workload === 'queue' && drawn.nodes > 2 && random.next() < 0.4) more.push(PIECE_FAULT)
+  if ((workload === 'lock' || workload === 'share') && random.next() < 0.4) more.push(EXILE_FAULT)
+  // Links between programs must outlast orderly restarts of nodes, but not all other faults.
+  const ofNodes = workload === 'actor' && faults === undefined ? ACTOR_FAULTS[random.below(4)] : undefined
+  // Draw this last, so that small limits do not change the rest of the scenario.
+  const isSmall = options.small ?? (faults === undefined && random.next() < 0.3)
+  const isFlawless =
+    ofNodes !== undefined || (workload === 'deploy' && (faults?.length === 0 || (faults === undefined && isQuiet)))
+  return {
+    ...drawn,
+    faults: faults ?? (isQuiet ? [] : [...(ofNodes ?? drawn.faults), ...more]),
+    virtualSeconds: virtualSeconds ?? Math.ceil(drawn.virtualSeconds / 2),
+    network: isFlawless ? { ...QUIET, delayMs: drawn.network.delayMs } : { ...drawn.network, mode: 'stream' },
+    ...(workload === 'backup' ? { compareMs: COMPARE_MS } : {}),
+    ...(isSmall ? { limits: drawSmallLimits(random, REFUSED.has(workload)) } : {}),
+  }
+}
+
+/**
+ * Returns the nodes that are healed after the faults: all but one, if the workload and the faults allow it. Programs
+ * that use a single node need all.
+ */
+function coreOf({ nodes, scenario }: SimulatedCluster, random: SeededRandom, workload: Workload): readonly NodeId[] {
+  const needsAll =
+    nodes.length < 3 || workload.needsAll === true || NEED_ALL_NODES.some((fault) => scenario.faults.includes(fault))
+  const spare = needsAll ? undefined : nodes[random.below(nodes.length * 2)]
+  return nodes.filter((node) => node !== spare)
+}
+
+async function finish(
+  cluster: SimulatedCluster,
+  healed: readonly NodeId[],
+  programs: Programs,
+  workload: Workload,
+): Promise<void> {
+  const { queue } = cluster
+  programs.close()
+  await cluster.run(queue.now() + LIVENESS_MS, () => workload.isDone())
+  if (cluster.failure === undefined && !workload.isDone()) {
+    const broken = [`work is not finished ${LIVENESS_MS / 1000} s after the last fault`, ...workload.judge()]
+    cluster.failure = new Violation(summarize(broken))
+  }
+  programs.end()
+  await cluster.run(queue.now() + (workload.emptyingMs ?? RETURN_MS), () => programs.running.length === 0)
+  const { running } = programs
+  if (running.length > 0) cluster.failure ??= new Violation(`${running.join(', ')} did not return`)
+  await catchUp(cluster, healed)
+  cluster.checkDigests()
+  if (workload.emptyingMs === undefined || cluster.failure !== undefined) return
+  cluster.checkEmptiness()
+  for (const node of cluster.nodes.slice(0, 1)) await checkDamage(cluster, node)
+}
+
+function judge(cluster: SimulatedCluster, workload: Workload): void {
+  const broken = workload.judge()
+  if (broken.length > 0) cluster.failure = new Violation(summarize(broken))
+}
+
+function summarize(broken: readonly string[]): string {
+  const more = broken.length - MOST_REPORTED
+  return [...broken.slice(0, MOST_REPORTED), ...(more > 0 ? [`and ${more} more`] : [])].join('; ')
+}

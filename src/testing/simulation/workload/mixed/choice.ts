@@ -1,0 +1,30 @@
+/**
+ * Makes choices for random programs. One more thing to choose from changes only the choices that fall on it. So most
+ * seeds keep their programs, and find the same bugs, when Troupe gets a new method or option.
+ */
+
+import { hashText } from '../../../../base/binary/hash.ts'
+import { type Random, SeededRandom } from '../../../../base/random.ts'
+
+/** Draws a seed for a choice or for a generator of its own. */
+export function drawSeed(random: Random): number {
+  return random.below(2 ** 32)
+}
+
+/** Chooses a position in a list, to which others may be appended (jump consistent hash by Lamping and Veach). */
+export function choosePosition(random: Random, count: number): number {
+  const jumps = new SeededRandom(drawSeed(random))
+  let at = 0
+  for (let next = 0; next < count; next = Math.floor((at + 1) / jumps.next())) at = next
+  return at
+}
+
+/** Chooses one of the values by its name: the one with the highest hash (rendezvous hashing). */
+export function chooseNamed<Value>(random: Random, named: Readonly<Record<string, Value>>): Value | undefined {
+  const seed = drawSeed(random)
+  const hashed = Object.entries(named).map(([name, value]) => ({ value, hash: hashText(name, seed) }))
+  return hashed.reduce<(typeof hashed)[number] | undefined>(
+    (best, one) => (best === undefined || one.hash > best.hash ? one : best),
+    undefined,
+  )?.value
+}

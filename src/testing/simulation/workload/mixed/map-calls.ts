@@ -1,0 +1,108 @@
+/** Generators for all calls on a map. */
+
+import type {
+  MapDefinition,
+  MapScanOptions,
+  MapWatchOptions,
+  TroupeMap,
+  UpdateOptions,
+} from '../../../../api/data/map.ts'
+import { isTroupeError } from '../../../../base/error.ts'
+import type { ReadLevel, ReadOptions, WriteOptions } from '../../../../contract/contract.ts'
+import type { Actor, CallsOf, OptionsOf } from './actor.ts'
+import { show } from './show.ts'
+import { contentOf, countOf, delicateOf, keyOf, MAPS, mapOf } from './things.ts'
+
+const READ: OptionsOf<ReadOptions> = {
+  // Without faults, every replica has a write before the next call, so all levels of reading give the same value.
+  read: (actor) => actor.pick<ReadLevel>('linearizable', 'local', { maxStalenessMs: 5000 }),
+}
+const WRITE: OptionsOf<WriteOptions> = {
+  ifRevision: revisionOf,
+  fence: fenceOf,
+}
+const UPDATE: OptionsOf<UpdateOptions> = { fence: fenceOf }
+/** The checks of this workload expect complete scans. */
+const SCAN: OptionsOf<Omit<MapScanOptions, 'onMissing'>> = {
+  ...READ,
+  prefix: (actor) => actor.mostly(['a', 'b'], ['', '\ud800', '￿', '\u{10ffff}']),
+  from: keyOf,
+  until: keyOf,
+  reverse: (actor) => actor.pick(true, false),
+  limit: countOf,
+}
+const WATCH: OptionsOf<MapWatchOptions> = {
+  prefix: (actor) => actor.mostly(['a', 'b'], ['']),
+  range: (actor) => ({ from: keyOf(actor) }),
+  from: (actor) => actor.recent(actor.memories.cursors) ?? actor.recent(actor.memories.revisions) ?? 2n ** 52n,
+  onStanding: () => () => {},
+}
+
+export const MAP_CALLS: CallsOf<TroupeMap<unknown>> = {
+  get: (actor) => actor.call(map(actor), 'get', keyOf(actor), actor.options(READ)),
+  set: async (actor) => {
+    const definition = mapOf(actor)
+    const key = keyOf(actor)
+    const content = delicateOf(actor)
+    const given = show(content, Number.POSITIVE_INFINITY)
+    const writing = actor.call(actor.troupe.map(definition), 'set', key, content, actor.options(WRITE))
+    // Change the value while its schema is at work, as a program may do.
+    if (isPlainObject(content)) Object.assign(content, { late: true })
+    const written = await writing
+    actor.remember(actor.memories.revisions, written.revision)
+    const reading = actor.troupe.map(plain(definition)).get(key, actor.patience)
+    const found = await reading.catch(() => undefined)
+    const stored = show(found?.value, Number.POSITIVE_INFINITY)
+    if (found?.revision === written.revision && stored !== given) actor.broken(`${given} is stored as ${stored}`)
+    return written
+  },
+  delete: async (actor) => {
+    const { existed, revision } = await actor.call(map(actor), 'delete', keyOf(actor), actor.options(WRITE))
+    return existed ? { existed, revision } : { existed }
+  },
+  clear: (actor) => actor.call(map(actor), 'clear', actor.patience),
+  update: (actor) => {
+    const value = contentOf(actor)
+    const change = (old: unknown): unknown => (typeof old === 'number' ? old + 1 : value)
+    return actor.call(map(actor), 'update', keyOf(actor), change, actor.options(UPDATE))
+  },
+  scan: async (actor) => {
+    try {
+      return await actor.all(actor.call(map(actor), 'scan', actor.options(SCAN)))
+    } catch (error) {
+      if (isTroupeError(error, 'VALIDATION')) actor.broken('a scan ended at a value that does not fit its schema')
+      throw error
+    }
+  },
+  watch: (actor) => {
+    const signal = actor.life()
+    const changes = actor.call(map(actor), 'watch', { ...actor.some(WATCH), signal })
+    actor.begin('a watch', signal, async () => {
+      for await (const change of changes) {
+        actor.remember(actor.memories.cursors, change.cursor)
+        actor.note('a watch shows', change)
+      }
+    })
+  },
+}
+
+function map(actor: Actor): TroupeMap<unknown> {
+  return actor.troupe.map(mapOf(actor))
+}
+
+/** Returns a definition of the same map without a schema. */
+function plain({ name }: MapDefinition<unknown>): MapDefinition<unknown> {
+  return MAPS.find((known) => known.name === name) ?? MAPS[0]
+}
+
+function isPlainObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype
+}
+
+function revisionOf(actor: Actor): bigint {
+  return actor.recent(actor.memories.revisions) ?? actor.pick(0n, 2n ** 52n)
+}
+
+export function fenceOf(actor: Actor): { readonly name: string; readonly token: bigint } {
+  return actor.recent(actor.memories.fences) ?? { name: actor.pick('first', 'second'), token: 2n ** 52n }
+}

@@ -1,0 +1,204 @@
+/** Generators for all calls on a queue. */
+
+import type { DeadLetterOptions } from '../../../../api/message/dead-letters.ts'
+import type { BatchWorkOptions, WorkOptions } from '../../../../api/message/handler.ts'
+import type { InspectedQueueMessage, MessageName } from '../../../../api/message/inspected-message.ts'
+import type { PeekOptions, ReceiveOptions, RedriveOptions, TroupeQueue } from '../../../../api/message/troupe-queue.ts'
+import type { Sent } from '../../../../contract/contract.ts'
+import type { Actor, CallsOf, OptionsOf } from './actor.ts'
+import { PATIENCE_MS } from './durations.ts'
+import { handle, settle, work } from './handler-calls.ts'
+import { CHILD, FLOW, SEND, timeOf } from './message-options.ts'
+import { attemptOf, contentOf, countOf, headersOf, keyOf, queueFor } from './things.ts'
+
+const WORK: OptionsOf<Omit<WorkOptions, 'onFailure' | 'trace'>> = {
+  concurrency: countOf,
+  prefetch: countOf,
+  consumer: (actor) => actor.pick('w1', 'w2'),
+  attemptTimeout: attemptOf,
+}
+const BATCH: OptionsOf<Omit<BatchWorkOptions, 'size' | 'onFailure' | 'trace'>> = {
+  ...WORK,
+  linger: (actor) => actor.pick(0, 10, 100),
+}
+const RECEIVE: OptionsOf<Omit<ReceiveOptions, 'draining'>> = {
+  prefetch: countOf,
+  consumer: (actor) => actor.pick('r1', 'r2'),
+  attemptTimeout: attemptOf,
+}
+const PEEK: OptionsOf<Omit<PeekOptions, 'after'>> = {
+  state: (actor) => actor.pick('waiting', 'delayed', 'leased', 'dead'),
+  limit: countOf,
+}
+const DEAD_LETTERS: OptionsOf<Omit<DeadLetterOptions, 'after'>> = {
+  reason: (actor) => actor.pick('attempts', 'rejected', 'expired', 'overflow', 'validation'),
+  filter: (actor) => {
+    const isChosen = actor.pick(true, false)
+    return ({ attempts }: InspectedQueueMessage) => isChosen || attempts > 1
+  },
+  limit: countOf,
+  key: keyOf,
+  error: (actor) => actor.pick('the HANDLER fails', 'not now', 'x'),
+  headers: headersOf,
+  // Give `diedAfter` no other time, because drivers disagree about when exactly a message died.
+  diedAfter: () => 0,
+  diedBefore: (actor) => actor.pick(0, 2 ** 43),
+  dryRun: (actor) => actor.pick(true, false),
+  onProgress: () => () => undefined,
+}
+const REDRIVE: OptionsOf<Omit<RedriveOptions, 'ids' | 'after'>> = {
+  ...DEAD_LETTERS,
+  to: queueFor,
+  rate: () => ({ messages: 2, per: 100 }),
+}
+
+export const QUEUE_CALLS: CallsOf<TroupeQueue<unknown>> = {
+  send: async (actor) => {
+    const queue = queueOf(actor)
+    return sent(actor, queue, await actor.call(queue, 'send', contentOf(actor), actor.options(SEND)))
+  },
+  sendAll: async (actor) => {
+    const queue = queueOf(actor)
+    const values = [contentOf(actor), contentOf(actor)]
+    const options = actor.options(SEND)
+    // `sendAll` refuses a deduplication id, so most of these calls become single ones.
+    const isBurst = options.deduplicate !== undefined && actor.random.below(8) > 0
+    const all = await (isBurst ? sendBurst(actor, queue) : actor.call(queue, 'sendAll', values, options))
+    return all.map((one) => sent(actor, queue, one))
+  },
+  sendFlow: async (actor) => {
+    const definition = queueFor(actor)
+    const queue = actor.troupe.queue(definition)
+    // Use one definition of each queue in a flow, because it is not promised which of several would apply.
+    const used = new Map([[definition.name, definition]])
+    const children = Array.from({ length: actor.mostly([1, 2, 3], [0, 1001]) }, () => {
+      const drawn = queueFor(actor)
+      if (!used.has(drawn.name)) used.set(drawn.name, drawn)
+      return used.get(drawn.name) ?? drawn
+    })
+    const name = (list: Parameters<Parameters<typeof queue.sendFlow>[1]>[0]): void => {
+      for (const child of children) list.send(child, contentOf(actor), actor.some(CHILD))
+    }
+    return sent(actor, queue, await actor.call(queue, 'sendFlow', contentOf(actor), name, actor.options(FLOW)))
+  },
+  request: (actor) => actor.call(queueOf(actor), 'request', contentOf(actor), actor.options(SEND)),
+  result: (actor) => onMessage(actor, (queue, id) => actor.call(queue, 'result', id, actor.patience)),
+  work: (actor) => {
+    const signal = actor.life()
+    const queue = queueOf(actor)
+    if (!actor.consumers.begin(queue.name, () => signal.aborted)) return
+    const last = new Map<string, unknown>()
+    const run: Parameters<TroupeQueue<unknown>['work']>[0] = (message, context) => {
+      const { key, value } = message
+      // Compare only messages with a key, because only the order within a key is promised.
+      if (key !== '') actor.note('a worker gets', { key, value, after: last.get(key) })
+      last.set(key, value)
+      return handle(actor, message, context)
+    }
+    const worker = actor.call(queue, 'work', run, { ...actor.some(WORK), onFailure: failed(actor), signal })
+    actor.begin('a worker', signal, () => worker.ended)
+    actor.workers.push(worker)
+  },
+  workBatches: (actor) => {
+    const signal = actor.life()
+    const run: Parameters<TroupeQueue<unknown>['workBatches']>[0] = async (messages, context) => {
+      for (const message of messages) {
+        await handle(actor, message, context.of(message)).catch((error: unknown) => context.fail(message, error))
+      }
+    }
+    const options = { ...actor.some(BATCH), size: countOf(actor), onFailure: failed(actor), signal }
+    const queue = queueOf(actor)
+    if (!actor.consumers.begin(queue.name, () => signal.aborted)) return
+    const worker = actor.call(queue, 'workBatches', run, options)
+    actor.begin('a worker', signal, () => worker.ended)
+    actor.workers.push(worker)
+  },
+  receive: async (actor) => {
+    const patience = new AbortController()
+    let isReceived = false
+    void actor.sleep(PATIENCE_MS).then(() => isReceived || patience.abort())
+    const queue = queueOf(actor)
+    if (!actor.consumers.begin(queue.name, () => isReceived || patience.signal.aborted)) return 'no turn'
+    try {
+      const messages = actor.call(queue, 'receive', { ...actor.some(RECEIVE), signal: patience.signal })
+      for await (const message of messages) {
+        const { key, value, attempt, headers } = message
+        actor.note('received', { key, value, attempt, headers })
+        isReceived = true
+        await work(actor)
+        await settle(actor, message)
+        return 'settled'
+      }
+      return 'ended'
+    } catch (error) {
+      if (patience.signal.aborted) return 'nothing'
+      throw error
+    }
+  },
+  stats: (actor) => actor.call(queueOf(actor), 'stats', actor.patience),
+  peek: (actor) => actor.all(actor.call(queueOf(actor), 'peek', actor.options(PEEK))),
+  inspect: (actor) => onMessage(actor, (queue, id) => actor.call(queue, 'inspect', id, actor.patience)),
+  move: (actor) =>
+    onMessage(actor, (queue, id) => actor.call(queue, 'move', id, { at: timeOf(actor) }, actor.patience)),
+  remove: (actor) => onMessage(actor, (queue, id) => actor.call(queue, 'remove', id, actor.patience)),
+  pause: (actor) => actor.call(queueOf(actor), 'pause', actor.patience),
+  resume: (actor) => actor.call(queueOf(actor), 'resume', actor.patience),
+  purge: (actor) => {
+    const what = actor.pick('waiting', 'dead', 'all')
+    return actor.call(queueOf(actor), 'purge', what, what === 'dead' ? actor.options(DEAD_LETTERS) : actor.patience)
+  },
+  delete: (actor) => actor.call(queueOf(actor), 'delete', actor.patience),
+  deadLetters: (actor) => {
+    const { limit } = PEEK
+    return actor.all(actor.call(queueOf(actor), 'deadLetters', actor.options({ limit })))
+  },
+  redrive: (actor) => {
+    const ids = actor.memories.messages.slice(-3).map(({ id }) => id)
+    const isChosen = actor.random.below(4) === 0
+    return actor.call(queueOf(actor), 'redrive', isChosen ? { ...actor.patience, ids } : actor.options(REDRIVE))
+  },
+}
+
+/** Sends duplicates of one key, with other messages of the key between them. */
+async function sendBurst(actor: Actor, queue: TroupeQueue<unknown>): Promise<Sent[]> {
+  const plain = { ...actor.patience, key: keyOf(actor) }
+  const deduplicate = { id: 'burst', mode: actor.pick('drop', 'replace', 'debounce', 'requeue') } as const
+  const all: Sent[] = []
+  for (const options of [{ ...plain, deduplicate }, plain, { ...plain, deduplicate }, plain]) {
+    // Remove the marks, because an error of this call says nothing about the earlier ones.
+    actor.marks.length = 0
+    all.push(await actor.call(queue, 'send', contentOf(actor), options))
+  }
+  return all
+}
+
+function failed(actor: Actor): NonNullable<WorkOptions['onFailure']> {
+  // Compare only the codes of errors, because drivers have different texts for them.
+  return ({ name, code, message }, { attempt }) => {
+    actor.note('a handler failed', { name, ...(code === undefined ? { message } : { code }), attempt })
+    if (code === 'FULL') actor.broken('a full queue counts as a failure of a handler')
+  }
+}
+
+function queueOf(actor: Actor): TroupeQueue<unknown> {
+  return actor.troupe.queue(queueFor(actor))
+}
+
+function sent(actor: Actor, queue: { readonly name: string }, message: Sent): Sent {
+  actor.remember(actor.memories.messages, { queue: queue.name, id: message.id })
+  return message
+}
+
+/** Calls `act` with the id of a message, mostly of one that is or was in the queue. */
+function onMessage<Result>(actor: Actor, act: (queue: TroupeQueue<unknown>, id: MessageName) => Result): Result {
+  const known = actor.recent(actor.memories.messages)
+  const definition = queueFor(actor)
+  if (actor.random.below(4) === 0) return act(actor.troupe.queue(definition), { deduplicate: actor.pick('one', 'two') })
+  if (known === undefined || actor.random.below(12) === 0) {
+    return act(actor.troupe.queue(definition), actor.pick('0.999999999999999', '77.1', 'x', ''))
+  }
+  for (;;) {
+    const queue = queueOf(actor)
+    if (queue.name === known.queue) return act(queue, known.id)
+  }
+}

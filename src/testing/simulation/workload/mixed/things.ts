@@ -1,0 +1,194 @@
+/**
+ * Defines the maps, queues and topics of the mixed workload, and generators for keys, values and times, usual and
+ * extreme.
+ */
+
+import { defineMap, type MapDefinition } from '../../../../api/data/map.ts'
+import type { StandardSchema } from '../../../../api/data/schema.ts'
+import { defineQueue, type QueueDefinition, type QueueOptions } from '../../../../api/message/queue.ts'
+import { exponentialDelay, fixedDelay, linearDelay } from '../../../../api/message/retry.ts'
+import { defineTopic, type TopicDefinition, type TopicOptions } from '../../../../api/message/topic.ts'
+import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
+import type { Actor } from './actor.ts'
+import { choosePosition } from './choice.ts'
+import { ATTEMPT_MS } from './durations.ts'
+import { markOf } from './marks.ts'
+
+/** A schema that refuses every tenth number, as an old version of a program refuses the values of a newer one. */
+const schema: StandardSchema = {
+  '~standard': {
+    version: 1,
+    vendor: 'troupe',
+    validate: (value) => {
+      if (typeof value === 'object') return Promise.resolve({ value })
+      return typeof value === 'number' && value % 10 === 0
+        ? { issues: [{ message: 'it is from the future', path: ['version', { key: 0 }] }] }
+        : { value }
+    },
+  },
+}
+export const MAPS: readonly [MapDefinition<unknown>, MapDefinition<unknown>] = [
+  defineMap('maps.a'),
+  defineMap('maps.b', { placement: 'home' }),
+]
+const PICKY_MAPS: readonly [MapDefinition<unknown>, MapDefinition<unknown>] = [
+  defineMap('maps.a', { schema }),
+  defineMap('maps.b', { placement: 'home', schema }),
+]
+
+const retry = fixedDelay(3000)
+const QUEUE_OPTIONS: readonly (QueueOptions & { readonly schema?: StandardSchema })[] = [
+  { retry },
+  { retry, limit: 3 },
+  { retry: exponentialDelay({ first: 3000, factor: 1 }), order: 'none', maxAttempts: 1 },
+  { retry, maxAttempts: 2, limit: 2, overflow: 'drop-oldest' },
+  { retry: linearDelay(3000, { jitter: 0 }), limit: 2, overflow: 'block' },
+  { retry, single: true, deadLetter: { keep: 23_000 } },
+  { retry, concurrency: 1 },
+  { retry, perKey: { concurrency: 2, weights: { ann: 3 } }, order: 'none' },
+  { retry, rate: { messages: 2, per: 3000 } },
+  { retry, perKey: { rate: { messages: 1, per: 3000 } } },
+  { retry, attemptTimeout: ATTEMPT_MS[1] },
+  { retry, keepRules: true },
+  { retry, keepRules: true, schema },
+]
+/** The definitions of the queues. They are created once and used for all calls, as in most programs. */
+const QUEUES = ['queues.a', 'queues.b@home'].map((name) => QUEUE_OPTIONS.map((options) => queueOf(name, options)))
+
+const TOPIC_OPTIONS: readonly (TopicOptions & { readonly schema?: StandardSchema })[] = [
+  {},
+  { compact: true },
+  { retention: { count: 2 } },
+  { retention: { age: 13_000 } },
+  { retention: { bytes: 300 } },
+  { schema },
+]
+const TOPICS = [1, 2].map((partitions) =>
+  TOPIC_OPTIONS.map((options) => defineTopic(`topics.${partitions}`, { ...options, partitions })),
+)
+
+/** One definition for each map, queue and topic. */
+export const EVERYTHING: {
+  readonly maps: readonly MapDefinition<unknown>[]
+  readonly queues: readonly [QueueDefinition<unknown>, QueueDefinition<unknown>]
+  readonly topics: readonly TopicDefinition<unknown>[]
+} = {
+  maps: MAPS,
+  queues: [
+    defineQueue('queues.a', { keepRules: true }),
+    defineQueue('queues.b', { placement: 'home', keepRules: true }),
+  ],
+  topics: TOPICS.flatMap((definitions) => definitions.slice(0, 1)),
+}
+
+const LONGEST_KEY = 'k'.repeat(KEY_LIMIT_BYTES)
+
+function queueOf(name: string, options: (typeof QUEUE_OPTIONS)[number]): QueueDefinition<unknown> {
+  const [first = name, placement] = name.split('@')
+  return defineQueue(first, placement === undefined ? options : { ...options, placement })
+}
+
+export function mapOf(actor: Actor): MapDefinition<unknown> {
+  return actor.pick(...(actor.random.below(4) === 0 ? PICKY_MAPS : MAPS))
+}
+
+/** Draws a queue, and one of its definitions: mostly the actor's favourite. */
+export function queueFor(actor: Actor): QueueDefinition<unknown> {
+  return choice(actor, QUEUES[actor.random.below(QUEUES.length)])
+}
+
+export function topicFor(actor: Actor): TopicDefinition<unknown> {
+  return choice(actor, TOPICS[actor.random.below(TOPICS.length)])
+}
+
+function choice<Value extends { readonly name: string }>(
+  { random, habits, chosen: texts }: Actor,
+  choices: readonly Value[] = [],
+): Value {
+  const favourite = habits.favourite(choices[0]?.name ?? '', choices.length)
+  const at = random.below(3) > 0 ? favourite : choosePosition(random, choices.length)
+  const chosen = choices[at]
+  if (chosen === undefined) throw new RangeError('a random choice needs at least one option, got none')
+  // Record which definition the program uses, because a name has several.
+  texts.push(`${chosen.name} ${at}`)
+  return chosen
+}
+
+export function keyOf(actor: Actor): string {
+  return actor.mostly(['ann', 'bob', 'eve'], ['', '\ud800', '\ufeffann', 'ü€𝄞', LONGEST_KEY, `${LONGEST_KEY}k`])
+}
+
+export function nameFor(actor: Actor): string {
+  return actor.mostly(['first', 'second'], ['', 'ü€𝄞', 'x'.repeat(KEY_LIMIT_BYTES + 1)])
+}
+
+/** Draws a duration in milliseconds, mostly one that does not end at the moment of another call. */
+export function durationOf(actor: Actor): number {
+  return actor.mostly([0, 1, 3000, 13_000, 23_000], [-1, 0.5, 2 ** 31, 2 ** 32, 2 ** 53 - 1, 2 ** 53, Number.NaN])
+}
+
+/** Draws a time limit for an attempt, which some handlers exceed. */
+export function attemptOf(actor: Actor): number {
+  return actor.mostly([...ATTEMPT_MS, Number.POSITIVE_INFINITY], [0, -1, Number.NaN])
+}
+
+/** Draws a duration that is longer than a call takes. */
+export function lastingOf(actor: Actor): number {
+  return Math.max(3000, durationOf(actor))
+}
+
+export function countOf(actor: Actor): number {
+  return actor.mostly([1, 2, 3], [0, -1, 1.5, 2 ** 32, 2 ** 53 - 1, Number.POSITIVE_INFINITY])
+}
+
+/** A value whose method `toJSON` decides how JSON shows it. Readers of a map must get its fields instead. */
+class Account {
+  readonly balance: number = 7
+
+  toJSON(): string {
+    return 'an account'
+  }
+}
+
+/** Draws a value that needs a special encoding, so that readers get it back unchanged. */
+export function delicateOf(actor: Actor): unknown {
+  return actor.pick<() => unknown>(
+    () => -0,
+    () => new Account(),
+    () => ({ tenant: 'seven', __keys__: 2 }),
+    () => ({ count: 1 }),
+    () => contentOf(actor),
+    () => contentOf(actor),
+  )()
+}
+
+export function contentOf(actor: Actor): unknown {
+  const { random } = actor
+  if (random.below(12) > 0) {
+    const mark = markOf(random.next())
+    actor.marks.push(mark)
+    return mark
+  }
+  return actor.pick<() => unknown>(
+    () => null,
+    () => undefined,
+    () => '',
+    () => -0,
+    () => Number.NaN,
+    () => 2n ** 64n,
+    () => 'half an emoji \ud83d',
+    () => ({ nested: [1, { two: new Map([[1, new Set(['x'])]]) }], gone: undefined }),
+    () => new Uint8Array(300),
+    () => 'x'.repeat(60_000),
+    () => 'x'.repeat(2 ** 20),
+    () => 'x'.repeat(2 ** 20 - 100),
+    () => () => 'a function',
+  )()
+}
+
+export function headersOf(actor: Actor): Readonly<Record<string, string>> {
+  return actor.mostly<Readonly<Record<string, string>>>(
+    [{}, { tenant: 'seven' }],
+    [{ '': '' }, { long: 'x'.repeat(70_000) }, { 'troupe-parent': '[]' }],
+  )
+}

@@ -1,0 +1,283 @@
+/** Generators for all calls on a `Troupe`, and on locks, offices, leases, latches and barriers. */
+
+import type { Barrier, Latch } from '../../../../api/data/barrier.ts'
+import type { CampaignOptions, ObserveOptions, Office } from '../../../../api/data/election.ts'
+import type { Lease, Lock, LockOptions, ReadWriteLockOptions } from '../../../../api/data/lock.ts'
+import type { Worker } from '../../../../api/message/handler.ts'
+import type { ScheduleOptions, ScheduleTime } from '../../../../api/message/schedule.ts'
+import type { PatternSubscribeOptions } from '../../../../api/message/topic.ts'
+import type { Transaction } from '../../../../api/message/transaction.ts'
+import type { Troupe } from '../../../../api/runtime/troupe.ts'
+import { isTroupeError } from '../../../../base/error.ts'
+import type { Fence } from '../../../../contract/contract.ts'
+import type { Actor, CallsOf, OptionsOf } from './actor.ts'
+import { chooseNamed, choosePosition } from './choice.ts'
+import { PATIENCE_MS } from './durations.ts'
+import { fenceOf, MAP_CALLS } from './map-calls.ts'
+import { timeOf } from './message-options.ts'
+import { QUEUE_CALLS } from './queue-calls.ts'
+import { contentOf, headersOf, keyOf, mapOf, nameFor, queueFor } from './things.ts'
+import { noteRecords, TOPIC_CALLS } from './topic-calls.ts'
+
+const ttl = (actor: Actor): number => actor.mostly([1000, 13_000], [999, 2 ** 31, 2 ** 42, 2 ** 42 + 1])
+const place = (actor: Actor): { readonly map: ReturnType<typeof mapOf>; readonly key: string } => ({
+  map: mapOf(actor),
+  key: keyOf(actor),
+})
+const LOCK: OptionsOf<LockOptions> = {
+  ttl,
+  lockDelay: (actor) => actor.mostly([0, 3000], [86_400_000, 86_400_001]),
+  wait: (actor) => actor.pick(true, false),
+  value: (actor) => actor.mostly<unknown>(['me', 7], ['x'.repeat(1100)]),
+  with: place,
+}
+const SHARED_LOCK: OptionsOf<ReadWriteLockOptions> = { ...LOCK, shared: (actor) => actor.pick(true, false) }
+const CAMPAIGN: OptionsOf<CampaignOptions> = { ttl, candidate: (actor) => actor.pick('n1', 'n2'), with: place }
+const OBSERVE: OptionsOf<ObserveOptions> = { with: place }
+const PATTERN: OptionsOf<PatternSubscribeOptions> = {
+  onSkipped: () => () => {},
+  from: (actor) => actor.pick('earliest', 'latest'),
+  batch: (actor) => actor.pick(1, 100),
+}
+const SCHEDULE: OptionsOf<Omit<ScheduleOptions<unknown>, 'value'>> = {
+  headers: headersOf,
+  missed: (actor) => actor.pick('skip', 'latest', 'all'),
+  overlap: (actor) => actor.pick('queue', 'ordered', 'skip', 'replace'),
+  until: timeOf,
+}
+
+/** Generators for the calls on a lock that is held. */
+const LOCK_CALLS: CallsOf<Lock> = {
+  release: (actor) => held(actor, actor.locks, (lock) => actor.call(lock, 'release', actor.patience)),
+}
+const OFFICE_CALLS: Omit<CallsOf<Office>, keyof CallsOf<Lock>> = {
+  resign: (actor) => held(actor, actor.offices, (office) => actor.call(office, 'resign', actor.patience)),
+  handover: (actor) =>
+    held(actor, actor.offices, (office) => actor.call(office, 'handover', actor.pick('n1', 'n2'), actor.patience)),
+}
+const LEASE_CALLS: CallsOf<Lease> = {
+  set: (actor) => {
+    const lease = actor.recent(actor.leases)
+    if (lease === undefined) return undefined
+    return actor.call(lease, 'set', mapOf(actor), keyOf(actor), contentOf(actor), actor.patience)
+  },
+  end: (actor) => held(actor, actor.leases, (lease) => actor.call(lease, 'end', actor.patience)),
+}
+const WORKER_CALLS: CallsOf<Worker> = {
+  drain: (actor) => held(actor, actor.workers, (worker) => actor.call(worker, 'drain', { timeout: PATIENCE_MS })),
+  close: (actor) => held(actor, actor.workers, (worker) => actor.call(worker, 'close')),
+}
+const LATCH_CALLS: CallsOf<Latch> = {
+  countDown: (actor) => actor.call(latch(actor), 'countDown', actor.patience),
+  wait: (actor) => actor.call(latch(actor), 'wait', actor.patience),
+}
+const BARRIER_CALLS: CallsOf<Barrier> = {
+  arrive: (actor) => {
+    const barrier = actor.call(actor.troupe, 'barrier', nameFor(actor), actor.mostly([1, 2], [0]))
+    return actor.call(barrier, 'arrive', actor.patience)
+  },
+}
+
+const all =
+  (calls: CallsOf<object>) =>
+  (actor: Actor): unknown =>
+    one(actor, calls)
+
+/**
+ * The calls that are not drawn: actors and entities have tests and workloads of their own, changes of the members are
+ * faults, and logs belong to the process, which the simulation lacks.
+ */
+type OtherCalls =
+  | 'retire'
+  | 'entity'
+  | 'entities'
+  | 'spawn'
+  | 'whereis'
+  | 'actors'
+  | 'findActors'
+  | 'offer'
+  | 'programs'
+  | 'spawnOn'
+  | 'register'
+  | 'lookup'
+  | 'group'
+  | 'events'
+  | 'splitMap'
+  | 'mergeMap'
+  | 'resizeMap'
+  | 'moves'
+  | 'changeMoves'
+  | 'tenantTransaction'
+  | 'placeTenant'
+  | 'placements'
+  | 'setLogLevel'
+  | 'removeNode'
+  | 'replaceNode'
+  | 'activateVersion'
+  | 'transferLeadership'
+
+const TROUPE_CALLS: CallsOf<Omit<Troupe, OtherCalls>> = {
+  map: all(MAP_CALLS),
+  queue: all(QUEUE_CALLS),
+  topic: all(TOPIC_CALLS),
+  subscribe: (actor) => {
+    const signal = actor.life()
+    const pattern = actor.mostly(['topics.*', 'topics.>'], ['>', 'topics.1'])
+    const batches = actor.call(actor.troupe, 'subscribe', pattern, { ...actor.some(PATTERN), signal })
+    actor.begin('a subscription', signal, async () => {
+      for await (const batch of batches) noteRecords(actor, batch)
+    })
+  },
+  transaction: (actor) => {
+    const [first, second] = [mapOf(actor), mapOf(actor)]
+    const [key, content, queue] = [keyOf(actor), contentOf(actor), queueFor(actor)]
+    const use = async ({ get, set, delete: remove, emit }: Transaction): Promise<unknown> => {
+      const found = await get(first, key)
+      if (found === undefined) set(second, key, content)
+      else remove(second, key)
+      emit(queue, content)
+      return found
+    }
+    const placement = actor.mostly([first.name.split('@')[1] ?? first.name], ['', 'elsewhere'])
+    return actor.call(actor.troupe, 'transaction', placement, key, use, actor.patience)
+  },
+  maps: (actor) => actor.call(actor.troupe, 'maps', actor.patience),
+  queueStats: (actor) => actor.call(actor.troupe, 'queueStats', actor.patience),
+  trace: (actor) => actor.call(actor.troupe, 'trace', 'some work', () => one(actor, QUEUE_CALLS)),
+  queues: (actor) => actor.call(actor.troupe, 'queues', actor.patience),
+  topics: (actor) => actor.call(actor.troupe, 'topics', actor.patience),
+  schedule: (actor) => {
+    const options = { ...actor.options(SCHEDULE), value: contentOf(actor) }
+    return actor.call(actor.troupe, 'schedule', queueFor(actor), scheduleId(actor), ruleOf(actor), options)
+  },
+  unschedule: (actor) => actor.call(actor.troupe, 'unschedule', queueFor(actor), scheduleId(actor), actor.patience),
+  pauseSchedule: (actor) =>
+    actor.call(actor.troupe, 'pauseSchedule', queueFor(actor), scheduleId(actor), actor.patience),
+  resumeSchedule: (actor) =>
+    actor.call(actor.troupe, 'resumeSchedule', queueFor(actor), scheduleId(actor), actor.patience),
+  nextFirings: (actor) =>
+    actor.call(actor.troupe, 'nextFirings', queueFor(actor), scheduleId(actor), { ...actor.patience, count: 3 }),
+  schedules: (actor) => actor.call(actor.troupe, 'schedules', actor.patience),
+  lock: async (actor) =>
+    hold(actor, await actor.call(actor.troupe, 'lock', nameFor(actor), actor.options(SHARED_LOCK))),
+  withLock: (actor) => {
+    const run = (lock: Lock): Promise<boolean> => actor.troupe.verify(lock)
+    return actor.call(actor.troupe, 'withLock', nameFor(actor), run, actor.options(SHARED_LOCK))
+  },
+  semaphore: async (actor) => {
+    const permits = actor.mostly([1, 2], [0, 2 ** 32 - 2, 2 ** 32 - 1])
+    return hold(actor, await actor.call(actor.troupe, 'semaphore', nameFor(actor), permits, actor.options(LOCK)))
+  },
+  campaign: async (actor) => {
+    const office = await actor.call(actor.troupe, 'campaign', nameFor(actor), actor.options(CAMPAIGN))
+    actor.offices.push(office)
+    return hold(actor, office)
+  },
+  observe: (actor) => {
+    const signal = actor.life()
+    const states = actor.call(actor.troupe, 'observe', nameFor(actor), { ...actor.some(OBSERVE), signal })
+    actor.follow('an observer', states, signal)
+  },
+  singleton: (actor) => {
+    const run = (office: Office): string => `done by ${office.name}`
+    return actor.call(actor.troupe, 'singleton', nameFor(actor), run, actor.options(CAMPAIGN))
+  },
+  verify: (actor) => {
+    const sequencer = actor.mostly([actor.recent(actor.locks)?.sequencer ?? '1.first'], ['', 'first'])
+    return actor.call(actor.troupe, 'verify', actor.pick<Fence | string>(fenceOf(actor), sequencer), actor.patience)
+  },
+  locks: (actor) => actor.call(actor.troupe, 'locks', actor.patience),
+  lease: async (actor) => {
+    const lease = await actor.call(actor.troupe, 'lease', { ...actor.patience, ttl: ttl(actor) })
+    actor.leases.push(lease)
+  },
+  latch: all(LATCH_CALLS),
+  barrier: all(BARRIER_CALLS),
+  once: (actor) => {
+    const value = contentOf(actor)
+    return actor.call(actor.troupe, 'once', nameFor(actor), () => value, actor.patience)
+  },
+  // Leave the answer out of the record, because drivers describe themselves differently.
+  status: async (actor) => {
+    await actor.call(actor.troupe, 'status', actor.patience)
+  },
+  health: async (actor) => {
+    await actor.call(actor.troupe, 'health', actor.patience)
+  },
+  metrics: async (actor) => {
+    await actor.call(actor.troupe, 'metrics', actor.patience)
+  },
+  nodes: async (actor) => {
+    const asking = actor.call(actor.troupe, 'nodes', { ...actor.patience, sampleMs: actor.pick(0, 100) })
+    await asking.catch((error: unknown) => {
+      // Ignore the error UNSUPPORTED, because the memory driver has no nodes.
+      if (!isTroupeError(error, 'UNSUPPORTED')) throw error
+    })
+  },
+  outcome: async (actor) => {
+    // Ignore errors of the memory driver, which knows no operations and no ids.
+    await actor.call(actor.troupe, 'outcome', actor.pick('', 'x', '0.0.0'), actor.patience).catch(() => undefined)
+  },
+  // Do not drain or close the driver, because the simulation does that.
+  drain: () => undefined,
+  close: () => undefined,
+}
+
+const HELD_CALLS = { ...LOCK_CALLS, ...OFFICE_CALLS, ...LEASE_CALLS, ...WORKER_CALLS }
+/** The features that calls are drawn from. Those with many calls are drawn more often. */
+const FEATURES: readonly ((actor: Actor) => unknown)[] = [
+  ...Array.from({ length: 8 }, () => TROUPE_CALLS.queue),
+  ...Array.from({ length: 4 }, () => TROUPE_CALLS.topic),
+  ...Array.from({ length: 4 }, () => TROUPE_CALLS.map),
+  ...Array.from({ length: 3 }, () => QUEUE_CALLS.send),
+  QUEUE_CALLS.work,
+  all(HELD_CALLS),
+  all(TROUPE_CALLS),
+  all(TROUPE_CALLS),
+  all(TROUPE_CALLS),
+]
+
+/** Draws a random call and makes it. */
+export async function act(actor: Actor): Promise<unknown> {
+  return FEATURES[choosePosition(actor.random, FEATURES.length)]?.(actor)
+}
+
+function one(actor: Actor, calls: CallsOf<object>): unknown {
+  return chooseNamed(actor.random, actor.habits.filter<(actor: Actor) => unknown>(calls))?.(actor)
+}
+
+function hold<Held extends Lock>(actor: Actor, lock: Held): Pick<Lock, 'name' | 'token'> {
+  const { name, token } = lock
+  actor.locks.push(lock)
+  actor.remember(actor.memories.fences, { name, token })
+  return { name, token }
+}
+
+/** Makes a call on a lock, office or lease that is held, and mostly forgets it afterwards. */
+function held<Held, Result>(actor: Actor, all: Held[], use: (held: Held) => Result): Result | undefined {
+  const found = actor.recent(all)
+  if (found === undefined) return undefined
+  if (actor.random.below(4) > 0) all.splice(all.indexOf(found), 1)
+  return use(found)
+}
+
+function latch(actor: Actor): Latch {
+  return actor.call(actor.troupe, 'latch', nameFor(actor), actor.mostly([1, 2], [0]))
+}
+
+function scheduleId(actor: Actor): string {
+  return actor.mostly(['nightly', 'hourly'], ['', 'x'.repeat(257)])
+}
+
+function ruleOf(actor: Actor): ScheduleTime {
+  return actor.pick<() => ScheduleTime>(
+    () => ({ at: timeOf(actor) }),
+    () => ({ every: actor.mostly([10_000, 30_000], [1e12, 1e12 + 1, 0]), from: timeOf(actor) }),
+    () => ({
+      every: 'day',
+      at: actor.mostly(['00:01', '00:02'], ['24:00']),
+      from: actor.pick('2026-01-01', '2026-02-30'),
+    }),
+    () => ({ cron: actor.mostly(['3,33 * * * * *', '* * * * *'], ['0 0 30 2 *', 'x']) }),
+  )()
+}

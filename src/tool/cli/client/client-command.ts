@@ -1,0 +1,90 @@
+/** The options and the client of all commands that connect to a running cluster. */
+
+import { OPTIONS, type OptionName } from '../../../api/runtime/option-table.ts'
+import type { Settings } from '../../../api/runtime/options.ts'
+import type { Client, ClientOptions, Terminal } from '../line/command.ts'
+import type { CommandLine, Flags } from '../line/command-line.ts'
+import { splitList } from '../line/command-line.ts'
+import { flagName, flagOf } from '../line/option-flag.ts'
+
+type FlagsNamed<Name extends string> = Readonly<Record<Name, Flags[string]>>
+
+export const DEFAULT_CONNECT: readonly string[] = ['127.0.0.1:7401', '127.0.0.1:7402', '127.0.0.1:7403']
+
+export const HELP_FLAG: FlagsNamed<'help'> = { help: { short: 'h', help: 'show this page' } }
+
+/** The options by which a client proves who it is. */
+const CREDENTIALS = ['secretFile', 'tlsCertificate', 'tlsKey', 'tlsAuthority'] as const
+
+export const CREDENTIAL_FLAGS: Flags = Object.fromEntries(
+  CREDENTIALS.map((name) => [flagName(name), { ...flagOf(name), isCommon: true }]),
+)
+
+export const CLIENT_FLAGS: FlagsNamed<'connect' | 'namespace' | 'timeout' | 'json' | 'help'> & Flags = {
+  connect: {
+    value: 'HOST:PORT,…',
+    help: 'addresses of nodes; default TROUPE_CONNECT, else 127.0.0.1:7401, 7402 and 7403',
+  },
+  namespace: {
+    value: 'NAME',
+    help: "the namespace of an application; '*' lists all; default TROUPE_NAMESPACE, else none",
+  },
+  timeout: { value: 'DURATION', help: 'give up after this long, such as 500ms or 5s; default 10s' },
+  json: { help: 'print JSON: one document, or one per line if there are several' },
+  ...CREDENTIAL_FLAGS,
+  ...HELP_FLAG,
+}
+
+/** Opens a client for `use`, and closes it afterwards. */
+export async function withClient<Result>(
+  line: CommandLine,
+  terminal: Terminal,
+  use: (client: Client) => Promise<Result>,
+): Promise<Result> {
+  const client = await terminal.connect(addressesOf(line, terminal), clientOptions(line, terminal))
+  try {
+    return await use(client)
+  } finally {
+    await client.close()
+  }
+}
+
+export function addressesOf(line: CommandLine, terminal: Terminal): readonly string[] {
+  const fromEnvironment = splitList(terminal.environment.TROUPE_CONNECT ?? '')
+  return line.list('connect') ?? (fromEnvironment.length > 0 ? fromEnvironment : DEFAULT_CONNECT)
+}
+
+export function clientOptions(line: CommandLine, terminal: Terminal): ClientOptions {
+  const namespace = line.text('namespace') ?? (terminal.environment.TROUPE_NAMESPACE || undefined)
+  return { ...(namespace === undefined ? {} : { namespace }), ...credentialsOf(line) }
+}
+
+function credentialsOf(line: CommandLine): ClientOptions {
+  const given = CREDENTIALS.map((name) => [name, line.text(flagName(name))] as const)
+  return Object.fromEntries(given.filter(([, file]) => file !== undefined))
+}
+
+/** Returns the settings of the environment for the cluster's secret. */
+export function secretIn(environment: Terminal['environment']): Pick<Settings, 'secret' | 'secretFile'> {
+  return { secret: environment.TROUPE_SECRET || undefined, secretFile: environment.TROUPE_SECRET_FILE || undefined }
+}
+
+/** The environment for a program that a command runs. If that program calls `troupe`, it uses the same cluster. */
+export function childEnvironment(line: CommandLine, terminal: Terminal): Readonly<Record<string, string | undefined>> {
+  const connect = line.text('connect')
+  const namespace = line.text('namespace')
+  return {
+    ...terminal.environment,
+    ...(connect === undefined ? {} : { TROUPE_CONNECT: connect }),
+    ...(namespace === undefined ? {} : { TROUPE_NAMESPACE: namespace }),
+    ...Object.fromEntries(
+      Object.entries(credentialsOf(line)).map(([name, file]) => [OPTIONS[name as OptionName].variable, file]),
+    ),
+  }
+}
+
+/** Returns the value of `--timeout` as an option of a call. */
+export function callOptions(line: CommandLine): { readonly timeout?: number } {
+  const timeout = line.milliseconds('timeout')
+  return timeout === undefined ? {} : { timeout }
+}

@@ -1,0 +1,51 @@
+/** Finds the queue or topic that a command names; for a misspelt name the error suggests the nearest one. */
+
+import { type KindMap, MAP_KINDS, type MapOpener, mapOfKind } from '../../../api/data/map-kind.ts'
+import { placeOf } from '../../../api/data/name.ts'
+import { defineQueue, type QueueDefinition } from '../../../api/message/queue.ts'
+import { invalidArgument, nearestName } from '../../../base/argument.ts'
+import type { CallOptions, NamedTopic } from '../../../contract/contract.ts'
+import type { Client } from '../line/command.ts'
+import type { CommandLine, Flags } from '../line/command-line.ts'
+
+/** The flag that says how a map was defined. */
+export const KIND_FLAG: Flags = {
+  kind: { value: 'KIND', help: `how programs define the map: ${MAP_KINDS.join(', ')}; default: strong` },
+}
+
+/** Opens the map with this full name, of the kind that `--kind` names. */
+export function mapNamed(client: Client, line: CommandLine, name: string): KindMap {
+  const given = line.text('kind') ?? 'strong'
+  const kind = MAP_KINDS.find((name) => name === given)
+  if (kind === undefined) throw line.wrong(`--kind must be ${MAP_KINDS.join(', ')}, got ${given}`)
+  return mapOfKind(openerOf(client), kind, placeOf(name))
+}
+
+export function openerOf(client: Client): MapOpener {
+  return { map: (definition) => client.map(definition) }
+}
+
+/** Returns a queue's definition that leaves the rules of the queue as they are. */
+export function existingQueue(given: string): QueueDefinition<unknown> {
+  const { name, ...place } = placeOf(given)
+  return defineQueue(name, { keepRules: true, ...place })
+}
+
+export async function checkQueue(client: Client, name: string, options: CallOptions): Promise<void> {
+  const known = await client.queues(options)
+  if (!known.some((queue) => queue.name === name)) throw unknown('queue', name, known)
+}
+
+export async function knownTopic(client: Client, name: string, options: CallOptions): Promise<NamedTopic> {
+  const known = await client.topics(options)
+  const found = known.find((topic) => topic.name === name)
+  if (found === undefined) throw unknown('topic', name, known)
+  return found
+}
+
+function unknown(kind: 'queue' | 'topic', name: string, known: readonly { readonly name: string }[]): Error {
+  const names = known.map((dataset) => dataset.name)
+  const near = nearestName(name, names) ?? names.find((other) => other.startsWith(`${name}@`))
+  const hint = near === undefined ? `run 'troupe ${kind}s' to list them` : `did you mean '${near}'?`
+  return invalidArgument(`there is no ${kind} '${name}'; ${hint}`)
+}

@@ -1,0 +1,128 @@
+/** `troupe drill split`: cuts the network between nodes for a while, and reports what each side does meanwhile. */
+
+import { badArgument } from '../../../../base/argument.ts'
+import type { ClusterStatus } from '../../../../contract/contract.ts'
+import { isServing } from '../../../../contract/model/status.ts'
+import type { NodeClient } from '../../../../platform/node-client.ts'
+import { LONGEST_SPLIT_MS } from '../../../../telemetry/node/question.ts'
+import { addressesOf, CLIENT_FLAGS, CREDENTIAL_FLAGS, clientOptions, withClient } from '../../client/client-command.ts'
+import type { Command, Terminal } from '../../line/command.ts'
+import { type CommandLine, splitList } from '../../line/command-line.ts'
+import { EXIT } from '../../line/failure.ts'
+import { columns, elapsed, json } from '../../terminal/text.ts'
+import { CALLS, type Call, type DrillNode, DrillRun, type Outcome, type Tally } from './drill-run.ts'
+
+/** The name of the cluster that `troupe dev` runs. */
+const DEV_CLUSTER = 'dev'
+const LEAST_SECONDS = 5
+
+export const DRILL_COMMAND: Command = {
+  name: 'drill split',
+  summary: 'cut the network between nodes for a while, and see what each side does',
+  parameters: ['NODE,…'],
+  flags: {
+    seconds: { value: 'N', help: 'the duration of the cut, from 5 to 600; default 30' },
+    cluster: { value: 'NAME', help: "the name of the cluster; needed unless it was started by 'troupe dev'" },
+    connect: CLIENT_FLAGS.connect,
+    ...CREDENTIAL_FLAGS,
+    json: CLIENT_FLAGS.json,
+    help: CLIENT_FLAGS.help,
+  },
+  examples: [
+    ['troupe drill split n3', 'cut n3 off from the other nodes for 30 seconds'],
+    ['troupe drill split n4,n5 --seconds 60', 'n4 and n5 still reach each other'],
+    ['troupe drill split n3 --cluster staging', 'in a cluster with this name'],
+  ],
+  notes: [
+    `The nodes close their connections to the other side, and end the cut by themselves after the given time, also if
+this command is killed. Ctrl-C ends it at once.`,
+    `Meanwhile the command calls a strong map, an eventually consistent one and a Paxos map through each node. They are
+all named 'troupe-drill', and are emptied at the end.`,
+  ],
+  run: drill,
+}
+
+async function drill(line: CommandLine, terminal: Terminal): Promise<number> {
+  const seconds = line.count('seconds', LEAST_SECONDS) ?? 30
+  if (seconds * 1000 > LONGEST_SPLIT_MS)
+    throw line.wrong(`--seconds must be at most ${LONGEST_SPLIT_MS / 1000}, got ${seconds}`)
+  const status = await withClient(line, terminal, (client) => client.status())
+  const cluster = line.text('cluster') ?? DEV_CLUSTER
+  checkCluster(status, cluster)
+  const apart = apartOf(status, splitList(line.parameter(0)))
+  const nodes = await Promise.all(
+    status.members.map(async ({ node, address }): Promise<DrillNode> => {
+      const known = address === '' ? addressesOf(line, terminal)[0] : address
+      const client: NodeClient = await terminal.connectNode(known ?? '', clientOptions(line, terminal))
+      return { name: node, isApart: apart.includes(node), client }
+    }),
+  )
+  const run = new DrillRun(nodes, cluster, terminal.interruption())
+  try {
+    await run.prepare()
+    const sides = [nodes.filter(({ isApart }) => !isApart), nodes.filter(({ isApart }) => isApart)]
+    const [majority = '', minority = ''] = sides.map((side) => side.map(({ name }) => name).join(', '))
+    const text = `${minority} cannot reach ${majority} for ${seconds} s. The nodes end this by themselves.`
+    if (!line.has('json')) await terminal.print(text)
+    await run.split(seconds * 1000)
+    const report = { cluster, seconds, sides: sides.map((side) => run.tally(side)), ...(await run.recovery()) }
+    await terminal.print(line.has('json') ? json(report) : reportText([majority, minority], report))
+    return report.recoveredMs === undefined ? EXIT.failed : EXIT.done
+  } finally {
+    await run.end()
+  }
+}
+
+function checkCluster({ cluster }: ClusterStatus, expected: string): void {
+  if (cluster === expected) return
+  throw badArgument('the cluster of a drill', `'${expected}'`, cluster, {
+    remedy: `to cut the network of this cluster, which may serve users, add \`--cluster ${cluster}\``,
+  })
+}
+
+function apartOf({ members }: ClusterStatus, apart: readonly string[]): readonly string[] {
+  const names = members.map(({ node }) => node)
+  const unknown = apart.find((node) => !names.includes(node))
+  if (unknown !== undefined) throw badArgument('a node of the drill', `one of ${names.join(', ')}`, unknown)
+  const down = members.find((member) => !isServing(member))
+  if (down !== undefined)
+    throw badArgument('the state of each node before a drill', "'up'", down.state, { remedy: `start ${down.node}` })
+  if (apart.length > 0 && new Set(apart).size < names.length) return apart
+  throw badArgument('the nodes of the drill', `some of ${names.join(', ')}, but not all`, apart.join(', '))
+}
+
+interface Report extends Awaited<ReturnType<DrillRun['recovery']>> {
+  readonly sides: readonly Tally[]
+}
+
+function reportText(names: readonly string[], { sides, conflicts, recoveredMs, convergedMs }: Report): string {
+  const rows = CALLS.map((call) => [TITLES[call], ...sides.map((tally) => outcomeText(tally[call]))])
+  const back =
+    recoveredMs === undefined ? 'Calls still fail on some nodes' : `All calls succeed again ${after(recoveredMs)}`
+  const equal = convergedMs === undefined ? 'still differs' : `is equal on all nodes ${after(convergedMs)}`
+  const keys = conflicts.length === 1 ? '1 key' : `${conflicts.length} keys`
+  return `\n${columns([['', ...names], ...rows])}\n
+${back} the end of the cut. The eventually consistent map ${equal}.
+${keys} of it had conflicting writes${conflicts.length === 0 ? '' : `: ${conflicts.join(', ')}`}.`
+}
+
+const TITLES: Readonly<Record<Call, string>> = {
+  strongWrite: 'writes to a strong map',
+  strongRead: "its reads, with 'read-stale'",
+  eventualWrite: 'writes to an eventual map',
+  paxosWrite: 'writes to a Paxos map',
+}
+
+function after(ms: number): string {
+  return `${(ms / 1000).toFixed(1)} s after`
+}
+
+function outcomeText({ done, stale, oldestMs, refused, unknown }: Outcome): string {
+  const parts = [
+    done > 0 ? `${done} done` : '',
+    stale > 0 ? `${stale} stale, up to ${elapsed(oldestMs)} old` : '',
+    refused > 0 ? `${refused} refused` : '',
+    unknown > 0 ? `${unknown} unknown` : '',
+  ]
+  return parts.filter((part) => part !== '').join(', ') || 'none'
+}

@@ -1,0 +1,65 @@
+/** `troupe place` and `placements`: the nodes on which tenants are. */
+
+import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
+import type { Command } from '../../line/command.ts'
+import { EXIT } from '../../line/failure.ts'
+import { columns, json } from '../../terminal/text.ts'
+
+const place: Command = {
+  name: 'place',
+  summary: 'move a tenant to a node, while programs use its data',
+  parameters: ['TENANT'],
+  flags: {
+    on: { value: 'NODE', help: 'the node that is to lead the shard of this tenant' },
+    anywhere: { help: 'let the cluster choose the node again' },
+    ...CLIENT_FLAGS,
+    timeout: { value: 'DURATION', help: 'wait no longer than this for the move, which goes on; default: no limit' },
+  },
+  examples: [
+    ['troupe place tenant-7 --on n5', 'n5 leads a shard that has all keys of tenant-7, and no others'],
+    ['troupe place tenant-7 --anywhere', 'n5 is like any other node for tenant-7'],
+  ],
+  notes: [
+    "A tenant is the part before the first slash of the keys in maps with `sharding: 'directory'`.",
+    `Other nodes have copies of the data too, and one of them leads while NODE is down. If NODE leaves the cluster, the
+tenant returns when a node of this name joins.`,
+  ],
+  run: (line, terminal) =>
+    withClient(line, terminal, async (client) => {
+      const tenant = line.parameter(0)
+      const on = line.text('on')
+      if ((on === undefined) !== line.has('anywhere')) throw line.wrong("'place' needs either --on NODE or --anywhere")
+      await client.placeTenant(tenant, { ...callOptions(line), ...(on === undefined ? {} : { on }) })
+      const text = on === undefined ? `${tenant} can be on any node` : `${on} leads ${tenant}`
+      await terminal.print(line.has('json') ? json({ tenant, node: on ?? null }) : text)
+      return EXIT.done
+    }),
+}
+
+const placements: Command = {
+  name: 'placements',
+  summary: 'list the tenants that were placed on nodes',
+  parameters: [],
+  flags: CLIENT_FLAGS,
+  examples: [
+    ['troupe placements', 'one line per tenant'],
+    ['troupe placements --json', 'for programs'],
+  ],
+  notes: ["All other tenants share shards: 'troupe where' tells the shard of a key."],
+  run: (line, terminal) =>
+    withClient(line, terminal, async (client) => {
+      const placed = await client.placements(callOptions(line))
+      const rows = placed.map(({ tenant, node, shard, leader, replicas }) => [
+        tenant,
+        node,
+        String(shard),
+        leader ?? '(none)',
+        replicas.join(' '),
+      ])
+      const table = columns([['TENANT', 'ON', 'SHARD', 'LEADER', 'REPLICAS'], ...rows])
+      await terminal.print(line.has('json') ? json(placed) : table)
+      return EXIT.done
+    }),
+}
+
+export const TENANT_COMMANDS: readonly Command[] = [place, placements]

@@ -1,0 +1,156 @@
+/** `troupe actors`, `call`, `send` and `stop`: the actors of all programs in the cluster. */
+
+import type { ActorInfo, ProgramActors } from '../../../../api/actor/inspect/census.ts'
+import type { ActorRef } from '../../../../api/actor/process/actor-ref.ts'
+import { TroupeError } from '../../../../base/error.ts'
+import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
+import type { Client, Command, Terminal } from '../../line/command.ts'
+import type { CommandLine } from '../../line/command-line.ts'
+import { EXIT } from '../../line/failure.ts'
+import { JSON_VALUE_FLAG, parseValue } from '../../line/value.ts'
+import { columns, elapsed, json, show } from '../../terminal/text.ts'
+
+const HEADS = ['ACTOR', 'NAME', 'ID', 'STATE', 'WAITING', 'OLDEST', 'HANDLED', 'RESTARTS']
+
+const list: Command = {
+  name: 'actors',
+  summary: 'show the actors of all programs as trees',
+  parameters: [],
+  flags: CLIENT_FLAGS,
+  examples: [
+    ['troupe actors', 'each actor below the one that started it'],
+    ['troupe actors --json | jq .lost', 'lost messages of each program'],
+  ],
+  notes: [
+    `WAITING is the number of messages in the mailbox, and OLDEST the age of the oldest one. The messages of an isolated
+actor wait in its thread, and are not counted. Of more than 1,000 actors of a program, those with the longest mailboxes
+are shown.`,
+    'Actors belong to programs that use the cluster, not to its nodes. A program is shown from its first actor on.',
+  ],
+  run: (line, terminal) =>
+    withClient(line, terminal, async (client) => {
+      const programs = await client.actors(callOptions(line))
+      const shown = programs.filter(({ isSilent, count, lost }) => isSilent || count + lost > 0)
+      for (const program of shown) await terminal.print(line.has('json') ? json(program) : programText(program))
+      if (shown.length === 0 && !line.has('json')) await terminal.print('no program has actors')
+      return EXIT.done
+    }),
+}
+
+const call: Command = {
+  name: 'call',
+  summary: 'call a handler of an actor, and print its reply',
+  parameters: ['ACTOR', 'HANDLER', '[VALUE…]'],
+  flags: { ...JSON_VALUE_FLAG, ...CLIENT_FLAGS },
+  examples: [
+    ['troupe call visits get', 'by the name of the actor'],
+    ['troupe call p4k2/7 add 5 --json-value', 'by its id, with the number 5'],
+  ],
+  notes: ['If the handler throws, the actor ends, as after any other call.'],
+  run: withActor(async (actor, line, terminal) => {
+    const name = line.parameter(1)
+    const given = line.parameters(2).map((text) => parseValue(line, text)) as never[]
+    const handlers = actor.with(callOptions(line)).call
+    if (handlers[name] === undefined) throw line.wrong(`${String(actor)} has no handler '${name}'`)
+    const reply = await handlers[name](...given)
+    await terminal.print(line.has('json') ? json(reply) : show(reply))
+  }),
+}
+
+const send: Command = {
+  name: 'send',
+  summary: 'send a message to an actor',
+  parameters: ['ACTOR', 'VALUE'],
+  flags: { ...JSON_VALUE_FLAG, ...CLIENT_FLAGS },
+  examples: [['troupe send printer "hello"', `to the actor's \`message\`, or to the mailbox of a process`]],
+  notes: ['The command ends when the message is in the mailbox.'],
+  run: withActor(async (actor, line, terminal, client) => {
+    actor.send(parseValue(line, line.parameter(1)))
+    // Ask the actor's program something: signals to one program arrive in order, so the message is there when this
+    // question is answered.
+    await client.findActors(actor.id, callOptions(line))
+    await terminal.print(line.has('json') ? json({ actor: actor.id }) : 'sent')
+  }),
+}
+
+const stop: Command = {
+  name: 'stop',
+  summary: 'end an actor',
+  parameters: ['ACTOR'],
+  flags: { kill: { help: 'at once, without its waiting messages and clean-up' }, ...CLIENT_FLAGS },
+  examples: [
+    ['troupe stop visits', 'after the messages that wait already'],
+    ['troupe stop visits --kill', 'even if it hangs'],
+  ],
+  notes: ['A supervisor may start the actor again.'],
+  run: withActor(async (actor, line, terminal) => {
+    if (line.has('kill')) {
+      actor.exit('kill')
+      await actor.ended(callOptions(line))
+    } else await actor.stop('normal', callOptions(line))
+    await terminal.print(line.has('json') ? json({ actor: actor.id }) : 'stopped')
+  }),
+}
+
+export const ACTOR_COMMANDS: readonly Command[] = [list, call, send, stop]
+
+type Use = (actor: ActorRef, line: CommandLine, terminal: Terminal, client: Client) => Promise<void>
+
+/** Runs a command on the only actor with the given name or id. */
+function withActor(use: Use): Command['run'] {
+  return (line, terminal) =>
+    withClient(line, terminal, async (client) => {
+      const name = line.parameter(0)
+      const [actor, ...others] = await client.findActors(name, callOptions(line))
+      if (actor === undefined)
+        throw new TroupeError(
+          'ACTOR_ENDED',
+          `no actor has the name or id '${name}': choose one that 'troupe actors' lists`,
+          {
+            details: { reason: 'noproc' },
+          },
+        )
+      if (others.length > 0) {
+        const ids = [actor, ...others].map(({ id }) => id)
+        throw new TroupeError('CONFLICT', `${ids.length} actors have the name '${name}': pass ${ids.join(' or ')}`, {
+          details: { actors: ids },
+        })
+      }
+      await use(actor, line, terminal, client)
+      return EXIT.done
+    })
+}
+
+function programText({ program, isSilent, count, lost, actors }: ProgramActors): string {
+  if (isSilent) return `PROGRAM ${program} does not answer: its event loop may be blocked`
+  const head = `PROGRAM ${program}: ${count} actors, ${lost} lost messages`
+  const more = count - actors.length
+  const rows = [HEADS, ...treeOf(actors).map(([actor, depth]) => rowOf(actor, depth))]
+  return [head, columns(rows), ...(more > 0 ? [`… and ${more} more`] : [])].join('\n')
+}
+
+/** Lists each actor below the actor that started it, with its depth in the tree. */
+function treeOf(actors: readonly ActorInfo[]): readonly (readonly [ActorInfo, number])[] {
+  const known = new Set(actors.map(({ id }) => id))
+  const children = new Map<string | undefined, ActorInfo[]>()
+  for (const actor of actors) {
+    const parent = actor.parent !== undefined && known.has(actor.parent) ? actor.parent : undefined
+    const siblings = children.get(parent)
+    if (siblings === undefined) children.set(parent, [actor])
+    else siblings.push(actor)
+  }
+  const listed: [ActorInfo, number][] = []
+  const open = (children.get(undefined) ?? []).map((actor): [ActorInfo, number] => [actor, 0]).reverse()
+  for (let next = open.pop(); next !== undefined; next = open.pop()) {
+    const [actor, depth] = next
+    listed.push(next)
+    for (const child of (children.get(actor.id) ?? []).toReversed()) open.push([child, depth + 1])
+  }
+  return listed
+}
+
+function rowOf(actor: ActorInfo, depth: number): readonly string[] {
+  const { type, name, id, state, waiting, oldestMs, handled, restarts } = actor
+  const oldest = waiting === 0 ? '-' : elapsed(oldestMs)
+  return [`${'  '.repeat(depth)}${type}`, name ?? '-', id, state, `${waiting}`, oldest, `${handled}`, `${restarts}`]
+}

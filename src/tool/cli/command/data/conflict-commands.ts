@@ -1,0 +1,80 @@
+/** `troupe conflicts` and `troupe settle`: conflicts in eventually consistent maps. */
+
+import type { ConflictingValue, MapConflict } from '../../../../api/data/eventual-map.ts'
+import { eventualMap } from '../../../../api/data/map-kind.ts'
+import { settleConflict } from '../../../../api/data/settle.ts'
+import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
+import { openerOf } from '../../client/dataset.ts'
+import type { Command } from '../../line/command.ts'
+import { EXIT } from '../../line/failure.ts'
+import { givenValue, VALUE_FLAGS } from '../../line/value.ts'
+import { json, row, show } from '../../terminal/text.ts'
+
+const list: Command = {
+  name: 'conflicts',
+  summary: 'list the keys of an eventually consistent map whose values are in conflict',
+  parameters: ['MAP'],
+  flags: {
+    prefix: { value: 'TEXT', help: 'only keys that begin with this' },
+    limit: { value: 'N', help: 'print at most N; default: all' },
+    ...CLIENT_FLAGS,
+  },
+  examples: [
+    ['troupe conflicts online', 'each value on a line, the newest first'],
+    ['troupe conflicts online --json | wc -l', 'how many keys are in conflict'],
+  ],
+  notes: [
+    'A map that keeps the newest value shows the lost ones for a day.',
+    'In a `crdt` value, each line ends with the path of its register.',
+  ],
+  run: (line, terminal) =>
+    withClient(line, terminal, async (client) => {
+      const map = eventualMap(openerOf(client), { name: line.parameter(0) })
+      const prefix = line.text('prefix')
+      const limit = line.count('limit')
+      const options = { ...(prefix === undefined ? {} : { prefix }), ...(limit === undefined ? {} : { limit }) }
+      let keys = 0
+      for await (const conflict of map.conflicts({ ...callOptions(line), ...options })) {
+        keys++
+        await terminal.print(line.has('json') ? json(conflict) : conflictText(conflict))
+      }
+      if (!line.has('json')) await terminal.print(keys === 1 ? '1 key in conflict' : `${keys} keys in conflict`)
+      return EXIT.done
+    }),
+}
+
+const settle: Command = {
+  name: 'settle',
+  summary: 'replace the values of a key that are in conflict',
+  parameters: ['MAP', 'KEY', 'VALUE'],
+  flags: {
+    path: { value: 'PATH', help: 'the register within a `crdt` value, if several have a conflict' },
+    ...VALUE_FLAGS,
+    ...CLIENT_FLAGS,
+  },
+  examples: [
+    ['troupe settle online ann "room 7"', 'this value replaces all that are in conflict'],
+    ['troupe settle posts post-1 News --path /title', 'the other fields stay as they are'],
+  ],
+  notes: ['A value that somebody writes at the same time through another node stays, and is a new conflict.'],
+  run: (line, terminal) =>
+    withClient(line, terminal, async (client) => {
+      const [map, key] = [line.parameter(0), line.parameter(1)]
+      const resolution = { map, key, path: line.text('path'), value: await givenValue(line, 2, terminal) }
+      const replaced = await settleConflict(openerOf(client), resolution, callOptions(line))
+      if (replaced === 0) {
+        terminal.printError(`'${key}' has no conflict in ${map}`)
+        return EXIT.failed
+      }
+      await terminal.print(line.has('json') ? json({ map, key, replaced }) : `replaced ${replaced} values`)
+      return EXIT.done
+    }),
+}
+
+export const CONFLICT_COMMANDS: readonly Command[] = [list, settle]
+
+function conflictText({ key, values }: MapConflict<unknown>): string {
+  const lineOf = ({ writtenAt, isDeletion, value, path }: ConflictingValue<unknown>): string =>
+    row(key, new Date(writtenAt).toISOString(), isDeletion ? '(deleted)' : show(value), ...(path === '' ? [] : [path]))
+  return values.map(lineOf).join('\n')
+}

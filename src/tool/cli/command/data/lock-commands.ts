@@ -1,0 +1,180 @@
+/** `troupe lock` and `locks`: hold a lock while a command runs, and list locks. */
+
+import { hostname } from 'node:os'
+import type { Lock, LockState, ReadWriteLockOptions } from '../../../../api/data/lock.ts'
+import {
+  CLIENT_FLAGS,
+  CREDENTIAL_FLAGS,
+  callOptions,
+  childEnvironment,
+  withClient,
+} from '../../client/client-command.ts'
+import type { Client, Command, Terminal } from '../../line/command.ts'
+import type { CommandLine } from '../../line/command-line.ts'
+import { EXIT } from '../../line/failure.ts'
+import { CommandNotRunnable, runChild } from '../../terminal/child-process.ts'
+import { columns, json, row, show } from '../../terminal/text.ts'
+
+/** The exit code that shells report for a command that is not found. */
+const NOT_FOUND = 127
+
+const lock: Command = {
+  name: 'lock',
+  summary: 'run a command while holding a lock',
+  parameters: ['NAME'],
+  takesCommand: true,
+  flags: {
+    shared: { help: 'share the lock with other holders that share it' },
+    'no-wait': { help: 'fail with LOCKED if another process holds the lock' },
+    ttl: { value: 'DURATION', help: 'how long this process may be out of touch before it loses the lock; default 10s' },
+    'lock-delay': { value: 'DURATION', help: 'how long the lock stays closed after its holder was lost; default 0' },
+    connect: CLIENT_FLAGS.connect,
+    ...CREDENTIAL_FLAGS,
+    namespace: CLIENT_FLAGS.namespace,
+    timeout: { value: 'DURATION', help: 'wait no longer than this for the lock; default: no limit' },
+    json: { help: 'without a command: print name and token as JSON' },
+    help: CLIENT_FLAGS.help,
+  },
+  examples: [
+    ['troupe lock nightly -- ./backup.sh', 'at most one at a time in the whole cluster'],
+    ['troupe lock nightly --no-wait -- ./backup.sh', 'not at all if the lock is taken'],
+    [`troupe lock billing -- sh -c 'psql -v fence="$LOCK_TOKEN" -f bill.sql'`, 'pass the fencing token on'],
+    ['troupe lock billing', 'hold it until Ctrl-C'],
+  ],
+  notes: [
+    `The environment of the command has LOCK_NAME and LOCK_TOKEN. The token grows with every grant: let the receiver of
+the command's writes refuse lower tokens, because a suspended holder may write after it has lost the lock.`,
+    `The lock is released when the command ends, and the exit code is that of the command, or 127 if it cannot be run.
+If the lock is lost, because no node could be reached for its ttl, the command gets SIGTERM, after 5 s SIGKILL, and
+the exit code is 1.`,
+  ],
+  run: (line, terminal) => withClient(line, terminal, (client) => holdLock(client, line, terminal)),
+}
+
+const locks: Command = {
+  name: 'locks',
+  summary: 'list locks and their holders',
+  parameters: ['[NAME]'],
+  flags: { watch: { help: 'with NAME: print the holder now and after each change, until Ctrl-C' }, ...CLIENT_FLAGS },
+  examples: [
+    ['troupe locks', 'all locks that are held'],
+    ['troupe locks scheduler --watch', 'each change of the leader'],
+  ],
+  notes: [
+    `The list includes semaphores and the offices of elections and singletons. VALUE is what the holder gave as its
+description.`,
+  ],
+  run: (line, terminal) =>
+    withClient(line, terminal, (client) =>
+      line.has('watch') ? watchLock(client, line, terminal) : listLocks(client, line, terminal),
+    ),
+}
+
+export const LOCK_COMMANDS: readonly Command[] = [lock, locks]
+
+async function holdLock(client: Client, line: CommandLine, terminal: Terminal): Promise<number> {
+  const stop = terminal.interruption()
+  const held = await acquired(client, line, stop)
+  if (held === undefined) return EXIT.done
+  try {
+    const code =
+      line.command.length === 0
+        ? await holdUntilInterrupted(held, line, terminal, stop)
+        : await runWhileHolding(held, line, terminal, stop)
+    held.signal.throwIfAborted()
+    return code
+  } finally {
+    await held.release().catch(() => undefined)
+  }
+}
+
+/** Acquires the lock. Undefined when the user has interrupted the wait. */
+async function acquired(client: Client, line: CommandLine, signal: AbortSignal): Promise<Lock | undefined> {
+  const ttl = line.milliseconds('ttl')
+  const lockDelay = line.milliseconds('lock-delay', 0)
+  const options: ReadWriteLockOptions = {
+    signal,
+    timeout: line.milliseconds('timeout') ?? Number.POSITIVE_INFINITY,
+    wait: !line.has('no-wait'),
+    shared: line.has('shared'),
+    value: `${hostname()} pid ${process.pid}`,
+    ...(ttl === undefined ? {} : { ttl }),
+    ...(lockDelay === undefined ? {} : { lockDelay }),
+  }
+  try {
+    return await client.lock(line.parameter(0), options)
+  } catch (error) {
+    if (signal.aborted) return undefined
+    throw error
+  }
+}
+
+async function holdUntilInterrupted(
+  held: Lock,
+  line: CommandLine,
+  terminal: Terminal,
+  stop: AbortSignal,
+): Promise<number> {
+  const { name, token } = held
+  await terminal.print(line.has('json') ? json({ name, token }) : `holding ${name} with token ${token} until Ctrl-C`)
+  const end = AbortSignal.any([stop, held.signal])
+  if (!end.aborted) await new Promise((resolve) => end.addEventListener('abort', resolve, { once: true }))
+  return EXIT.done
+}
+
+async function runWhileHolding(held: Lock, line: CommandLine, terminal: Terminal, stop: AbortSignal): Promise<number> {
+  const isForeground = process.stdin.isTTY === true
+  const asked = new AbortController()
+  stop.addEventListener('abort', () => {
+    // Pass the signal on to the program, unless Ctrl-C at a terminal has reached the program already.
+    if (!(isForeground && stop.reason === 'SIGINT')) asked.abort()
+  })
+  const { name, token } = held
+  try {
+    const ended = await runChild(line.command, {
+      environment: { ...childEnvironment(line, terminal), LOCK_NAME: name, LOCK_TOKEN: String(token) },
+      input: undefined,
+      signal: AbortSignal.any([held.signal, asked.signal]),
+      isForeground,
+    })
+    return ended.exitCode
+  } catch (error) {
+    if (!(error instanceof CommandNotRunnable)) throw error
+    terminal.printError(`troupe: ${error.message}`)
+    return NOT_FOUND
+  }
+}
+
+async function listLocks(client: Client, line: CommandLine, terminal: Terminal): Promise<number> {
+  const name = line.parameter(0)
+  const all = await client.locks(callOptions(line))
+  const found = all.filter((state) => name === '' || state.name === name)
+  if (line.has('json')) for (const state of found) await terminal.print(json(state))
+  else if (found.length === 0) await terminal.print(name === '' ? 'nothing is held' : `nobody holds ${name}`)
+  else await terminal.print(columns([['LOCK', 'TOKEN', 'WAITING', 'VALUE'], ...found.flatMap(lockRows)]))
+  return EXIT.done
+}
+
+async function watchLock(client: Client, line: CommandLine, terminal: Terminal): Promise<number> {
+  const name = line.parameter(0)
+  if (name === '') throw line.wrong('--watch needs NAME, the lock to watch')
+  const signal = terminal.interruption()
+  try {
+    for await (const state of client.observe(name, { signal })) {
+      await terminal.print(line.has('json') ? json(state) : stateText(state))
+    }
+  } catch (error) {
+    if (!signal.aborted) throw error
+  }
+  return EXIT.done
+}
+
+function lockRows({ name, holders, waiting }: LockState): readonly string[][] {
+  if (holders.length === 0) return [[name, '-', String(waiting), '']]
+  return holders.map(({ token, value }) => [name, String(token), String(waiting), show(value)])
+}
+
+function stateText({ name, holders, waiting }: LockState): string {
+  const who = holders.map(({ token, value }) => `${show(value)} (token ${token})`)
+  return row(name, who.length === 0 ? 'nobody' : who.join(', '), `${waiting} waiting`)
+}

@@ -1,0 +1,257 @@
+/** `troupe queue send`, `peek`, `inspect`, `move` and `remove`: work with single messages. */
+
+import type { InspectedQueueMessage, MessageName } from '../../../../api/message/inspected-message.ts'
+import type { SendOptions } from '../../../../api/message/queue.ts'
+import type { TroupeQueue } from '../../../../api/message/troupe-queue.ts'
+import { LATEST_MS } from '../../../../base/argument.ts'
+import type { MessageHolder } from '../../../../contract/contract.ts'
+import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
+import { existingQueue } from '../../client/dataset.ts'
+import type { Command, Terminal } from '../../line/command.ts'
+import type { CommandLine, Flags } from '../../line/command-line.ts'
+import { EXIT } from '../../line/failure.ts'
+import { givenValue, HEADER_FLAGS, headersOf, parseValue, VALUE_FLAGS } from '../../line/value.ts'
+import { columns, elapsed, json, row, show } from '../../terminal/text.ts'
+import { withQueue } from './queue-commands.ts'
+import { sendLines } from './send-lines.ts'
+
+const STATES = ['waiting', 'delayed', 'leased', 'dead'] as const
+const OPEN_STATES = ['leased', 'waiting', 'delayed'] as const
+const PEEK_LIMIT = 100
+
+/** The option that names a message by its deduplication id instead of its own id. */
+const NAME_FLAGS: Flags = { deduplicate: { value: 'ID', help: "your own id, from the option of 'queue send'" } }
+
+const send: Command = {
+  name: 'queue send',
+  summary: 'send a message',
+  parameters: ['QUEUE', '[VALUE]'],
+  flags: {
+    ...VALUE_FLAGS,
+    lines: { help: 'send each line of standard input as a message' },
+    key: { value: 'KEY', help: 'messages with the same key are delivered one at a time, in order' },
+    delay: { value: 'DURATION', help: 'deliver after this long, such as 30s or 2h' },
+    at: { value: 'TIME', help: 'deliver at this time, such as 2031-12-24T18:00Z' },
+    ttl: { value: 'DURATION', help: 'make it a dead letter if it is not done within this long' },
+    priority: { value: 'N', help: '0 (default) to 9, higher first' },
+    deduplicate: { value: 'ID', help: 'drop the message if one with this id was sent in the last five minutes' },
+    ...HEADER_FLAGS,
+    ...CLIENT_FLAGS,
+  },
+  examples: [
+    ['troupe queue send emails hello', 'a text'],
+    [`troupe queue send emails '{"to":"ann"}' --json-value --key ann --delay 30s`, 'an object, after 30 seconds'],
+    ['troupe queue send emails - < mail.txt', 'the text from standard input'],
+    ['troupe queue send emails --lines --json-value < mails.ndjson', 'a message for each line'],
+  ],
+  notes: [
+    `Prints the id of the message when a majority has it on disk (or as the durability of the cluster says). The
+commands inspect, move and remove take this id. An existing queue keeps its options; a new one gets the defaults.`,
+    `With --lines, messages are sent while the lines arrive, and blank lines are skipped. If a line is invalid, the error
+names it, and says from which line on nothing was sent.`,
+  ],
+  run: (line, terminal) => {
+    if (line.has('lines') === line.parameters(1).length > 0) {
+      throw line.wrong(`'queue send' needs either VALUE ('-' for standard input) or --lines`)
+    }
+    if (line.has('delay') && line.has('at')) throw line.wrong('--delay and --at exclude each other')
+    if (line.has('lines') && line.has('deduplicate'))
+      throw line.wrong('--lines and --deduplicate exclude each other: all lines would count as one message')
+    const options = sendOptions(line)
+    return withClient(line, terminal, async (client) => {
+      const queue = client.queue(existingQueue(line.parameter(0)))
+      if (!line.has('lines')) return sendOne(queue, options, line, terminal)
+      const sent = await sendLines(line, terminal, {
+        parse: (text, what) => parseValue(line, text, what),
+        send: (values) => queue.sendAll(values, options),
+      })
+      await terminal.print(line.has('json') ? json({ queue: queue.name, sent }) : `${sent} sent`)
+      return EXIT.done
+    })
+  },
+}
+
+const peek: Command = {
+  name: 'queue peek',
+  summary: 'print messages without taking them',
+  parameters: ['QUEUE'],
+  flags: {
+    state: { value: 'STATE', help: 'only waiting, delayed, leased or dead messages; default: all but dead letters' },
+    limit: { value: 'N', help: 'print at most N; default 100' },
+    ...CLIENT_FLAGS,
+  },
+  examples: [
+    ['troupe queue peek emails --limit 10', 'ten waiting messages, oldest first in each shard'],
+    ['troupe queue peek emails --state leased', 'which worker has which message, and since when'],
+    ['troupe queue peek emails --state dead --json', 'dead letters with their errors'],
+  ],
+  notes: [
+    `Each line has id, key, failed attempts and value. Before the value, a dead letter has the reason and the last error,
+and a message that a worker has ('leased') has the worker's name, the attempt, and how long that has taken so far.
+Messages that are not due yet come last, with the time of their next attempt.`,
+  ],
+  run: withQueue(async (queue, line, terminal) => {
+    const wanted = line.choice('state', STATES)
+    const limit = line.count('limit') ?? PEEK_LIMIT
+    // Read one more message, to learn whether the list is whole.
+    let left = limit + 1
+    for (const state of wanted === undefined ? OPEN_STATES : [wanted]) {
+      if (left === 0) break
+      for await (const message of queue.peek({ ...callOptions(line), state, limit: left })) {
+        left -= 1
+        if (left > 0) await terminal.print(line.has('json') ? json(message) : messageText(message))
+      }
+    }
+    if (left === 0 && !line.has('limit'))
+      terminal.printError(`troupe: these are only the first ${limit} messages. Pass --limit N to see more`)
+    const { dead } = wanted === undefined ? await queue.stats(callOptions(line)) : { dead: 0 }
+    if (dead > 0)
+      terminal.printError(`troupe: dead letters: ${dead}. See 'troupe queue peek ${queue.name} --state dead'`)
+    return EXIT.done
+  }),
+}
+
+const inspect: Command = {
+  name: 'queue inspect',
+  summary: 'print one message with its attempts and errors',
+  parameters: ['QUEUE', '[ID]'],
+  flags: { ...NAME_FLAGS, ...CLIENT_FLAGS },
+  examples: [['troupe queue inspect emails 3.1700000000000000', 'all that is known about the message']],
+  notes: ['If there is no such message, the exit code is 1.'],
+  run: withQueue(async (queue, line, terminal) => {
+    const found = await queue.inspect(nameOf(line), callOptions(line))
+    if (found === undefined) return reportMissing(queue, line, terminal)
+    await terminal.print(line.has('json') ? json(found) : columns(factsOf(found)))
+    return EXIT.done
+  }),
+}
+
+const move: Command = {
+  name: 'queue move',
+  summary: 'change the time at which a message is delivered',
+  parameters: ['QUEUE', '[ID]'],
+  flags: {
+    ...NAME_FLAGS,
+    at: { value: 'TIME', help: 'deliver at this time, such as 2031-12-24T18:00Z; a time in the past means now' },
+    delay: { value: 'DURATION', help: 'deliver after this long; 0 means now' },
+    ...CLIENT_FLAGS,
+  },
+  examples: [
+    ['troupe queue move emails 3.1700000000000000 --delay 0', 'deliver now'],
+    ['troupe queue move emails 3.1700000000000000 --at 2031-12-24T18:00Z', 'deliver later'],
+  ],
+  notes: ['If there is no such message, or it is a dead letter, the exit code is 1.'],
+  run: withQueue(async (queue, line, terminal) => {
+    const delay = line.milliseconds('delay', 0)
+    const at = line.time('at') ?? (delay === undefined ? undefined : Date.now() + delay)
+    if (at === undefined || (delay !== undefined && line.has('at'))) {
+      throw line.wrong(`'queue move' needs either --at or --delay`)
+    }
+    const name = nameOf(line)
+    if (!(await queue.move(name, { at }, callOptions(line)))) return reportMissing(queue, line, terminal)
+    const facts = { ...(typeof name === 'string' ? { id: name } : name), dueAt: at }
+    await terminal.print(line.has('json') ? json(facts) : `due at ${new Date(at).toISOString()}`)
+    return EXIT.done
+  }),
+}
+
+const remove: Command = {
+  name: 'queue remove',
+  summary: 'remove a message',
+  parameters: ['QUEUE', '[ID]'],
+  flags: { ...NAME_FLAGS, ...CLIENT_FLAGS },
+  examples: [
+    ['troupe queue remove emails 3.1700000000000000', 'whether it waits, is being handled, or is dead'],
+    ['troupe queue remove emails --deduplicate welcome-ann', 'by the id that its sender chose'],
+  ],
+  notes: ['If there is no such message, the exit code is 1.'],
+  run: withQueue(async (queue, line, terminal) => {
+    if (!(await queue.remove(nameOf(line), callOptions(line)))) return reportMissing(queue, line, terminal)
+    await terminal.print(line.has('json') ? json({ removed: 1 }) : '1 removed')
+    return EXIT.done
+  }),
+}
+
+export const MESSAGE_COMMANDS: readonly Command[] = [send, peek, inspect, move, remove]
+
+function nameOf(line: CommandLine): MessageName {
+  const [id, deduplicate] = [line.parameter(1), line.text('deduplicate')]
+  if ((id === '') === (deduplicate === undefined)) throw line.wrong('name the message by either ID or --deduplicate')
+  return deduplicate === undefined ? id : { deduplicate }
+}
+
+function reportMissing(queue: TroupeQueue<unknown>, line: CommandLine, terminal: Terminal): number {
+  terminal.printError(
+    `there is no message '${line.text('deduplicate') ?? line.parameter(1)}' in ${queue.name}: it is done, was removed, or never existed`,
+  )
+  return EXIT.failed
+}
+
+async function sendOne(
+  queue: TroupeQueue<unknown>,
+  options: SendOptions,
+  line: CommandLine,
+  terminal: Terminal,
+): Promise<number> {
+  const sent = await queue.send(await givenValue(line, 1, terminal), options)
+  if (line.has('json')) await terminal.print(json({ queue: queue.name, ...sent }))
+  else await terminal.print(sent.isDuplicate ? `${sent.id} (sent before)` : sent.id)
+  return EXIT.done
+}
+
+function sendOptions(line: CommandLine): SendOptions {
+  const given = {
+    key: line.text('key'),
+    delay: line.milliseconds('delay', 0),
+    at: line.time('at'),
+    ttl: line.milliseconds('ttl'),
+    priority: line.count('priority'),
+    deduplicate: line.text('deduplicate'),
+  }
+  const set = Object.entries(given).filter(([, value]) => value !== undefined)
+  return { ...callOptions(line), ...headersOf(line), ...Object.fromEntries(set) }
+}
+
+function messageText(message: InspectedQueueMessage): string {
+  const { id, key, value, state, attempts, death, lastError, holder } = message
+  const due = state === 'delayed' ? `, due ${dueText(message)}` : ''
+  const died = death === undefined ? [] : [`${death}: ${lastError?.message ?? ''}`]
+  const held = holder === undefined ? [] : [holderText(holder)]
+  return row(id, key, `${attempts} failed${due}`, ...died, ...held, show(value))
+}
+
+/** Shows when a message is due. A flow that waits for its children is due at a later time than any call accepts. */
+function dueText({ dueAt }: InspectedQueueMessage): string {
+  return dueAt > LATEST_MS ? 'when its children are done' : new Date(dueAt).toISOString()
+}
+
+function holderText({ consumer, attempt, startedAt }: MessageHolder): string {
+  const since = startedAt === undefined ? 'not begun' : `for ${elapsed(Math.max(0, Date.now() - startedAt))}`
+  return `${consumer}, attempt ${attempt}, ${since}`
+}
+
+function factsOf(message: InspectedQueueMessage): readonly string[][] {
+  const { id, key, state, value, headers, attempts, priority, death, firstError, lastError } = message
+  const result = message.result === undefined ? undefined : show(message.result)
+  if (state === 'done') return [['id', id], ['state', state], ...(result === undefined ? [] : [['result', result]])]
+  const rows: readonly (readonly [string, string | undefined])[] = [
+    ['id', id],
+    ['state', state],
+    ['key', key === '' ? undefined : key],
+    ['value', show(value)],
+    ['sent', new Date(message.sentAt).toISOString()],
+    ['due', dueText(message)],
+    ['priority', String(priority)],
+    ['attempts', `${attempts} failed`],
+    ['worker', message.holder === undefined ? undefined : holderText(message.holder)],
+    ['died of', death],
+    ['first error', firstError?.message],
+    ['last error', lastError?.message],
+    ['stack', lastError?.stack],
+    ['progress', message.progress === undefined ? undefined : show(message.progress)],
+    ['result', result],
+    ...Object.entries(headers).map(([name, text]) => [name, text] as const),
+  ]
+  // Indent the further lines of a text, so that they stay below the first one.
+  return rows.flatMap(([name, text]) => text?.split('\n').map((part, at) => [at === 0 ? name : '', part]) ?? [])
+}

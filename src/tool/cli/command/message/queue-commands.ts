@@ -1,0 +1,161 @@
+/** `troupe queues`, and the commands on whole queues: `stats`, `pause`, `resume`, `purge` and `delete`. */
+
+import type { TroupeQueue } from '../../../../api/message/troupe-queue.ts'
+import type { NamedQueueStats, QueueStats } from '../../../../contract/contract.ts'
+import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
+import { checkQueue, existingQueue } from '../../client/dataset.ts'
+import type { Command, Terminal } from '../../line/command.ts'
+import type { CommandLine } from '../../line/command-line.ts'
+import { EXIT } from '../../line/failure.ts'
+import { columns, elapsed, json, row } from '../../terminal/text.ts'
+import { DEAD_LETTER_FLAGS, DEAD_LETTER_NOTE, workThrough } from './dead-letters.ts'
+
+type Use = (queue: TroupeQueue<unknown>, line: CommandLine, terminal: Terminal) => Promise<number>
+
+const WHAT = ['waiting', 'dead', 'all'] as const
+
+const list: Command = {
+  name: 'queues',
+  summary: 'list the queues and their messages',
+  parameters: [],
+  flags: CLIENT_FLAGS,
+  examples: [['troupe queues', 'one line per queue']],
+  notes: [
+    `OLDEST is the age of the oldest message that waits or is under way. If it grows, something is stuck: STATE says
+if no worker runs, and 'troupe doctor' finds other causes. DELAYED counts messages that are not due yet, or wait for
+their next attempt.`,
+    'A queue exists after the first message was sent to it, or the first worker has started.',
+  ],
+  run: (line, terminal) =>
+    withClient(line, terminal, async (client) => {
+      const found = await client.queueStats(callOptions(line))
+      const heads = ['QUEUE', 'WAITING', 'DELAYED', 'UNDER WAY', 'DEAD', 'OLDEST', 'WORKERS', 'STATE']
+      if (line.has('json')) for (const queue of found) await terminal.print(json(queue))
+      else if (found.length === 0) await terminal.print('there are no queues')
+      else await terminal.print(columns([heads, ...found.map(rowOf)]))
+      return EXIT.done
+    }),
+}
+
+const stats: Command = {
+  name: 'queue stats',
+  summary: 'count the messages and list the workers',
+  parameters: ['QUEUE'],
+  flags: CLIENT_FLAGS,
+  examples: [['troupe queue stats emails', 'counts and workers']],
+  notes: ['A worker that hangs has a last poll that is long ago.'],
+  run: withQueue(async (queue, line, terminal) => {
+    const found = await queue.stats(callOptions(line))
+    if (line.has('json')) await terminal.print(json(found))
+    else for (const text of statsText(found)) await terminal.print(text)
+    return EXIT.done
+  }),
+}
+
+const pause: Command = {
+  name: 'queue pause',
+  summary: 'stop deliveries until the queue is resumed',
+  parameters: ['QUEUE'],
+  flags: CLIENT_FLAGS,
+  examples: [['troupe queue pause emails', 'messages can still be sent']],
+  notes: ['Handlers that run may finish.'],
+  run: withQueue(async (queue, line, terminal) => {
+    await queue.pause(callOptions(line))
+    await terminal.print(line.has('json') ? json({ queue: queue.name, isPaused: true }) : 'paused')
+    return EXIT.done
+  }),
+}
+
+const resume: Command = {
+  name: 'queue resume',
+  summary: 'deliver messages again',
+  parameters: ['QUEUE'],
+  flags: CLIENT_FLAGS,
+  examples: [['troupe queue resume emails', 'after a pause']],
+  notes: [],
+  run: withQueue(async (queue, line, terminal) => {
+    await queue.resume(callOptions(line))
+    await terminal.print(line.has('json') ? json({ queue: queue.name, isPaused: false }) : 'resumed')
+    return EXIT.done
+  }),
+}
+
+const purge: Command = {
+  name: 'queue purge',
+  summary: 'remove messages for good',
+  parameters: ['QUEUE'],
+  flags: {
+    what: { value: 'WHAT', help: 'waiting (default, with those that are being handled), dead or all' },
+    ...DEAD_LETTER_FLAGS,
+    ...CLIENT_FLAGS,
+  },
+  examples: [
+    ['troupe queue purge emails --what dead', 'dead letters only'],
+    [`troupe queue purge emails --what dead --error 'no such user'`, 'those with this error'],
+  ],
+  notes: ['Prints the number of removed messages.', DEAD_LETTER_NOTE],
+  run: withQueue(async (queue, line, terminal) => {
+    const what = line.choice('what', WHAT) ?? 'waiting'
+    if (what === 'dead') return workThrough(line, terminal, 'removed', (options) => queue.purge(what, options))
+    const other = Object.keys(DEAD_LETTER_FLAGS).find((flag) => line.has(flag))
+    if (other !== undefined) throw line.wrong(`--${other} needs --what dead`)
+    const count = await queue.purge(what, callOptions(line))
+    await terminal.print(line.has('json') ? json({ removed: count }) : `${count} removed`)
+    return EXIT.done
+  }),
+}
+
+const remove: Command = {
+  name: 'queue delete',
+  summary: 'delete a queue with its messages',
+  parameters: ['QUEUE'],
+  flags: { yes: { help: 'confirm the deletion (required)' }, ...CLIENT_FLAGS },
+  examples: [['troupe queue delete emails --yes', 'with its dead letters, results and options']],
+  notes: [
+    `Fails with CONFLICT while the queue has workers or schedules: end them first. Prints the number of removed
+messages.`,
+  ],
+  run: withQueue(async (queue, line, terminal) => {
+    if (!line.has('yes')) throw line.wrong(`'queue delete' cannot be undone: confirm it with --yes`)
+    const count = await queue.delete(callOptions(line))
+    await terminal.print(line.has('json') ? json({ queue: queue.name, removed: count }) : `deleted, ${count} removed`)
+    return EXIT.done
+  }),
+}
+
+export const QUEUE_COMMANDS: readonly Command[] = [list, stats, pause, resume, purge, remove]
+
+/** Runs a command on a queue that must exist. */
+export function withQueue(use: Use): Command['run'] {
+  return (line, terminal) => {
+    const definition = existingQueue(line.parameter(0))
+    return withClient(line, terminal, async (client) => {
+      await checkQueue(client, definition.name, callOptions(line))
+      return use(client.queue(definition), line, terminal)
+    })
+  }
+}
+
+function rowOf(queue: NamedQueueStats): readonly string[] {
+  const { name, waiting, delayed, leased, dead, oldestWaitingMs, consumers } = queue
+  const ages = [...(waiting > 0 ? [oldestWaitingMs] : []), ...consumers.map((each) => each.oldestUnsettledMs)]
+  const oldest = waiting + leased === 0 ? '-' : elapsed(Math.max(...ages, 0))
+  return [name, ...[waiting, delayed, leased, dead].map(String), oldest, String(consumers.length), stateOf(queue)]
+}
+
+function stateOf({ isPaused, isFull, waiting, consumers }: NamedQueueStats): string {
+  if (isPaused) return 'paused'
+  if (isFull === true) return 'full'
+  return waiting > 0 && consumers.length === 0 ? 'no workers' : 'open'
+}
+
+function statsText({ waiting, delayed, leased, dead, isPaused, oldestWaitingMs, consumers }: QueueStats): string[] {
+  const oldest = waiting === 0 ? '' : ` (the oldest for ${elapsed(oldestWaitingMs)})`
+  const paused = isPaused ? ', paused' : ''
+  const workers = consumers.map(({ consumer, unsettled, lastPollMs, oldestUnsettledMs }) => {
+    const held = unsettled === 0 ? '' : `, the oldest for ${elapsed(oldestUnsettledMs)}`
+    return row(consumer, `${unsettled} unsettled${held}`, `last poll ${elapsed(lastPollMs)} ago`)
+  })
+  const head = `${waiting} waiting${oldest}, ${delayed} delayed, ${leased} under way, ${dead} dead${paused}`
+  return [head, ...(workers.length === 0 ? ['no workers'] : workers)]
+}

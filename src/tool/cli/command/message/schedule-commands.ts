@@ -1,0 +1,205 @@
+/** `troupe schedules` and `troupe schedule …`: list, set, pause and remove schedules. */
+
+import { MISSED, OVERLAPS, type ScheduleState } from '../../../../api/message/schedule.ts'
+import { nextFirings } from '../../../../platform/next-firings.ts'
+import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
+import { existingQueue } from '../../client/dataset.ts'
+import type { Client, Command } from '../../line/command.ts'
+import type { CommandLine } from '../../line/command-line.ts'
+import { EXIT } from '../../line/failure.ts'
+import { givenValue, HEADER_FLAGS, headersOf, VALUE_FLAGS } from '../../line/value.ts'
+import { columns, elapsed, json, show } from '../../terminal/text.ts'
+import { hasTime, TIME_FLAGS, timeOf, timeText } from './schedule-time.ts'
+
+const list: Command = {
+  name: 'schedules',
+  summary: 'list the schedules and their next times',
+  parameters: [],
+  flags: CLIENT_FLAGS,
+  examples: [['troupe schedules', 'one line per schedule']],
+  notes: [
+    `MISSED counts the times that passed without a message, because no leader ran or the schedule was paused. SKIPPED counts
+those at which the last message was not done.`,
+  ],
+  run: (line, terminal) =>
+    withClient(line, terminal, async (client) => {
+      const found = await client.schedules(callOptions(line))
+      if (line.has('json')) for (const schedule of found) await terminal.print(json(schedule))
+      else if (found.length === 0) await terminal.print('there are no schedules')
+      else {
+        const heads = ['QUEUE', 'ID', 'WHEN', 'NEXT', 'LAST FIRING', 'MISSED', 'SKIPPED', 'VALUE']
+        await terminal.print(columns([heads, ...found.map((each) => [...rowOf(each), show(each.value)])]))
+      }
+      return EXIT.done
+    }),
+}
+
+const set: Command = {
+  name: 'schedule set',
+  summary: 'send a message to a queue at set times',
+  parameters: ['QUEUE', 'ID', 'VALUE'],
+  flags: {
+    ...TIME_FLAGS,
+    missed: {
+      value: 'WHICH',
+      help: 'send a message for missed times: skip (default), latest or all',
+    },
+    overlap: {
+      value: 'WHICH',
+      help: 'while the last message is not done: queue (default), ordered, skip or replace',
+    },
+    until: { value: 'TIME', help: 'end the schedule at this time' },
+    ...VALUE_FLAGS,
+    ...HEADER_FLAGS,
+    ...CLIENT_FLAGS,
+  },
+  examples: [
+    [`troupe schedule set reports nightly full --cron '0 3 * * *' --time-zone Europe/Berlin`, 'every day at 03:00'],
+    ['troupe schedule set reports beat short --every 1m', 'every minute'],
+    [`troupe schedule set reports books all --every month --on 'last day' --at 18:00`, 'on the last day of each month'],
+  ],
+  notes: [
+    `The queue gets one message at each time, and its header troupe-firing names the firing. Setting the same schedule
+again changes nothing; another schedule with the same id replaces it. A time is missed if it passes while the schedule
+is paused or no leader runs.`,
+  ],
+  run: (line, terminal) => {
+    const time = timeOf(line)
+    const missed = line.choice('missed', MISSED)
+    const overlap = line.choice('overlap', OVERLAPS)
+    const until = line.time('until')
+    return withClient(line, terminal, async (client) => {
+      const queue = existingQueue(line.parameter(0))
+      const id = line.parameter(1)
+      await client.schedule(queue, id, time, {
+        ...callOptions(line),
+        ...headersOf(line),
+        value: await givenValue(line, 2, terminal),
+        ...(missed === undefined ? {} : { missed }),
+        ...(overlap === undefined ? {} : { overlap }),
+        ...(until === undefined ? {} : { until }),
+      })
+      const all = await client.schedules(callOptions(line))
+      const nextAt = all.find((each) => each.queue === queue.name && each.id === id)?.nextAt
+      await terminal.print(line.has('json') ? json({ queue: queue.name, id, nextAt }) : `next at ${timeText(nextAt)}`)
+      return EXIT.done
+    })
+  },
+}
+
+const next: Command = {
+  name: 'schedule next',
+  summary: 'show the next times of a schedule, also before it is set',
+  parameters: ['[QUEUE]', '[ID]'],
+  flags: { ...TIME_FLAGS, count: { value: 'NUMBER', help: 'how many times; default 5' }, ...CLIENT_FLAGS },
+  examples: [
+    ['troupe schedule next reports nightly', 'of a schedule that exists'],
+    [`troupe schedule next --every '2 weeks' --on friday --at 09:00 --from 2026-12-25`, 'before it is set'],
+  ],
+  notes: [
+    'With QUEUE and ID, --time-zone is the zone in which the times are shown. Without them, no cluster is needed.',
+  ],
+  run: async (line, terminal) => {
+    const [queue, id] = [line.parameter(0), line.parameter(1)]
+    if (queue !== '' && (id === '' || hasTime(line)))
+      throw line.wrong('give QUEUE and ID, or only the options for times')
+    const count = line.count('count', 1) ?? 5
+    const zone = line.text('time-zone')
+    const print = async (times: readonly number[]): Promise<number> => {
+      if (line.has('json')) await terminal.print(json({ next: times }))
+      else if (times.length === 0) await terminal.print('the schedule does not fire: it is paused or has ended')
+      else for (const time of times) await terminal.print(zone === undefined ? timeText(time) : timeIn(time, zone))
+      return EXIT.done
+    }
+    if (queue === '') return print(nextFirings(timeOf(line), { count }))
+    return withClient(line, terminal, async (client) => {
+      const times = await client.nextFirings(existingQueue(queue), id, { ...callOptions(line), count })
+      if (times !== undefined) return print(times)
+      terminal.printError(absent(queue, id))
+      return EXIT.failed
+    })
+  },
+}
+
+/** Shows a time in UTC, and as the clocks of a time zone show it. */
+function timeIn(time: number, timeZone: string): string {
+  const format = { timeZone, weekday: 'short', day: 'numeric', month: 'short', year: 'numeric' } as const
+  const local = new Intl.DateTimeFormat('en-GB', { ...format, hour: '2-digit', minute: '2-digit' }).format(time)
+  return `${timeText(time)}  ${local} ${timeZone}`
+}
+
+const ABSENT = 'If there is no such schedule, the exit code is 1.'
+
+const pause: Command = {
+  name: 'schedule pause',
+  summary: 'stop a schedule until it is resumed',
+  parameters: ['QUEUE', 'ID'],
+  flags: CLIENT_FLAGS,
+  examples: [['troupe schedule pause reports nightly', 'messages that were sent stay in the queue']],
+  notes: [`Setting the schedule again does not resume it. ${ABSENT}`],
+  run: withSchedule(async (client, { queue, id }, line) => ({
+    isThere: await client.pauseSchedule(queue, id, callOptions(line)),
+    said: { text: 'paused', json: { queue: queue.name, id, isPaused: true } },
+  })),
+}
+
+const resume: Command = {
+  name: 'schedule resume',
+  summary: 'continue a paused schedule',
+  parameters: ['QUEUE', 'ID'],
+  flags: CLIENT_FLAGS,
+  examples: [['troupe schedule resume reports nightly', 'after a pause']],
+  notes: [`Times that passed meanwhile are missed: the option --missed of 'schedule set' applies. ${ABSENT}`],
+  run: withSchedule(async (client, { queue, id }, line) => ({
+    isThere: await client.resumeSchedule(queue, id, callOptions(line)),
+    said: { text: 'resumed', json: { queue: queue.name, id, isPaused: false } },
+  })),
+}
+
+const remove: Command = {
+  name: 'schedule remove',
+  summary: 'remove a schedule',
+  parameters: ['QUEUE', 'ID'],
+  flags: CLIENT_FLAGS,
+  examples: [['troupe schedule remove reports nightly', 'messages that were sent stay in the queue']],
+  notes: [ABSENT],
+  run: withSchedule(async (client, { queue, id }, line) => ({
+    isThere: await client.unschedule(queue, id, callOptions(line)),
+    said: { text: '1 removed', json: { removed: 1 } },
+  })),
+}
+
+export const SCHEDULE_COMMANDS: readonly Command[] = [list, set, next, pause, resume, remove]
+
+/** Applies `use` to the schedule that the parameters name, and prints the result. */
+function withSchedule(
+  use: (
+    client: Client,
+    name: { readonly queue: { readonly name: string }; readonly id: string },
+    line: CommandLine,
+  ) => Promise<{ readonly isThere: boolean; readonly said: { readonly text: string; readonly json: object } }>,
+): Command['run'] {
+  return (line, terminal) =>
+    withClient(line, terminal, async (client) => {
+      const [queue, id] = [existingQueue(line.parameter(0)), line.parameter(1)]
+      const { isThere, said } = await use(client, { queue, id }, line)
+      if (isThere) await terminal.print(line.has('json') ? json(said.json) : said.text)
+      else terminal.printError(absent(queue.name, id))
+      return isThere ? EXIT.done : EXIT.failed
+    })
+}
+
+function absent(queue: string, id: string): string {
+  return `there is no schedule '${id}' for ${queue}; run 'troupe schedules' to list them`
+}
+
+function rowOf(schedule: ScheduleState): string[] {
+  const { queue, id, rule, nextAt, lastFiring, missedCount, skippedCount, isPaused } = schedule
+  const next = isPaused ? 'paused' : timeText(nextAt)
+  return [queue, id, ruleText(rule), next, lastFiring ?? '-', String(missedCount), String(skippedCount)]
+}
+
+function ruleText(rule: ScheduleState['rule']): string {
+  if ('cron' in rule) return `${rule.cron} (${rule.timeZone})`
+  return 'every' in rule ? `every ${elapsed(rule.every)}` : timeText(rule.at)
+}

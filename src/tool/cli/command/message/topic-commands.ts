@@ -1,0 +1,313 @@
+/** `troupe topics` and `troupe topic …`: publish and read records, and manage consumer groups. */
+
+import { placeOf } from '../../../../api/data/name.ts'
+import {
+  defineTopic,
+  type TopicBatch,
+  type TopicDefinition,
+  type TopicRecord,
+  topicPattern,
+} from '../../../../api/message/topic.ts'
+import { invalidArgument, unknownName } from '../../../../base/argument.ts'
+import type { GroupOffsets, NamedTopic, Position } from '../../../../contract/contract.ts'
+import { recordsBehind } from '../../../../contract/shared/offset.ts'
+import { matchesPattern } from '../../../../contract/shared/topic-pattern.ts'
+import { CLIENT_FLAGS, CREDENTIAL_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
+import { knownTopic } from '../../client/dataset.ts'
+import type { Client, Command, Terminal } from '../../line/command.ts'
+import { type CommandLine, parseDuration, readTime } from '../../line/command-line.ts'
+import { EXIT } from '../../line/failure.ts'
+import { givenValue, HEADER_FLAGS, headersOf, VALUE_FLAGS } from '../../line/value.ts'
+import { columns, elapsed, json, row, show } from '../../terminal/text.ts'
+
+const OFFSETS = /^\d+:\d+(,\d+:\d+)*$/
+const PATTERN = /[*>]/
+const POSITIONS = 'earliest, latest, a time, how long ago (10m), or PARTITION:OFFSET,…'
+
+const list: Command = {
+  name: 'topics',
+  summary: 'list the topics and their retention',
+  parameters: [],
+  flags: CLIENT_FLAGS,
+  examples: [['troupe topics', 'one line per topic']],
+  notes: ['A topic exists after the first record was published to it, or a subscriber has read it.'],
+  run: (line, terminal) =>
+    withClient(line, terminal, async (client) => {
+      const found = await client.topics(callOptions(line))
+      if (line.has('json')) for (const topic of found) await terminal.print(json(topic))
+      else if (found.length === 0) await terminal.print('there are no topics')
+      else await terminal.print(columns([['TOPIC', 'PARTITIONS', 'KEEPS'], ...found.map(topicRow)]))
+      return EXIT.done
+    }),
+}
+
+const publish: Command = {
+  name: 'topic publish',
+  summary: 'publish a record',
+  parameters: ['TOPIC', 'VALUE'],
+  flags: {
+    ...VALUE_FLAGS,
+    key: { value: 'KEY', help: 'records with the same key go to one partition and keep their order' },
+    ...HEADER_FLAGS,
+    ...CLIENT_FLAGS,
+  },
+  examples: [
+    [`troupe topic publish orders '{"id":7}' --json-value --key customer-9`, 'an object'],
+    ['troupe topic publish orders - < order.txt', 'the text from standard input'],
+  ],
+  notes: [
+    `Prints partition and offset when a majority has the record on disk (or as the durability of the cluster says). An
+existing topic keeps its options; a new one has 8 partitions and keeps records for 7 days.`,
+  ],
+  run: (line, terminal) =>
+    withClient(line, terminal, async (client) => {
+      const value = await givenValue(line, 1, terminal)
+      const key = line.text('key')
+      const topic = client.topic(await definitionOf(client, line))
+      const options = { ...callOptions(line), ...headersOf(line), ...(key === undefined ? {} : { key }) }
+      const { partition, offset, receipt } = await topic.publish(value, options)
+      const facts = { topic: topic.name, partition, offset, receipt }
+      await terminal.print(line.has('json') ? json(facts) : `partition ${partition}, offset ${offset}`)
+      return EXIT.done
+    }),
+}
+
+const tail: Command = {
+  name: 'topic tail',
+  summary: 'print records as they arrive, until Ctrl-C',
+  parameters: ['TOPIC'],
+  flags: {
+    from: { value: 'POSITION', help: `begin at ${POSITIONS}; default latest` },
+    group: {
+      value: 'GROUP',
+      help: 'read as a member of this consumer group, and commit what was printed',
+    },
+    limit: { value: 'N', help: 'end after N records' },
+    connect: CLIENT_FLAGS.connect,
+    ...CREDENTIAL_FLAGS,
+    namespace: CLIENT_FLAGS.namespace,
+    json: CLIENT_FLAGS.json,
+    help: CLIENT_FLAGS.help,
+  },
+  examples: [
+    ['troupe topic tail orders', 'from now on'],
+    ['troupe topic tail orders --from earliest --limit 10', 'ten of the oldest records'],
+    ['troupe topic tail orders --from 10m --json | jq .value', 'the last ten minutes, and what follows'],
+    ["troupe topic tail 'shop.*'", 'all topics that match: * is one part between dots, > at the end one or more'],
+    ['troupe topic tail orders --group audit', 'shared with other members of the group'],
+  ],
+  notes: ['Each line has partition:offset, key and value. Only the records of one partition are in order.'],
+  run: (line, terminal) => withClient(line, terminal, (client) => tailTopics(client, line, terminal)),
+}
+
+const groups: Command = {
+  name: 'topic groups',
+  summary: 'list consumer groups and their offsets',
+  parameters: ['TOPIC'],
+  flags: CLIENT_FLAGS,
+  examples: [['troupe topic groups orders', 'one line per group and partition']],
+  notes: [
+    `LAG is the number of offsets between the committed one and the end. A partition without an OWNER has no reader
+now.`,
+  ],
+  run: (line, terminal) =>
+    withClient(line, terminal, async (client) => {
+      const topic = client.topic(definition(await knownTopic(client, line.parameter(0), callOptions(line))))
+      const found = (await topic.groups(callOptions(line))).filter(({ group }) => isNamed(group))
+      if (line.has('json')) for (const group of found) await terminal.print(json(group))
+      else if (found.length === 0) await terminal.print(`no group reads ${topic.name}`)
+      else {
+        const heads = ['GROUP', 'PARTITION', 'COMMITTED', 'END', 'LAG', 'BEHIND', 'OWNER']
+        await terminal.print(columns([heads, ...found.flatMap(groupRows)]))
+      }
+      return EXIT.done
+    }),
+}
+
+const reset: Command = {
+  name: 'topic reset',
+  summary: 'set the offsets of a consumer group',
+  parameters: ['TOPIC', 'GROUP'],
+  flags: {
+    to: { value: 'POSITION', help: POSITIONS },
+    new: { help: 'accept a group that has never read the topic' },
+    ...CLIENT_FLAGS,
+  },
+  examples: [
+    ['troupe topic reset orders billing --to earliest', 'read all records again'],
+    ['troupe topic reset orders billing --to 2031-12-24T18:00Z', 'read all records since then again'],
+    [
+      'troupe topic reset orders billing --to 0:120,1:95',
+      'set these partitions; the others begin at their oldest record',
+    ],
+  ],
+  notes: [
+    `Fails with CONFLICT while the group has members: end them first. An unknown group is refused if the topic has
+others, because its name is probably misspelt.`,
+  ],
+  run: (line, terminal) =>
+    withClient(line, terminal, async (client) => {
+      const group = line.parameter(1)
+      const to = positionOf(line, 'to')
+      if (to === undefined) throw line.wrong(`'topic reset' needs --to: ${POSITIONS}`)
+      const topic = client.topic(definition(await knownTopic(client, line.parameter(0), callOptions(line))))
+      const known = (await topic.groups(callOptions(line))).map((each) => each.group).filter(isNamed)
+      if (known.length > 0 && !known.includes(group) && !line.has('new')) {
+        throw invalidArgument(
+          `${unknownName(`${topic.name} has no group`, group, known)} (add --new to begin a new group)`,
+        )
+      }
+      await topic.reset(group, to, callOptions(line))
+      const [found] = (await topic.groups(callOptions(line))).filter((each) => each.group === group)
+      if (line.has('json')) await terminal.print(json({ topic: topic.name, ...found }))
+      else await terminal.print(`${group} continues at ${found?.partitions.map(offsetText).join(', ')}`)
+      return EXIT.done
+    }),
+}
+
+const deleteGroup: Command = {
+  name: 'topic delete-group',
+  summary: 'delete a consumer group with its offsets',
+  parameters: ['TOPIC', 'GROUP'],
+  flags: { force: { help: 'delete it even if it has members; their subscriptions end with CLOSED' }, ...CLIENT_FLAGS },
+  examples: [['troupe topic delete-group orders billing', 'a later subscription begins a new group of this name']],
+  notes: ['Fails with CONFLICT while the group has members, unless --force is given.'],
+  run: (line, terminal) =>
+    withClient(line, terminal, async (client) => {
+      const topic = client.topic(definition(await knownTopic(client, line.parameter(0), callOptions(line))))
+      const group = line.parameter(1)
+      const existed = await topic.deleteGroup(group, { ...callOptions(line), force: line.has('force') })
+      if (line.has('json')) await terminal.print(json({ topic: topic.name, group, existed }))
+      else if (existed) await terminal.print('deleted')
+      else terminal.printError(`${topic.name} has no group '${group}'`)
+      return existed ? EXIT.done : EXIT.failed
+    }),
+}
+
+const remove: Command = {
+  name: 'topic delete',
+  summary: 'delete a topic with its records',
+  parameters: ['TOPIC'],
+  flags: { yes: { help: 'confirm the deletion (required)' }, ...CLIENT_FLAGS },
+  examples: [['troupe topic delete orders --yes', 'with its options and consumer groups']],
+  notes: ['Fails with CONFLICT while a consumer group has members: end them first.'],
+  run: (line, terminal) =>
+    withClient(line, terminal, async (client) => {
+      if (!line.has('yes')) throw line.wrong(`'topic delete' cannot be undone: confirm it with --yes`)
+      const topic = client.topic(definition(await knownTopic(client, line.parameter(0), callOptions(line))))
+      await topic.delete(callOptions(line))
+      await terminal.print(line.has('json') ? json({ topic: topic.name }) : 'deleted')
+      return EXIT.done
+    }),
+}
+
+export const TOPIC_COMMANDS: readonly Command[] = [list, publish, tail, groups, reset, deleteGroup, remove]
+
+/** Returns the definition of a topic to which a command publishes. The topic gets the defaults if it is new. */
+export async function definitionOf(client: Client, line: CommandLine): Promise<TopicDefinition<unknown>> {
+  const { name, ...place } = placeOf(line.parameter(0))
+  const fresh = defineTopic(name, place)
+  const known = (await client.topics(callOptions(line))).find((topic) => topic.name === fresh.name)
+  return known === undefined ? fresh : definition(known)
+}
+
+function definition({ name, rules }: NamedTopic): TopicDefinition<unknown> {
+  return { kind: 'topic', name, schema: undefined, rules }
+}
+
+async function tailTopics(client: Client, line: CommandLine, terminal: Terminal): Promise<number> {
+  const signal = terminal.interruption()
+  const batches = await batchesOf(client, line, { terminal, signal })
+  const isPattern = PATTERN.test(line.parameter(0))
+  const textOf = line.has('json') ? json : (record: TopicRecord<unknown>) => recordText(record, isPattern)
+  let left = line.count('limit', 1) ?? Number.POSITIVE_INFINITY
+  try {
+    for await (const batch of batches) {
+      const printed = Math.min(left, batch.records.length)
+      for (const record of batch.records.slice(0, printed)) await terminal.print(textOf(record))
+      // Commit the batch only if all its records were printed: without a commit, the others are delivered again.
+      if (printed === batch.records.length) await batch.commit()
+      left -= printed
+      if (left <= 0) break
+    }
+  } catch (error) {
+    if (!signal.aborted) throw error
+  }
+  return EXIT.done
+}
+
+async function batchesOf(
+  client: Client,
+  line: CommandLine,
+  { terminal, signal }: { readonly terminal: Terminal; readonly signal: AbortSignal },
+): Promise<AsyncIterable<TopicBatch<unknown>>> {
+  const name = line.parameter(0)
+  const from = positionOf(line, 'from')
+  const group = line.text('group')
+  const options = { signal, ...(from === undefined ? {} : { from }) }
+  if (!PATTERN.test(name)) {
+    const topic = client.topic(definition(await knownTopic(client, name, {})))
+    if (group === undefined) return topic.subscribe(options)
+    // With `--limit`, batches of one record let the group continue right after the last printed one.
+    return topic.subscribe({ ...options, group, ...(line.has('limit') ? { batch: 1 } : {}) })
+  }
+  if (group !== undefined) throw line.wrong('--group needs the name of one topic, not a pattern')
+  topicPattern(name)
+  const topics = await client.topics({})
+  if (!topics.some((topic) => matchesPattern(name, topic.name))) {
+    terminal.printError(`no topic matches '${name}' yet: waiting for one ('troupe topics' lists them)`)
+  }
+  return client.subscribe(name, options)
+}
+
+/** Shows a record as a line. For a pattern of topics, each line begins with the name of the topic. */
+function recordText({ topic, partition, offset, key, value }: TopicRecord<unknown>, isPattern: boolean): string {
+  return row(...(isPattern ? [topic] : []), `${partition}:${offset}`, key, show(value))
+}
+
+function topicRow({ name, rules }: NamedTopic): readonly string[] {
+  const limits = [
+    ...(Number.isFinite(rules.keepMs) ? [elapsed(rules.keepMs)] : []),
+    ...(Number.isFinite(rules.keepCount) ? [`${rules.keepCount} records per partition`] : []),
+    ...(Number.isFinite(rules.keepBytes) ? [`${rules.keepBytes} bytes per partition`] : []),
+    ...(rules.compact ? ['the newest record of each key'] : []),
+  ]
+  return [name, String(rules.partitions), limits.length === 0 ? 'everything' : limits.join(', ')]
+}
+
+function groupRows({ group, members, partitions }: GroupOffsets): readonly string[][] {
+  return partitions.map((progress) => {
+    const { partition, committed, end, lagMs } = progress
+    const owner = members.find((member) => member.partitions.includes(partition))?.member ?? '-'
+    const lag = recordsBehind(progress)
+    return [group, String(partition), String(committed), String(end), String(lag), elapsed(lagMs), owner]
+  })
+}
+
+/**
+ * Whether the user has named the group. A subscription without a group gets one with a generated name, which begins
+ * with `~`.
+ */
+function isNamed(group: string): boolean {
+  return !group.startsWith('~')
+}
+
+function offsetText({ partition, committed }: GroupOffsets['partitions'][number]): string {
+  return `${partition}:${committed}`
+}
+
+function positionOf(line: CommandLine, flag: string): Position | undefined {
+  const text = line.text(flag)
+  if (text === undefined || text === 'earliest' || text === 'latest') return text
+  if (OFFSETS.test(text)) {
+    const offsets = text.split(',').map((place): readonly [number, bigint] => {
+      const [partition, offset = ''] = place.split(':')
+      return [Number(partition), BigInt(offset)]
+    })
+    return { offsets: new Map(offsets) }
+  }
+  const ago = /[a-z]$/.test(text) ? parseDuration(text) : undefined
+  const time = ago === undefined ? readTime(text) : Date.now() - ago
+  if (time !== undefined) return { time }
+  throw line.wrong(`--${flag} must be ${POSITIONS}, got '${text}'`)
+}

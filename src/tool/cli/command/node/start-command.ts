@@ -1,0 +1,140 @@
+/** `troupe start`: runs one node in this process, without an application. */
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
+import { isLoopback } from '../../../../api/runtime/address.ts'
+import type { OptionName } from '../../../../api/runtime/option-table.ts'
+import { OPTIONS } from '../../../../api/runtime/option-table.ts'
+import { type Environment, parseOptions, type Settings } from '../../../../api/runtime/options.ts'
+import { DEFAULT_DRAIN_MS } from '../../../../base/time.ts'
+import type { InlineEngine } from '../../../../platform/engine/inline-engine.ts'
+import { ProcessLog } from '../../../../platform/system/process-log.ts'
+import { startTelemetry } from '../../../../platform/telemetry/telemetry.ts'
+import { HELP_FLAG } from '../../client/client-command.ts'
+import type { Command, Terminal } from '../../line/command.ts'
+import type { CommandLine } from '../../line/command-line.ts'
+import { EXIT } from '../../line/failure.ts'
+import { flagName, flagOf } from '../../line/option-flag.ts'
+import { json } from '../../terminal/text.ts'
+
+/**
+ * The options of `open` that `troupe start` lacks: they do not apply to a plain node, or must stay out of process
+ * lists.
+ */
+const NOT_FLAGS: ReadonlySet<OptionName> = new Set<OptionName>([
+  'connect',
+  'driver',
+  'engine',
+  'entities',
+  'logger',
+  'secret',
+  'waitForClusterMs',
+])
+const NOTICE_MS = 5_000
+const ONLY_HERE =
+  'only this machine reaches the console: for others, or in a container, use --http 0.0.0.0:7480 and TROUPE_SECRET'
+const DEFAULT_LISTEN = '127.0.0.1:7400'
+/** By how many percent the heap may grow before a full garbage collection starts (docs/decisions/0011). */
+const HEAP_GROWTH = '--heap-growing-percent=100'
+const FLAG_OPTIONS = (Object.keys(OPTIONS) as OptionName[]).filter((name) => !NOT_FLAGS.has(name))
+
+export const START_COMMAND: Command = {
+  name: 'start',
+  summary: 'run one node in this process',
+  parameters: [],
+  flags: {
+    ...Object.fromEntries(
+      FLAG_OPTIONS.map((name) => [flagName(name), flagOf(name, name === 'listen' ? DEFAULT_LISTEN : undefined)]),
+    ),
+    json: { help: 'print the ready line as JSON' },
+    ...HELP_FLAG,
+  },
+  examples: [
+    ['troupe start --data-dir ./data --listen 127.0.0.1:7400', 'a single node'],
+    [
+      'troupe start --data-dir ./n1 --listen 127.0.0.1:7401 --join 127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403',
+      'the first of three nodes',
+    ],
+    [
+      'TROUPE_SECRET=… troupe start --listen 10.0.0.1:7400 --join 10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400',
+      'with nodes on other machines',
+    ],
+  ],
+  notes: [
+    `Each option is also an environment variable: --data-dir is TROUPE_DATA_DIR, and so on. The secret itself has no
+option: set TROUPE_SECRET, at least 32 bytes and the same on all nodes and clients, or --secret-file.`,
+    `Prints one line when the node listens. On SIGTERM and Ctrl-C the node finishes its work, hands over its shards and
+ends with exit code 0. If a load balancer asks for /ready, the node first answers 503 there for 5 s. A second signal ends
+the node at once. Exit code 74 means that the disk failed or its data is damaged, 70 a bug in Troupe: please report it.`,
+  ],
+  run: start,
+}
+
+async function start(line: CommandLine, terminal: Terminal): Promise<number> {
+  setFlagsFromString(HEAP_GROWTH)
+  // Ignore the variable TROUPE_CONNECT, which is for other commands in the same shell.
+  const environment = { ...terminal.environment, TROUPE_CONNECT: undefined }
+  const settings = parseOptions(optionsOf(line, environment), environment)
+  const stop = terminal.interruption()
+  const log = new ProcessLog(settings)
+  const telemetry = startTelemetry(settings, log)
+  // Load the engine only here: other commands start faster without it.
+  const { startInlineEngine } = await import('../../../../platform/engine/inline-engine.ts')
+  const engine = await startInlineEngine({ ...settings, loaded: telemetry?.loaded }, log, true).catch(
+    async (error: unknown) => {
+      await telemetry?.close()
+      throw error
+    },
+  )
+  try {
+    telemetry?.attach(engine)
+    await terminal.print(readyLine(engine, { ...settings, url: await telemetry?.opened }, line.has('json')))
+    await telemetry?.announce()
+    await aborted([stop, engine.failed])
+    if (engine.failed.aborted) throw engine.failed.reason
+    // Go on serving requests until load balancers have noticed that this node stops.
+    if (telemetry?.retire() === true) await sleep(NOTICE_MS)
+    await engine.drain(DEFAULT_DRAIN_MS)
+  } finally {
+    await telemetry?.close()
+    await engine.close()
+  }
+  return EXIT.done
+}
+
+function readyLine(
+  { node, cluster, address }: InlineEngine,
+  { dataDir, http, url }: Settings & { readonly url: string | undefined },
+  asJson: boolean,
+): string {
+  const { pid } = process
+  if (asJson) return json({ event: 'ready', node, cluster, address, http: url, dataDir, pid })
+  const data = dataDir === undefined ? 'in memory (use --data-dir to keep it)' : `in ${dataDir}`
+  const console = url === undefined ? '' : `\nits console is at ${url}; 'troupe token' makes a token for it`
+  const reach = url !== undefined && http !== undefined && isLoopback(http) ? `\n${ONLY_HERE}` : ''
+  return `node ${node} of cluster ${cluster} listens on ${address} (pid ${pid}); its data is ${data}${console}${reach}`
+}
+
+function aborted(signals: readonly AbortSignal[]): Promise<void> {
+  return new Promise((resolve) => {
+    for (const signal of signals) {
+      if (signal.aborted) resolve()
+      signal.addEventListener('abort', () => resolve(), { once: true })
+    }
+  })
+}
+
+/**
+ * Returns the options of `open` that the command line has. Without an address nobody could reach this node, so the node
+ * gets the default address.
+ */
+function optionsOf(line: CommandLine, environment: Environment): Record<string, unknown> {
+  const options: Record<string, unknown> = environment.TROUPE_LISTEN ? {} : { listen: DEFAULT_LISTEN }
+  for (const name of FLAG_OPTIONS) {
+    const flag = flagName(name)
+    if (!line.has(flag)) continue
+    const { kind } = OPTIONS[name]
+    options[name] = kind === 'list' ? line.list(flag) : kind === 'number' ? line.count(flag) : line.text(flag)
+  }
+  return options
+}

@@ -1,0 +1,53 @@
+/** `troupe token`: makes a token for the HTTP API and the console. */
+
+import { httpKey, signer } from '../../../../platform/telemetry/http-key.ts'
+import { keyWarning } from '../../../../platform/telemetry/telemetry.ts'
+import { makeToken, OWNER } from '../../../server/token.ts'
+import { HELP_FLAG, secretIn } from '../../client/client-command.ts'
+import type { Command } from '../../line/command.ts'
+import { EXIT } from '../../line/failure.ts'
+import { json } from '../../terminal/text.ts'
+
+export const TOKEN_COMMAND: Command = {
+  name: 'token',
+  summary: 'make a token for the HTTP API and the console',
+  parameters: [],
+  flags: {
+    grant: { value: 'GRANT', help: 'a right of the token; may be repeated; default admin, which is everything' },
+    namespace: { value: 'NAME', help: 'the only namespace that the token reaches; default: data without a namespace' },
+    for: { value: 'DURATION', help: 'how long the token is valid, such as 12h or 90d; default for ever' },
+    name: { value: 'NAME', help: 'whom the list of actions names for requests with this token; default owner' },
+    json: { help: 'print JSON' },
+    ...HELP_FLAG,
+  },
+  examples: [
+    ['troupe token', 'everything; the same text each time'],
+    ['troupe token --grant read --for 12h', 'look at everything for 12 hours'],
+    ["troupe token --grant consume:queue:orders --grant 'write:map:orders/*'", 'for one service'],
+    ['troupe token --grant read:cluster', 'for Prometheus'],
+    ['troupe token --namespace shop', 'everything of one application, and nothing else'],
+  ],
+  notes: [
+    `A grant is RIGHT, RIGHT:KIND or RIGHT:KIND:NAME. RIGHT is read, write, consume or admin, which includes the others.
+KIND is cluster, map, queue, topic or lock. NAME may end with *.`,
+    `Every node accepts the token, even after a restart and without a quorum. It is signed with a key that follows from
+TROUPE_SECRET: set the same one as on the nodes. Without a secret, the key is in the file .troupe-http-key of your home
+directory. To revoke tokens before they end, change the secret on all nodes, or delete the file and restart them.`,
+  ],
+  run: async (line, terminal) => {
+    const grants = line.texts('grant')
+    const duration = line.milliseconds('for')
+    const name = line.text('name')
+    const namespace = line.text('namespace')
+    const claims = {
+      ...(name === undefined ? {} : { name }),
+      grants: grants.length === 0 ? OWNER.grants : grants,
+      ...(namespace === undefined ? {} : { namespace }),
+      ...(duration === undefined ? {} : { until: Date.now() + duration }),
+    }
+    const warn = (path: string, error: Error): void => terminal.printError(keyWarning(path, error))
+    const token = makeToken(claims, signer(httpKey(secretIn(terminal.environment), warn)))
+    await terminal.print(line.has('json') ? json({ token, ...claims }) : token)
+    return EXIT.done
+  },
+}

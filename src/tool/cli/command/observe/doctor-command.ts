@@ -1,0 +1,122 @@
+/** `troupe doctor`: examines nodes, disks, clocks, queues and locks, and says what is slow or stuck, and why. */
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { NodeReport } from '../../../../api/runtime/nodes.ts'
+import type { ClusterStatus } from '../../../../contract/contract.ts'
+import { diagnose, type Observation } from '../../../server/diagnosis.ts'
+import { CLIENT_FLAGS, clientOptions, withClient } from '../../client/client-command.ts'
+import type { Client, Command, Terminal } from '../../line/command.ts'
+import { EXIT } from '../../line/failure.ts'
+import { fittedColumns, json, size, wrap } from '../../terminal/text.ts'
+
+const SAMPLE_MS = 1_000
+/**
+ * How long `troupe doctor` waits for a part of the cluster, so that parts that do not answer delay the others little.
+ */
+const PATIENCE_MS = 3_000
+const RECENT_MS = 60_000
+/** Nodes read their cold data and compare their states once a day, so a report of damage is shown that long. */
+const DAMAGE_MS = 86_400_000
+
+export const DOCTOR_COMMAND: Command = {
+  name: 'doctor',
+  summary: 'find out what is slow or stuck, and why',
+  parameters: [],
+  flags: CLIENT_FLAGS,
+  examples: [
+    ['troupe doctor', 'takes about a second'],
+    ['troupe doctor --json | jq .problems', 'for programs'],
+  ],
+  notes: [
+    `Finds lost nodes and majorities, partitions, full or slow disks, wrong clocks, blocked event loops, different
+versions, keys with too many calls, full queues, queues without workers, locks that somebody keeps, and dead letters
+that are sent back in vain. Each problem comes with a remedy.`,
+    'The exit code is 1 if something is wrong.',
+  ],
+  run: (line, terminal) =>
+    withClient(line, terminal, async (client) => {
+      const dial = (address: string): Promise<Client> => terminal.connect([address], clientOptions(line, terminal))
+      const observation = await observe(client, dial, line.milliseconds('timeout') ?? PATIENCE_MS)
+      const problems = diagnose(observation)
+      if (line.has('json')) await terminal.print(json({ problems, nodes: observation.nodes }))
+      else await printFindings(observation, problems, terminal)
+      return problems.length === 0 ? EXIT.done : EXIT.failed
+    }),
+}
+
+type Dial = (address: string) => Promise<Client>
+
+async function observe(client: Client, dial: Dial, timeout: number): Promise<Observation> {
+  const call = { timeout }
+  const status = await client.status(call)
+  const known = <Value>(promise: Promise<Value>): Promise<Value | undefined> => promise.catch(() => undefined)
+  const before = known(client.locks(call))
+  const [found, nodes, queues, recent, moves, locks] = await Promise.all([
+    reachable(status, dial, timeout),
+    client.nodes({ sampleMs: SAMPLE_MS, timeout: timeout + SAMPLE_MS }),
+    known(client.queueStats(call)),
+    known(client.events({ ...call, level: 'warn' })),
+    known(client.moves(call)),
+    before.then(async (first) => {
+      if (first === undefined) return undefined
+      await sleep(SAMPLE_MS)
+      const second = await known(client.locks(call))
+      return second === undefined ? undefined : ([first, second] as const)
+    }),
+  ])
+  const since = Date.now() - RECENT_MS
+  const events = (recent?.events ?? []).filter(({ time }) => time > since)
+  const damages = (recent?.events ?? []).filter(
+    ({ code, time }) => code === 'DATA_DAMAGED' && time > Date.now() - DAMAGE_MS,
+  )
+  return { status, nodes, reachable: found, queues, locks, events, damages, moves }
+}
+
+/** Finds the nodes that the first node does not reach, but this process does. */
+async function reachable({ members }: ClusterStatus, dial: Dial, timeout: number): Promise<ReadonlySet<string>> {
+  const lost = members.filter(({ state, address }) => state === 'down' && address !== '')
+  const found = await Promise.all(
+    lost.map(({ node, address }) => answers(dial, address, timeout).then((isUp) => (isUp ? [node] : []))),
+  )
+  return new Set(found.flat())
+}
+
+/** Whether a node answers. A node that hangs accepts connections, and says nothing. */
+function answers(dial: Dial, address: string, timeout: number): Promise<boolean> {
+  const asked = async (): Promise<boolean> => {
+    const client = await dial(address)
+    await client.status({ timeout })
+    await client.close()
+    return true
+  }
+  return Promise.race([asked().catch(() => false), sleep(timeout, false)])
+}
+
+async function printFindings(
+  { status, nodes }: Observation,
+  problems: ReturnType<typeof diagnose>,
+  terminal: Terminal,
+): Promise<void> {
+  const up = status.members.filter(({ state }) => state === 'up').length
+  const names = status.members.filter(({ state }) => state === 'starting').map(({ node }) => node)
+  const starting = names.length === 0 ? '' : `; starting: ${names.join(', ')}`
+  await terminal.print(`cluster ${status.cluster}: ${up} of ${status.members.length} nodes up${starting}`)
+  await terminal.print(`\n${fittedColumns([HEADS, ...nodes.map(rowOf)], terminal.width).join('\n')}\n`)
+  for (const { code, severity, message } of problems) {
+    const text = wrap(message, Math.max(20, terminal.width - 2)).join('\n  ')
+    await terminal.print(`${severity === 'error' ? 'ERROR' : 'WARNING'} ${code}\n  ${text}`)
+  }
+  if (problems.length === 0) await terminal.print('no problems found')
+}
+
+const HEADS = ['NODE', 'VERSION', 'CLOCK', 'SYNC', 'DISK FREE', 'ENGINE', 'DELAY', 'MEMORY']
+
+function rowOf({ node, facts, clockAheadMs }: NodeReport): readonly string[] {
+  if (facts === undefined) return [node, 'no answer', ...Array.from({ length: HEADS.length - 2 }, () => '-')]
+  const { version, disk, engineLoad, engineDelayMs, memoryBytes } = facts
+  const clock = `${clockAheadMs < 0 ? '-' : '+'}${Math.round(Math.abs(clockAheadMs))} ms`
+  const sync = disk === undefined ? '-' : `${disk.syncMs.toFixed(1)} ms`
+  const free = disk === undefined ? 'in memory' : size(disk.freeBytes)
+  const load = `${Math.round(engineLoad * 100)} %`
+  return [node, version, clock, sync, free, load, `${Math.round(engineDelayMs)} ms`, size(memoryBytes)]
+}

@@ -1,0 +1,109 @@
+/** `troupe trace` and `traces`: show the steps of a request in all programs and nodes. */
+
+import { TroupeError } from '../../../../base/error.ts'
+import type { TraceReader } from '../../../../platform/telemetry/trace-reader.ts'
+import { waterfall } from '../../../../telemetry/trace/waterfall.ts'
+import { addressesOf, CLIENT_FLAGS, callOptions, clientOptions } from '../../client/client-command.ts'
+import type { Command, Terminal } from '../../line/command.ts'
+import type { CommandLine } from '../../line/command-line.ts'
+import { EXIT } from '../../line/failure.ts'
+import { elapsed, fittedColumns, json, visible } from '../../terminal/text.ts'
+
+const KEEPS = `Nodes with the option http keep the traces of the last minutes; those of 'troupe dev' have it.`
+
+const trace: Command = {
+  name: 'trace',
+  summary: 'show the steps of a trace, and how long each took',
+  parameters: ['ID'],
+  flags: CLIENT_FLAGS,
+  examples: [
+    ['troupe trace 4bf92f3577b34da6a3ce929d0e0e4736', 'by its id, or by the beginning of it'],
+    ['troupe trace 4bf92f --json | jq .spans', 'with all attributes'],
+  ],
+  notes: [`Each line is a span, below the one that caused it. ${KEEPS}`],
+  run: (line, terminal) =>
+    withTraces(line, terminal, async (traces) => {
+      const found = await traces.find(await wholeId(traces, line), callOptions(line))
+      if (found.spans.length === 0) throw unknownTrace(line.parameter(0))
+      const lines = line.has('json') ? [json(found)] : waterfall(found, terminal.width)
+      for (const text of lines) await terminal.print(visible(text))
+      return EXIT.done
+    }),
+}
+
+const traces: Command = {
+  name: 'traces',
+  summary: 'list the newest traces',
+  parameters: ['[WORD…]'],
+  flags: {
+    failed: { help: 'only traces with a failure' },
+    slow: { value: 'DURATION', help: 'only traces that took at least this long' },
+    limit: { value: 'N', help: 'the most traces to list; default 20' },
+    ...CLIENT_FLAGS,
+  },
+  examples: [
+    ['troupe traces --failed', 'the last failures'],
+    ['troupe traces orders --slow 1s', "slow ones with 'orders' in a name"],
+  ],
+  notes: [KEEPS],
+  run: (line, terminal) =>
+    withTraces(line, terminal, async (reader) => {
+      const filter = {
+        text: line.parameters(0).join(' '),
+        failed: line.has('failed'),
+        minDurationMs: line.milliseconds('slow') ?? 0,
+        limit: line.count('limit', 1) ?? 20,
+      }
+      const { items } = await reader.list(filter, callOptions(line))
+      if (line.has('json')) for (const item of items) await terminal.print(json(item))
+      else {
+        const rows = items.map(({ traceId, start, durationUs, hasFailed, spans, name }) => [
+          traceId.slice(0, 12),
+          new Date(start).toISOString().slice(11, 23),
+          elapsed(durationUs / 1000),
+          hasFailed ? 'failed' : 'ok',
+          String(spans),
+          name,
+        ])
+        await terminal.print(
+          fittedColumns([['TRACE', 'AT (UTC)', 'TOOK', 'END', 'SPANS', 'NAME'], ...rows], terminal.width).join('\n'),
+        )
+      }
+      return EXIT.done
+    }),
+}
+
+export const TRACE_COMMANDS: readonly Command[] = [trace, traces]
+
+async function withTraces(
+  line: CommandLine,
+  terminal: Terminal,
+  use: (reader: TraceReader) => Promise<number>,
+): Promise<number> {
+  const reader = await terminal.openTraces(addressesOf(line, terminal), clientOptions(line, terminal))
+  try {
+    return await use(reader)
+  } finally {
+    await reader.close()
+  }
+}
+
+async function wholeId(reader: TraceReader, line: CommandLine): Promise<string> {
+  const id = line.parameter(0).toLowerCase()
+  if (!/^[0-9a-f]{4,32}$/.test(id))
+    throw line.wrong(`ID must be 4 to 32 hexadecimal digits, got '${line.parameter(0)}'`)
+  if (id.length === 32) return id
+  const { items } = await reader.list({ text: id, limit: 100 }, callOptions(line))
+  const matching = items.filter(({ traceId }) => traceId.startsWith(id))
+  if (matching.length > 1) throw line.wrong(`${matching.length} traces begin with ${id}: give more digits`)
+  const [found] = matching
+  if (found === undefined) throw unknownTrace(id)
+  return found.traceId
+}
+
+function unknownTrace(id: string): TroupeError {
+  return new TroupeError(
+    'NOT_FOUND',
+    `no node has the trace ${id}: it is too old, was not sampled, or no node has the option \`http\`. Set \`http\`, and run the work again inside \`troupe.trace\``,
+  )
+}

@@ -1,0 +1,127 @@
+/** `troupe import …`: writes JSON Lines from standard input to a map, a queue or a topic. */
+
+import { isTroupeError, TroupeError } from '../../../../base/error.ts'
+import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
+import { existingQueue, KIND_FLAG, mapNamed } from '../../client/dataset.ts'
+import { fullMapName } from '../../client/map-name.ts'
+import type { Client, Command, Terminal } from '../../line/command.ts'
+import type { CommandLine, Flags } from '../../line/command-line.ts'
+import { EXIT } from '../../line/failure.ts'
+import { ENCODING_FLAG } from '../../line/input.ts'
+import { json } from '../../terminal/text.ts'
+import { sendLines } from '../message/send-lines.ts'
+import { definitionOf } from '../message/topic-commands.ts'
+import { VALUES_NOTE } from './export-commands.ts'
+import { type Field, type RecordLine, readRecordLine } from './record-line.ts'
+
+/** How many records are under way at once. */
+const AT_ONCE = 1024
+
+const FLAGS: Flags = { ...ENCODING_FLAG, ...CLIENT_FLAGS }
+const LINES_NOTE = `Lines come from standard input, and blank ones are skipped. If a line is invalid, the error names it, and says from
+which line on nothing was sent.`
+
+const importMap: Command = {
+  name: 'import map',
+  summary: 'write JSON Lines to a map',
+  parameters: ['MAP'],
+  flags: { ...KIND_FLAG, ...FLAGS },
+  examples: [['troupe import map users < users.jsonl', 'each line is {"key":"ann","value":…}']],
+  notes: [
+    'A key that exists gets the new value. The other keys of the map stay.',
+    'With --kind eventual, a line can also have "others": the values that are in conflict with its value.',
+    LINES_NOTE,
+    VALUES_NOTE,
+  ],
+  run: (line, terminal) =>
+    importLines(
+      line,
+      terminal,
+      line.text('kind') === 'eventual' ? ['key', 'value', 'others'] : ['key', 'value'],
+      async (client) => {
+        const name = await fullMapName(client, line, terminal, { name: line.parameter(0), isChanged: true })
+        const map = mapNamed(client, line, name)
+        return ({ value, others, options }) =>
+          map.set(options.key ?? '', value, { ...callOptions(line), ...(others && { others }) })
+      },
+    ),
+}
+
+const importQueue: Command = {
+  name: 'import queue',
+  summary: 'send JSON Lines as messages',
+  parameters: ['QUEUE'],
+  flags: FLAGS,
+  examples: [['troupe import queue emails < emails.jsonl', 'each line is {"value":…}, also with "key"']],
+  notes: [
+    `A line can also have "headers", "priority" and "at", the time of the delivery. Each message is new: importing a file
+twice sends its messages twice.`,
+    LINES_NOTE,
+    VALUES_NOTE,
+  ],
+  run: (line, terminal) =>
+    importLines(line, terminal, ['value', 'key', 'headers', 'priority', 'at'], async (client) => {
+      const queue = client.queue(existingQueue(line.parameter(0)))
+      return ({ value, options }) => queue.send(value, { ...callOptions(line), ...options })
+    }),
+}
+
+const importTopic: Command = {
+  name: 'import topic',
+  summary: 'publish JSON Lines as records',
+  parameters: ['TOPIC'],
+  flags: FLAGS,
+  examples: [['troupe import topic orders < orders.jsonl', 'each line is {"value":…}, also with "key"']],
+  notes: [
+    `A line can also have "headers". Records with the same key keep their order. An existing topic keeps its options; a
+new one has 8 partitions and keeps records for 7 days.`,
+    LINES_NOTE,
+    VALUES_NOTE,
+  ],
+  run: (line, terminal) =>
+    importLines(line, terminal, ['value', 'key', 'headers'], async (client) => {
+      const topic = client.topic(await definitionOf(client, line))
+      return ({ value, options }) => topic.publish(value, { ...callOptions(line), ...options })
+    }),
+}
+
+export const IMPORT_COMMANDS: readonly Command[] = [importMap, importQueue, importTopic]
+
+type Write = (record: RecordLine) => Promise<unknown>
+
+function importLines(
+  line: CommandLine,
+  terminal: Terminal,
+  fields: readonly Field[],
+  writer: (client: Client) => Promise<Write>,
+): Promise<number> {
+  const known = new Set(fields)
+  return withClient(line, terminal, async (client) => {
+    const write = await writer(client)
+    const lines = await sendLines(line, terminal, {
+      parse: (text, what) => readRecordLine(line, { text, what }, known),
+      send: (records) => writeAll(records, write),
+    })
+    await terminal.print(line.has('json') ? json({ lines }) : `${lines} imported`)
+    return EXIT.done
+  })
+}
+
+/** Writes the records in order. After a failure, the error's `details.sent` tells which ones were written. */
+async function writeAll(records: readonly RecordLine[], write: Write): Promise<void> {
+  const sent: true[] = []
+  for (let from = 0; from < records.length; ) {
+    const large = records.slice(from, from + AT_ONCE).findIndex(({ isLarge }) => isLarge)
+    const until = Math.min(records.length, from + (large < 0 ? AT_ONCE : large + 1))
+    const results = await Promise.allSettled(records.slice(from, until).map(write))
+    for (const [at, { status }] of results.entries()) if (status === 'fulfilled') sent[from + at] = true
+    const failure = results.find((result) => result.status === 'rejected')
+    if (failure !== undefined) throw failureOf(failure.reason, sent)
+    from = until
+  }
+}
+
+function failureOf(reason: unknown, sent: readonly true[]): unknown {
+  if (!isTroupeError(reason)) return reason
+  return new TroupeError(reason.code, reason.message, { details: { sent }, cause: reason })
+}

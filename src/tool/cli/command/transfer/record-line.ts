@@ -1,0 +1,103 @@
+/** The lines of `troupe export` and `troupe import`: each is a JSON document with an entry, a message or a record. */
+
+import { isDeepStrictEqual } from 'node:util'
+import { badArgument, invalidArgument, unknownName } from '../../../../base/argument.ts'
+import { isTroupeError, TroupeError } from '../../../../base/error.ts'
+import { VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
+import type { WallMillis } from '../../../../base/time.ts'
+import { ValueCodec } from '../../../../base/value/codec.ts'
+import type { JsonValue } from '../../../server/answer.ts'
+import { fromJson, toJson } from '../../../server/json-value.ts'
+import { type CommandLine, readTime } from '../../line/command-line.ts'
+import { parseJson } from '../../line/value.ts'
+import { json } from '../../terminal/text.ts'
+
+const CODEC = new ValueCodec()
+
+/** The members that a line can have. Each kind of dataset has some of them. */
+export type Field = 'key' | 'value' | 'others' | 'headers' | 'priority' | 'at'
+
+/** The members besides the value. */
+export interface RecordOptions {
+  readonly key?: string
+  readonly headers?: Readonly<Record<string, string>>
+  readonly priority?: number
+  readonly at?: WallMillis
+}
+
+/** A line that was read. */
+export interface RecordLine {
+  readonly value: unknown
+  /** The older values of a key whose values are in conflict. */
+  readonly others?: readonly unknown[]
+  readonly options: RecordOptions
+  /** Whether the value may be sent in pieces, so that later messages could overtake it. */
+  readonly isLarge: boolean
+}
+
+/**
+ * Writes a line.
+ *
+ * @throws TroupeError `UNSERIALIZABLE` for a value that would be another one after an import
+ */
+export function recordLine({ value, others, ...fields }: Partial<Record<Field, unknown>>): string {
+  return json({ ...fields, value: carried(value), ...(Array.isArray(others) ? { others: others.map(carried) } : {}) })
+}
+
+function carried(value: unknown): JsonValue {
+  const written = toJson(value)
+  const imported = CODEC.decode(CODEC.encode(fromJson(written), Number.POSITIVE_INFINITY))
+  if (isDeepStrictEqual(imported, value)) return written
+  throw notCarried('it has a value that JSON Lines cannot represent, such as an array with holes')
+}
+
+/** The error for a record that an export cannot represent. The caller adds the name of the record and the remedy. */
+export function notCarried(reason: string): TroupeError {
+  return new TroupeError('UNSERIALIZABLE', reason)
+}
+
+/** Reads a line, which errors name as `what`. Only these fields may be there; the first one must be. */
+export function readRecordLine(
+  line: CommandLine,
+  { text, what }: { readonly text: string; readonly what: string },
+  fields: ReadonlySet<string>,
+): RecordLine {
+  const given = parseJson(line, text, { what })
+  try {
+    return { ...readFields(given, fields), isLarge: text.length > VALUE_LIMIT_BYTES }
+  } catch (error) {
+    throw isTroupeError(error, 'INVALID_ARGUMENT') ? line.wrong(`${what}: ${error.message}`) : error
+  }
+}
+
+function readFields(given: unknown, fields: ReadonlySet<string>): Omit<RecordLine, 'isLarge'> {
+  if (typeof given !== 'object' || given === null || !('value' in given)) {
+    throw badArgument('a line', `an object with the member "value"`, given)
+  }
+  const unknown = Object.keys(given).find((name) => !fields.has(name))
+  if (unknown !== undefined) throw invalidArgument(unknownName('a line cannot have the member', unknown, fields))
+  const [needed = ''] = fields
+  if (!(needed in given)) throw invalidArgument(`a line must have the member "${needed}"`)
+  const { key, at, headers, priority, value, others } = given as Readonly<Partial<Record<Field, JsonValue>>>
+  const options = {
+    ...(key === undefined ? {} : { key: textOf('key', key) }),
+    ...(at === undefined ? {} : { at: timeOf(at) }),
+    // The call that sends the record checks the headers and the priority.
+    ...(headers === undefined ? {} : { headers: headers as Readonly<Record<string, string>> }),
+    ...(priority === undefined ? {} : { priority: priority as number }),
+  }
+  if (others === undefined) return { value: fromJson(value ?? null), options }
+  if (!Array.isArray(others)) throw badArgument('others', 'a list of values', others)
+  return { value: fromJson(value ?? null), others: others.map((other) => fromJson(other)), options }
+}
+
+function textOf(name: Field, json: JsonValue): string {
+  if (typeof json === 'string') return json
+  throw badArgument(name, 'a string', json)
+}
+
+function timeOf(json: JsonValue): WallMillis {
+  const time = typeof json === 'string' ? readTime(json) : undefined
+  if (time !== undefined) return time
+  throw badArgument('at', "a time such as '2031-12-24T18:00Z'", json)
+}

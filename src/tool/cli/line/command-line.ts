@@ -1,0 +1,257 @@
+/** Parses a command line, and checks it against the parameters and options of its command. */
+
+import { parseArgs } from 'node:util'
+import { unknownName } from '../../../base/argument.ts'
+import { parseTime } from '../../../base/calendar/date.ts'
+import type { ReadLevel } from '../../../contract/contract.ts'
+
+/** An option of a command. */
+export interface Flag {
+  /** The placeholder of the option's argument; omitted for an option without an argument. */
+  readonly value?: string
+  readonly short?: string
+  readonly help: string
+  /** Whether the page of `troupe --help` describes the option, and not that of each command. */
+  readonly isCommon?: boolean
+}
+
+export type Flags = Readonly<Record<string, Flag>>
+
+/** The parameters and options of a command. */
+export interface Syntax {
+  /** The full name of the command, such as `map get`. */
+  readonly name: string
+  /**
+   * The placeholders of the parameters in order; those in brackets are optional. The last one can stand for many:
+   * `[VALUE…]`.
+   */
+  readonly parameters: readonly string[]
+  readonly flags: Flags
+  /** Whether another program's command line may follow after `--`. */
+  readonly takesCommand?: boolean
+}
+
+/** The error for a wrong command line. Its message names the wrong part and the rule. */
+export class UsageError extends Error {
+  override readonly name = 'UsageError'
+  /** The command whose help page to read; undefined when no command was recognised. */
+  readonly command: string | undefined
+
+  constructor(message: string, command: string | undefined) {
+    super(message)
+    this.command = command
+  }
+}
+
+/** The parsed words after the name of a command. */
+export interface Typed {
+  readonly flags: ReadonlyMap<string, readonly string[]>
+  readonly parameters: readonly string[]
+  /** The words after `--`. */
+  readonly command: readonly string[]
+}
+
+const DURATION = /^(?:\d+(?:\.\d+)?(?:ms|s|m|h|d))+$/
+const DURATION_PART = /(\d+(?:\.\d+)?)(ms|s|m|h|d)/g
+const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
+
+/**
+ * Gives typed access to the options and parameters of a command line. Each accessor throws a {@link UsageError} that
+ * names the option.
+ */
+export class CommandLine {
+  readonly #syntax: Syntax
+  readonly #typed: Typed
+
+  constructor(syntax: Syntax, typed: Typed) {
+    this.#syntax = syntax
+    this.#typed = typed
+  }
+
+  /** The command line of another program to run; empty when there is none. */
+  get command(): readonly string[] {
+    return this.#typed.command
+  }
+
+  has(flag: string): boolean {
+    return this.#typed.flags.has(flag)
+  }
+
+  /** Returns the parameter at this place; `''` when it was omitted. */
+  parameter(at: number): string {
+    return this.#typed.parameters[at] ?? ''
+  }
+
+  /** Returns all parameters from this place on. */
+  parameters(from: number): readonly string[] {
+    return this.#typed.parameters.slice(from)
+  }
+
+  text(flag: string): string | undefined {
+    return this.texts(flag).at(-1)
+  }
+
+  /** Returns all values of an option that was repeated. */
+  texts(flag: string): readonly string[] {
+    return this.#typed.flags.get(flag) ?? []
+  }
+
+  /** Returns the value of an option that accepts only these words. */
+  choice<Word extends string>(flag: string, words: readonly Word[]): Word | undefined {
+    const text = this.text(flag)
+    const word = words.find((candidate) => candidate === text)
+    if (text === undefined || word !== undefined) return word
+    throw this.wrong(`--${flag} must be one of ${words.join(', ')}, got '${text}'`)
+  }
+
+  /** Reads the value of an option as texts that are separated by commas, and removes the blanks around them. */
+  list(flag: string): string[] | undefined {
+    return this.text(flag) === undefined ? undefined : splitList(this.text(flag) ?? '')
+  }
+
+  count(flag: string, least = 0): number | undefined {
+    const text = this.text(flag)
+    if (text === undefined) return undefined
+    const value = Number(text)
+    if (/^\d+$/.test(text) && Number.isSafeInteger(value) && value >= least) return value
+    throw this.wrong(`--${flag} must be an integer of at least ${least}, got '${text}'`)
+  }
+
+  counts(flag: string, least = 0): number[] | undefined {
+    return this.list(flag)?.map((text) => {
+      if (/^\d{1,9}$/.test(text) && Number(text) >= least) return Number(text)
+      throw this.wrong(`--${flag} must be integers of at least ${least}, separated by commas, got '${text}'`)
+    })
+  }
+
+  revision(flag: string): bigint | undefined {
+    const text = this.text(flag)
+    if (text === undefined) return undefined
+    if (/^\d{1,20}$/.test(text)) return BigInt(text)
+    throw this.wrong(`--${flag} must be a revision (digits), got '${text}'`)
+  }
+
+  milliseconds(flag: string, least = 1): number | undefined {
+    const text = this.text(flag)
+    if (text === undefined) return undefined
+    const value = parseDuration(text)
+    if (value !== undefined && value >= least) return value
+    const rule = value === undefined ? 'a number with a unit, such as 500ms, 5s, 10m, 2h or 3d' : `at least ${least}ms`
+    throw this.wrong(`--${flag} must be ${rule}, got '${text}'`)
+  }
+
+  /** Reads the value of an option as a date and time, in milliseconds since 1970. */
+  time(flag: string): number | undefined {
+    const text = this.text(flag)
+    if (text === undefined) return undefined
+    const value = readTime(text)
+    if (value !== undefined) return value
+    const rule = 'a time that exists, such as 2031-12-24T18:00+01:00 (without a time zone: UTC)'
+    throw this.wrong(`--${flag} must be ${rule}, got '${text}'`)
+  }
+
+  readLevel(flag: string): ReadLevel | undefined {
+    const text = this.text(flag)
+    if (text === undefined || text === 'linearizable' || text === 'local') return text
+    const maxStalenessMs = parseDuration(text)
+    if (maxStalenessMs !== undefined) return { maxStalenessMs }
+    throw this.wrong(`--${flag} must be 'linearizable', 'local' or the greatest age, such as 500ms, got '${text}'`)
+  }
+
+  wrong(message: string): UsageError {
+    return new UsageError(message, this.#syntax.name)
+  }
+}
+
+/** Checks the words of a command line that follow the command's name. */
+export function parseCommandLine(command: Syntax, words: readonly string[]): CommandLine {
+  const flags = new Map<string, string[]>()
+  const parameters: string[] = []
+  const end = command.takesCommand === true ? words.indexOf('--') : -1
+  const { tokens } = parseArgs({
+    args: end === -1 ? [...words] : words.slice(0, end),
+    strict: false,
+    allowPositionals: true,
+    tokens: true,
+    options: parseOptions(command),
+  })
+  for (const token of tokens) {
+    if (token.kind === 'positional') parameters.push(token.value)
+    if (token.kind === 'option') flags.set(token.name, [...(flags.get(token.name) ?? []), ...flagValue(command, token)])
+  }
+  checkParameters(command, parameters)
+  if (end === words.length - 1 && end !== -1) throw new UsageError(`-- must be followed by a command`, command.name)
+  return new CommandLine(command, { flags, parameters, command: end === -1 ? [] : words.slice(end + 1) })
+}
+
+type ParseOptions = Record<string, { type: 'string' | 'boolean'; short?: string }>
+
+function parseOptions(command: Syntax): ParseOptions {
+  const options: ParseOptions = {}
+  for (const [name, { value, short }] of Object.entries(command.flags)) {
+    options[name] = { type: value === undefined ? 'boolean' : 'string', ...(short === undefined ? {} : { short }) }
+  }
+  return options
+}
+
+interface OptionToken {
+  readonly name: string
+  readonly rawName: string
+  readonly value?: string | undefined
+}
+
+/** Returns the value of an option in a list, which is empty for an option that takes no value. */
+function flagValue(command: Syntax, { name, rawName, value }: OptionToken): readonly string[] {
+  const flag: Flag | undefined = Object.hasOwn(command.flags, name) ? command.flags[name] : undefined
+  if (flag === undefined) {
+    const known = Object.keys(command.flags).map((each) => `--${each}`)
+    const hint = rawName.startsWith('--') ? '' : '; put -- before a value that begins with -'
+    throw new UsageError(`${unknownName(`'${command.name}' has no option`, rawName, known)}${hint}`, command.name)
+  }
+  if (flag.value === undefined && value !== undefined) throw new UsageError(`${rawName} takes no value`, command.name)
+  if (flag.value === undefined) return []
+  if (value === undefined || value === '') throw new UsageError(`${rawName} needs a value: ${flag.value}`, command.name)
+  return [value]
+}
+
+function checkParameters(command: Syntax, given: readonly string[]): void {
+  const missing = command.parameters.slice(given.length).find((parameter) => !parameter.startsWith('['))
+  if (missing !== undefined) {
+    throw new UsageError(
+      `'${command.name}' needs ${command.parameters.join(' ')}, but ${missing} is missing`,
+      command.name,
+    )
+  }
+  const extra = given[command.parameters.length]
+  if (extra !== undefined && command.parameters.at(-1)?.endsWith('…]') !== true) {
+    const takes = command.parameters.length === 0 ? 'no parameters' : command.parameters.join(' ')
+    const hint = command.takesCommand === true ? 'put -- before a command' : 'quote texts that contain blanks'
+    throw new UsageError(`'${command.name}' takes ${takes}; '${extra}' is one too many (${hint})`, command.name)
+  }
+}
+
+export function splitList(text: string): string[] {
+  return text
+    .split(',')
+    .map((item) => item.trim())
+    .filter((item) => item !== '')
+}
+
+/** Reads a date and time, or milliseconds since 1970. */
+export function readTime(text: string): number | undefined {
+  return /^\d{12,15}$/.test(text) ? Number(text) : parseTime(text)
+}
+
+/**
+ * The least number without a unit that means milliseconds, as in version 0.1.0. Smaller numbers are probably meant as
+ * seconds.
+ */
+const LEAST_BARE_MS = 100
+
+/** Reads a duration such as `90s` or `1h30m`. */
+export function parseDuration(text: string): number | undefined {
+  if (/^\d+$/.test(text)) return Number(text) === 0 || Number(text) >= LEAST_BARE_MS ? Number(text) : undefined
+  if (!DURATION.test(text)) return undefined
+  const parts = [...text.matchAll(DURATION_PART)]
+  return parts.reduce((sum, [, digits, unit = '']) => sum + Number(digits) * (UNIT_MS[unit] ?? 0), 0)
+}

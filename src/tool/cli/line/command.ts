@@ -1,0 +1,103 @@
+/** Defines what a subcommand of `troupe` is, and the interface by which it uses the terminal and the cluster. */
+
+import type { OpenOptions } from '../../../api/runtime/options.ts'
+import type { Troupe } from '../../../api/runtime/troupe.ts'
+import type { BackupClient } from '../../../platform/backup-client.ts'
+import type { NodeClient } from '../../../platform/node-client.ts'
+import type { TraceReader } from '../../../platform/telemetry/trace-reader.ts'
+import type { CommandLine, Syntax } from './command-line.ts'
+
+export interface Command extends Syntax {
+  readonly summary: string
+  /** The examples of the help page: command lines, each with its effect. */
+  readonly examples: readonly (readonly [line: string, meaning: string])[]
+  /** The paragraphs of the help page that follow the examples. */
+  readonly notes: readonly string[]
+  /** Runs the command, and resolves with its exit code. */
+  run(line: CommandLine, terminal: Terminal): Promise<number>
+}
+
+/** The part of `Troupe` that commands use. */
+export type Client = Pick<
+  Troupe,
+  | 'map'
+  | 'maps'
+  | 'queue'
+  | 'queues'
+  | 'topic'
+  | 'topics'
+  | 'subscribe'
+  | 'schedule'
+  | 'unschedule'
+  | 'pauseSchedule'
+  | 'resumeSchedule'
+  | 'schedules'
+  | 'nextFirings'
+  | 'lock'
+  | 'locks'
+  | 'observe'
+  | 'actors'
+  | 'findActors'
+  | 'queueStats'
+  | 'nodes'
+  | 'removeNode'
+  | 'replaceNode'
+  | 'activateVersion'
+  | 'transferLeadership'
+  | 'splitMap'
+  | 'mergeMap'
+  | 'resizeMap'
+  | 'moves'
+  | 'changeMoves'
+  | 'placeTenant'
+  | 'placements'
+  | 'events'
+  | 'setLogLevel'
+  | 'status'
+  | 'close'
+>
+
+/** The options of `open` for a client, besides `connect`. Those that are not given come from the environment. */
+export type ClientOptions = Pick<OpenOptions, 'namespace' | 'secretFile' | 'tlsCertificate' | 'tlsKey' | 'tlsAuthority'>
+
+/** The terminal and process in which a command runs. */
+export interface Terminal {
+  readonly environment: Readonly<Record<string, string | undefined>>
+  /** Writes a line to standard output, and resolves when the line is written. */
+  print(line: string): Promise<void>
+  /** Writes bytes to standard output, and resolves when they are written. */
+  write(bytes: Uint8Array): Promise<void>
+  /** Writes a line to standard error. */
+  printError(line: string): void
+  /** Yields the bytes of standard input as they arrive. */
+  input(): AsyncIterable<Uint8Array>
+  /**
+   * Returns a signal that SIGINT, SIGTERM and SIGHUP abort from now on, with their name as the reason. They no longer
+   * end the process.
+   */
+  interruption(): AbortSignal
+  /** Opens a client of the cluster at these addresses. */
+  connect(addresses: readonly string[], options?: ClientOptions): Promise<Client>
+  /** Opens a client that uses only the node at this address. */
+  connectNode(address: string, options?: ClientOptions): Promise<NodeClient>
+  /** Opens the traces that the HTTP servers of the cluster keep. */
+  openTraces(addresses: readonly string[], options?: ClientOptions): Promise<TraceReader>
+  /** Opens a client that can back up and restore the cluster at these addresses. */
+  openBackups(addresses: readonly string[], options?: ClientOptions): Promise<BackupClient>
+  /** The number of columns of standard output; 80 if it is no terminal. */
+  readonly width: number
+  /** The screen of the terminal; undefined if standard output is no terminal. */
+  readonly screen: Screen | undefined
+}
+
+/** A whole terminal, on which a command draws pages. */
+export interface Screen {
+  /**
+   * Shows pages instead of the present content of the terminal, until `close`. `stop` is called when the user presses
+   * `q` or Ctrl-C.
+   */
+  open(stop: () => void): void
+  /** Replaces the page on the screen. Lines that have no room are left out. */
+  draw(lines: readonly string[]): void
+  close(): void
+}

@@ -1,0 +1,119 @@
+/** Reads standard input as text: as a whole, or line by line while it arrives. */
+
+import { invalidArgument } from '../../../base/argument.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { PAYLOAD_LIMIT_BYTES } from '../../../base/limit.ts'
+import { decodeText, markedEncoding, PartDecoder } from '../../../base/value/encoding.ts'
+import type { Terminal } from './command.ts'
+import type { CommandLine, Flags } from './command-line.ts'
+
+export const ENCODING_FLAG: Flags = {
+  encoding: {
+    value: 'NAME',
+    help: 'the encoding of standard input, such as windows-1252; default: that of its byte order mark, else utf-8',
+  },
+}
+
+const REMEDY = 'convert it to UTF-8, or name its encoding with --encoding, such as windows-1252 or utf-16le'
+const LINE_FEED = 10
+
+export async function readInput(line: CommandLine, terminal: Terminal): Promise<string> {
+  const chunks: Uint8Array[] = []
+  let bytes = 0
+  for await (const chunk of terminal.input()) {
+    bytes += chunk.length
+    if (bytes > PAYLOAD_LIMIT_BYTES) throw tooLong('standard input')
+    chunks.push(chunk)
+  }
+  return decoded(() => decodeText(Buffer.concat(chunks), 'standard input', line.text('encoding')))
+}
+
+/** A line of standard input, without its end. */
+export interface InputLine {
+  /** 1 for the first line. */
+  readonly number: number
+  readonly text: string
+}
+
+/** Yields the lines of standard input without blank ones. Lines that arrive together are yielded together. */
+export async function* readLines(line: CommandLine, terminal: Terminal): AsyncGenerator<readonly InputLine[]> {
+  const splitter = new LineSplitter(line.has('encoding') ? 'utf-8' : undefined)
+  for await (const chunk of utf8Of(terminal.input(), line.text('encoding'))) yield splitter.push(chunk)
+  yield splitter.end()
+}
+
+/** Recodes standard input from another encoding to UTF-8, so that the bytes of a line feed separate lines. */
+async function* utf8Of(input: AsyncIterable<Uint8Array>, given: string | undefined): AsyncGenerator<Uint8Array> {
+  let decoder: PartDecoder | undefined
+  let isFirst = true
+  for await (const chunk of input) {
+    const encoding = given ?? (isFirst ? markedEncoding(chunk) : undefined) ?? 'utf-8'
+    if (isFirst && encoding !== 'utf-8') decoder = new PartDecoder(encoding, 'standard input')
+    isFirst = false
+    yield decoder === undefined ? chunk : Buffer.from(decoded(() => decoder?.decode(chunk, false) ?? ''))
+  }
+  if (decoder !== undefined) yield Buffer.from(decoded(() => decoder?.decode(new Uint8Array(), true) ?? ''))
+}
+
+class LineSplitter {
+  readonly #encoding: string | undefined
+  /** The parts of the line that has no end yet. */
+  #parts: Uint8Array[] = []
+  #bytes = 0
+  #number = 1
+
+  /**
+   * Reads lines in a given encoding.
+   *
+   * @param encoding undefined: text that may be in another encoding than UTF-8 is refused
+   */
+  constructor(encoding: string | undefined) {
+    this.#encoding = encoding
+  }
+
+  push(chunk: Uint8Array): readonly InputLine[] {
+    const lines: InputLine[] = []
+    let from = 0
+    for (let end = chunk.indexOf(LINE_FEED); end >= 0; end = chunk.indexOf(LINE_FEED, from)) {
+      this.#add(chunk.subarray(from, end))
+      lines.push(...this.end())
+      from = end + 1
+    }
+    this.#add(chunk.subarray(from))
+    return lines
+  }
+
+  /** Ends the present line. If the line has carriage returns, as texts of old Macs do, it is several lines. */
+  end(): readonly InputLine[] {
+    const what = `line ${this.#number} of standard input`
+    const text = decoded(() => decodeText(Buffer.concat(this.#parts), what, this.#encoding))
+    this.#parts = []
+    this.#bytes = 0
+    const lines = text.replace(/\r$/, '').split('\r')
+    const first = this.#number
+    this.#number += lines.length
+    return lines.map((each, at) => ({ number: first + at, text: each })).filter((each) => each.text.trim() !== '')
+  }
+
+  #add(part: Uint8Array): void {
+    this.#bytes += part.length
+    if (this.#bytes > PAYLOAD_LIMIT_BYTES) throw tooLong(`line ${this.#number} of standard input`)
+    this.#parts.push(part)
+  }
+}
+
+function tooLong(what: string): Error {
+  return new TroupeError(
+    'TOO_LARGE',
+    `${what} must have at most ${PAYLOAD_LIMIT_BYTES} bytes, and has more: shorten it`,
+  )
+}
+
+/** Decodes a text, and adds the remedy to the error if that fails. */
+function decoded<Result>(decode: () => Result): Result {
+  try {
+    return decode()
+  } catch (error) {
+    throw isTroupeError(error) ? invalidArgument(`${error.message}: ${REMEDY}`, error) : error
+  }
+}

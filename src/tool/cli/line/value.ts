@@ -1,0 +1,65 @@
+/** Reads values and headers from the command line. */
+
+import { checkNesting, roundedNumber } from '../../../base/value/json.ts'
+import type { Terminal } from './command.ts'
+import type { CommandLine, Flags } from './command-line.ts'
+import { ENCODING_FLAG, readInput } from './input.ts'
+
+export const JSON_VALUE_FLAG: Flags = { 'json-value': { help: 'parse VALUE as JSON' } }
+/** The options of commands that can read a value from standard input. */
+export const VALUE_FLAGS: Flags = { ...JSON_VALUE_FLAG, ...ENCODING_FLAG }
+
+/** Reads the parameter at this place as a value. For the parameter `-` it reads standard input. */
+export async function givenValue(line: CommandLine, at: number, terminal: Terminal): Promise<unknown> {
+  const given = line.parameter(at)
+  const text = given === '-' ? await readInput(line, terminal) : given
+  // Warn about a text that looks like an object: `troupe map get` prints both alike.
+  if (terminal.screen !== undefined && !line.has('json-value') && /^\s*[{[].*[}\]]\s*$/s.test(text)) {
+    terminal.printError('troupe: this value is a text; with --json-value it becomes an object')
+  }
+  return parseValue(line, text)
+}
+
+/**
+ * Parses a value of the command line.
+ *
+ * @param what the text, as the subject of an error message
+ */
+export function parseValue(line: CommandLine, text: string, what = 'VALUE'): unknown {
+  return line.has('json-value') ? parseJson(line, text, { what, where: 'with --json-value, ' }) : text
+}
+
+/** Parses JSON of the user. Refuses numbers that JavaScript would round. */
+export function parseJson(
+  line: CommandLine,
+  text: string,
+  { what, where = '' }: { readonly what: string; readonly where?: string },
+): unknown {
+  checkNesting(text, what)
+  let value: unknown
+  try {
+    value = JSON.parse(text)
+  } catch (error) {
+    const cause = error instanceof Error ? error.message : String(error)
+    throw line.wrong(`${where}${what} must be JSON, got '${text.trim().slice(0, 40)}': ${cause}`)
+  }
+  const rounded = roundedNumber(text)
+  if (rounded === undefined) return value
+  throw line.wrong(`${what}: a JSON number cannot hold ${rounded} exactly: put the number in quotes`)
+}
+
+export const HEADER_FLAGS: Flags = {
+  header: { value: 'NAME=TEXT', help: 'add a header; may be repeated' },
+}
+
+/** Returns the headers that the option `--header` gives. */
+export function headersOf(line: CommandLine): { readonly headers?: Readonly<Record<string, string>> } {
+  const given = line.texts('header')
+  if (given.length === 0) return {}
+  const headers = given.map((text): readonly [string, string] => {
+    const at = text.indexOf('=')
+    if (at < 1) throw line.wrong(`--header must be NAME=TEXT, got '${text}'`)
+    return [text.slice(0, at), text.slice(at + 1)]
+  })
+  return { headers: Object.fromEntries(headers) }
+}

@@ -1,0 +1,110 @@
+import type { Lock, LockState } from '../../../api/data/lock.ts'
+import type { Millis } from '../../../base/time.ts'
+import type { JsonValue, LockItem } from '../answer.ts'
+import { integer, text } from '../field.ts'
+import { type Held, nodeOf, placeIn } from '../holdings.ts'
+import { toJson } from '../json-value.ts'
+import { isListed, listFields, pageOf } from '../list.ts'
+import { type Routes, route } from '../route.ts'
+
+const LOCK = text('The name of the lock.')
+const RECEIPT = text('The receipt of the lock.')
+const TTL = integer('For how many milliseconds the lock is yours.', 1_000, 3_600_000, 30_000)
+const WRITE = { right: 'write', kind: 'lock', name: 'lock' } as const
+
+export const LOCK_ROUTES: Routes = {
+  'GET /api/locks': route({
+    summary: 'Lists the locks and offices that are held or waited for.',
+    access: { right: 'read', kind: 'lock' },
+    query: listFields('lock', 'waiting'),
+    answer: async ({ troupe }, { query, options, may }) => {
+      const all = await troupe.locks(options)
+      const shown = all.filter(({ name }) => isListed(name, query.filter) && may('read', 'lock', name))
+      return pageOf(shown.map(lockItem), query)
+    },
+  }),
+  'POST /api/lock/acquire': route({
+    summary: 'Acquires a lock, and waits for it in line. Extend it before its time is over.',
+    access: WRITE,
+    query: { lock: LOCK, ttl: TTL, wait: integer('How many milliseconds to wait.', 0, 25_000, 0) },
+    isAction: true,
+    answer: async (services, call) => {
+      const { lock: name, ttl, wait } = call.query
+      const how = wait === 0 ? { wait: false, signal: call.options.signal } : { timeout: wait, signal: call.lasting }
+      const lock = await services.troupe.lock(name, { ...how, value: 'HTTP API' })
+      const receipt = services.holdings.add(new HeldLock(lock, placeIn(services.namespace, 'lock', name)), ttl)
+      call.undo = () => services.holdings.release(receipt)
+      return { receipt, token: `${lock.token}`, until: services.clock.wallTime() + ttl }
+    },
+  }),
+  'POST /api/lock/extend': route({
+    summary: 'Keeps a lock for longer.',
+    access: WRITE,
+    query: { lock: LOCK, receipt: RECEIPT, ttl: TTL },
+    answer: async ({ nodes, clock, namespace }, { query: { lock, receipt, ttl } }) => {
+      const change = { receipt, outcome: 'extend', lease: ttl, place: placeIn(namespace, 'lock', lock) } as const
+      await nodes.askNode(nodeOf(receipt), 'settle', change)
+      return { until: clock.wallTime() + ttl }
+    },
+  }),
+  'POST /api/lock/release': route({
+    summary: 'Releases a lock.',
+    access: WRITE,
+    query: { lock: LOCK, receipt: RECEIPT },
+    isAction: true,
+    answer: async ({ nodes, namespace }, { query: { lock, receipt } }) => {
+      await nodes.askNode(nodeOf(receipt), 'settle', {
+        receipt,
+        outcome: 'release',
+        place: placeIn(namespace, 'lock', lock),
+      })
+      return { changed: 1 }
+    },
+  }),
+}
+
+/** A lock that this server holds for a client. */
+class HeldLock implements Held {
+  readonly place: string
+  readonly #lock: Lock
+
+  constructor(lock: Lock, place: string) {
+    this.place = place
+    this.#lock = lock
+  }
+
+  get lost(): AbortSignal {
+    return this.#lock.signal
+  }
+
+  release(): Promise<void> {
+    return this.#lock.release()
+  }
+
+  expire(): Promise<void> {
+    return this.release()
+  }
+
+  async settle({ outcome, lease = 0 }: { readonly outcome: string; readonly lease?: Millis }): Promise<Millis> {
+    if (outcome === 'extend') return lease
+    await this.#lock.release()
+    return 0
+  }
+}
+
+function lockItem({ name, holders, waiting }: LockState): LockItem {
+  return {
+    lock: name,
+    holders: holders.map((holder) => ({ token: `${holder.token}`, permits: holder.permits, value: readable(holder) })),
+    waiting,
+  }
+}
+
+/** Returns the value of a lock's holder; undefined if it cannot be read, because another version has written it. */
+function readable(holder: { readonly value: unknown }): JsonValue {
+  try {
+    return toJson(holder.value)
+  } catch {
+    return null
+  }
+}

@@ -1,0 +1,212 @@
+import type { MapConflict } from '../../../api/data/eventual-map.ts'
+import { endOfPrefix } from '../../../api/data/key.ts'
+import { hasCrdtValue, type KindEntry } from '../../../api/data/map-kind.ts'
+import { settleConflict } from '../../../api/data/settle.ts'
+import { badArgument } from '../../../base/argument.ts'
+import type { ConflictItem, EntryChange, EntryItem, JsonValue } from '../answer.ts'
+import { eventualNamed, KIND, MAP, mapNamed, mapOf, notFound, PAYLOADS, refuseShortName } from '../dataset.ts'
+import { type Field, integer, optionalText, text } from '../field.ts'
+import { fromJson, toJson } from '../json-value.ts'
+import { isListed, listFields, pageOf } from '../list.ts'
+import { PageBuilder } from '../page-builder.ts'
+import { type Routes, route } from '../route.ts'
+
+const KEY = text('The key.')
+const PREFIX: Field<string> = { ...optionalText('Only keys with this prefix.'), read: (given = '') => given }
+const IF_REVISION: Field<bigint | undefined> = {
+  ...optionalText(
+    'The revision that the entry must have; 0 if the key must be absent. Not for eventually consistent maps.',
+  ),
+  read: (given, name) => {
+    if (given === undefined || /^\d{1,19}$/.test(given)) return given === undefined ? undefined : BigInt(given)
+    throw badArgument(name, 'the `revision` of an answer', given)
+  },
+}
+
+const CONTEXT = optionalText(
+  'Replaces only the values that this names: the `context` of a conflict. For eventually consistent maps.',
+)
+const KEYS = {
+  prefix: PREFIX,
+  after: optionalText('Only keys after this one: `next` of the previous page.'),
+  limit: integer('The most keys to return.', 1, 1_000, 100),
+}
+
+export const MAP_ROUTES: Routes = {
+  'GET /api/maps': route({
+    summary: 'Lists the maps that have keys.',
+    access: { right: 'read', kind: 'map' },
+    query: listFields('map', 'keys'),
+    answer: async ({ troupe }, { query, options, may }) => {
+      const all = (await troupe.maps(options)).map(({ name, keys, kind }) => ({ map: name, keys, kind }))
+      return pageOf(
+        all.filter(({ map }) => isListed(map, query.filter) && may('read', 'map', map)),
+        query,
+      )
+    },
+  }),
+  'GET /api/entries': route({
+    summary: 'Lists the entries of a map in the order of their keys.',
+    access: { right: 'read', kind: 'map', name: 'map' },
+    query: { map: MAP, kind: KIND, ...KEYS, payloads: PAYLOADS },
+    answer: async ({ troupe }, call) => {
+      const { query, options } = call
+      const page = await keysOf(
+        query,
+        (range) => mapOf(troupe, query).scan({ ...options, ...range }),
+        (entry) => entryItem(entry, query.payloads),
+      )
+      if (page.items.length === 0) await refuseShortName(troupe, call)
+      return page
+    },
+  }),
+  'GET /api/conflicts': route({
+    summary: 'Lists the keys of an eventually consistent map whose values are in conflict.',
+    access: { right: 'read', kind: 'map', name: 'map' },
+    query: { map: MAP, ...KEYS, payloads: PAYLOADS },
+    answer: ({ troupe }, { query, options }) =>
+      keysOf(
+        query,
+        (range) => eventualNamed(troupe, query.map).conflicts({ ...options, ...range }),
+        (conflict) => conflictItem(conflict, query.payloads),
+      ),
+  }),
+  'PUT /api/conflict': route({
+    summary:
+      'Replaces the values of a key that are in conflict, also within a `crdt` value. The body is the value alone.',
+    access: { right: 'write', kind: 'map', name: 'map' },
+    query: {
+      map: MAP,
+      key: KEY,
+      path: optionalText('The `path` of the values, if the key has conflicts at several.'),
+      context: optionalText('The `context` of the conflict. The request fails if the values have changed since.'),
+    },
+    body: (json) => fromJson(json as JsonValue),
+    isAction: true,
+    answer: async ({ troupe }, { query, body, options }) => {
+      const changed = await settleConflict(troupe, { ...query, value: body }, options)
+      if (changed === 0) throw notFound('the key has no values in conflict')
+      return { changed }
+    },
+  }),
+  'GET /api/value': route({
+    summary: 'Reads a key.',
+    access: { right: 'read', kind: 'map', name: 'map' },
+    query: { map: MAP, kind: KIND, key: KEY },
+    answer: async ({ troupe }, call) => {
+      const { key } = call.query
+      const found = await mapOf(troupe, call.query).get(key, call.options)
+      if (found !== undefined) return entryItem({ key, ...found }, true)
+      await refuseShortName(troupe, call)
+      throw notFound('the map has no such key')
+    },
+  }),
+  'PUT /api/value': route({
+    summary: 'Writes a key. The body is the value alone.',
+    access: { right: 'write', kind: 'map', name: 'map' },
+    query: { map: MAP, kind: KIND, key: KEY, ifRevision: IF_REVISION, context: CONTEXT },
+    body: (json) => fromJson(json as JsonValue),
+    isAction: true,
+    answer: async ({ troupe }, call) => {
+      const { query, body, options } = call
+      await refuseShortName(troupe, call)
+      const { revision } = await mapOf(troupe, query).set(query.key, body, { ...options, ...conditionOf(query) })
+      return { revision: `${revision}` }
+    },
+  }),
+  'DELETE /api/value': route({
+    summary: 'Deletes a key.',
+    access: { right: 'write', kind: 'map', name: 'map' },
+    query: { map: MAP, kind: KIND, key: KEY, ifRevision: IF_REVISION, context: CONTEXT },
+    isAction: true,
+    answer: async ({ troupe }, call) => {
+      const { query, options } = call
+      await refuseShortName(troupe, call)
+      const { existed } = await mapOf(troupe, query).delete(query.key, { ...options, ...conditionOf(query) })
+      return { changed: existed ? 1 : 0 }
+    },
+  }),
+  'POST /api/map/clear': route({
+    summary: 'Deletes a map with all its keys.',
+    access: { right: 'admin', kind: 'map', name: 'map' },
+    query: { map: MAP },
+    isAction: true,
+    answer: async ({ troupe }, call) => {
+      await refuseShortName(troupe, call)
+      return { changed: await troupe.map(mapNamed(call.query.map)).clear(call.options) }
+    },
+  }),
+  'GET /api/watch': route({
+    summary: 'Streams the changes of a map from now on.',
+    access: { right: 'read', kind: 'map', name: 'map' },
+    query: { map: MAP, prefix: PREFIX, payloads: PAYLOADS },
+    answer: ({ troupe }, { query: { map, prefix, payloads }, lasting }) =>
+      changes(troupe.map(mapNamed(map)).watch({ prefix, signal: lasting }), payloads),
+  }),
+}
+
+interface KeysQuery {
+  readonly prefix: string
+  readonly after: string | undefined
+  readonly limit: number
+}
+
+/** Returns a page of the items that `scan` yields in the order of their keys. */
+async function keysOf<Found, Item extends { readonly key: string }>(
+  { prefix, after, limit }: KeysQuery,
+  scan: (range: { readonly from: string; readonly until?: string; readonly limit: number }) => AsyncIterable<Found>,
+  itemOf: (found: Found) => Item,
+): Promise<{ readonly items: readonly Item[]; readonly next?: string }> {
+  // The next possible key after the key `after` has one more character, the lowest one.
+  const from = after === undefined || after < prefix ? prefix : `${after}\0`
+  const page = new PageBuilder<Item>(limit)
+  for await (const found of scan({ from, until: endOfPrefix(prefix), limit: limit + 1 })) {
+    const last = page.items.at(-1)
+    if (page.isFull && last !== undefined) return { items: page.items, next: last.key }
+    page.add(itemOf(found))
+  }
+  return { items: page.items }
+}
+
+function conflictItem({ key, context, values }: MapConflict<unknown>, payloads: boolean): ConflictItem {
+  return {
+    key,
+    context,
+    values: values.map(({ writtenAt, path, isDeletion, value }) => ({
+      writtenAt,
+      isDeletion,
+      ...(payloads && !isDeletion ? { path, value: toJson(value) } : {}),
+    })),
+  }
+}
+
+async function* changes(
+  source: AsyncIterable<{ readonly type: 'set' | 'delete'; readonly key: string; readonly revision: bigint }>,
+  payloads: boolean,
+): AsyncGenerator<EntryChange> {
+  for await (const change of source)
+    yield { type: change.type, ...entryItem(change, payloads && change.type === 'set') }
+}
+
+function entryItem(entry: Omit<KindEntry, 'value'> & { readonly value?: unknown }, payloads: boolean): EntryItem {
+  const item = { key: entry.key, revision: `${entry.revision}` }
+  if (!payloads || hasCrdtValue(entry)) return item
+  const others = entry.others?.map((other) => toJson(other))
+  return { ...item, value: toJson(entry.value), ...(others && { others }) }
+}
+
+interface ConditionQuery {
+  readonly ifRevision: bigint | undefined
+  readonly context: string | undefined
+}
+
+/** Returns the condition of a write. A map refuses one that its kind does not have. */
+function conditionOf({ ifRevision, context }: ConditionQuery): {
+  readonly ifRevision?: bigint
+  readonly context?: string
+} {
+  return {
+    ...(ifRevision === undefined ? {} : { ifRevision }),
+    ...(context === undefined ? {} : { context }),
+  }
+}

@@ -1,0 +1,145 @@
+import { invalidArgument } from '../../../base/argument.ts'
+import { TroupeError } from '../../../base/error.ts'
+import type { NamedQueueStats } from '../../../contract/contract.ts'
+import type { QueueItem } from '../answer.ts'
+import { notFound, QUEUE, queueNamed } from '../dataset.ts'
+import { choice, optionalText, text } from '../field.ts'
+import { isListed, listFields, pageOf } from '../list.ts'
+import { type Routes, route } from '../route.ts'
+import { changeSome, countSome, LIMIT, removeSome, SELECTION_FIELDS } from '../selection.ts'
+import { SHOWN, Shown } from '../shown.ts'
+import { scheduleItem } from './schedules.ts'
+
+const ADMIN = { right: 'admin', kind: 'queue', name: 'queue' } as const
+const WHAT = choice('Which messages: those that are not dead, the dead letters, or both.', 'waiting', 'dead', 'all')
+
+export const QUEUE_ROUTES: Routes = {
+  'GET /api/queues': route({
+    summary: 'Lists queues with the number of their messages.',
+    access: { right: 'read', kind: 'queue' },
+    query: listFields('queue', 'waiting', 'delayed', 'leased', 'dead', 'oldestWaitingMs', 'consumers', 'isPaused'),
+    answer: async ({ troupe }, { query, options, may }) => {
+      const all = await troupe.queueStats(options)
+      const shown = all.filter(({ name }) => isListed(name, query.filter) && may('read', 'queue', name))
+      return pageOf(shown.map(queueItem), query)
+    },
+  }),
+  'GET /api/queue': route({
+    summary: 'Describes a queue with its workers and schedules.',
+    access: { right: 'read', kind: 'queue', name: 'queue' },
+    query: { queue: QUEUE },
+    answer: async ({ troupe }, { query: { queue }, options }) => {
+      const [stats, schedules, known] = await Promise.all([
+        troupe.queue(queueNamed(queue)).stats(options),
+        troupe.schedules(options),
+        troupe.queues(options),
+      ])
+      if (!known.some(({ name }) => name === queue)) throw notFound(`there is no queue '${queue}'`)
+      return {
+        ...queueItem({ name: queue, ...stats }),
+        workers: stats.consumers,
+        schedules: schedules.filter((schedule) => schedule.queue === queue).map(scheduleItem),
+      }
+    },
+  }),
+  'POST /api/queue/pause': route({
+    summary: 'Stops deliveries. Sending still works.',
+    access: ADMIN,
+    query: { queue: QUEUE },
+    isAction: true,
+    answer: async ({ troupe }, { query: { queue }, options }) => {
+      await troupe.queue(queueNamed(queue)).pause(options)
+      return { changed: 1 }
+    },
+  }),
+  'POST /api/queue/resume': route({
+    summary: 'Starts deliveries again.',
+    access: ADMIN,
+    query: { queue: QUEUE },
+    isAction: true,
+    answer: async ({ troupe }, { query: { queue }, options }) => {
+      await troupe.queue(queueNamed(queue)).resume(options)
+      return { changed: 1 }
+    },
+  }),
+  'GET /api/selection': route({
+    summary: 'Counts messages, so that an action can change exactly these.',
+    access: { right: 'read', kind: 'queue', name: 'queue' },
+    query: { queue: QUEUE, what: WHAT, ...SELECTION_FIELDS },
+    answer: ({ troupe, clock }, { query, options }) =>
+      countSome(troupe.queue(queueNamed(query.queue)), query, options, clock),
+  }),
+  'POST /api/queue/purge': route({
+    summary: 'Removes messages for good.',
+    access: ADMIN,
+    query: {
+      queue: QUEUE,
+      what: WHAT,
+      ...SELECTION_FIELDS,
+      limit: LIMIT,
+    },
+    isAction: true,
+    answer: async ({ troupe, clock }, { query: { queue: name, what, ...selection }, options }) => {
+      const queue = troupe.queue(queueNamed(name))
+      if (what === 'dead') return changeSome(selection, options, clock, (some) => queue.purge(what, some))
+      const { shown, after, limit, ...filters } = selection
+      const given = Object.entries(filters).find(([, value]) => value !== undefined)
+      if (given !== undefined) throw invalidArgument(`\`${given[0]}\` selects dead letters: set \`what\` to 'dead'`)
+      if (shown !== undefined) return removeSome(queue, { ...selection, what }, options, clock)
+      if (after === undefined && limit === LIMIT.schema.default) return { changed: await queue.purge(what, options) }
+      throw invalidArgument(
+        "`after` and `limit` select dead letters or counted messages: set `what` to 'dead', or add `shown`",
+      )
+    },
+  }),
+  'POST /api/queue/redrive': route({
+    summary: 'Sends dead letters back to the queue, or to another one.',
+    access: ADMIN,
+    query: {
+      queue: QUEUE,
+      to: optionalText('Move them to this queue, which must exist.'),
+      ...SELECTION_FIELDS,
+      limit: LIMIT,
+    },
+    isAction: true,
+    answer: async ({ troupe, clock }, { query: { queue: name, to, ...selection }, options, may }) => {
+      const queue = troupe.queue(queueNamed(name))
+      if (to === undefined) return changeSome(selection, options, clock, (some) => queue.redrive(some))
+      const isThere = may('write', 'queue', to) && (await troupe.queues(options)).some((known) => known.name === to)
+      if (!isThere) throw notFound(`there is no queue '${to}' to which you may send`)
+      return changeSome(selection, options, clock, (some) => queue.redrive({ ...some, to: queueNamed(to) }))
+    },
+  }),
+  'POST /api/queue/retry': route({
+    summary: 'Delivers a message now: a delayed one, or a dead letter.',
+    access: ADMIN,
+    query: { queue: QUEUE, id: text('The id of the message.') },
+    isAction: true,
+    answer: async ({ troupe, clock }, { query: { queue: name, id }, options }) => {
+      const queue = troupe.queue(queueNamed(name))
+      // Moving a message would take it from its worker.
+      if ((await queue.inspect(id, options))?.state === 'leased') return { changed: 0 }
+      if (await queue.move(id, { at: clock.wallTime() }, options)) return { changed: 1 }
+      return { changed: await queue.redrive({ ...options, ids: [id] }) }
+    },
+  }),
+  'POST /api/queue/delete': route({
+    summary: 'Deletes a queue with its messages. It must have no workers and no schedules.',
+    access: ADMIN,
+    query: { queue: QUEUE, shown: SHOWN },
+    isAction: true,
+    answer: async ({ troupe }, { query: { queue: name, shown }, options }) => {
+      const queue = troupe.queue(queueNamed(name))
+      if (shown !== undefined && !(await new Shown('all', shown).isAll(queue, options)))
+        throw new TroupeError(
+          'CONFLICT',
+          `queue '${name}' has got new messages since they were counted: count them again`,
+        )
+      return { changed: await queue.delete(options) }
+    },
+  }),
+}
+
+function queueItem({ name, consumers, isFull: _isFull, ...counts }: NamedQueueStats): QueueItem {
+  return { queue: name, ...counts, consumers: consumers.length }
+}

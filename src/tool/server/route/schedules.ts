@@ -1,0 +1,58 @@
+import { nextFiringsOf } from '../../../api/message/next-firings.ts'
+import type { ScheduleState } from '../../../api/message/schedule.ts'
+import type { ScheduleItem } from '../answer.ts'
+import { QUEUE } from '../dataset.ts'
+import { text } from '../field.ts'
+import { listFields, pageOf } from '../list.ts'
+import { type Routes, route } from '../route.ts'
+
+const SHOWN_TIMES = 5
+const ID = text('The id of the schedule.')
+const ADMIN = { right: 'admin', kind: 'queue', name: 'queue' } as const
+
+export const SCHEDULE_ROUTES: Routes = {
+  'GET /api/schedules': route({
+    summary: 'Lists schedules with their next times.',
+    access: { right: 'read', kind: 'queue' },
+    query: listFields('queue', 'id', 'missedCount'),
+    answer: async ({ troupe }, { query, options, may }) => {
+      const all = await troupe.schedules(options)
+      const shown = all.filter(
+        ({ id, queue }) => `${queue} ${id}`.includes(query.filter) && may('read', 'queue', queue),
+      )
+      return pageOf(shown.map(scheduleItem), query)
+    },
+  }),
+  'POST /api/schedule/pause': route({
+    summary: 'Pauses a schedule.',
+    access: ADMIN,
+    query: { queue: QUEUE, id: ID },
+    isAction: true,
+    answer: async ({ troupe }, { query: { queue, id }, options }) => ({
+      changed: (await troupe.pauseSchedule({ name: queue }, id, options)) ? 1 : 0,
+    }),
+  }),
+  'POST /api/schedule/resume': route({
+    summary: 'Resumes a paused schedule.',
+    access: ADMIN,
+    query: { queue: QUEUE, id: ID },
+    isAction: true,
+    answer: async ({ troupe }, { query: { queue, id }, options }) => ({
+      changed: (await troupe.resumeSchedule({ name: queue }, id, options)) ? 1 : 0,
+    }),
+  }),
+  'POST /api/schedule/delete': route({
+    summary: 'Deletes a schedule.',
+    access: ADMIN,
+    query: { queue: QUEUE, id: ID },
+    isAction: true,
+    answer: async ({ troupe }, { query: { queue, id }, options }) => ({
+      changed: (await troupe.unschedule({ name: queue }, id, options)) ? 1 : 0,
+    }),
+  }),
+}
+
+export function scheduleItem(schedule: ScheduleState): ScheduleItem {
+  const { id, queue, rule, isPaused, missedCount, overlap = 'queue', skippedCount } = schedule
+  return { id, queue, rule, isPaused, next: nextFiringsOf(schedule, SHOWN_TIMES), missedCount, overlap, skippedCount }
+}

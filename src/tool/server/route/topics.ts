@@ -1,0 +1,157 @@
+import type { TopicPeekOptions, TopicRecord, TroupeTopic } from '../../../api/message/topic.ts'
+import type { Troupe } from '../../../api/runtime/troupe.ts'
+import type { GroupOffsets, NamedTopic, PartitionStatus } from '../../../contract/contract.ts'
+import { recordsBehind } from '../../../contract/shared/offset.ts'
+import type { GroupItem, PartitionItem, RecordItem, TopicItem } from '../answer.ts'
+import { existingTopic, PAYLOADS, TOPIC } from '../dataset.ts'
+import { flag, integer, text } from '../field.ts'
+import { toJson } from '../json-value.ts'
+import { isListed, listFields, pageOf } from '../list.ts'
+import { PageBuilder } from '../page-builder.ts'
+import { type Call, members, type Routes, route } from '../route.ts'
+import { sentValue, tracedHeaders } from '../sent.ts'
+
+/** How many records a request has in memory at the same time. Each record may have a megabyte. */
+const MOST_AT_ONCE = 32
+
+export const TOPIC_ROUTES: Routes = {
+  'GET /api/topics': route({
+    summary: 'Lists topics with the size of their records and the lag of their groups.',
+    access: { right: 'read', kind: 'topic' },
+    query: listFields('topic', 'partitions', 'records', 'bytes', 'groups', 'lagRecords', 'lagMs'),
+    answer: async ({ troupe }, { query, options, may }) => {
+      const all = await troupe.topics(options)
+      const shown = all.filter(({ name }) => isListed(name, query.filter) && may('read', 'topic', name))
+      return pageOf(await Promise.all(shown.map((topic) => topicItem(troupe, topic, options))), query)
+    },
+  }),
+  'GET /api/topic': route({
+    summary: 'Describes the partitions and consumer groups of a topic.',
+    access: { right: 'read', kind: 'topic', name: 'topic' },
+    query: { topic: TOPIC },
+    answer: async ({ troupe }, { query: { topic: name }, options }) => {
+      const topic = troupe.topic(await existingTopic(troupe, name, options))
+      const [partitions, groups] = await Promise.all([topic.partitions(options), topic.groups(options)])
+      return { topic: name, partitions: partitions.map(partitionItem), groups: groups.map(groupItem) }
+    },
+  }),
+  'POST /api/topic/delete': route({
+    summary: 'Deletes a topic with its records. Its groups must have no members.',
+    access: { right: 'admin', kind: 'topic', name: 'topic' },
+    query: { topic: TOPIC },
+    isAction: true,
+    answer: async ({ troupe, publisher }, { query: { topic }, options }) => {
+      await troupe.topic(await existingTopic(troupe, topic, options)).delete(options)
+      publisher.forget(topic)
+      return { changed: 1 }
+    },
+  }),
+  'POST /api/group/delete': route({
+    summary: 'Deletes a consumer group with its offsets.',
+    access: { right: 'admin', kind: 'topic', name: 'topic' },
+    query: {
+      topic: TOPIC,
+      group: text('The name of the group.'),
+      force: flag('Whether to delete the group even if it has members, whose subscriptions then end.'),
+    },
+    isAction: true,
+    answer: async ({ troupe }, { query: { topic, group, force }, options }) => {
+      const deleted = await troupe.topic(await existingTopic(troupe, topic, options)).deleteGroup(group, {
+        ...options,
+        force,
+      })
+      return { changed: deleted ? 1 : 0 }
+    },
+  }),
+  'GET /api/records': route({
+    summary: 'Reads records of a partition.',
+    access: { right: 'read', kind: 'topic', name: 'topic' },
+    query: {
+      topic: TOPIC,
+      partition: integer('The partition.', 0, 1_023, 0),
+      offset: integer('The first offset. Records that are gone are left out.', 0, Number.MAX_SAFE_INTEGER, 0),
+      limit: integer('The most records to return.', 1, 1_000, 100),
+      payloads: PAYLOADS,
+    },
+    answer: async ({ troupe }, { query, options }) => {
+      const { partition, offset, limit, payloads } = query
+      const topic = troupe.topic(await existingTopic(troupe, query.topic, options))
+      const page = new PageBuilder<RecordItem>(limit)
+      for await (const record of recordsOf(topic, { ...options, partition, from: BigInt(offset) })) {
+        if (page.isFull) return { items: page.items, next: Number(record.offset) }
+        page.add(recordItem(record, payloads))
+      }
+      return { items: page.items }
+    },
+  }),
+  'POST /api/records': route({
+    summary: 'Publishes a record.',
+    access: { right: 'write', kind: 'topic', name: 'topic' },
+    query: { topic: TOPIC },
+    body: members<'POST /api/records'>('value', 'key', 'headers'),
+    isAction: true,
+    answer: async ({ publisher }, { query: { topic }, body, header, options }) => {
+      const { value: _value, ...more } = { ...body, ...tracedHeaders(body, header) }
+      const { partition, offset } = await publisher.publish(topic, sentValue(body), { ...more, ...options })
+      return { partition, offset: Number(offset) }
+    },
+  }),
+}
+
+async function* recordsOf(
+  topic: TroupeTopic<unknown>,
+  options: TopicPeekOptions & { readonly from: bigint },
+): AsyncGenerator<TopicRecord<unknown>> {
+  for (let { from } = options; ; ) {
+    const records = await topic.peek({ ...options, from, limit: MOST_AT_ONCE })
+    yield* records
+    const last = records.at(-1)
+    if (last === undefined || records.length < MOST_AT_ONCE) return
+    from = last.offset + 1n
+  }
+}
+
+function recordItem(record: TopicRecord<unknown>, payloads: boolean): RecordItem {
+  const { partition, offset, key, time, headers } = record
+  const item = { partition, offset: Number(offset), key, time }
+  return payloads ? { ...item, value: toJson(record.value), headers } : item
+}
+
+async function topicItem(troupe: Troupe, named: NamedTopic, options: Call<never>['options']): Promise<TopicItem> {
+  const topic = troupe.topic({ kind: 'topic', schema: undefined, ...named })
+  const [partitions, groups] = await Promise.all([topic.partitions(options), topic.groups(options)])
+  const sum = (numbers: readonly number[]): number => numbers.reduce((total, each) => total + each, 0)
+  return {
+    topic: named.name,
+    partitions: partitions.length,
+    records: sum(partitions.map(({ records }) => records)),
+    bytes: sum(partitions.map(({ bytes }) => bytes)),
+    groups: groups.length,
+    lagRecords: Math.max(0, ...groups.map((group) => sum(group.partitions.map(recordsBehind)))),
+    lagMs: Math.max(0, ...groups.flatMap((group) => group.partitions.map(({ lagMs }) => lagMs))),
+  }
+}
+
+function partitionItem({ partition, first, end, records, bytes, newest }: PartitionStatus): PartitionItem {
+  const times = newest === undefined ? {} : { newest }
+  return { partition, first: Number(first), end: Number(end), records, bytes, ...times }
+}
+
+function groupItem({ group, members: all, partitions }: GroupOffsets): GroupItem {
+  return {
+    group,
+    partitions: partitions.map((progress) => {
+      const { partition, committed, end, lagMs } = progress
+      const member = all.find((each) => each.partitions.includes(partition))?.member
+      const reader = member === undefined ? {} : { member }
+      return {
+        partition,
+        ...reader,
+        committed: Number(committed),
+        end: Number(end),
+        lagMs,
+        lagRecords: recordsBehind(progress),
+      }
+    }),
+  }
+}

@@ -1,0 +1,57 @@
+import { badArgument } from '../../../base/argument.ts'
+import { TroupeError } from '../../../base/error.ts'
+import { readOtlpTraces } from '../../../telemetry/trace/otlp-reader.ts'
+import { flag, integer, optionalText, text } from '../field.ts'
+import { parseAnyJson } from '../json-value.ts'
+import { type Routes, route } from '../route.ts'
+
+const READ = { right: 'read', kind: 'cluster' } as const
+const TRACE_ID = /^[0-9a-f]{32}$/
+
+export const TRACE_ROUTES: Routes = {
+  'GET /api/traces': route({
+    summary: 'Lists the traces of the last minutes, the newest first.',
+    access: READ,
+    query: {
+      filter: optionalText(
+        'Words that a trace must have: parts of names or errors, the id, or `attribute=value` such as `messaging.message.id=…`.',
+      ),
+      failed: flag('Only traces with a failure.'),
+      minDuration: integer('Only traces of at least this many milliseconds.', 0, 86_400_000, 0),
+      limit: integer('The most traces to return.', 0, 1_000, 100),
+    },
+    answer: ({ traces }, { query: { filter = '', failed, minDuration, limit }, options }) =>
+      traces.list({ text: filter, failed, minDurationMs: minDuration, limit }, options),
+  }),
+  'GET /api/trace': route({
+    summary: 'Shows all spans of a trace.',
+    access: READ,
+    query: { id: text('The id of the trace: 32 hexadecimal digits.') },
+    answer: async ({ traces }, { query, options }) => {
+      const id = query.id.toLowerCase()
+      if (!TRACE_ID.test(id)) throw badArgument('id', '32 hexadecimal digits', query.id)
+      const trace = await traces.find(id, options)
+      if (trace.spans.length > 0) return trace
+      throw new TroupeError(
+        'NOT_FOUND',
+        `no node that answers has the trace ${id}: it is too old, or was not sampled. To see a new one, run the work again inside \`troupe.trace\``,
+      )
+    },
+  }),
+  'POST /v1/traces': route({
+    summary: 'Takes spans of the application by OTLP/HTTP with JSON, to show them among those of Troupe.',
+    access: { right: 'write', kind: 'cluster' },
+    query: {},
+    // OTLP, OpenTelemetry's protocol, allows large numbers without quotes.
+    parse: parseAnyJson,
+    body: (body) => body,
+    answer: ({ traces }, { body }) => {
+      const { spans, rejected } = readOtlpTraces(body)
+      traces.add(spans)
+      if (rejected === 0) return {}
+      return {
+        partialSuccess: { rejectedSpans: String(rejected), errorMessage: 'some spans have no valid id or time' },
+      }
+    },
+  }),
+}

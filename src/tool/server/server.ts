@@ -1,0 +1,227 @@
+/** Answers HTTP requests: checks who asks, finds the route, and turns errors into answers. */
+
+import { invalidArgument } from '../../base/argument.ts'
+import { isTroupeError, TroupeError } from '../../base/error.ts'
+import type { Clock, Millis, Timer } from '../../base/time.ts'
+import { JoinedSignal } from '../../call/aborts.ts'
+import { NAMESPACE_MARK } from '../../contract/shared/namespace.ts'
+import { readSearch } from './address.ts'
+import type { AuditItem, HealthAnswer } from './answer.ts'
+import type { HttpAnswer, HttpRequest } from './exchange.ts'
+import { failureAnswer, failureOf, jsonAnswer } from './failure.ts'
+import { allNeeds, isGranted } from './grant.ts'
+import { checkHost, checkOrigin } from './guard.ts'
+import { healthAnswer } from './health.ts'
+import { answerBinary, isBinary } from './otlp.ts'
+import type { Asked, Route } from './route.ts'
+import { ROUTES } from './routes.ts'
+import type { Services } from './services.ts'
+import { streamAnswer } from './stream.ts'
+import { type Identity, readToken, type Signer } from './token.ts'
+
+export interface ApiPorts {
+  readonly clock: Clock
+  readonly signer: Signer
+  /** The names by which browsers call this server, besides its addresses. */
+  readonly hosts: readonly string[]
+  health(): HealthAnswer
+  /** Returns the parts of the server that routes use. Throws `OVERLOADED` while the node starts. */
+  services(): Services
+  /** A file of the console; undefined if there is none with this path. */
+  file(request: HttpRequest): Promise<HttpAnswer | undefined>
+  /** Reports an error of the server that no client can mend. */
+  failed(what: string, error: unknown): void
+}
+
+/**
+ * How long a route may take to answer a page that stays open. The page shows a slow answer as an error, and asks again.
+ */
+const LIVE_PATIENCE_MS: Millis = 5_000
+
+/** How often the token of a stream is checked again: a change of the cluster's secret revokes it. */
+const TOKEN_CHECK_MS: Millis = 5_000
+
+export async function answerRequest(ports: ApiPorts, request: HttpRequest): Promise<HttpAnswer> {
+  try {
+    return await answer(ports, request)
+  } catch (error) {
+    return failureAnswer(reported(ports, request, error))
+  }
+}
+
+async function answer(ports: ApiPorts, request: HttpRequest): Promise<HttpAnswer> {
+  const method = request.method === 'HEAD' ? 'GET' : request.method
+  const health = method === 'GET' ? await healthAnswer(request, ports) : undefined
+  if (health !== undefined) return health
+  const place = `${method} ${request.path}`
+  if (place === 'GET /metrics') return metricsAnswer(ports, request)
+  if (place === 'POST /v1/traces' && isBinary(request))
+    return answerBinary(request, (json) => answerRequest(ports, json))
+  const route = ROUTES.get(place)
+  if (route !== undefined) return run(ports, request, { place, route })
+  const allowed = methodsOf(request.path)
+  if (allowed.length > 0) {
+    const error = invalidArgument(`${request.path} has no method ${method}; it has ${allowed.join(', ')}`)
+    return { ...failureAnswer(error), status: 405 }
+  }
+  if (request.path === '/openapi.json') identify(ports, request)
+  else checkHost(request, ports.hosts)
+  const file = method === 'GET' ? await ports.file(request) : undefined
+  if (file !== undefined) return file
+  throw new TroupeError(
+    'NOT_FOUND',
+    `this server has no page or route ${place.slice(0, 200)}: /openapi.json lists all routes`,
+  )
+}
+
+interface Found {
+  /** The method and the path of the request, by which its route is found. */
+  readonly place: string
+  readonly route: Route
+}
+
+/** Answers with the metrics as text for Prometheus, in the format that the request asks for. */
+async function metricsAnswer(ports: ApiPorts, request: HttpRequest): Promise<HttpAnswer> {
+  checkGrant({ access: { right: 'read', kind: 'cluster' } }, { request, grants: identify(ports, request).grants })
+  const { contentType, body } = await ports.services().troupe.metrics({ accept: request.header('accept') })
+  return { status: 200, headers: { 'content-type': contentType, 'cache-control': 'no-store' }, body }
+}
+
+function identify(ports: ApiPorts, request: HttpRequest): Identity {
+  checkOrigin(request, ports.hosts)
+  const [, token] = /^Bearer +(\S+)$/i.exec(request.header('authorization') ?? '') ?? []
+  return readToken(token, ports.signer, ports.clock.wallTime())
+}
+
+async function run(ports: ApiPorts, given: HttpRequest, found: Found): Promise<HttpAnswer> {
+  const identity = identify(ports, given)
+  const services = ports.services().within(identity.namespace)
+  const request = { ...given, lasting: endingWithToken(ports, given, identity) }
+  const asked: Asked = {
+    request,
+    grants: identity.grants,
+    read: (get) => readForPage(ports, request, identity, get),
+  }
+  checkGrant(found.route, asked)
+  const value = await audited(ports, { ...found, identity, asked }, () => found.route.run(services, asked))
+  if (isStream(value)) return streamAnswer(value, services.ports)
+  return { ...jsonAnswer(value), ...(asked.undo === undefined ? {} : { undo: asked.undo }) }
+}
+
+/** Returns a signal that ends streams and long polls when their token expires or is revoked. */
+function endingWithToken(ports: ApiPorts, request: HttpRequest, { until }: Identity): AbortSignal {
+  if (request.lasting.aborted) return request.lasting
+  const { clock, scheduler, aborts } = ports.services().ports
+  const ending = new JoinedSignal(aborts, [request.lasting])
+  const checkLater = (): Timer => {
+    const left = until === undefined ? TOKEN_CHECK_MS : until - clock.wallTime()
+    return scheduler.at(clock.now() + Math.min(TOKEN_CHECK_MS, Math.max(1, left)), () => {
+      try {
+        identify(ports, request)
+        timer = checkLater()
+      } catch (error) {
+        ending.abort(error)
+      }
+    })
+  }
+  let timer = checkLater()
+  // This listener always runs, because `lasting` aborts at the end of each request.
+  const release = (): void => {
+    timer.cancel()
+    ending.release()
+  }
+  ending.signal.addEventListener('abort', release, { once: true })
+  return ending.signal
+}
+
+/** Reads a route for a page that stays open. */
+async function readForPage(
+  ports: ApiPorts,
+  { signal, lasting, header }: HttpRequest,
+  { grants, namespace }: Identity,
+  get: string,
+): Promise<unknown> {
+  const read = (): Promise<never> =>
+    Promise.reject(invalidArgument('the route GET /api/live cannot include a stream: read the stream by its own route'))
+  try {
+    const route = ROUTES.get(`GET /api/${get.split('?', 1)[0]}`)
+    if (route === undefined)
+      throw new TroupeError(
+        'NOT_FOUND',
+        `there is no route GET /api/${get.slice(0, 200)}: /openapi.json lists all routes`,
+      )
+    const request = { signal, lasting, header, query: readSearch(get.split(/\?(.*)/s)[1] ?? ''), body: noBody }
+    const asked = { request, grants, read, patience: LIVE_PATIENCE_MS }
+    checkGrant(route, asked)
+    const value = await route.run(ports.services().within(namespace), asked)
+    if (isStream(value))
+      throw invalidArgument(
+        `the route GET /api/live cannot include ${get.slice(0, 200)}, which is a stream: read it by its own route`,
+      )
+    return value
+  } catch (error) {
+    return failureOf(reported(ports, { signal }, error))
+  }
+}
+
+async function noBody(): Promise<Uint8Array> {
+  return new Uint8Array()
+}
+
+function checkGrant({ access }: Pick<Route, 'access'>, { request, grants }: Pick<Asked, 'request' | 'grants'>): void {
+  const { right, kind, name } = access
+  const dataset = name === undefined ? undefined : (request.query.get(name) ?? undefined)
+  const need = { right, kind, name: dataset }
+  if (isGranted(grants, need)) return
+  const options = allNeeds(need).map((each) => ` --grant ${[each.right, each.kind, each.name ?? []].flat().join(':')}`)
+  throw new TroupeError(
+    'FORBIDDEN',
+    `the token lacks a grant: make a new token by 'troupe token' with the options of the old one and${options.join('')}`,
+  )
+}
+
+interface Action extends Found {
+  readonly identity: Identity
+  readonly asked: Asked
+}
+
+/**
+ * Adds an entry to the audit for each action with an administrator's token, also for one that fails. Programs, which
+ * have smaller rights, would fill it with their daily work.
+ */
+async function audited(ports: ApiPorts, action: Action, act: () => Promise<unknown>): Promise<unknown> {
+  const { route, place, identity, asked } = action
+  const { kind, name = '' } = route.access
+  const dataset = asked.request.query.get(name) ?? ''
+  const full = identity.namespace === '' ? dataset : `${identity.namespace}${NAMESPACE_MARK}${dataset}`
+  if (route.isAction !== true || !isGranted(identity.grants, { right: 'admin', kind, name: dataset })) return act()
+  const { audit, nodes, clock } = ports.services()
+  const add = async (result: Pick<AuditItem, 'changed' | 'error'>): Promise<void> => {
+    const entry = { time: clock.wallTime(), node: nodes.self, by: identity.name, action: place, name: full }
+    await audit.add({ ...entry, ...result }).catch((error: unknown) => {
+      ports.failed(`the list of actions lacks ${place} on '${dataset}' by ${identity.name}`, error)
+    })
+  }
+  try {
+    const value = await act()
+    const { changed } = value as { readonly changed?: number }
+    await add(changed === undefined ? {} : { changed })
+    return value
+  } catch (error) {
+    await add({ error: isTroupeError(error) ? error.code : 'INTERNAL' })
+    throw error
+  }
+}
+
+function reported(ports: ApiPorts, { signal }: Pick<HttpRequest, 'signal'>, error: unknown): unknown {
+  if (!isTroupeError(error) && !signal.aborted) ports.failed('the HTTP API has failed to answer', error)
+  return error
+}
+
+function isStream(value: unknown): value is AsyncIterable<unknown> {
+  return typeof value === 'object' && value !== null && Symbol.asyncIterator in value
+}
+
+function methodsOf(path: string): readonly string[] {
+  return [...ROUTES.keys()].filter((place) => place.endsWith(` ${path}`)).map((place) => place.split(' ', 1)[0] ?? '')
+}

@@ -1,0 +1,78 @@
+import { once } from 'node:events'
+import { afterEach, beforeEach, expect, test } from 'vitest'
+import { type KafkaDriver, kafka } from '../../src/adapter/kafka/kafka.ts'
+import { defineTopic } from '../../src/api/message/topic.ts'
+import { FakeKafka } from './fake-kafka.ts'
+
+const orders = defineTopic<string>('orders', { partitions: 1 })
+const UNKNOWN_ERROR = -1
+const [UNKNOWN_TOPIC, NOT_LEADER, FORBIDDEN, TOO_FEW_REPLICAS] = [3, 6, 29, 20]
+
+let broker: FakeKafka
+let driver: KafkaDriver
+beforeEach(async () => {
+  broker = await FakeKafka.start()
+  driver = kafka({ brokers: broker.address })
+})
+afterEach(async () => {
+  await driver.close()
+  broker.end()
+})
+
+const PATIENT = { timeout: 180_000 }
+const publish = (text: string, topic = orders) =>
+  driver.topics.publish(topic, { key: 'k', payload: Buffer.from(`\u0001${text}`), headers: {} }, PATIENT)
+const stored = (): string[] => broker.values.map((value) => value.slice(1))
+
+test('Kafka stores each published record, even if a broker answers for a moment that it does not know the topic', async () => {
+  await publish('a')
+  broker.recordErrors.push(NOT_LEADER)
+  broker.topicErrors.push(UNKNOWN_TOPIC)
+  await publish('b')
+  expect(stored()).toEqual(['a', 'b'])
+})
+
+test('Kafka stores each published record, even if a broker answers with error codes that the driver does not know', async () => {
+  const warned = once(process, 'warning')
+  broker.topicErrors.push(UNKNOWN_ERROR)
+  await publish('a')
+  broker.recordErrors.push(UNKNOWN_ERROR)
+  await publish('b')
+  expect(stored()).toEqual(['a', 'b'])
+  expect(String(await warned)).toContain('UNKNOWN_SERVER_ERROR')
+})
+
+test('the Kafka driver forgets topics that were not used lately, and a program can still publish to a forgotten one', async () => {
+  await publish('first')
+  const others = Array.from({ length: 1001 }, (_, at) => defineTopic<string>(`other-${at}`, { partitions: 1 }))
+  const [last = orders] = others.splice(0, 1)
+  await Promise.all(others.map((topic) => publish('other', topic)))
+  await publish('other', last)
+  await publish('second')
+  await publish('third')
+  expect(broker.batches.filter(([topic]) => topic === 'orders')).toEqual([
+    ['orders', 0, 0],
+    ['orders', 1, 0],
+    ['orders', 1, 1],
+  ])
+})
+
+test('Kafka stores each published record, even if a broker refuses the second attempt to send it because the first one was stored', async () => {
+  await publish('a')
+  broker.recordErrors.push(TOO_FEW_REPLICAS, FORBIDDEN)
+  await expect(publish('b')).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
+  await publish('c')
+  expect(stored()).toEqual(['a', 'b', 'c'])
+})
+
+test('publishing to a topic of Kafka that another program has replaced by one with fewer partitions rejects with CONFLICT', async () => {
+  broker.partitions = 2
+  const pairs = defineTopic<string>('pairs', { partitions: 2 })
+  const send = (key: string) => driver.topics.publish(pairs, { key, payload: Buffer.from('\u0001'), headers: {} }, {})
+  const keys = ['a', 'b', 'c', 'd', 'e', 'f']
+  const sent = await Promise.all(keys.map(send))
+  const [key = ''] = keys.filter((_, at) => sent[at]?.partition === 1)
+  broker.partitions = 1
+  broker.recordErrors.push(UNKNOWN_TOPIC)
+  await expect(send(key)).rejects.toMatchObject({ code: 'CONFLICT' })
+})

@@ -1,0 +1,34 @@
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { type NatsDriver, nats } from '../../src/adapter/nats/nats.ts'
+import type { FacetName, Feature } from '../../src/contract/contract.ts'
+import { endAll } from '../process/os-process.ts'
+import { conform, skippedOn } from './conform.ts'
+import { hasNats, NatsServer } from './nats-server.ts'
+
+/** The facets of a driver that NATS does not support. */
+const LACKED: readonly (FacetName | Feature)[] = [
+  ...(['maps', 'watches', 'messages', 'flows', 'schedules', 'locks', 'elections', 'leases'] as const),
+  ...(['peers', 'eventualMaps', 'registers', 'transactions', 'nodes'] as const),
+]
+
+afterAll(endAll)
+
+describe.skipIf(!hasNats)('the NATS driver (these tests are skipped without nats-server)', () => {
+  let server: NatsServer
+  let driver: NatsDriver
+  const connect = (): NatsDriver => nats(server.address, { monitor: server.monitor })
+  beforeAll(async () => {
+    server = await NatsServer.start()
+    driver = connect()
+  })
+  afterAll(async () => {
+    await driver?.close()
+    await server?.end()
+  })
+
+  conform({ driver: () => driver, connect, lacked: LACKED })
+
+  test('a group in NATS reports the records that the retention deleted before it read them', async () => {
+    expect(await skippedOn(connect())).toEqual([{ topic: 'short', partition: 0, count: 2, next: 3n }])
+  })
+})

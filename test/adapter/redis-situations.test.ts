@@ -1,0 +1,283 @@
+import { afterAll, afterEach, describe, expect, test } from 'vitest'
+import { type RedisOptions, redis } from '../../src/adapter/redis/redis.ts'
+import { defineMap } from '../../src/api/data/map.ts'
+import { defineQueue } from '../../src/api/message/queue.ts'
+import { defineTopic } from '../../src/api/message/topic.ts'
+import { open } from '../../src/platform/open.ts'
+import { endAll, until } from '../process/os-process.ts'
+import { AWAY, outlasting } from './denial.ts'
+import { hasRedis, RedisServer } from './redis-server.ts'
+import { WeakLine } from './weak-line.ts'
+
+const jobs = defineQueue<number>('jobs')
+const notes = defineMap<string>('notes')
+
+afterAll(endAll)
+
+describe.skipIf(!hasRedis)('situations of Redis (these tests are skipped without Redis)', () => {
+  const ends: (() => unknown)[] = []
+  afterEach(async () => {
+    for (const end of ends.splice(0).reverse()) await end()
+  })
+
+  async function start(...words: readonly string[]): Promise<RedisServer> {
+    const server = await RedisServer.start(...words)
+    ends.push(() => server.end())
+    return server
+  }
+
+  async function lineTo(target: string): Promise<WeakLine> {
+    const line = await WeakLine.to(target)
+    ends.push(() => line.close())
+    return line
+  }
+
+  async function connect(address: string | readonly string[], options?: RedisOptions) {
+    const troupe = await open({ driver: redis(address, options) })
+    ends.push(() => troupe.close())
+    return troupe
+  }
+
+  /** The address of a line for a client of Redis, because `WeakLine` has an `http` address. */
+  const overLine = ({ address }: WeakLine): string => address.replace('http:', 'redis:')
+
+  test('a worker and a watch go on after Redis was killed and restarted, and nothing is lost', async () => {
+    const server = await start('--appendfsync', 'always')
+    const troupe = await connect(server.address)
+    const runs = new Set<number>()
+    const seen: string[] = []
+    troupe.queue(jobs).work(({ value }) => void runs.add(value))
+    const watching = (async () => {
+      for await (const { key } of troupe.map(notes).watch()) seen.push(key)
+    })()
+    watching.catch(() => undefined)
+    const { receipt } = await troupe.queue(jobs).send(1)
+    expect(receipt.durability).toBe('disk')
+    await until(() => runs.has(1))
+    await troupe.map(notes).set('before', 'a')
+    await server.kill()
+    await server.restart()
+    await troupe.queue(jobs).send(2)
+    await troupe.map(notes).set('after', 'b')
+    await until(() => runs.has(2) && seen.includes('after'))
+    expect((await troupe.map(notes).get('before'))?.value).toBe('a')
+  })
+
+  test('Redis keeps the last 16 MiB of changes of a map, and a watch that needs older ones ends with COMPACTED', async () => {
+    const map = (await connect((await start()).address)).map(notes)
+    // Write one after the other: behind 26 MB, Redis on a busy machine is silent for so long that the driver reconnects.
+    const revisions: bigint[] = []
+    for (let at = 0; at < 400; at++) revisions.push((await map.set(`${at % 7}`, 'é'.repeat(32_768))).revision)
+    const after = async (from: number): Promise<readonly bigint[]> => {
+      const seen: bigint[] = []
+      for await (const { revision } of map.watch({ from: revisions[from] ?? 0n }))
+        if (seen.push(revision) === 399 - from) break
+      return seen
+    }
+    expect(await after(145)).toEqual(revisions.slice(146))
+    await expect(after(130)).rejects.toMatchObject({ code: 'COMPACTED' })
+  })
+
+  test('a write to Redis sees the earlier writes of the same turn of the event loop', async () => {
+    const map = (await connect((await start()).address)).map(notes)
+    const created = await Promise.allSettled(['a', 'b'].map((value) => map.set('k', value, { ifRevision: 0n })))
+    expect(created).toMatchObject([{ status: 'fulfilled' }, { reason: { code: 'CONFLICT' } }])
+    expect(await Promise.all([map.delete('k'), map.delete('k')])).toMatchObject([{ existed: true }, { existed: false }])
+  })
+
+  test('when one of the messages that a worker took together is removed from Redis, only its handler is aborted', async () => {
+    const queue = (await connect((await start()).address)).queue(jobs)
+    const [, removed] = await queue.sendAll([0, 1, 2])
+    const signals: AbortSignal[] = []
+    const isAborted = (): boolean[] => signals.map(({ aborted }) => aborted)
+    const worker = queue.work(
+      async (_, { signal }) => {
+        signals.push(signal)
+        await until(() => isAborted().includes(true))
+      },
+      { concurrency: 3 },
+    )
+    await until(() => signals.length === 3)
+    await queue.remove(removed?.id ?? '')
+    await until(() => isAborted().includes(true))
+    expect(isAborted()).toEqual([false, true, false])
+    await worker.drain()
+    expect(await queue.stats()).toMatchObject({ waiting: 0, leased: 0, dead: 0 })
+  })
+
+  test('messages with and without a key that are sent to Redis together are delivered in their order', async () => {
+    const queue = (await connect((await start()).address)).queue(jobs)
+    const values = Array.from({ length: 300 }, (_, at) => at)
+    await queue.send(-1)
+    const sent = await Promise.all(values.map((at) => queue.send(at, at % 7 === 3 ? { key: `${at}` } : {})))
+    expect(await queue.inspect(sent[2]?.id ?? '')).toMatchObject({ value: 2, key: '', state: 'waiting' })
+    expect(await queue.remove(sent[2]?.id ?? '')).toBe(true)
+    const runs: number[] = []
+    queue.work(({ value }) => void runs.push(value))
+    await until(() => runs.length === 300)
+    expect(runs).toEqual([-1, ...values.filter((at) => at !== 2)])
+  })
+
+  test('a program that replaces the options of a queue or topic in Redis prints a warning', async () => {
+    const server = await start()
+    const [one, two] = [await connect(server.address), await connect(server.address)]
+    const warnings: string[] = []
+    const note = (warning: Error): void => void warnings.push(warning.message)
+    process.on('warning', note)
+    ends.push(() => process.off('warning', note))
+    await one.queue(defineQueue<number>('orders', { maxAttempts: 3 })).send(1)
+    await two.queue(defineQueue<number>('orders', { maxAttempts: 2 })).send(2)
+    await one.topic(defineTopic<number>('bills', { retention: { count: 3 } })).publish(1)
+    await two.topic(defineTopic<number>('bills', { retention: { count: 2 } })).publish(2)
+    await until(() => warnings.length === 2)
+    expect(warnings).toMatchObject([
+      expect.stringContaining('now maxAttempts 2.'),
+      expect.stringContaining('now keepCount 2.'),
+    ])
+  })
+
+  test('`open` refuses a Redis that may delete keys when its memory is full', async () => {
+    const server = await start('--maxmemory-policy', 'allkeys-lru')
+    const refusal = { code: 'UNSUPPORTED', message: expect.stringContaining('maxmemory-policy noeviction') }
+    await expect(connect(server.address)).rejects.toMatchObject(refusal)
+  })
+
+  test('if the Redis user may not read the settings of the server, a program prints a warning and can use every feature', async () => {
+    const server = await start()
+    server.control('acl', 'setuser', 'app', 'on', '>secret', '~troupe:*', '&troupe:*', '+@all', '-info', '-config')
+    const warned = new Promise<Error>((resolve) => process.once('warning', resolve))
+    const troupe = await connect(server.address, { username: 'app', password: 'secret' })
+    expect(await warned).toMatchObject({ code: 'REDIS_UNCHECKED' })
+    const runs: number[] = []
+    troupe.queue(jobs).work(({ value }) => void runs.push(value))
+    await troupe.queue(jobs).send(1)
+    await until(() => runs.length === 1)
+  })
+
+  test('while the memory of Redis is full, `send` is refused, and workers can still acknowledge messages', async () => {
+    const server = await start('--maxmemory', '8mb')
+    const troupe = await connect(server.address)
+    const queue = troupe.queue(defineQueue<string>('large'))
+    let sent = 0
+    const fill = async (): Promise<void> => {
+      for (;;) {
+        await queue.send('x'.repeat(100_000), { key: `${sent % 7}` })
+        sent++
+      }
+    }
+    await expect(fill()).rejects.toMatchObject({ code: 'OVERLOADED' })
+    let done = 0
+    queue.work(() => void done++, { concurrency: 3 })
+    await until(() => done === sent)
+    await queue.send('there is room again')
+  })
+
+  test('after a failover of Redis, calls go to the new primary, although the connection to the old one stays open', async () => {
+    const [first, second] = [await start(), await start()]
+    second.control('replicaof', '127.0.0.1', `${first.port}`)
+    const line = await lineTo(first.address)
+    const troupe = await connect(overLine(line))
+    await troupe.map(notes).set('a', 'before')
+    await until(() => second.control('info', 'replication').includes('master_link_status:up'))
+    await until(() => second.control('exists', 'troupe:map:{notes}:values') === '1')
+    line.leadTo(second.address)
+    second.control('replicaof', 'no', 'one')
+    first.control('replicaof', '127.0.0.1', `${second.port}`)
+    await troupe.map(notes).set('a', 'after')
+    expect(second.control('hget', 'troupe:map:{notes}:values', 'a')).toContain('after')
+  })
+
+  test('a worker goes on after its connections to Redis have fallen silent, and no call takes longer than its timeout', async () => {
+    const server = await start()
+    const line = await lineTo(server.address)
+    const troupe = await connect(overLine(line))
+    const runs = new Set<number>()
+    troupe.queue(jobs).work(({ value }) => void runs.add(value))
+    await troupe.queue(jobs).send(1)
+    await until(() => runs.has(1))
+    line.silence()
+    await expect(troupe.queue(jobs).send(2, { timeout: 300 })).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
+    await until(() =>
+      troupe
+        .queue(jobs)
+        .send(3)
+        .then(
+          () => true,
+          () => false,
+        ),
+    )
+    await until(() => runs.has(3))
+  })
+
+  test('the driver for Redis calls the password function for each connection, and `open` rejects if the password is wrong', async () => {
+    const server = await start('--requirepass', 'old')
+    await expect(connect(server.address, { password: 'guess' })).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
+    let password = 'old'
+    const troupe = await connect(server.address, { password: () => password })
+    await troupe.map(notes).set('a', '1')
+    server.control('-a', 'old', 'config', 'set', 'requirepass', 'new')
+    password = 'new'
+    server.control('-a', 'new', 'client', 'kill', 'type', 'normal')
+    await until(async () => {
+      const found = await troupe.map(notes).get('a')
+      return found?.value === '1'
+    })
+  })
+
+  test('all keys of one queue or map are in one slot of a Redis cluster, and other names are in other slots', async () => {
+    const servers = await Promise.all([1, 2, 3].map(() => start('--cluster-enabled', 'yes')))
+    const [first] = servers
+    const places = servers.map(({ port }) => `127.0.0.1:${port}`)
+    first?.control('--cluster', 'create', ...places, '--cluster-yes')
+    await until(() => servers.every((server) => server.control('cluster', 'info').includes('cluster_state:ok')))
+    const troupe = await connect(servers.map(({ address }) => address))
+    const queues = Array.from({ length: 12 }, (_, at) => troupe.queue(defineQueue<number>(`queue-${at}`)))
+    const runs = new Set<number>()
+    for (const [at, queue] of queues.entries()) {
+      queue.work(({ value }) => void runs.add(value))
+      await queue.sendAll([at, at + 100], { key: 'k' })
+    }
+    await troupe.map(notes).set('a', '1', { ifRevision: 0n })
+    await until(() => runs.size === 24)
+    expect(servers.every((server) => server.control('dbsize') !== '0')).toBe(true)
+  })
+
+  test('a worker, a watch, a subscription and a group in Redis outlast a denial, and report it', async () => {
+    const server = await start('--user', 'app', 'on', '>secret', '~*', '&*', '+@all')
+    const survivors = await outlasting({
+      loops: ['worker', 'watch', 'subscription', 'group'],
+      denied: redis(server.address, { username: 'app', password: 'secret' }),
+      other: redis(server.address),
+      deny: () => server.control('acl', 'setuser', 'app', 'resetkeys'),
+      allow: () => server.control('acl', 'setuser', 'app', 'allkeys'),
+    })
+    expect(survivors).toEqual(['worker', 'watch', 'subscription', 'group'])
+  })
+
+  test('the health says when Redis may evict keys, and when it is away', async () => {
+    const server = await start()
+    const troupe = await connect(server.address)
+    server.control('config', 'set', 'maxmemory-policy', 'allkeys-lru')
+    expect((await troupe.health({ timeout: 60_000 })).reasons).toEqual([expect.stringContaining('allkeys-lru')])
+    await server.kill()
+    expect(await troupe.health({ timeout: 100 })).toEqual(AWAY)
+  })
+
+  test('after Redis has lost the records of a topic, a subscription reads the new ones', async () => {
+    const server = await start()
+    const topic = (await connect(server.address)).topic(defineTopic<string>('lost', { partitions: 1 }))
+    await topic.publishAll(['a', 'b', 'c'])
+    const batches = topic.subscribe({ from: 'earliest' })[Symbol.asyncIterator]()
+    await batches.next()
+    server.control('flushall')
+    await topic.publish('new')
+    expect((await batches.next()).value?.records).toMatchObject([{ value: 'new' }])
+    await batches.return?.()
+  })
+
+  test('`open` rejects if no Redis answers at the address', async () => {
+    const server = await start()
+    await server.kill()
+    await expect(connect(server.address)).rejects.toMatchObject({ code: 'UNREACHABLE' })
+  })
+})

@@ -1,0 +1,42 @@
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { type RedisDriver, redis } from '../../src/adapter/redis/redis.ts'
+import type { FacetName, Feature } from '../../src/contract/contract.ts'
+import { endAll } from '../process/os-process.ts'
+import { conform, skippedOn } from './conform.ts'
+import { outputOfPage } from './page.ts'
+import { hasRedis, RedisServer } from './redis-server.ts'
+
+/** Facets that the driver for Redis lacks. */
+const LACKED: readonly (FacetName | Feature)[] = [
+  ...(['flows', 'schedules', 'locks', 'elections', 'leases'] as const),
+  ...(['peers', 'eventualMaps', 'registers', 'transactions', 'nodes'] as const),
+]
+
+afterAll(endAll)
+
+describe.skipIf(!hasRedis)('the driver for Redis (these tests are skipped without Redis)', () => {
+  let server: RedisServer
+  let driver: RedisDriver
+  beforeAll(async () => {
+    server = await RedisServer.start()
+    driver = redis(server.address)
+  })
+  afterAll(async () => {
+    await driver?.close()
+    await server?.end()
+  })
+
+  conform({ driver: () => driver, connect: () => redis(server.address), lacked: LACKED })
+
+  test('a group in Redis reports the records that the retention deleted before it read them', async () => {
+    expect(await skippedOn(redis(server.address))).toEqual([{ topic: 'short', partition: 0, count: 2, next: 3n }])
+  })
+
+  test('the program of the guide page about Redis runs', async () => {
+    const output = await outputOfPage('redis', {
+      addresses: { 'redis://127.0.0.1:6379': server.address },
+      end: `troupe.queue(emails).work(({ value }) => console.log('to', value.to))`,
+    })
+    expect(output).toBe('to ann@example.org\n')
+  })
+})

@@ -1,0 +1,169 @@
+import { gzipSync } from 'node:zlib'
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { KafkaWriter } from '../../../../src/adapter/kafka/protocol/bytes.ts'
+import {
+  BATCH_HEAD_BYTES,
+  type KafkaRecord,
+  readBatches,
+  sizeOfRecord,
+  writeBatch,
+} from '../../../../src/adapter/kafka/protocol/record-batch.ts'
+import { crc32c } from '../../../../src/base/binary/crc.ts'
+import { isTroupeError } from '../../../../src/base/error.ts'
+import { testRuns } from '../../../seeds.ts'
+
+const bytes = fc.uint8Array({ maxLength: 300 }).map((array) => Buffer.from(array))
+const text = fc.string({ unit: 'grapheme' })
+const record = fc.record({
+  key: fc.option(text, { nil: undefined }),
+  value: fc.option(bytes, { nil: undefined }),
+  headers: fc.dictionary(text, text, { maxKeys: 3, noNullPrototype: true }),
+  time: fc.integer({ min: 1_700_000_000_000, max: 1_700_000_900_000 }),
+})
+const records = fc.array(record, { minLength: 1, maxLength: 20 })
+const SEQUENCE = { producer: 7n, epoch: 0, first: 0 }
+
+const encoded = ({ key, headers, ...rest }: typeof record extends fc.Arbitrary<infer Value> ? Value : never) => ({
+  ...rest,
+  key: key === undefined ? undefined : Buffer.from(key),
+  headers: Object.entries(headers).map(([name, value]) => ({ name, value: Buffer.from(value) })),
+})
+
+function written(all: readonly KafkaRecord[]): Buffer {
+  const out = new KafkaWriter(1)
+  writeBatch(out, all, SEQUENCE)
+  return Buffer.from(out.since(0))
+}
+
+test('records are read from a Kafka batch as they were written', { tags: 'long' }, () => {
+  fc.assert(
+    fc.property(records, (all) => {
+      const read = readBatches({ bytes: written(all.map(encoded)), aborted: [] }, 0n, {})
+      expect(read.records).toEqual(all.map((each, at) => ({ ...each, offset: BigInt(at) })))
+      expect(read.end).toBe(BigInt(all.length))
+    }),
+    {
+      examples: [
+        [[{ key: undefined, value: undefined, headers: JSON.parse('{"__proto__":"a"}'), time: 1_700_000_000_000 }]],
+      ],
+    },
+  )
+})
+
+test('records in a Kafka batch never take more bytes than the driver has computed for them', () => {
+  fc.assert(
+    fc.property(records, (all) => {
+      const most = all.map(encoded).reduce((sum, each) => sum + sizeOfRecord(each), BATCH_HEAD_BYTES)
+      expect(written(all.map(encoded)).length).toBeLessThanOrEqual(most)
+    }),
+  )
+})
+
+test('if a record batch from Kafka is cut off at its end, the driver reads on after the last whole batch', () => {
+  const one = written([{ key: undefined, value: Buffer.from('a'), headers: [], time: 1 }])
+  const read = readBatches({ bytes: Buffer.concat([one, one.subarray(0, -1)]), aborted: [] }, 0n, {})
+  expect([read.records.length, read.end]).toEqual([1, 1n])
+})
+
+test('the driver drops records before the requested offset, because a Kafka broker always returns whole batches', () => {
+  const value = (text: string) => ({ key: undefined, value: Buffer.from(text), headers: [], time: 1 })
+  const read = readBatches({ bytes: written(['a', 'b', 'c'].map(value)), aborted: [] }, 2n, {})
+  expect(read.records.map((each) => [each.offset, each.value?.toString()])).toEqual([[2n, 'c']])
+})
+
+test('a batch with a damaged byte is refused with DATA_DAMAGED', () => {
+  const damaged = written([{ key: undefined, value: Buffer.from('a'), headers: [], time: 1 }])
+  damaged[damaged.length - 2] = 0x7f
+  expect(() => readBatches({ bytes: damaged, aborted: [] }, 0n, {})).toThrow(
+    expect.objectContaining({ code: 'DATA_DAMAGED' }),
+  )
+})
+
+const ONE = written([{ key: Buffer.from('k'), value: Buffer.from('some value'), headers: [], time: 1 }])
+const CONTENT = ONE.subarray(BATCH_HEAD_BYTES)
+
+/** Returns a batch with this content, and with a checksum that is right. */
+function batchOf(content: Uint8Array, { codec = 0, count = 1 } = {}): Buffer {
+  const batch = Buffer.concat([ONE.subarray(0, BATCH_HEAD_BYTES), content])
+  batch.writeInt32BE(batch.length - 12, 8)
+  batch.writeInt16BE(codec, 21)
+  batch.writeInt32BE(count, 57)
+  batch.writeUInt32BE(crc32c(batch.subarray(21)), 17)
+  return batch
+}
+
+/** A function for zstd that fails like that of Node or of the package `fzstd`. */
+const zstd = (): never => {
+  throw new Error('invalid zstd data')
+}
+
+const read = (bytes: Buffer) => readBatches({ bytes, aborted: [] }, 0n, { zstd })
+const DAMAGED = expect.objectContaining({
+  code: 'DATA_DAMAGED',
+  message: expect.stringContaining('read on from offset 1'),
+})
+
+function outcomeOf(bytes: Buffer): string {
+  try {
+    return read(bytes).records.length === 1 ? 'one record' : 'other records'
+  } catch (error) {
+    return isTroupeError(error) ? error.code : String(error)
+  }
+}
+
+/** The same record, compressed in each way that needs no compressor. */
+const COMPRESSED = [
+  { codec: 1, content: gzipSync(CONTENT) },
+  { codec: 2, content: Buffer.concat([Buffer.from([CONTENT.length, (CONTENT.length - 1) << 2]), CONTENT]) },
+  {
+    codec: 3,
+    content: Buffer.concat([
+      Buffer.from([0x04, 0x22, 0x4d, 0x18, 0x60, 0x40, 0x82, CONTENT.length + 2, 0, 0, 0, 0xf0, CONTENT.length - 15]),
+      CONTENT,
+      Buffer.alloc(4),
+    ]),
+  },
+]
+
+test('compressed records of Kafka whose end is missing are refused with DATA_DAMAGED and the offset after them', () => {
+  for (const { codec, content } of COMPRESSED) {
+    expect(read(batchOf(content, { codec })).records[0]?.value?.toString()).toBe('some value')
+    for (let length = 0; length < CONTENT.length; length++) {
+      expect(() => read(batchOf(content.subarray(0, length), { codec }))).toThrow(DAMAGED)
+    }
+  }
+  expect(() => read(batchOf(CONTENT, { codec: 4 }))).toThrow(DAMAGED)
+})
+
+testRuns(
+  'records of Kafka with any damaged byte in their compressed form are read or refused with DATA_DAMAGED',
+  500,
+  (numRuns) => {
+    const damage = fc.record({
+      at: fc.nat(),
+      byte: fc.integer({ min: 0, max: 255 }),
+      form: fc.constantFrom(...COMPRESSED),
+    })
+    const property = fc.property(damage, ({ at, byte, form: { codec, content } }) => {
+      const damaged = Buffer.from(content)
+      damaged[at % damaged.length] = byte
+      expect(['one record', 'DATA_DAMAGED']).toContain(outcomeOf(batchOf(damaged, { codec })))
+    })
+    fc.assert(property, { numRuns })
+  },
+)
+
+test('a Kafka batch whose lengths do not fit its records is refused with DATA_DAMAGED', () => {
+  const longer = Buffer.from(CONTENT)
+  longer[0] = CONTENT.length * 2
+  expect(() => read(batchOf(longer))).toThrow(DAMAGED)
+  expect(() => read(batchOf(CONTENT, { count: 2 }))).toThrow(DAMAGED)
+  expect(() => read(batchOf(Buffer.concat([CONTENT, CONTENT])))).toThrow(DAMAGED)
+  expect(() => read(batchOf(CONTENT, { count: -1 }))).toThrow(expect.objectContaining({ code: 'DATA_DAMAGED' }))
+})
+
+test('the records before a damaged batch of Kafka are read, and the next request begins with the damaged one', () => {
+  const bytes = Buffer.concat([ONE, batchOf(CONTENT, { codec: 4 })])
+  expect(read(bytes)).toMatchObject({ records: [{ offset: 0n }], end: 1n })
+})

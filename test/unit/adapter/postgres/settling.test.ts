@@ -1,0 +1,20 @@
+import { expect, test } from 'vitest'
+import { Calls } from '../../../../src/adapter/broker/calls.ts'
+import type { Statement, Values } from '../../../../src/adapter/postgres/database.ts'
+import type { QueueParts } from '../../../../src/adapter/postgres/queue-parts.ts'
+import { Settling } from '../../../../src/adapter/postgres/settling.ts'
+
+/** The place of the first number in an encoded array. */
+const FIRST = 24
+
+test('if two deliveries of one message are acknowledged at the same time, only the acknowledgement of the later delivery is accepted', async () => {
+  const [id, former, present] = [7n, 1n, 2n]
+  // Like the function `acknowledge`, this returns the ids of messages whose first token is the present one.
+  const attempt = async (_: Statement, [, , tokens]: Values): Promise<object[]> =>
+    (tokens as Buffer).readBigInt64BE(FIRST) === present ? [{ id }] : []
+  const parts = { database: { calls: new Calls(), attempt }, wakeups: { ring: () => {} }, own: {} }
+  const settling = new Settling(parts as unknown as QueueParts)
+  const settled = [former, present].map((token) => settling.acknowledge('q', { id, token }, {}))
+  const ends = await Promise.allSettled(settled)
+  expect(ends).toMatchObject([{ status: 'rejected', reason: { code: 'FENCED' } }, { status: 'fulfilled' }])
+})

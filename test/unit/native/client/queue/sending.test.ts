@@ -1,0 +1,29 @@
+import { expect, test } from 'vitest'
+import { defineQueue } from '../../../../../src/api/message/queue.ts'
+import { openWith } from '../../../api/message/open-with.ts'
+import { World } from '../world.ts'
+
+test('messages of a key that wait for room in a full queue keep their order', async () => {
+  const world = new World({ shards: 1 })
+  const { time } = world
+  const queue = openWith(world.driver()).queue(defineQueue<number>('q', { limit: 1, overflow: 'block' }))
+  await time.until(queue.send(0, { key: 'a' }))
+  const sent: Promise<unknown>[] = []
+  for (let value = 1; value < 8; value++) {
+    sent.push(queue.send(value, { key: 'a' }))
+    await time.advance(7)
+  }
+  const received: unknown[] = []
+  const take = async (): Promise<void> => {
+    for await (const { id, value } of queue.peek()) {
+      received.push(value)
+      await queue.remove(id)
+    }
+  }
+  while (received.length < 8) {
+    await time.until(take())
+    await time.advance(3)
+  }
+  await time.until(Promise.all(sent))
+  expect(received).toEqual([0, 1, 2, 3, 4, 5, 6, 7])
+})

@@ -1,0 +1,39 @@
+import { expect, test } from 'vitest'
+import { Lane } from '../../../../../src/native/client/route/lane.ts'
+import type { Link } from '../../../../../src/native/client/route/link.ts'
+import type { Operation } from '../../../../../src/native/client/route/operation.ts'
+
+function linkOf(node: string): Link {
+  const answered = new Set<number>()
+  const awaits = (id: number): boolean => !answered.has(id)
+  const forget = (id: number): void => void answered.add(id)
+  return { node, isOpen: true, isSilent: false, awaits, forget } as unknown as Link
+}
+
+const newLane = (): Lane => new Lane(1, { guarantee: 'linearizable', shard: 0, ageMs: 0, durability: 'memory' })
+
+test('if a client has sent writes through another node, it sends later ones to the leader directly only when the earlier ones are answered', () => {
+  const lane = newLane()
+  const open = [linkOf('n1'), linkOf('n2')]
+  const links = { any: () => open.reverse()[0] }
+  const write = (number: number): Operation<unknown> =>
+    ({ verb: { isWrite: true }, number, requestId: number }) as unknown as Operation<unknown>
+  const detour = lane.linkFor(write(1), links)
+  expect(lane.linkFor(write(1), links)).toBe(detour)
+  if (detour === undefined) throw new Error('a link is open')
+  lane.sent(write(1), detour)
+  lane.link = linkOf('n3')
+  expect(lane.linkFor(write(2), links)).toBeUndefined()
+  detour.forget(1)
+  expect(lane.linkFor(write(2), links)).toBe(lane.link)
+})
+
+test('if a node knows no leader, the client sends the operation to another node after a pause', () => {
+  const lane = newLane()
+  const open = [linkOf('n1'), linkOf('n2')]
+  const links = { any: () => open.reverse()[0] }
+  const read = { verb: { isWrite: false }, link: undefined } as unknown as Operation<unknown>
+  const first = lane.linkFor(read, links)
+  lane.nextPause({ next: () => 0, below: () => 0 })
+  expect(lane.linkFor(read, links)).not.toBe(first)
+})

@@ -1,0 +1,110 @@
+import { expect, test } from 'vitest'
+import { defineQueue } from '../../../../../../../src/api/message/queue.ts'
+import { defineTopic } from '../../../../../../../src/api/message/topic.ts'
+import { createTroupe } from '../../../../../../../src/api/runtime/open-troupe.ts'
+import type { GroupId, NodeId } from '../../../../../../../src/base/identity.ts'
+import type { NodeLiveness } from '../../../../../../../src/native/engine/cluster/node/contact/liveness.ts'
+import {
+  Transport,
+  type TransportHandler,
+} from '../../../../../../../src/native/engine/cluster/node/contact/transport.ts'
+import type { Network } from '../../../../../../../src/native/engine/host/port.ts'
+import { FRAME } from '../../../../../../../src/native/format/wire/request.ts'
+import { TestCluster } from '../../cluster.ts'
+import { SlowIntroductions } from '../../slow-introductions.ts'
+
+const PEER = 'peer' as NodeId
+const WINDOW_BYTES = 100
+/** One request fills the window. */
+const REQUEST = new Uint8Array(WINDOW_BYTES).fill(FRAME.requests)
+
+/** One end of a connection. */
+class End {
+  readonly sent: Uint8Array[] = []
+  readonly transport: Transport
+  hasRoom = true
+  handled = 0
+
+  constructor() {
+    const network = {
+      send: (_: NodeId, frame: Uint8Array) => this.hasRoom && this.sent.push(frame.slice()) > 0,
+      disconnect: (node: NodeId) => this.transport.disconnected(node),
+    }
+    const liveness = { spoke() {}, heard() {} } as unknown as NodeLiveness
+    const handler = { frame: () => void this.handled++ } as unknown as TransportHandler
+    this.transport = new Transport(network as unknown as Network, liveness, { windowBytes: WINDOW_BYTES }, handler)
+    this.transport.connected(PEER)
+  }
+
+  deliver(to: End): void {
+    for (const frame of this.sent.splice(0)) to.transport.received(PEER, frame)
+  }
+}
+
+/** Lets the sender's next heartbeat arrive, and then everything that this causes. */
+function settle(sender: End, receiver: End): void {
+  sender.transport.beat(PEER)
+  sender.deliver(receiver)
+  receiver.deliver(sender)
+  sender.deliver(receiver)
+}
+
+test('a node handles the requests that came before it trusted their sender, and then gets further ones', () => {
+  const [sender, receiver] = [new End(), new End()]
+  sender.transport.trust(PEER, true)
+  sender.transport.sendForApplications(PEER, REQUEST)
+  sender.deliver(receiver)
+  expect(receiver.handled).toBe(0)
+  receiver.transport.trust(PEER, true)
+  receiver.transport.handleEarlyFrames(PEER)
+  sender.transport.sendForApplications(PEER, REQUEST)
+  settle(sender, receiver)
+  expect(receiver.handled).toBe(2)
+})
+
+test('a node disconnects a peer that it does not trust yet and that sends more than a window holds', () => {
+  const receiver = new End()
+  const connected = [1, 2, 3].map(() => {
+    receiver.transport.received(PEER, new Uint8Array(2 ** 20).fill(FRAME.requests))
+    return receiver.transport.isConnected(PEER)
+  })
+  expect(connected).toEqual([true, true, false])
+})
+
+test('a watch, a consumer and a subscription begin although their node forwards them before the leader trusts that node', async () => {
+  const introductions = new SlowIntroductions()
+  const cluster = new TestCluster(['n1', 'n2', 'n3'], 1, { network: introductions.network })
+  await cluster.run(4000)
+  const leader = cluster.nodes[0]?.groups.get(1 as GroupId)?.leader ?? ''
+  const slow = leader === 'n1' ? 'n2' : 'n1'
+  introductions.begin(cluster, (node) => (node === slow ? 20 : 0))
+  const driver = cluster.applicationAt(slow)
+  const computer = cluster.computerOf(driver)
+  const troupe = createTroupe({ driver, clock: computer, scheduler: computer, random: cluster.random.fork() })
+  const [queue, topic] = [troupe.queue(defineQueue('jobs')), troupe.topic(defineTopic('news'))]
+  await Promise.all([queue.send(1), topic.publish(1), cluster.run(500)])
+  cluster.events.length = 0
+  cluster.network.hangUp(slow as NodeId, leader as NodeId)
+  while (cluster.events.filter(({ type }) => type === 'connected').length < 2) await cluster.run(1)
+  await cluster.run(2)
+  const begun = new Set<string>()
+  const onStanding = (): void => void begun.add('watch')
+  void driver.watches.watch('m', { from: '', until: '' }, { onStanding })[Symbol.asyncIterator]().next()
+  queue.work(() => void begun.add('consumer'))
+  const batches = topic.subscribe({ from: 'earliest' })[Symbol.asyncIterator]()
+  void batches.next().then(() => begun.add('subscription'))
+  await cluster.run(8000)
+  expect(begun).toEqual(new Set(['watch', 'consumer', 'subscription']))
+})
+
+test('a node confirms requests later if its connection has no room, although the peer can send no further request', () => {
+  const [sender, receiver] = [new End(), new End()]
+  for (const end of [sender, receiver]) end.transport.trust(PEER, true)
+  receiver.hasRoom = false
+  for (let count = 0; count < 2; count++) sender.transport.sendForApplications(PEER, REQUEST)
+  settle(sender, receiver)
+  expect(receiver.handled).toBe(1)
+  receiver.hasRoom = true
+  settle(sender, receiver)
+  expect(receiver.handled).toBe(2)
+})

@@ -1,0 +1,106 @@
+import { expect, test } from 'vitest'
+import type { NodeId } from '../../../../../../src/base/identity.ts'
+import type { AcceptorReport } from '../../../../../../src/native/engine/cluster/member/request.ts'
+import { nextAcceptors } from '../../../../../../src/native/engine/cluster/paxos/acceptor-plan.ts'
+import type { Acceptors } from '../../../../../../src/native/engine/protocol/paxos/acceptors.ts'
+
+/** Reports of nodes such as `n1` or `n1:7`, whose life is 7; by default it is the number in the name. */
+function reportsOf(nodes: readonly string[], epoch = 1, scanned = 0): ReadonlyMap<NodeId, AcceptorReport> {
+  return new Map(
+    nodes.map((text) => {
+      const { node, life } = acceptorOf(text)
+      return [node, { node, life, epoch, scanned, floor: life, isUsed: true }]
+    }),
+  )
+}
+
+function acceptorOf(text: string): { readonly node: NodeId; readonly life: number } {
+  const [node = '', life = node.slice(1)] = text.split(':')
+  return { node: node as NodeId, life: Number(life) }
+}
+
+function names(acceptors: Acceptors | undefined): string | undefined {
+  if (acceptors === undefined) return
+  const list = (some: Acceptors['present']): string => some.map(({ node, life }) => `${node}:${life}`).join(' ')
+  return `${acceptors.epoch}: ${list(acceptors.present)}${acceptors.next.length === 0 ? '' : ` > ${list(acceptors.next)}`}`
+}
+
+const stable = (epoch: number, ...present: string[]): Acceptors => {
+  return { epoch, present: present.map(acceptorOf), next: [], floor: 0 }
+}
+
+const nodes = (...names: string[]): readonly NodeId[] => names as NodeId[]
+
+/** Members that leave are still members. */
+const members = nodes('n1', 'n2', 'n3', 'n4', 'n5', 'n6', 'n7')
+
+test('once all members have reported, at most five of them, and an odd number, become the first acceptors of Paxos registers', () => {
+  const first = (joined: readonly string[], reported: readonly string[], isLate = false) =>
+    names(
+      nextAcceptors({ acceptors: undefined, nodes: nodes(...joined), members, reports: reportsOf(reported), isLate }),
+    )
+  expect(first(['n1'], ['n1'])).toBe('1: n1:1')
+  expect(first(['n1', 'n2', 'n3'], ['n1', 'n2'])).toBeUndefined()
+  expect(first(['n1', 'n2', 'n3'], ['n1', 'n2'], true)).toBe('1: n1:1 n2:2')
+  expect(first(['n1', 'n2', 'n3'], ['n1'], true)).toBeUndefined()
+  expect(first(['n1', 'n2', 'n3', 'n4'], ['n4', 'n3', 'n2', 'n1'])).toBe('1: n1:1 n2:2 n3:3')
+  const seven = ['n1', 'n2', 'n3', 'n4', 'n5', 'n6', 'n7']
+  expect(first(seven, seven)).toBe('1: n1:1 n2:2 n3:3 n4:4 n5:5')
+})
+
+test('an acceptor that leaves the cluster is replaced once a majority of the old acceptors has read all Paxos registers', () => {
+  const staying = nodes('n1', 'n3', 'n4')
+  const acceptors = stable(1, 'n1', 'n2', 'n3')
+  const view = { acceptors, nodes: staying, members, isLate: true }
+  expect(nextAcceptors({ ...view, reports: reportsOf(['n1', 'n3']) })).toBeUndefined()
+  const joint = nextAcceptors({ ...view, reports: reportsOf(['n1', 'n3', 'n4']) })
+  expect(names(joint)).toBe('2: n1:1 n2:2 n3:3 > n1:1 n3:3 n4:4')
+  const next = { ...view, acceptors: joint }
+  expect(nextAcceptors({ ...next, reports: reportsOf(['n1', 'n3', 'n4'], 2, 1) })).toBeUndefined()
+  expect(nextAcceptors({ ...next, reports: reportsOf(['n1', 'n4'], 2, 2) })).toBeUndefined()
+  const last = nextAcceptors({ ...next, reports: reportsOf(['n1', 'n3'], 2, 2) })
+  expect(names(last)).toBe('3: n1:1 n3:3 n4:4')
+  expect(last?.floor).toBe(4)
+  expect(nextAcceptors({ ...view, acceptors: last, reports: reportsOf(['n1', 'n3', 'n4'], 3) })).toBeUndefined()
+})
+
+test('an acceptor that has lost its Paxos registers has to read all of them from the others, like a new one', () => {
+  const view = { acceptors: stable(4, 'n1', 'n2', 'n3'), nodes: nodes('n1', 'n2', 'n3'), members, isLate: true }
+  expect(names(nextAcceptors({ ...view, reports: reportsOf(['n2:9'], 4) }))).toBe('5: n1:1 n2:2 n3:3 > n1:1 n2:9 n3:3')
+})
+
+test('a node that was replaced as a Paxos acceptor becomes one again only after it has learned of its replacement', () => {
+  const joined = nodes('n1', 'n2', 'n3', 'n4', 'n5')
+  const view = { acceptors: stable(4, 'n1', 'n2', 'n3'), nodes: joined, members, isLate: true }
+  const current = reportsOf(['n1', 'n2', 'n3', 'n4'], 4)
+  const outdated = new Map([...current, ...reportsOf(['n5'], 3)])
+  expect(nextAcceptors({ ...view, reports: outdated })).toBeUndefined()
+  const reports = new Map([...current, ...reportsOf(['n5'], 4)])
+  expect(names(nextAcceptors({ ...view, reports }))).toBe('5: n1:1 n2:2 n3:3 > n1:1 n2:2 n3:3 n4:4 n5:5')
+})
+
+test('a late report from an earlier start of a Paxos acceptor does not cause its replacement', () => {
+  const view = { acceptors: stable(4, 'n1', 'n2', 'n3:9'), nodes: nodes('n1', 'n2', 'n3'), members, isLate: true }
+  expect(nextAcceptors({ ...view, reports: reportsOf(['n3:3'], 2) })).toBeUndefined()
+})
+
+test('if a node is lost that was to become a Paxos acceptor and does not have all registers yet, the change of the acceptors is undone', () => {
+  const joint = { ...stable(5, 'n1', 'n2', 'n3'), next: ['n1', 'n2', 'n4'].map(acceptorOf) }
+  const view = { acceptors: joint, members, isLate: true, reports: reportsOf(['n1', 'n2'], 5, 5) }
+  expect(names(nextAcceptors({ ...view, nodes: nodes('n1', 'n2', 'n5') }))).toBe('6: n1:1 n2:2 n3:3')
+  expect(names(nextAcceptors({ ...view, nodes: nodes('n1', 'n2', 'n4') }))).toBe('6: n1:1 n2:2 n4:4')
+})
+
+test('if an operator has declared most Paxos acceptors lost, the remaining ones continue with the registers that they have', () => {
+  const view = { acceptors: stable(3, 'n1', 'n2', 'n3'), isLate: true, reports: reportsOf(['n3']) }
+  const left = nodes('n3', 'n4')
+  expect(names(nextAcceptors({ ...view, nodes: left, members: left }))).toBe('4: n3:3')
+  expect(names(nextAcceptors({ ...view, nodes: left, members }))).toBeUndefined()
+})
+
+test('if no Paxos acceptor is a member of the cluster any more, the remaining members begin without registers', () => {
+  const left = nodes('n6', 'n7')
+  const view = { acceptors: stable(4, 'n1', 'n2', 'n3'), nodes: left, members: left, isLate: true }
+  expect(names(nextAcceptors({ ...view, reports: reportsOf(['n6', 'n7'], 4) }))).toBe('5: n6:6 n7:7')
+  expect(nextAcceptors({ ...view, reports: reportsOf([]) })).toBeUndefined()
+})

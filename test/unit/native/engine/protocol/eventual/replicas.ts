@@ -1,0 +1,195 @@
+/** Replicas that exchange messages in a random order, over connections that break. */
+
+import { ByteReader, ByteWriter } from '../../../../../../src/base/binary/bytes.ts'
+import type { Dot } from '../../../../../../src/base/causality/dot.ts'
+import { SeededRandom } from '../../../../../../src/base/random.ts'
+import type { EventualItem } from '../../../../../../src/contract/model/eventual/item.ts'
+import { type EventualStep, type Write, writeWrite } from '../../../../../../src/contract/model/eventual/step.ts'
+import { type Change, readChange, writeChange } from '../../../../../../src/native/engine/protocol/eventual/change.ts'
+import { copied } from '../../../../../../src/native/engine/protocol/eventual/entries.ts'
+import { Exchange } from '../../../../../../src/native/engine/protocol/eventual/exchange.ts'
+import type { HintEvent } from '../../../../../../src/native/engine/protocol/eventual/hints.ts'
+import { readPlainWrite } from '../../../../../../src/native/engine/protocol/eventual/plain-write.ts'
+import { NO_JOURNAL, Replica, type Written } from '../../../../../../src/native/engine/protocol/eventual/replica.ts'
+
+const MAP = 'map'
+
+export function encoded(change: Change): Uint8Array {
+  const writer = new ByteWriter()
+  writeChange(writer, change)
+  return writer.take()
+}
+
+export function decoded(change: Uint8Array): Change {
+  return readChange(new ByteReader(change.slice()))
+}
+
+/** Returns a write as a node reads it, so that a plain one takes the replica's short way. */
+export function received(write: Write): Write {
+  const writer = new ByteWriter()
+  writeWrite(writer, write)
+  return readPlainWrite(new ByteReader(writer.lend()), writer.view) ?? write
+}
+
+export interface Site {
+  readonly name: string
+  replica: Replica
+  exchange: Exchange
+}
+
+interface Link {
+  readonly from: Site
+  readonly to: Site
+  isOpen: boolean
+  frames: Uint8Array[]
+}
+
+export class Replicas {
+  readonly random: SeededRandom
+  readonly sites: readonly Site[]
+  readonly #links: Link[]
+  #lives = 0
+  now = 0
+  /** The bytes of all messages that were sent. */
+  bytes = 0
+  /** The changes that all replicas got by comparisons. */
+  repairs = 0
+  readonly hints: Record<HintEvent, number> = { stored: 0, delivered: 0, dropped: 0 }
+  /** How many frames a connection can hold. */
+  room = 1000
+  /** The part of all frames that connections refuse, although they have room. */
+  refused = 0
+
+  constructor(count: number, seed: number) {
+    this.random = new SeededRandom(seed)
+    this.sites = Array.from({ length: count }, (_, at) => {
+      const name = `n${at + 1}`
+      return { name, ...this.#newReplica(name) }
+    })
+    this.#links = this.sites.flatMap((from) =>
+      this.sites.filter((to) => to !== from).map((to) => ({ from, to, isOpen: false, frames: [] })),
+    )
+    this.heal()
+  }
+
+  site(at: number): Site {
+    const site = this.sites[at]
+    if (site === undefined) throw new RangeError(`there is no site ${at}`)
+    return site
+  }
+
+  write(at: number, key: string, steps: readonly EventualStep[], context: readonly Dot[] = []): Written {
+    const { replica, exchange } = this.site(at)
+    const time = { now: this.now, wallTime: 1e12 + this.now }
+    const written = replica.write(received({ map: MAP, key, context, steps, shown: 0 }), time)
+    exchange.tell(written.change, this.now)
+    if (this.random.next() < 0.7) exchange.flush(this.now)
+    return written
+  }
+
+  itemsOf(at: number, key: string): readonly EventualItem[] {
+    return this.site(at).replica.entries.get(MAP, key)?.items.map(copied) ?? []
+  }
+
+  /** Breaks the connections between these sites and all others. Frames under way are lost. */
+  isolate(...names: readonly string[]): void {
+    for (const link of this.#links) {
+      if (names.includes(link.from.name) !== names.includes(link.to.name)) this.#close(link)
+    }
+  }
+
+  heal(): void {
+    for (const link of this.#links) {
+      if (link.isOpen) continue
+      link.isOpen = true
+      link.from.exchange.connected(link.to.name, this.now)
+    }
+  }
+
+  /** Starts a replica again with the state that `from` has, which may be an older copy of its own state. */
+  restart(at: number, from: Replica = this.site(at).replica): void {
+    const site = this.site(at)
+    this.isolate(site.name)
+    Object.assign(site, this.#newReplica(site.name))
+    this.#restore(site.replica, from)
+    this.heal()
+  }
+
+  /** Copies the state of a replica, as a backup of its data directory would. */
+  copy(at: number): Replica {
+    const { replica } = this.site(at)
+    const copy = new Replica(replica.life, NO_JOURNAL)
+    this.#restore(copy, replica)
+    return copy
+  }
+
+  #restore(replica: Replica, from: Replica): void {
+    const writer = new ByteWriter()
+    Array.from(from.entries.writeAll(writer, 0, from.seen))
+    replica.absorb(from.seen)
+    replica.restore(writer.lend(), this.now)
+  }
+
+  /** Delivers one frame of a random connection. Returns false if nothing is under way. */
+  deliver(): boolean {
+    const busy = this.#links.filter(({ frames }) => frames.length > 0)
+    const link = busy[this.random.below(busy.length)]
+    const frame = link?.frames.shift()
+    if (link === undefined || frame === undefined) return false
+    link.to.exchange.received(link.from.name, frame, this.now)
+    return true
+  }
+
+  review(): void {
+    for (const { exchange } of this.sites) {
+      exchange.flush(this.now)
+      exchange.review(this.now)
+    }
+  }
+
+  /** Lets time pass, in which the replicas that are connected compare what they have. */
+  settle(ms = 15_000): void {
+    for (const end = this.now + ms; this.now < end; this.now += 500) {
+      this.review()
+      while (this.deliver());
+    }
+  }
+
+  /** Lets replicas, by default all, forget old deletions and lost values. */
+  forget(sites: readonly Site[] = this.sites): void {
+    for (const { name, replica, exchange } of sites) {
+      const others = this.sites.filter((site) => site.name !== name).map((site) => site.name)
+      replica.review(this.now, exchange.confirmedAt(others))
+    }
+  }
+
+  #newReplica(self: string): Pick<Site, 'replica' | 'exchange'> {
+    this.#lives++
+    const replica = new Replica(this.#lives, NO_JOURNAL)
+    const send = (to: string, frame: Uint8Array): boolean => this.#send(self, to, frame)
+    const repaired = (keys: number): void => {
+      this.repairs += keys
+    }
+    const hinted = (event: HintEvent, hints: number): void => {
+      this.hints[event] += hints
+    }
+    return { replica, exchange: new Exchange(replica, { self, type: 0, send, repaired, hinted }) }
+  }
+
+  #send(from: string, to: string, frame: Uint8Array): boolean {
+    const link = this.#links.find((candidate) => candidate.from.name === from && candidate.to.name === to)
+    if (link?.isOpen !== true || link.frames.length >= this.room) return false
+    if (this.refused > 0 && this.random.next() < this.refused) return false
+    // The exchange only lends its frame, so a link copies it as a socket does.
+    link.frames.push(frame.slice())
+    this.bytes += frame.length
+    return true
+  }
+
+  #close(link: Link): void {
+    if (!link.isOpen) return
+    link.isOpen = false
+    link.frames = []
+    link.from.exchange.disconnected(link.to.name, this.now)
+  }
+}

@@ -1,0 +1,39 @@
+import { expect, test } from 'vitest'
+import { spanOf } from '../../../../../src/base/binary/span.ts'
+import { ColdSlabs } from '../../../../../src/native/engine/records/cold-slabs.ts'
+import { SLOT_BITS, type Slab } from '../../../../../src/native/engine/records/slab.ts'
+import { SlotSet } from '../../../../../src/native/engine/records/slot-set.ts'
+import { ValueArena } from '../../../../../src/native/engine/records/value-arena.ts'
+import { MemoryCold } from './cold.ts'
+
+const [SLABS, SLOTS, SLOT_BYTES, HEAD_BYTES] = [1000, 100, 64, 16]
+const headOf = (slab: number, slot: number): Uint8Array => Buffer.from(`${slot}-${slab}`.padEnd(HEAD_BYTES))
+
+function slabOf(number: number): Slab {
+  const bytes = new Uint8Array(SLOTS * SLOT_BYTES)
+  for (let slot = 0; slot < SLOTS; slot++) bytes.set(headOf(number, slot), slot * SLOT_BYTES)
+  const shape = { slots: SLOTS, slotBytes: SLOT_BYTES, headBytes: HEAD_BYTES, used: SLOTS, free: new SlotSet(SLOTS) }
+  return { ...shape, address: number << SLOT_BITS, bytes, view: undefined, region: 0, isRecent: false }
+}
+
+test('the keys of slabs on the disk give up the memory between them after most of their slabs were deleted', () => {
+  const arenas: ValueArena[] = []
+  const slabs = new ColdSlabs(new MemoryCold(), () => arenas[arenas.push(new ValueArena()) - 1] as ValueArena)
+  for (let number = 0; number < SLABS; number++) slabs.add(slabOf(number))
+  slabs.compact()
+  expect(arenas).toHaveLength(1)
+
+  const stays = (number: number): boolean => number % 10 === 0
+  for (let at = 0; at < SLABS * SLOTS; at++) {
+    const number = Math.floor(at / SLOTS)
+    if (!stays(number)) slabs.free((number << SLOT_BITS) + (at % SLOTS))
+  }
+  slabs.compact()
+  slabs.compact()
+  const [before = 0, after = 0, ...later] = arenas.map(({ size }) => size)
+  expect([after > 0, after < before / 5, later]).toEqual([true, true, []])
+  for (let number = 0; number < SLABS; number += 10)
+    expect(slabs.beginsWith((number << SLOT_BITS) + 99, spanOf(headOf(number, 99)))).toBe(true)
+  slabs.dropHeads(Number.POSITIVE_INFINITY)
+  expect(slabs.size).toBe(0)
+})

@@ -1,0 +1,61 @@
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterEach, beforeEach, expect, test } from 'vitest'
+import { defineMap, open, type Troupe } from '../../../../../../src/index.ts'
+import { FakeTerminal } from '../../fake-terminal.ts'
+
+const texts = defineMap<string>('texts')
+let dataDir: string
+
+beforeEach(() => {
+  dataDir = mkdtempSync(join(tmpdir(), 'troupe-rescue-'))
+})
+afterEach(() => {
+  rmSync(dataDir, { recursive: true })
+})
+
+const start = (): Promise<Troupe> => open({ dataDir, shards: 4, engine: 'inline' })
+
+/** Writes a few values on a single node, and stops it. Returns the shard of the value that begins with `damaged`. */
+async function write(): Promise<number> {
+  const troupe = await start()
+  const map = troupe.map(texts)
+  const { receipt } = await map.set('one', 'damaged '.repeat(100))
+  for (const key of ['two', 'three', 'four', 'five']) await map.set(key, `${key} is whole`)
+  await troupe.close()
+  return Number(receipt.shard)
+}
+
+function damage(text: string): void {
+  for (const name of readdirSync(dataDir).filter((file) => file.startsWith('log-'))) {
+    const path = join(dataDir, name)
+    const bytes = readFileSync(path)
+    const at = bytes.indexOf(text)
+    if (at < 0) continue
+    bytes[at + 50] = 0
+    writeFileSync(path, bytes)
+  }
+}
+
+test('a single node with damaged data starts only after `troupe repair` has listed the lost data and the operator has given it up by name', async () => {
+  const shard = await write()
+  damage('damaged damaged')
+  await expect(start()).rejects.toMatchObject({ code: 'DATA_DAMAGED' })
+  const terminal = new FakeTerminal()
+  expect(await terminal.run(['repair', dataDir])).toBe(1)
+  expect(terminal.out.join('\n')).toMatch(
+    new RegExp(`\\n${shard} +\\d+ to \\d+ +log-\\d+ +\\d+\\n.*--lose ${shard}$`, 's'),
+  )
+  await expect(start()).rejects.toMatchObject({ code: 'DATA_DAMAGED' })
+  expect(await new FakeTerminal().run(['repair', dataDir, '--lose', '99'])).not.toBe(0)
+  expect(await new FakeTerminal().run(['repair', dataDir, '--lose', `${shard}`])).toBe(0)
+  const troupe = await start()
+  expect(await troupe.map(texts).get('one')).toBeUndefined()
+  const { value } = (await troupe.map(texts).get('two')) ?? {}
+  expect(value).toBe('two is whole')
+  await troupe.close()
+  const again = new FakeTerminal()
+  expect(await again.run(['repair', dataDir])).toBe(0)
+  expect(again.out.join('\n')).toContain('no data is damaged')
+})

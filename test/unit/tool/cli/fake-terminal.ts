@@ -1,0 +1,115 @@
+/** A terminal for tests; its commands share one memory driver. */
+
+import { createTroupe } from '../../../../src/api/runtime/open-troupe.ts'
+import type { TroupeParts } from '../../../../src/api/runtime/parts.ts'
+import type { Troupe } from '../../../../src/api/runtime/troupe.ts'
+import { SeededRandom } from '../../../../src/base/random.ts'
+import { memoryDriver } from '../../../../src/platform/memory.ts'
+import { RealClock, RealScheduler } from '../../../../src/platform/system/clock.ts'
+import type { TraceReader } from '../../../../src/platform/telemetry/trace-reader.ts'
+import type { Client, ClientOptions, Screen, Terminal } from '../../../../src/tool/cli/line/command.ts'
+import { run } from '../../../../src/tool/cli/run.ts'
+
+const clock = new RealClock()
+
+export class FakeTerminal implements Terminal {
+  readonly environment: Record<string, string | undefined> = {}
+  readonly out: string[] = []
+  readonly errors: string[] = []
+  readonly #interrupt = new AbortController()
+  readonly #parts: TroupeParts = {
+    driver: memoryDriver(),
+    clock,
+    scheduler: new RealScheduler(clock),
+    random: new SeededRandom(1),
+  }
+  readonly troupe: Troupe = createTroupe(this.#parts)
+  connectedTo: readonly string[] = []
+  closed = 0
+  /** The chunks of standard input; a text is one chunk. */
+  stdin: string | readonly Uint8Array[] = ''
+  width = 120
+  screen: Screen | undefined
+  traces: TraceReader | undefined
+  /** Answers in the place of those of the memory driver. */
+  replaced: Partial<Client> = {}
+
+  async print(line: string): Promise<void> {
+    this.out.push(line)
+  }
+  async write(): Promise<void> {
+    throw new Error('this terminal takes no bytes')
+  }
+  async connectNode(): Promise<never> {
+    throw new Error('the memory driver has no nodes')
+  }
+  async openBackups(): Promise<never> {
+    throw new Error('the memory driver has no backups')
+  }
+  printError(line: string): void {
+    this.errors.push(line)
+  }
+  async *input(): AsyncGenerator<Uint8Array> {
+    yield* typeof this.stdin === 'string' ? [Buffer.from(this.stdin)] : this.stdin
+  }
+  interruption(): AbortSignal {
+    return this.#interrupt.signal
+  }
+  interrupt(): void {
+    this.#interrupt.abort()
+  }
+  async connect(addresses: readonly string[], { namespace }: ClientOptions = {}): Promise<Client> {
+    this.connectedTo = addresses
+    const troupe = namespace === undefined ? this.troupe : createTroupe({ ...this.#parts, namespace })
+    return {
+      map: ((definition: never) => troupe.map(definition)) as Client['map'],
+      maps: (options) => troupe.maps(options),
+      queue: (definition) => troupe.queue(definition),
+      queues: (options) => troupe.queues(options),
+      topic: (definition) => troupe.topic(definition),
+      topics: (options) => troupe.topics(options),
+      subscribe: (pattern, options) => troupe.subscribe(pattern, options),
+      schedule: (queue, id, time, options) => troupe.schedule(queue, id, time, options),
+      unschedule: (queue, id, options) => troupe.unschedule(queue, id, options),
+      pauseSchedule: (queue, id, options) => troupe.pauseSchedule(queue, id, options),
+      resumeSchedule: (queue, id, options) => troupe.resumeSchedule(queue, id, options),
+      schedules: (options) => troupe.schedules(options),
+      nextFirings: (queue, id, options) => troupe.nextFirings(queue, id, options),
+      lock: (name, options) => troupe.lock(name, options),
+      locks: (options) => troupe.locks(options),
+      observe: (name, options) => troupe.observe(name, options),
+      actors: (options) => troupe.actors(options),
+      findActors: (name, options) => troupe.findActors(name, options),
+      status: (options) => troupe.status(options),
+      removeNode: (node, options) => troupe.removeNode(node, options),
+      activateVersion: (options) => troupe.activateVersion(options),
+      replaceNode: (node, options) => troupe.replaceNode(node, options),
+      transferLeadership: (leadership, options) => troupe.transferLeadership(leadership, options),
+      mergeMap: (map, key, options) => troupe.mergeMap(map, key, options),
+      resizeMap: (map, shards, options) => troupe.resizeMap(map, shards, options),
+      moves: (options) => troupe.moves(options),
+      changeMoves: (options) => troupe.changeMoves(options),
+      splitMap: (map, key, options) => troupe.splitMap(map, key, options),
+      placeTenant: (tenant, options) => troupe.placeTenant(tenant, options),
+      placements: (options) => troupe.placements(options),
+      queueStats: (options) => troupe.queueStats(options),
+      nodes: (options) => troupe.nodes(options),
+      events: (options) => troupe.events(options),
+      setLogLevel: (module, level, options) => troupe.setLogLevel(module, level, options),
+      ...this.replaced,
+      close: async () => {
+        this.closed++
+      },
+    }
+  }
+  async openTraces(): Promise<TraceReader> {
+    if (this.traces === undefined) throw new Error('this terminal has no traces')
+    return this.traces
+  }
+  /** Runs a command line. Pass words instead of a text if a word contains blanks. */
+  run(line: string | readonly string[]): Promise<number> {
+    this.out.length = 0
+    this.errors.length = 0
+    return run(typeof line === 'string' ? line.split(' ') : line, this, '1.2.3')
+  }
+}
