@@ -1,0 +1,44 @@
+/** Exponential backoff with jitter. Programs that lose a server together then do not return together. */
+
+import type { Random } from './random.ts'
+import type { Millis } from './time.ts'
+
+/** The lengths of the pauses between attempts, before the jitter. */
+export interface Pauses {
+  readonly firstMs: Millis
+  readonly longestMs: Millis
+  /** How many times as long as the one before each pause is. The default is 2. */
+  readonly growth?: number
+}
+
+/** The length of a pause that follows so many earlier pauses, without jitter. */
+export function pauseLength({ firstMs, longestMs, growth = 2 }: Pauses, earlier: number): Millis {
+  return Math.min(longestMs, firstMs * growth ** earlier)
+}
+
+/** A random time from half of `length` to all of it. */
+export function withJitter(length: Millis, random: Pick<Random, 'next'>): Millis {
+  return length * (0.5 + random.next() / 2)
+}
+
+/** Counts the failures in a row of one task, and says how long to pause after each. */
+export class Backoff {
+  readonly #pauses: Pauses
+  readonly #random: Pick<Random, 'next'>
+  #failures = 0
+
+  constructor(pauses: Pauses, random: Pick<Random, 'next'>) {
+    this.#pauses = pauses
+    this.#random = random
+  }
+
+  /** Counts a failure, and returns the pause before the next attempt. */
+  next(): Millis {
+    return withJitter(pauseLength(this.#pauses, this.#failures++), this.#random)
+  }
+
+  /** Notes a success, so that the next pause is short again. */
+  reset(): void {
+    this.#failures = 0
+  }
+}
