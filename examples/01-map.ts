@@ -1,4 +1,4 @@
-/** Uses a map: conditional writes, atomic updates, scans and watches (docs/guide/maps.md). */
+/** Uses a map: conditional writes, atomic updates, scans and watches (docs/guide/data/maps.md). */
 
 import { defineMap, isTroupeError, open } from 'troupe'
 

@@ -1,4 +1,4 @@
-/** Runs a job queue in one process: order by key, retries, dead letters (docs/guide/queue.md). */
+/** Runs a job queue in one process: order by key, retries, dead letters (docs/guide/messages/queues.md). */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { defineQueue, fixedDelay, open } from 'troupe'

@@ -1,4 +1,4 @@
-/** Protects writes with a lock: its token rejects writes of former holders (docs/guide/fencing.md). */
+/** Protects writes with a lock: its token rejects writes of former holders (docs/guide/data/fencing.md). */
 
 import { defineMap, isTroupeError, open } from 'troupe'
 

@@ -1,4 +1,4 @@
-/** Serves a route on the elected leader only; the other processes redirect callers to it (docs/guide/leader.md). */
+/** Serves a route on the elected leader only; the other processes redirect callers to it (docs/guide/data/locks-and-elections.md). */
 
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'

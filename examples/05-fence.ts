@@ -1,4 +1,4 @@
-/** Rejects HTTP requests of former lock holders: the service compares fencing tokens (docs/guide/fencing.md). */
+/** Rejects HTTP requests of former lock holders: the service compares fencing tokens (docs/guide/data/fencing.md). */
 
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'

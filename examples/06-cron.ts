@@ -1,4 +1,4 @@
-/** Sets cron schedules that fire once in the whole cluster, whichever processes set them (docs/guide/schedule.md). */
+/** Sets cron schedules that fire once in the whole cluster, whichever processes set them (docs/guide/messages/schedules.md). */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { defineQueue, open } from 'troupe'

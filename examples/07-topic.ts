@@ -1,4 +1,4 @@
-/** Publishes events that consumer groups read independently, and can read again (docs/guide/topic.md). */
+/** Publishes events that consumer groups read independently, and can read again (docs/guide/messages/topics.md). */
 
 import { defineTopic, open } from 'troupe'
 

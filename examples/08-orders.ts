@@ -1,6 +1,6 @@
 /**
  * Processes orders in atomic steps: the acknowledgement, the new total and the next message happen together or not at
- * all (docs/guide/queue.md).
+ * all (docs/guide/messages/queues.md).
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'

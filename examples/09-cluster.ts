@@ -1,5 +1,5 @@
 /**
- * Runs as a single process, or as one of three nodes, depending on environment variables (docs/guide/first-cluster.md).
+ * Runs as a single process, or as one of three nodes, depending on environment variables (docs/guide/start/first-cluster.md).
  * Each tenant has a queue of its own, so that a tenant with a million jobs does not delay the others.
  *
  *   export TROUPE_JOIN=127.0.0.1:7501,127.0.0.1:7502,127.0.0.1:7503

@@ -1,4 +1,4 @@
-/** A chat room with presence: groups of actors that may run in any process of the cluster (docs/guide/actors.md). */
+/** A chat room with presence: groups of actors that may run in any process of the cluster (docs/guide/actors/actors.md). */
 
 import { defineActor, open, type Troupe } from 'troupe'
 

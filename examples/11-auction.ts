@@ -1,4 +1,4 @@
-/** An auction whose state survives restarts, and which ends by itself (docs/guide/entities.md). */
+/** An auction whose state survives restarts, and which ends by itself (docs/guide/actors/entities.md). */
 
 import { defineEntity, open } from 'troupe'
 

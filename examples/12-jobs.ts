@@ -1,6 +1,6 @@
 /**
  * Shows what jobs need beside a queue: a time limit, a parent job that copes with a failed part, a look at running jobs,
- * cancellation, and a calendar (docs/guide/queue.md).
+ * cancellation, and a calendar (docs/guide/messages/queues.md).
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'

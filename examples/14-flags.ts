@@ -1,4 +1,4 @@
-/** Stores feature flags without a leader, so that no dead node can block them (docs/guide/registers.md). */
+/** Stores feature flags without a leader, so that no dead node can block them (docs/guide/data/registers.md). */
 
 import { defineMap, isTroupeError, open } from 'troupe'
 

@@ -1,4 +1,4 @@
-/** Keeps events in the order of their dates, and a large customer in a shard of its own (docs/guide/sharding.md). */
+/** Keeps events in the order of their dates, and a large customer in a shard of its own (docs/guide/data/sharding.md). */
 
 import { defineMap, open } from 'troupe'
 

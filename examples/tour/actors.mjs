@@ -1,4 +1,4 @@
-/** Crashes one of two actors. The other one and the program go on (docs/guide/tour.md). */
+/** Crashes one of two actors. The other one and the program go on (docs/guide/start/tour.md). */
 
 import { open } from 'troupe'
 import { till } from './till.mjs'

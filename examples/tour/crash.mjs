@@ -1,5 +1,5 @@
 /**
- * Kills nodes of `npm start` with SIGKILL, as `kill -9` does (docs/guide/tour.md).
+ * Kills nodes of `npm start` with SIGKILL, as `kill -9` does (docs/guide/start/tour.md).
  *
  *   node crash.mjs n2           one node
  *   node crash.mjs users ann    the node that leads the key `ann` of the map `users`

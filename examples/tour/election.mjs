@@ -1,4 +1,4 @@
-/** Runs for an office, and writes with it again after it is lost (docs/guide/tour.md). */
+/** Runs for an office, and writes with it again after it is lost (docs/guide/start/tour.md). */
 
 import { once } from 'node:events'
 import { defineMap, open } from 'troupe'

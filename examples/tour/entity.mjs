@@ -1,4 +1,4 @@
-/** Adds an item to a cart and dies. Without an item, waits for the cart's timer (docs/guide/tour.md). */
+/** Adds an item to a cart and dies. Without an item, waits for the cart's timer (docs/guide/start/tour.md). */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { defineEntity, open } from 'troupe'

@@ -1,4 +1,4 @@
-/** Counts likes on both sides of a cut network, and shows the sum when the cut has ended (docs/guide/tour.md). */
+/** Counts likes on both sides of a cut network, and shows the sum when the cut has ended (docs/guide/start/tour.md). */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { crdt, defineMap, open } from 'troupe'

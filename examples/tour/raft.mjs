@@ -1,4 +1,4 @@
-/** Increments a key 200 times, and kills its leader while an increment is under way (docs/guide/tour.md). */
+/** Increments a key 200 times, and kills its leader while an increment is under way (docs/guide/start/tour.md). */
 
 import { defineMap, open } from 'troupe'
 import { kill, leaderOf, runningNodes } from './nodes.mjs'

@@ -1,4 +1,4 @@
-/** Sends a message to a queue in Redis. Without a text, receives one (docs/guide/tour.md). */
+/** Sends a message to a queue in Redis. Without a text, receives one (docs/guide/start/tour.md). */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { defineQueue, open } from 'troupe'

@@ -1,4 +1,4 @@
-/** Gives an actor a name in the whole cluster, as soon as that name is free (docs/guide/tour.md). */
+/** Gives an actor a name in the whole cluster, as soon as that name is free (docs/guide/start/tour.md). */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { defineActor, isTroupeError, open } from 'troupe'

@@ -1,4 +1,4 @@
-/** Crashes an actor, which its supervisor starts again (docs/guide/tour.md). */
+/** Crashes an actor, which its supervisor starts again (docs/guide/start/tour.md). */
 
 import { defineSupervisor, open } from 'troupe'
 import { till } from './till.mjs'

@@ -72,7 +72,7 @@ test('for each guarantee of the driver contract, each driver either gives it or 
 })
 
 function page(columns: readonly (readonly [Engine, Results])[]): string {
-  const heads = columns.map(([{ version, page: link }]) => `[${version}](../guide/${link})`)
+  const heads = columns.map(([{ version, page: link }]) => `[${version}](../guide/engines/${link})`)
   const row = ({ name }: FacetCase): string => {
     const cells = columns.map(([, results]) => results.get(name))
     return `| ${[name.replaceAll('|', '\\|'), ...cells].join(' | ')} |`
@@ -84,7 +84,7 @@ function page(columns: readonly (readonly [Engine, Results])[]): string {
     '',
     "Troupe's own engine and the memory driver keep all promises of the driver contract. This table says what the",
     'drivers for other engines keep. Where a cell says *no*, calls that need this facet or feature do not compile, or are',
-    'refused with `UNSUPPORTED`. *Emulated* promises hold too, [at a cost](../guide/engines.md#emulations).',
+    'refused with `UNSUPPORTED`. *Emulated* promises hold too, [at a cost](../guide/engines/overview.md#emulations).',
     `\`npm run engines -- --table\` ran each line on real engines on ${new Date().toISOString().slice(0, 10)}, and wrote this page.`,
     '',
     `| promise | ${heads.join(' | ')} |`,

@@ -12,11 +12,11 @@ export interface PageProgram {
   readonly end?: string
 }
 
-/** Runs all code blocks of `docs/guide/NAME.md` as one program, until it prints something. Returns this output. */
+/** Runs all code blocks of `docs/guide/engines/NAME.md` as one program, until it prints something. Returns this output. */
 export async function outputOfPage(name: string, { addresses, begin = '', end = '' }: PageProgram): Promise<string> {
   const source = Object.entries(addresses).reduce(
     (program, [usual, present]) => program.replaceAll(usual, present),
-    [begin, ...blocks(`docs/guide/${name}.md`, 'ts'), end].join('\n'),
+    [begin, ...blocks(`docs/guide/engines/${name}.md`, 'ts'), end].join('\n'),
   )
   const program = new OsProcess(process.execPath, [compileProgram(`page-${name}`, source)])
   await program.says('\n')

@@ -118,7 +118,7 @@ describe('the code blocks of README and docs', () => {
     complaints = await compile(servers)
     const [first = ''] = blocks('README.md', 'js')
     writeFileSync(join(compiled, 'first.mjs'), first)
-    writeFileSync(join(compiled, 'application.mjs'), blocks('docs/guide/first-cluster.md', 'js').join('\n'))
+    writeFileSync(join(compiled, 'application.mjs'), blocks('docs/guide/start/first-cluster.md', 'js').join('\n'))
     printed = await run([
       ...running.map(([document]) => [document, `${nameOf(document)}.mjs`] as const),
       ['first', 'first.mjs'],
@@ -157,11 +157,11 @@ describe('the code blocks of README and docs', () => {
   test('the program of the leader guide also runs as a client of three nodes', async () => {
     const cluster = await ProcessCluster.start()
     try {
-      const file = join(compiled, 'docs-guide-leader.mjs')
+      const file = join(compiled, 'docs-guide-data-locks-and-elections.mjs')
       const program = readFileSync(file, 'utf8').replace(/open\(\{ dataDir: .* \}\)/, 'open()')
       writeFileSync(join(compiled, 'client.mjs'), program)
       const output = await run([['client', 'client.mjs']], { TROUPE_CONNECT: cluster.addresses.join(',') })
-      expect(output.get('client')).toEqual(PAGES['docs/guide/leader.md']?.prints)
+      expect(output.get('client')).toEqual(PAGES['docs/guide/data/locks-and-elections.md']?.prints)
     } finally {
       await cluster.close()
     }
@@ -226,7 +226,7 @@ test.each(shells)('each command line in %s has commands, options and variables t
 })
 
 test('each environment variable in the Docker Compose file of the guide exists', () => {
-  const [file = ''] = blocks('docs/guide/environments.md', 'yaml')
+  const [file = ''] = blocks('docs/guide/start/environments.md', 'yaml')
   const variables = Array.from(file.matchAll(/(TROUPE_\w+): (.+)/g), ([, name = '', value = '']) => [
     name,
     value.replace(/\$\{.*\}/, 'x'.repeat(32)),

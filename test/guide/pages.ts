@@ -49,11 +49,11 @@ const CLOSE = 'await troupe.close()'
 
 /** Each page with TypeScript, by its path. */
 export const PAGES: Readonly<Record<string, Page>> = {
-  'docs/guide/actors.md': {
+  'docs/guide/actors/actors.md': {
     end: CLOSE,
     prints: ['42', 'title: numbers', 'one', 'two', 'true welcome'],
   },
-  'docs/guide/actors-in-a-cluster.md': {
+  'docs/guide/actors/actors-in-a-cluster.md': {
     reader: `
       import { open } from 'troupe'
       import { memoryDriver } from 'troupe/driver'
@@ -62,31 +62,31 @@ export const PAGES: Readonly<Record<string, Page>> = {
     end: `${WAIT}; await worker.close(); ${CLOSE}`,
     prints: ['1', '42', "[ 'ann' ]", 'ann reads: hello'],
   },
-  'docs/guide/supervision.md': {
+  'docs/guide/actors/supervision.md': {
     end: CLOSE,
     prints: ['5', 'order 1 of ann', 'to ann'],
   },
-  'docs/guide/entities.md': {
+  'docs/guide/actors/entities.md': {
     end: `
       console.log('items', (await troupe.entity(cart, 'cart-42').items()).join(' '))
       ${CLOSE}`,
     prints: ["cart-42 { items: [ 'sku-1' ] }", 'items sku-1 sku-2'],
   },
-  'docs/guide/environments.md': {
+  'docs/guide/start/environments.md': {
     end: `await other.close(); await shop.close(); ${CLOSE}`,
   },
-  'docs/guide/engines.md': { end: `await both.close(); ${CLOSE}`, needs: 'etcd' },
-  'docs/guide/etcd.md': {
+  'docs/guide/engines/overview.md': { end: `await both.close(); ${CLOSE}`, needs: 'etcd' },
+  'docs/guide/engines/etcd.md': {
     end: `console.log((await troupe.map(defineMap('users')).get('ann'))?.value, lock.name); ${CLOSE}`,
     prints: ["{ name: 'Ann' } nightly"],
     needs: 'etcd',
   },
-  'docs/guide/nats.md': {
+  'docs/guide/engines/nats.md': {
     end: `await new Promise((again) => setTimeout(again, 500)); ${CLOSE}`,
     prints: ['to ann'],
     needs: 'nats',
   },
-  'docs/guide/fencing.md': {
+  'docs/guide/data/fencing.md': {
     reader: `
       import { createServer } from 'node:http'
       const server = createServer((request, response) => fenced(request, response, () => void response.end('sent')))
@@ -105,7 +105,7 @@ export const PAGES: Readonly<Record<string, Page>> = {
       ${CLOSE}`,
     prints: ['200 sent', '412 another process holds the lock'],
   },
-  'docs/guide/see-what-happens.md': {
+  'docs/guide/operate/observability.md': {
     reader: `
       import { createServer, type ServerResponse } from 'node:http'
       import { defineQueue, open } from 'troupe'
@@ -122,7 +122,7 @@ export const PAGES: Readonly<Record<string, Page>> = {
       ${CLOSE}`,
     prints: ['accepted'],
   },
-  'docs/guide/http-api.md': {
+  'docs/guide/operate/http-api.md': {
     reader: `
       import { open } from 'troupe'
       const troupe = await open()`,
@@ -134,12 +134,12 @@ export const PAGES: Readonly<Record<string, Page>> = {
       ${CLOSE}`,
     prints: ['200'],
   },
-  'docs/guide/from-bullmq.md': {
+  'docs/guide/messages/from-bullmq.md': {
     reader: 'async function deliver(template: string, { to }: { to: string }) { return template + " for " + to }',
     end: CLOSE,
     prints: ['welcome for ann@example.org'],
   },
-  'docs/guide/leader.md': {
+  'docs/guide/data/locks-and-elections.md': {
     reader: `
       let made = 0
       async function plan() { made += 1; return 'work ' + made }
@@ -153,14 +153,14 @@ export const PAGES: Readonly<Record<string, Page>> = {
       ${CLOSE}`,
     prints: ['held by till-3 with 0 in line', 'planned with version 2'],
   },
-  'docs/guide/eventual-maps.md': {
+  'docs/guide/data/eventual-maps.md': {
     end: `
       console.log((await notes.get('todo'))?.values.length)
       ${CLOSE}`,
     prints: ['1', '1'],
   },
-  'docs/guide/registers.md': { end: CLOSE, prints: ['false'] },
-  'docs/guide/partitions.md': {
+  'docs/guide/data/registers.md': { end: CLOSE, prints: ['false'] },
+  'docs/guide/data/network-partitions.md': {
     end: CLOSE,
     prints: [
       'write stock: linearizable',
@@ -169,11 +169,11 @@ export const PAGES: Readonly<Record<string, Page>> = {
       'write flags: linearizable',
     ],
   },
-  'docs/guide/sharding.md': {
+  'docs/guide/data/sharding.md': {
     end: CLOSE,
     prints: ['2026-07-01/a', 'acme n1 n1', 'acme/cart-1 3'],
   },
-  'docs/guide/maps.md': {
+  'docs/guide/data/maps.md': {
     reader: `
       const shown: string[] = []
       function show(key: string, { cents }: { cents: number }) { shown.push(key + ' ' + cents) }`,
@@ -199,7 +199,7 @@ export const PAGES: Readonly<Record<string, Page>> = {
       'false true',
     ],
   },
-  'docs/guide/queue.md': {
+  'docs/guide/messages/queues.md': {
     reader: `
       const delivered: string[] = []
       async function deliver({ to }: { to: string }, _: { signal: AbortSignal }) { delivered.push(to) }
@@ -212,12 +212,12 @@ export const PAGES: Readonly<Record<string, Page>> = {
       ${CLOSE}`,
     prints: ['0 of 0, 0 moved', 'ann@example.org, eve page 1, page 2, page 3 and 42'],
   },
-  'docs/guide/kafka.md': { isOnlyCompiled: true },
-  'docs/guide/postgres.md': { isOnlyCompiled: true },
-  'docs/guide/rabbitmq.md': { isOnlyCompiled: true },
-  'docs/guide/sqs.md': { isOnlyCompiled: true },
-  'docs/guide/redis.md': { isOnlyCompiled: true },
-  'docs/guide/schedule.md': {
+  'docs/guide/engines/kafka.md': { isOnlyCompiled: true },
+  'docs/guide/engines/postgres.md': { isOnlyCompiled: true },
+  'docs/guide/engines/rabbitmq.md': { isOnlyCompiled: true },
+  'docs/guide/engines/sqs.md': { isOnlyCompiled: true },
+  'docs/guide/engines/redis.md': { isOnlyCompiled: true },
+  'docs/guide/messages/schedules.md': {
     reader: 'async function report(_: { kind: string }, __: string | undefined) {}',
     end: `console.log((await troupe.schedules()).map(({ id }) => id).join(', ')); ${CLOSE}`,
     prints: [
@@ -227,15 +227,15 @@ export const PAGES: Readonly<Record<string, Page>> = {
       'beat, closing, nightly, payroll, quarter, sync',
     ],
   },
-  'docs/guide/simulate.md': {
+  'docs/guide/start/simulate.md': {
     prints: ['false Error: seat 1 was sold twice'],
   },
-  'docs/guide/topic.md': {
+  'docs/guide/messages/topics.md': {
     reader: `async function bill(value: { id: number }) { console.log('bill for', value.id) }`,
     end: CLOSE,
     prints: ['bill for 7', '90'],
   },
-  'docs/guide/write-a-driver.md': {
+  'docs/guide/engines/write-a-driver.md': {
     end: `console.log((await troupe.map(defineMap('users')).get('ann'))?.value); ${CLOSE}`,
     prints: ["{ name: 'Ann' }"],
   },

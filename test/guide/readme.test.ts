@@ -6,7 +6,9 @@ import { textOf } from './blocks.ts'
 import { PATTERNS } from './patterns.ts'
 import { STOPS } from './tour-page.ts'
 
-const guides = readdirSync(join(root, 'docs/guide'))
+const guides = readdirSync(join(root, 'docs/guide'), { recursive: true, encoding: 'utf8' }).filter((name) =>
+  name.endsWith('.md'),
+)
 
 function rowsOf(document: string): readonly (readonly string[])[] {
   const rows = textOf(document).match(/^\|.*\|$/gm) ?? []
@@ -40,7 +42,7 @@ test('the figures of the README are those of the page on performance', () => {
 })
 
 test('the index of the documentation leads to each guide, and to that of an engine through the page of engines', () => {
-  const engines = rowsOf('docs/guide/engines.md').map(([engine]) => engine)
+  const engines = rowsOf('docs/guide/engines/overview.md').map(([engine = '']) => engine.replace('](', '](engines/'))
   const links = [textOf('docs/README.md').replaceAll('](guide/', ']('), ...engines].join('\n')
   expect(guides.filter((name) => !links.includes(`](${name})`))).toEqual([])
 })

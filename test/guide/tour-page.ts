@@ -15,7 +15,7 @@ export interface Stop {
 }
 
 /** The sections that have commands. The first one starts the cluster. */
-export const STOPS: readonly Stop[] = textOf('docs/guide/tour.md')
+export const STOPS: readonly Stop[] = textOf('docs/guide/start/tour.md')
   .split(/^## /m)
   .map((text) => ({
     title: text.slice(0, text.indexOf('\n')),

@@ -39,7 +39,7 @@ const QUIET = {
 /** The settings of this checkout and of vitest, which the projects of users do not have. */
 const FOREIGN = /^(npm_(?!config_(registry|cache)$)|NODE_ENV$|CI$|VITEST|FORCE_COLOR$)/
 
-const RECIPES = 'docs/guide/frameworks.md'
+const RECIPES = 'docs/guide/start/frameworks.md'
 export const PROGRAM = blocks('README.md', 'js')[0] ?? ''
 /** The program prints its lines, and no warning. */
 export const PRINTED = { stdout: 'sent to ann\nvisit 1\n', stderr: '' }

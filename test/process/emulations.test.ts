@@ -19,7 +19,7 @@ const ADDRESSES: Readonly<Record<string, string>> = {
 }
 
 test('the guide lists exactly the emulations that the drivers declare, with their costs', () => {
-  const guide = readFileSync(join(root, 'docs/guide/engines.md'), 'utf8')
+  const guide = readFileSync(join(root, 'docs/guide/engines/overview.md'), 'utf8')
   const rows = /## Emulations\n.*?\n\n(\|.*?)(\n\n|\n$)/s.exec(guide)?.[1]?.split('\n').slice(2) ?? []
   const listed = rows.map((row) => row.split(' | ')).map(([engine, name, , cost]) => [engine, name, cost])
   // These drivers never connect.

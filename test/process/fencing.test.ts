@@ -15,10 +15,12 @@ const accounts = defineMap<string>('accounts')
 
 /** The SQL statements of the guide, in order: the test runs exactly what people copy. */
 const [column, update, insert, table, lockRow] = [
-  ...readFileSync(join(root, 'docs/guide/fencing.md'), 'utf8').matchAll(/```sql\n(.*?)```/gs),
+  ...readFileSync(join(root, 'docs/guide/data/fencing.md'), 'utf8').matchAll(/```sql\n(.*?)```/gs),
 ].map(([, sql = '']) => sql.trim())
 
-const [putFenced = ''] = [...readFileSync(join(root, 'docs/guide/fencing.md'), 'utf8').matchAll(/```ts\n(.*?)```/gs)]
+const [putFenced = ''] = [
+  ...readFileSync(join(root, 'docs/guide/data/fencing.md'), 'utf8').matchAll(/```ts\n(.*?)```/gs),
+]
   .map(([, code = '']) => code)
   .filter((code) => code.includes('function putFenced'))
 

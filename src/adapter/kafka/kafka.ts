@@ -55,7 +55,7 @@ export interface KafkaOptions {
    */
   readonly zstd?: (bytes: Uint8Array) => Uint8Array
   /**
-   * Adds queues, which the driver keeps on top of consumer groups. The [guide](../../guide/kafka.md#queues) names their
+   * Adds queues, which the driver keeps on top of consumer groups. The [guide](../../guide/engines/kafka.md#queues) names their
    * cost.
    */
   readonly queues?: KafkaQueueOptions
