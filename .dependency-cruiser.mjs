@@ -79,7 +79,7 @@ export default {
     ),
     forbid(
       'console-knows-the-api-only',
-      'The console runs in a browser. From src/ it may import the types of src/tool/server/answer.ts, and nothing else.',
+      'The console runs in a browser. From src/ it may import the types of src/tool/server/schema/answer.ts, and nothing else.',
       { path: '^console/' },
       { path: '^src/', pathNot: '^src/server/answer\\.ts$' },
     ),

@@ -9,7 +9,7 @@ export default {
     '.': {
       entry: [
         'src/*.ts!',
-        'src/platform/*-thread.ts!',
+        'src/{platform,tool}/*-thread.ts!',
         'test/**/*.test.ts',
         'bench/**/*.{ts,mjs}',
         'examples/**/*.{ts,mjs}',

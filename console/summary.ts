@@ -3,7 +3,7 @@
  * the same.
  */
 
-import type { ClusterAnswer } from '../src/tool/server/answer.ts'
+import type { ClusterAnswer } from '../src/tool/server/schema/answer.ts'
 import { counted } from './number.ts'
 
 export function summaryOf({ nodes, groups }: ClusterAnswer): string {

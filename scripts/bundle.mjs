@@ -20,7 +20,7 @@ const PROGRAMS = {
   'platform/engine-thread': 'platform/engine-thread',
   'platform/actor-thread': 'platform/actor-thread',
   'platform/watchdog-thread': 'platform/watchdog-thread',
-  'platform/telemetry-thread': 'platform/telemetry-thread',
+  'platform/telemetry-thread': 'tool/telemetry-thread',
   'cli/main': 'tool/cli/main',
 }
 const LIBRARIES = Object.fromEntries(libraries.map((name) => [name, name]))

@@ -1,7 +1,7 @@
 /** All maps. */
 
 import type { VNode } from 'preact'
-import type { MapItem } from '../../src/tool/server/answer.ts'
+import type { MapItem } from '../../src/tool/server/schema/answer.ts'
 import { List } from '../part/list.tsx'
 import { Count, NameLink } from '../part/text.tsx'
 

@@ -1,7 +1,7 @@
 /** One queue: its numbers, charts, messages, workers and schedules, and actions. */
 
 import type { VNode } from 'preact'
-import type { QueueAnswer } from '../../src/tool/server/answer.ts'
+import type { QueueAnswer } from '../../src/tool/server/schema/answer.ts'
 import { address, linkTo } from '../address.ts'
 import { useLive } from '../api/live.ts'
 import { count, counted } from '../number.ts'

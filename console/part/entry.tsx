@@ -2,7 +2,7 @@
 
 import type { VNode } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import type { EntryItem } from '../../src/tool/server/answer.ts'
+import type { EntryItem } from '../../src/tool/server/schema/answer.ts'
 import { type ApiError, call } from '../api/request.ts'
 import { type Action, ActionButton } from './action.tsx'
 import { announce } from './announce.tsx'

@@ -2,7 +2,7 @@
 
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
-import type { JsonValue, MessageItem, MessagesAnswer, QueueItem } from '../../src/tool/server/answer.ts'
+import type { JsonValue, MessageItem, MessagesAnswer, QueueItem } from '../../src/tool/server/schema/answer.ts'
 import { address, linkTo, queryText } from '../address.ts'
 import { useLive } from '../api/live.ts'
 import { bytes, count, counted } from '../number.ts'

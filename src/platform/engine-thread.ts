@@ -6,7 +6,7 @@ import type { DeputyData } from './deputy/message.ts'
 import type { EngineSettings } from './engine/engine.ts'
 import type { InlineEngine } from './engine/inline-engine.ts'
 import { type FromEngine, plainError, type ToEngine } from './engine/message.ts'
-import { threadLog } from './system/process-log.ts'
+import { threadLog } from './log/process-log.ts'
 import { PortChannel } from './thread/port-channel.ts'
 
 const parent = required(parentPort ?? undefined, 'the thread that started this one')

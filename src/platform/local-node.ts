@@ -10,7 +10,7 @@ import type { Invitation } from './disk/directory-lock.ts'
 import type { Engine, EngineSettings } from './engine/engine.ts'
 import { isStoppedHost, type Reached, reachNode } from './engine/sharing.ts'
 import { startThreadedEngine } from './engine/threaded-engine.ts'
-import type { ProcessLog } from './system/process-log.ts'
+import type { ProcessLog } from './log/process-log.ts'
 import { startTelemetry, type Telemetry } from './telemetry/telemetry.ts'
 
 /** A node that this program runs. */

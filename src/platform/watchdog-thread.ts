@@ -8,7 +8,7 @@ import { BroadcastChannel, parentPort, workerData } from 'node:worker_threads'
 import type { Millis } from '../base/time.ts'
 import type { LogEvent } from '../telemetry/log/event.ts'
 import { LogLevels } from '../telemetry/log/levels.ts'
-import { jsonLine } from './system/process-log.ts'
+import { jsonLine } from './log/process-log.ts'
 import { blockerIn } from './thread/blocker.ts'
 import {
   BEAT_MS,

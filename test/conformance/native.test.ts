@@ -1,6 +1,6 @@
 import { parseOptions } from '../../src/api/runtime/options.ts'
 import { startInlineEngine } from '../../src/platform/engine/inline-engine.ts'
-import { ProcessLog } from '../../src/platform/system/process-log.ts'
+import { ProcessLog } from '../../src/platform/log/process-log.ts'
 import { conform } from './conform.ts'
 import { driverOf } from './native-driver.ts'
 

@@ -2,14 +2,14 @@
 
 import { fileURLToPath } from 'node:url'
 import ts from 'typescript'
-import type { Field } from '../../src/tool/server/field.ts'
-import type { Route } from '../../src/tool/server/route.ts'
-import { ROUTES } from '../../src/tool/server/routes.ts'
+import type { Field } from '../../src/tool/server/schema/field.ts'
+import type { Route } from '../../src/tool/server/route/route.ts'
+import { ROUTES } from '../../src/tool/server/route/routes.ts'
 
 type Schema = Readonly<Record<string, unknown>>
 
-const ANSWERS = fileURLToPath(new URL('../../src/tool/server/answer.ts', import.meta.url))
-const BODIES = fileURLToPath(new URL('../../src/tool/server/body.ts', import.meta.url))
+const ANSWERS = fileURLToPath(new URL('../../src/tool/server/schema/answer.ts', import.meta.url))
+const BODIES = fileURLToPath(new URL('../../src/tool/server/schema/body.ts', import.meta.url))
 
 /** Turns types into schemas. Types with a name become components, to which others refer. */
 class Schemas {

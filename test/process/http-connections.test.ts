@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { get, type IncomingMessage } from 'node:http'
 import { connect } from 'node:net'
 import { expect, test } from 'vitest'
-import { HttpServer } from '../../src/platform/telemetry/http-server.ts'
+import { HttpServer } from '../../src/tool/telemetry/http-server.ts'
 import { until } from './os-process.ts'
 
 const MOST = 5

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, afterEach, expect, test } from 'vitest'
-import type { ClusterAnswer, ReceivedAnswer } from '../../src/tool/server/answer.ts'
+import type { ClusterAnswer, ReceivedAnswer } from '../../src/tool/server/schema/answer.ts'
 import { endAll, freePorts, main, OsProcess, root, until } from './os-process.ts'
 
 const home = mkdtempSync(join(tmpdir(), 'troupe-http-'))

@@ -7,8 +7,8 @@ import { afterEach, describe, expect, test } from 'vitest'
 import { defineMap } from '../../src/api/data/map.ts'
 import { parseOptions } from '../../src/api/runtime/options.ts'
 import { startThreadedEngine } from '../../src/platform/engine/threaded-engine.ts'
+import { ProcessLog } from '../../src/platform/log/process-log.ts'
 import { open } from '../../src/platform/open.ts'
-import { ProcessLog } from '../../src/platform/system/process-log.ts'
 
 const cleanups: (() => void)[] = []
 afterEach(() => {

@@ -7,7 +7,7 @@ import type { NodeId } from '../../src/base/identity.ts'
 import { defineEntity } from '../../src/index.ts'
 import { RESERVE_NAME } from '../../src/native/engine/host/reserve.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'
-import { findProblems } from '../../src/tool/server/problems.ts'
+import { findProblems } from '../../src/tool/server/diagnosis/problems.ts'
 import { Scene, type SceneOptions } from './scene.ts'
 
 const KB = 1024

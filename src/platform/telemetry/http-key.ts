@@ -5,7 +5,7 @@ import { linkSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import type { Settings } from '../../api/runtime/options.ts'
-import type { Signer } from '../../tool/server/token.ts'
+import type { Signer } from '../../tool/server/access/token.ts'
 import { secretOf } from '../network/secret-file.ts'
 
 /** The text that separates this use of the secret from all others. */

@@ -4,7 +4,7 @@ import type { MessagePort } from 'node:worker_threads'
 import type { Settings } from '../../api/runtime/options.ts'
 import type { LogEvent } from '../../telemetry/log/event.ts'
 import type { SpanRecord } from '../../telemetry/span.ts'
-import type { HealthAnswer } from '../../tool/server/answer.ts'
+import type { HealthAnswer } from '../../tool/server/schema/answer.ts'
 import type { CredentialSettings } from '../network/credentials.ts'
 
 /** The data with which the telemetry thread starts. */

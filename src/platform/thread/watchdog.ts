@@ -8,7 +8,7 @@ import type { LogFormat } from '../../api/runtime/option-table.ts'
 import type { Millis } from '../../base/time.ts'
 import type { LogEvent } from '../../telemetry/log/event.ts'
 import type { LevelTable } from '../../telemetry/log/levels.ts'
-import type { ProcessLog } from '../system/process-log.ts'
+import type { ProcessLog } from '../log/process-log.ts'
 import { startOwnThread, threadFile } from './thread-file.ts'
 
 /** How often the event loop shows the watching thread that it is not blocked. */

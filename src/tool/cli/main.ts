@@ -7,12 +7,12 @@ import type { BackupClient } from '../../platform/backup-client.ts'
 import type { ClientSettings } from '../../platform/client-driver.ts'
 import type { NodeClient } from '../../platform/node-client.ts'
 import { VERSION } from '../../platform/system/version.ts'
-import type { TraceReader } from '../../platform/telemetry/trace-reader.ts'
+import type { TraceReader } from '../telemetry/trace-reader.ts'
 import { secretIn } from './client/client-command.ts'
 import type { ClientOptions, Terminal } from './line/command.ts'
 import { run } from './run.ts'
-import { TerminalScreen } from './screen.ts'
 import { ignoreStreamErrors, print, printError, write } from './terminal/output.ts'
+import { TerminalScreen } from './terminal/screen.ts'
 
 const CLIENT_VARIABLES: ReadonlySet<string> = new Set([
   'TROUPE_CLUSTER',
@@ -73,7 +73,7 @@ async function connectNode(address: string, options: ClientOptions = {}): Promis
 }
 
 async function openTraces(connect: readonly string[], options: ClientOptions = {}): Promise<TraceReader> {
-  const { openTraceReader } = await import('../../platform/telemetry/trace-reader.ts')
+  const { openTraceReader } = await import('../telemetry/trace-reader.ts')
   return openTraceReader(clientSettings(connect, options))
 }
 

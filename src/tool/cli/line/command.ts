@@ -4,7 +4,7 @@ import type { OpenOptions } from '../../../api/runtime/options.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import type { BackupClient } from '../../../platform/backup-client.ts'
 import type { NodeClient } from '../../../platform/node-client.ts'
-import type { TraceReader } from '../../../platform/telemetry/trace-reader.ts'
+import type { TraceReader } from '../../telemetry/trace-reader.ts'
 import type { CommandLine, Syntax } from './command-line.ts'
 
 export interface Command extends Syntax {

@@ -1,8 +1,8 @@
 import { invalidArgument } from '../../../base/argument.ts'
 import { LONGEST_MINUTES, sumPoints } from '../../../telemetry/metric/series.ts'
-import { integer, texts } from '../field.ts'
-import { follow } from '../live.ts'
-import { type Routes, route } from '../route.ts'
+import { integer, texts } from '../schema/field.ts'
+import { follow } from './live.ts'
+import { type Routes, route } from './route.ts'
 
 /** The most routes of one live stream. The server reads each of them every second. */
 const MOST_LIVE = 100

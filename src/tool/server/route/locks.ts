@@ -1,11 +1,11 @@
 import type { Lock, LockState } from '../../../api/data/lock.ts'
 import type { Millis } from '../../../base/time.ts'
-import type { JsonValue, LockItem } from '../answer.ts'
-import { integer, text } from '../field.ts'
-import { type Held, nodeOf, placeIn } from '../holdings.ts'
-import { toJson } from '../json-value.ts'
-import { isListed, listFields, pageOf } from '../list.ts'
-import { type Routes, route } from '../route.ts'
+import type { JsonValue, LockItem } from '../schema/answer.ts'
+import { integer, text } from '../schema/field.ts'
+import { toJson } from '../schema/json-value.ts'
+import { type Held, nodeOf, placeIn } from '../service/holdings.ts'
+import { isListed, listFields, pageOf } from './list.ts'
+import { type Routes, route } from './route.ts'
 
 const LOCK = text('The name of the lock.')
 const RECEIPT = text('The receipt of the lock.')

@@ -1,6 +1,6 @@
 import { LOG_LEVELS } from '../../../telemetry/log/event.ts'
-import { choice, integer, optionalText } from '../field.ts'
-import { type Routes, route } from '../route.ts'
+import { choice, integer, optionalText } from '../schema/field.ts'
+import { type Routes, route } from './route.ts'
 
 export const LOG_ROUTES: Routes = {
   'GET /api/logs': route({

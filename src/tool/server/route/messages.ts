@@ -4,14 +4,14 @@ import type { InspectedQueueMessage, MessageName } from '../../../api/message/in
 import { invalidArgument } from '../../../base/argument.ts'
 import { LARGE_HEADER } from '../../../base/binary/headers.ts'
 import type { MessageHolder } from '../../../contract/contract.ts'
-import type { HolderItem, JsonValue, MessageItem } from '../answer.ts'
-import { notFound, PAYLOADS, QUEUE, queueNamed } from '../dataset.ts'
-import { choice, integer, optionalText } from '../field.ts'
-import { toJson } from '../json-value.ts'
-import { PageBuilder } from '../page-builder.ts'
-import { members, type Routes, route } from '../route.ts'
-import { isSelected, SELECTION_FIELDS } from '../selection.ts'
-import { sentValue, tracedHeaders } from '../sent.ts'
+import type { HolderItem, JsonValue, MessageItem } from '../schema/answer.ts'
+import { choice, integer, optionalText } from '../schema/field.ts'
+import { toJson } from '../schema/json-value.ts'
+import { notFound, PAYLOADS, QUEUE, queueNamed } from '../service/dataset.ts'
+import { PageBuilder } from './page-builder.ts'
+import { members, type Routes, route } from './route.ts'
+import { isSelected, SELECTION_FIELDS } from './selection.ts'
+import { sentValue, tracedHeaders } from './sent.ts'
 
 /** The most messages that one request reads to find those that fit its filter. */
 const MOST_READ = 100_000

@@ -1,14 +1,14 @@
 import { invalidArgument } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { NamedQueueStats } from '../../../contract/contract.ts'
-import type { QueueItem } from '../answer.ts'
-import { notFound, QUEUE, queueNamed } from '../dataset.ts'
-import { choice, optionalText, text } from '../field.ts'
-import { isListed, listFields, pageOf } from '../list.ts'
-import { type Routes, route } from '../route.ts'
-import { changeSome, countSome, LIMIT, removeSome, SELECTION_FIELDS } from '../selection.ts'
-import { SHOWN, Shown } from '../shown.ts'
+import type { QueueItem } from '../schema/answer.ts'
+import { choice, optionalText, text } from '../schema/field.ts'
+import { notFound, QUEUE, queueNamed } from '../service/dataset.ts'
+import { isListed, listFields, pageOf } from './list.ts'
+import { type Routes, route } from './route.ts'
 import { scheduleItem } from './schedules.ts'
+import { changeSome, countSome, LIMIT, removeSome, SELECTION_FIELDS } from './selection.ts'
+import { SHOWN, Shown } from './shown.ts'
 
 const ADMIN = { right: 'admin', kind: 'queue', name: 'queue' } as const
 const WHAT = choice('Which messages: those that are not dead, the dead letters, or both.', 'waiting', 'dead', 'all')

@@ -2,13 +2,13 @@
 
 import { badArgument, checkChoice } from '../../../base/argument.ts'
 import type { Millis } from '../../../base/time.ts'
-import type { ReceivedItem } from '../answer.ts'
-import { QUEUE, queueNamed } from '../dataset.ts'
-import { integer, optionalText } from '../field.ts'
-import { nodeOf, placeIn } from '../holdings.ts'
-import { toJson } from '../json-value.ts'
-import { type Reception, receiveMessages } from '../reception.ts'
-import { members, type Routes, route } from '../route.ts'
+import type { ReceivedItem } from '../schema/answer.ts'
+import { integer, optionalText } from '../schema/field.ts'
+import { toJson } from '../schema/json-value.ts'
+import { QUEUE, queueNamed } from '../service/dataset.ts'
+import { nodeOf, placeIn } from '../service/holdings.ts'
+import { type Reception, receiveMessages } from '../service/reception.ts'
+import { members, type Routes, route } from './route.ts'
 
 const CONSUME = { right: 'consume', kind: 'queue', name: 'queue' } as const
 /**

@@ -1,10 +1,10 @@
 import { nextFiringsOf } from '../../../api/message/next-firings.ts'
 import type { ScheduleState } from '../../../api/message/schedule.ts'
-import type { ScheduleItem } from '../answer.ts'
-import { QUEUE } from '../dataset.ts'
-import { text } from '../field.ts'
-import { listFields, pageOf } from '../list.ts'
-import { type Routes, route } from '../route.ts'
+import type { ScheduleItem } from '../schema/answer.ts'
+import { text } from '../schema/field.ts'
+import { QUEUE } from '../service/dataset.ts'
+import { listFields, pageOf } from './list.ts'
+import { type Routes, route } from './route.ts'
 
 const SHOWN_TIMES = 5
 const ID = text('The id of the schedule.')

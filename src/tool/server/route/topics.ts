@@ -2,14 +2,14 @@ import type { TopicPeekOptions, TopicRecord, TroupeTopic } from '../../../api/me
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import type { GroupOffsets, NamedTopic, PartitionStatus } from '../../../contract/contract.ts'
 import { recordsBehind } from '../../../contract/shared/offset.ts'
-import type { GroupItem, PartitionItem, RecordItem, TopicItem } from '../answer.ts'
-import { existingTopic, PAYLOADS, TOPIC } from '../dataset.ts'
-import { flag, integer, text } from '../field.ts'
-import { toJson } from '../json-value.ts'
-import { isListed, listFields, pageOf } from '../list.ts'
-import { PageBuilder } from '../page-builder.ts'
-import { type Call, members, type Routes, route } from '../route.ts'
-import { sentValue, tracedHeaders } from '../sent.ts'
+import type { GroupItem, PartitionItem, RecordItem, TopicItem } from '../schema/answer.ts'
+import { flag, integer, text } from '../schema/field.ts'
+import { toJson } from '../schema/json-value.ts'
+import { existingTopic, PAYLOADS, TOPIC } from '../service/dataset.ts'
+import { isListed, listFields, pageOf } from './list.ts'
+import { PageBuilder } from './page-builder.ts'
+import { type Call, members, type Routes, route } from './route.ts'
+import { sentValue, tracedHeaders } from './sent.ts'
 
 /** How many records a request has in memory at the same time. Each record may have a megabyte. */
 const MOST_AT_ONCE = 32

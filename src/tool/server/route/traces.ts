@@ -1,9 +1,9 @@
 import { badArgument } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { readOtlpTraces } from '../../../telemetry/trace/otlp-reader.ts'
-import { flag, integer, optionalText, text } from '../field.ts'
-import { parseAnyJson } from '../json-value.ts'
-import { type Routes, route } from '../route.ts'
+import { flag, integer, optionalText, text } from '../schema/field.ts'
+import { parseAnyJson } from '../schema/json-value.ts'
+import { type Routes, route } from './route.ts'
 
 const READ = { right: 'read', kind: 'cluster' } as const
 const TRACE_ID = /^[0-9a-f]{32}$/

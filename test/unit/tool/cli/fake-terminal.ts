@@ -6,9 +6,9 @@ import type { Troupe } from '../../../../src/api/runtime/troupe.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
 import { memoryDriver } from '../../../../src/platform/memory.ts'
 import { RealClock, RealScheduler } from '../../../../src/platform/system/clock.ts'
-import type { TraceReader } from '../../../../src/platform/telemetry/trace-reader.ts'
 import type { Client, ClientOptions, Screen, Terminal } from '../../../../src/tool/cli/line/command.ts'
 import { run } from '../../../../src/tool/cli/run.ts'
+import type { TraceReader } from '../../../../src/tool/telemetry/trace-reader.ts'
 
 const clock = new RealClock()
 

@@ -12,12 +12,17 @@ import { RealClock, RealScheduler } from '../../../../src/platform/system/clock.
 import { signer } from '../../../../src/platform/telemetry/http-key.ts'
 import { SeriesStore } from '../../../../src/telemetry/metric/series.ts'
 import { TraceStore } from '../../../../src/telemetry/trace/store.ts'
-import type { Answers, HealthAnswer } from '../../../../src/tool/server/answer.ts'
-import type { HttpAnswer, HttpRequest } from '../../../../src/tool/server/exchange.ts'
-import { ROOM } from '../../../../src/tool/server/nodes.ts'
+import { makeToken } from '../../../../src/tool/server/access/token.ts'
+import type { HttpAnswer, HttpRequest } from '../../../../src/tool/server/http/exchange.ts'
+import type { Answers, HealthAnswer } from '../../../../src/tool/server/schema/answer.ts'
 import { type ApiPorts, answerRequest } from '../../../../src/tool/server/server.ts'
-import { type Connected, openServices, type ServerPorts, type Services } from '../../../../src/tool/server/services.ts'
-import { makeToken } from '../../../../src/tool/server/token.ts'
+import { ROOM } from '../../../../src/tool/server/service/nodes.ts'
+import {
+  type Connected,
+  openServices,
+  type ServerPorts,
+  type Services,
+} from '../../../../src/tool/server/service/services.ts'
 
 /** The OpenAPI document that clients get. An answer may have only members that the document describes. */
 const DOCUMENT = JSON.parse(

@@ -9,14 +9,14 @@ import type { Troupe } from '../../../../src/api/runtime/troupe.ts'
 import { TroupeError } from '../../../../src/base/error.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
 import { Aborts } from '../../../../src/call/aborts.ts'
-import { ConsoleFiles } from '../../../../src/platform/telemetry/console-files.ts'
 import { TraceStore } from '../../../../src/telemetry/trace/store.ts'
-import type { Page, QueueItem } from '../../../../src/tool/server/answer.ts'
-import { failureAnswer } from '../../../../src/tool/server/failure.ts'
-import { healthAnswer } from '../../../../src/tool/server/health.ts'
-import { openServices } from '../../../../src/tool/server/services.ts'
-import { streamAnswer } from '../../../../src/tool/server/stream.ts'
-import { makeToken } from '../../../../src/tool/server/token.ts'
+import { makeToken } from '../../../../src/tool/server/access/token.ts'
+import { failureAnswer } from '../../../../src/tool/server/http/failure.ts'
+import { streamAnswer } from '../../../../src/tool/server/http/stream.ts'
+import { healthAnswer } from '../../../../src/tool/server/route/health.ts'
+import type { Page, QueueItem } from '../../../../src/tool/server/schema/answer.ts'
+import { openServices } from '../../../../src/tool/server/service/services.ts'
+import { ConsoleFiles } from '../../../../src/tool/telemetry/console-files.ts'
 import { VirtualTime } from '../../native/client/world.ts'
 import { TestApi } from './api.ts'
 
@@ -301,7 +301,7 @@ test('a bundled application serves the console from the folder next to the bundl
   expect(await statusOf(bundled, '/page.js')).toBe(200)
   expect(await statusOf(bundled, '/private.js')).toBeUndefined()
   rmSync(root, { recursive: true })
-  const own = new ConsoleFiles(new URL('../../../../src/platform/telemetry-thread.ts', import.meta.url).href)
+  const own = new ConsoleFiles(new URL('../../../../src/tool/telemetry-thread.ts', import.meta.url).href)
   expect(await statusOf(own, '/openapi.json')).toBe(200)
 })
 

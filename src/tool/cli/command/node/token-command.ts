@@ -2,7 +2,7 @@
 
 import { httpKey, signer } from '../../../../platform/telemetry/http-key.ts'
 import { keyWarning } from '../../../../platform/telemetry/telemetry.ts'
-import { makeToken, OWNER } from '../../../server/token.ts'
+import { makeToken, OWNER } from '../../../server/access/token.ts'
 import { HELP_FLAG, secretIn } from '../../client/client-command.ts'
 import type { Command } from '../../line/command.ts'
 import { EXIT } from '../../line/failure.ts'

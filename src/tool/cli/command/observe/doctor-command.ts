@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { NodeReport } from '../../../../api/runtime/nodes.ts'
 import type { ClusterStatus } from '../../../../contract/contract.ts'
-import { diagnose, type Observation } from '../../../server/diagnosis.ts'
+import { diagnose, type Observation } from '../../../server/diagnosis/diagnosis.ts'
 import { CLIENT_FLAGS, clientOptions, withClient } from '../../client/client-command.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
 import { EXIT } from '../../line/failure.ts'

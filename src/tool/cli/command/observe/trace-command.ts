@@ -1,8 +1,8 @@
 /** `troupe trace` and `traces`: show the steps of a request in all programs and nodes. */
 
 import { TroupeError } from '../../../../base/error.ts'
-import type { TraceReader } from '../../../../platform/telemetry/trace-reader.ts'
 import { waterfall } from '../../../../telemetry/trace/waterfall.ts'
+import type { TraceReader } from '../../../telemetry/trace-reader.ts'
 import { addressesOf, CLIENT_FLAGS, callOptions, clientOptions } from '../../client/client-command.ts'
 import type { Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'

@@ -5,7 +5,7 @@ import { DEFAULT_COMPACTION } from '../../../../../../src/native/engine/cluster/
 import { MemorySnapshots } from '../../../../../../src/native/engine/host/snapshot/memory-snapshots.ts'
 import { EventLog } from '../../../../../../src/platform/engine/event-log.ts'
 import type { LogEvent, LogReport } from '../../../../../../src/telemetry/log/event.ts'
-import { diagnose } from '../../../../../../src/tool/server/diagnosis.ts'
+import { diagnose } from '../../../../../../src/tool/server/diagnosis/diagnosis.ts'
 import { TestCluster } from '../cluster.ts'
 
 const VALUE = Uint8Array.of(66, 6, 66, 6)

@@ -1,0 +1,49 @@
+/** The log of this process: its events go to the application's logger, or to stderr. */
+
+import type { LogFormat } from '../../api/runtime/option-table.ts'
+import type { Settings } from '../../api/runtime/options.ts'
+import type { LogEvent } from '../../telemetry/log/event.ts'
+import { LogLevels } from '../../telemetry/log/levels.ts'
+import { Log, type Outlet } from '../../telemetry/log/log.ts'
+import { logFields, logTo } from '../../telemetry/log/logger.ts'
+import { RealClock } from '../system/clock.ts'
+
+/** Creates the log for a thread of this process. */
+export function threadLog({ logLevel, logErrors }: Pick<LogSettings, 'logLevel' | 'logErrors'>, show: Outlet): Log {
+  const clock = new RealClock()
+  const levels = new LogLevels(logLevel)
+  return new Log({ wallTime: () => clock.wallTime(), levels, showsErrors: logErrors === 'shown' }, show)
+}
+
+type LogSettings = Pick<Settings, 'logger' | 'logLevel' | 'logFormat' | 'logErrors'>
+
+export class ProcessLog extends Log {
+  readonly hasLogger: boolean
+  /** How events are printed on stderr. */
+  readonly format: LogFormat
+
+  constructor({ logger, logLevel, logFormat, logErrors }: LogSettings) {
+    const clock = new RealClock()
+    const print = logFormat === 'json' ? printJson : printWarning
+    super(
+      { wallTime: () => clock.wallTime(), levels: new LogLevels(logLevel), showsErrors: logErrors === 'shown' },
+      logger === undefined ? print : (event) => logTo(logger, event, print),
+    )
+    this.hasLogger = logger !== undefined
+    this.format = logFormat
+  }
+}
+
+/** Prints an event as a warning of Node: it goes to stderr, unless the process listens to `'warning'`. */
+function printWarning({ message, code }: LogEvent): void {
+  process.emitWarning(message, { type: 'TroupeWarning', code })
+}
+
+function printJson(event: LogEvent): void {
+  process.stderr.write(`${jsonLine(event)}\n`)
+}
+
+export function jsonLine(event: LogEvent): string {
+  const { time, level, message } = event
+  return JSON.stringify({ time: new Date(time).toISOString(), level, message, ...logFields(event) })
+}

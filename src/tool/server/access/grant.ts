@@ -1,0 +1,70 @@
+import { badArgument } from '../../../base/argument.ts'
+
+/** The rights that a token can have. `'admin'` includes the others. */
+export const RIGHTS = ['read', 'write', 'consume', 'admin'] as const
+export const KINDS = ['cluster', 'map', 'queue', 'topic', 'lock'] as const
+
+export type Right = (typeof RIGHTS)[number]
+export type Kind = (typeof KINDS)[number]
+
+/** Gives a token a right on all datasets, on those of one kind, or on those with a name. */
+export interface Grant {
+  readonly right: Right
+  readonly kind?: Kind
+  /** The name of the datasets. A `*` at the end stands for any text. */
+  readonly name?: string
+}
+
+/** The right that a request needs on a dataset. Without a `name` here, a right on any dataset of the kind is enough. */
+export interface Need {
+  readonly right: Right
+  readonly kind: Kind
+  readonly name?: string | undefined
+}
+
+/** The names of Troupe's own datasets, such as the list of actions, begin with this. */
+export const OWN_PREFIX = 'troupe/'
+
+const SHAPE = /^([a-z]+)(?::([a-z]+)(?::(.+))?)?$/
+
+/** Reads a grant such as `admin`, `read:map` or `consume:queue:orders/*`. */
+export function parseGrant(text: string): Grant {
+  const [, right, kind, name] = SHAPE.exec(text) ?? []
+  const isKnown = RIGHTS.some((each) => each === right) && (kind === undefined || KINDS.some((each) => each === kind))
+  if (!isKnown) {
+    throw badArgument(
+      'a grant',
+      `RIGHT, RIGHT:KIND or RIGHT:KIND:NAME, where RIGHT is ${RIGHTS.join(', ')} and KIND is ${KINDS.join(', ')}`,
+      text,
+    )
+  }
+  return {
+    right: right as Right,
+    ...(kind === undefined ? {} : { kind: kind as Kind }),
+    ...(name === undefined ? {} : { name }),
+  }
+}
+
+export function isGranted(grants: readonly Grant[], need: Need): boolean {
+  return allNeeds(need).every(({ right, kind, name }) =>
+    grants.some(
+      (grant) =>
+        (grant.right === right || grant.right === 'admin') &&
+        (grant.kind === undefined || grant.kind === kind) &&
+        (grant.name === undefined || name === undefined || fits(grant.name, name)),
+    ),
+  )
+}
+
+/**
+ * Returns the rights that a request needs. For Troupe's own datasets this includes a right on the cluster, because a
+ * change of them can break other programs.
+ */
+export function allNeeds(need: Need): readonly Need[] {
+  if (need.name?.startsWith(OWN_PREFIX) !== true) return [need]
+  return [need, { right: need.right === 'read' ? 'read' : 'admin', kind: 'cluster' }]
+}
+
+function fits(pattern: string, name: string): boolean {
+  return pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : name === pattern
+}

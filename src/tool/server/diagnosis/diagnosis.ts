@@ -1,0 +1,244 @@
+/** Finds slow and stuck parts of a cluster, and the causes. */
+
+import type { LockState } from '../../../api/data/lock.ts'
+import type { NodeReport } from '../../../api/runtime/nodes.ts'
+import { SLOT_BYTES } from '../../../base/key/hash-range.ts'
+import { isHashRanged } from '../../../base/key/ranged-name.ts'
+import type { ClusterStatus, NamedQueueStats } from '../../../contract/contract.ts'
+import type { MovePlan } from '../../../contract/model/moves.ts'
+import type { LogEvent } from '../../../telemetry/log/event.ts'
+import { describeExpiry } from '../../../telemetry/node/certificate.ts'
+import type { BusyKey } from '../../../telemetry/node/facts.ts'
+import { type Found, findProblems } from './problems.ts'
+
+/** The answers of a cluster to the questions about its state. Answers that did not come are undefined. */
+export interface Observation {
+  readonly status: ClusterStatus
+  readonly nodes: readonly NodeReport[]
+  /** The nodes that answer this program, although the node that gave the status does not reach them. */
+  readonly reachable: ReadonlySet<string>
+  readonly queues: readonly NamedQueueStats[] | undefined
+  /** The locks at two times, a second or more apart. */
+  readonly locks: readonly [before: readonly LockState[], after: readonly LockState[]] | undefined
+  /** The events that all logs of the cluster got in the last minute. */
+  readonly events: readonly LogEvent[]
+  /** The reports of damaged data that the logs got in the last day. Default: none. */
+  readonly damages?: readonly LogEvent[]
+  readonly moves?: MovePlan | undefined
+}
+
+const SLOW_SYNC_MS = 100
+const SLOW_LOOP_MS = 250
+/** The least part of a disk that should be free. */
+const LEAST_FREE = 0.05
+const MOST_MEMORY = 0.85
+/** The largest difference between two clocks that leases and schedules tolerate. */
+const MOST_SKEW_MS = 500
+/** The fewest calls in a sample from which to judge whether one key is too busy. */
+const LEAST_CALLS = 100
+const HOT_PART = 0.5
+const LEAST_REDRIVES = 3
+const MOST_DAMAGES = 10
+
+/** Lists the causes of slow and stuck parts: the worst first. */
+export function diagnose(observation: Observation): readonly Found[] {
+  const found = [
+    ...partitions(observation),
+    ...disks(observation),
+    ...damages(observation),
+    ...clocks(observation),
+    ...loops(observation),
+    ...versions(observation),
+    ...credentials(observation),
+    ...hotKeys(observation),
+    ...pausedMoves(observation),
+    ...queues(observation),
+    ...locks(observation),
+    ...findProblems(observation),
+  ]
+  const isExplained = ({ code, message }: Found): boolean =>
+    code === 'NODE_DOWN' && [...observation.reachable].some((node) => message.startsWith(`${node} `))
+  return found
+    .filter((problem) => !isExplained(problem))
+    .sort((one, other) => Number(other.severity === 'error') - Number(one.severity === 'error'))
+}
+
+function warning(code: string, message: string): Found {
+  return { code, severity: 'warning', message }
+}
+
+function error(code: string, message: string): Found {
+  return { code, severity: 'error', message }
+}
+
+function partitions({ status, nodes, reachable }: Observation): readonly Found[] {
+  const cutOff = [...reachable].map((node) => [status.answeredBy ?? 'another node', node])
+  const answering = new Set(nodes.flatMap(({ node, facts }) => (facts === undefined ? [] : [node])))
+  const pairs = nodes.flatMap(({ node, facts }) =>
+    Object.entries(facts?.roundTrips ?? {}).flatMap(([peer, ms]) =>
+      ms === undefined && answering.has(peer) ? [[node, peer]] : [],
+    ),
+  )
+  // Both nodes of a pair that do not reach each other may report that, so count each pair once.
+  const known = new Set([...cutOff, ...pairs].map((pair) => pair.toSorted().join(' and ')))
+  return [...known].map((pair) =>
+    error(
+      'PARTITION',
+      `${pair} both run, but do not reach each other. Check the network between them, and the addresses in \`advertise\`.`,
+    ),
+  )
+}
+
+function disks({ nodes }: Observation): readonly Found[] {
+  return nodes.flatMap(({ node, facts }) => {
+    if (facts?.disk === undefined) return []
+    const { syncMs, freeBytes, totalBytes } = facts.disk
+    const slow = `the disk of ${node} took ${Math.round(syncMs)} ms for a small write, and each write to its shards waits for it.`
+    const full = `the disk of ${node} has ${percent(freeBytes / totalBytes)} of its space left. Writes fail when it is full: make room.`
+    return [
+      ...(syncMs < SLOW_SYNC_MS
+        ? []
+        : [warning('SLOW_DISK', `${slow} Look for other programs on this disk, or use a faster one.`)]),
+      ...(freeBytes / totalBytes > LEAST_FREE ? [] : [error('DISK_NEARLY_FULL', full)]),
+    ]
+  })
+}
+
+/** The cluster repairs damaged data by itself, but the machine that has damaged it needs a look. */
+function damages({ damages: events = [] }: Observation): readonly Found[] {
+  const messages = new Set(events.map(({ node = 'a client', message }) => `${node} has reported: ${message}`))
+  return Array.from(messages, (message) => warning('DATA_DAMAGED', message)).slice(-MOST_DAMAGES)
+}
+
+function pausedMoves({ moves }: Observation): readonly Found[] {
+  if (moves?.isPaused !== true) return []
+  const effect = 'So no node takes over the replicas of a lost one, and no shard is split'
+  return [warning('MOVES_PAUSED', `somebody has paused the moves of data. ${effect}: run \`troupe plan --resume\`.`)]
+}
+
+/** Compares each node's clock with the median clock, because most clocks are right. */
+function clocks({ nodes }: Observation): readonly Found[] {
+  const known = nodes.filter(({ facts }) => facts !== undefined)
+  const sorted = known.map(({ clockAheadMs }) => clockAheadMs).sort((one, other) => one - other)
+  const middle = sorted[Math.floor((sorted.length - 1) / 2)] ?? 0
+  return known.flatMap(({ node, clockAheadMs, travelMs }) => {
+    const ahead = clockAheadMs - middle
+    if (Math.abs(ahead) < MOST_SKEW_MS + travelMs) return []
+    const direction = ahead > 0 ? 'ahead of' : 'behind'
+    const remedy = 'Schedules, delays and expiry are wrong by this time while it leads. Start NTP on its machine.'
+    return [
+      warning('CLOCK_SKEW', `the clock of ${node} is ${seconds(Math.abs(ahead))} ${direction} the others. ${remedy}`),
+    ]
+  })
+}
+
+function loops({ nodes }: Observation): readonly Found[] {
+  return nodes.flatMap(({ node, facts }) => {
+    if (facts === undefined) return []
+    const { engineDelayMs, engineLoad, memoryBytes, memoryLimitBytes } = facts
+    const { isMemoryShort = memoryBytes >= memoryLimitBytes * MOST_MEMORY } = facts
+    const late = `the engine of ${node} was blocked for ${Math.round(engineDelayMs)} ms, and is ${percent(engineLoad)} busy.`
+    const full = `${node} uses ${percent(memoryBytes / memoryLimitBytes)} of its memory, and soon refuses writes.`
+    return [
+      ...(engineDelayMs < SLOW_LOOP_MS
+        ? []
+        : [warning('ENGINE_BUSY', `${late} Give its machine more processor time.`)]),
+      ...(isMemoryShort ? [warning('MEMORY_NEARLY_FULL', `${full} Delete data, or raise the option \`memory\`.`)] : []),
+    ]
+  })
+}
+
+function versions({ nodes }: Observation): readonly Found[] {
+  const known = nodes.flatMap(({ node, facts }) => (facts === undefined ? [] : [[node, facts.version] as const]))
+  if (new Set(known.map(([, version]) => version)).size < 2) return []
+  const list = known.map(([node, version]) => `${node} has ${version}`).join(', ')
+  return [
+    warning('VERSIONS_DIFFER', `the nodes have different versions: ${list}. Upgrade all of them to get new features.`),
+  ]
+}
+
+/** Finds certificates that expire, and connections that the end of a change of the secret would close. */
+function credentials({ nodes }: Observation): readonly Found[] {
+  return nodes.flatMap(({ node, facts }) => {
+    const due = (facts?.certificates ?? []).filter(({ isDue }) => isDue)
+    const expiring = due.map((certificate) => {
+      const message = `on ${node}, ${describeExpiry(certificate)}`
+      return certificate.hasExpired ? error('CERTIFICATE_EXPIRED', message) : warning('CERTIFICATE_EXPIRES', message)
+    })
+    const { nodes: others = [], clients = 0 } = facts?.formerSecret ?? {}
+    const users = [...others, ...(clients === 0 ? [] : [clients === 1 ? '1 client' : `${clients} clients`])]
+    if (users.length === 0) return expiring
+    const remedy = 'Give them the new secret before you remove the former one.'
+    return [
+      ...expiring,
+      warning('FORMER_SECRET', `${users.join(', ')} of ${node} still use the former secret. ${remedy}`),
+    ]
+  })
+}
+
+/** Adds up the samples of all nodes. The busiest key comes first. */
+export function busiestKeys(nodes: readonly NodeReport[]): readonly BusyKey[] {
+  const places = new Map<string, BusyKey>()
+  const answers = nodes.map(({ facts }) => facts?.busyKeys ?? [])
+  const allCalls = answers.reduce((sum, [first]) => sum + (first?.allCalls ?? 0), 0)
+  for (const busy of answers.flat()) {
+    const place = JSON.stringify([busy.kind, busy.name, busy.key])
+    const key = isHashRanged(busy.name) ? busy.key.slice(SLOT_BYTES) : busy.key
+    places.set(place, { ...busy, key, allCalls, calls: busy.calls + (places.get(place)?.calls ?? 0) })
+  }
+  return [...places.values()].sort((one, other) => other.calls - one.calls)
+}
+
+function hotKeys({ nodes }: Observation): readonly Found[] {
+  return busiestKeys(nodes)
+    .filter(({ calls, allCalls }) => allCalls >= LEAST_CALLS && calls > allCalls * HOT_PART)
+    .map(({ kind, name, key, calls, allCalls: all }) => {
+      const remedy = 'One node handles all calls of a key, one after the other. Spread them over several keys.'
+      return warning(
+        'HOT_KEY',
+        `the key '${key}' of the ${kind} '${name}' gets ${percent(calls / all)} of all calls. ${remedy}`,
+      )
+    })
+}
+
+function queues({ nodes, queues: all = [] }: Observation): readonly Found[] {
+  const full = all
+    .filter(({ isFull }) => isFull === true)
+    .map(({ name }) =>
+      warning('QUEUE_FULL', `the queue '${name}' is full, and refuses messages. Add workers, or raise its \`limit\`.`),
+    )
+  const redrives = nodes.map(({ facts }) => new Map(Object.entries(facts?.redrives ?? {})))
+  const loops = all.flatMap(({ name, dead }) => {
+    // A client tells the leader of each shard, so several nodes may have seen the same call.
+    const times = Math.max(0, ...redrives.map((ofNode) => ofNode.get(name) ?? 0))
+    if (times < LEAST_REDRIVES || dead === 0) return []
+    const remedy = `Look at the error with 'troupe queue peek ${name} --state dead', and mend the handler first.`
+    const message = `the dead letters of the queue '${name}' were sent back ${times} times in ten minutes, and die again. ${remedy}`
+    return [warning('DEAD_LETTER_LOOP', message)]
+  })
+  return [...full, ...loops]
+}
+
+/** Finds stuck locks: the same holder has the lock at both times, and somebody waits for it at both. */
+function locks({ locks: looks }: Observation): readonly Found[] {
+  const [before = [], after = []] = looks ?? []
+  const earlier = new Map(before.map((lock) => [lock.name, lock]))
+  return after.flatMap(({ name, holders, waiting }) => {
+    const known = earlier.get(name)
+    const token = holders.find((holder) => known?.holders.some((other) => other.token === holder.token))?.token
+    if (token === undefined || waiting === 0 || (known?.waiting ?? 0) === 0) return []
+    const calls = waiting === 1 ? '1 call waits' : `${waiting} calls wait`
+    const remedy = `'troupe locks ${name}' describes the holder: let it finish, or end its process.`
+    return [
+      warning('LOCK_WAIT', `${calls} for the lock '${name}', which the holder with token ${token} keeps. ${remedy}`),
+    ]
+  })
+}
+
+function percent(part: number): string {
+  return `${Math.round(part * 100)} %`
+}
+
+function seconds(ms: number): string {
+  return ms < 10_000 ? `${(ms / 1000).toFixed(1)} s` : `${Math.round(ms / 1000)} s`
+}

@@ -1,0 +1,85 @@
+/** Finds the problems that the status, the queues and the log of a cluster show by themselves. */
+
+import { namesOf, writeProblems } from '../../../api/runtime/health.ts'
+import type { ClusterStatus, NamedQueueStats } from '../../../contract/contract.ts'
+import { isServing } from '../../../contract/model/status.ts'
+import type { LogEvent } from '../../../telemetry/log/event.ts'
+import type { Problem } from '../schema/answer.ts'
+
+export interface Situation {
+  readonly status: ClusterStatus
+  /** The warnings that the logs of the cluster got in the last moments. */
+  readonly events: readonly LogEvent[]
+  /** The state of all queues; undefined while it is not known. */
+  readonly queues: readonly NamedQueueStats[] | undefined
+}
+
+/** A problem without the time of its beginning. */
+export type Found = Omit<Problem, 'since'>
+
+/** A worker that has not polled for this long is silent. Usually workers poll much more often. */
+const SILENT_WORKER_MS = 30_000
+/**
+ * How long a message may wait before that is a problem. A new message waits for a moment even while everything works.
+ */
+const WAITING_MS = 10_000
+
+export function findProblems({ status, events, queues = [] }: Situation): readonly Found[] {
+  const shards = writeProblems(status).map((problem): Found => ({ ...problem, severity: 'error' }))
+  return [
+    ...shards,
+    ...nodeProblems(status),
+    ...sizeProblems(status),
+    ...loopProblems(events),
+    ...queueProblems(queues),
+  ]
+}
+
+function nodeProblems({ members }: ClusterStatus): readonly Found[] {
+  return members.flatMap(({ node, address, state }): readonly Found[] => {
+    if (isServing({ state })) return []
+    if (state === 'recovering') {
+      const message = `${node} has an older copy of its data. The other nodes bring it up to date.`
+      return [{ code: 'NODE_RECOVERING', severity: 'warning', message }]
+    }
+    const message = `${node} at ${address} does not answer. Start it, or check its network.`
+    return [{ code: 'NODE_DOWN', severity: 'error', message }]
+  })
+}
+
+/** Only Troupe's own engine has a level. The status of another engine lists servers, which need not vote. */
+function sizeProblems({ members, level }: ClusterStatus): readonly Found[] {
+  if (level === undefined || members.length !== 2) return []
+  const message = 'The cluster has two members, and may stop when one of them fails. Add a third node.'
+  return [{ code: 'TWO_MEMBERS', severity: 'warning', message }]
+}
+
+/** Finds blocked event loops: the watchdog repeats its event while a handler blocks the loop. */
+function loopProblems(events: readonly LogEvent[]): readonly Found[] {
+  const blocked = events.filter(({ code }) => code === 'EVENT_LOOP_BLOCKED')
+  const messages = new Set(blocked.map(({ node = 'a client', message }) => `On ${node}, ${message}.`))
+  return Array.from(messages, (message): Found => ({ code: 'EVENT_LOOP_BLOCKED', severity: 'warning', message }))
+}
+
+export function queueProblems(queues: readonly NamedQueueStats[]): readonly Found[] {
+  const stuck = queues.filter((queue) => !queue.isPaused && queue.waiting > 0 && queue.oldestWaitingMs > WAITING_MS)
+  const idle = stuck.filter(({ consumers }) => consumers.length === 0)
+  const silent = stuck.filter(({ consumers }) => isSilent(consumers))
+  return [
+    ...queueProblem(idle, 'NO_CONSUMER', 'No worker takes the waiting messages of'),
+    ...queueProblem(silent, 'SILENT_CONSUMER', 'Restart the workers that do not ask for the waiting messages of'),
+  ]
+}
+
+/** A worker that holds a message is busy, and not silent: if it hangs, the end of its lease takes the message away. */
+function isSilent(consumers: NamedQueueStats['consumers']): boolean {
+  return (
+    consumers.length > 0 &&
+    consumers.every(({ lastPollMs, unsettled }) => unsettled === 0 && lastPollMs > SILENT_WORKER_MS)
+  )
+}
+
+function queueProblem(queues: readonly NamedQueueStats[], code: string, text: string): readonly Found[] {
+  if (queues.length === 0) return []
+  return [{ code, severity: 'warning', message: `${text} ${namesOf(queues.map(({ name }) => name))}.` }]
+}

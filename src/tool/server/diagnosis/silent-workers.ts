@@ -1,0 +1,38 @@
+/** Warns in the log of workers that should ask for messages and do not, also while nobody looks at the console. */
+
+import type { Troupe } from '../../../api/runtime/troupe.ts'
+import type { Millis, TimePorts, Timer } from '../../../base/time.ts'
+import { queueProblems } from './problems.ts'
+
+const REVIEW_MS: Millis = 30_000
+/** How long to wait before the queues are counted again, as a multiple of the time that the last count took. */
+const REST = 100
+const PATIENCE_MS: Millis = 5_000
+const CODE = 'SILENT_CONSUMER'
+
+export interface SilentWorkerPorts extends TimePorts {
+  warn(message: string, code: string): void
+}
+
+/** Reviews the queues regularly, and warns once for each new finding. Returns a function that stops the reviews. */
+export function watchWorkers(troupe: Pick<Troupe, 'queueStats'>, ports: SilentWorkerPorts): () => void {
+  const { clock, scheduler } = ports
+  let warned: string | undefined
+  let isOver = false
+  const review = async (): Promise<void> => {
+    const began = clock.now()
+    // Keep the last finding while the queues cannot be counted. The log reports a lost quorum by itself.
+    const queues = await troupe.queueStats({ timeout: PATIENCE_MS }).catch(() => undefined)
+    if (isOver) return
+    const found = queues === undefined ? warned : queueProblems(queues).find(({ code }) => code === CODE)?.message
+    if (found !== undefined && found !== warned) ports.warn(found, CODE)
+    warned = found
+    timer = reviewIn(queues === undefined ? REVIEW_MS : Math.max(REVIEW_MS, REST * (clock.now() - began)))
+  }
+  const reviewIn = (pause: Millis): Timer => scheduler.at(clock.now() + pause, () => void review())
+  let timer = reviewIn(REVIEW_MS)
+  return () => {
+    isOver = true
+    timer.cancel()
+  }
+}

@@ -1,0 +1,49 @@
+/** Repeats answers of other routes whenever they change, for a page that stays open. */
+
+import { pause } from '../../../api/data/waiting.ts'
+import type { Millis } from '../../../base/time.ts'
+import type { LiveEvent } from '../schema/answer.ts'
+import type { ServerPorts } from '../service/services.ts'
+
+/** The pause before the server reads a live answer again. */
+const PAUSE_MS: Millis = 1_000
+/** The largest part of the time that reading an answer may take. An answer that takes long is read less often. */
+const MOST_LOAD = 0.2
+
+/**
+ * Yields each answer at first, and again when it has changed. A slow reader misses states in between.
+ *
+ * @param read reads a route; resolves also for a failed request, with its `Failure`
+ */
+export async function* follow(
+  gets: readonly string[],
+  read: (get: string) => Promise<unknown>,
+  ports: ServerPorts,
+  signal: AbortSignal,
+): AsyncGenerator<LiveEvent> {
+  const changed = new Map<string, LiveEvent>()
+  let wake = (): void => {}
+  const followOne = async (get: string): Promise<void> => {
+    for (let last: string | undefined; !signal.aborted; ) {
+      const since = ports.clock.now()
+      const answer = await read(get)
+      const text = JSON.stringify(answer)
+      if (text !== last) changed.set(get, { get, answer })
+      last = text
+      wake()
+      await pause(ports, Math.max(PAUSE_MS, (ports.clock.now() - since) / MOST_LOAD), signal)
+    }
+  }
+  for (const get of new Set(gets)) followOne(get).catch(() => wake())
+  while (!signal.aborted) {
+    for (const [get, event] of changed) {
+      changed.delete(get)
+      yield event
+    }
+    if (changed.size === 0) {
+      await new Promise<void>((resolve) => {
+        wake = resolve
+      })
+    }
+  }
+}

@@ -1,0 +1,29 @@
+/** Lists all routes of the HTTP API. The server and `/openapi.json` follow from this table. */
+
+import { CLUSTER_ROUTES } from './cluster.ts'
+import { LOCK_ROUTES } from './locks.ts'
+import { LOG_ROUTES } from './logs.ts'
+import { MAP_ROUTES } from './maps.ts'
+import { MESSAGE_ROUTES } from './messages.ts'
+import { QUEUE_ROUTES } from './queues.ts'
+import { RECEIVE_ROUTES } from './receive.ts'
+import type { Route, Routes } from './route.ts'
+import { SCHEDULE_ROUTES } from './schedules.ts'
+import { TOPIC_ROUTES } from './topics.ts'
+import { TRACE_ROUTES } from './traces.ts'
+
+const ALL: Routes = {
+  ...CLUSTER_ROUTES,
+  ...MAP_ROUTES,
+  ...QUEUE_ROUTES,
+  ...MESSAGE_ROUTES,
+  ...RECEIVE_ROUTES,
+  ...SCHEDULE_ROUTES,
+  ...TOPIC_ROUTES,
+  ...LOCK_ROUTES,
+  ...LOG_ROUTES,
+  ...TRACE_ROUTES,
+}
+
+/** The routes of the HTTP API by method and path, such as `GET /api/queues`. */
+export const ROUTES: ReadonlyMap<string, Route> = new Map(Object.entries(ALL))

@@ -1,0 +1,137 @@
+/** Selects dead letters by reason, key and error. The list and the actions use the same selection. */
+
+import { type DeadLetterOptions, type DeadLetterProgress, mentions } from '../../../api/message/dead-letters.ts'
+import type { InspectedQueueMessage } from '../../../api/message/inspected-message.ts'
+import type { TroupeQueue } from '../../../api/message/troupe-queue.ts'
+import { checkChoice } from '../../../base/argument.ts'
+import type { Clock, Millis } from '../../../base/time.ts'
+import type { CallOptions, DeathReason } from '../../../contract/contract.ts'
+import { allEnded, inSteps } from '../../../contract/facet/steps.ts'
+import { DEATHS } from '../../../native/format/command/queue.ts'
+import type { ChangedSome, SelectionAnswer } from '../schema/answer.ts'
+import { type Field, integer, optionalText } from '../schema/field.ts'
+import { messagesOf, SHOWN, Shown, type What } from './shown.ts'
+
+/** How long an action on dead letters goes on before it answers, so that no request takes long. */
+const LONGEST_MS: Millis = 2000
+/** How many messages are removed at the same time. */
+const MOST_AT_ONCE = 500
+
+export interface Selection {
+  readonly reason: DeathReason | undefined
+  /** A part of the key. */
+  readonly filter: string | undefined
+  /** A text that the last error of the dead letter contains. */
+  readonly error: string | undefined
+}
+
+/** The part of a selection on which one request works. */
+interface Portion extends Selection {
+  readonly after: string | undefined
+  readonly shown: string | undefined
+}
+
+type Limited = Portion & { readonly limit: number }
+
+export const LIMIT: Field<number> = integer('The most messages to change.', 0, 1e14, 1e14)
+
+/** The parameters of an action on dead letters. */
+export const SELECTION_FIELDS: { readonly [Name in keyof Portion]: Field<Portion[Name]> } = {
+  reason: deathField('Only dead letters that died for this reason.'),
+  filter: optionalText('Only dead letters whose key contains this text.'),
+  error: optionalText('Only dead letters whose last error contains this text.'),
+  after: optionalText('Continue behind this message: `next` of the previous answer.'),
+  shown: SHOWN,
+}
+
+function deathField(help: string): Field<DeathReason | undefined> {
+  return {
+    help,
+    schema: { type: 'string', enum: DEATHS },
+    isRequired: false,
+    read: (given, name) => {
+      if (given !== undefined) checkChoice(name, given, DEATHS)
+      return given as DeathReason | undefined
+    },
+  }
+}
+
+export function isSelected({ key, death, lastError }: InspectedQueueMessage, selection: Selection): boolean {
+  const { reason, filter = '', error } = selection
+  const isFitting = key.includes(filter) && (reason === undefined || death === reason)
+  return isFitting && (error === undefined || mentions(lastError, error))
+}
+
+/** Changes the selected dead letters for a limited time. */
+export async function changeSome(
+  { after, shown, limit, ...selection }: Limited,
+  { signal, ...options }: CallOptions,
+  clock: Clock,
+  change: (options: DeadLetterOptions) => Promise<number>,
+): Promise<ChangedSome> {
+  const stop = new AbortController()
+  const end = clock.now() + LONGEST_MS
+  let last: DeadLetterProgress | undefined
+  const onProgress = (progress: DeadLetterProgress): void => {
+    last = progress
+    if (clock.now() >= end || signal?.aborted === true) stop.abort()
+  }
+  const counted = shown === undefined ? undefined : new Shown('dead', shown)
+  const filter: DeadLetterOptions['filter'] = (message) =>
+    isSelected(message, selection) && counted?.has(message) !== false
+  try {
+    const begin = after === undefined ? {} : { after }
+    return { changed: await change({ ...options, ...begin, filter, limit, signal: stop.signal, onProgress }) }
+  } catch (error) {
+    if (error !== stop.signal.reason || last?.last === undefined) throw error
+    return { changed: last.changed, next: last.last }
+  }
+}
+
+/** Counts the selected messages for a limited time. */
+export async function countSome(
+  queue: TroupeQueue<unknown>,
+  { what, after, shown = 'none', ...selection }: Portion & { readonly what: What },
+  options: CallOptions,
+  clock: Clock,
+): Promise<SelectionAnswer> {
+  const end = clock.now() + LONGEST_MS
+  const counted = new Shown(what, shown)
+  let total = 0
+  for await (const [message, next] of messagesOf(queue, what, { ...options, after })) {
+    if (isSelected(message, selection)) {
+      counted.add(message)
+      total++
+    }
+    if (clock.now() >= end) return { total, shown: counted.toString(), next }
+  }
+  return { total, shown: counted.toString() }
+}
+
+/** Removes messages that were counted, for a limited time. */
+export function removeSome(
+  queue: TroupeQueue<unknown>,
+  { what, after, shown = 'none', limit }: Limited & { readonly what: What },
+  { signal, ...options }: CallOptions,
+  clock: Clock,
+): Promise<ChangedSome> {
+  const end = clock.now() + LONGEST_MS
+  const counted = new Shown(what, shown)
+  return inSteps(async (step) => {
+    const ids: string[] = []
+    let changed = 0
+    const remove = async (): Promise<void> => {
+      const found = await allEnded(ids.splice(0).map((id) => step(queue.remove(id, options))))
+      changed += found.filter(Boolean).length
+    }
+    for await (const [message, next] of messagesOf(queue, what, { ...options, after })) {
+      if (changed >= limit) break
+      if (counted.has(message)) ids.push(message.id)
+      const isOver = clock.now() >= end || signal?.aborted === true
+      if (isOver || ids.length >= Math.min(MOST_AT_ONCE, limit - changed)) await remove()
+      if (isOver) return { changed, next }
+    }
+    await remove()
+    return { changed }
+  })
+}

@@ -1,0 +1,285 @@
+/** Writes any value of an application as JSON, and reads it back unchanged. `JsonValue` describes the forms. */
+
+import { badArgument, invalidArgument } from '../../../base/argument.ts'
+import { type DateValue, dateAt, parseTime } from '../../../base/calendar/date.ts'
+import { TroupeError } from '../../../base/error.ts'
+import { BODY_PARTS_LIMIT, VALUE_LIMIT_DEPTH } from '../../../base/limit.ts'
+import { checkNesting, roundedNumber } from '../../../base/value/json.ts'
+import type { JsonValue } from './answer.ts'
+
+type Buffers = new (buffer: ArrayBufferLike) => ArrayBufferView
+
+const BUFFERS: Readonly<Record<string, Buffers>> = {
+  DataView,
+  Int8Array,
+  Uint8ClampedArray,
+  Int16Array,
+  Uint16Array,
+  Int32Array,
+  Uint32Array,
+  Float32Array,
+  Float64Array,
+  BigInt64Array,
+  BigUint64Array,
+}
+/** The numbers that JSON cannot write. */
+const NUMBERS: ReadonlyMap<string, number> = new Map([
+  ['NaN', Number.NaN],
+  ['Infinity', Number.POSITIVE_INFINITY],
+  ['-Infinity', Number.NEGATIVE_INFINITY],
+  ['-0', -0],
+])
+/** How many characters are passed to one call of `String.fromCharCode`. */
+const CHUNK = 8192
+/** About how many characters of a value's JSON may be repetitions of objects. */
+const MOST_REPEATED = 8 * 1024 * 1024
+/** About how many characters a name or a small value takes. */
+const PART_CHARACTERS = 10
+
+/** The objects that contain a value, innermost last. */
+type Above = readonly object[]
+
+/** Reads a text as JSON. Refuses numbers that would change silently, because JavaScript would round them. */
+export function parseJson(text: string): JsonValue {
+  const json = parseAnyJson(text)
+  const rounded = roundedNumber(text)
+  if (rounded === undefined) return json
+  const form = /^-?\d+$/.test(rounded) ? `{"$bigint":"${rounded}"} or a string` : 'a string'
+  throw invalidArgument(`a JSON number cannot hold ${rounded} exactly: send ${form}`)
+}
+
+/** Rounds large numbers. */
+export function parseAnyJson(text: string): JsonValue {
+  checkNesting(text, 'the body', BODY_PARTS_LIMIT)
+  try {
+    return JSON.parse(text)
+  } catch (cause) {
+    throw invalidArgument(`the body is not JSON: ${cause instanceof Error ? cause.message : String(cause)}`)
+  }
+}
+
+/**
+ * Writes a value as JSON. JSON repeats an object wherever the value refers to it, so a small value can become huge:
+ * then this throws `TOO_LARGE`.
+ */
+export function toJson(value: unknown): JsonValue {
+  return jsonOf(value, [], { seen: new Set(), left: MOST_REPEATED })
+}
+
+/** The objects of a value that were written so far, and how much of them may still be repeated. */
+interface Repeats {
+  readonly seen: Set<object>
+  left: number
+}
+
+/** Counts an object that the JSON has already, without the objects within it, which count for themselves. */
+function countRepeat(value: object, repeats: Repeats): void {
+  repeats.left -= PART_CHARACTERS + ownCharacters(value)
+  if (repeats.left >= 0) return
+  throw new TroupeError(
+    'TOO_LARGE',
+    'this value refers to the same objects too often to be written as JSON: read it in a program that uses Troupe',
+  )
+}
+
+function ownCharacters(value: object): number {
+  if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return value.byteLength
+  if (value instanceof Error || value instanceof RegExp) return String(value).length
+  const parts: readonly unknown[] = (
+    value instanceof Map || value instanceof Set ? [...value.entries()] : Object.entries(value)
+  ).flat()
+  return parts.reduce<number>((sum, part) => sum + PART_CHARACTERS + (typeof part === 'string' ? part.length : 0), 0)
+}
+
+function jsonOf(value: unknown, above: Above, repeats: Repeats): JsonValue {
+  if (value === null || typeof value === 'boolean' || typeof value === 'string') return value
+  if (typeof value === 'bigint') return { $bigint: `${value}` }
+  if (typeof value === 'number') {
+    if (Object.is(value, -0)) return { $number: '-0' }
+    return Number.isFinite(value) ? value : { $number: `${value}` }
+  }
+  if (typeof value !== 'object') return { $undefined: true }
+  const at = above.lastIndexOf(value)
+  if (at >= 0) return { $circular: above.length - at }
+  if (repeats.seen.has(value)) countRepeat(value, repeats)
+  repeats.seen.add(value)
+  const within = [...above, value]
+  const inner = (part: unknown): JsonValue => jsonOf(part, within, repeats)
+  if (Array.isArray(value)) return Array.from(value, inner)
+  return formOf(value, inner) ?? objectForm(value, inner)
+}
+
+/**
+ * Turns JSON into the value that it stands for. Throws `INVALID_ARGUMENT` for an object with a single member whose name
+ * begins with `$`, if that is no known form.
+ */
+export function fromJson(json: JsonValue, above: Above = []): unknown {
+  if (typeof json !== 'object' || json === null) return json
+  if (above.length > VALUE_LIMIT_DEPTH)
+    throw invalidArgument(`a value is nested more than ${VALUE_LIMIT_DEPTH} levels deep`)
+  if (Array.isArray(json)) return filled([] as unknown[], above, json, (array, part) => array.push(part))
+  const [name = '', ...others] = Object.keys(json)
+  const object = json as Readonly<Record<string, JsonValue>>
+  if (others.length > 0 || !name.startsWith('$')) return readObject(object, above)
+  const read = FORMS[name]
+  if (read === undefined) {
+    const remedy = `write {"$object":{"${name}":…}} for an object with this member`
+    throw badArgument('an object with one member that begins with $', `one of ${Object.keys(FORMS).join(', ')}`, name, {
+      remedy,
+    })
+  }
+  return read(object[name] ?? null, above)
+}
+
+/** Writes an object that is neither an array nor plain in its form with `$`; returns undefined for a plain one. */
+function formOf(value: object, inner: (part: unknown) => JsonValue): JsonValue | undefined {
+  if (value instanceof Uint8Array) return { $bytes: base64Of(value) }
+  if (value instanceof Map) return { $map: Array.from(value, ([key, part]) => [inner(key), inner(part)]) }
+  if (value instanceof Set) return { $set: Array.from(value, inner) }
+  if (value instanceof RegExp) return { $regexp: [value.source, value.flags] }
+  if (value instanceof Error) {
+    const { name, message, cause } = value
+    return { $error: { name, message, ...(cause === undefined ? {} : { cause: inner(cause) }) } }
+  }
+  const type = Object.prototype.toString.call(value).slice('[object '.length, -1)
+  if (type === 'Date') {
+    const date = value as DateValue
+    return { $date: Number.isNaN(date.getTime()) ? 'invalid' : date.toISOString() }
+  }
+  return type === 'ArrayBuffer' || type in BUFFERS
+    ? { $buffer: [type, base64Of(bytesOf(value as ArrayBuffer | ArrayBufferView))] }
+    : undefined
+}
+
+function objectForm(value: object, inner: (part: unknown) => JsonValue): JsonValue {
+  const entries = Object.entries(value).map(([name, part]) => [name, inner(part)] as const)
+  const json = Object.fromEntries(entries)
+  return entries.length === 1 && entries[0]?.[0].startsWith('$') === true ? { $object: json } : json
+}
+
+type Reader = (json: JsonValue, above: Above) => unknown
+
+const FORMS: Readonly<Record<string, Reader>> = {
+  $bigint: (json) => {
+    if (typeof json === 'string' && /^-?\d+$/.test(json)) return BigInt(json)
+    throw badForm('$bigint', 'a string of digits', json)
+  },
+  $number: (json) => {
+    const number = typeof json === 'string' ? NUMBERS.get(json) : undefined
+    if (number !== undefined) return number
+    throw badForm('$number', [...NUMBERS.keys()].join(', '), json)
+  },
+  $undefined: () => undefined,
+  $date: (json) => {
+    const time = json === 'invalid' ? Number.NaN : typeof json === 'string' ? parseTime(json) : undefined
+    if (time !== undefined) return dateAt(time)
+    throw badForm('$date', "a time such as '2026-01-31T12:00:00Z'", json)
+  },
+  $bytes: (json) => readBase64('$bytes', json),
+  $buffer: (json) => {
+    const [type, text = null] = listOf('$buffer', json)
+    const { buffer } = readBase64('$buffer', text)
+    if (type === 'ArrayBuffer') return buffer
+    const Type = typeof type === 'string' ? BUFFERS[type] : undefined
+    try {
+      if (Type !== undefined) return new Type(buffer)
+    } catch {
+      // Ignore the error: the bytes do not fill whole numbers of the array's type. The value is refused below.
+    }
+    throw badForm('$buffer', 'a type and bytes in base64', json)
+  },
+  $map: (json, above) => {
+    const map = new Map<unknown, unknown>()
+    const within = [...above, map]
+    for (const pair of listOf('$map', json)) {
+      if (!Array.isArray(pair)) throw badForm('$map', 'a list of pairs', json)
+      const [key, part] = pair
+      map.set(fromJson(key, within), fromJson(part, within))
+    }
+    return map
+  },
+  $set: (json, above) => filled(new Set<unknown>(), above, listOf('$set', json), (set, part) => set.add(part)),
+  $regexp: (json) => {
+    const [source, flags] = listOf('$regexp', json)
+    try {
+      if (typeof source === 'string' && typeof flags === 'string') return new RegExp(source, flags)
+    } catch {
+      // Ignore the error, because the value is refused below.
+    }
+    throw badForm('$regexp', 'a pattern and its flags', json)
+  },
+  $error: (json, above) => {
+    if (typeof json !== 'object' || json === null) throw badForm('$error', 'an object with name and message', json)
+    const { name, message, cause } = json as Readonly<Record<string, JsonValue>>
+    if (typeof name !== 'string' || typeof message !== 'string') throw badForm('$error', 'a name and a message', json)
+    const error = new Error(message)
+    error.name = name
+    if (cause === undefined) return error
+    // Make the error's cause not enumerable, as if the constructor had set it.
+    const property = { value: fromJson(cause, [...above, error]), writable: true, configurable: true }
+    return Object.defineProperty(error, 'cause', property)
+  },
+  $circular: (json, above) => {
+    const found = typeof json === 'number' ? above[above.length - json] : undefined
+    if (found !== undefined) return found
+    throw badForm('$circular', 'how many levels above the object is', json)
+  },
+  $object: (json, above) => {
+    if (typeof json === 'object' && json !== null && !Array.isArray(json)) {
+      return readObject(json as Readonly<Record<string, JsonValue>>, above)
+    }
+    throw badForm('$object', 'an object', json)
+  },
+}
+
+function readObject(json: Readonly<Record<string, JsonValue>>, above: Above): object {
+  const object = {}
+  const within = [...above, object]
+  for (const [name, part] of Object.entries(json)) {
+    // Define the member instead of assigning it: an assignment to `__proto__` would set the prototype.
+    const property = { value: fromJson(part, within), enumerable: true, writable: true, configurable: true }
+    Object.defineProperty(object, name, property)
+  }
+  return object
+}
+
+function filled<Container extends object>(
+  container: Container,
+  above: Above,
+  parts: readonly JsonValue[],
+  add: (container: Container, part: unknown) => unknown,
+): Container {
+  const within = [...above, container]
+  for (const part of parts) add(container, fromJson(part, within))
+  return container
+}
+
+function listOf(form: string, json: JsonValue): readonly JsonValue[] {
+  if (Array.isArray(json)) return json
+  throw badForm(form, 'an array', json)
+}
+
+function badForm(form: string, rule: string, json: unknown): Error {
+  return badArgument(`the member ${form}`, rule, json)
+}
+
+function bytesOf(buffer: ArrayBuffer | ArrayBufferView): Uint8Array {
+  return ArrayBuffer.isView(buffer)
+    ? new Uint8Array(buffer.buffer, buffer.byteOffset, buffer.byteLength)
+    : new Uint8Array(buffer)
+}
+
+function base64Of(bytes: Uint8Array): string {
+  let text = ''
+  for (let at = 0; at < bytes.length; at += CHUNK) text += String.fromCharCode(...bytes.subarray(at, at + CHUNK))
+  return btoa(text)
+}
+
+function readBase64(form: string, json: JsonValue): Uint8Array {
+  try {
+    if (typeof json === 'string') return Uint8Array.from(atob(json), (character) => character.charCodeAt(0))
+  } catch {
+    // Ignore the error, because the value is refused below.
+  }
+  throw badForm(form, 'bytes in base64', json)
+}

@@ -1,0 +1,154 @@
+/**
+ * Asks the HTTP servers of all nodes. The servers are actors in a room of their own, so applications do not see them.
+ */
+
+import type { ActorRef } from '../../../api/actor/process/actor-ref.ts'
+import { defineActor } from '../../../api/actor/server/definition.ts'
+import type { ActorSelf } from '../../../api/actor/server/self.ts'
+import type { Troupe } from '../../../api/runtime/troupe.ts'
+import { TroupeError } from '../../../base/error.ts'
+import type { Millis } from '../../../base/time.ts'
+import type { Points } from '../../../telemetry/metric/series.ts'
+import type { TraceFilter, TraceSummary } from '../../../telemetry/trace/summary.ts'
+import type { Gathered } from '../schema/answer.ts'
+import type { SettleBody } from '../schema/body.ts'
+import type { TracePage, TraceQuestion } from './trace-pages.ts'
+
+/**
+ * The questions that the HTTP servers of the nodes answer to each other. The two servers may have different versions.
+ */
+export interface Questions {
+  /** Counters and gauges of the last minutes. */
+  readonly series: { readonly input: SeriesQuery; readonly answer: Points }
+  /** Settles a message or changes a lock. A client holds it through the server that gets this question. */
+  readonly settle: { readonly input: Settling; readonly answer: number }
+  readonly traces: { readonly input: TraceFilter; readonly answer: readonly TraceSummary[] }
+  readonly trace: { readonly input: TraceQuestion; readonly answer: TracePage }
+}
+
+export interface SeriesQuery {
+  readonly names: readonly string[]
+  readonly minutes: number
+}
+
+export interface Settling extends SettleBody {
+  /** The dataset to which the receipt must belong, such as `queue:orders`. */
+  readonly place: string
+}
+
+export type LocalAnswers = {
+  readonly [Name in keyof Questions]: (
+    input: Questions[Name]['input'],
+  ) => Questions[Name]['answer'] | Promise<Questions[Name]['answer']>
+}
+
+export interface FromAll<Answer> extends Gathered {
+  readonly answers: ReadonlyMap<string, Answer>
+}
+
+interface Meta {
+  readonly node: string
+}
+
+type Asking = { readonly ask: (self: ActorSelf<LocalAnswers>, name: keyof Questions, input: never) => void }
+
+/** The name of the room, and of the group and the actors in it. */
+export const ROOM = 'troupe/http'
+/** How long a server waits for the others: a node that hangs must not delay the answer much. */
+const PATIENCE_MS: Millis = 2_000
+
+const SERVER = defineActor(ROOM, {
+  state: (answers: LocalAnswers) => answers,
+  handlers: {
+    ask: (self, name: keyof Questions, input: never) => {
+      // While the server composes its answer, this actor goes on with other questions.
+      const caller = self.hold()
+      const answer = self.state[name] as ((input: never) => unknown) | undefined
+      Promise.resolve(input)
+        .then(answer ?? refuse)
+        .then(
+          (value) => caller.reply(value),
+          (error: unknown) => caller.reject(error),
+        )
+    },
+  } satisfies Asking,
+})
+
+export class Nodes {
+  /** The name of this server's node. The server of a program without a node has a name of its own, in brackets. */
+  readonly self: string
+  readonly #room: Troupe
+  readonly #answers: LocalAnswers
+
+  /**
+   * Creates the part of a server that asks the others.
+   *
+   * @param room a Troupe in the room {@link ROOM}
+   */
+  constructor(self: string, room: Troupe, answers: LocalAnswers) {
+    this.self = self
+    this.#room = room
+    this.#answers = answers
+  }
+
+  /** Lets the other servers find this one. */
+  async join(): Promise<void> {
+    const actor = await this.#room.spawn(SERVER, { input: this.#answers })
+    await this.#room.group<unknown, Meta>(ROOM).join(actor, { meta: { node: this.self } })
+  }
+
+  /**
+   * Asks the HTTP servers of all nodes at once.
+   *
+   * @param expected the nodes of the cluster: those without an answer are silent
+   */
+  async ask<Name extends keyof Questions>(
+    name: Name,
+    input: Questions[Name]['input'],
+    expected: readonly string[],
+  ): Promise<FromAll<Questions[Name]['answer']>> {
+    const answers = new Map<string, Questions[Name]['answer']>()
+    const others = await this.#members()
+    const own = Promise.resolve(input)
+      .then(this.#answers[name])
+      .then((answer) => answers.set(this.self, answer))
+    const asked = Array.from(others, async ([node, actor]) => {
+      const answer = await callOf(actor, name, input)
+      answers.set(node, answer as Questions[Name]['answer'])
+    })
+    await Promise.allSettled([own, ...asked])
+    return { answers, silent: expected.filter((node) => !answers.has(node)) }
+  }
+
+  /** Asks the HTTP server of one node. Rejects with `UNREACHABLE` if the node has no server. */
+  async askNode<Name extends keyof Questions>(
+    node: string,
+    name: Name,
+    input: Questions[Name]['input'],
+  ): Promise<Questions[Name]['answer']> {
+    if (node === this.self) return this.#answers[name](input)
+    const actor = (await this.#members()).get(node)
+    if (actor === undefined) {
+      throw new TroupeError(
+        'UNREACHABLE',
+        `the HTTP server of node '${node}' cannot be reached: try again. If that node has stopped, receive the message or acquire the lock again`,
+      )
+    }
+    return (await callOf(actor, name, input)) as Questions[Name]['answer']
+  }
+
+  /** The HTTP servers of the other nodes, by the names of their nodes. */
+  async #members(): Promise<ReadonlyMap<string, ActorRef<Asking>>> {
+    const members = await this.#room.group<unknown, Meta>(ROOM).members({ timeout: PATIENCE_MS })
+    const all = members.map(({ actor, meta }) => [meta.node, actor as unknown as ActorRef<Asking>] as const)
+    return new Map(all.filter(([node]) => node !== this.self))
+  }
+}
+
+function callOf(actor: ActorRef<Asking>, name: keyof Questions, input: unknown): Promise<unknown> {
+  return actor.with({ timeout: PATIENCE_MS }).call.ask(name, input as never)
+}
+
+function refuse(): never {
+  throw new TroupeError('VERSION_SKEW', 'this node runs an older version, which does not know the request: upgrade it')
+}

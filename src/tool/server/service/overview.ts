@@ -1,0 +1,131 @@
+/** Describes the cluster and its problems, even while its shards do not answer. */
+
+import type { NodeReport } from '../../../api/runtime/nodes.ts'
+import type { Troupe } from '../../../api/runtime/troupe.ts'
+import type { Clock, Millis, WallMillis } from '../../../base/time.ts'
+import type { CallOptions, NamedQueueStats } from '../../../contract/contract.ts'
+import type { MovePlan } from '../../../contract/model/moves.ts'
+import type { LogEvent } from '../../../telemetry/log/event.ts'
+import { diagnose } from '../diagnosis/diagnosis.ts'
+import type { Found } from '../diagnosis/problems.ts'
+import type { ClusterAnswer, Problem } from '../schema/answer.ts'
+
+/** How often the server asks the nodes about themselves, and counts their queues. */
+const REFRESH_MS: Millis = 3_000
+const PATIENCE_MS: Millis = 2_000
+/** How old an answer of the nodes may be. Somebody who asks more rarely waits for a new one. */
+const OLDEST_MS: Millis = 6_000
+/**
+ * How old a reported event may be to count as a present problem: a handler that blocks the event loop is reported every
+ * 10 s.
+ */
+const RECENT_MS: Millis = 12_000
+
+export class Overview {
+  readonly #troupe: Troupe
+  readonly #clock: Clock
+  /** When each present problem was first seen. */
+  #since: ReadonlyMap<string, WallMillis> = new Map()
+  readonly #reports: Latest<readonly NodeReport[]>
+  readonly #queues: Latest<readonly NamedQueueStats[]>
+  readonly #events: Latest<readonly LogEvent[]>
+  readonly #moves: Latest<MovePlan>
+
+  constructor(troupe: Troupe, clock: Clock) {
+    this.#troupe = troupe
+    this.#clock = clock
+    const options = { timeout: PATIENCE_MS }
+    this.#reports = new Latest(clock, () => troupe.nodes(options))
+    this.#queues = new Latest(clock, () => troupe.queueStats(options))
+    this.#moves = new Latest(clock, () => troupe.moves(options))
+    this.#events = new Latest(clock, async () => (await troupe.events({ level: 'warn', ...options })).events)
+  }
+
+  async describe(options: CallOptions): Promise<ClusterAnswer> {
+    const [status, reports = [], queues, logged = [], moves] = await Promise.all([
+      this.#troupe.status(options),
+      this.#reports.recent(),
+      this.#queues.recent(),
+      this.#events.recent(),
+      this.#moves.recent(),
+    ])
+    const facts = new Map(reports.map((report) => [report.node, report.facts]))
+    const { cluster, answeredBy = '', level, members, groups, accepts } = status
+    const since = this.#clock.wallTime() - RECENT_MS
+    const events = logged.filter(({ time }) => time > since)
+    return {
+      cluster,
+      now: this.#clock.wallTime(),
+      answeredBy,
+      level,
+      nodes: members.map((member) => {
+        const known = facts.get(member.node)
+        return known === undefined ? member : { ...member, facts: known }
+      }),
+      groups,
+      ...(accepts === undefined ? {} : { accepts }),
+      ...(moves === undefined ? {} : { moves }),
+      problems: this.#dated(
+        diagnose({
+          status,
+          nodes: reports,
+          reachable: new Set(),
+          queues,
+          locks: undefined,
+          events,
+          moves,
+        }),
+      ),
+      silent: members.flatMap(({ node }) => (facts.get(node) === undefined ? [node] : [])),
+    }
+  }
+
+  #dated(found: readonly Found[]): readonly Problem[] {
+    const now = this.#clock.wallTime()
+    const problems = found.map((problem) => ({ ...problem, since: this.#since.get(keyOf(problem)) ?? now }))
+    this.#since = new Map(problems.map((problem) => [keyOf(problem), problem.since]))
+    return problems
+  }
+}
+
+/**
+ * Keeps a value that costs something to read. The value is read again only while somebody asks for it, and never twice
+ * at once.
+ */
+class Latest<Value> {
+  readonly #clock: Clock
+  readonly #read: () => Promise<Value>
+  #known: Value | undefined
+  #readAt: Millis = Number.NEGATIVE_INFINITY
+  #knownAt: Millis = Number.NEGATIVE_INFINITY
+  #reading: Promise<unknown> | undefined
+
+  constructor(clock: Clock, read: () => Promise<Value>) {
+    this.#clock = clock
+    this.#read = read
+  }
+
+  /**
+   * Returns the last value. Waits only if it is too old, because the shards may have lost their quorum. Undefined if
+   * the last attempt to read has failed.
+   */
+  async recent(): Promise<Value | undefined> {
+    if (this.#reading === undefined && this.#clock.now() - this.#readAt >= REFRESH_MS) {
+      this.#readAt = this.#clock.now()
+      this.#reading = this.#read()
+        .catch(() => undefined)
+        .then((value) => {
+          this.#known = value
+          this.#knownAt = this.#clock.now()
+          this.#reading = undefined
+        })
+    }
+    if (this.#clock.now() - this.#knownAt > OLDEST_MS) await this.#reading
+    return this.#known
+  }
+}
+
+function keyOf({ code, message }: Pick<Problem, 'code' | 'message'>): string {
+  // Leave out the figures of a problem, which change while the problem lasts.
+  return `${code} ${message.replaceAll(/[\d.]+ (?:ms|s|%|times)/g, '')}`
+}

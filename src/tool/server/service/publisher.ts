@@ -1,0 +1,63 @@
+/** Publishes records to topics that a client names. */
+
+import { callOf } from '../../../api/data/call.ts'
+import type { PublishOptions, TopicDefinition } from '../../../api/message/topic.ts'
+import type { Troupe } from '../../../api/runtime/troupe.ts'
+import type { Clock, Millis } from '../../../base/time.ts'
+import type { CallOptions, Published } from '../../../contract/contract.ts'
+import { newTopic, topicNamed } from './dataset.ts'
+
+/** How long the server uses a topic's definition before it looks the definition up again. */
+const KEPT_MS: Millis = 5_000
+const MOST_KEPT = 1_000
+
+interface Kept {
+  readonly definition: TopicDefinition<unknown>
+  readonly until: Millis
+}
+
+export class Publisher {
+  readonly #troupe: Troupe
+  readonly #clock: Clock
+  /**
+   * The definitions of the topics in use. Finding a definition lists all topics, which takes too long for each record.
+   */
+  readonly #kept = new Map<string, Kept>()
+
+  constructor(troupe: Troupe, clock: Clock) {
+    this.#troupe = troupe
+    this.#clock = clock
+  }
+
+  async publish(name: string, value: unknown, options: PublishOptions): Promise<Published> {
+    const kept = this.#kept.get(name)
+    const isFresh = kept !== undefined && this.#clock.now() < kept.until
+    const definition = isFresh ? kept.definition : await this.#find(name, callOf(options))
+    try {
+      const published = await this.#troupe.topic(definition).publish(value, options)
+      // Keep the definition only now that the shards know its rules: sent later, they could undo a change by another
+      // process.
+      if (!isFresh) this.#keep(name, definition)
+      return published
+    } catch (error) {
+      this.forget(name)
+      throw error
+    }
+  }
+
+  /** Forgets the definition of a deleted topic. */
+  forget(name: string): void {
+    this.#kept.delete(name)
+  }
+
+  async #find(name: string, options: CallOptions): Promise<TopicDefinition<unknown>> {
+    return (await topicNamed(this.#troupe, name, options)) ?? newTopic(name)
+  }
+
+  #keep(name: string, definition: TopicDefinition<unknown>): void {
+    this.#kept.delete(name)
+    this.#kept.set(name, { definition, until: this.#clock.now() + KEPT_MS })
+    const [oldest = name] = this.#kept.keys()
+    if (this.#kept.size > MOST_KEPT) this.#kept.delete(oldest)
+  }
+}

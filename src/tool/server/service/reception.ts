@@ -1,0 +1,142 @@
+/** Takes messages of a queue for a client that settles them later. */
+
+import { waitAtMost } from '../../../api/data/waiting.ts'
+import type { QueueDefinition } from '../../../api/message/queue.ts'
+import type { ReceivedMessage, TroupeQueue } from '../../../api/message/troupe-queue.ts'
+import { badArgument, checkDuration } from '../../../base/argument.ts'
+import { TroupeError } from '../../../base/error.ts'
+import type { Millis } from '../../../base/time.ts'
+import { allEnded } from '../../../contract/facet/steps.ts'
+import type { SettleBody } from '../schema/body.ts'
+import { type Held, placeIn } from './holdings.ts'
+import type { Services } from './services.ts'
+
+/** How long a request waits for further messages after the first one. */
+const LINGER_MS: Millis = 20
+/** How long the delivery of a waiting message may take, even if the client does not want to wait. */
+const DELIVERY_MS: Millis = 1_000
+
+/**
+ * How much longer than its client the server holds a message, so that it can report the failed attempt. A lease that
+ * ends in the server gives the message back without counting the attempt.
+ */
+const GRACE_MS: Millis = 2_000
+
+type Next = IteratorResult<ReceivedMessage<unknown>, unknown>
+
+export interface ReceptionOptions {
+  readonly wait: Millis
+  readonly limit: number
+  readonly lease: Millis
+  readonly consumer: string
+  /** Aborts when the client that receives the messages hangs up. */
+  readonly signal: AbortSignal
+  /** Ends the wait. */
+  readonly lasting: AbortSignal
+}
+
+/** A message that a client of the HTTP API has received and not settled. */
+export class Reception implements Held {
+  readonly place: string
+  readonly message: ReceivedMessage<unknown>
+  readonly #over: () => void
+
+  /** @param over called when the client no longer has the message, perhaps repeatedly */
+  constructor(place: string, message: ReceivedMessage<unknown>, over: () => void) {
+    this.place = place
+    this.message = message
+    this.#over = over
+    message.signal.addEventListener('abort', over, { once: true })
+  }
+
+  get lost(): AbortSignal {
+    return this.message.signal
+  }
+
+  async release(): Promise<void> {
+    await this.message.release().finally(this.#over)
+  }
+
+  /** Counts the attempt as failed. Otherwise a message that crashes its receivers would never become a dead letter. */
+  async expire(): Promise<void> {
+    const error = new TroupeError('LEASE_LOST', 'the HTTP client did not settle the message within its lease')
+    await this.message.retry(error, { delay: 0 }).finally(this.#over)
+  }
+
+  async settle({
+    outcome,
+    delay,
+    lease,
+    error = 'the client gave no reason',
+  }: Omit<SettleBody, 'receipt'>): Promise<Millis> {
+    const { message } = this
+    if (outcome === 'extend') {
+      if (typeof lease !== 'number') throw badArgument('lease', 'a number of milliseconds', lease)
+      checkDuration('lease', lease, 1)
+      await message.extend(lease + GRACE_MS)
+      return lease
+    }
+    if (outcome === 'acknowledge') await message.acknowledge()
+    else if (outcome === 'release') await message.release()
+    else if (outcome === 'reject') await message.reject(new Error(error))
+    else await message.retry(new Error(error), delay === undefined ? {} : { delay })
+    this.#over()
+    return 0
+  }
+}
+
+/**
+ * Receives messages for a client. Returns an empty list if no message comes in time. Rejects with the signal's reason
+ * when the client hangs up.
+ */
+export async function receiveMessages(
+  { troupe, ports, namespace }: Pick<Services, 'troupe' | 'ports' | 'namespace'>,
+  queue: QueueDefinition<unknown>,
+  { wait, limit, lease, consumer, signal, lasting }: ReceptionOptions,
+): Promise<readonly Reception[]> {
+  const draining = new AbortController()
+  const source = troupe.queue(queue).receive({ prefetch: limit, consumer, draining: draining.signal })
+  const messages = source[Symbol.asyncIterator]()
+  const taken: Reception[] = []
+  const open = new Set<ReceivedMessage<unknown>>()
+  // Leave the loop over the queue open: its end would give back the messages that the client still has.
+  const close = (message: ReceivedMessage<unknown>): void => {
+    if (open.delete(message) && open.size === 0) messages.return?.().catch(() => undefined)
+  }
+  try {
+    let next = messages.next()
+    while (taken.length < limit) {
+      let result = await waitAtMost(ports, taken.length === 0 ? wait : LINGER_MS, next, lasting)
+      if (result === undefined && taken.length === 0 && wait < DELIVERY_MS)
+        result = await waitAtMost(ports, await deliveryTime(troupe.queue(queue), lasting), next, lasting)
+      if (result === undefined || result.done === true) break
+      const { value } = result
+      open.add(value)
+      taken.push(new Reception(placeIn(namespace, 'queue', queue.name), value, () => close(value)))
+      next = messages.next()
+    }
+    draining.abort()
+    giveBack(next, messages).catch(() => undefined)
+    if (taken.length === 0 || signal.aborted) {
+      await messages.return?.()
+      signal.throwIfAborted()
+      return []
+    }
+    await allEnded(taken.map(({ message }) => message.extend(lease + GRACE_MS)))
+    return taken
+  } catch (error) {
+    await Promise.allSettled(taken.map((reception) => reception.release()))
+    throw error
+  }
+}
+
+/** Returns how much longer a short poll waits, so that it does not miss a message that is on its way. */
+async function deliveryTime(queue: Pick<TroupeQueue<unknown>, 'stats'>, signal: AbortSignal): Promise<Millis> {
+  const stats = await queue.stats({ signal, timeout: DELIVERY_MS }).catch(() => undefined)
+  return stats !== undefined && stats.waiting > 0 && !stats.isPaused ? DELIVERY_MS : LINGER_MS
+}
+
+/** Gives back messages that were on their way when the request ended, so that other receivers get them at once. */
+async function giveBack(next: Promise<Next>, messages: AsyncIterator<ReceivedMessage<unknown>>): Promise<void> {
+  for (let result = await next; result.done !== true; result = await messages.next()) await result.value.release()
+}

@@ -1,0 +1,105 @@
+/** The parts of the HTTP server that its routes use. They exist as soon as the node can answer requests. */
+
+import { retryOutages, type WaitingParts } from '../../../api/data/waiting.ts'
+import type { Troupe } from '../../../api/runtime/troupe.ts'
+import { type Random, randomId } from '../../../base/random.ts'
+import type { Clock } from '../../../base/time.ts'
+import type { Points } from '../../../telemetry/metric/series.ts'
+import type { TraceStore } from '../../../telemetry/trace/store.ts'
+import type { HealthAnswer } from '../schema/answer.ts'
+import { Audit } from './audit.ts'
+import { Holdings } from './holdings.ts'
+import { Nodes, type SeriesQuery } from './nodes.ts'
+import { Overview } from './overview.ts'
+import { Publisher } from './publisher.ts'
+import { traceAnswers } from './trace-pages.ts'
+import { Traces } from './traces.ts'
+
+export interface ServerPorts extends WaitingParts {
+  readonly random: Random
+}
+
+export interface Services {
+  readonly ports: ServerPorts
+  readonly clock: Clock
+  /** The cluster, as a client of this node. */
+  readonly troupe: Troupe
+  /** The namespace of the client `troupe`; `''` for none. */
+  readonly namespace: string
+  /** Returns the same services for a token that is bound to this namespace. */
+  within(namespace: string): Services
+  /** The HTTP servers of the other nodes. */
+  readonly nodes: Nodes
+  /** The messages and locks that clients of this HTTP server hold. */
+  readonly holdings: Holdings
+  readonly publisher: Publisher
+  readonly audit: Audit
+  readonly overview: Overview
+  readonly traces: Traces
+  /** Tells the health of this node. */
+  health(): HealthAnswer
+}
+
+export interface Connected {
+  /** A client of the cluster. */
+  readonly troupe: Troupe
+  /** Returns the same client in a namespace. */
+  readonly within: (namespace: string) => Troupe
+  /** The same client under the name (room) by which the HTTP servers of the nodes find each other. */
+  readonly room: Troupe
+  /** Whether this process only uses a cluster, and has no node. */
+  readonly isClient: boolean
+  /** The traces that this server keeps. */
+  readonly store: TraceStore
+  /** The metrics of this process in the last minutes. */
+  readonly series: (query: SeriesQuery) => Points
+  readonly health: () => HealthAnswer
+}
+
+/** Asks the node for its name until it answers. Rejects with `CLOSED` if the client `troupe` is closed before. */
+export async function openServices(
+  ports: ServerPorts,
+  { troupe, within, room, isClient, health, series, store }: Connected,
+): Promise<Services> {
+  const { clock, random } = ports
+  const self = isClient
+    ? `(client ${randomId(random).toString(36)})`
+    : ((await retryOutages(ports, {}, () => troupe.status())).answeredBy ?? '')
+  const holdings = new Holdings(self, ports)
+  const nodes = new Nodes(self, room, {
+    series,
+    settle: ({ place, ...body }) => holdings.settle(body, place),
+    ...traceAnswers(store),
+  })
+  nodes.join().catch(() => undefined)
+  const overview = new Overview(troupe, clock)
+  const traces = new Traces(store, nodes, troupe)
+  const publisher = new Publisher(troupe, clock)
+  const known = new Map<string, Services>()
+  const services: Services = {
+    ports,
+    clock,
+    troupe,
+    namespace: '',
+    nodes,
+    holdings,
+    publisher,
+    audit: new Audit(troupe),
+    overview,
+    traces,
+    health,
+    // Keep the services of each namespace: only signed tokens name namespaces, so these are few.
+    within: (namespace) => {
+      const found = known.get(namespace) ?? servicesOf(services, within(namespace), namespace)
+      known.set(namespace, found)
+      return found
+    },
+  }
+  known.set('', services)
+  return services
+}
+
+function servicesOf(services: Services, troupe: Troupe, namespace: string): Services {
+  const { clock } = services
+  return { ...services, troupe, namespace, publisher: new Publisher(troupe, clock) }
+}

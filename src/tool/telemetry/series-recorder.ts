@@ -1,0 +1,33 @@
+/** Records the metrics of this process every few seconds, for the charts of the console. */
+
+import type { Metrics } from '../../api/runtime/metrics.ts'
+import type { Millis, TimePorts, Timer } from '../../base/time.ts'
+import { SeriesStore, STEP_MS } from '../../telemetry/metric/series.ts'
+import type { Connected } from '../server/service/services.ts'
+
+/** How long to wait before the node is asked again, as a multiple of the time that its last answer took. */
+const REST = 10
+
+interface Recording extends Pick<Connected, 'series'> {
+  readonly stop: () => void
+}
+
+export function recordSeries(metrics: Metrics, { clock, scheduler }: TimePorts): Recording {
+  const store = new SeriesStore()
+  let timer: Timer | undefined
+  let isOver = false
+  const record = async (): Promise<void> => {
+    const began = clock.now()
+    store.add(await metrics.samples(STEP_MS / 2), clock.wallTime())
+    const pause: Millis = Math.max(STEP_MS - (clock.wallTime() % STEP_MS), REST * (clock.now() - began))
+    if (!isOver) timer = scheduler.at(clock.now() + pause, () => void record())
+  }
+  void record()
+  return {
+    series: ({ names, minutes }) => store.read(names, minutes, clock.wallTime()),
+    stop: () => {
+      isOver = true
+      timer?.cancel()
+    },
+  }
+}

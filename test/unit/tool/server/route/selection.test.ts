@@ -1,0 +1,73 @@
+import { expect, test } from 'vitest'
+import { defineQueue } from '../../../../../src/api/message/queue.ts'
+import { memoryDriver } from '../../../../../src/testing/memory/memory.ts'
+import { EventQueue } from '../../../../../src/testing/simulation/world/event-queue.ts'
+import { pass, planCron } from '../../../api/message/world.ts'
+import { TestApi } from '../api.ts'
+
+async function open(): Promise<{ readonly api: TestApi; readonly time: EventQueue }> {
+  const time = new EventQueue()
+  const driver = memoryDriver({}, { clock: time, scheduler: time, planCron })
+  return { api: await TestApi.open(time, { driver }), time }
+}
+
+const mails = defineQueue('mails')
+
+test.each([
+  ['POST /api/queue/purge', '&what=dead'],
+  ['POST /api/queue/redrive', ''],
+] as const)('%s with `shown` leaves the letters that have died since they were counted', async (place, what) => {
+  const { api, time } = await open()
+  const queue = api.troupe.queue(mails)
+  await queue.send('older, but dies later', { ttl: 100 })
+  await queue.sendAll([1, 2, 3], { ttl: 1 })
+  await pass(time, 10)
+  const { total, shown } = await api.get('GET /api/selection', '?queue=mails&what=dead')
+  await queue.send('newer', { ttl: 1 })
+  await pass(time, 200)
+  expect([total, await api.get(place, `?queue=mails&shown=${shown}${what}`)]).toEqual([3, { changed: 3 }])
+  const left: unknown[] = []
+  for await (const { value } of queue.deadLetters()) left.push(value)
+  expect(left).toEqual(['older, but dies later', 'newer'])
+})
+
+test('removing and deleting with `shown` leave the messages that were sent since they were counted', async () => {
+  const { api } = await open()
+  const queue = api.troupe.queue(mails)
+  await queue.sendAll([1, 2])
+  await queue.send(3, { delay: 5000 })
+  const { total, shown } = await api.get('GET /api/selection', '?queue=mails&what=all')
+  const { id } = await queue.send('newer')
+  expect((await api.ask(`POST /api/queue/delete?queue=mails&shown=${shown}`)).status).toBe(409)
+  const purge = `?queue=mails&what=all&shown=${shown}`
+  expect([total, await api.get('POST /api/queue/purge', `${purge}&limit=1`)]).toEqual([3, { changed: 1 }])
+  expect(await api.get('POST /api/queue/purge', purge)).toEqual({ changed: 2 })
+  expect(await queue.inspect(id)).toMatchObject({ value: 'newer' })
+  const again = await api.get('GET /api/selection', '?queue=mails&what=all')
+  expect(await api.get('POST /api/queue/delete', `?queue=mails&shown=${again.shown}`)).toEqual({ changed: 1 })
+})
+
+test('a retry does not take a message from the worker that has got it meanwhile', async () => {
+  const { api, time } = await open()
+  const queue = api.troupe.queue(mails)
+  const { id } = await queue.send(1)
+  queue.work(() => new Promise(() => undefined))
+  await pass(time, 10)
+  expect(await api.get('POST /api/queue/retry', `?queue=mails&id=${id}`)).toEqual({ changed: 0 })
+})
+
+test('the server refuses a body with too many levels or parts before it parses the body', async () => {
+  const { api } = await open()
+  const put = (body: string): Promise<unknown> => api.ask('PUT /api/value?map=m&key=k', { body })
+  // These bodies have no end, so a parser would report a syntax error.
+  const deep = { error: { message: expect.stringContaining('128 levels') } }
+  expect(await put('['.repeat(1000))).toMatchObject({ status: 400, body: deep })
+  expect(await put(`[${'[],'.repeat(500_000)}`)).toMatchObject({ status: 413 })
+  expect(await put(JSON.stringify(`"${'['.repeat(1000)}`))).toMatchObject({ status: 200 })
+  expect(await put(`${'{"$map":[[1,'.repeat(100)}1${']]}'.repeat(100)}`)).toMatchObject({ status: 200 })
+})
+
+test('the server refuses a query parameter with two values', async () => {
+  const { api } = await open()
+  expect((await api.ask('PUT /api/value?map=m&key=a&key=b', { body: 1 })).status).toBe(400)
+})

@@ -1,0 +1,54 @@
+import { request as send } from 'node:http'
+import { afterEach, expect, test } from 'vitest'
+import type { HttpAnswer, HttpRequest } from '../../../../src/tool/server/http/exchange.ts'
+import { failureAnswer } from '../../../../src/tool/server/http/failure.ts'
+import { HttpServer } from '../../../../src/tool/telemetry/http-server.ts'
+
+let server: HttpServer
+afterEach(() => server.close())
+
+async function open(answer: (request: HttpRequest) => Promise<HttpAnswer>): Promise<string> {
+  server = await HttpServer.open('127.0.0.1:0', (request) => answer(request).catch(failureAnswer))
+  return `http://127.0.0.1:${server.port}`
+}
+
+const found = (body: HttpAnswer['body']): HttpAnswer => ({ status: 200, headers: {}, body })
+
+test('the HTTP server refuses a body above the limit before all of it has arrived, whether or not the request names its length', async () => {
+  const url = await open(async ({ body }) => found(await body(10)))
+  expect(await (await fetch(url, { method: 'POST', body: '0123456789' })).text()).toBe('0123456789')
+  for (const headers of [{ 'content-length': '11' }, { 'transfer-encoding': 'chunked' }]) {
+    const status = await new Promise((resolve) => {
+      // The body never ends.
+      const sent = send(url, { method: 'POST', headers }, (answer) => resolve(answer.statusCode))
+      sent.on('error', () => {})
+      sent.write('0123456789a')
+    })
+    expect(status).toBe(413)
+  }
+})
+
+test('the HTTP server refuses a malformed path', async () => {
+  const url = await open(async () => found(''))
+  expect((await fetch(`${url}/%ff`)).status).toBe(400)
+})
+
+test('when the HTTP server closes, it ends streams at once, and waits for other answers', async () => {
+  let finish = (): void => {}
+  const url = await open(async ({ path, lasting }) => {
+    if (path === '/slow') await new Promise<void>((resolve) => (finish = resolve))
+    return found(path === '/slow' ? 'done' : pieces(lasting))
+  })
+  const slow = fetch(`${url}/slow`)
+  const stream = await fetch(url)
+  const closed = server.close()
+  expect(await stream.text()).toBe('begun')
+  finish()
+  expect(await (await slow).text()).toBe('done')
+  await closed
+})
+
+async function* pieces(signal: AbortSignal): AsyncGenerator<string> {
+  yield 'begun'
+  await new Promise((resolve) => signal.addEventListener('abort', resolve))
+}
