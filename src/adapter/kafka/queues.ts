@@ -17,7 +17,7 @@ import type {
   Sent,
 } from '../../contract/contract.ts'
 import { DEFAULT_QUEUE_RULES } from '../../contract/model/rules.ts'
-import { NAMESPACE_MARK } from '../../contract/shared/namespace.ts'
+import { NAMESPACE_MARK } from '../../contract/convention/namespace.ts'
 import { Consumers, type MessageFeed } from '../broker/consumers.ts'
 import type { WantedTopic } from './catalog.ts'
 import { GroupSource } from './group-source.ts'

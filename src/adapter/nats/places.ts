@@ -1,7 +1,7 @@
 /** Remembers where queues and topics are, so that their streams are looked up once. */
 
 import { RecentNames } from '../../base/collection/recent-names.ts'
-import { KnownRules } from '../../contract/shared/known-rules.ts'
+import { KnownRules } from '../../contract/convention/known-rules.ts'
 import { orAborted } from '../broker/calls.ts'
 import type { NatsClient } from './client.ts'
 import { Deadline } from './deadline.ts'

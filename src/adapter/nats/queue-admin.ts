@@ -2,7 +2,7 @@
 
 import type { CallOptions, NamedQueue, QueueAdmin, QueueStats } from '../../contract/contract.ts'
 import { unsupported } from '../../contract/middleware/lacking.ts'
-import { checkUnused } from '../../contract/shared/in-use.ts'
+import { checkUnused } from '../../contract/convention/in-use.ts'
 import type { Members } from '../broker/members.ts'
 import { ERRORS } from './api.ts'
 import { hasPauses } from './check.ts'

@@ -12,9 +12,9 @@ import type {
   SubscribeOptions,
   Topics,
 } from '../../contract/contract.ts'
-import { checkOffset } from '../../contract/shared/offset.ts'
-import { partitionOf } from '../../contract/shared/partition.ts'
-import { closed } from '../../contract/shared/refused.ts'
+import { checkOffset } from '../../contract/convention/offset.ts'
+import { partitionOf } from '../../contract/convention/partition.ts'
+import { closed } from '../../contract/convention/refused.ts'
 import type { Start } from '../broker/group-state.ts'
 import { GroupSubscription } from '../broker/group-subscription.ts'
 import type { JetStream } from './api.ts'

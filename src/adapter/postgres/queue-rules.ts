@@ -1,7 +1,7 @@
 /** Tells the database the rules of queues, with the first call and whenever they change. */
 
 import type { NamedQueue, QueueRules } from '../../contract/contract.ts'
-import { KnownRules } from '../../contract/shared/known-rules.ts'
+import { KnownRules } from '../../contract/convention/known-rules.ts'
 import { warnOfReplaced } from '../broker/rules-warning.ts'
 import type { Database, Statement } from './database.ts'
 

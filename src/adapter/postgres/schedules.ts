@@ -13,7 +13,7 @@ import {
   LATENESS_MS,
   type PlannedSchedule,
   ScheduleTimes,
-} from '../../contract/shared/schedule-times.ts'
+} from '../../contract/convention/schedule.ts'
 import { bytesArray, numbersArray } from './arrays.ts'
 import { Bell } from './bell.ts'
 import type { Statement, Values } from './database.ts'

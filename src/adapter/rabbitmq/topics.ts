@@ -14,8 +14,8 @@ import type {
   Topics,
 } from '../../contract/contract.ts'
 import { unsupported } from '../../contract/middleware/lacking.ts'
-import { partitionOf } from '../../contract/shared/partition.ts'
-import { closed } from '../../contract/shared/refused.ts'
+import { partitionOf } from '../../contract/convention/partition.ts'
+import { closed } from '../../contract/convention/refused.ts'
 import type { Calls } from '../broker/calls.ts'
 import type { Start } from '../broker/group-state.ts'
 import { GroupSubscription } from '../broker/group-subscription.ts'

@@ -14,7 +14,7 @@ import type {
   Written,
 } from '../../contract/contract.ts'
 import type { Absent } from '../../contract/facet/map.ts'
-import { wrongRevision } from '../../contract/shared/refused.ts'
+import { wrongRevision } from '../../contract/convention/refused.ts'
 import { orAborted } from '../broker/calls.ts'
 import type { WatchStarts } from '../shared/watch-starts.ts'
 import type { Argument, RedisLink, Reply } from './link.ts'

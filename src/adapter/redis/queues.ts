@@ -16,7 +16,7 @@ import type {
   Receipt,
   Sent,
 } from '../../contract/contract.ts'
-import { KnownRules } from '../../contract/shared/known-rules.ts'
+import { KnownRules } from '../../contract/convention/known-rules.ts'
 import { Consumers } from '../broker/consumers.ts'
 import { warnOfChanges } from '../broker/rules-warning.ts'
 import type { Bells } from './bells.ts'

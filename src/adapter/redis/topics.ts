@@ -16,11 +16,11 @@ import type {
   SubscribeOptions,
   Topics,
 } from '../../contract/contract.ts'
-import { otherPartitions } from '../../contract/shared/in-use.ts'
-import { KnownRules } from '../../contract/shared/known-rules.ts'
-import { checkOffset, reportGap } from '../../contract/shared/offset.ts'
-import { partitionOf } from '../../contract/shared/partition.ts'
-import { closed } from '../../contract/shared/refused.ts'
+import { otherPartitions } from '../../contract/convention/in-use.ts'
+import { KnownRules } from '../../contract/convention/known-rules.ts'
+import { checkOffset, reportGap } from '../../contract/convention/offset.ts'
+import { partitionOf } from '../../contract/convention/partition.ts'
+import { closed } from '../../contract/convention/refused.ts'
 import type { StoredText, TextStore } from '../broker/group-record.ts'
 import type { Start } from '../broker/group-state.ts'
 import { GroupSubscription } from '../broker/group-subscription.ts'

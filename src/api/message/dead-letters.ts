@@ -11,7 +11,7 @@ import {
 } from '../../base/argument.ts'
 import type { WallMillis } from '../../base/time.ts'
 import type { CallOptions, DeathReason, InspectedMessage } from '../../contract/contract.ts'
-import { inSteps, type Step } from '../../contract/facet/steps.ts'
+import { inSteps, type Step } from '../../call/steps.ts'
 import { callOf } from '../data/call.ts'
 import { isPromise, pause } from '../data/waiting.ts'
 import { decodeFailure, type FailureRecord } from './failure-record.ts'

@@ -28,7 +28,7 @@ import type {
   QueueStats,
   Sent,
 } from '../../contract/contract.ts'
-import { SENT_OPERATION } from '../../contract/shared/known-outcome.ts'
+import { SENT_OPERATION } from '../../contract/convention/known-outcome.ts'
 import { CALL_OPTIONS, callOf, checkCall, checkFence, checkSignal, fencedCallOf, NO_OPTIONS } from '../data/call.ts'
 import { checkBound } from '../data/key.ts'
 import { checkDefinition } from '../data/name.ts'

@@ -2,7 +2,7 @@
 
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { VALUE_LIMIT_BYTES } from '../../base/limit.ts'
-import { UNKNOWABLE_OPERATION } from '../../contract/shared/known-outcome.ts'
+import { UNKNOWABLE_OPERATION } from '../../contract/convention/known-outcome.ts'
 
 /** How many messages are validated together before the first of them is sent. */
 const CHECKED_AT_ONCE = 1024

@@ -13,7 +13,7 @@ import type {
   OperationOutcome,
 } from '../../contract/contract.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
-import { knownOutcome } from '../../contract/shared/known-outcome.ts'
+import { knownOutcome } from '../../contract/convention/known-outcome.ts'
 import type { LogLevel } from '../../telemetry/log/event.ts'
 import { HandlerMeters } from '../../telemetry/metric/handler-meters.ts'
 import { traceWork } from '../../telemetry/trace/traced-work.ts'

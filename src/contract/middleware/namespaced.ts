@@ -34,7 +34,7 @@ import type {
   TransactionEffect,
   Transactions,
 } from '../contract.ts'
-import { ALL_NAMESPACES, Namespace } from '../shared/namespace.ts'
+import { ALL_NAMESPACES, Namespace } from '../convention/namespace.ts'
 import type { CompleteDriver } from './complete.ts'
 import { wrapDriver } from './wrap.ts'
 

@@ -15,7 +15,7 @@ import type {
   Written,
 } from '../../contract/contract.ts'
 import { type MapSize, sizesOf } from '../../contract/model/status.ts'
-import { wrongRevision } from '../../contract/shared/refused.ts'
+import { wrongRevision } from '../../contract/convention/refused.ts'
 import type { Measured } from '../../telemetry/metric/call-meters.ts'
 import type { Change } from '../engine/protocol/paxos/change.ts'
 import {

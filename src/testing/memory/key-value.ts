@@ -23,8 +23,8 @@ import type {
   Written,
 } from '../../contract/contract.ts'
 import type { TracedOptions } from '../../contract/facet/call.ts'
-import { invalidCursor } from '../../contract/shared/cursor.ts'
-import { closed, wrongRevision } from '../../contract/shared/refused.ts'
+import { invalidCursor } from '../../contract/convention/cursor.ts'
+import { closed, wrongRevision } from '../../contract/convention/refused.ts'
 import type { TracedCall } from '../../telemetry/span.ts'
 import { withTrace } from '../../telemetry/trace/headers.ts'
 import { MEMORY_RECEIPT, type MemoryCalls } from './calls.ts'

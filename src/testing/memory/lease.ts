@@ -15,8 +15,8 @@ import type {
   LockStatus,
   Revision,
 } from '../../contract/contract.ts'
-import { otherPermits } from '../../contract/shared/in-use.ts'
-import { closed, fenced } from '../../contract/shared/refused.ts'
+import { otherPermits } from '../../contract/convention/in-use.ts'
+import { closed, fenced } from '../../contract/convention/refused.ts'
 import type { MemoryCalls } from './calls.ts'
 import type { MemoryKeyValue } from './key-value.ts'
 import type { MemoryPlaces } from './places.ts'

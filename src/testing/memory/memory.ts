@@ -2,7 +2,7 @@
 
 import type { TimePorts } from '../../base/time.ts'
 import type { CallOptions, ClusterStatus, Driver, Fence, OperationOutcome } from '../../contract/contract.ts'
-import type { PlanCron } from '../../contract/shared/schedule-times.ts'
+import type { PlanCron } from '../../contract/convention/schedule.ts'
 import { MemoryCalls } from './calls.ts'
 import { MemoryEventualMaps } from './eventual.ts'
 import { MemoryKeyValue } from './key-value.ts'

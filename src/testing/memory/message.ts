@@ -10,8 +10,8 @@ import type {
   QueueRules,
   Sent,
 } from '../../contract/contract.ts'
-import { doneMessage } from '../../contract/shared/done-message.ts'
-import { messageId } from '../../contract/shared/message-id.ts'
+import { doneMessage } from '../../contract/convention/done-message.ts'
+import { messageId } from '../../contract/convention/message-id.ts'
 import { FIRING_HEADER } from '../../native/format/command/schedule.ts'
 import { MEMORY_RECEIPT } from './calls.ts'
 

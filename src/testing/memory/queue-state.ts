@@ -12,9 +12,9 @@ import type {
   RedriveFilter,
   Sent,
 } from '../../contract/contract.ts'
-import { movedBeyondTtl } from '../../contract/shared/dead-letter.ts'
-import { lossRecord } from '../../contract/shared/loss-record.ts'
-import { staleDelivery } from '../../contract/shared/refused.ts'
+import { movedBeyondTtl } from '../../contract/convention/dead-letter.ts'
+import { lossRecord } from '../../contract/convention/loss-record.ts'
+import { staleDelivery } from '../../contract/convention/refused.ts'
 import type { ConsumerOwner, MemoryConsumer } from './consumer.ts'
 import { countsOf } from './counts.ts'
 import { type Earlier, MemoryDeduplication } from './deduplication.ts'

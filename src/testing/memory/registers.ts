@@ -12,7 +12,7 @@ import type {
   Written,
 } from '../../contract/contract.ts'
 import { type MapSize, sizesOf } from '../../contract/model/status.ts'
-import { wrongRevision } from '../../contract/shared/refused.ts'
+import { wrongRevision } from '../../contract/convention/refused.ts'
 import { MEMORY_RECEIPT, type MemoryCalls } from './calls.ts'
 
 interface Register {

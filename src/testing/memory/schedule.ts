@@ -9,7 +9,7 @@ import {
   LATENESS_MS,
   type PlanCron,
   ScheduleTimes,
-} from '../../contract/shared/schedule-times.ts'
+} from '../../contract/convention/schedule.ts'
 import { MISSED_LIMIT } from '../../native/format/command/schedule.ts'
 import type { MemoryCalls } from './calls.ts'
 

@@ -19,12 +19,12 @@ import type {
   TopicFacet,
   TopicRules,
 } from '../../contract/contract.ts'
-import { checkUnused, groupDeleted, groupInUse, otherPartitions } from '../../contract/shared/in-use.ts'
-import { KnownRules } from '../../contract/shared/known-rules.ts'
-import { partitionOf } from '../../contract/shared/partition.ts'
-import { closed } from '../../contract/shared/refused.ts'
-import { Spread } from '../../contract/shared/spread.ts'
-import { matchesPattern } from '../../contract/shared/topic-pattern.ts'
+import { checkUnused, groupDeleted, groupInUse, otherPartitions } from '../../contract/convention/in-use.ts'
+import { KnownRules } from '../../contract/convention/known-rules.ts'
+import { partitionOf } from '../../contract/convention/partition.ts'
+import { closed } from '../../contract/convention/refused.ts'
+import { Spread } from '../../contract/convention/spread.ts'
+import { matchesPattern } from '../../contract/convention/topic-pattern.ts'
 import { MEMORY_RECEIPT, type MemoryCalls } from './calls.ts'
 import { MemoryGroup, MemoryReader } from './group.ts'
 import { MemoryPartition } from './partition.ts'

@@ -141,7 +141,7 @@ export const FAULTS = [
   },
   {
     name: 'say that nothing was changed when a call ends half-way',
-    file: 'contract/facet/steps.js',
+    file: 'call/steps.js',
     find: 'done === 0 || ',
     replace: 'true || ',
     suite: 'test/unit/native/client/route/steps.test.ts',

@@ -39,7 +39,7 @@ export const FAULTS = [
   },
   {
     name: 'list what belongs to a namespace for programs without one',
-    file: 'contract/shared/namespace.js',
+    file: 'contract/convention/namespace.js',
     find: 'full.includes(NAMESPACE_MARK) ? undefined : full',
     replace: 'full',
     suite: 'test/conformance/memory-timed.test.ts',

@@ -4,7 +4,7 @@ import { Deadline } from '../../../src/adapter/nats/deadline.ts'
 import { Places } from '../../../src/adapter/nats/places.ts'
 import { Creations } from '../../../src/adapter/rabbitmq/places.ts'
 import { LEAST_NAMES } from '../../../src/base/collection/recent-names.ts'
-import { KnownRules } from '../../../src/contract/shared/known-rules.ts'
+import { KnownRules } from '../../../src/contract/convention/known-rules.ts'
 
 /** Uses a queue, and counts in `looks` how often the driver had to look at it or at its rules. */
 type Use = (name: string, looks: string[]) => unknown

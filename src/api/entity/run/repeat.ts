@@ -3,7 +3,7 @@
 import { hashBytes } from '../../../base/binary/hash.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
-import { UNKNOWABLE_OPERATION } from '../../../contract/shared/known-outcome.ts'
+import { UNKNOWABLE_OPERATION } from '../../../contract/convention/known-outcome.ts'
 import type { StoredCall } from '../state/record.ts'
 import type { Reply } from './reply.ts'
 import type { Request } from './request.ts'

@@ -15,8 +15,8 @@ import type {
   LeaseHold,
   LockStatus,
 } from '../../../contract/contract.ts'
-import { standing } from '../../../contract/facet/standing.ts'
-import { otherPermits } from '../../../contract/shared/in-use.ts'
+import { standing } from '../../../call/standing.ts'
+import { otherPermits } from '../../../contract/convention/in-use.ts'
 import type { Measured } from '../../../telemetry/metric/call-meters.ts'
 import { ANSWER_HEAD_BYTES, COMMAND, decodeCommandReply } from '../../format/command/command.ts'
 import {

@@ -22,11 +22,11 @@ import type {
   ScheduleStatus,
   Sent,
 } from '../../../contract/contract.ts'
-import { allEnded, inSteps } from '../../../contract/facet/steps.ts'
-import { movedBeyondTtl, removedMessage } from '../../../contract/shared/dead-letter.ts'
-import { checkUnused } from '../../../contract/shared/in-use.ts'
-import { mergeConsumers } from '../../../contract/shared/merge-consumers.ts'
-import { messageId, readMessageId } from '../../../contract/shared/message-id.ts'
+import { allEnded, inSteps } from '../../../call/steps.ts'
+import { movedBeyondTtl, removedMessage } from '../../../contract/convention/dead-letter.ts'
+import { checkUnused } from '../../../contract/convention/in-use.ts'
+import { mergeConsumers } from '../../../contract/convention/merge-consumers.ts'
+import { messageId, readMessageId } from '../../../contract/convention/message-id.ts'
 import type { NoteFile } from '../../engine/host/port.ts'
 import { decodeCommandReply } from '../../format/command/command.ts'
 import { QUEUE_COMMAND, QUEUE_QUERY, WAS_REMOVED } from '../../format/command/queue.ts'

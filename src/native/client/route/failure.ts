@@ -3,8 +3,8 @@
 import { ByteReader } from '../../../base/binary/bytes.ts'
 import { ERROR_CODES, type ErrorCode, isTroupeError, TroupeError } from '../../../base/error.ts'
 import { isRanged } from '../../../base/key/ranged-name.ts'
-import { UNKNOWABLE_OPERATION } from '../../../contract/shared/known-outcome.ts'
-import { closed } from '../../../contract/shared/refused.ts'
+import { UNKNOWABLE_OPERATION } from '../../../contract/convention/known-outcome.ts'
+import { closed } from '../../../contract/convention/refused.ts'
 import { type Operation, RANGES_READY } from './operation.ts'
 
 export interface Reach {

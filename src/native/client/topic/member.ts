@@ -5,8 +5,8 @@ import { isTroupeError } from '../../../base/error.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
 import { JoinedSignal } from '../../../call/aborts.ts'
 import type { CallOptions, Change, RecordBatch, SubscribeOptions } from '../../../contract/contract.ts'
-import { standing } from '../../../contract/facet/standing.ts'
-import { batchLost, groupDeleted } from '../../../contract/shared/in-use.ts'
+import { standing } from '../../../call/standing.ts'
+import { batchLost, groupDeleted } from '../../../contract/convention/in-use.ts'
 import {
   decodeGroupState,
   encodeCommit,

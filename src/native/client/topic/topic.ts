@@ -18,12 +18,12 @@ import type {
   SubscribeOptions,
   TopicFacet,
 } from '../../../contract/contract.ts'
-import { allEnded, inSteps } from '../../../contract/facet/steps.ts'
-import { checkUnused, groupInUse, otherPartitions } from '../../../contract/shared/in-use.ts'
-import { checkOffset, recordsBehind } from '../../../contract/shared/offset.ts'
-import { partitionOf } from '../../../contract/shared/partition.ts'
-import { Spread } from '../../../contract/shared/spread.ts'
-import { matchesPattern } from '../../../contract/shared/topic-pattern.ts'
+import { allEnded, inSteps } from '../../../call/steps.ts'
+import { checkUnused, groupInUse, otherPartitions } from '../../../contract/convention/in-use.ts'
+import { checkOffset, recordsBehind } from '../../../contract/convention/offset.ts'
+import { partitionOf } from '../../../contract/convention/partition.ts'
+import { Spread } from '../../../contract/convention/spread.ts'
+import { matchesPattern } from '../../../contract/convention/topic-pattern.ts'
 import type { Measured } from '../../../telemetry/metric/call-meters.ts'
 import { ANSWER_HEAD_BYTES, COMMAND, decodeCommandReply } from '../../format/command/command.ts'
 import {

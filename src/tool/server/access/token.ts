@@ -6,7 +6,7 @@
 import { badArgument } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { WallMillis } from '../../../base/time.ts'
-import { ALL_NAMESPACES, isNamespace } from '../../../contract/shared/namespace.ts'
+import { ALL_NAMESPACES, isNamespace } from '../../../contract/convention/namespace.ts'
 import { type Grant, KINDS, parseGrant } from './grant.ts'
 
 /** Signs and checks texts with the key of the cluster. */

@@ -4,7 +4,7 @@ import { badArgument } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { type Random, randomId } from '../../../base/random.ts'
 import type { Millis, TimePorts, Timer } from '../../../base/time.ts'
-import { NAMESPACE_MARK } from '../../../contract/shared/namespace.ts'
+import { NAMESPACE_MARK } from '../../../contract/convention/namespace.ts'
 import type { SettleBody } from '../schema/body.ts'
 
 /** A message or lock that a client of the HTTP API holds. */

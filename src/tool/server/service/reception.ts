@@ -6,7 +6,7 @@ import type { ReceivedMessage, TroupeQueue } from '../../../api/message/troupe-q
 import { badArgument, checkDuration } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
-import { allEnded } from '../../../contract/facet/steps.ts'
+import { allEnded } from '../../../call/steps.ts'
 import type { SettleBody } from '../schema/body.ts'
 import { type Held, placeIn } from './holdings.ts'
 import type { Services } from './services.ts'

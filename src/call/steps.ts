@@ -1,6 +1,6 @@
 /** Runs calls that need several writes, and may fail after some of them. */
 
-import { isTroupeError, TroupeError } from '../../base/error.ts'
+import { isTroupeError, TroupeError } from '../base/error.ts'
 
 /** Counts a write of the call that has succeeded. */
 export type Step = <Answer>(write: Promise<Answer>) => Promise<Answer>

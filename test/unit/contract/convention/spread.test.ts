@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { Spread } from '../../../../src/contract/shared/spread.ts'
+import { Spread } from '../../../../src/contract/convention/spread.ts'
 
 function spreadWithTurns(): { readonly spread: Spread; readonly endTurn: () => void } {
   const deferred: (() => void)[] = []
