@@ -7,7 +7,7 @@ import { TroupeError } from '../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, LONGEST_TIMER_MS } from '../../base/time.ts'
 import { Aborts, JoinedSignal } from '../../call/aborts.ts'
 import type { CallOptions } from '../../contract/contract.ts'
-import { closed } from '../../contract/convention/refused.ts'
+import { closed } from '../../contract/errors.ts'
 import { type PendingCall, PendingCalls } from './pending-calls.ts'
 
 interface Watched extends PendingCall {

@@ -5,7 +5,7 @@ import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import { Inbox } from '../../call/inbox.ts'
 import type { ConsumeOptions, Delivery } from '../../contract/contract.ts'
-import { closed } from '../../contract/convention/refused.ts'
+import { closed } from '../../contract/errors.ts'
 import { BrokerDelivery, type DeliveryOwner, type HeldMessage } from './delivery.ts'
 import { PendingCalls } from './pending-calls.ts'
 

@@ -4,7 +4,7 @@ import { performance } from 'node:perf_hooks'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import type { CallOptions, DeathReason, Delivery, Effect } from '../../contract/contract.ts'
-import { staleDelivery } from '../../contract/convention/refused.ts'
+import { staleDelivery } from '../../contract/errors.ts'
 import type { PendingCall } from './pending-calls.ts'
 
 /**

@@ -3,7 +3,7 @@
 import { TroupeError } from '../../base/error.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import type { GroupOffsets } from '../../contract/contract.ts'
-import { checkUnused, groupInUse } from '../../contract/convention/in-use.ts'
+import { checkUnused, groupInUse } from '../../contract/errors.ts'
 import type { GroupRecord } from './group-record.ts'
 import { type GroupState, newGroup, ownedBy, type Start } from './group-state.ts'
 

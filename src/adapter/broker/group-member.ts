@@ -8,8 +8,7 @@ import { performance } from 'node:perf_hooks'
 import { clearTimeout, setTimeout } from 'node:timers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Millis, WallMillis } from '../../base/time.ts'
-import { batchLost, groupDeleted } from '../../contract/convention/in-use.ts'
-import { closed } from '../../contract/convention/refused.ts'
+import { batchLost, closed, groupDeleted } from '../../contract/errors.ts'
 import { GroupRecord, type TextStore } from './group-record.ts'
 import {
   balanced,

@@ -1,7 +1,7 @@
 /** Prints a warning when a definition has replaced the rules of another one. */
 
 import { emitWarning } from 'node:process'
-import { replacedRules } from '../../contract/convention/replaced-rules.ts'
+import { replacedRules } from '../../contract/errors.ts'
 
 /**
  * Warns if the rules of a queue or topic have changed.

@@ -14,7 +14,7 @@ import type {
   WriteOptions,
   Written,
 } from '../../contract/contract.ts'
-import { fenced, wrongRevision } from '../../contract/convention/refused.ts'
+import { fenced, wrongRevision } from '../../contract/errors.ts'
 import { orAborted } from '../broker/calls.ts'
 import type { WatchStarts } from '../shared/watch-starts.ts'
 import {

@@ -3,7 +3,7 @@
 import { RecentNames } from '../../base/collection/recent-names.ts'
 import type { Millis } from '../../base/time.ts'
 import type { NamedTopic, Receipt, TopicRules } from '../../contract/contract.ts'
-import { otherPartitions } from '../../contract/convention/in-use.ts'
+import { otherPartitions } from '../../contract/errors.ts'
 import { orAborted } from '../broker/calls.ts'
 import { type KafkaCluster, pause } from './cluster.ts'
 import { checkInSync, type Replication } from './durability.ts'

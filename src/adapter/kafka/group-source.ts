@@ -2,7 +2,7 @@
 
 import type { Millis } from '../../base/time.ts'
 import type { Position } from '../../contract/contract.ts'
-import { groupDeleted } from '../../contract/convention/in-use.ts'
+import { groupDeleted } from '../../contract/errors.ts'
 import type { Patience } from '../broker/patience.ts'
 import type { OpenTopic, TopicCatalog, WantedTopic } from './catalog.ts'
 import { type KafkaCluster, pause } from './cluster.ts'

@@ -1,7 +1,7 @@
 /** Finds the offsets of a position in a topic. */
 
 import type { Position } from '../../contract/contract.ts'
-import { checkOffset } from '../../contract/convention/offset.ts'
+import { checkOffset } from '../../contract/convention/topic.ts'
 import type { KafkaCluster } from './cluster.ts'
 import { ownTopic } from './names.ts'
 import { isSamePlace, type Place } from './protocol/call.ts'

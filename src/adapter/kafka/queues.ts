@@ -16,8 +16,8 @@ import type {
   Queues,
   Sent,
 } from '../../contract/contract.ts'
-import { DEFAULT_QUEUE_RULES } from '../../contract/model/rules.ts'
 import { NAMESPACE_MARK } from '../../contract/convention/namespace.ts'
+import { DEFAULT_QUEUE_RULES } from '../../contract/model/rules.ts'
 import { Consumers, type MessageFeed } from '../broker/consumers.ts'
 import type { WantedTopic } from './catalog.ts'
 import { GroupSource } from './group-source.ts'

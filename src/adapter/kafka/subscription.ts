@@ -3,7 +3,7 @@
 import { TroupeError } from '../../base/error.ts'
 import { Inbox } from '../../call/inbox.ts'
 import type { RecordBatch, SubscribeOptions } from '../../contract/contract.ts'
-import { batchLost } from '../../contract/convention/in-use.ts'
+import { batchLost } from '../../contract/errors.ts'
 import type { Patience } from '../broker/patience.ts'
 import type { KafkaCluster } from './cluster.ts'
 import { type Cursor, Fetcher } from './fetcher.ts'

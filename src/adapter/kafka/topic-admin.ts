@@ -11,7 +11,7 @@ import type {
   RecordRange,
   TopicAdmin,
 } from '../../contract/contract.ts'
-import { checkUnused, groupInUse, otherPartitions } from '../../contract/convention/in-use.ts'
+import { checkUnused, groupInUse, otherPartitions } from '../../contract/errors.ts'
 import type { KafkaCluster } from './cluster.ts'
 import { kafkaGroup, kafkaTopic, ownGroup, ownTopic } from './names.ts'
 import { findPosition, offsetOf } from './position.ts'

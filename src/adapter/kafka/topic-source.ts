@@ -3,7 +3,7 @@
 import { isTroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { NamedTopic, Position } from '../../contract/contract.ts'
-import { matchesPattern } from '../../contract/convention/topic-pattern.ts'
+import { matchesPattern } from '../../contract/convention/topic.ts'
 import { Patience } from '../broker/patience.ts'
 import type { OpenTopic, TopicCatalog } from './catalog.ts'
 import { type KafkaCluster, pause } from './cluster.ts'

@@ -9,7 +9,7 @@ import type {
   SubscribeOptions,
   Topics,
 } from '../../contract/contract.ts'
-import { closed } from '../../contract/convention/refused.ts'
+import { closed } from '../../contract/errors.ts'
 import type { TopicCatalog } from './catalog.ts'
 import { GroupSource } from './group-source.ts'
 import type { Publisher } from './publisher.ts'

@@ -3,7 +3,7 @@
 import type { NatsConnection, NodeConnectionOptions } from '@nats-io/transport-node'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import { missingClient } from '../../contract/convention/refused.ts'
+import { missingClient } from '../../contract/errors.ts'
 import type { Calls } from '../broker/calls.ts'
 import { failedSecret, type Secret, secretOf } from '../broker/secret.ts'
 

@@ -3,7 +3,7 @@
 import type { Msg } from '@nats-io/transport-node'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import type { CallOptions, DeathReason } from '../../contract/contract.ts'
-import { staleDelivery } from '../../contract/convention/refused.ts'
+import { staleDelivery } from '../../contract/errors.ts'
 import type { HeldMessage } from '../broker/delivery.ts'
 import type { NatsClient } from './client.ts'
 import { pause } from './deadline.ts'

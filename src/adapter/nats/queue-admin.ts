@@ -1,8 +1,8 @@
 /** Counts, pauses and deletes queues in JetStream. */
 
 import type { CallOptions, NamedQueue, QueueAdmin, QueueStats } from '../../contract/contract.ts'
+import { checkUnused } from '../../contract/errors.ts'
 import { unsupported } from '../../contract/middleware/lacking.ts'
-import { checkUnused } from '../../contract/convention/in-use.ts'
 import type { Members } from '../broker/members.ts'
 import { ERRORS } from './api.ts'
 import { hasPauses } from './check.ts'

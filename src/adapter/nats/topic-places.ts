@@ -2,7 +2,7 @@
 
 import { TroupeError } from '../../base/error.ts'
 import type { NamedTopic, TopicRules } from '../../contract/contract.ts'
-import { otherPartitions } from '../../contract/convention/in-use.ts'
+import { otherPartitions } from '../../contract/errors.ts'
 import { warnOfChanges } from '../broker/rules-warning.ts'
 import type { Deadline } from './deadline.ts'
 import type { TopicNames } from './names.ts'

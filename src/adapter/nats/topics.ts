@@ -12,9 +12,8 @@ import type {
   SubscribeOptions,
   Topics,
 } from '../../contract/contract.ts'
-import { checkOffset } from '../../contract/convention/offset.ts'
-import { partitionOf } from '../../contract/convention/partition.ts'
-import { closed } from '../../contract/convention/refused.ts'
+import { checkOffset, partitionOf } from '../../contract/convention/topic.ts'
+import { closed } from '../../contract/errors.ts'
 import type { Start } from '../broker/group-state.ts'
 import { GroupSubscription } from '../broker/group-subscription.ts'
 import type { JetStream } from './api.ts'

@@ -3,7 +3,7 @@
 import { TroupeError } from '../../base/error.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import type { CallOptions, DeathReason, Effect } from '../../contract/contract.ts'
-import { messageId } from '../../contract/convention/message-id.ts'
+import { messageId } from '../../contract/convention/message.ts'
 import type { HeldMessage } from '../broker/delivery.ts'
 import { textOf } from './names.ts'
 import type { Lease, Settlement, Settling } from './settling.ts'

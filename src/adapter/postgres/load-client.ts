@@ -1,7 +1,7 @@
 /** Loads the client `pg`, which only programs with this driver have. */
 
 import type { Client, ClientConfig, Pool } from 'pg'
-import { missingClient } from '../../contract/convention/refused.ts'
+import { missingClient } from '../../contract/errors.ts'
 
 export interface ClientPackage {
   readonly Client: new (config?: ClientConfig) => Client

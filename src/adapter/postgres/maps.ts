@@ -16,7 +16,7 @@ import type {
   WriteOptions,
   Written,
 } from '../../contract/contract.ts'
-import { fenced, wrongRevision } from '../../contract/convention/refused.ts'
+import { fenced, wrongRevision } from '../../contract/errors.ts'
 import type { WatchStarts } from '../shared/watch-starts.ts'
 import { bytesArray, numbersArray } from './arrays.ts'
 import { Batches, NamedBatches } from './batches.ts'

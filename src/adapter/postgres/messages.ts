@@ -11,8 +11,7 @@ import type {
   PeekRange,
   RedriveFilter,
 } from '../../contract/contract.ts'
-import { doneMessage } from '../../contract/convention/done-message.ts'
-import { messageId, readMessageId } from '../../contract/convention/message-id.ts'
+import { doneMessage, messageId, readMessageId } from '../../contract/convention/message.ts'
 import { numbersArray } from './arrays.ts'
 import type { Statement, Values } from './database.ts'
 import { bytesOf, textOf, topicOf } from './names.ts'

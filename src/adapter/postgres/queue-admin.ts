@@ -9,7 +9,7 @@ import type {
   QueueAdmin,
   QueueStats,
 } from '../../contract/contract.ts'
-import { checkUnused } from '../../contract/convention/in-use.ts'
+import { checkUnused } from '../../contract/errors.ts'
 import type { Statement } from './database.ts'
 import { topicOf } from './names.ts'
 import type { QueueParts } from './queue-parts.ts'

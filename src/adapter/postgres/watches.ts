@@ -3,7 +3,7 @@
 import { TroupeError } from '../../base/error.ts'
 import { EndableIterator } from '../../call/endable-iterator.ts'
 import type { Change, KeyRange, Watches, WatchOptions } from '../../contract/contract.ts'
-import { invalidCursor } from '../../contract/convention/cursor.ts'
+import { invalidCursor } from '../../contract/errors.ts'
 import { Patience } from '../broker/patience.ts'
 import type { WatchStarts } from '../shared/watch-starts.ts'
 import type { Database, Statement } from './database.ts'

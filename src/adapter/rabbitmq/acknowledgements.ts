@@ -5,7 +5,7 @@
 
 import { setImmediate } from 'node:timers'
 import type { Channel } from 'rabbitmq-client'
-import { staleDelivery } from '../../contract/convention/refused.ts'
+import { staleDelivery } from '../../contract/errors.ts'
 
 export interface AcknowledgementPorts {
   readonly channel: Pick<Channel, 'active' | 'basicAck'>

@@ -6,7 +6,7 @@
 import type { Channel } from 'rabbitmq-client'
 import { badArgument } from '../../base/argument.ts'
 import type { NamedTopic, TopicRules } from '../../contract/contract.ts'
-import { otherPartitions } from '../../contract/convention/in-use.ts'
+import { otherPartitions } from '../../contract/errors.ts'
 import type { Session } from './link.ts'
 import { Creations, inChannel, type Places } from './places.ts'
 import type { Address } from './publisher.ts'

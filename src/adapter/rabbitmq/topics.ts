@@ -13,9 +13,9 @@ import type {
   SubscribeOptions,
   Topics,
 } from '../../contract/contract.ts'
+import { partitionOf } from '../../contract/convention/topic.ts'
+import { closed } from '../../contract/errors.ts'
 import { unsupported } from '../../contract/middleware/lacking.ts'
-import { partitionOf } from '../../contract/convention/partition.ts'
-import { closed } from '../../contract/convention/refused.ts'
 import type { Calls } from '../broker/calls.ts'
 import type { Start } from '../broker/group-state.ts'
 import { GroupSubscription } from '../broker/group-subscription.ts'

@@ -13,8 +13,8 @@ import type {
   WriteOptions,
   Written,
 } from '../../contract/contract.ts'
+import { wrongRevision } from '../../contract/errors.ts'
 import type { Absent } from '../../contract/facet/map.ts'
-import { wrongRevision } from '../../contract/convention/refused.ts'
 import { orAborted } from '../broker/calls.ts'
 import type { WatchStarts } from '../shared/watch-starts.ts'
 import type { Argument, RedisLink, Reply } from './link.ts'

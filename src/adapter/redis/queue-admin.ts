@@ -12,7 +12,7 @@ import type {
   QueueStats,
   RedriveFilter,
 } from '../../contract/contract.ts'
-import { checkUnused } from '../../contract/convention/in-use.ts'
+import { checkUnused } from '../../contract/errors.ts'
 import { sentAtOf } from './held-message.ts'
 import type { RedisLink, Reply } from './link.ts'
 import type { Names } from './names.ts'

@@ -16,11 +16,9 @@ import type {
   SubscribeOptions,
   Topics,
 } from '../../contract/contract.ts'
-import { otherPartitions } from '../../contract/convention/in-use.ts'
 import { KnownRules } from '../../contract/convention/known-rules.ts'
-import { checkOffset, reportGap } from '../../contract/convention/offset.ts'
-import { partitionOf } from '../../contract/convention/partition.ts'
-import { closed } from '../../contract/convention/refused.ts'
+import { checkOffset, partitionOf, reportGap } from '../../contract/convention/topic.ts'
+import { closed, otherPartitions } from '../../contract/errors.ts'
 import type { StoredText, TextStore } from '../broker/group-record.ts'
 import type { Start } from '../broker/group-state.ts'
 import { GroupSubscription } from '../broker/group-subscription.ts'

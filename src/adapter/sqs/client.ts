@@ -5,7 +5,7 @@ import type { SQS } from '@aws-sdk/client-sqs'
 import { isTroupeError, type TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { CallOptions } from '../../contract/contract.ts'
-import { missingClient } from '../../contract/convention/refused.ts'
+import { missingClient } from '../../contract/errors.ts'
 import { Calls } from '../broker/calls.ts'
 import { type Refusal, refusalOf } from './refusal.ts'
 

@@ -3,7 +3,7 @@
 import type { QueueAttributeName } from '@aws-sdk/client-sqs'
 import { TroupeError } from '../../base/error.ts'
 import type { CallOptions, NamedQueue, QueueAdmin, QueueStats } from '../../contract/contract.ts'
-import { checkUnused } from '../../contract/convention/in-use.ts'
+import { checkUnused } from '../../contract/errors.ts'
 import type { Members } from '../broker/members.ts'
 import type { SqsClient } from './client.ts'
 import type { QueueBook } from './queue-book.ts'

@@ -2,7 +2,7 @@
 
 import { badArgument, checkInteger } from '../../base/argument.ts'
 import type { EventualItem, EventualStep } from '../../contract/contract.ts'
-import { KIND } from '../../contract/facet/eventual-parts.ts'
+import { KIND } from '../../contract/model/eventual/item.ts'
 import { isWellFormed, malformedText } from './key.ts'
 
 /**

@@ -1,5 +1,6 @@
 import { badArgument, checkFunction, checkIntegerOrInfinity } from '../../base/argument.ts'
 import { equalBytes } from '../../base/binary/bytes.ts'
+import { timeOfStamp } from '../../base/causality/hybrid-clock.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { ValueCodec } from '../../base/value/codec.ts'
 import type {
@@ -9,7 +10,8 @@ import type {
   EventualStep,
   EventualWritten,
 } from '../../contract/contract.ts'
-import { checkWhole, isLeftOut, KIND, timeOfStamp } from '../../contract/facet/eventual-parts.ts'
+import { KIND } from '../../contract/model/eventual/item.ts'
+import { checkWhole, isLeftOut } from '../../contract/model/eventual/page.ts'
 import { CALL_OPTIONS, callOf, checkCall, NO_OPTIONS } from './call.ts'
 import { changesOf, contextOf, readContext, readToken, tokenOf, WriteTokens } from './change-text.ts'
 import { type CrdtTarget, newestFirst, OtherType, pointerOf } from './crdt.ts'

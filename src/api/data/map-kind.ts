@@ -2,8 +2,8 @@
 
 import { badArgument } from '../../base/argument.ts'
 import { isTroupeError } from '../../base/error.ts'
-import type { CallOptions, Revision } from '../../contract/contract.ts'
 import { allEnded } from '../../call/steps.ts'
+import type { CallOptions, Revision } from '../../contract/contract.ts'
 import type { EventualMap, KeepBothMap } from './eventual-map.ts'
 import { defineMap, type MapDefinition } from './map.ts'
 import { unreadable } from './unreadable.ts'

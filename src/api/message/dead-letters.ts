@@ -10,8 +10,8 @@ import {
   invalidArgument,
 } from '../../base/argument.ts'
 import type { WallMillis } from '../../base/time.ts'
-import type { CallOptions, DeathReason, InspectedMessage } from '../../contract/contract.ts'
 import { inSteps, type Step } from '../../call/steps.ts'
+import type { CallOptions, DeathReason, InspectedMessage } from '../../contract/contract.ts'
 import { callOf } from '../data/call.ts'
 import { isPromise, pause } from '../data/waiting.ts'
 import { decodeFailure, type FailureRecord } from './failure-record.ts'

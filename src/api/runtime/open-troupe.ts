@@ -12,8 +12,8 @@ import type {
   NamedTopic,
   OperationOutcome,
 } from '../../contract/contract.ts'
-import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import { knownOutcome } from '../../contract/convention/known-outcome.ts'
+import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import type { LogLevel } from '../../telemetry/log/event.ts'
 import { HandlerMeters } from '../../telemetry/metric/handler-meters.ts'
 import { traceWork } from '../../telemetry/trace/traced-work.ts'

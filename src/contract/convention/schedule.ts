@@ -2,10 +2,8 @@
 
 import { neverFires } from '../../base/calendar/calendar.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
-import { PATIENCE_MICROS, PUNCTUAL_MICROS } from '../../native/engine/machine/schedule/entry.ts'
-import { FIRING_HEADER, PLAN_LIMIT } from '../../native/format/command/schedule.ts'
 import type { OutgoingMessage, ScheduleRule } from '../contract.ts'
-import { JUST_PASSED_MICROS } from '../model/rules.ts'
+import { FIRING_HEADER, JUST_PASSED_MICROS, PATIENCE_MICROS, PLAN_LIMIT, PUNCTUAL_MICROS } from '../model/rules.ts'
 
 /** Returns the next times of a cron expression after a time, in microseconds. Throws if the expression is invalid. */
 export type PlanCron = (spec: string, timeZone: string, afterMicros: number, count: number) => readonly number[]

@@ -1,10 +1,13 @@
 /** The facet of flows, which wait for other messages, and of results. */
 
-import type { IfDead } from '../../native/format/command/flow-parent.ts'
 import type { CallOptions } from './call.ts'
 import type { DeathReason, NamedQueue, OutgoingMessage, Sent } from './queue.ts'
 
-export type { IfDead } from '../../native/format/command/flow-parent.ts'
+/**
+ * The reaction of a flow to a child that becomes a dead letter. `'wait'`: it waits until the child is redriven and
+ * done, or deleted. `'continue'`: it continues without the child. `'fail'`: it becomes a dead letter too.
+ */
+export type IfDead = 'wait' | 'continue' | 'fail'
 
 /** A message of a flow, and its queue. */
 export interface QueuedMessage {

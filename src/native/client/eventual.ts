@@ -17,8 +17,8 @@ import type {
   KeyRange,
   Receipt,
 } from '../../contract/contract.ts'
+import type { Page, Selection } from '../../contract/model/eventual/page.ts'
 import type { MapSize } from '../../contract/model/status.ts'
-import type { Page, Selection } from '../engine/protocol/eventual/reading.ts'
 import {
   type EventualCall,
   readItems,

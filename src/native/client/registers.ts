@@ -14,8 +14,8 @@ import type {
   StoredValue,
   Written,
 } from '../../contract/contract.ts'
+import { wrongRevision } from '../../contract/errors.ts'
 import { type MapSize, sizesOf } from '../../contract/model/status.ts'
-import { wrongRevision } from '../../contract/convention/refused.ts'
 import type { Measured } from '../../telemetry/metric/call-meters.ts'
 import type { Change } from '../engine/protocol/paxos/change.ts'
 import {

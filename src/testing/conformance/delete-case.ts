@@ -1,7 +1,7 @@
 /** Conformance cases of deleting queues and topics, and of using their names again. */
 
-import type { ScheduleRule } from '../../contract/contract.ts'
 import { standing } from '../../call/standing.ts'
+import type { ScheduleRule } from '../../contract/contract.ts'
 import {
   bytes,
   type Case,

@@ -1,7 +1,7 @@
 /** Conformance cases of watches: they show each change once and in order, and end when asked. */
 
-import type { Change, KeyRange, WatchOptions } from '../../contract/contract.ts'
 import { standing } from '../../call/standing.ts'
+import type { Change, KeyRange, WatchOptions } from '../../contract/contract.ts'
 import type { Case, CaseContext } from './case.ts'
 import { bytes, casesOf, check, checkEqual, checkRejects, rejection, take, WHOLE } from './case.ts'
 

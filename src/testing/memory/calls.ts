@@ -1,7 +1,7 @@
 /** Runs the calls to the memory driver, and refuses them once the driver is closed. */
 
 import type { CallOptions, Receipt } from '../../contract/contract.ts'
-import { closed } from '../../contract/convention/refused.ts'
+import { closed } from '../../contract/errors.ts'
 
 export const MEMORY_RECEIPT: Receipt = { guarantee: 'linearizable', shard: 0, ageMs: 0, durability: 'memory' }
 

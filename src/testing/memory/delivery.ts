@@ -3,7 +3,7 @@
 import type { TroupeError } from '../../base/error.ts'
 import type { Millis, Timer, WallMillis } from '../../base/time.ts'
 import type { CallOptions, DeathReason, Delivered, Effect, QueueRules } from '../../contract/contract.ts'
-import { staleDelivery } from '../../contract/convention/refused.ts'
+import { staleDelivery } from '../../contract/errors.ts'
 import type { MemoryMessage } from './message.ts'
 
 export interface DeliveryTaker {

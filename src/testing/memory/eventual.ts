@@ -14,9 +14,10 @@ import type {
   KeyRange,
   Receipt,
 } from '../../contract/contract.ts'
+import type { Selection } from '../../contract/model/eventual/page.ts'
 import type { MapSize } from '../../contract/model/status.ts'
 import { copied } from '../../native/engine/protocol/eventual/entries.ts'
-import { mapSizes, readItems, readPage, type Selection } from '../../native/engine/protocol/eventual/reading.ts'
+import { mapSizes, readItems, readPage } from '../../native/engine/protocol/eventual/reading.ts'
 import { NO_JOURNAL, Replica } from '../../native/engine/protocol/eventual/replica.ts'
 import { MEMORY_RECEIPT, type MemoryCalls } from './calls.ts'
 

@@ -1,8 +1,8 @@
 /** The flows of a queue of the memory driver, and how they learn that their children have ended. */
 
 import type { EndOfChild, Sent } from '../../contract/contract.ts'
-import { readMessageId } from '../../contract/convention/message-id.ts'
-import { NO_RESULT } from '../../native/engine/machine/queue/flow.ts'
+import { NO_RESULT } from '../../contract/convention/flow.ts'
+import { readMessageId } from '../../contract/convention/message.ts'
 import { deadChildError } from '../../native/format/command/child-error.ts'
 import { type MemoryFlow, type MemoryMessage, sentAs } from './message.ts'
 

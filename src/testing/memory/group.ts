@@ -4,7 +4,7 @@ import { TroupeError } from '../../base/error.ts'
 import type { Clock, Millis, WallMillis } from '../../base/time.ts'
 import { Inbox } from '../../call/inbox.ts'
 import type { CallOptions, GroupOffsets, Position, RecordBatch, SubscribeOptions } from '../../contract/contract.ts'
-import { batchLost } from '../../contract/convention/in-use.ts'
+import { batchLost } from '../../contract/errors.ts'
 import type { MemoryPartition } from './partition.ts'
 
 /** A reader's position in one partition, until another reader owns the partition. */

@@ -22,9 +22,8 @@ import type {
   WriteOptions,
   Written,
 } from '../../contract/contract.ts'
+import { closed, invalidCursor, wrongRevision } from '../../contract/errors.ts'
 import type { TracedOptions } from '../../contract/facet/call.ts'
-import { invalidCursor } from '../../contract/convention/cursor.ts'
-import { closed, wrongRevision } from '../../contract/convention/refused.ts'
 import type { TracedCall } from '../../telemetry/span.ts'
 import { withTrace } from '../../telemetry/trace/headers.ts'
 import { MEMORY_RECEIPT, type MemoryCalls } from './calls.ts'

@@ -15,8 +15,7 @@ import type {
   LockStatus,
   Revision,
 } from '../../contract/contract.ts'
-import { otherPermits } from '../../contract/convention/in-use.ts'
-import { closed, fenced } from '../../contract/convention/refused.ts'
+import { closed, fenced, otherPermits } from '../../contract/errors.ts'
 import type { MemoryCalls } from './calls.ts'
 import type { MemoryKeyValue } from './key-value.ts'
 import type { MemoryPlaces } from './places.ts'

@@ -10,9 +10,8 @@ import type {
   QueueRules,
   Sent,
 } from '../../contract/contract.ts'
-import { doneMessage } from '../../contract/convention/done-message.ts'
-import { messageId } from '../../contract/convention/message-id.ts'
-import { FIRING_HEADER } from '../../native/format/command/schedule.ts'
+import { doneMessage, messageId } from '../../contract/convention/message.ts'
+import { FIRING_HEADER } from '../../contract/model/rules.ts'
 import { MEMORY_RECEIPT } from './calls.ts'
 
 /** The flow of a message that waits for children. */

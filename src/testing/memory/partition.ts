@@ -3,7 +3,7 @@
 import { encodeHeaders } from '../../base/binary/headers.ts'
 import type { WallMillis } from '../../base/time.ts'
 import type { OutgoingRecord, PartitionStatus, Position, ReadRecord, TopicRules } from '../../contract/contract.ts'
-import { checkOffset } from '../../contract/convention/offset.ts'
+import { checkOffset } from '../../contract/convention/topic.ts'
 import { graceOf } from '../../native/engine/machine/topic/partition.ts'
 import { FEWEST_RECORDS, KEEP_EMPTY_MICROS } from '../../native/engine/machine/topic/record-compaction.ts'
 

@@ -3,7 +3,7 @@
 import { required } from '../../base/assert.ts'
 import type { Scheduler } from '../../base/time.ts'
 import type { Membership, Peer, PeerHandler, Peers } from '../../contract/contract.ts'
-import { closed } from '../../contract/convention/refused.ts'
+import { closed } from '../../contract/errors.ts'
 import type { MemoryCalls } from './calls.ts'
 
 /** Bytes that may be on their way from one member to another before `send` refuses more. */

@@ -12,9 +12,8 @@ import type {
   RedriveFilter,
   Sent,
 } from '../../contract/contract.ts'
-import { movedBeyondTtl } from '../../contract/convention/dead-letter.ts'
-import { lossRecord } from '../../contract/convention/loss-record.ts'
-import { staleDelivery } from '../../contract/convention/refused.ts'
+import { lossRecord } from '../../contract/convention/message.ts'
+import { movedBeyondTtl, staleDelivery } from '../../contract/errors.ts'
 import type { ConsumerOwner, MemoryConsumer } from './consumer.ts'
 import { countsOf } from './counts.ts'
 import { type Earlier, MemoryDeduplication } from './deduplication.ts'

@@ -27,20 +27,20 @@ import type {
   ScheduleStatus,
   Sent,
 } from '../../contract/contract.ts'
-import { DEFAULT_QUEUE_RULES } from '../../contract/model/rules.ts'
-import { checkChildResult } from '../../contract/convention/child-result.ts'
-import { deadLetter, removedMessage } from '../../contract/convention/dead-letter.ts'
-import { checkUnused } from '../../contract/convention/in-use.ts'
+import { headerOf, NO_RESULT, parentOf, WAITING_FOR_CHILDREN } from '../../contract/convention/flow.ts'
 import { KnownRules } from '../../contract/convention/known-rules.ts'
-import { checkLargePayload } from '../../contract/convention/large-payload.ts'
-import { mergeConsumers } from '../../contract/convention/merge-consumers.ts'
-import { messageId, readMessageId } from '../../contract/convention/message-id.ts'
-import { movedMessage } from '../../contract/convention/moved-message.ts'
-import { otherShard } from '../../contract/convention/other-shard.ts'
-import { closed } from '../../contract/convention/refused.ts'
-import { NO_RESULT, WAITING_FOR_CHILDREN } from '../../native/engine/machine/queue/flow.ts'
+import { mergeConsumers, messageId, movedMessage, readMessageId } from '../../contract/convention/message.ts'
+import {
+  checkChildResult,
+  checkLargePayload,
+  checkUnused,
+  closed,
+  deadLetter,
+  otherShard,
+  removedMessage,
+} from '../../contract/errors.ts'
+import { DEFAULT_QUEUE_RULES } from '../../contract/model/rules.ts'
 import { Removals } from '../../native/engine/machine/queue/removals.ts'
-import { headerOf, parentOf } from '../../native/format/command/flow-parent.ts'
 import { PARTS_LIMIT } from '../../native/format/command/transaction.ts'
 import type { MemoryCalls } from './calls.ts'
 import { MemoryConsumer } from './consumer.ts'

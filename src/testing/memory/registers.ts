@@ -11,8 +11,8 @@ import type {
   StoredValue,
   Written,
 } from '../../contract/contract.ts'
+import { wrongRevision } from '../../contract/errors.ts'
 import { type MapSize, sizesOf } from '../../contract/model/status.ts'
-import { wrongRevision } from '../../contract/convention/refused.ts'
 import { MEMORY_RECEIPT, type MemoryCalls } from './calls.ts'
 
 interface Register {

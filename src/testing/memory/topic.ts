@@ -19,12 +19,10 @@ import type {
   TopicFacet,
   TopicRules,
 } from '../../contract/contract.ts'
-import { checkUnused, groupDeleted, groupInUse, otherPartitions } from '../../contract/convention/in-use.ts'
 import { KnownRules } from '../../contract/convention/known-rules.ts'
-import { partitionOf } from '../../contract/convention/partition.ts'
-import { closed } from '../../contract/convention/refused.ts'
 import { Spread } from '../../contract/convention/spread.ts'
-import { matchesPattern } from '../../contract/convention/topic-pattern.ts'
+import { matchesPattern, partitionOf } from '../../contract/convention/topic.ts'
+import { checkUnused, closed, groupDeleted, groupInUse, otherPartitions } from '../../contract/errors.ts'
 import { MEMORY_RECEIPT, type MemoryCalls } from './calls.ts'
 import { MemoryGroup, MemoryReader } from './group.ts'
 import { MemoryPartition } from './partition.ts'

@@ -10,8 +10,8 @@ import type {
   Transactions,
   Written,
 } from '../../contract/contract.ts'
-import { otherPlace } from '../../contract/convention/other-shard.ts'
 import { placedShards } from '../../contract/convention/placed-shards.ts'
+import { otherPlace } from '../../contract/errors.ts'
 import { PARTS_LIMIT } from '../../native/format/command/transaction.ts'
 import { MEMORY_RECEIPT, type MemoryCalls } from './calls.ts'
 import type { MemoryKeyValue } from './key-value.ts'

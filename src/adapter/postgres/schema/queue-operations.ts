@@ -1,6 +1,6 @@
 /** Contains the SQL functions with which operators look at queues and change them. */
 
-import { WAITING_FOR_CHILDREN } from '../../../native/engine/machine/queue/flow.ts'
+import { WAITING_FOR_CHILDREN } from '../../../contract/convention/flow.ts'
 import { PLANS } from './plans.ts'
 
 /** When a flow is due whose children are not done. */

@@ -6,6 +6,7 @@ import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../../base/time.ts'
 import { JoinedSignal } from '../../../call/aborts.ts'
 import { atDeadline, timeLeft } from '../../../call/deadline.ts'
+import { standing } from '../../../call/standing.ts'
 import type {
   AcquireOptions,
   CallOptions,
@@ -15,8 +16,7 @@ import type {
   LeaseHold,
   LockStatus,
 } from '../../../contract/contract.ts'
-import { standing } from '../../../call/standing.ts'
-import { otherPermits } from '../../../contract/convention/in-use.ts'
+import { otherPermits } from '../../../contract/errors.ts'
 import type { Measured } from '../../../telemetry/metric/call-meters.ts'
 import { ANSWER_HEAD_BYTES, COMMAND, decodeCommandReply } from '../../format/command/command.ts'
 import {

@@ -1,5 +1,5 @@
-import type { CallOptions } from '../../../contract/contract.ts'
 import { allEnded, inSteps } from '../../../call/steps.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
 import { COMMAND } from '../../format/command/command.ts'
 import { type Bodies, commandVerb } from '../route/body.ts'
 import { Operation } from '../route/operation.ts'

@@ -3,10 +3,9 @@
 import { checkInteger } from '../../../base/argument.ts'
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import type { CallOptions, Effect, NamedQueue, NamedTopic, OutgoingMessage, Place } from '../../../contract/contract.ts'
-import { checkChildResult } from '../../../contract/convention/child-result.ts'
-import { otherShard } from '../../../contract/convention/other-shard.ts'
-import { partitionOf } from '../../../contract/convention/partition.ts'
-import { parentOf } from '../../format/command/flow-parent.ts'
+import { parentOf } from '../../../contract/convention/flow.ts'
+import { partitionOf } from '../../../contract/convention/topic.ts'
+import { checkChildResult, otherShard } from '../../../contract/errors.ts'
 import { QUEUE_COMMAND } from '../../format/command/queue.ts'
 import {
   encodeArrive,

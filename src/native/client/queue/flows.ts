@@ -7,10 +7,10 @@ import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { CHILDREN_LIMIT } from '../../../base/limit.ts'
 import { type Random, randomId } from '../../../base/random.ts'
 import type { CallOptions, EndOfChild, OutgoingFlow, OutgoingMessage } from '../../../contract/contract.ts'
-import { messageId } from '../../../contract/convention/message-id.ts'
+import { headerOf } from '../../../contract/convention/flow.ts'
+import { messageId } from '../../../contract/convention/message.ts'
 import { decodeOutcomes, type EncodedOutcome, encodeOutcomesQuery } from '../../format/command/child-loss.ts'
 import { COMMAND, decodeCommandReply } from '../../format/command/command.ts'
-import { headerOf } from '../../format/command/flow-parent.ts'
 import { QUEUE_COMMAND } from '../../format/command/queue.ts'
 import {
   decodeChildren,

@@ -1,7 +1,7 @@
 /** Adds up the state of queues over all shards. */
 
 import type { CallOptions, ConsumerStatus, NamedQueueStats, QueueStats } from '../../../contract/contract.ts'
-import { mergeConsumers } from '../../../contract/convention/merge-consumers.ts'
+import { mergeConsumers } from '../../../contract/convention/message.ts'
 import {
   decodeOverview,
   encodeOverview,

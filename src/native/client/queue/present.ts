@@ -2,7 +2,7 @@
 
 import { decodeHeaders } from '../../../base/binary/headers.ts'
 import type { InspectedMessage } from '../../../contract/contract.ts'
-import { messageId } from '../../../contract/convention/message-id.ts'
+import { messageId } from '../../../contract/convention/message.ts'
 import type { PeekedMessage } from '../../format/command/queue-encode.ts'
 
 export function present({ id, time, due, died, headers, ...message }: PeekedMessage, shard: number): InspectedMessage {

@@ -3,6 +3,7 @@
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import { CronTimes } from '../../../base/calendar/cron.ts'
 import { isTroupeError } from '../../../base/error.ts'
+import { allEnded, inSteps } from '../../../call/steps.ts'
 import type {
   CallOptions,
   ConsumeOptions,
@@ -22,11 +23,8 @@ import type {
   ScheduleStatus,
   Sent,
 } from '../../../contract/contract.ts'
-import { allEnded, inSteps } from '../../../call/steps.ts'
-import { movedBeyondTtl, removedMessage } from '../../../contract/convention/dead-letter.ts'
-import { checkUnused } from '../../../contract/convention/in-use.ts'
-import { mergeConsumers } from '../../../contract/convention/merge-consumers.ts'
-import { messageId, readMessageId } from '../../../contract/convention/message-id.ts'
+import { mergeConsumers, messageId, readMessageId } from '../../../contract/convention/message.ts'
+import { checkUnused, movedBeyondTtl, removedMessage } from '../../../contract/errors.ts'
 import type { NoteFile } from '../../engine/host/port.ts'
 import { decodeCommandReply } from '../../format/command/command.ts'
 import { QUEUE_COMMAND, QUEUE_QUERY, WAS_REMOVED } from '../../format/command/queue.ts'

@@ -3,8 +3,8 @@
 import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
 import { decodeHeaders, encodeHeaders } from '../../../base/binary/headers.ts'
 import { isCalendar } from '../../../base/calendar/calendar.ts'
-import type { CallOptions, ScheduleRule, ScheduleStatus } from '../../../contract/contract.ts'
 import { allEnded, inSteps } from '../../../call/steps.ts'
+import type { CallOptions, ScheduleRule, ScheduleStatus } from '../../../contract/contract.ts'
 import { ANSWER_HEAD_BYTES } from '../../format/command/command.ts'
 import {
   decodeScheduleStatuses,

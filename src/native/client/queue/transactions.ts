@@ -15,8 +15,8 @@ import type {
   Transactions,
   Written,
 } from '../../../contract/contract.ts'
-import { otherPlace } from '../../../contract/convention/other-shard.ts'
 import { placedShards } from '../../../contract/convention/placed-shards.ts'
+import { otherPlace } from '../../../contract/errors.ts'
 import { COMMAND, encodeSet } from '../../format/command/command.ts'
 import { encodeFence, LEASE_COMMAND, placeOfLock } from '../../format/command/lease.ts'
 import { CORRECTED_LEVEL } from '../../format/command/level.ts'

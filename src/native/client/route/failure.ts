@@ -4,7 +4,7 @@ import { ByteReader } from '../../../base/binary/bytes.ts'
 import { ERROR_CODES, type ErrorCode, isTroupeError, TroupeError } from '../../../base/error.ts'
 import { isRanged } from '../../../base/key/ranged-name.ts'
 import { UNKNOWABLE_OPERATION } from '../../../contract/convention/known-outcome.ts'
-import { closed } from '../../../contract/convention/refused.ts'
+import { closed } from '../../../contract/errors.ts'
 import { type Operation, RANGES_READY } from './operation.ts'
 
 export interface Reach {

@@ -1,6 +1,6 @@
 /** Encodes cursors: the position of a watch in every shard, as a text that a program can store. */
 
-import { invalidCursor } from '../../../contract/convention/cursor.ts'
+import { invalidCursor } from '../../../contract/errors.ts'
 
 const PATTERN = /^w1(?:\.[0-9a-z]{1,11})+$/
 

@@ -2,7 +2,7 @@
 
 import { boundsOf } from '../../../base/key/key-interval.ts'
 import { compareKeys } from '../../../base/key/key-order.ts'
-import { invalidCursor } from '../../../contract/convention/cursor.ts'
+import { invalidCursor } from '../../../contract/errors.ts'
 import type { Selection } from '../../format/command/change.ts'
 import { partsOf } from '../../format/sharding/ranges.ts'
 import type { RangeOwner } from '../../format/wire/topology.ts'

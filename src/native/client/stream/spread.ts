@@ -1,6 +1,6 @@
 /** Divides a watch among the shards that have its keys, and knows how far it has come in each. */
 
-import { invalidCursor } from '../../../contract/convention/cursor.ts'
+import { invalidCursor } from '../../../contract/errors.ts'
 import type { Selection } from '../../format/command/change.ts'
 import { Cursor, readCursor } from './cursor.ts'
 

@@ -4,9 +4,9 @@ import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
 import { JoinedSignal } from '../../../call/aborts.ts'
-import type { CallOptions, Change, RecordBatch, SubscribeOptions } from '../../../contract/contract.ts'
 import { standing } from '../../../call/standing.ts'
-import { batchLost, groupDeleted } from '../../../contract/convention/in-use.ts'
+import type { CallOptions, Change, RecordBatch, SubscribeOptions } from '../../../contract/contract.ts'
+import { batchLost, groupDeleted } from '../../../contract/errors.ts'
 import {
   decodeGroupState,
   encodeCommit,

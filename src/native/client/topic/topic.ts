@@ -2,6 +2,7 @@
 
 import { ByteReader } from '../../../base/binary/bytes.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { allEnded, inSteps } from '../../../call/steps.ts'
 import type {
   CallOptions,
   Fence,
@@ -18,12 +19,9 @@ import type {
   SubscribeOptions,
   TopicFacet,
 } from '../../../contract/contract.ts'
-import { allEnded, inSteps } from '../../../call/steps.ts'
-import { checkUnused, groupInUse, otherPartitions } from '../../../contract/convention/in-use.ts'
-import { checkOffset, recordsBehind } from '../../../contract/convention/offset.ts'
-import { partitionOf } from '../../../contract/convention/partition.ts'
 import { Spread } from '../../../contract/convention/spread.ts'
-import { matchesPattern } from '../../../contract/convention/topic-pattern.ts'
+import { checkOffset, matchesPattern, partitionOf, recordsBehind } from '../../../contract/convention/topic.ts'
+import { checkUnused, groupInUse, otherPartitions } from '../../../contract/errors.ts'
 import type { Measured } from '../../../telemetry/metric/call-meters.ts'
 import { ANSWER_HEAD_BYTES, COMMAND, decodeCommandReply } from '../../format/command/command.ts'
 import {

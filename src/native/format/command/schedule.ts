@@ -48,11 +48,8 @@ export const RULES = ['cron', 'every', 'at'] as const
 export const OVERLAPS = ['queue', 'ordered', 'skip', 'replace'] as const
 
 export const MISSED_LIMIT = 16
-/** The most due times in a plan, and the most missed times that fire at once. */
-export const PLAN_LIMIT = 64
 /** The longest interval of a schedule, about thirty years. */
 const LONGEST_MS = 1e12
-export const FIRING_HEADER = 'troupe-firing'
 
 export interface ScheduleDefinition {
   readonly rule: (typeof RULES)[number]

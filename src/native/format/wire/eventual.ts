@@ -5,10 +5,10 @@ import type { Stamp } from '../../../base/causality/hybrid-clock.ts'
 import { KEY_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { Millis } from '../../../base/time.ts'
 import { type EventualItem, readItem, writeItem } from '../../../contract/model/eventual/item.ts'
+import type { FoundEntry, Page, Selection } from '../../../contract/model/eventual/page.ts'
 import { readWrite, type Write, writeWrite } from '../../../contract/model/eventual/step.ts'
 import type { MapSize } from '../../../contract/model/status.ts'
 import { readPlainWrite } from '../../engine/protocol/eventual/plain-write.ts'
-import type { FoundEntry, Page, Selection } from '../../engine/protocol/eventual/reading.ts'
 
 /** The node answers once it has the changes in `after`, or refuses after `waitMs`. */
 export interface Condition {

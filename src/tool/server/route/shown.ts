@@ -7,7 +7,7 @@ import type { InspectedQueueMessage } from '../../../api/message/inspected-messa
 import type { TroupeQueue } from '../../../api/message/troupe-queue.ts'
 import { badArgument } from '../../../base/argument.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { messageId, readMessageId } from '../../../contract/convention/message-id.ts'
+import { messageId, readMessageId } from '../../../contract/convention/message.ts'
 import { type Field, optionalText } from '../schema/field.ts'
 
 /** The states in the order in which messages pass through them, so that a scan meets a message that moves on. */

@@ -1,7 +1,7 @@
 import type { TopicPeekOptions, TopicRecord, TroupeTopic } from '../../../api/message/topic.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import type { GroupOffsets, NamedTopic, PartitionStatus } from '../../../contract/contract.ts'
-import { recordsBehind } from '../../../contract/convention/offset.ts'
+import { recordsBehind } from '../../../contract/convention/topic.ts'
 import type { GroupItem, PartitionItem, RecordItem, TopicItem } from '../schema/answer.ts'
 import { flag, integer, text } from '../schema/field.ts'
 import { toJson } from '../schema/json-value.ts'

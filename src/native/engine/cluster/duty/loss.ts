@@ -1,6 +1,6 @@
 /** Encodes the failed attempt of a worker that ended or hung: the leader records it, because the worker cannot. */
 
-import { lossRecord } from '../../../../contract/convention/loss-record.ts'
+import { lossRecord } from '../../../../contract/convention/message.ts'
 import { anonymousCommand } from '../../../format/command/command.ts'
 import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
 import { encodeRetry } from '../../../format/command/queue-encode.ts'

@@ -1,5 +1,5 @@
+import { FIRING_HEADER } from '../../../../contract/model/rules.ts'
 import { headerIn } from '../../../format/command/flow-parent.ts'
-import { FIRING_HEADER } from '../../../format/command/schedule.ts'
 import type { Windows } from './deduplication.ts'
 import type { IdList } from './ids.ts'
 import type { Messages } from './messages.ts'

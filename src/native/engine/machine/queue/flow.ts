@@ -2,14 +2,9 @@
 
 import { type ByteReader, type ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
 import { CHILDREN_LIMIT } from '../../../../base/limit.ts'
-import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { NO_RESULT } from '../../../../contract/convention/flow.ts'
 import type { StoredLoss } from '../../../format/command/child-loss.ts'
 import { readOptional, writeOptional } from '../../../format/command/queue-encode.ts'
-
-/** The result of a child that has ended without one: `undefined`, as applications encode it. */
-export const NO_RESULT: Readonly<Uint8Array> = Uint8Array.of(1, 0xd4, 0, 0)
-/** The due time of a flow that still waits for its children. */
-export const WAITING_FOR_CHILDREN: LeaderMicros = Number.MAX_SAFE_INTEGER
 
 /** The state of a flow. A change replaces the whole object. */
 export interface Flow {

@@ -1,8 +1,8 @@
 import { CHILD_RESULT_LIMIT_BYTES } from '../../../../base/limit.ts'
+import { NO_RESULT, type Parent, parentOf } from '../../../../contract/convention/flow.ts'
 import type { ChildLoss } from '../../../format/command/child-loss.ts'
-import { type Parent, parentOf, parentsIn } from '../../../format/command/flow-parent.ts'
+import { parentsIn } from '../../../format/command/flow-parent.ts'
 import type { DEATHS } from '../../../format/command/queue.ts'
-import { NO_RESULT } from './flow.ts'
 import type { Messages } from './messages.ts'
 import type { Results } from './results.ts'
 

@@ -3,10 +3,11 @@
 import { type ByteReader, malformed } from '../../../../base/binary/bytes.ts'
 import { HEADERS_LIMIT_BYTES } from '../../../../base/binary/headers.ts'
 import { CHILDREN_LIMIT, KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
+import { WAITING_FOR_CHILDREN } from '../../../../contract/convention/flow.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { DEDUPLICATION_MODES } from '../../../format/command/queue.ts'
 import { oneOf, SPREAD } from '../../../format/command/queue-encode.ts'
-import { beginFlow, type Flow, WAITING_FOR_CHILDREN } from './flow.ts'
+import { beginFlow, type Flow } from './flow.ts'
 import type { NewMessage } from './messages.ts'
 import { readPriority } from './snapshot.ts'
 

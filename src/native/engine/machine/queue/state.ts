@@ -1,6 +1,7 @@
 /** The state of one queue: its messages, from sending until they are settled or deleted. */
 
 import type { HeapEntry } from '../../../../base/collection/heap.ts'
+import { WAITING_FOR_CHILDREN } from '../../../../contract/convention/flow.ts'
 import type { QueueTraffic } from '../../../../contract/model/measures.ts'
 import type { QueueRules } from '../../../../contract/model/rules.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
@@ -14,7 +15,7 @@ import { DeadList } from './dead-list.ts'
 import { Windows } from './deduplication.ts'
 import { NEW_QUEUE, type QueueFacts } from './facts.ts'
 import { isFiring } from './firing.ts'
-import { arrived, type Flow, flowNameOf, lost, WAITING_FOR_CHILDREN } from './flow.ts'
+import { arrived, type Flow, flowNameOf, lost } from './flow.ts'
 import { IdList } from './ids.ts'
 import { FLAG, Messages, type NewMessage } from './messages.ts'
 import { DeliveryOrder } from './order.ts'

@@ -2,7 +2,7 @@
 
 import { ByteReader, ByteWriter, equalBytes, malformed } from '../../../../base/binary/bytes.ts'
 import type { HeapEntry } from '../../../../base/collection/heap.ts'
-import { JUST_PASSED_MICROS } from '../../../../contract/model/rules.ts'
+import { JUST_PASSED_MICROS, PLAN_LIMIT } from '../../../../contract/model/rules.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import {
   decodeDefinition,
@@ -12,19 +12,11 @@ import {
   encodeTimes,
   MISSED_LIMIT,
   OVERLAPS,
-  PLAN_LIMIT,
   type ScheduleDefinition,
   type ScheduleStatus,
   scheduleKey,
 } from '../../../format/command/schedule.ts'
 
-/** How late a schedule may fire, because its leader was suspended or replaced at that time. */
-export const PATIENCE_MICROS: LeaderMicros = 600_000_000
-/**
- * How late a schedule may fire for a time that passed during a pause. In log entries below level 3, this limit applies
- * to all times.
- */
-export const PUNCTUAL_MICROS: LeaderMicros = 1_000_000
 /**
  * The value of `patience` after the restoration of a backup: all due times are from before, and have fired in the old
  * cluster.

@@ -5,7 +5,13 @@ import { decodeHeaders, encodeHeaders } from '../../../../base/binary/headers.ts
 import { Heap } from '../../../../base/collection/heap.ts'
 import { compareKeys } from '../../../../base/key/key-order.ts'
 import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
-import { JUST_PASSED_MICROS } from '../../../../contract/model/rules.ts'
+import {
+  FIRING_HEADER,
+  JUST_PASSED_MICROS,
+  PATIENCE_MICROS,
+  PLAN_LIMIT,
+  PUNCTUAL_MICROS,
+} from '../../../../contract/model/rules.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { expectEnd, STATUS } from '../../../format/command/command.ts'
 import { CORRECTED_LEVEL, FIRST_LEVEL, type Level } from '../../../format/command/level.ts'
@@ -13,9 +19,7 @@ import {
   decodeDefinition,
   decodeOverlap,
   encodeScheduleStatuses,
-  FIRING_HEADER,
   firingId,
-  PLAN_LIMIT,
   SCHEDULE_COMMAND,
   SCHEDULE_QUERY,
   type ScheduleStatus,
@@ -25,7 +29,7 @@ import type { ScheduleView, UnplannedSchedule } from '../table/leader-view.ts'
 import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
 import { type FrozenTable, type ShardServices, TABLE, type Table, type Task } from '../table/table.ts'
 import { expectVersion } from '../table/version.ts'
-import { OF_THE_PAST, PATIENCE_MICROS, PUNCTUAL_MICROS, Schedule } from './entry.ts'
+import { OF_THE_PAST, Schedule } from './entry.ts'
 
 const VERSION = 1
 /** The format of a schedule with fields that version 0.1.0 does not know. */

@@ -1,27 +1,13 @@
+/** Reads keys and pages of keys from a replica. */
+
 import { ByteWriter } from '../../../../base/binary/bytes.ts'
 import type { Dot } from '../../../../base/causality/dot.ts'
-import { TroupeError } from '../../../../base/error.ts'
 import { compareKeys } from '../../../../base/key/key-order.ts'
 import { type EventualItem, isDead, KIND, NO_BYTES, writeItem } from '../../../../contract/model/eventual/item.ts'
+import type { FoundEntry, Page, Selection } from '../../../../contract/model/eventual/page.ts'
 import { contestedItems } from './aging.ts'
 import { type Entry, isNewer, newestOf } from './entries.ts'
 import type { Replica } from './replica.ts'
-
-export interface Selection {
-  readonly map: string
-  readonly from: string
-  /** The scan ends before this key; `''`: after the last key. */
-  readonly until: string
-  /** Whether only the newest value counts, and those that have lost against it are left out. */
-  readonly isNewest: boolean
-  /** Whether only keys whose values are in conflict are wanted. */
-  readonly isContested: boolean
-}
-
-export interface FoundEntry {
-  readonly key: string
-  readonly items: readonly EventualItem[]
-}
 
 /** About how many bytes of a key one answer has. Separated nodes can together exceed the limits of a key. */
 const ENTRY_ROOM_BYTES: number = 6 * 2 ** 20
@@ -35,12 +21,6 @@ const MOST_VISITED = 10_000
 export function readItems({ entries }: Replica, map: string, key: string, isNewest: boolean): readonly EventualItem[] {
   const entry = entries.get(map, key)
   return entry === undefined ? [] : withinRoom(partsOf(entry, isNewest), entry.bytes)
-}
-
-/** A page of a scan. `next` is where the following one begins; undefined at the end. */
-export interface Page {
-  readonly entries: readonly FoundEntry[]
-  readonly next: string | undefined
 }
 
 /**
@@ -103,23 +83,6 @@ function withinRoom(items: readonly EventualItem[], bytes: number): readonly Eve
       const fits = encoded.length <= ENTRY_ROOM_BYTES
       return fits ? item : { ...item, kind: KIND.value, path: '', value: NO_BYTES, count: undefined }
     })
-}
-
-/** Whether an answer has only the dot of this item, because its key is too large. */
-export function isLeftOut({ kind, value }: EventualItem): boolean {
-  return kind === KIND.value && value.length === 0
-}
-
-/** Throws if an answer has left out some items of this key. */
-export function checkWhole(map: string, key: string, items: readonly EventualItem[]): void {
-  if (!items.some(isLeftOut)) return
-  throw new TroupeError(
-    'TOO_LARGE',
-    `the values of the key '${key}' in the map '${map}' are too large to be read together, because separated nodes ` +
-      'have written more than 6 MiB. Delete the key, or make it smaller: remove parts of a `crdt` value with `change`, ' +
-      'and replace other values by a write with the `context` that `conflicts` shows',
-    { details: { map, key } },
-  )
 }
 
 /** The items that make up a value, without deletions. A deletion also hides the values that have lost against it. */

@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest'
 import { ValueCodec } from '../../../../../../src/base/value/codec.ts'
+import type { IfDead } from '../../../../../../src/contract/contract.ts'
+import { headerOf } from '../../../../../../src/contract/convention/flow.ts'
 import { decodeOutcomes, encodeOutcomesQuery } from '../../../../../../src/native/format/command/child-loss.ts'
-import { headerOf, type IfDead } from '../../../../../../src/native/format/command/flow-parent.ts'
 import { CORRECTED_LEVEL } from '../../../../../../src/native/format/command/level.ts'
 import { QUEUE_COMMAND } from '../../../../../../src/native/format/command/queue.ts'
 import {

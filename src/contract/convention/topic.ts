@@ -1,5 +1,30 @@
+/** How all drivers treat the partitions, patterns and offsets of topics. */
+
 import { badArgument } from '../../base/argument.ts'
+import { hashText } from '../../base/binary/hash.ts'
 import type { GroupOffsets, SubscribeOptions } from '../contract.ts'
+import { NAMESPACE_MARK } from './namespace.ts'
+
+/**
+ * The partition of a key is part of the stored format: a change would move the keys of existing topics to other
+ * partitions.
+ */
+export function partitionOf(key: string, partitions: number): number {
+  return hashText(key) % partitions
+}
+
+/**
+ * Whether a pattern matches: `*` stands for one part between dots, `>` at the end for one or more. A pattern matches only
+ * topics of its own namespace.
+ */
+export function matchesPattern(pattern: string, name: string): boolean {
+  const [own, other] = [pattern, name].map((each) => each.indexOf(NAMESPACE_MARK) + 1)
+  if (pattern.slice(0, own) !== name.slice(0, other)) return false
+  const [wanted, parts] = [pattern.slice(own).split('.'), name.slice(other).split('.')]
+  const rest = wanted.indexOf('>')
+  if (rest < 0 ? wanted.length !== parts.length : parts.length <= rest) return false
+  return wanted.slice(0, rest < 0 ? wanted.length : rest).every((part, at) => part === '*' || part === parts[at])
+}
 
 /**
  * Throws if the offset is beyond the end. Such an offset comes from another topic, perhaps a deleted one: a reader

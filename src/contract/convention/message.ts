@@ -1,0 +1,81 @@
+/** How all drivers name and describe the messages of queues, and their consumers. */
+
+import { badArgument } from '../../base/argument.ts'
+import { PARENT_HEADER } from '../../base/binary/headers.ts'
+import type { ConsumerStatus, InspectedMessage, OutgoingMessage } from '../contract.ts'
+
+const MESSAGE_ID = /^(\d{1,5})\.(\d{1,16})$/
+const LOW = 100_000_000
+
+/**
+ * Writes the id of a message: `shard.number`, where the number is unique in its shard. Only drivers know this format.
+ * Applications store ids, so it never changes.
+ */
+export function messageId(shard: number, number: number): string {
+  if (number < LOW) return `${shard}.${number}`
+  // V8 writes two small integers three times as fast as one large number.
+  const high = Math.floor(number / LOW) | 0
+  return `${shard}.${high}${`${(number - high * LOW) | 0}`.padStart(8, '0')}`
+}
+
+/**
+ * Reads the id of a message.
+ *
+ * @throws TroupeError `INVALID_ARGUMENT` if the text is malformed or names a shard beyond `shards`
+ */
+export function readMessageId(id: string, shards: number): { readonly shard: number; readonly number: number } {
+  const [, shard, number] = MESSAGE_ID.exec(id) ?? []
+  const place = { shard: Number(shard), number: Number(number) }
+  if (number !== undefined && place.shard < shards && Number.isSafeInteger(place.number)) return place
+  throw badArgument('id', 'the `id` that `send` resolved with', id)
+}
+
+const NOTHING_KNOWN = {
+  key: '',
+  payload: new Uint8Array(0),
+  headers: {},
+  attempts: 0,
+  sentAt: 0,
+  dueAt: 0,
+  priority: 0,
+  death: undefined,
+  firstError: undefined,
+  lastError: undefined,
+  progress: undefined,
+} as const
+
+/** Describes a message that is done, of which an engine keeps only the result. */
+export function doneMessage(id: string, result: Uint8Array | undefined): InspectedMessage {
+  return { ...NOTHING_KNOWN, id, state: 'done', result }
+}
+
+/** Copies a dead letter as a new message. It is no child of a flow: the flow regards the dead letter as removed. */
+export function movedMessage({ key, payload, priority, headers }: InspectedMessage): OutgoingMessage {
+  const { [PARENT_HEADER]: _parent, ...own } = headers
+  return { key, payload, headers: own, delay: 0, ttl: Number.POSITIVE_INFINITY, priority, deduplication: undefined }
+}
+
+/**
+ * The failure record, as JSON, of an attempt to handle a message whose worker exited or hung, and so could not report a
+ * failure itself.
+ */
+export function lossRecord(worker: string, hasEnded: boolean): Uint8Array {
+  const what = hasEnded ? 'ended, or lost its connection,' : 'did not extend its lease'
+  const message = `the worker '${worker}' ${what} while it worked on this message`
+  return new TextEncoder().encode(JSON.stringify({ name: 'WorkerLost', message }))
+}
+
+/** Returns one status for each name: a consumer is known to every shard of its queue, and workers may share a name. */
+export function mergeConsumers(all: readonly ConsumerStatus[]): readonly ConsumerStatus[] {
+  const byName = new Map<string, ConsumerStatus>()
+  for (const each of all) {
+    const known = byName.get(each.consumer)
+    byName.set(each.consumer, {
+      consumer: each.consumer,
+      lastPollMs: Math.min(each.lastPollMs, known?.lastPollMs ?? Number.POSITIVE_INFINITY),
+      unsettled: each.unsettled + (known?.unsettled ?? 0),
+      oldestUnsettledMs: Math.max(each.oldestUnsettledMs, known?.oldestUnsettledMs ?? 0),
+    })
+  }
+  return [...byName.values()]
+}

@@ -1,0 +1,43 @@
+/** The answers of a replica to reads and scans of an eventually consistent map. */
+
+import { TroupeError } from '../../../base/error.ts'
+import { type EventualItem, KIND } from './item.ts'
+
+export interface Selection {
+  readonly map: string
+  readonly from: string
+  /** The scan ends before this key; `''`: after the last key. */
+  readonly until: string
+  /** Whether only the newest value counts, and those that have lost against it are left out. */
+  readonly isNewest: boolean
+  /** Whether only keys whose values are in conflict are wanted. */
+  readonly isContested: boolean
+}
+
+export interface FoundEntry {
+  readonly key: string
+  readonly items: readonly EventualItem[]
+}
+
+/** A page of a scan. `next` is where the following one begins; undefined at the end. */
+export interface Page {
+  readonly entries: readonly FoundEntry[]
+  readonly next: string | undefined
+}
+
+/** Whether an answer has only the dot of this item, because its key is too large. */
+export function isLeftOut({ kind, value }: EventualItem): boolean {
+  return kind === KIND.value && value.length === 0
+}
+
+/** Throws if an answer has left out some items of this key. */
+export function checkWhole(map: string, key: string, items: readonly EventualItem[]): void {
+  if (!items.some(isLeftOut)) return
+  throw new TroupeError(
+    'TOO_LARGE',
+    `the values of the key '${key}' in the map '${map}' are too large to be read together, because separated nodes ` +
+      'have written more than 6 MiB. Delete the key, or make it smaller: remove parts of a `crdt` value with `change`, ' +
+      'and replace other values by a write with the `context` that `conflicts` shows',
+    { details: { map, key } },
+  )
+}
