@@ -3,7 +3,7 @@
 import { performance } from 'node:perf_hooks'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import { Inbox } from '../../call/inbox.ts'
+import { Inbox } from '../../call/feed.ts'
 import type { ConsumeOptions, Delivery } from '../../contract/contract.ts'
 import { closed } from '../../contract/errors.ts'
 import { BrokerDelivery, type DeliveryOwner, type HeldMessage } from './delivery.ts'

@@ -3,7 +3,7 @@
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { JoinedSignal } from '../../call/aborts.ts'
-import { Inbox } from '../../call/inbox.ts'
+import { Inbox } from '../../call/feed.ts'
 import type { CallOptions, RecordBatch, SubscribeOptions } from '../../contract/contract.ts'
 import { type Calls, orAborted } from './calls.ts'
 import { GroupMember, type GroupOptions } from './group-member.ts'

@@ -8,7 +8,7 @@ import { clearTimeout, setImmediate, setTimeout } from 'node:timers'
 import { TurnoverSet } from '../../base/collection/turnover.ts'
 import { LONGEST_TIMER_MS, type Millis } from '../../base/time.ts'
 import { Aborts } from '../../call/aborts.ts'
-import { graceAfter } from '../../call/deadline.ts'
+import { graceAfter } from '../../call/deadlines.ts'
 
 export interface PendingCall {
   /** When the call is late, by `performance.now()`. */

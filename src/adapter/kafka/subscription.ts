@@ -1,7 +1,7 @@
 /** Runs a subscription: passes on the records of its partitions in batches. */
 
 import { TroupeError } from '../../base/error.ts'
-import { Inbox } from '../../call/inbox.ts'
+import { Inbox } from '../../call/feed.ts'
 import type { RecordBatch, SubscribeOptions } from '../../contract/contract.ts'
 import { batchLost } from '../../contract/errors.ts'
 import type { Patience } from '../broker/patience.ts'

@@ -1,6 +1,6 @@
 /** Provides topics in RabbitMQ, with a stream for each partition. */
 
-import { Inbox } from '../../call/inbox.ts'
+import { Inbox } from '../../call/feed.ts'
 import type {
   CallOptions,
   NamedTopic,

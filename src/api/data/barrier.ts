@@ -3,7 +3,7 @@
 import { checkFunction, checkInteger } from '../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { JoinedSignal } from '../../call/aborts.ts'
-import { atDeadline } from '../../call/deadline.ts'
+import { atDeadline } from '../../call/deadlines.ts'
 import { standing } from '../../call/standing.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 import { CALL_OPTIONS, checkCall, NO_OPTIONS } from './call.ts'

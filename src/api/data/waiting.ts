@@ -3,7 +3,7 @@
 import { isTroupeError, type Outcome, TroupeError } from '../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type TimePorts } from '../../base/time.ts'
 import { type Aborts, JoinedSignal } from '../../call/aborts.ts'
-import { atDeadline, timeLeft } from '../../call/deadline.ts'
+import { atDeadline, timeLeft } from '../../call/deadlines.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 
 export interface WaitingParts extends TimePorts {

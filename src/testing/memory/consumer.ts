@@ -1,7 +1,7 @@
 /** A consumer of the memory driver: takes deliveries of one queue, up to its credit. */
 
 import type { Millis } from '../../base/time.ts'
-import { Inbox } from '../../call/inbox.ts'
+import { Inbox } from '../../call/feed.ts'
 import type { ConsumeOptions, ConsumerStatus, Delivered } from '../../contract/contract.ts'
 import type { MemoryDelivery } from './delivery.ts'
 

@@ -2,7 +2,7 @@
 
 import { TroupeError } from '../../base/error.ts'
 import type { Clock, Millis, WallMillis } from '../../base/time.ts'
-import { Inbox } from '../../call/inbox.ts'
+import { Inbox } from '../../call/feed.ts'
 import type { CallOptions, GroupOffsets, Position, RecordBatch, SubscribeOptions } from '../../contract/contract.ts'
 import { batchLost } from '../../contract/errors.ts'
 import type { MemoryPartition } from './partition.ts'

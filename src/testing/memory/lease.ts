@@ -4,7 +4,7 @@ import { equalBytes } from '../../base/binary/bytes.ts'
 import { TroupeError } from '../../base/error.ts'
 import { compareKeys } from '../../base/key/key-order.ts'
 import { DEFAULT_TIMEOUT_MS, type TimePorts, type Timer } from '../../base/time.ts'
-import { Inbox } from '../../call/inbox.ts'
+import { Inbox } from '../../call/feed.ts'
 import type {
   AcquireOptions,
   CallOptions,

@@ -1,7 +1,7 @@
 /** Calls: messages whose sender waits for a reply, for a limited time. */
 
 import type { Clock, Millis, Scheduler, Timer } from '../../../base/time.ts'
-import { atDeadline } from '../../../call/deadline.ts'
+import { atDeadline } from '../../../call/deadlines.ts'
 import { LETTER, Letter } from './letter.ts'
 
 /** An actor at one end of a call. */

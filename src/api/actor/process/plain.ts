@@ -3,7 +3,7 @@
 import { checkDurationOrInfinity, checkFunction } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
-import { atDeadline } from '../../../call/deadline.ts'
+import { atDeadline } from '../../../call/deadlines.ts'
 import { Call } from './call.ts'
 import type { Blueprint, ProcessBody } from './definition.ts'
 import { type ExitReason, reasonOf } from './exit-reason.ts'

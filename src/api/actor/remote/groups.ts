@@ -5,7 +5,7 @@
 
 import { refuseUnknownOptions } from '../../../base/argument.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
-import { atDeadline } from '../../../call/deadline.ts'
+import { atDeadline } from '../../../call/deadlines.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { CALL_OPTIONS, checkCall, checkSignal, NO_OPTIONS } from '../../data/call.ts'
 import { checkName } from '../../data/name.ts'

@@ -1,7 +1,7 @@
 /** Ends calls whose time is over. Most calls have the same timeout, so one timer serves all calls of a timeout. */
 
 import type { Clock, Millis, Scheduler } from '../../../base/time.ts'
-import { atDeadline } from '../../../call/deadline.ts'
+import { atDeadline } from '../../../call/deadlines.ts'
 
 export interface Timed {
   readonly timeout: Millis

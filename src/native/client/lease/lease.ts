@@ -5,7 +5,7 @@ import { equalBytes } from '../../../base/binary/bytes.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../../base/time.ts'
 import { JoinedSignal } from '../../../call/aborts.ts'
-import { atDeadline, timeLeft } from '../../../call/deadline.ts'
+import { atDeadline, timeLeft } from '../../../call/deadlines.ts'
 import { standing } from '../../../call/standing.ts'
 import type {
   AcquireOptions,

@@ -4,7 +4,7 @@ import { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
 import { Pace } from '../../../base/pace.ts'
 import { randomId } from '../../../base/random.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
-import { atDeadline } from '../../../call/deadline.ts'
+import { atDeadline } from '../../../call/deadlines.ts'
 import type { Membership, Peer, PeerHandler, Peers } from '../../../contract/contract.ts'
 import {
   type Greeting,

@@ -6,7 +6,7 @@
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { Aborts } from '../../../call/aborts.ts'
-import { atDeadline, timeLeft } from '../../../call/deadline.ts'
+import { atDeadline, timeLeft } from '../../../call/deadlines.ts'
 import type { CallOptions, Fence, Sent } from '../../../contract/contract.ts'
 import { overloadedError } from '../route/failure.ts'
 

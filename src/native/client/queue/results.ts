@@ -5,7 +5,7 @@
 
 import { TroupeError } from '../../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type Timer } from '../../../base/time.ts'
-import { atDeadline, timeLeft } from '../../../call/deadline.ts'
+import { atDeadline, timeLeft } from '../../../call/deadlines.ts'
 import type { CallOptions, InspectedMessage } from '../../../contract/contract.ts'
 import { deadLetter } from '../../../contract/errors.ts'
 import { RESULT_MAP, resultKey } from '../../format/command/queue.ts'

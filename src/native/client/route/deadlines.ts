@@ -1,7 +1,7 @@
 /** Ends operations whose timeout is over, with one timer for all of them. */
 
 import type { Millis, TimePorts, Timer } from '../../../base/time.ts'
-import { atDeadline } from '../../../call/deadline.ts'
+import { atDeadline } from '../../../call/deadlines.ts'
 import type { Operation } from './operation.ts'
 
 /** Operations with the same timeout, in the order of their deadlines, which is the order of their arrival. */

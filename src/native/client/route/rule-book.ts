@@ -2,7 +2,7 @@
 
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../../base/time.ts'
-import { atDeadline } from '../../../call/deadline.ts'
+import { atDeadline } from '../../../call/deadlines.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { replacedRules } from '../../../contract/errors.ts'
 import { fieldsOf } from '../../format/command/differing.ts'
