@@ -10,7 +10,7 @@ interface Listened<Waiting> {
 
 export class Aborts<Waiting> {
   readonly #aborted: (waiting: Waiting) => void
-  readonly #signals = new Map<AbortSignal, Listened<Waiting>>()
+  readonly #signals = new WeakMap<AbortSignal, Listened<Waiting>>()
 
   constructor(aborted: (waiting: Waiting) => void) {
     this.#aborted = aborted
@@ -38,6 +38,14 @@ export class Aborts<Waiting> {
     this.#signals.delete(signal)
     signal.removeEventListener('abort', listened.listener)
   }
+}
+
+const LISTENERS = new Aborts<() => void>((listener) => listener())
+
+/** Calls `listener` when a signal aborts that has not aborted yet. Returns the function that ends the listening. */
+export function onAbort(signal: AbortSignal, listener: () => void): () => void {
+  LISTENERS.add(listener, signal)
+  return () => LISTENERS.remove(listener, signal)
 }
 
 /**

@@ -3,7 +3,7 @@
 import { performance } from 'node:perf_hooks'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import { Inbox } from '../../call/feed.ts'
+import { Feed } from '../../call/feed.ts'
 import type { ConsumeOptions, Delivery } from '../../contract/contract.ts'
 import { closed } from '../../contract/errors.ts'
 import { BrokerDelivery, type DeliveryOwner, type HeldMessage } from './delivery.ts'
@@ -72,10 +72,10 @@ class BrokerConsumer implements AsyncIterator<Delivery, undefined>, MessageFeed,
   readonly #owner: Owner
   readonly #held = new PendingCalls<BrokerDelivery>({ late: (delivery) => delivery.expire(), isExact: true })
   readonly #ending = new AbortController()
-  readonly #inbox = new Inbox<Delivery>(
-    () => this.#begin(),
-    () => this.#finish(),
-  )
+  readonly #feed = new Feed<Delivery>({
+    begin: () => this.#begin(),
+    end: () => this.#finish(),
+  })
   readonly #aborted = (): void => void this.fail(this.#options.signal?.reason)
   #waiting: ((room: number) => void)[] = []
   #returned: Promise<unknown> = Promise.resolve()
@@ -116,7 +116,7 @@ class BrokerConsumer implements AsyncIterator<Delivery, undefined>, MessageFeed,
       return () => undefined
     }
     this.#held.add(delivery)
-    this.#inbox.push(delivery)
+    this.#feed.push(delivery)
     return (reason) => delivery.lose(reason)
   }
 
@@ -130,23 +130,23 @@ class BrokerConsumer implements AsyncIterator<Delivery, undefined>, MessageFeed,
   }
 
   next(): Promise<IteratorResult<Delivery, undefined>> {
-    return this.#inbox.next()
+    return this.#feed.next()
   }
 
   poll(): Delivery | undefined {
-    return this.#inbox.poll()
+    return this.#feed.poll()
   }
 
   /** Resolves when the messages of this consumer are back at the broker, or when that has failed. */
   async return(): Promise<IteratorResult<Delivery, undefined>> {
-    const end = await this.#inbox.return()
+    const end = await this.#feed.return()
     await this.#returned
     return end
   }
 
   /** Ends the consumer with an error, which `next` gets. Resolves like `return`. */
   async fail(error: unknown): Promise<void> {
-    this.#inbox.fail(error)
+    this.#feed.fail(error)
     await this.#returned
   }
 
@@ -155,10 +155,10 @@ class BrokerConsumer implements AsyncIterator<Delivery, undefined>, MessageFeed,
     signal?.throwIfAborted()
     this.#owner.begun()
     signal?.addEventListener('abort', this.#aborted, { once: true })
-    void this.#feed()
+    void this.#supply()
   }
 
-  async #feed(): Promise<void> {
+  async #supply(): Promise<void> {
     try {
       await this.#run(this)
     } catch (error) {

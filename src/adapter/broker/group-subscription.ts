@@ -3,7 +3,7 @@
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { JoinedSignal } from '../../call/aborts.ts'
-import { Inbox } from '../../call/feed.ts'
+import { Feed } from '../../call/feed.ts'
 import type { CallOptions, RecordBatch, SubscribeOptions } from '../../contract/contract.ts'
 import { type Calls, orAborted } from './calls.ts'
 import { GroupMember, type GroupOptions } from './group-member.ts'
@@ -43,10 +43,10 @@ export class GroupSubscription implements AsyncIterator<RecordBatch, undefined> 
   #ready: Ready[] = []
   #end: JoinedSignal | undefined
   #left: Promise<unknown> = Promise.resolve()
-  readonly #inbox = new Inbox<RecordBatch>(
-    () => this.#begin(),
-    () => this.#finish(),
-  )
+  readonly #feed = new Feed<RecordBatch>({
+    begin: () => this.#begin(),
+    end: () => this.#finish(),
+  })
 
   constructor(parts: GroupParts, group: string, options: SubscribeOptions, owner: Owner) {
     this.#parts = parts
@@ -66,21 +66,21 @@ export class GroupSubscription implements AsyncIterator<RecordBatch, undefined> 
   }
 
   next(): Promise<IteratorResult<RecordBatch, undefined>> {
-    const next = this.#inbox.next()
+    const next = this.#feed.next()
     this.#serve()
     return next
   }
 
   /** Resolves when the group knows that this member has left, or could not be told in time. */
   async return(): Promise<IteratorResult<RecordBatch, undefined>> {
-    const end = await this.#inbox.return()
+    const end = await this.#feed.return()
     await this.#left
     return end
   }
 
   /** Ends the subscription with an error, and resolves like `return`. */
   async fail(error: unknown): Promise<void> {
-    this.#inbox.fail(error)
+    this.#feed.fail(error)
     await this.#left
   }
 
@@ -127,10 +127,10 @@ export class GroupSubscription implements AsyncIterator<RecordBatch, undefined> 
   }
 
   #serve(): void {
-    while (this.#inbox.isWaiting) {
+    while (this.#feed.isWaiting) {
       const ready = this.#ready.shift()
       if (ready === undefined) return
-      this.#inbox.push(this.#batch(ready))
+      this.#feed.push(this.#batch(ready))
       ready.taken()
     }
   }

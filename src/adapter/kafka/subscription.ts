@@ -1,7 +1,7 @@
 /** Runs a subscription: passes on the records of its partitions in batches. */
 
 import { TroupeError } from '../../base/error.ts'
-import { Inbox } from '../../call/feed.ts'
+import { Feed } from '../../call/feed.ts'
 import type { RecordBatch, SubscribeOptions } from '../../contract/contract.ts'
 import { batchLost } from '../../contract/errors.ts'
 import type { Patience } from '../broker/patience.ts'
@@ -54,10 +54,10 @@ export class Subscription implements AsyncIterator<RecordBatch, undefined> {
   readonly #fetcher: Fetcher
   readonly #shares = new Map<Cursor, Share>()
   readonly #ending = new AbortController()
-  readonly #inbox = new Inbox<RecordBatch>(
-    () => void this.#run(),
-    () => this.#finish(),
-  )
+  readonly #feed = new Feed<RecordBatch>({
+    begin: () => void this.#run(),
+    end: () => this.#finish(),
+  })
   #ended: Promise<unknown> = Promise.resolve()
 
   /** @param purpose a name that no other subscription has */
@@ -82,20 +82,20 @@ export class Subscription implements AsyncIterator<RecordBatch, undefined> {
   }
 
   next(): Promise<IteratorResult<RecordBatch, undefined>> {
-    const next = this.#inbox.next()
+    const next = this.#feed.next()
     this.#serve()
     return next
   }
 
   /** Ends the subscription. Resolves when it has left its consumer group. */
   async return(): Promise<IteratorResult<RecordBatch, undefined>> {
-    const end = await this.#inbox.return()
+    const end = await this.#feed.return()
     await this.#ended
     return end
   }
 
   fail(error: unknown): void {
-    this.#inbox.fail(error)
+    this.#feed.fail(error)
   }
 
   /** Ends the subscription with an error, with which `next` rejects. Resolves like `return`. */
@@ -163,11 +163,11 @@ export class Subscription implements AsyncIterator<RecordBatch, undefined> {
 
   /** Passes on as many batches as the reader waits for. */
   #serve(): void {
-    while (this.#inbox.isWaiting) {
+    while (this.#feed.isWaiting) {
       const taken = this.#fetcher.take(this.#options.batch)
       const share = taken === undefined ? undefined : this.#shares.get(taken.cursor)
       if (taken === undefined || share === undefined) return
-      this.#inbox.push(this.#batch(share, taken.records))
+      this.#feed.push(this.#batch(share, taken.records))
     }
   }
 

@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto'
 import type { Msg } from '@nats-io/transport-node'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
-import { Inbox } from '../../call/feed.ts'
+import { Feed } from '../../call/feed.ts'
 import type { NamedTopic, Position, ReadRecord, RecordBatch, SubscribeOptions } from '../../contract/contract.ts'
 import { checkOffset, reportGap } from '../../contract/convention/topic.ts'
 import { Patience } from '../broker/patience.ts'
@@ -49,7 +49,7 @@ export class Subscription implements AsyncIterator<RecordBatch, undefined> {
   readonly #topic: NamedTopic
   readonly #options: SubscriptionOptions
   readonly #over = new AbortController()
-  readonly #inbox: Inbox<RecordBatch>
+  readonly #feed: Feed<RecordBatch>
   readonly #patience: Patience
   /** The position that the reader has asked for. */
   #from: Position
@@ -67,13 +67,13 @@ export class Subscription implements AsyncIterator<RecordBatch, undefined> {
     this.#from = options.from ?? 'latest'
     const { signal } = options
     const aborted = (): void => this.fail(signal?.reason)
-    this.#inbox = new Inbox(
-      () => {
+    this.#feed = new Feed({
+      begin: () => {
         options.begun()
         signal?.addEventListener('abort', aborted, { once: true })
         this.#run().catch((error: unknown) => this.fail(error))
       },
-      () => {
+      end: () => {
         signal?.removeEventListener('abort', aborted)
         this.#over.abort(
           new TroupeError('LEASE_LOST', `the subscription to '${topic.name}' has ended: stop handling this batch`),
@@ -81,7 +81,7 @@ export class Subscription implements AsyncIterator<RecordBatch, undefined> {
         this.#wake()
         options.ended()
       },
-    )
+    })
   }
 
   get topic(): string {
@@ -89,17 +89,17 @@ export class Subscription implements AsyncIterator<RecordBatch, undefined> {
   }
 
   next(): Promise<IteratorResult<RecordBatch, undefined>> {
-    const next = this.#inbox.next()
+    const next = this.#feed.next()
     this.#wake()
     return next
   }
 
   return(): Promise<IteratorResult<RecordBatch, undefined>> {
-    return this.#inbox.return()
+    return this.#feed.return()
   }
 
   fail(error: unknown): void {
-    this.#inbox.fail(error)
+    this.#feed.fail(error)
   }
 
   async #run(): Promise<void> {
@@ -168,7 +168,7 @@ export class Subscription implements AsyncIterator<RecordBatch, undefined> {
   }
 
   async #whenRoom(): Promise<void> {
-    while (this.#inbox.size >= MOST_WAITING && !this.#over.signal.aborted) {
+    while (this.#feed.size >= MOST_WAITING && !this.#over.signal.aborted) {
       await new Promise<void>((resolve) => {
         this.#wake = resolve
       })
@@ -198,7 +198,7 @@ export class Subscription implements AsyncIterator<RecordBatch, undefined> {
     for (const [partition, records] of batches) {
       const waited = pending === 0 ? 0 : Math.max(0, Date.now() - (records.at(-1)?.time ?? 0))
       const lag = { records: pending, ms: waited }
-      this.#inbox.push({ topic: name, partition, records, lag, lost: this.#over.signal, commit: async () => {} })
+      this.#feed.push({ topic: name, partition, records, lag, lost: this.#over.signal, commit: async () => {} })
     }
   }
 }

@@ -1,6 +1,6 @@
 /** Provides topics in RabbitMQ, with a stream for each partition. */
 
-import { Inbox } from '../../call/feed.ts'
+import { Feed } from '../../call/feed.ts'
 import type {
   CallOptions,
   NamedTopic,
@@ -118,10 +118,10 @@ class Subscription implements AsyncIterator<RecordBatch, undefined> {
   readonly #readers: PartitionReader[]
   readonly #changed: (isOpen: boolean) => void
   readonly #ending = new AbortController()
-  readonly #inbox = new Inbox<RecordBatch>(
-    () => this.#begin(),
-    () => this.#finish(),
-  )
+  readonly #feed = new Feed<RecordBatch>({
+    begin: () => this.#begin(),
+    end: () => this.#finish(),
+  })
   #isServing = false
 
   /** @param changed called at the beginning and at the end */
@@ -142,17 +142,17 @@ class Subscription implements AsyncIterator<RecordBatch, undefined> {
   }
 
   next(): Promise<IteratorResult<RecordBatch, undefined>> {
-    const next = this.#inbox.next()
+    const next = this.#feed.next()
     this.#serve()
     return next
   }
 
   return(): Promise<IteratorResult<RecordBatch, undefined>> {
-    return this.#inbox.return()
+    return this.#feed.return()
   }
 
   fail(error: unknown): void {
-    this.#inbox.fail(error)
+    this.#feed.fail(error)
   }
 
   #begin(): void {
@@ -183,14 +183,14 @@ class Subscription implements AsyncIterator<RecordBatch, undefined> {
   }
 
   #serve(): void {
-    for (let tried = 0; tried < this.#readers.length && this.#inbox.isWaiting; tried++) {
+    for (let tried = 0; tried < this.#readers.length && this.#feed.isWaiting; tried++) {
       const [reader] = this.#readers.splice(0, 1)
       if (reader === undefined) return
       // Put this partition last, so that the next batch comes from another one if that has records.
       this.#readers.push(reader)
       const records = reader.take(this.#options.batch)
       if (records.length === 0) continue
-      this.#inbox.push(this.#batch(reader.partition, records))
+      this.#feed.push(this.#batch(reader.partition, records))
       tried = -1
     }
   }

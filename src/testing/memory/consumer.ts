@@ -1,7 +1,7 @@
 /** A consumer of the memory driver: takes deliveries of one queue, up to its credit. */
 
 import type { Millis } from '../../base/time.ts'
-import { Inbox } from '../../call/feed.ts'
+import { Feed } from '../../call/feed.ts'
 import type { ConsumeOptions, ConsumerStatus, Delivered } from '../../contract/contract.ts'
 import type { MemoryDelivery } from './delivery.ts'
 
@@ -15,7 +15,7 @@ export class MemoryConsumer implements AsyncIterator<Delivered, undefined> {
   readonly deliveries: Set<MemoryDelivery> = new Set()
   readonly #owner: ConsumerOwner
   readonly #options: ConsumeOptions
-  readonly #inbox: Inbox<Delivered>
+  readonly #feed: Feed<Delivered>
   readonly #aborted = (): void => this.fail(this.#options.signal?.reason)
   #polledAt: Millis
 
@@ -23,10 +23,10 @@ export class MemoryConsumer implements AsyncIterator<Delivered, undefined> {
     this.#owner = owner
     this.#options = options
     this.#polledAt = owner.now()
-    this.#inbox = new Inbox(
-      () => this.#begin(),
-      () => this.#end(),
-    )
+    this.#feed = new Feed({
+      begin: () => this.#begin(),
+      end: () => this.#end(),
+    })
   }
 
   get name(): string {
@@ -44,20 +44,20 @@ export class MemoryConsumer implements AsyncIterator<Delivered, undefined> {
 
   next(): Promise<IteratorResult<Delivered, undefined>> {
     this.#polledAt = this.#owner.now()
-    return this.#inbox.next()
+    return this.#feed.next()
   }
 
   return(): Promise<IteratorResult<Delivered, undefined>> {
-    return this.#inbox.return()
+    return this.#feed.return()
   }
 
   push(delivery: MemoryDelivery): void {
     this.deliveries.add(delivery)
-    this.#inbox.push(delivery)
+    this.#feed.push(delivery)
   }
 
   fail(error: unknown): void {
-    this.#inbox.fail(error)
+    this.#feed.fail(error)
   }
 
   status(): ConsumerStatus {

@@ -2,7 +2,7 @@
 
 import { TroupeError } from '../../base/error.ts'
 import type { Clock, Millis, WallMillis } from '../../base/time.ts'
-import { Inbox } from '../../call/feed.ts'
+import { Feed } from '../../call/feed.ts'
 import type { CallOptions, GroupOffsets, Position, RecordBatch, SubscribeOptions } from '../../contract/contract.ts'
 import { batchLost } from '../../contract/errors.ts'
 import type { MemoryPartition } from './partition.ts'
@@ -19,7 +19,7 @@ export class MemoryReader implements AsyncIterator<RecordBatch, undefined> {
   pattern: string | undefined
   readonly options: SubscribeOptions
   readonly #clock: Clock
-  readonly #inbox: Inbox<RecordBatch>
+  readonly #feed: Feed<RecordBatch>
   readonly #places: Place[] = []
 
   constructor(
@@ -31,17 +31,17 @@ export class MemoryReader implements AsyncIterator<RecordBatch, undefined> {
     this.#clock = clock
     const { signal } = options
     const aborted = (): void => this.fail(signal?.reason)
-    this.#inbox = new Inbox(
-      () => {
+    this.#feed = new Feed({
+      begin: () => {
         owner.begin()
         signal?.addEventListener('abort', aborted, { once: true })
       },
-      () => {
+      end: () => {
         signal?.removeEventListener('abort', aborted)
         for (const { lost, partition } of this.#places.splice(0)) lost.abort(lostPartition(partition))
         owner.end()
       },
-    )
+    })
   }
 
   get partitions(): readonly number[] {
@@ -49,17 +49,17 @@ export class MemoryReader implements AsyncIterator<RecordBatch, undefined> {
   }
 
   next(): Promise<IteratorResult<RecordBatch, undefined>> {
-    const result = this.#inbox.next()
+    const result = this.#feed.next()
     this.serve()
     return result
   }
 
   return(): Promise<IteratorResult<RecordBatch, undefined>> {
-    return this.#inbox.return()
+    return this.#feed.return()
   }
 
   fail(error: unknown): void {
-    this.#inbox.fail(error)
+    this.#feed.fail(error)
   }
 
   /**
@@ -88,13 +88,13 @@ export class MemoryReader implements AsyncIterator<RecordBatch, undefined> {
 
   /** Returns as many batches as the reader has requested, from its partitions in turn. */
   serve(): void {
-    while (this.#inbox.isWaiting) {
+    while (this.#feed.isWaiting) {
       for (const place of this.#places) this.#skipDropped(place)
       const at = this.#places.findIndex(({ partition, next }) => partition.read(next, 1).length > 0)
       const [place] = at < 0 ? [] : this.#places.splice(at, 1)
       if (place === undefined) return
       this.#places.push(place)
-      this.#inbox.push(this.#batch(place))
+      this.#feed.push(this.#batch(place))
     }
   }
 

@@ -4,7 +4,7 @@ import { equalBytes } from '../../base/binary/bytes.ts'
 import { TroupeError } from '../../base/error.ts'
 import { compareKeys } from '../../base/key/key-order.ts'
 import { DEFAULT_TIMEOUT_MS, type TimePorts, type Timer } from '../../base/time.ts'
-import { Inbox } from '../../call/feed.ts'
+import { Feed } from '../../call/feed.ts'
 import type {
   AcquireOptions,
   CallOptions,
@@ -37,7 +37,7 @@ interface Lock {
   of: number
   readonly holders: Set<Holder>
   readonly line: Place[]
-  readonly observers: Set<Inbox<LockStatus>>
+  readonly observers: Set<Feed<LockStatus>>
 }
 
 /** All lock holders are in this process, so a lease ends only when its owner or the driver ends it. */
@@ -93,20 +93,20 @@ export class MemoryLeases implements LeaseFacet {
     return {
       [Symbol.asyncIterator]: () => {
         const lock = this.#lock(name, 1)
-        const aborted = (): void => inbox.fail(signal?.reason)
-        const inbox = new Inbox<LockStatus>(
-          () => {
+        const aborted = (): void => feed.fail(signal?.reason)
+        const feed = new Feed<LockStatus>({
+          begin: () => {
             this.#calls.check(signal === undefined ? {} : { signal })
             signal?.addEventListener('abort', aborted, { once: true })
-            lock.observers.add(inbox)
-            inbox.push(statusOf(name, lock))
+            lock.observers.add(feed)
+            feed.push(statusOf(name, lock))
           },
-          () => {
+          end: () => {
             signal?.removeEventListener('abort', aborted)
-            lock.observers.delete(inbox)
+            lock.observers.delete(feed)
           },
-        )
-        return inbox
+        })
+        return feed
       },
     }
   }

@@ -1,0 +1,40 @@
+/** Waits for a time or for a promise, until a signal aborts. Any number of waits may share a signal. */
+
+import type { Millis, TimePorts } from '../base/time.ts'
+import { onAbort } from './aborts.ts'
+
+/** Resolves after `duration`, or rejects with the signal's reason. A pause alone does not keep the process alive. */
+export function pause({ clock, scheduler }: TimePorts, duration: Millis, signal?: AbortSignal): Promise<void> {
+  return new Promise((resolve, reject) => {
+    signal?.throwIfAborted()
+    const timer = scheduler.at(clock.now() + duration, () => {
+      leave?.()
+      resolve()
+    })
+    const aborted = (): void => {
+      leave?.()
+      timer.cancel()
+      reject(signal?.reason)
+    }
+    const leave = signal && onAbort(signal, aborted)
+  })
+}
+
+/** Resolves after `duration`, or as soon as the signal aborts. It suits a loop that checks the signal itself. */
+export function pauseUnlessAborted(ports: TimePorts, duration: Millis, signal: AbortSignal): Promise<void> {
+  return pause(ports, duration, signal).catch(() => {})
+}
+
+/** Settles as `promised` does, or rejects with the signal's reason. The work behind `promised` goes on. */
+export function orAborted<Result>(promised: Promise<Result>, signal: AbortSignal | undefined): Promise<Result> {
+  if (signal === undefined) return promised
+  return new Promise((resolve, reject) => {
+    const aborted = (): void => {
+      leave()
+      reject(signal.reason)
+    }
+    const leave = onAbort(signal, aborted)
+    if (signal.aborted) aborted()
+    void promised.then(resolve, reject).then(leave)
+  })
+}
