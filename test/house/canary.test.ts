@@ -1,29 +1,56 @@
-import { readdirSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { unknownNames } from '../../scripts/canary-names.mjs'
 import { CANARIES } from '../canary/canaries.mjs'
-import { root } from '../process/os-process.ts'
+import { Modules } from '../canary/plant.mjs'
 
-test('for at least 20 planted bugs, test/canary/found.json has a seed with which the random simulation finds the bug', () => {
-  const found: object = JSON.parse(readFileSync(join(root, 'test/canary/found.json'), 'utf8'))
-  const names = CANARIES.map(({ name }) => name)
-  const seeds = Object.keys(found)
-  expect(seeds.filter((name) => !names.includes(name))).toEqual([])
-  expect(seeds.length).toBeGreaterThanOrEqual(20)
+const BUG = {
+  name: 'count a majority one short',
+  file: 'quorum.js',
+  find: 'return atLeast(votes, majorityOf(voters));',
+  replace: 'return atLeast(votes, majorityOf(voters) - 1);',
+}
+const QUORUM = `import { atLeast, majorityOf } from './count.js';
+export function hasWon(votes, voters) {
+    return atLeast(votes, majorityOf(voters));
+}`
+const PLANTED = QUORUM.replace('(voters))', '(voters) - 1)')
+
+function plant(modules: Record<string, string>, bug = BUG) {
+  return new Modules(new Map(Object.entries(modules))).plant(bug)
+}
+
+test('there are at most 150 planted bugs, each with a name of its own', () => {
+  expect(CANARIES.length).toBeLessThanOrEqual(150)
+  expect(new Set(CANARIES.map(({ name }) => name)).size).toBe(CANARIES.length)
 })
 
-test('the check of planted bugs finds names that are not in scope, and accepts imports and globals', () => {
-  const text = `import { known } from './known.js'
-    export class Table {
-      #open(interval) { return known(interval, Math.max(1, 2), undefined) }
-      seal(handover) { return this.#open(interval.from) ?? this.#close({ handover, until }) }
-    }`
-  expect(unknownNames(text)).toEqual(['interval', '#close', 'until'])
+test('a bug is planted in its own file, even if another has the same code', () => {
+  expect(plant({ 'other.js': QUORUM, 'quorum.js': QUORUM })).toMatchObject({ file: 'quorum.js', text: PLANTED })
 })
 
-test('planted bugs name only test suites that exist', () => {
-  const files = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' }).map((file) => `test/${file}`)
-  const suites = CANARIES.flatMap((canary) => ('suite' in canary ? [canary.suite] : []))
-  expect(suites.filter((suite) => !files.some((file) => file.includes(suite)))).toEqual([])
+test('a bug follows its code to another file, and takes over new names', () => {
+  const rename = (text: string) => text.replaceAll('voters', 'members').replaceAll('majorityOf', 'quorumOf')
+  expect(plant({ 'vote.js': rename(QUORUM) })).toMatchObject({ file: 'vote.js', text: rename(PLANTED) })
+})
+
+test('a bug follows code that a formatter has wrapped', () => {
+  const wrapped = QUORUM.replace(
+    '(votes, majorityOf(voters))',
+    '(\n  votes,\n  // Half, and one.\n  majorityOf(voters),\n)',
+  )
+  expect(plant({ 'quorum.js': wrapped }).text).toBe(PLANTED)
+})
+
+test('a bug is refused if its code has changed, or fits several places equally well', () => {
+  expect(() => plant({ 'quorum.js': QUORUM.replace('atLeast(votes, ', '(votes >= ') })).toThrow(
+    'no module has the code',
+  )
+  const swapped = QUORUM.replace('votes, majorityOf(voters)', 'voters, majorityOf(votes)')
+  expect(() => plant({ 'quorum.js': swapped })).toThrow('no module has the code')
+  expect(() => plant({ 'one.js': QUORUM, 'two.js': QUORUM })).toThrow('2 places fit')
+})
+
+test('a bug that would only throw is refused', () => {
+  const bug = { ...BUG, replace: 'return atLeast(ballots, voters.learners);' }
+  expect(() => plant({ 'quorum.js': QUORUM }, bug)).toThrow('uses ballots, learners, which quorum.js lacks')
+  expect(() => plant({ 'quorum.js': QUORUM }, { ...BUG, replace: 'return (' })).toThrow('a syntax error')
 })

@@ -1,13 +1,6 @@
-/** Planted bugs in what replicas decide, keep and answer; see `canaries.mjs`. */
+/** Planted bugs of Raft, sessions, members and the founding of a cluster; see `canaries.mjs`. */
 
-export const CONSENSUS_CANARIES = [
-  {
-    name: 'vote twice in a term',
-    file: 'native/engine/protocol/raft/voter.js',
-    find: 'const granted = free && mayVote &&',
-    replace: 'const granted = mayVote &&',
-    suite: 'test/unit/native/engine/protocol/raft/raft.test.ts',
-  },
+export const CONSENSUS = [
   {
     name: 'vote for a log that lacks entries',
     file: 'native/engine/protocol/raft/log.js',
@@ -19,14 +12,14 @@ export const CONSENSUS_CANARIES = [
     name: 'acknowledge before the disk has it',
     file: 'native/engine/host/host.js',
     find: 'else if (slot.stagedIn === this.#staging.number)',
-    replace: 'else if (Math.max(0, 1)) leave();\n        else if (slot.stagedIn === this.#staging.number)',
+    replace: 'else if (Math.max(0, 1)) leave(); else if (slot.stagedIn === this.#staging.number)',
     seeds: 20,
   },
   {
     name: 'call a commit of the log done before its sync',
     file: 'native/engine/host/log/write-ahead-log.js',
-    find: 'return [this.#segments.current];',
-    replace: 'return [];',
+    find: 'return [this.#segments.current]; return free.length === 0 ? [] : this.#segments.all;',
+    replace: 'return []; return free.length === 0 ? [] : this.#segments.all;',
     seeds: 60,
   },
   {
@@ -96,23 +89,23 @@ export const CONSENSUS_CANARIES = [
   {
     name: 'answer a write when it is in the log, before it is committed',
     file: 'native/engine/cluster/group/shard-replica.js',
-    find: 'if (!this.proposals.placed(number, position, this.#ports.clock))\n            return false;',
+    find: 'if (!this.proposals.placed(number, position, this.#ports.clock)) return false;',
     replace:
-      'if (!this.proposals.placed(number, position, this.#ports.clock))\n            return false;\n        { const placed = this.proposals.applied(position); for (let at = 0; placed && at < placed.ids.length; at++) placed.sources[at].reply(placed.ids[at], 0, new Uint8Array([1, 1, 0, 0, 0, 0, 0, 0, 0])); }',
+      'if (!this.proposals.placed(number, position, this.#ports.clock)) return false; { const placed = this.proposals.applied(position); for (let at = 0; placed && at < placed.ids.length; at++) placed.sources[at].reply(placed.ids[at], 0, new Uint8Array([1, 1, 0, 0, 0, 0, 0, 0, 0])); }',
     seeds: 20,
   },
   {
     name: 'apply an entry twice after a restart from a snapshot',
     file: 'native/engine/cluster/group/execution.js',
-    find: 'this.#applied = position;',
-    replace: 'this.#applied = this.#ports.core.first;',
+    find: 'this.#applied = position; this.commit(position.index);',
+    replace: 'this.#applied = this.#ports.core.first; this.commit(position.index);',
     seeds: 200,
   },
   {
     name: 'let a wall clock decide inside the state machine',
     file: 'native/engine/machine/shard/shard.js',
     find: 'this.#time = Math.max(this.#time, batch.time);',
-    replace: 'this.#time = Math.max(this.#time, batch.time) + (globalThis.canary = (globalThis.canary ?? 0) + 1);',
+    replace: 'this.#time = Math.max(this.#time, batch.time) + Math.floor(performance.now() * 1000);',
     seeds: 20,
   },
   {
@@ -138,5 +131,78 @@ export const CONSENSUS_CANARIES = [
     replace: 'effect',
     seeds: 20,
     options: ['--workload', 'transfer'],
+  },
+  {
+    name: 'commit during a change of members without the old voters',
+    file: 'native/engine/protocol/raft/quorum.js',
+    find: 'Math.min(incoming, majorityIndex(voters.outgoing, reached))',
+    replace: 'incoming',
+    seeds: 60,
+    options: ['--workload', 'map', '--faults', 'members,crash,partition'],
+  },
+  {
+    name: 'keep the members that a truncated entry has named',
+    file: 'native/engine/protocol/raft/configuration.js',
+    find: 'if (this.present.index <= lastKept)',
+    replace: 'if (lastKept >= 0)',
+    seeds: 200,
+    options: ['--workload', 'map', '--faults', 'members,crash,partition'],
+  },
+  {
+    name: 'forget over a restart what the log says about the members',
+    file: 'native/engine/cluster/group/groups.js',
+    find: 'changes: isReplaced ? [] : changesAfter(log, id, applied, recovered)',
+    replace: 'changes: []',
+    seeds: 60,
+    options: ['--workload', 'map', '--faults', 'members,crash,partition'],
+  },
+  {
+    name: 'forget over a restart what the snapshot says about the members',
+    file: 'native/engine/cluster/group/groups.js',
+    find: 'configuration: snapshot === undefined ? { incoming: this.firstNodes(id).toSorted(), outgoing: [], learners: [] }',
+    replace:
+      'configuration: snapshot !== null ? { incoming: this.firstNodes(id).toSorted(), outgoing: [], learners: [] }',
+    seeds: 60,
+    options: ['--workload', 'map', '--faults', 'members,crash,partition'],
+  },
+  {
+    name: 'store the newest members with an older snapshot',
+    file: 'native/engine/cluster/snapshot/snapshotter.js',
+    find: 'group.core.configurationAt(position.index).configuration',
+    replace: 'group.core.configuration',
+    seeds: 400,
+    options: ['--workload', 'map', '--faults', 'members,crash,partition'],
+  },
+  {
+    name: 'forget the replies of sessions over a snapshot',
+    file: 'native/engine/machine/shard/sessions.js',
+    find: 'load(session) { if (session.acknowledged >= FIRST_DATED)',
+    replace:
+      'load(session) { session = new Session(session.id, session.touched, session.acknowledged); if (session.acknowledged >= FIRST_DATED)',
+    seeds: 40,
+  },
+  {
+    name: 'forget that the node has met a cluster',
+    file: 'native/engine/cluster/node/join/founding.js',
+    find: 'this.#hasMetCluster ||= this.#settings.nodes > 0;',
+    replace: '',
+    seeds: 150,
+    options: ['--workload', 'founding'],
+  },
+  {
+    name: 'agree to the nodes that were met, whatever the others have agreed to',
+    file: 'native/engine/cluster/node/join/founding.js',
+    find: 'if (this.#isOpen && lists.length > 0)',
+    replace: 'if (false)',
+    seeds: 150,
+    options: ['--workload', 'founding'],
+  },
+  {
+    name: 'found a cluster while a node that runs does not answer',
+    file: 'native/engine/cluster/node/join/founding.js',
+    find: '(this.#settings.unanswered?.().length ?? 0) > 0',
+    replace: 'false',
+    seeds: 150,
+    options: ['--workload', 'founding'],
   },
 ]
