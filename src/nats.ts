@@ -1,7 +1,7 @@
 /** The entry `troupe/nats` has the driver that keeps queues and topics in NATS JetStream. */
 
-export type { Secret } from './adapter/broker/secret.ts'
 export type { NatsLogin, NatsTls } from './adapter/nats/connect.ts'
 export type { NatsDriver, NatsOptions } from './adapter/nats/nats.ts'
 export { nats } from './adapter/nats/nats.ts'
 export type { NatsWarning } from './adapter/nats/warning.ts'
+export type { Secret } from './adapter/shared/secret.ts'

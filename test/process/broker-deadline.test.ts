@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises'
 import { MessageChannel } from 'node:worker_threads'
 import { expect, test } from 'vitest'
-import { PendingCalls } from '../../src/adapter/broker/pending-calls.ts'
+import { PendingCalls } from '../../src/adapter/shared/pending-calls.ts'
 
 test("a broker's reply that has arrived while the event loop was blocked counts, although its call is overdue", async () => {
   const { port1, port2 } = new MessageChannel()

@@ -7,7 +7,7 @@ import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { EndableIterator } from '../../call/endable-iterator.ts'
 import type { AcquireOptions, CallOptions, Elections, Hold, LockStatus, Locks } from '../../contract/contract.ts'
 import { otherPermits } from '../../contract/errors.ts'
-import { Patience } from '../broker/patience.ts'
+import { Patience } from '../shared/denial.ts'
 import {
   below,
   condition,

@@ -15,7 +15,7 @@ import type {
   Written,
 } from '../../contract/contract.ts'
 import { fenced, wrongRevision } from '../../contract/errors.ts'
-import { orAborted } from '../broker/calls.ts'
+import { orAborted } from '../shared/calls.ts'
 import type { WatchStarts } from '../shared/watch-starts.ts'
 import {
   below,

@@ -1,7 +1,7 @@
 /** Encodes and decodes Protocol Buffers without a schema: fields have numbers, and the caller knows their types. */
 
 import { malformed } from '../../base/binary/bytes.ts'
-import { bytesOfText, textOfBytes } from '../broker/binary-text.ts'
+import { bytesOfText, textOfBytes } from '../shared/value/binary-text.ts'
 
 /** The fields of a message, each with its number. Empty ones may be undefined. */
 export type Message = readonly (readonly [field: number, value: Value])[]

@@ -1,7 +1,7 @@
 /** Reads a range of keys page by page, in both directions. */
 
 import type { CallOptions, ReadOptions, ScanOptions } from '../../contract/contract.ts'
-import { bytesOfText } from '../broker/binary-text.ts'
+import { bytesOfText } from '../shared/value/binary-text.ts'
 import { keysOf, METHODS, type Range, rangeRequest, type StoredKey } from './api.ts'
 import type { EtcdClient } from './client.ts'
 

@@ -1,7 +1,7 @@
 import { EndableIterator } from '../../call/endable-iterator.ts'
 import type { Change, KeyRange, Watches, WatchOptions } from '../../contract/contract.ts'
 import { invalidCursor } from '../../contract/errors.ts'
-import { Patience } from '../broker/patience.ts'
+import { Patience } from '../shared/denial.ts'
 import type { WatchStarts } from '../shared/watch-starts.ts'
 import { below, type KeyEvent } from './api.ts'
 import type { EtcdClient } from './client.ts'

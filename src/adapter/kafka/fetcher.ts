@@ -1,7 +1,7 @@
 /** Reads partitions ahead of the application: each leader gets a request that waits for new records. */
 
 import type { Millis } from '../../base/time.ts'
-import type { Patience } from '../broker/patience.ts'
+import type { Patience } from '../shared/denial.ts'
 import { type KafkaCluster, pause } from './cluster.ts'
 import { isSamePlace, type Place } from './protocol/call.ts'
 import type { Decompressors } from './protocol/compression.ts'

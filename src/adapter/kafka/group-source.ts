@@ -3,7 +3,7 @@
 import type { Millis } from '../../base/time.ts'
 import type { Position } from '../../contract/contract.ts'
 import { groupDeleted } from '../../contract/errors.ts'
-import type { Patience } from '../broker/patience.ts'
+import type { Patience } from '../shared/denial.ts'
 import type { OpenTopic, TopicCatalog, WantedTopic } from './catalog.ts'
 import { type KafkaCluster, pause } from './cluster.ts'
 import { GroupDeleted, GroupMember, OUTDATED } from './group-member.ts'

@@ -12,12 +12,12 @@ import { Aborts } from '../../call/aborts.ts'
 import type { CallOptions, Published } from '../../contract/contract.ts'
 import { Spread } from '../../contract/convention/spread.ts'
 import { closed } from '../../contract/errors.ts'
+import { REAL_TIME } from '../shared/time.ts'
 import type { OpenTopic, TopicCatalog, WantedTopic } from './catalog.ts'
 import type { KafkaCluster } from './cluster.ts'
 import { partitionOfKey } from './murmur2.ts'
 import { type Outgoing, type PartitionWriter, tooLarge } from './partition-writer.ts'
 import { BATCH_HEAD_BYTES, type KafkaRecord, sizeOfRecord } from './protocol/record-batch.ts'
-import { REAL_TIME } from './time.ts'
 import { overloaded, PENDING_LIMIT_BYTES, RecordWriter, TopicGone } from './writer.ts'
 
 /** A record without its time. An undefined key lets the driver choose the partition. */

@@ -1,8 +1,8 @@
 /** Translates between Troupe's records and those of Kafka, which other programs read and write too. */
 
 import type { OutgoingRecord, ReadRecord } from '../../contract/contract.ts'
-import { bytesOfText } from '../broker/binary-text.ts'
-import { type Mark, MarkedValues } from '../broker/marked-values.ts'
+import { bytesOfText } from '../shared/value/binary-text.ts'
+import { type Mark, MarkedValues } from '../shared/value/marked-values.ts'
 import type { FetchedRecord, KafkaHeader, KafkaRecord } from './protocol/record-batch.ts'
 
 /** The header that says how to read a value. */

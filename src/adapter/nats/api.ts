@@ -2,7 +2,7 @@
 
 import type { Msg, MsgHdrs } from '@nats-io/transport-node'
 import { type ErrorCode, TroupeError } from '../../base/error.ts'
-import { Backlog } from '../broker/backlog.ts'
+import { Backlog } from '../shared/backlog.ts'
 import type { NatsClient } from './client.ts'
 import type { Deadline } from './deadline.ts'
 

@@ -4,8 +4,8 @@ import type { NatsConnection, NodeConnectionOptions } from '@nats-io/transport-n
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import { missingClient } from '../../contract/errors.ts'
-import type { Calls } from '../broker/calls.ts'
-import { failedSecret, type Secret, secretOf } from '../broker/secret.ts'
+import type { Calls } from '../shared/calls.ts'
+import { failedSecret, type Secret, secretOf } from '../shared/secret.ts'
 
 /** How the driver for NATS logs in. */
 export interface NatsLogin {

@@ -4,7 +4,7 @@
  */
 
 import { randomBytes } from 'node:crypto'
-import type { StoredText, TextStore } from '../broker/group-record.ts'
+import type { StoredText, TextStore } from '../shared/group/record.ts'
 import { ERRORS } from './api.ts'
 import type { Deadline } from './deadline.ts'
 import { partOf } from './names.ts'

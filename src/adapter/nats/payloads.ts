@@ -1,7 +1,7 @@
 /** Translates between Troupe's values and the messages of NATS, which other programs read and write too. */
 
 import type { Msg, MsgHdrs } from '@nats-io/transport-node'
-import { type Mark, MarkedValues } from '../broker/marked-values.ts'
+import { type Mark, MarkedValues } from '../shared/value/marked-values.ts'
 import { ID } from './headers.ts'
 import { MESSAGE_ID } from './publisher.ts'
 

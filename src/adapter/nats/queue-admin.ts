@@ -3,11 +3,11 @@
 import type { CallOptions, NamedQueue, QueueAdmin, QueueStats } from '../../contract/contract.ts'
 import { checkUnused } from '../../contract/errors.ts'
 import { unsupported } from '../../contract/middleware/lacking.ts'
-import type { Members } from '../broker/members.ts'
+import type { Members } from '../shared/queue/members.ts'
 import { ERRORS } from './api.ts'
 import { hasPauses } from './check.ts'
 import type { Deadline } from './deadline.ts'
-import { type QueuePlaces, WORKERS } from './queue-places.ts'
+import { type QueuePlaces, WORKERS } from './queue-catalog.ts'
 import { describedIn, type Streams, streamInfo, unless } from './streams.ts'
 import { listStreams } from './topic-admin.ts'
 

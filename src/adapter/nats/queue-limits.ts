@@ -6,11 +6,11 @@
 import { RecentNames } from '../../base/collection/recent-names.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import { orAborted } from '../broker/calls.ts'
+import { orAborted } from '../shared/calls.ts'
 import { ERRORS, type JetStream, type Stored } from './api.ts'
 import { Deadline } from './deadline.ts'
 import { type Outgoing, sizeOf } from './publisher.ts'
-import type { QueuePlace } from './queue-places.ts'
+import type { QueuePlace } from './queue-catalog.ts'
 import { type StreamInfo, streamInfo, unless } from './streams.ts'
 
 /** The subjects on which NATS announces new settings of streams. Each ends with the name of its stream. */

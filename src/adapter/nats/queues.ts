@@ -14,17 +14,17 @@ import type {
   Receipt,
   Sent,
 } from '../../contract/contract.ts'
-import { Consumers, type MessageFeed } from '../broker/consumers.ts'
-import { Members } from '../broker/members.ts'
+import { Consumers, type MessageFeed } from '../shared/queue/consumers.ts'
+import { Members } from '../shared/queue/members.ts'
 import type { JetStream, Stored } from './api.ts'
 import { hasSchedules } from './check.ts'
 import type { Deadline } from './deadline.ts'
 import { ID, SENT, writeHeaders } from './headers.ts'
-import { type Bury, type MessageParts, NatsMessage, originOf, type Taken } from './message.ts'
+import { type Bury, type MessageParts, NatsMessage, originOf, type Taken } from './held-message.ts'
 import type { Payloads } from './payloads.ts'
 import { checkSize, MESSAGE_ID, type Outgoing, publish } from './publisher.ts'
+import type { QueuePlace, QueuePlaces, WantedQueue } from './queue-catalog.ts'
 import { QueueLimits } from './queue-limits.ts'
-import type { QueuePlace, QueuePlaces, WantedQueue } from './queue-places.ts'
 import { Returns } from './returns.ts'
 import { WorkerFeed } from './worker-feed.ts'
 

@@ -5,7 +5,7 @@
 
 import { ERRORS, type JetStream } from './api.ts'
 import type { Deadline } from './deadline.ts'
-import type { QueuePlace } from './queue-places.ts'
+import type { QueuePlace } from './queue-catalog.ts'
 import { unless } from './streams.ts'
 
 interface FoundMessage {

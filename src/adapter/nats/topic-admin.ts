@@ -9,9 +9,9 @@ import type {
   TopicAdmin,
 } from '../../contract/contract.ts'
 import type { TopicRules } from '../../contract/model/rules.ts'
-import { checkNoMembers, deleteGroup, describeGroup, type KnownGroup, resetGroup } from '../broker/group-admin.ts'
-import { GroupRecord } from '../broker/group-record.ts'
-import type { GroupState, Start } from '../broker/group-state.ts'
+import { checkNoMembers, deleteGroup, describeGroup, type KnownGroup, resetGroup } from '../shared/group/admin.ts'
+import { GroupRecord } from '../shared/group/record.ts'
+import type { GroupState, Start } from '../shared/group/state.ts'
 import { ERRORS } from './api.ts'
 import type { Deadline } from './deadline.ts'
 import { GroupStore } from './group-store.ts'

@@ -14,8 +14,8 @@ import type {
 } from '../../contract/contract.ts'
 import { checkOffset, partitionOf } from '../../contract/convention/topic.ts'
 import { closed } from '../../contract/errors.ts'
-import type { Start } from '../broker/group-state.ts'
-import { GroupSubscription } from '../broker/group-subscription.ts'
+import type { Start } from '../shared/group/state.ts'
+import { GroupSubscription } from '../shared/group/subscription.ts'
 import type { JetStream } from './api.ts'
 import type { Deadline } from './deadline.ts'
 import { GroupStore } from './group-store.ts'
@@ -25,7 +25,7 @@ import { checkSize, publish } from './publisher.ts'
 import type { MessageOptions } from './queues.ts'
 import { type Streams, streamInfo } from './streams.ts'
 import { offsetSince, Subscription } from './subscription.ts'
-import { type TopicPlaces, topicPlaces } from './topic-places.ts'
+import { type TopicPlaces, topicPlaces } from './topic-catalog.ts'
 
 export class NatsTopics implements Topics {
   readonly #api: JetStream

@@ -4,11 +4,11 @@ import type { Msg } from '@nats-io/transport-node'
 import { isTroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { NamedQueue } from '../../contract/contract.ts'
-import type { MessageFeed } from '../broker/consumers.ts'
+import type { MessageFeed } from '../shared/queue/consumers.ts'
 import type { NatsClient } from './client.ts'
 import { Deadline, pause } from './deadline.ts'
 import type { Link } from './link.ts'
-import { graceOf, type QueuePlace, type QueuePlaces, WORKERS } from './queue-places.ts'
+import { graceOf, type QueuePlace, type QueuePlaces, WORKERS } from './queue-catalog.ts'
 import { Requests } from './requests.ts'
 
 /** The most messages of one request. */

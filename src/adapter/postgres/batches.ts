@@ -6,8 +6,8 @@ import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, LONGEST_TIMER_MS, type Millis } from '../../base/time.ts'
 import { Aborts } from '../../call/aborts.ts'
 import type { CallOptions } from '../../contract/contract.ts'
-import { Backlog } from '../broker/backlog.ts'
-import type { Calls } from '../broker/calls.ts'
+import { Backlog } from '../shared/backlog.ts'
+import type { Calls } from '../shared/calls.ts'
 import { late, unclear } from './failure.ts'
 
 const MOST_ITEMS = 1000

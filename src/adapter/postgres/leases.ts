@@ -4,7 +4,7 @@ import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { CallOptions, LeaseHold, Leases } from '../../contract/contract.ts'
 import type { Database } from './database.ts'
-import type { LeaseKeeper } from './keeper.ts'
+import type { LeaseKeeper } from './lease-renewer.ts'
 import type { PostgresMaps } from './maps.ts'
 
 export class PostgresLeases implements Leases {

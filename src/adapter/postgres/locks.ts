@@ -8,13 +8,13 @@ import type { Millis } from '../../base/time.ts'
 import { EndableIterator } from '../../call/endable-iterator.ts'
 import type { AcquireOptions, CallOptions, Elections, Hold, LockStatus, Locks } from '../../contract/contract.ts'
 import { otherPermits } from '../../contract/errors.ts'
-import { Patience } from '../broker/patience.ts'
+import { Patience } from '../shared/denial.ts'
 import type { Bell } from './bell.ts'
 import type { Database, Statement } from './database.ts'
 import { newId } from './id.ts'
-import type { LeaseKeeper } from './keeper.ts'
+import type { LeaseKeeper } from './lease-renewer.ts'
 import { bytesOf, textOf, topicOf } from './names.ts'
-import type { Wakeups } from './wakeups.ts'
+import type { Wakeups } from './notifier.ts'
 
 /** The statement that acquires a lock. It has the same effect if it is repeated. */
 const ACQUIRE: Statement = { text: 'SELECT * FROM @.acquire($1, $2, $3, $4, $5, $6, $7, $8)', isWrite: false }

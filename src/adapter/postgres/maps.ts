@@ -22,9 +22,9 @@ import { bytesArray, numbersArray } from './arrays.ts'
 import { Batches, NamedBatches } from './batches.ts'
 import type { Database, Statement } from './database.ts'
 import { bytesOf, topicOf } from './names.ts'
+import type { Wakeups } from './notifier.ts'
 import type { OwnTransactions } from './own-transactions.ts'
 import { scan } from './scan.ts'
-import type { Wakeups } from './wakeups.ts'
 
 const RECEIPT: Receipt = { guarantee: 'linearizable', shard: 0, ageMs: 0, durability: 'disk' }
 /** The answer about a read that would also accept an older value: the server always has the newest one. */

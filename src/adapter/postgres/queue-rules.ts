@@ -2,7 +2,7 @@
 
 import type { NamedQueue, QueueRules } from '../../contract/contract.ts'
 import { KnownRules } from '../../contract/convention/known-rules.ts'
-import { warnOfReplaced } from '../broker/rules-warning.ts'
+import { warnOfReplaced } from '../shared/warning.ts'
 import type { Database, Statement } from './database.ts'
 
 /** The statement that defines a queue. It has the same effect if it is repeated. */

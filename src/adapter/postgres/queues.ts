@@ -14,11 +14,11 @@ import type {
   Queues,
   Sent,
 } from '../../contract/contract.ts'
-import { Consumers, type MessageFeed } from '../broker/consumers.ts'
+import { Consumers, type MessageFeed } from '../shared/queue/consumers.ts'
 import { numbersArray } from './arrays.ts'
 import { commit } from './committing.ts'
 import type { Statement } from './database.ts'
-import { HeldRow, type Holder, type TakenRow } from './held-row.ts'
+import { HeldRow, type Holder, type TakenRow } from './held-message.ts'
 import { newId } from './id.ts'
 import { textOf, topicOf } from './names.ts'
 import type { QueueParts } from './queue-parts.ts'

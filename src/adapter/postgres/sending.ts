@@ -12,11 +12,11 @@ import { bytesArray, numbersArray } from './arrays.ts'
 import { NamedBatches } from './batches.ts'
 import type { Database, PostgresClient, Statement, Values } from './database.ts'
 import { bytesOf, topicOf } from './names.ts'
+import type { Wakeups } from './notifier.ts'
 import type { OwnTransactions } from './own-transactions.ts'
 import type { QueueParts } from './queue-parts.ts'
 import type { DefinedQueues } from './queue-rules.ts'
 import type { StoredValues } from './stored-values.ts'
-import type { Wakeups } from './wakeups.ts'
 
 /** A sender that waits for room makes its last attempt at least so many milliseconds before a long timeout. */
 const LAST_ATTEMPT_MS = 1000

@@ -9,9 +9,9 @@ import { bytesArray, numbersArray } from './arrays.ts'
 import { NamedBatches } from './batches.ts'
 import type { Database, PostgresClient, Statement } from './database.ts'
 import { topicOf } from './names.ts'
+import type { Wakeups } from './notifier.ts'
 import type { OwnTransactions } from './own-transactions.ts'
 import type { QueueParts } from './queue-parts.ts'
-import type { Wakeups } from './wakeups.ts'
 
 const LANES = 2
 const ACKNOWLEDGE: Statement = { text: 'SELECT @.acknowledge($1, $2, $3) AS id', isWrite: true }

@@ -1,6 +1,6 @@
 /** Translates between values as Troupe encodes them and the bytes that the tables have. */
 
-import { JsonValues } from '../shared/json-value.ts'
+import { JsonValues } from '../shared/value/json-value.ts'
 
 export interface StoredValues {
   /**

@@ -4,11 +4,11 @@ import { TroupeError } from '../../base/error.ts'
 import { EndableIterator } from '../../call/endable-iterator.ts'
 import type { Change, KeyRange, Watches, WatchOptions } from '../../contract/contract.ts'
 import { invalidCursor } from '../../contract/errors.ts'
-import { Patience } from '../broker/patience.ts'
+import { Patience } from '../shared/denial.ts'
 import type { WatchStarts } from '../shared/watch-starts.ts'
 import type { Database, Statement } from './database.ts'
 import { bytesOf, textOf, topicOf } from './names.ts'
-import type { Wakeups } from './wakeups.ts'
+import type { Wakeups } from './notifier.ts'
 
 const NEWEST: Statement = { text: 'SELECT @.newest($1) AS revision', isWrite: false }
 const NEXT: Statement = { text: 'SELECT * FROM @.changes_after($1, $2, $3, $4)', isWrite: false }

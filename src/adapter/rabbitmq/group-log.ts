@@ -8,10 +8,10 @@ import { randomUUID } from 'node:crypto'
 import { TroupeError } from '../../base/error.ts'
 import { ValueCodec } from '../../base/value/codec.ts'
 import type { NamedTopic, ReadRecord } from '../../contract/contract.ts'
-import { type Calls, orAborted } from '../broker/calls.ts'
-import type { StoredText, TextStore } from '../broker/group-record.ts'
+import { type Calls, orAborted } from '../shared/calls.ts'
+import type { StoredText, TextStore } from '../shared/group/record.ts'
 import { PartitionReader, type ReaderParts } from './partition-reader.ts'
-import type { Post } from './post.ts'
+import type { Post } from './sender.ts'
 import type { Partition } from './streams.ts'
 
 /** How many bytes of records are kept. A new member reads them all. */

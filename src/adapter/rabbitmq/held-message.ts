@@ -3,9 +3,9 @@
 import type { AsyncMessage } from 'rabbitmq-client'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import type { CallOptions, DeathReason, QueueRules } from '../../contract/contract.ts'
-import type { HeldMessage } from '../broker/delivery.ts'
+import type { HeldMessage } from '../shared/queue/delivery.ts'
 import { type Continuation, continued, type ReceivedContent, returnsOf } from './envelope.ts'
-import type { Post } from './post.ts'
+import type { Post } from './sender.ts'
 import { type Destination, deadLettersOf } from './topology.ts'
 
 /** The longest lifetime of a message in RabbitMQ. */

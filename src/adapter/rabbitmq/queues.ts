@@ -13,7 +13,7 @@ import type {
   Sent,
 } from '../../contract/contract.ts'
 import { DEFAULT_QUEUE_RULES } from '../../contract/model/rules.ts'
-import { Consumers } from '../broker/consumers.ts'
+import { Consumers } from '../shared/queue/consumers.ts'
 import { type ConsumerParts, consume } from './consumer.ts'
 import { checkQueueName } from './topology.ts'
 

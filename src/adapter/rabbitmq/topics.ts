@@ -16,9 +16,9 @@ import type {
 import { partitionOf } from '../../contract/convention/topic.ts'
 import { closed } from '../../contract/errors.ts'
 import { unsupported } from '../../contract/middleware/lacking.ts'
-import type { Calls } from '../broker/calls.ts'
-import type { Start } from '../broker/group-state.ts'
-import { GroupSubscription } from '../broker/group-subscription.ts'
+import type { Calls } from '../shared/calls.ts'
+import type { Start } from '../shared/group/state.ts'
+import { GroupSubscription } from '../shared/group/subscription.ts'
 import { GroupLog, type LogParts } from './group-log.ts'
 import { PartitionReader, type Start as ReaderStart } from './partition-reader.ts'
 

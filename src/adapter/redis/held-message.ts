@@ -3,7 +3,7 @@
 import { decodeHeaders } from '../../base/binary/headers.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import type { CallOptions, DeathReason, QueueRules } from '../../contract/contract.ts'
-import type { HeldMessage } from '../broker/delivery.ts'
+import type { HeldMessage } from '../shared/queue/delivery.ts'
 import type { Argument } from './link.ts'
 import { unpackBody } from './packed-body.ts'
 

@@ -8,10 +8,10 @@ import type { Millis } from '../../base/time.ts'
 import type { JoinedSignal } from '../../call/aborts.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 import { missingClient } from '../../contract/errors.ts'
-import { Calls, orAborted } from '../broker/calls.ts'
-import { secretOf } from '../broker/secret.ts'
-import type { Program } from './program.ts'
+import { Calls, orAborted } from '../shared/calls.ts'
+import { secretOf } from '../shared/secret.ts'
 import { refusalOf } from './refusal.ts'
+import type { Program } from './script.ts'
 
 /** How the driver for Redis logs in. */
 export interface RedisLogin {

@@ -8,7 +8,7 @@
  * - `meta`: the last revision, the size of the log and of its newest part, and the last revision that the log has lost
  */
 
-import { CALLS, COMMANDS, forEachCall, type Program, programOf, WHOLE } from './program.ts'
+import { CALLS, COMMANDS, forEachCall, type Program, programOf, WHOLE } from './script.ts'
 
 /** The number of digits of a revision, which is a time in microseconds. They are enough until the year 2286. */
 export const REVISION_DIGITS = 16

@@ -15,13 +15,13 @@ import type {
 } from '../../contract/contract.ts'
 import { wrongRevision } from '../../contract/errors.ts'
 import type { Absent } from '../../contract/facet/map.ts'
-import { orAborted } from '../broker/calls.ts'
+import { orAborted } from '../shared/calls.ts'
 import type { WatchStarts } from '../shared/watch-starts.ts'
+import type { Turns } from './batches.ts'
 import type { Argument, RedisLink, Reply } from './link.ts'
 import { MAP_PROGRAMS, REVISION_DIGITS } from './map-script.ts'
 import type { Names } from './names.ts'
 import { listOf, textOf } from './reply.ts'
-import type { Turns } from './turns.ts'
 
 const PAGE = 200
 

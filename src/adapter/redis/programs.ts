@@ -2,12 +2,12 @@
 
 import type { CallOptions, NamedQueue, QueueRules } from '../../contract/contract.ts'
 import { DEFAULT_QUEUE_RULES } from '../../contract/model/rules.ts'
+import type { Turns } from './batches.ts'
 import type { Argument, Executed, RedisLink, Reply } from './link.ts'
 import type { Names } from './names.ts'
-import type { Program } from './program.ts'
 import { type QueueProgram, queuePrograms } from './queue-script.ts'
 import { listOf } from './reply.ts'
-import type { Turns } from './turns.ts'
+import type { Program } from './script.ts'
 
 export const QUEUE_PROGRAMS: Readonly<Record<QueueProgram, Program>> = queuePrograms(rulesText(DEFAULT_QUEUE_RULES))
 

@@ -16,7 +16,7 @@
  * - `notes`: attempts, errors, progress and death of a message, as far as there are any
  */
 
-import { CALLS, COMMANDS, forEachCall, type Program, programOf, WHOLE } from './program.ts'
+import { CALLS, COMMANDS, forEachCall, type Program, programOf, WHOLE } from './script.ts'
 
 /**
  * Redis at its memory limit refuses commands that add data, unless the program has sent another write before. So workers

@@ -11,9 +11,9 @@ import type {
   TopicAdmin,
   TopicRules,
 } from '../../contract/contract.ts'
-import { checkNoMembers, deleteGroup, describeGroup, type KnownGroup, resetGroup } from '../broker/group-admin.ts'
-import { GroupRecord } from '../broker/group-record.ts'
-import type { GroupState, Start } from '../broker/group-state.ts'
+import { checkNoMembers, deleteGroup, describeGroup, type KnownGroup, resetGroup } from '../shared/group/admin.ts'
+import { GroupRecord } from '../shared/group/record.ts'
+import type { GroupState, Start } from '../shared/group/state.ts'
 import type { RedisLink } from './link.ts'
 import type { Names } from './names.ts'
 import { listOf, numberOf, textOf } from './reply.ts'

@@ -6,7 +6,7 @@
  * - `groups`: the state of each consumer group, as a text
  */
 
-import { CALLS, forEachCall, type Program, programOf } from './program.ts'
+import { CALLS, forEachCall, type Program, programOf } from './script.ts'
 
 /** How many bytes of records one call reads. */
 const PAGE_BYTES = 1_048_576

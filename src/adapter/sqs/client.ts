@@ -6,7 +6,7 @@ import { isTroupeError, type TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 import { missingClient } from '../../contract/errors.ts'
-import { Calls } from '../broker/calls.ts'
+import { Calls } from '../shared/calls.ts'
 import { type Refusal, refusalOf } from './refusal.ts'
 
 /** An access key of AWS. */

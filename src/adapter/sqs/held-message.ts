@@ -5,10 +5,10 @@ import type { Message } from '@aws-sdk/client-sqs'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type WallMillis } from '../../base/time.ts'
 import type { CallOptions, DeathReason } from '../../contract/contract.ts'
-import type { HeldMessage } from '../broker/delivery.ts'
-import type { JsonValues } from '../shared/json-value.ts'
+import type { HeldMessage } from '../shared/queue/delivery.ts'
+import type { JsonValues } from '../shared/value/json-value.ts'
+import { LONGEST_LEASE_MS, type SqsQueue } from './catalog.ts'
 import { decodeMessage } from './message-format.ts'
-import { LONGEST_LEASE_MS, type SqsQueue } from './queue-book.ts'
 
 /** The requests that change a message at SQS. */
 export interface MessageCalls {

@@ -5,8 +5,8 @@ import type { Message, MessageAttributeValue, SendMessageBatchRequestEntry } fro
 import type { Headers } from '../../base/binary/headers.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { OutgoingMessage } from '../../contract/contract.ts'
-import { textOfBytes } from '../broker/binary-text.ts'
-import type { JsonValues } from '../shared/json-value.ts'
+import { textOfBytes } from '../shared/value/binary-text.ts'
+import type { JsonValues } from '../shared/value/json-value.ts'
 
 /** The attribute with everything for which SQS has no field: the key and the headers. */
 const OWN = 'troupe'

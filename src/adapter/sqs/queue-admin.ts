@@ -4,9 +4,9 @@ import type { QueueAttributeName } from '@aws-sdk/client-sqs'
 import { TroupeError } from '../../base/error.ts'
 import type { CallOptions, NamedQueue, QueueAdmin, QueueStats } from '../../contract/contract.ts'
 import { checkUnused } from '../../contract/errors.ts'
-import type { Members } from '../broker/members.ts'
+import type { Members } from '../shared/queue/members.ts'
+import type { QueueBook } from './catalog.ts'
 import type { SqsClient } from './client.ts'
-import type { QueueBook } from './queue-book.ts'
 import { deadName, sqsName, troupeName } from './queue-name.ts'
 
 const PAGE = 1000

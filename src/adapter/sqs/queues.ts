@@ -23,15 +23,15 @@ import type {
   Receipt,
   Sent,
 } from '../../contract/contract.ts'
-import { Backlog } from '../broker/backlog.ts'
-import { Consumers } from '../broker/consumers.ts'
-import { Members } from '../broker/members.ts'
-import type { JsonValues } from '../shared/json-value.ts'
+import { Backlog } from '../shared/backlog.ts'
+import { Consumers } from '../shared/queue/consumers.ts'
+import { Members } from '../shared/queue/members.ts'
+import type { JsonValues } from '../shared/value/json-value.ts'
 import { Requests } from './batches.ts'
+import type { QueueBook, SqsQueue } from './catalog.ts'
 import type { SqsClient } from './client.ts'
 import type { MessageCalls } from './held-message.ts'
 import { encodeMessage } from './message-format.ts'
-import type { QueueBook, SqsQueue } from './queue-book.ts'
 import { Receiver } from './receiver.ts'
 import { isGone } from './refusal.ts'
 

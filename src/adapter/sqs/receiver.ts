@@ -4,11 +4,11 @@ import { performance } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isTroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import type { MessageFeed } from '../broker/consumers.ts'
+import type { MessageFeed } from '../shared/queue/consumers.ts'
+import { LONGEST_LEASE_MS, type SqsQueue } from './catalog.ts'
 import type { SqsClient } from './client.ts'
 import { FailedAttempt, pauses } from './client.ts'
 import { type MessageCalls, SqsMessage } from './held-message.ts'
-import { LONGEST_LEASE_MS, type SqsQueue } from './queue-book.ts'
 import { isGone } from './refusal.ts'
 
 const MOST_MESSAGES = 10

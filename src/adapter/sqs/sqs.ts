@@ -3,11 +3,11 @@
 import { badArgument, checkFlag, refuseUnknownOptions } from '../../base/argument.ts'
 import type { Millis } from '../../base/time.ts'
 import type { BrokerLack, Connection, FacetDriver, Facets } from '../../contract/contract.ts'
-import { BROKER_LACKS } from '../broker/lacks.ts'
-import { JsonValues } from '../shared/json-value.ts'
+import { BROKER_LACKS } from '../shared/queue/lacks.ts'
+import { JsonValues } from '../shared/value/json-value.ts'
+import { QueueBook } from './catalog.ts'
 import { type SqsAccess, SqsClient } from './client.ts'
 import { SqsQueueAdmin } from './queue-admin.ts'
-import { QueueBook } from './queue-book.ts'
 import { SqsQueues } from './queues.ts'
 
 /** Options of the driver for SQS. */

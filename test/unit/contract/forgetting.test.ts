@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
+import { Places } from '../../../src/adapter/nats/catalog.ts'
 import type { NatsClient } from '../../../src/adapter/nats/client.ts'
 import { Deadline } from '../../../src/adapter/nats/deadline.ts'
-import { Places } from '../../../src/adapter/nats/places.ts'
 import { Creations } from '../../../src/adapter/rabbitmq/places.ts'
 import { LEAST_NAMES } from '../../../src/base/collection/recent-names.ts'
 import { KnownRules } from '../../../src/contract/convention/known-rules.ts'

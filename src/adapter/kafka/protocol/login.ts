@@ -4,7 +4,7 @@ import { createHash, createHmac, pbkdf2 as pbkdf2WithCallback, randomBytes, timi
 import { promisify } from 'node:util'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
-import { failedSecret } from '../../broker/secret.ts'
+import { failedSecret } from '../../shared/secret.ts'
 import type { Call } from './call.ts'
 import { accept } from './refusal.ts'
 

@@ -4,7 +4,7 @@ import { malformed } from '../../../base/binary/bytes.ts'
 import { crc32c } from '../../../base/binary/crc.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { WallMillis } from '../../../base/time.ts'
-import { textOfBytes } from '../../broker/binary-text.ts'
+import { textOfBytes } from '../../shared/value/binary-text.ts'
 import { KafkaReader, type KafkaWriter, sizeOfVarint } from './bytes.ts'
 import { type Decompressors, decompress } from './compression.ts'
 

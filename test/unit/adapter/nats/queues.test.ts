@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { JetStream } from '../../../../src/adapter/nats/api.ts'
 import { NatsClient } from '../../../../src/adapter/nats/client.ts'
 import { Payloads } from '../../../../src/adapter/nats/payloads.ts'
-import type { QueuePlaces } from '../../../../src/adapter/nats/queue-places.ts'
+import type { QueuePlaces } from '../../../../src/adapter/nats/queue-catalog.ts'
 import { NatsQueues } from '../../../../src/adapter/nats/queues.ts'
 
 const RECEIPT = { guarantee: 'linearizable', shard: 0, ageMs: 0, durability: 'os' } as const

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import type { JetStream } from '../../../../src/adapter/nats/api.ts'
 import { Payloads } from '../../../../src/adapter/nats/payloads.ts'
 import { Subscription } from '../../../../src/adapter/nats/subscription.ts'
-import type { TopicPlaces } from '../../../../src/adapter/nats/topic-places.ts'
+import type { TopicPlaces } from '../../../../src/adapter/nats/topic-catalog.ts'
 import { defineTopic } from '../../../../src/api/message/topic.ts'
 
 test('a subscription reads a record again that got lost between two servers of NATS', async () => {

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { Calls } from '../../../../src/adapter/broker/calls.ts'
 import type { Statement, Values } from '../../../../src/adapter/postgres/database.ts'
 import type { QueueParts } from '../../../../src/adapter/postgres/queue-parts.ts'
 import { Settling } from '../../../../src/adapter/postgres/settling.ts'
+import { Calls } from '../../../../src/adapter/shared/calls.ts'
 
 /** The place of the first number in an encoded array. */
 const FIRST = 24

@@ -1,8 +1,8 @@
 import { EventEmitter } from 'node:events'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { Backlog } from '../../../../src/adapter/broker/backlog.ts'
 import type { Link } from '../../../../src/adapter/rabbitmq/link.ts'
 import { type Letter, Publisher } from '../../../../src/adapter/rabbitmq/publisher.ts'
+import { Backlog } from '../../../../src/adapter/shared/backlog.ts'
 
 /** A channel that confirms a message when the test says so. */
 class TestChannel extends EventEmitter {

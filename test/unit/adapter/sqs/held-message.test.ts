@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { JsonValues } from '../../../../src/adapter/shared/json-value.ts'
+import { JsonValues } from '../../../../src/adapter/shared/value/json-value.ts'
 import { type MessageCalls, SqsMessage } from '../../../../src/adapter/sqs/held-message.ts'
 import { DEFAULT_QUEUE_RULES } from '../../../../src/contract/model/rules.ts'
 

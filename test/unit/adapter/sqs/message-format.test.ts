@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { JsonValues } from '../../../../src/adapter/shared/json-value.ts'
+import { JsonValues } from '../../../../src/adapter/shared/value/json-value.ts'
 import { decodeMessage } from '../../../../src/adapter/sqs/message-format.ts'
 
 test('a binary attribute of another program in SQS becomes a header', () => {

@@ -1,8 +1,8 @@
 import { setMaxListeners } from 'node:events'
 import { expect, test } from 'vitest'
-import { JsonValues } from '../../../../src/adapter/shared/json-value.ts'
+import { JsonValues } from '../../../../src/adapter/shared/value/json-value.ts'
+import { QueueBook } from '../../../../src/adapter/sqs/catalog.ts'
 import type { SqsClient } from '../../../../src/adapter/sqs/client.ts'
-import { QueueBook } from '../../../../src/adapter/sqs/queue-book.ts'
 import { SqsQueues, type SqsQueuesPorts } from '../../../../src/adapter/sqs/queues.ts'
 import { bytesPerName } from '../../contract/growth.ts'
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { MessageFeed } from '../../../../src/adapter/broker/consumers.ts'
+import type { MessageFeed } from '../../../../src/adapter/shared/queue/consumers.ts'
 import { Receiver, type ReceiverPorts } from '../../../../src/adapter/sqs/receiver.ts'
 
 test('a worker on SQS can be stopped at once, even while its queue cannot be found', async () => {

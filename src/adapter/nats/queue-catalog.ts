@@ -1,0 +1,116 @@
+/**
+ * Finds and creates the places of queues: each queue has a stream, from which all its workers take messages through one
+ * consumer.
+ */
+
+import { TroupeError } from '../../base/error.ts'
+import type { Millis } from '../../base/time.ts'
+import type { NamedQueue } from '../../contract/contract.ts'
+import { DEFAULT_QUEUE_RULES, type QueueRules } from '../../contract/model/rules.ts'
+import { warnOfChanges } from '../shared/warning.ts'
+import { Places } from './catalog.ts'
+import { hasSchedules } from './check.ts'
+import type { Deadline } from './deadline.ts'
+import type { QueueNames } from './names.ts'
+import { ageOf, describedIn, describedRules, nanos, type StreamInfo, type Streams } from './streams.ts'
+
+/** The rules of a queue that the driver applies itself. */
+type KeptRules = Pick<QueueRules, 'leaseMs' | 'maxAttempts' | 'deadKeepMs' | 'attemptMs'>
+
+/** A queue whose stream exists. */
+export interface QueuePlace extends QueueNames {
+  readonly name: string
+  readonly rules: KeptRules
+}
+
+/** A queue to find or create. */
+export interface WantedQueue extends NamedQueue {
+  /** How long a new queue keeps its messages. Default: for ever. */
+  readonly keepMs?: Millis
+}
+
+/** The name of the consumer of JetStream that all workers of a queue share. */
+export const WORKERS = 'workers'
+/**
+ * How long the server waits for an acknowledgement beyond the lease. A worker waits at most this long for a message.
+ */
+export function graceOf({ leaseMs }: KeptRules): Millis {
+  return Math.min(5000, Math.max(500, leaseMs / 4))
+}
+/** How many workers of a queue can wait for messages at the same time. */
+const MOST_WAITING = 10_000
+
+export class QueuePlaces extends Places<WantedQueue, QueuePlace> {
+  readonly #streams: Streams
+
+  constructor(streams: Streams) {
+    super(streams.api.client, (queue, deadline) => prepareQueue(streams, queue, deadline))
+    this.#streams = streams
+  }
+
+  /** Creates the consumer of the workers, or gives the present one the lease of the rules. */
+  async prepareWorkers({ stream, subject, name, rules }: QueuePlace, deadline: Deadline): Promise<void> {
+    const consumer = {
+      name: WORKERS,
+      durable_name: WORKERS,
+      ack_policy: 'explicit',
+      ack_wait: nanos(rules.leaseMs + graceOf(rules)),
+      // Set no limit of deliveries: the driver counts attempts, because it stores a dead letter before the message is
+      // gone.
+      max_deliver: -1,
+      max_ack_pending: -1,
+      max_waiting: MOST_WAITING,
+      filter_subject: subject,
+      deliver_policy: 'all',
+      replay_policy: 'instant',
+    } as const
+    await this.#streams.ensureConsumer(stream, consumer, { kind: 'queue', name }, deadline)
+  }
+}
+
+async function prepareQueue(streams: Streams, queue: WantedQueue, deadline: Deadline): Promise<QueuePlace> {
+  const { name, rules, keepMs = Number.POSITIVE_INFINITY } = queue
+  const names = streams.names.queue(name)
+  // Write only rules that a program has chosen, so that replacing them can be told from setting them first.
+  const description = JSON.stringify({ queue: name, rules: rules && keptRules(rules) })
+  const canDelay = hasSchedules(streams.api.client.server)
+  const subjects = [names.subject, `${names.returned}.*`, ...(canDelay ? [`${names.later}.*`] : [])]
+  const wanted = {
+    name: names.stream,
+    description,
+    subjects,
+    retention: 'workqueue',
+    discard: 'old',
+    allow_rollup_hdrs: true,
+    ...ageOf(keepMs),
+    ...(canDelay && { allow_msg_schedules: true }),
+  } as const
+  const info = await streams.ensure(wanted, { kind: 'queue', name }, deadline)
+  checkStream(info, names, name)
+  const { config } = info
+  const needsRules = rules !== undefined && config.description !== description
+  const needsSchedules = canDelay && config.allow_msg_schedules !== true
+  const changed = {
+    ...config,
+    ...(needsRules && { description }),
+    ...(needsSchedules && { subjects, allow_msg_schedules: true }),
+  }
+  if (needsRules || needsSchedules) await streams.update(changed, deadline)
+  if (needsRules) {
+    const before = describedIn(config).rules && describedRules(config, {})
+    warnOfChanges(`queue '${name}'`, before, describedRules(changed, {}))
+  }
+  return { ...names, name, rules: describedRules(changed, keptRules(DEFAULT_QUEUE_RULES)) }
+}
+
+function checkStream({ config }: StreamInfo, { stream, subject }: QueueNames, name: string): void {
+  if (config.retention === 'workqueue' && config.subjects.includes(subject)) return
+  throw new TroupeError(
+    'CONFLICT',
+    `the stream ${stream} cannot serve the queue '${name}': it needs the subject ${subject} and the retention 'workqueue'. Change the stream, or set another \`prefix\`.`,
+  )
+}
+
+function keptRules({ leaseMs, maxAttempts, deadKeepMs, attemptMs }: QueueRules): KeptRules {
+  return { leaseMs, maxAttempts, deadKeepMs, ...(attemptMs !== undefined && { attemptMs }) }
+}

@@ -1,0 +1,58 @@
+/** Finds and creates the places of topics: each topic has a stream, with a subject for each partition. */
+
+import { TroupeError } from '../../base/error.ts'
+import type { NamedTopic, TopicRules } from '../../contract/contract.ts'
+import { otherPartitions } from '../../contract/errors.ts'
+import { warnOfChanges } from '../shared/warning.ts'
+import { Places } from './catalog.ts'
+import type { Deadline } from './deadline.ts'
+import type { TopicNames } from './names.ts'
+import { ageOf, describedIn, describedRules, type Streams } from './streams.ts'
+
+/** A topic whose stream exists. */
+export interface TopicPlace extends TopicNames {
+  readonly name: string
+  readonly partitions: number
+}
+
+export type TopicPlaces = Places<NamedTopic, TopicPlace>
+
+export function topicPlaces(streams: Streams): TopicPlaces {
+  return new Places(streams.api.client, (topic, deadline) => prepareTopic(streams, topic, deadline))
+}
+
+async function prepareTopic(streams: Streams, { name, rules }: NamedTopic, deadline: Deadline): Promise<TopicPlace> {
+  const names = streams.names.topic(name)
+  const limits = limitsOf(rules)
+  const description = JSON.stringify({ topic: name, rules })
+  const wanted = {
+    name: names.stream,
+    description,
+    subjects: [`${names.subject}.*`],
+    retention: 'limits',
+    discard: 'old',
+    ...limits,
+  } as const
+  const { config } = await streams.ensure(wanted, { kind: 'topic', name }, deadline)
+  const { partitions } = describedRules(config, rules)
+  if (partitions !== rules.partitions) throw otherPartitions(name, partitions)
+  if (config.description !== description) {
+    await streams.update({ ...config, ...limits, description }, deadline)
+    warnOfChanges(`topic '${name}'`, describedIn(config).rules && describedRules(config, {}), rules)
+  }
+  return { ...names, name, partitions }
+}
+
+function limitsOf({ partitions, keepMs, keepBytes, keepCount }: TopicRules) {
+  if (keepBytes !== Number.POSITIVE_INFINITY && partitions > 1) {
+    throw new TroupeError(
+      'UNSUPPORTED',
+      'JetStream cannot limit the bytes of each partition: define the topic with one partition, or with `retention: { count }` or `{ age }`',
+    )
+  }
+  return {
+    ...ageOf(keepMs),
+    max_bytes: Number.isFinite(keepBytes) ? keepBytes : -1,
+    max_msgs_per_subject: Number.isFinite(keepCount) ? keepCount : -1,
+  }
+}

@@ -1,0 +1,122 @@
+/** Creates the driver's tables, and upgrades them. */
+
+import type { Client } from 'pg'
+import { TroupeError } from '../../base/error.ts'
+import type { Database } from './database.ts'
+import { failureOf } from './failure.ts'
+import { FLOW_TABLES } from './schema/flow-tables.ts'
+import { LOCK_TABLES } from './schema/lock-tables.ts'
+import { MAP_TABLES } from './schema/map-tables.ts'
+import { QUEUE_OPERATIONS } from './schema/queue-operations.ts'
+import { QUEUE_SETTLING } from './schema/queue-settling.ts'
+import { QUEUE_TABLES } from './schema/queue-tables.ts'
+import { QUEUE_TAKING } from './schema/queue-taking.ts'
+import { SCHEDULE_TABLES } from './schema/schedule-tables.ts'
+
+const SHARED = `
+-- 'version' is the newest change of these tables, and 'least' the oldest driver that can still use them. 'codec' is the
+-- form of all values.
+CREATE TABLE @.about (version int NOT NULL, least int NOT NULL, codec text);
+INSERT INTO @.about VALUES (0, 1);
+-- Revisions, fencing tokens, places in a line and ids of messages.
+CREATE SEQUENCE @.numbers;
+SELECT setval('@.numbers', 1);
+CREATE FUNCTION @.clock() RETURNS bigint LANGUAGE sql VOLATILE AS
+$$ SELECT (extract(epoch FROM clock_timestamp()) * 1000)::bigint $$;
+`
+
+/**
+ * Each version of the tables adds a text at the end. Programs with older versions of the driver go on meanwhile, so a
+ * change must leave them what they use.
+ */
+const VERSIONS: readonly string[] = [
+  [
+    SHARED,
+    LOCK_TABLES,
+    MAP_TABLES,
+    QUEUE_TABLES,
+    QUEUE_TAKING,
+    QUEUE_SETTLING,
+    QUEUE_OPERATIONS,
+    SCHEDULE_TABLES,
+    FLOW_TABLES,
+  ].join('\n'),
+]
+
+/**
+ * Brings the tables to the version of this driver. Of several processes, one changes the tables and the others wait.
+ * Rejects with `CONFLICT` if the tables have values in another form.
+ */
+export async function prepareSchema(database: Database, codec: Codec, signal: AbortSignal): Promise<void> {
+  const client = await database.dial()
+  // Close the connection when the signal aborts: the server may be silent, or another process may hold the lock for
+  // long.
+  const end = (): void => void client.end().catch(() => {})
+  signal.addEventListener('abort', end, { once: true })
+  try {
+    signal.throwIfAborted()
+    const present = await versionOf(client, database.schema)
+    if (isCurrent(present)) return checkCodec(database.schema, codec, present?.codec)
+    await client.query('BEGIN')
+    await client.query(`SELECT pg_advisory_xact_lock(hashtext('troupe'), hashtext('${database.schema}'))`)
+    const version = await versionOf(client, database.schema)
+    if (!isCurrent(version)) await upgrade(client, database.schema, version?.version)
+    await client.query(`UPDATE ${database.schema}.about SET codec = $1 WHERE codec IS NULL`, [codec])
+    await client.query('COMMIT')
+    checkCodec(database.schema, codec, version?.codec ?? codec)
+  } catch (error) {
+    signal.throwIfAborted()
+    throw failureOf(error, { mayHaveHappened: false })
+  } finally {
+    signal.removeEventListener('abort', end)
+    end()
+  }
+}
+
+/** The form in which the tables have values. */
+export type Codec = 'troupe' | 'json'
+
+interface Version {
+  readonly version: number
+  readonly least: number
+  readonly codec: Codec | null
+}
+
+async function versionOf(client: Client, schema: string): Promise<Version | undefined> {
+  // Ask the catalogue instead of `to_regclass`, whose cache would not show what another process has created during the
+  // wait for the lock.
+  const { rowCount } = await client.query(`SELECT FROM pg_tables WHERE schemaname = $1 AND tablename = 'about'`, [
+    schema,
+  ])
+  if (rowCount === 0) return undefined
+  return (await client.query<Version>(`SELECT version, least, codec FROM ${schema}.about`)).rows[0]
+}
+
+/** Refuses a codec other than that of the stored values, which the driver would misread and then overwrite. */
+function checkCodec(schema: string, codec: Codec, present: Codec | null | undefined): void {
+  if (present === codec) return
+  const remedy = present === 'json' ? "set `codec: 'json'`" : 'leave `codec` out'
+  throw new TroupeError(
+    'CONFLICT',
+    `the schema '${schema}' has values in another form (\`codec\`) than this program uses: ${remedy}, or name another \`schema\``,
+    { details: { schema, codec: present } },
+  )
+}
+
+function isCurrent(found: Version | undefined): boolean {
+  if (found !== undefined && found.least > VERSIONS.length) {
+    throw new TroupeError(
+      'VERSION_SKEW',
+      `the tables in PostgreSQL need version ${found.least} of the driver, and this is ${VERSIONS.length}: upgrade troupe`,
+    )
+  }
+  return found !== undefined && found.version >= VERSIONS.length
+}
+
+async function upgrade(client: Client, schema: string, from: number | undefined): Promise<void> {
+  // Look for the schema first: `IF NOT EXISTS` would need the right to create schemas even if there is one.
+  const { rowCount } = await client.query('SELECT FROM pg_namespace WHERE nspname = $1', [schema])
+  if (rowCount === 0) await client.query(`CREATE SCHEMA ${schema}`)
+  for (const change of VERSIONS.slice(from ?? 0)) await client.query(change.replaceAll('@.', `${schema}.`))
+  await client.query(`UPDATE ${schema}.about SET version = ${VERSIONS.length}`)
+}

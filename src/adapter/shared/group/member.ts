@@ -1,0 +1,183 @@
+/**
+ * Takes part in a consumer group. Each member looks at the group's state about once a second, gives up partitions that
+ * exceed its share, and takes free ones. So a partition moves only after its owner has stopped reading it.
+ */
+
+import { randomUUID } from 'node:crypto'
+import { performance } from 'node:perf_hooks'
+import { clearTimeout, setTimeout } from 'node:timers'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Millis, WallMillis } from '../../../base/time.ts'
+import { batchLost, closed, groupDeleted } from '../../../contract/errors.ts'
+import { Patience } from '../denial.ts'
+import { GroupRecord, type TextStore } from './record.ts'
+import {
+  balanced,
+  committed,
+  type GroupState,
+  isExpired,
+  newGroup,
+  ownedBy,
+  renewed,
+  type Start,
+  shareOf,
+  without,
+} from './state.ts'
+
+/** How often a member shows that it lives. */
+const BEAT_MS: Millis = 1000
+/** How often a member looks while it has more or fewer partitions than its share. */
+const WAIT_MS: Millis = 200
+/** After how long without a sign of life a member loses its partitions. */
+const SESSION_MS: Millis = 6000
+
+export interface GroupOptions {
+  readonly topic: string
+  readonly group: string
+  readonly store: TextStore
+  readonly wallTime: () => WallMillis
+  /** How long the group keeps its offsets without a member; undefined for the time that it has. */
+  readonly keepMs: Millis | undefined
+  /** Finds the positions at which a new group begins, by partition. */
+  readonly starts: (signal: AbortSignal) => Promise<readonly Start[]>
+  readonly gained: (partition: number, from: Start) => void
+  /** Called when this member must stop reading a partition. */
+  readonly lost: (partition: number) => void
+}
+
+/** The offsets that the next write of the state contains. */
+interface Commits {
+  readonly offsets: Map<number, number>
+  /** Resolves with the state after the write. */
+  readonly written: Promise<GroupState | undefined>
+}
+
+type Change = (state: GroupState | undefined) => GroupState | undefined
+
+export class GroupMember {
+  readonly #id = randomUUID()
+  readonly #options: GroupOptions
+  readonly #record: GroupRecord
+  readonly #patience: Patience
+  /** Aborts when this member begins to leave. */
+  readonly #ending = new AbortController()
+  /** Aborts when this member gives up changing the state. */
+  readonly #giveUp = new AbortController()
+  readonly #own = new Set<number>()
+  /** For each member its last sign of life, and when this member has first seen it. */
+  #signs = new Map<string, { readonly beat: number; readonly seenAt: Millis }>()
+  #starts: readonly Start[] | undefined
+  /** The id of the group once this member has joined it. */
+  #group: string | undefined
+  #session: NodeJS.Timeout | undefined
+  #commits: Commits | undefined
+  /** The last change of the state. Each waits for the one before, so that they do not collide. */
+  #changes: Promise<unknown> = Promise.resolve()
+
+  constructor(options: GroupOptions) {
+    this.#options = options
+    this.#record = new GroupRecord(options.store)
+    this.#patience = new Patience(`group '${options.group}' of '${options.topic}'`)
+  }
+
+  /** Takes part until `leave` is called. Rejects with `CLOSED` if the group was deleted. */
+  async run(): Promise<void> {
+    const { signal } = this.#ending
+    if (isExpired(await this.#change((state) => state), this.#options.wallTime()))
+      this.#starts = await this.#options.starts(signal)
+    while (!signal.aborted) {
+      const from = performance.now()
+      const state = await this.#change((present) => this.#turn(present))
+      if (state === undefined || signal.aborted) return
+      this.#group = state.id
+      this.#patience.begin()
+      clearTimeout(this.#session)
+      this.#session = setTimeout(() => this.#lose([...this.#own]), from + SESSION_MS - performance.now()).unref()
+      this.#apply(state)
+      const isBalanced = this.#own.size === shareOf(state, this.#id)
+      await sleep(isBalanced ? BEAT_MS : WAIT_MS, undefined, { signal }).catch(() => undefined)
+    }
+  }
+
+  /** Moves a partition forward. Rejects with `FENCED` if this member does not own it. */
+  async commit(partition: number, offset: number): Promise<void> {
+    const refusal = batchLost({ topic: this.#options.topic, partition })
+    if (!this.#own.has(partition)) throw refusal
+    this.#commits ??= this.#beginCommits()
+    const { offsets, written } = this.#commits
+    offsets.set(partition, Math.max(offset, offsets.get(partition) ?? 0))
+    const state = await written
+    if (state?.id !== this.#group || state?.partitions[partition]?.owner !== this.#id) throw refusal
+  }
+
+  /** Leaves the group. Resolves when others can have its partitions. Rejects if the signal aborts before. */
+  async leave(signal: AbortSignal): Promise<void> {
+    this.#ending.abort(closed())
+    clearTimeout(this.#session)
+    this.#lose([...this.#own])
+    signal.addEventListener('abort', () => this.#giveUp.abort(closed()), { once: true })
+    // Offsets that are being committed still count.
+    await this.#changes
+    await this.#record.change(signal, (state) =>
+      state?.members[this.#id] === undefined
+        ? state
+        : without({ ...state, usedAt: this.#options.wallTime() }, [this.#id]),
+    )
+  }
+
+  #change(change: Change): Promise<GroupState | undefined> {
+    const { signal } = this.#giveUp
+    const changed = this.#changes.then(() => this.#patience.through(() => this.#record.change(signal, change), signal))
+    this.#changes = changed.catch(() => undefined)
+    return changed
+  }
+
+  /** Writes all offsets that are committed until the change before this one has ended. */
+  #beginCommits(): Commits {
+    const offsets = new Map<number, number>()
+    const written = this.#change((state) => {
+      this.#commits = undefined
+      return state?.id === this.#group && state !== undefined ? committed(state, this.#id, offsets) : state
+    })
+    return { offsets, written }
+  }
+
+  /** Renews this member, removes silent ones, and moves partitions. */
+  #turn(present: GroupState | undefined): GroupState {
+    const { topic, group, keepMs, wallTime } = this.#options
+    const now = wallTime()
+    const isNew = this.#group === undefined && isExpired(present, now)
+    if (isNew ? this.#starts === undefined : present?.id !== (this.#group ?? present?.id)) {
+      throw groupDeleted(topic, group)
+    }
+    const state = isNew || present === undefined ? newGroup(group, this.#starts ?? [], now) : present
+    const next = balanced(renewed(without(state, this.#silent(state)), this.#id, now, keepMs), this.#id)
+    // Stop reading partitions before others can learn that they are free.
+    this.#lose([...this.#own].filter((partition) => next.partitions[partition]?.owner !== this.#id))
+    return next
+  }
+
+  #silent({ members }: GroupState): readonly string[] {
+    const now = performance.now()
+    const signs = Object.entries(members).map(([member, beat]) => {
+      const known = this.#signs.get(member)
+      return [member, known?.beat === beat ? known : { beat, seenAt: now }] as const
+    })
+    this.#signs = new Map(signs)
+    return signs.flatMap(([member, { seenAt }]) => (member !== this.#id && now - seenAt > SESSION_MS ? [member] : []))
+  }
+
+  #apply(state: GroupState): void {
+    const own = ownedBy(state, this.#id)
+    this.#lose([...this.#own].filter((partition) => !own.includes(partition)))
+    for (const partition of own) {
+      if (this.#own.has(partition)) continue
+      this.#own.add(partition)
+      this.#options.gained(partition, state.partitions[partition]?.next ?? 0)
+    }
+  }
+
+  #lose(partitions: readonly number[]): void {
+    for (const partition of partitions) if (this.#own.delete(partition)) this.#options.lost(partition)
+  }
+}

@@ -1,0 +1,133 @@
+import { describe, expect, test } from 'vitest'
+import { Consumers, type MessageFeed } from '../../../../../src/adapter/shared/queue/consumers.ts'
+import type { HeldMessage } from '../../../../../src/adapter/shared/queue/delivery.ts'
+import type { Delivery } from '../../../../../src/contract/contract.ts'
+
+const never = new Promise<void>(() => {})
+
+/** A message that notes how it was settled. */
+class Message implements HeldMessage {
+  readonly key = ''
+  readonly payload = new Uint8Array(0)
+  readonly headers = {}
+  readonly attempt = 1
+  readonly sentAt = 1
+  readonly calls: string[] = []
+  readonly id: string
+  readonly leaseMs: number
+  failures = 0
+
+  constructor(id: string, leaseMs = Number.POSITIVE_INFINITY) {
+    this.id = id
+    this.leaseMs = leaseMs
+  }
+
+  acknowledge = async (): Promise<void> => this.#note('acknowledge')
+  retry = async (): Promise<void> => this.#note('retry')
+  reject = async (): Promise<void> => this.#note('reject')
+  release = async (): Promise<void> => this.#note('release')
+  extend = async (): Promise<void> => this.#note('extend')
+
+  #note(call: string): void {
+    this.calls.push(call)
+    if (this.failures-- > 0) throw new Error('the broker is away')
+  }
+}
+
+async function first(consumer: AsyncIterator<Delivery>): Promise<Delivery> {
+  const { value } = await consumer.next()
+  return value
+}
+
+describe('the consumers that all drivers of brokers share', () => {
+  const consumers = new Consumers()
+  const options = { consumer: 'c', credit: 1 }
+
+  function consume(run: (feed: MessageFeed) => Promise<void>): AsyncIterator<Delivery> {
+    return consumers.consume(options, run)[Symbol.asyncIterator]()
+  }
+
+  test('when a consumer of a message broker acknowledges a message, it gets the next one', async () => {
+    const rooms: number[] = []
+    const consumer = consume(async (feed) => {
+      for (const id of ['a', 'b']) {
+        rooms.push(await feed.whenRoom())
+        feed.deliver(new Message(id))
+        rooms.push(feed.room)
+      }
+      await never
+    })
+    await (await first(consumer)).acknowledge({})
+    expect((await first(consumer)).id).toBe('b')
+    expect(rooms).toEqual([1, 0, 1, 0])
+    await consumer.return?.()
+  })
+
+  test('a failed acknowledgement can be repeated, and one after a successful acknowledgement is refused with FENCED', async () => {
+    const message = new Message('a')
+    message.failures = 1
+    const consumer = consume(async (feed) => {
+      feed.deliver(message)
+      await never
+    })
+    const delivery = await first(consumer)
+    await expect(delivery.acknowledge({})).rejects.toThrow('the broker is away')
+    await delivery.acknowledge({})
+    await expect(delivery.retry(0, new Uint8Array(0), {})).rejects.toMatchObject({ code: 'FENCED' })
+    expect(message.calls).toEqual(['acknowledge', 'acknowledge'])
+    await consumer.return?.()
+  })
+
+  test('when a queue consumer ends, its messages go back to the queue, and the signals of their handlers abort', async () => {
+    const message = new Message('a')
+    const consumer = consume(async (feed) => {
+      feed.deliver(message)
+      await never
+    })
+    const { lost } = await first(consumer)
+    await consumer.return?.()
+    expect([message.calls, lost.aborted]).toEqual([['release'], true])
+  })
+
+  test('when the lease of a message ends, its consumer is told, and can no longer acknowledge the message', async () => {
+    const consumer = consume(async (feed) => {
+      feed.deliver(new Message('a', 1))
+      await never
+    })
+    const delivery = await first(consumer)
+    const reason = await new Promise((resolve) => delivery.onLost(resolve))
+    expect(reason).toMatchObject({ code: 'LEASE_LOST' })
+    await expect(delivery.acknowledge({})).rejects.toMatchObject({ code: 'FENCED' })
+    await consumer.return?.()
+  })
+
+  test('each lease of a consumer ends at its own time, also after it was extended or shortened', async () => {
+    const run = async (feed: MessageFeed): Promise<void> => {
+      for (const [id, lease] of Object.entries({ longer: 20, shorter: 3_600_000 })) feed.deliver(new Message(id, lease))
+      await never
+    }
+    const consumer = consumers.consume({ ...options, credit: 2 }, run)[Symbol.asyncIterator]()
+    const [longer, shorter] = [await first(consumer), await first(consumer)]
+    await longer.extend(3_600_000, {})
+    await shorter.extend(40, {})
+    await new Promise((resolve) => shorter.onLost(resolve))
+    expect(longer.lost.aborted).toBe(false)
+    await consumer.return?.()
+  })
+
+  test('closing the driver of a message broker gives all messages back first, and then ends each consumer with CLOSED', async () => {
+    const closing = new Consumers()
+    const message = new Message('a')
+    const consumer = closing
+      .consume(options, async (feed) => {
+        feed.deliver(message)
+        await never
+      })
+      [Symbol.asyncIterator]()
+    await first(consumer)
+    const ended = consumer.next().catch((error: unknown) => error)
+    await closing.close()
+    expect(await ended).toMatchObject({ code: 'CLOSED' })
+    expect(message.calls).toEqual(['release'])
+  })
+})
