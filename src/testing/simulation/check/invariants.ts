@@ -11,7 +11,7 @@ import { SHARD_LIMITS, type ShardLimits } from '../../../native/engine/machine/s
 import type { Piece } from '../../../native/engine/machine/table/pieces.ts'
 import type { LogIndex, Term } from '../../../native/engine/protocol/core.ts'
 import type { RaftMessage, Role } from '../../../native/engine/protocol/raft/message.ts'
-import { readGroupMessage } from '../../../native/format/wire/envelope.ts'
+import { readGroupMessage } from '../../../native/engine/wire/envelope.ts'
 import { FRAME } from '../../../native/format/wire/request.ts'
 import type { Coverage } from '../world/coverage.ts'
 import type { Scenario } from '../world/scenario.ts'

@@ -7,7 +7,7 @@ import type { MemberProgress } from '../../../contract/model/member.ts'
 import { isServing } from '../../../contract/model/status.ts'
 import type { MemberRequest } from '../../../native/engine/cluster/member/request.ts'
 import type { ClusterNode } from '../../../native/engine/cluster/node/node.ts'
-import type { Member } from '../../../native/format/wire/member.ts'
+import type { Member } from '../../../native/engine/wire/member.ts'
 import type { Computer } from '../world/computer.ts'
 import type { EventQueue } from '../world/event-queue.ts'
 

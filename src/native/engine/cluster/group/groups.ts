@@ -7,7 +7,6 @@ import { expectLevel, FIRST_LEVEL, type Level } from '../../../format/command/le
 import type { Placed } from '../../../format/sharding/placement.ts'
 import { allRanges, type RangeShard } from '../../../format/sharding/ranges.ts'
 import { createShardMap, type ShardMap, shardsByGroup } from '../../../format/sharding/shard-map.ts'
-import { listOf, type MemberList } from '../../../format/wire/member.ts'
 import { NO_SHARD } from '../../../format/wire/request.ts'
 import type { Host } from '../../host/host.ts'
 import type { RecoveredGroup, SnapshotHeader, SnapshotStore } from '../../host/log-device.ts'
@@ -23,6 +22,7 @@ import type { RaftEvent, RaftMessage, RaftOutput, RaftRequest, RaftWrite } from 
 import { Raft } from '../../protocol/raft/raft.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import { type HashSecret, KeyHash } from '../../records/key-hash.ts'
+import { listOf, type MemberList } from '../../wire/member.ts'
 import { Group, type GroupPorts } from './group.ts'
 import {
   appliedLevel,

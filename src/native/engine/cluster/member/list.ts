@@ -1,7 +1,7 @@
 /** The changes of the list of members, and the rules for nodes that want to join. */
 
 import { MEMBERS_LIMIT } from '../../../../base/limit.ts'
-import type { ListedMember, Member, MemberList } from '../../../format/wire/member.ts'
+import type { ListedMember, Member, MemberList } from '../../wire/member.ts'
 
 export function sameMember(one: Member, other: Member): boolean {
   return one.node === other.node && one.directory === other.directory

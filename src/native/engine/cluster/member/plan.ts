@@ -4,7 +4,7 @@ import type { GroupId, NodeId } from '../../../../base/identity.ts'
 import { place } from '../../../format/sharding/placement.ts'
 import { homesOf } from '../../../format/sharding/ranges.ts'
 import type { ShardMap } from '../../../format/sharding/shard-map.ts'
-import type { ListedMember, Member, MemberList } from '../../../format/wire/member.ts'
+import type { ListedMember, Member, MemberList } from '../../wire/member.ts'
 import { isEmptied, refusalOfCandidate, withDeparture, withMember, withoutMember } from './list.ts'
 
 export interface ClusterState {

@@ -5,13 +5,6 @@ import { isTroupeError, type TroupeError } from '../../../../base/error.ts'
 import type { GroupId, NodeId } from '../../../../base/identity.ts'
 import type { Millis } from '../../../../base/time.ts'
 import { FRAME } from '../../../format/wire/request.ts'
-import {
-  readSnapshotChunk,
-  readSnapshotReply,
-  type SnapshotChunk,
-  writeSnapshotChunk,
-  writeSnapshotReply,
-} from '../../../format/wire/snapshot.ts'
 import { lacksRoom } from '../../host/disk-full.ts'
 import type { SnapshotStore, SnapshotWriter } from '../../host/log-device.ts'
 import type { GroupMachine, Restoration } from '../../machine/machine.ts'
@@ -21,6 +14,13 @@ import type { LogIndex, Term } from '../../protocol/core.ts'
 import type { CopyPace } from '../../protocol/raft/config.ts'
 import { decodeConfiguration } from '../../protocol/raft/configuration.ts'
 import type { Configuration, RaftRequest } from '../../protocol/raft/message.ts'
+import {
+  readSnapshotChunk,
+  readSnapshotReply,
+  type SnapshotChunk,
+  writeSnapshotChunk,
+  writeSnapshotReply,
+} from '../../wire/snapshot.ts'
 import { type SnapshotWithPieces, withPieces } from './pieces.ts'
 
 export interface SnapshotExchangePorts {

@@ -3,9 +3,9 @@ import type { GroupId, NodeId } from '../../../../../src/base/identity.ts'
 import type { MemberRequest } from '../../../../../src/native/engine/cluster/member/request.ts'
 import { encodeCharter, NO_CHARTER } from '../../../../../src/native/engine/cluster/node/join/charter.ts'
 import { MemorySnapshots } from '../../../../../src/native/engine/host/snapshot/memory-snapshots.ts'
+import { listOf } from '../../../../../src/native/engine/wire/member.ts'
 import { CORRECTED_LEVEL } from '../../../../../src/native/format/command/level.ts'
 import { createShardMap } from '../../../../../src/native/format/sharding/shard-map.ts'
-import { listOf } from '../../../../../src/native/format/wire/member.ts'
 import { TestCluster } from './cluster.ts'
 
 const bytes = (text: string) => new TextEncoder().encode(text)

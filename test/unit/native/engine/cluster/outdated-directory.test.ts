@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { ByteReader, ByteWriter } from '../../../../../src/base/binary/bytes.ts'
 import type { NodeId } from '../../../../../src/base/identity.ts'
 import { type CharterStore, decodeCharter } from '../../../../../src/native/engine/cluster/node/join/charter.ts'
-import { readIntroduction, writeIntroduction } from '../../../../../src/native/format/wire/introduction.ts'
+import { readIntroduction, writeIntroduction } from '../../../../../src/native/engine/wire/introduction.ts'
 import { FRAME } from '../../../../../src/native/format/wire/request.ts'
 import { TestCluster } from './cluster.ts'
 

@@ -8,7 +8,7 @@ import {
   decodeCharter,
 } from '../../../../../src/native/engine/cluster/node/join/charter.ts'
 import { MemorySnapshots } from '../../../../../src/native/engine/host/snapshot/memory-snapshots.ts'
-import { readIntroduction, writeIntroduction } from '../../../../../src/native/format/wire/introduction.ts'
+import { readIntroduction, writeIntroduction } from '../../../../../src/native/engine/wire/introduction.ts'
 import { FRAME } from '../../../../../src/native/format/wire/request.ts'
 import { TestCluster } from './cluster.ts'
 

@@ -8,6 +8,12 @@ import { isTroupeError, TroupeError } from '../../../../../base/error.ts'
 import type { GroupId } from '../../../../../base/identity.ts'
 import { FIRST_LEVEL, type Level } from '../../../../format/command/level.ts'
 import { decodeShardMap, encodeShardMap, type ShardMap } from '../../../../format/sharding/shard-map.ts'
+import { describeLoss } from '../../../host/describe-loss.ts'
+import { isLocal, LOCAL_GROUP } from '../../../host/local-log.ts'
+import type { LogDevice, Loss } from '../../../host/log-device.ts'
+import { REMEDY } from '../../../host/remedy.ts'
+import { toPromise } from '../../../host/to-promise.ts'
+import { type LogPosition, ORIGIN } from '../../../protocol/core.ts'
 import {
   listOf,
   type Member,
@@ -16,13 +22,7 @@ import {
   readMemberList,
   writeMember,
   writeMemberList,
-} from '../../../../format/wire/member.ts'
-import { describeLoss } from '../../../host/describe-loss.ts'
-import { isLocal, LOCAL_GROUP } from '../../../host/local-log.ts'
-import type { LogDevice, Loss } from '../../../host/log-device.ts'
-import { REMEDY } from '../../../host/remedy.ts'
-import { toPromise } from '../../../host/to-promise.ts'
-import { type LogPosition, ORIGIN } from '../../../protocol/core.ts'
+} from '../../../wire/member.ts'
 import type { Membership } from './founding.ts'
 import type { Incarnation } from './incarnation.ts'
 

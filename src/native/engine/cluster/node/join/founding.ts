@@ -1,8 +1,8 @@
 /** Decides, from the introductions of other nodes, whether this node founds a cluster, joins one, or is a member. */
 
 import { MEMBERS_LIMIT } from '../../../../../base/limit.ts'
-import type { Introduction as Whole } from '../../../../format/wire/introduction.ts'
-import { listOf, type Member, type MemberList } from '../../../../format/wire/member.ts'
+import type { Introduction as Whole } from '../../../wire/introduction.ts'
+import { listOf, type Member, type MemberList } from '../../../wire/member.ts'
 import { isEmptied, refusalOfCandidate, removalOf, sameMember, sameMembers } from '../../member/list.ts'
 
 /** The fields of a node's introduction (its first message to a peer) that matter for the members of a cluster. */

@@ -4,7 +4,7 @@
  * this number, the directory is an older copy.
  */
 
-import type { Past } from '../../../../format/wire/introduction.ts'
+import type { Past } from '../../../wire/introduction.ts'
 
 export interface Incarnation {
   readonly node: string

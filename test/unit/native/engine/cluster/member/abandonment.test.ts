@@ -2,8 +2,8 @@ import { expect, test } from 'vitest'
 import type { NodeId } from '../../../../../../src/base/identity.ts'
 import { abandonedMember } from '../../../../../../src/native/engine/cluster/member/abandonment.ts'
 import type { ClusterState } from '../../../../../../src/native/engine/cluster/member/plan.ts'
+import { listOf } from '../../../../../../src/native/engine/wire/member.ts'
 import { createShardMap } from '../../../../../../src/native/format/sharding/shard-map.ts'
-import { listOf } from '../../../../../../src/native/format/wire/member.ts'
 
 const HOUR_MS = 3_600_000
 const nodes = ['a', 'b', 'c', 'd', 'e'] as NodeId[]

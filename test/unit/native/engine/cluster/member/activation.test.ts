@@ -6,8 +6,8 @@ import {
   encodeCharter,
   NO_CHARTER,
 } from '../../../../../../src/native/engine/cluster/node/join/charter.ts'
+import { listOf } from '../../../../../../src/native/engine/wire/member.ts'
 import { CORRECTED_LEVEL, LEVEL } from '../../../../../../src/native/format/command/level.ts'
-import { listOf } from '../../../../../../src/native/format/wire/member.ts'
 import { TestCluster } from '../cluster.ts'
 
 const NAMES = ['n1', 'n2', 'n3']

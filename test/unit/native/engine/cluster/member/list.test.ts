@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { withCopies, withDeparture } from '../../../../../../src/native/engine/cluster/member/list.ts'
-import { listOf } from '../../../../../../src/native/format/wire/member.ts'
+import { listOf } from '../../../../../../src/native/engine/wire/member.ts'
 
 const list = listOf(
   ['a', 'b', 'c'].map((node) => ({ node, directory: `directory of ${node}`, address: `${node}:7400` })),

@@ -2,8 +2,8 @@ import { expect, test } from 'vitest'
 import type { NodeId } from '../../../../../../src/base/identity.ts'
 import { NO_MOVE_RULES } from '../../../../../../src/native/engine/cluster/group/pace.ts'
 import { Members } from '../../../../../../src/native/engine/cluster/member/members.ts'
+import { listOf } from '../../../../../../src/native/engine/wire/member.ts'
 import { CORRECTED_LEVEL } from '../../../../../../src/native/format/command/level.ts'
-import { listOf } from '../../../../../../src/native/format/wire/member.ts'
 
 const [SELF, SECOND, LEAVING, NEW] = ['n1', 'n2', 'n3', 'n4'] as NodeId[] as [NodeId, NodeId, NodeId, NodeId]
 

@@ -7,9 +7,9 @@ import {
   nextList,
   nextShardMap,
 } from '../../../../../../src/native/engine/cluster/member/plan.ts'
+import { listOf, type MemberList } from '../../../../../../src/native/engine/wire/member.ts'
 import { withFirstRange, withPlace } from '../../../../../../src/native/format/sharding/range-plan.ts'
 import { createShardMap } from '../../../../../../src/native/format/sharding/shard-map.ts'
-import { listOf, type MemberList } from '../../../../../../src/native/format/wire/member.ts'
 
 const member = (node: string, directory = `directory of ${node}`) => ({ node, directory, address: `${node}:7400` })
 const founders = ['a', 'b', 'c'] as NodeId[]

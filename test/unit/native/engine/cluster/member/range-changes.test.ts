@@ -6,9 +6,9 @@ import type { Group } from '../../../../../../src/native/engine/cluster/group/gr
 import type { Groups } from '../../../../../../src/native/engine/cluster/group/groups.ts'
 import { NO_MOVE_RULES } from '../../../../../../src/native/engine/cluster/group/pace.ts'
 import { RangeChanges } from '../../../../../../src/native/engine/cluster/member/range-changes.ts'
+import { listOf } from '../../../../../../src/native/engine/wire/member.ts'
 import { withFirstRange, withPlace, withTaken } from '../../../../../../src/native/format/sharding/range-plan.ts'
 import { createShardMap, encodeShardMap } from '../../../../../../src/native/format/sharding/shard-map.ts'
-import { listOf } from '../../../../../../src/native/format/wire/member.ts'
 
 test('a further shard is refused before the shard map becomes too large for the meta group', () => {
   const node = 'n1' as NodeId

@@ -13,8 +13,8 @@ import { claimDirectory } from '../../../../../../src/native/engine/host/directo
 import { SnapshotFiles } from '../../../../../../src/native/engine/host/snapshot/snapshot-files.ts'
 import { toPromise } from '../../../../../../src/native/engine/host/to-promise.ts'
 import { decodeConfiguration } from '../../../../../../src/native/engine/protocol/raft/configuration.ts'
+import { listOf } from '../../../../../../src/native/engine/wire/member.ts'
 import { createShardMap } from '../../../../../../src/native/format/sharding/shard-map.ts'
-import { listOf } from '../../../../../../src/native/format/wire/member.ts'
 import type { VirtualDisk } from '../../../../../../src/testing/simulation/world/disk.ts'
 import { append, bytes, entry, group, node, open, virtualDisk } from '../../host/log/scene.ts'
 

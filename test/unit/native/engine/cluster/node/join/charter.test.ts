@@ -10,7 +10,7 @@ import {
   replaceDamagedCharter,
 } from '../../../../../../../src/native/engine/cluster/node/join/charter.ts'
 import { LOCAL_GROUP } from '../../../../../../../src/native/engine/host/local-log.ts'
-import { listOf } from '../../../../../../../src/native/format/wire/member.ts'
+import { listOf } from '../../../../../../../src/native/engine/wire/member.ts'
 
 const founders = [{ node: 'n1', directory: 'd1', address: 'n1:7400' }] as const
 const incarnations = [{ node: 'n2', generation: 3, start: 5 }]

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { meetIncarnation } from '../../../../../../../src/native/engine/cluster/node/join/incarnation.ts'
-import type { Past } from '../../../../../../../src/native/format/wire/introduction.ts'
+import type { Past } from '../../../../../../../src/native/engine/wire/introduction.ts'
 
 const past = (generation: number, starts: readonly number[], isOutdated = false): Past => ({
   generation,

@@ -5,7 +5,7 @@
 
 import { type ByteReader, type ByteWriter, malformed } from '../../../base/binary/bytes.ts'
 import type { GroupId } from '../../../base/identity.ts'
-import type { LogPosition } from '../../engine/protocol/core.ts'
+import type { LogPosition } from '../protocol/core.ts'
 import type {
   Append,
   AppendReply,
@@ -14,7 +14,7 @@ import type {
   Heartbeat,
   HeartbeatReply,
   RaftMessage,
-} from '../../engine/protocol/raft/message.ts'
+} from '../protocol/raft/message.ts'
 
 const MESSAGE = {
   preVote: 1,

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import { ByteReader, ByteWriter } from '../../../../../src/base/binary/bytes.ts'
 import type { GroupId } from '../../../../../src/base/identity.ts'
-import { NO_PAST, readIntroduction, writeIntroduction } from '../../../../../src/native/format/wire/introduction.ts'
-import { listOf } from '../../../../../src/native/format/wire/member.ts'
+import { NO_PAST, readIntroduction, writeIntroduction } from '../../../../../src/native/engine/wire/introduction.ts'
+import { listOf } from '../../../../../src/native/engine/wire/member.ts'
 
 const member = (node: string) => ({ node, directory: `directory of ${node}`, address: `${node}:7400` })
 const introduction = {

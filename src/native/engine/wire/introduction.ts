@@ -4,7 +4,7 @@ import type { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
 import { malformed } from '../../../base/binary/bytes.ts'
 import type { GroupId } from '../../../base/identity.ts'
 import { MEMBERS_LIMIT } from '../../../base/limit.ts'
-import { FIRST_LEVEL, type Level } from '../command/level.ts'
+import { FIRST_LEVEL, type Level } from '../../format/command/level.ts'
 import {
   listOf,
   type Member,

@@ -2,7 +2,7 @@
 
 import type { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
 import type { GroupId } from '../../../base/identity.ts'
-import type { LogPosition, Term } from '../../engine/protocol/core.ts'
+import type { LogPosition, Term } from '../protocol/core.ts'
 
 export interface SnapshotChunk {
   readonly group: GroupId
