@@ -17,8 +17,8 @@ import type {
 import { wrongRevision } from '../../contract/errors.ts'
 import { type MapSize, sizesOf } from '../../contract/model/status.ts'
 import type { Measured } from '../../telemetry/metric/call-meters.ts'
-import type { Change } from '../engine/protocol/paxos/change.ts'
 import {
+  type Change,
   type ListedRegister,
   type RegisterAnswer,
   type RegisterCall,

@@ -2,7 +2,7 @@
 
 import { openSync, readFileSync, renameSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
-import type { NoteFile } from '../../native/engine/host/port.ts'
+import type { NoteFile } from '../../native/client/queue/notes.ts'
 
 const NAME = 'begun'
 const BYTES = 256 * 1024

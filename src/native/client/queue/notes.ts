@@ -7,7 +7,18 @@ import { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
 import { crc32 } from '../../../base/binary/crc.ts'
 import { LinkedList, type Place } from '../../../base/collection/linked-list.ts'
 import type { Millis, TimePorts, Timer } from '../../../base/time.ts'
-import type { NoteFile } from '../../engine/host/port.ts'
+
+/**
+ * A small file in which a process notes what its next start must know if it is killed. A note survives the end of the
+ * process at once, but a crash of the machine only by chance, because nothing waits for the disk.
+ */
+export interface NoteFile {
+  readonly size: number
+  /** Returns the whole file, as the previous process left it. */
+  read(): Uint8Array
+  /** Writes a note. Never throws: a process that cannot write notes continues without them. */
+  write(position: number, bytes: Uint8Array): void
+}
 
 /** A delivery whose handler has begun. */
 export interface Begun {

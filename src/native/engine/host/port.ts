@@ -69,18 +69,6 @@ export interface DiskFile {
   close(): void
 }
 
-/**
- * A small file in which a process notes what its next start must know if it is killed. A note survives the end of the
- * process at once, but a crash of the machine only by chance, because nothing waits for the disk.
- */
-export interface NoteFile {
-  readonly size: number
-  /** Returns the whole file, as the previous process left it. */
-  read(): Uint8Array
-  /** Writes a note. Never throws: a process that cannot write notes continues without them. */
-  write(position: number, bytes: Uint8Array): void
-}
-
 /** Carries frames between nodes. Frames arrive in order; a lost connection loses the frames in transit. */
 export interface Network {
   /** Sets the handler for connections and frames. Call it once, before `dial`. */

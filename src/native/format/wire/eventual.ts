@@ -1,4 +1,4 @@
-import { BufferView } from '../../../base/binary/buffer-view.ts'
+import type { BufferView } from '../../../base/binary/buffer-view.ts'
 import { type ByteReader, type ByteWriter, malformed } from '../../../base/binary/bytes.ts'
 import { type Dot, readDot, readDots, writeDot, writeDots } from '../../../base/causality/dot.ts'
 import type { Stamp } from '../../../base/causality/hybrid-clock.ts'
@@ -8,7 +8,6 @@ import { type EventualItem, readItem, writeItem } from '../../../contract/model/
 import type { FoundEntry, Page, Selection } from '../../../contract/model/eventual/page.ts'
 import { readWrite, type Write, writeWrite } from '../../../contract/model/eventual/step.ts'
 import type { MapSize } from '../../../contract/model/status.ts'
-import { readPlainWrite } from '../../engine/protocol/eventual/plain-write.ts'
 
 /** The node answers once it has the changes in `after`, or refuses after `waitMs`. */
 export interface Condition {
@@ -76,8 +75,15 @@ export function writeEventualRequest(writer: ByteWriter, request: EventualCall, 
   }
 }
 
-/** @param buffer the same for all requests of a frame, which are then read faster */
-export function readEventualRequest(bytes: Uint8Array, buffer: BufferView = new BufferView()): EventualRequest {
+/**
+ * @param buffer the same for all requests of a frame, which are then read faster
+ * @param readPlainWrite reads the most common type of write faster, and leaves the others
+ */
+export function readEventualRequest(
+  bytes: Uint8Array,
+  buffer: BufferView,
+  readPlainWrite: (reader: ByteReader, view: DataView) => Write | undefined,
+): EventualRequest {
   const reader = buffer.readerOf(bytes)
   const code = reader.u8()
   const type = TYPES[code]

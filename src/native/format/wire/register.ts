@@ -1,146 +1,23 @@
-/** Encodes what nodes send each other about registers, and the calls of applications. */
+/** Encodes the calls of applications for Paxos registers, and their answers. */
 
 import { type ByteReader, type ByteWriter, malformed } from '../../../base/binary/bytes.ts'
-import type { NodeId } from '../../../base/identity.ts'
-import { KEY_LIMIT_BYTES, MEMBERS_LIMIT, REGISTER_LIMIT_BYTES } from '../../../base/limit.ts'
+import { KEY_LIMIT_BYTES, REGISTER_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { Millis } from '../../../base/time.ts'
-import type { KeySpan } from '../../engine/protocol/paxos/acceptor.ts'
-import type { Acceptor, Acceptors } from '../../engine/protocol/paxos/acceptors.ts'
-import type { Change, Result } from '../../engine/protocol/paxos/change.ts'
-import type { PaxosMessage } from '../../engine/protocol/paxos/message.ts'
-import { readBallot, writeBallot } from '../../engine/protocol/paxos/state.ts'
 import { DURABILITIES } from './topology.ts'
-
-const MESSAGE = {
-  prepare: 1,
-  promise: 2,
-  accept: 3,
-  accepted: 4,
-  refused: 5,
-  read: 6,
-  found: 7,
-  erase: 8,
-  acceptors: 9,
-  list: 10,
-  listed: 11,
-} as const satisfies Record<PaxosMessage['type'], number>
 
 const NOTHING = new Uint8Array(0)
 
-type Asked = Extract<PaxosMessage, { readonly key: string }>
-type Answered = Extract<PaxosMessage, { readonly life: number }>
+/** `ifRevision` is the condition of a change: the present revision, 0 for "only if absent", or undefined for none. */
+export type Change =
+  | { readonly type: 'get' }
+  | { readonly type: 'set'; readonly value: Uint8Array; readonly ifRevision: number | undefined }
+  | { readonly type: 'delete'; readonly ifRevision: number | undefined }
 
-export function writePaxosMessage(writer: ByteWriter, message: PaxosMessage): void {
-  writer.u8(MESSAGE[message.type])
-  if (message.type === 'acceptors') writeAcceptors(writer, message.acceptors)
-  else if ('key' in message) writeAsked(writer, message)
-  else writeAnswered(writer, message)
-}
-
-function writeAsked(writer: ByteWriter, message: Asked): void {
-  writer.u53(message.epoch)
-  writer.u53(message.id)
-  writer.text(message.key)
-  if (message.type === 'list') {
-    writer.text(message.until)
-    writer.u32(message.limit)
-    return
-  }
-  writeBallot(writer, message.type === 'read' ? message.known : message.ballot)
-  if (message.type !== 'accept') return
-  writeBallot(writer, message.next)
-  writer.blob(message.state)
-}
-
-function writeAnswered(writer: ByteWriter, message: Answered): void {
-  writer.u53(message.id)
-  writer.u53(message.life)
-  if (message.type === 'refused') writer.u53(message.round)
-  if (message.type === 'listed') {
-    writer.u32(message.keys.length)
-    for (const key of message.keys) writer.text(key)
-  }
-  if (message.type !== 'promise' && message.type !== 'found') return
-  writeBallot(writer, message.accepted)
-  writer.blob(message.state ?? NOTHING)
-  if (message.type === 'promise') writer.u53(message.floor)
-}
-
-/** Reads a message. Its state is a view of the frame. Throws `DATA_DAMAGED` if it is malformed. */
-export function readPaxosMessage(reader: ByteReader): PaxosMessage {
-  const type = reader.u8()
-  switch (type) {
-    case MESSAGE.prepare:
-      return { type: 'prepare', ...readAsked(reader), ballot: readBallot(reader) }
-    case MESSAGE.accept:
-      return {
-        type: 'accept',
-        ...readAsked(reader),
-        ballot: readBallot(reader),
-        next: readBallot(reader),
-        state: reader.blob(),
-      }
-    case MESSAGE.read:
-      return { type: 'read', ...readAsked(reader), known: readBallot(reader) }
-    case MESSAGE.erase:
-      return { type: 'erase', ...readAsked(reader), ballot: readBallot(reader) }
-    case MESSAGE.list:
-      return { type: 'list', ...readAsked(reader), until: reader.text(), limit: reader.u32() }
-    case MESSAGE.acceptors:
-      return { type: 'acceptors', acceptors: readAcceptors(reader) }
-    default:
-      return readAnswer(reader, type)
-  }
-}
-
-function readAnswer(reader: ByteReader, type: number): PaxosMessage {
-  const answered = { id: reader.u53(), life: reader.u53() }
-  switch (type) {
-    case MESSAGE.accepted:
-      return { type: 'accepted', ...answered }
-    case MESSAGE.refused:
-      return { type: 'refused', ...answered, round: reader.u53() }
-    case MESSAGE.promise:
-      return { type: 'promise', ...answered, ...readState(reader), floor: reader.u53() }
-    case MESSAGE.listed:
-      return { type: 'listed', ...answered, keys: Array.from({ length: reader.u32() }, () => reader.text()) }
-    case MESSAGE.found:
-      return { type: 'found', ...answered, ...readState(reader) }
-    default:
-      throw malformed(`a message about registers has the unknown type ${type}`)
-  }
-}
-
-function readAsked(reader: ByteReader): Pick<Asked, 'epoch' | 'id' | 'key'> {
-  return { epoch: reader.u53(), id: reader.u53(), key: reader.text() }
-}
-
-function readState(reader: ByteReader): Pick<Extract<Answered, { readonly type: 'found' }>, 'accepted' | 'state'> {
-  const accepted = readBallot(reader)
-  const state = reader.blob()
-  return { accepted, state: state.length === 0 ? undefined : state }
-}
-
-export function writeAcceptors(writer: ByteWriter, { epoch, present, next, floor }: Acceptors): void {
-  writer.u53(epoch)
-  writer.u53(floor)
-  for (const acceptors of [present, next]) {
-    writer.u8(acceptors.length)
-    for (const { node, life } of acceptors) {
-      writer.text(node)
-      writer.u53(life)
-    }
-  }
-}
-
-export function readAcceptors(reader: ByteReader): Acceptors {
-  return { epoch: reader.u53(), floor: reader.u53(), present: readList(reader), next: readList(reader) }
-}
-
-function readList(reader: ByteReader): readonly Acceptor[] {
-  const count = reader.u8()
-  if (count > MEMBERS_LIMIT) throw malformed(`registers must have at most ${MEMBERS_LIMIT} acceptors, got ${count}`)
-  return Array.from({ length: count }, () => ({ node: reader.text(64) as NodeId, life: reader.u53() }))
+/** The revision is the present one after the change; for a conflict with an absent register it is 0. */
+export interface Result {
+  readonly status: 'present' | 'absent' | 'written' | 'deleted' | 'conflict'
+  readonly revision: number
+  readonly value: Uint8Array | undefined
 }
 
 export interface RegisterCall {
@@ -156,7 +33,9 @@ const CHANGES = ['get', 'set', 'delete'] as const
 const LIST = CHANGES.length
 
 /** A call that lists the registers of all maps with their values, as `map\0key`. An empty `until` means the end. */
-export interface RegisterListCall extends KeySpan {
+export interface RegisterListCall {
+  readonly from: string
+  readonly until: string
   readonly limit: number
   /** Whether only the keys are wanted: then values are empty, and a page is longer. */
   readonly isBare: boolean

@@ -27,7 +27,7 @@ export const FRAME = {
   leaders: 24,
   /** A message between replicas of eventually consistent maps; see `native/engine/protocol/eventual/message.ts`. */
   eventual: 25,
-  /** Messages between the proposers and acceptors of registers; see `native/format/wire/register.ts`. */
+  /** Messages between the proposers and acceptors of registers; see `native/engine/wire/paxos.ts`. */
   paxos: 26,
   /** A step of the comparison of a group's replicas; see `native/engine/cluster/snapshot/comparison.ts`. */
   digest: 27,

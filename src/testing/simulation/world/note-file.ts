@@ -1,6 +1,6 @@
 /** A simulated file for the messages that a process has started. It keeps its content when the process dies. */
 
-import type { NoteFile } from '../../../native/engine/host/port.ts'
+import type { NoteFile } from '../../../native/client/queue/notes.ts'
 
 const BYTES = 16 * 1024
 

@@ -24,7 +24,7 @@ import { FRAME, REPLY, type Request } from '../../../format/wire/request.ts'
 import { Exchange } from '../../protocol/eventual/exchange.ts'
 import type { HintEvent } from '../../protocol/eventual/hints.ts'
 import { isNews } from '../../protocol/eventual/message.ts'
-import { PlainWrite } from '../../protocol/eventual/plain-write.ts'
+import { PlainWrite, readPlainWrite } from '../../protocol/eventual/plain-write.ts'
 import { hasSeen, mapSizes, readItems, readPage } from '../../protocol/eventual/reading.ts'
 import { Replica, type Time } from '../../protocol/eventual/replica.ts'
 import type { HashSecret } from '../../records/key-hash.ts'
@@ -223,7 +223,7 @@ export class EventualMaps {
   }
 
   request(source: ReplyTarget, { id, bytes }: Request): void {
-    const request = readEventualRequest(bytes, this.#frame)
+    const request = readEventualRequest(bytes, this.#frame, readPlainWrite)
     const asked = { source, id, request, bytes }
     const refused = request.type === 'write' ? this.#ports.diskRefusal?.(bytes.length) : undefined
     if (refused !== undefined && request.type === 'write' && request.write.steps.some(needsMemory))
@@ -258,7 +258,7 @@ export class EventualMaps {
       source.reply(id, REPLY.refused, refusal('OVERLOADED', message))
     } else {
       // Copy the request, because it would keep its whole frame in memory.
-      const kept = readEventualRequest(asked.bytes.slice())
+      const kept = readEventualRequest(asked.bytes.slice(), new BufferView(), readPlainWrite)
       this.#wait({ source, id, request: kept, written: keyOf(kept), since: now, deadline: now + request.waitMs })
       this.#arm()
       const ports = this.#ports

@@ -2,10 +2,10 @@
 
 import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
 import type { WallMillis } from '../../../../base/time.ts'
-import { readAcceptors, writeAcceptors } from '../../../format/wire/register.ts'
 import type { LocalStore } from '../../host/local-store.ts'
 import { Registers } from '../../protocol/paxos/acceptor.ts'
 import { type Acceptor, type Acceptors, firstFloor } from '../../protocol/paxos/acceptors.ts'
+import { readAcceptors, writeAcceptors } from '../../wire/paxos.ts'
 
 /** The store's key of the random number that a node has as an acceptor. */
 export const LIFE = '\0life'

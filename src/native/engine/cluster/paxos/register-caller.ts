@@ -2,9 +2,13 @@
 
 import { ByteWriter } from '../../../../base/binary/bytes.ts'
 import type { Millis } from '../../../../base/time.ts'
-import { type RegisterAnswer, type RegisterCall, writeRegisterAnswer } from '../../../format/wire/register.ts'
+import {
+  type Change,
+  type RegisterAnswer,
+  type RegisterCall,
+  writeRegisterAnswer,
+} from '../../../format/wire/register.ts'
 import { REPLY } from '../../../format/wire/request.ts'
-import type { Change } from '../../protocol/paxos/change.ts'
 import type { Outcome, RegisterRequest } from '../../protocol/paxos/request.ts'
 import { refusal } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'

@@ -4,14 +4,7 @@ import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
 import type { NodeId } from '../../../../base/identity.ts'
 import { type Random, randomId } from '../../../../base/random.ts'
 import type { Millis, TimePorts, Timer } from '../../../../base/time.ts'
-import {
-  type RegisterAnswer,
-  readAcceptors,
-  readPaxosMessage,
-  readRegisterCall,
-  readRegisterListCall,
-  writePaxosMessage,
-} from '../../../format/wire/register.ts'
+import { type RegisterAnswer, readRegisterCall, readRegisterListCall } from '../../../format/wire/register.ts'
 import { FRAME, REPLY, type Request } from '../../../format/wire/request.ts'
 import type { LocalStore } from '../../host/local-store.ts'
 import { isRegister } from '../../protocol/paxos/acceptor.ts'
@@ -19,6 +12,7 @@ import { type Acceptor, type Acceptors, allAcceptors, hasLife, quorumSize } from
 import type { PaxosMessage } from '../../protocol/paxos/message.ts'
 import { Paxos } from '../../protocol/paxos/paxos.ts'
 import type { Outcome } from '../../protocol/paxos/request.ts'
+import { readAcceptors, readPaxosMessage, writePaxosMessage } from '../../wire/paxos.ts'
 import type { AcceptorReport } from '../member/request.ts'
 import { NODE_OUT_OF_MEMORY, refusal } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'

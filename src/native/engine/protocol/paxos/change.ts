@@ -1,19 +1,7 @@
 /** The changes that a proposer applies to the state of a register, and their results. */
 
+import type { Change, Result } from '../../../format/wire/register.ts'
 import type { RegisterState } from './state.ts'
-
-/** `ifRevision` is the condition of a change: the present revision, 0 for "only if absent", or undefined for none. */
-export type Change =
-  | { readonly type: 'get' }
-  | { readonly type: 'set'; readonly value: Uint8Array; readonly ifRevision: number | undefined }
-  | { readonly type: 'delete'; readonly ifRevision: number | undefined }
-
-/** The revision is the present one after the change; for a conflict with an absent register it is 0. */
-export interface Result {
-  readonly status: 'present' | 'absent' | 'written' | 'deleted' | 'conflict'
-  readonly revision: number
-  readonly value: Uint8Array | undefined
-}
 
 /** The part of a register's state that changes see. */
 export type Present = Pick<RegisterState, 'revision' | 'value'>

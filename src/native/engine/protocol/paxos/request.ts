@@ -3,10 +3,10 @@
 import type { NodeId } from '../../../../base/identity.ts'
 import type { Random } from '../../../../base/random.ts'
 import type { Millis } from '../../../../base/time.ts'
+import type { Change, Result } from '../../../format/wire/register.ts'
 import type { Registers } from './acceptor.ts'
 import { type Acceptors, allAcceptors } from './acceptors.ts'
 import type { Ballot } from './ballot.ts'
-import type { Change, Result } from './change.ts'
 import type { PaxosMessage } from './message.ts'
 
 /**

@@ -1,7 +1,8 @@
 /** The work of a proposer on one register: the requests that wait, and the present attempt to carry them out. */
 
+import type { Result } from '../../../format/wire/register.ts'
 import { type Ballot, NO_BALLOT } from './ballot.ts'
-import { applyChange, type Present, type Result } from './change.ts'
+import { applyChange, type Present } from './change.ts'
 import type { PaxosMessage } from './message.ts'
 import type { RegisterRequest } from './request.ts'
 import { absentState, CHANGES_PER_ROUND, decodeState, type RegisterState } from './state.ts'

@@ -5,7 +5,7 @@ import { SeededRandom } from '../../../../../../src/base/random.ts'
 import { keepRegisters } from '../../../../../../src/native/engine/cluster/paxos/kept-registers.ts'
 import { PaxosRegisters } from '../../../../../../src/native/engine/cluster/paxos/registers.ts'
 import { Registers } from '../../../../../../src/native/engine/protocol/paxos/acceptor.ts'
-import { writeAcceptors } from '../../../../../../src/native/format/wire/register.ts'
+import { writeAcceptors } from '../../../../../../src/native/engine/wire/paxos.ts'
 import { EventQueue } from '../../../../../../src/testing/simulation/world/event-queue.ts'
 import { Store } from '../../protocol/paxos/scene.ts'
 

@@ -3,10 +3,10 @@
 import type { NodeId } from '../../../../../../src/base/identity.ts'
 import { SeededRandom } from '../../../../../../src/base/random.ts'
 import { type Acceptors, allAcceptors } from '../../../../../../src/native/engine/protocol/paxos/acceptors.ts'
-import type { Change } from '../../../../../../src/native/engine/protocol/paxos/change.ts'
 import type { PaxosMessage } from '../../../../../../src/native/engine/protocol/paxos/message.ts'
 import { Paxos } from '../../../../../../src/native/engine/protocol/paxos/paxos.ts'
 import type { Outcome } from '../../../../../../src/native/engine/protocol/paxos/request.ts'
+import type { Change } from '../../../../../../src/native/format/wire/register.ts'
 import { EventQueue } from '../../../../../../src/testing/simulation/world/event-queue.ts'
 
 const CONFIGURATION = '\0configuration'
