@@ -41,7 +41,6 @@ export type { AgentCalls, AgentDefinition } from './api/actor/task/agent.ts'
 export { defineAgent } from './api/actor/task/agent.ts'
 export type { TaskCalls, TaskDefinition } from './api/actor/task/task.ts'
 export { defineTask } from './api/actor/task/task.ts'
-export type { LeaderWriteOptions, MapWriteOptions } from './api/data/ack.ts'
 export type { Barrier, Latch } from './api/data/barrier.ts'
 export type {
   CounterDraft,
@@ -85,6 +84,7 @@ export type {
   MergeFunction,
 } from './api/data/eventual-map.ts'
 export type { Lease, Lock, LockOptions, LockPlace, LockState, ReadWriteLockOptions } from './api/data/lock.ts'
+export { readSequencer } from './api/data/lock.ts'
 export type {
   GetOptions,
   MapChange,
@@ -94,17 +94,18 @@ export type {
   MapScanOptions,
   MapSchemaOptions,
   MapWatchOptions,
+  PaxosMapDefinition,
+  PaxosMapOptions,
+  PaxosSchemaOptions,
   SelfFitting,
   TroupeMap,
   UpdateOptions,
   Versioned,
 } from './api/data/map.ts'
 export { defineMap } from './api/data/map.ts'
-export type { PaxosMapDefinition, PaxosMapOptions, PaxosSchemaOptions } from './api/data/paxos-definition.ts'
+export type { LeaderWriteOptions, MapWriteOptions, ReceiptOption, WithReceipt } from './api/data/map-options.ts'
 export type { PaxosGetOptions, PaxosMap, PaxosScanOptions, PaxosWriteOptions } from './api/data/paxos-map.ts'
-export type { ReceiptOption, WithReceipt } from './api/data/receipt.ts'
 export type { InputOf, OutputOf, SchemaIssue, SchemaResult, StandardSchema } from './api/data/schema.ts'
-export { readSequencer } from './api/data/sequencer.ts'
 export type { EntityCollection, EntityIdsOptions, InspectedEntity } from './api/entity/definition/collection.ts'
 export { defineEntity, type EntityOptions } from './api/entity/definition/define.ts'
 export type {

@@ -2,8 +2,7 @@
 
 import { badArgument, refuseUnknownOptions } from '../../base/argument.ts'
 import type { TroupeError } from '../../base/error.ts'
-import type { CallOptions, Fence, ReadLevel, ReadOptions } from '../../contract/contract.ts'
-import { type AnyWriteOptions, checkAck } from './ack.ts'
+import type { CallOptions, Fence } from '../../contract/contract.ts'
 import { checkBound } from './key.ts'
 
 export type FencedCall = CallOptions & { readonly fence?: Fence }
@@ -11,11 +10,8 @@ export type FencedCall = CallOptions & { readonly fence?: Fence }
 /** The default for omitted options of a call. Calls with this very object skip the checks. */
 export const NO_OPTIONS: Readonly<Record<string, never>> = Object.freeze({})
 
-const CALL = ['signal', 'timeout'] as const
-export const CALL_OPTIONS: ReadonlySet<string> = new Set(CALL)
-export const READ_OPTIONS: ReadonlySet<string> = new Set([...CALL, 'read'])
-const WRITE_OPTIONS: ReadonlySet<string> = new Set([...CALL, 'ifRevision', 'fence', 'ack'])
-export const FENCED_OPTIONS: ReadonlySet<string> = new Set([...CALL, 'fence'])
+export const CALL_OPTIONS: ReadonlySet<string> = new Set(['signal', 'timeout'])
+export const FENCED_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'fence'])
 
 /**
  * Checks the options of a call. Throws `INVALID_ARGUMENT` for unknown or malformed options, and the signal's reason if
@@ -35,24 +31,6 @@ export function checkCall(call: string, options: CallOptions, known: ReadonlySet
 export function checkSignal(signal: AbortSignal | undefined): void {
   if (signal === undefined || (typeof signal === 'object' && typeof signal?.throwIfAborted === 'function')) return
   throw badArgument('signal', 'an AbortSignal', signal)
-}
-
-export function checkRead(call: string, options: ReadOptions, known: ReadonlySet<string> = READ_OPTIONS): void {
-  checkCall(call, options, known)
-  if (options.read !== undefined && !isReadLevel(options.read)) {
-    throw badArgument('read', `'linearizable', 'local' or { maxStalenessMs: milliseconds }`, options.read)
-  }
-}
-
-export function checkWrite(call: string, options: AnyWriteOptions): void {
-  checkCall(call, options, WRITE_OPTIONS)
-  checkAck(options)
-  checkFence(options.fence)
-  const { ifRevision } = options
-  if (ifRevision !== undefined && !(typeof ifRevision === 'bigint' && ifRevision >= 0n)) {
-    const remedy = 'pass the `revision` of an entry, or 0n for a key that must not exist yet'
-    throw badArgument('ifRevision', 'a bigint of at least 0n', ifRevision, { remedy })
-  }
 }
 
 /** Checks the option `fence`, which accepts anything with a name and a token, such as a lock. */
@@ -80,11 +58,4 @@ export function callOf({ signal, timeout }: CallOptions): CallOptions {
 
 export function fencedCallOf(options: FencedCall): FencedCall {
   return options.fence === undefined ? callOf(options) : { ...callOf(options), ...plainFence(options.fence) }
-}
-
-function isReadLevel(read: ReadLevel): boolean {
-  if (typeof read === 'string') return read === 'linearizable' || read === 'local'
-  return (
-    typeof read === 'object' && read !== null && typeof read.maxStalenessMs === 'number' && read.maxStalenessMs >= 0
-  )
 }

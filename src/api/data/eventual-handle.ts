@@ -33,13 +33,11 @@ import type {
   KeepBothMapDefinition,
   MapConflict,
 } from './eventual-map.ts'
-import { checkKey, checkValue } from './key.ts'
-import { rangeOf } from './key-range.ts'
+import { checkKey, checkValue, rangeOf } from './key.ts'
 import type { HandleParts } from './map-handle.ts'
-import { checkReceipt, type WithReceipt } from './receipt.ts'
-import { validate, whenValid } from './schema.ts'
+import { checkReceipt, type WithReceipt } from './map-options.ts'
+import { unreadable, validate, whenValid } from './schema.ts'
 import { mapStream } from './stream.ts'
-import { unreadable } from './unreadable.ts'
 
 const CALL: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'after'])
 const READ: ReadonlySet<string> = new Set([...CALL, 'receipt'])

@@ -1,7 +1,7 @@
 import type { WallMillis } from '../../base/time.ts'
 import type { CallOptions, Receipt } from '../../contract/contract.ts'
 import type { Crdt } from './crdt.ts'
-import type { ReceiptOption, WithReceipt } from './receipt.ts'
+import type { ReceiptOption, WithReceipt } from './map-options.ts'
 import type { StandardSchema } from './schema.ts'
 
 /**

@@ -1,4 +1,4 @@
-/** Checks keys, and finds the end of a prefix. */
+/** Checks keys and ranges of keys, and finds the end of a prefix. */
 
 import { argumentName, badArgument, invalidArgument, shown } from '../../base/argument.ts'
 import { TroupeError } from '../../base/error.ts'
@@ -6,6 +6,7 @@ import { SLOT_BYTES } from '../../base/key/hash-range.ts'
 import { isDirectory, isHashRanged } from '../../base/key/ranged-name.ts'
 import { isTenant, tenantOf } from '../../base/key/tenant.ts'
 import { KEY_LIMIT_BYTES } from '../../base/limit.ts'
+import type { KeyRange } from '../../contract/contract.ts'
 
 const LAST_CODE_POINT = 0x10ffff
 
@@ -85,4 +86,23 @@ function utf8Length(text: string): number | undefined {
     at++
   }
   return bytes
+}
+
+const EVERYTHING: KeyRange = { from: '', until: '' }
+
+/** Turns the options of a scan or watch into a range of keys. */
+export function rangeOf(prefix: string | undefined, from: string | undefined, until: string | undefined): KeyRange {
+  if (prefix === undefined) {
+    if (from === undefined && until === undefined) return EVERYTHING
+    checkBound('from', from ?? '')
+    checkBound('until', until ?? '')
+    return { from: from ?? '', until: until ?? '' }
+  }
+  if (from !== undefined || until !== undefined) {
+    throw invalidArgument(
+      '`prefix` cannot be combined with `from` or `until`: leave out `prefix`, or both of the others',
+    )
+  }
+  checkBound('prefix', prefix)
+  return { from: prefix, until: endOfPrefix(prefix) }
 }

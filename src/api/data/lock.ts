@@ -4,15 +4,13 @@ import { badArgument, checkDuration, checkFlag, checkInteger } from '../../base/
 import { LOCK_DELAY_LIMIT_MS, LOCK_SHARES, LOCK_VALUE_LIMIT_BYTES } from '../../base/limit.ts'
 import type { Millis } from '../../base/time.ts'
 import type { ValueCodec } from '../../base/value/codec.ts'
-import type { CallOptions, Hold, LockStatus, Locks } from '../../contract/contract.ts'
+import type { CallOptions, Fence, Hold, LockStatus, Locks } from '../../contract/contract.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import { CALL_OPTIONS, checkCall, NO_OPTIONS } from './call.ts'
 import { checkBound, checkKey, checkValue } from './key.ts'
 import type { MapDefinition } from './map.ts'
 import { checkStrongMap } from './name.ts'
-import { whenValid } from './schema.ts'
-import { sequencerOf } from './sequencer.ts'
-import { unreadable } from './unreadable.ts'
+import { unreadable, whenValid } from './schema.ts'
 import { afterwards, type WaitingParts } from './waiting.ts'
 
 /** Options of a lock. */
@@ -271,4 +269,33 @@ export class HeldLock implements Lock {
 
 function checkTtl(ttl: Millis): void {
   checkDuration('ttl', ttl, LEAST_TTL_MS)
+}
+
+const SEQUENCER = /^([1-9]\d{0,15})\.([!-~]{1,16384})$/
+
+/** Writes a fence as `token.name` in printable ASCII. */
+export function sequencerOf({ name, token }: Fence): string {
+  return `${token}.${encodeURIComponent(name)}`
+}
+
+/**
+ * Reads the sequencer of a lock. Keep the highest token that you have seen of each name, and refuse requests with a
+ * lower one. Or pass the result as `fence` to a write or to `troupe.verify`.
+ *
+ * @throws TroupeError `INVALID_ARGUMENT` if the text is no sequencer
+ * @example
+ * const fence = readSequencer(String(request.headers['x-fence']))
+ */
+export function readSequencer(text: string): Fence {
+  const [, token, name] = (typeof text === 'string' && SEQUENCER.exec(text)) || []
+  if (token === undefined || name === undefined) throw noSequencer(text)
+  try {
+    return { name: decodeURIComponent(name), token: BigInt(token) }
+  } catch (cause) {
+    throw noSequencer(text, cause)
+  }
+}
+
+function noSequencer(text: unknown, cause?: unknown): Error {
+  return badArgument('the sequencer', "the text of `lock.sequencer`, such as '7.nightly'", text, { cause })
 }

@@ -22,24 +22,13 @@ import type {
   Maps,
   OnPartition,
   ScannedEntry,
+  ScanOptions,
   StoredValue,
   Written,
 } from '../../contract/contract.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
-import { type AnyWriteOptions, hasAck, type LeaderWriteOptions, type MapWriteOptions, writeWithAck } from './ack.ts'
-import {
-  CALL_OPTIONS,
-  checkCall,
-  checkFence,
-  checkRead,
-  checkWrite,
-  FENCED_OPTIONS,
-  NO_OPTIONS,
-  plainFence,
-  READ_OPTIONS,
-} from './call.ts'
-import { checkKeyOf, checkValue } from './key.ts'
-import { rangeOf } from './key-range.ts'
+import { CALL_OPTIONS, checkCall, checkFence, FENCED_OPTIONS, NO_OPTIONS, plainFence } from './call.ts'
+import { checkKeyOf, checkValue, rangeOf } from './key.ts'
 import type {
   GetOptions,
   MapChange,
@@ -51,12 +40,20 @@ import type {
   UpdateOptions,
   Versioned,
 } from './map.ts'
-import { onceForEachShard } from './missing.ts'
-import { checkReceipt, type WithReceipt } from './receipt.ts'
-import type { StandardSchema } from './schema.ts'
-import { validate, whenValid } from './schema.ts'
+import {
+  type AnyWriteOptions,
+  checkRead,
+  checkReceipt,
+  checkWrite,
+  hasAck,
+  type LeaderWriteOptions,
+  type MapWriteOptions,
+  READ_OPTIONS,
+  type WithReceipt,
+  writeWithAck,
+} from './map-options.ts'
+import { type StandardSchema, unreadable, validate, whenValid } from './schema.ts'
 import { mapStream, orderlyEnd } from './stream.ts'
-import { unreadable } from './unreadable.ts'
 import type { UpdateQueues, UpdateSlot } from './update-queue.ts'
 import { type CallEnd, endOfCall, isPromise, type WaitingParts, within } from './waiting.ts'
 import { ALL_KEYS, type WriteLines } from './write-lines.ts'
@@ -422,4 +419,17 @@ function refuseFence(map: string): void {
   throw invalidArgument(
     `\`fence\` cannot be used with '${map}', which is not sharded by hash: define the map without \`sharding\``,
   )
+}
+
+/** Returns the option `onMissing` for one loop. A shard can have several parts of a scan, and is reported once. */
+function onceForEachShard(onMissing: ScanOptions['onMissing']): Pick<ScanOptions, 'onMissing'> {
+  if (onMissing === undefined) return {}
+  const reported = new Set<number>()
+  return {
+    onMissing: (missing) => {
+      if (reported.has(missing.shard)) return
+      reported.add(missing.shard)
+      onMissing(missing)
+    },
+  }
 }

@@ -1,12 +1,15 @@
-/** Maps of any kind, for tools that know only the name of a map and how it was defined. */
+/** Finds, opens and repairs maps of any kind, for tools that do not have their definitions. */
 
 import { badArgument } from '../../base/argument.ts'
-import { isTroupeError } from '../../base/error.ts'
+import { isTroupeError, TroupeError } from '../../base/error.ts'
+import type { Millis } from '../../base/time.ts'
 import { allEnded } from '../../call/steps.ts'
 import type { CallOptions, Revision } from '../../contract/contract.ts'
-import type { EventualMap, KeepBothMap } from './eventual-map.ts'
-import { defineMap, type MapDefinition } from './map.ts'
-import { unreadable } from './unreadable.ts'
+import { type RegisterDraft, registerAt } from './crdt.ts'
+import type { CrdtMap, EventualMap, KeepBothMap, MapConflict } from './eventual-map.ts'
+import { defineMap, type MapDefinition, type TroupeMap } from './map.ts'
+import { placeOf } from './name.ts'
+import { unreadable } from './schema.ts'
 
 /** How a map was defined: without options, with `consistency: 'eventual'`, or with `consensus: 'paxos'`. */
 export type MapKind = 'strong' | 'eventual' | 'paxos'
@@ -118,4 +121,69 @@ function withAllValues(opener: MapOpener, place: Place): KindMap {
       for await (const entry of all.scan(options)) yield scanned(entry)
     },
   }
+}
+
+/** Marks the name of a map that is sharded by hash, so that it is not taken for a short name. */
+export const HASH_PLACEMENT = '+hash'
+/** How long to wait for the list of maps. The list needs all shards, but a call may need only one. */
+const PATIENCE_MS: Millis = 2000
+
+/** A map with keys, by its full name. */
+export interface Twin {
+  readonly name: string
+  readonly kind: MapKind
+}
+
+export interface MapLister extends MapOpener {
+  maps(options: CallOptions): Promise<readonly Twin[]>
+}
+
+/** Returns the maps with keys that have this name and a placement or another kind; none if the plain map has keys. */
+export async function twinsOf(lister: MapLister, name: string, given: CallOptions): Promise<readonly Twin[]> {
+  const options = { ...given, timeout: Math.min(PATIENCE_MS, given.timeout ?? PATIENCE_MS) }
+  const plain = lister.map(defineMap(name)) as TroupeMap<unknown>
+  for await (const _ of plain.scan({ ...options, limit: 1, read: 'local', onMissing: () => {} })) return []
+  const all = (await lister.maps(options)).filter((map) => placeOf(map.name).name === name)
+  if (all.some((map) => map.name === name && map.kind === 'strong')) return []
+  return all.toSorted((one, other) => (one.name < other.name ? -1 : 1))
+}
+
+export interface Resolution {
+  readonly map: string
+  readonly key: string
+  /** The register within a `crdt` value; see `ConflictingValue`. It may be omitted if only one has a conflict. */
+  readonly path: string | undefined
+  /** The `context` of the conflict that the caller has seen. Default: the present one. */
+  readonly context?: string | undefined
+  readonly value: unknown
+}
+
+/** Replaces the values that are in conflict. Returns their number: 0 if the key has no conflict, and stays as it is. */
+export async function settleConflict(opener: MapOpener, resolution: Resolution, options: CallOptions): Promise<number> {
+  const { map: name, key, value } = resolution
+  const map = eventualMap(opener, { name })
+  for await (const conflict of map.conflicts({ ...options, from: key, limit: 1 })) {
+    if (conflict.key !== key) break
+    if ((resolution.context ?? conflict.context) !== conflict.context)
+      throw new TroupeError('CONFLICT', `the values of the key '${key}' have changed: look at them again`)
+    const path = pathIn(conflict, resolution.path)
+    if (path === '') await map.set(key, value, { ...options, context: conflict.context })
+    else await registerMap(opener, name, path).change(key, (register) => register.set(value), options)
+    return conflict.values.filter((one) => one.path === path).length
+  }
+  return 0
+}
+
+function pathIn({ key, values }: MapConflict<unknown>, given: string | undefined): string {
+  const paths = [...new Set(values.map(({ path }) => path))]
+  const chosen = given ?? (paths.length === 1 ? paths[0] : undefined)
+  if (chosen !== undefined && paths.includes(chosen)) return chosen
+  // Do not list the paths: they are parts of the value, which the caller may have no right to read.
+  const remedy = 'choose one that the list of conflicts shows'
+  throw badArgument('path', `that of a conflict in the key '${key}'`, given, { remedy })
+}
+
+function registerMap(opener: MapOpener, name: string, path: string): CrdtMap<unknown, RegisterDraft<unknown>> {
+  const definition: unknown = defineMap(name, { consistency: 'eventual', merge: registerAt(path) })
+  return opener.map(definition as MapDefinition<unknown>) as CrdtMap<unknown, RegisterDraft<unknown>>
 }

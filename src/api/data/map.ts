@@ -19,7 +19,6 @@ import type {
   Written,
 } from '../../contract/contract.ts'
 import type { MissingShard } from '../../contract/facet/map.ts'
-import type { LeaderWriteOptions, MapWriteOptions } from './ack.ts'
 import { type Crdt, checkCrdt } from './crdt.ts'
 import type {
   CrdtMapDefinition,
@@ -29,9 +28,8 @@ import type {
   KeepBothMapDefinition,
   MergeFunction,
 } from './eventual-map.ts'
+import type { LeaderWriteOptions, MapWriteOptions, ReceiptOption, WithReceipt } from './map-options.ts'
 import { checkName, checkSchema, placedName } from './name.ts'
-import type { PaxosMapDefinition, PaxosMapOptions, PaxosSchemaOptions } from './paxos-definition.ts'
-import type { ReceiptOption, WithReceipt } from './receipt.ts'
 import type { InputOf, OutputOf, StandardSchema } from './schema.ts'
 
 /**
@@ -426,4 +424,29 @@ export interface TroupeMap<Value, Input = Value> {
    * for await (const change of map.watch({ from: cursor, signal })) cursor = change.cursor
    */
   watch(options?: MapWatchOptions): AsyncIterable<MapChange<Value>>
+}
+
+/** The definition of a map whose keys are Paxos registers. Made by `defineMap` with `consensus: 'paxos'`. */
+export interface PaxosMapDefinition<Value, Input = Value> {
+  readonly kind: 'map'
+  readonly name: string
+  readonly consensus: 'paxos'
+  /** Checks the values of the map; undefined if any value is allowed. */
+  readonly schema: StandardSchema<Input, Value> | undefined
+}
+
+/** Options of a map whose keys are Paxos registers. */
+export interface PaxosMapOptions {
+  /**
+   * `'paxos'`: each key is a register of its own, without a leader. Any node that reaches a majority can read and change
+   * it, so the loss of a node causes no pause. Such a map has no watches, fences and transactions, and its values have at
+   * most 64 KiB.
+   */
+  readonly consensus: 'paxos'
+}
+
+/** Options of a map whose keys are Paxos registers, and whose values have a schema. */
+export interface PaxosSchemaOptions<Schema> extends PaxosMapOptions {
+  /** Checks values when they are written and when they are read, as in `MapSchemaOptions`. */
+  readonly schema: Schema
 }

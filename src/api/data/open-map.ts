@@ -3,9 +3,8 @@
 import type { Crdt } from './crdt.ts'
 import { CrdtHandle, EventualHandle, KeepBothHandle } from './eventual-handle.ts'
 import type { CrdtMapDefinition, EventualMapDefinition, KeepBothMapDefinition } from './eventual-map.ts'
-import type { MapDefinition } from './map.ts'
+import type { MapDefinition, PaxosMapDefinition } from './map.ts'
 import { type HandleParts, MapHandle } from './map-handle.ts'
-import type { PaxosMapDefinition } from './paxos-definition.ts'
 import { PaxosHandle } from './paxos-handle.ts'
 
 export type AnyMapDefinition =

@@ -6,11 +6,10 @@ import { REGISTER_LIMIT_BYTES } from '../../base/limit.ts'
 import type { CallOptions, Maps, Registers, Written } from '../../contract/contract.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import { CALL_OPTIONS, NO_OPTIONS } from './call.ts'
-import type { MapEntry, Versioned } from './map.ts'
+import type { MapEntry, PaxosMapDefinition, Versioned } from './map.ts'
 import { type HandleParts, MapHandle } from './map-handle.ts'
-import type { PaxosMapDefinition } from './paxos-definition.ts'
+import type { WithReceipt } from './map-options.ts'
 import type { PaxosGetOptions, PaxosMap, PaxosScanOptions, PaxosWriteOptions } from './paxos-map.ts'
-import type { WithReceipt } from './receipt.ts'
 import type { UpdateQueues } from './update-queue.ts'
 
 const READ_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'receipt'])

@@ -1,6 +1,6 @@
 import type { CallOptions, Revision, Written } from '../../contract/contract.ts'
 import type { MapEntry, Versioned } from './map.ts'
-import type { ReceiptOption, WithReceipt } from './receipt.ts'
+import type { ReceiptOption, WithReceipt } from './map-options.ts'
 
 /** Options of `get` on a Paxos map. */
 export interface PaxosGetOptions extends CallOptions, ReceiptOption {}

@@ -3,13 +3,13 @@
  * acknowledgement.
  */
 
-import { checkDuration, invalidArgument, refuseUnknownOptions } from '../../base/argument.ts'
+import { badArgument, checkDuration, invalidArgument, refuseUnknownOptions } from '../../base/argument.ts'
 import { PARENT_HEADER, REQUEST_HEADER } from '../../base/binary/headers.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Effect, TransactionEffect } from '../../contract/contract.ts'
 import { checkBound, checkKey, checkValue } from '../data/key.ts'
 import type { MapDefinition } from '../data/map.ts'
-import { checkDefinition, checkStrongMap } from '../data/name.ts'
+import { checkDefinition, checkStrongMap, isName } from '../data/name.ts'
 import { whenValid } from '../data/schema.ts'
 import { checkDueInTime, checkHeaders, NO_HEADERS, outgoingMessage, PUBLISH_OPTIONS, SEND_OPTIONS } from './outgoing.ts'
 import type { MessageParts } from './parts.ts'
@@ -189,4 +189,19 @@ function noFence(call: string): Error {
   return invalidArgument(
     `${call} takes no \`fence\` in a handler: leave it out, because the message's own lease fences its effects`,
   )
+}
+
+const EFFECT_LENGTH = 64
+
+/**
+ * Makes a key by which a receiver outside Troupe detects a repeated effect. The key has at most 255 characters, which
+ * payment providers accept.
+ *
+ * @param source the name of the queue or entity
+ * @param run the same whenever the work is done again
+ */
+export function idempotencyKeyOf(source: string, run: string, effect: string): string {
+  if (typeof effect !== 'string' || !isName(effect) || effect.length > EFFECT_LENGTH)
+    throw badArgument('the name of an effect', `1 to ${EFFECT_LENGTH} characters of A-Z a-z 0-9 . _ : / -`, effect)
+  return `${source}/${run}/${effect}`
 }

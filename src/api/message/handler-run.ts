@@ -1,6 +1,6 @@
 /** The run of a handler: its message, and what the handler can do with it. */
 
-import { checkDuration, invalidArgument } from '../../base/argument.ts'
+import { badArgument, checkDuration, invalidArgument } from '../../base/argument.ts'
 import { type Headers, PARENT_HEADER, REQUEST_HEADER } from '../../base/binary/headers.ts'
 import type { Place } from '../../base/collection/linked-list.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
@@ -12,15 +12,21 @@ import type { Span } from '../../telemetry/trace/span.ts'
 import { NO_OPTIONS } from '../data/call.ts'
 import { endOfCall, within } from '../data/waiting.ts'
 import { overrunError } from './attempt-limit.ts'
-import { EffectBuffer } from './effects.ts'
+import { EffectBuffer, idempotencyKeyOf } from './effects.ts'
 import { outcomeOf } from './flow.ts'
-import type { HandlerContext } from './handler.ts'
-import { idempotencyKeyOf } from './idempotency-key.ts'
+import type { BatchContext, HandlerContext } from './handler.ts'
 import { NO_HEADERS } from './outgoing.ts'
 import type { MessageParts } from './parts.ts'
 import type { QueueMessage } from './queue.ts'
-import { acknowledge, commit, noEffects, progress, settleReliably } from './settlement.ts'
-import { settlementSpan, tracedEffects } from './settlement-trace.ts'
+import {
+  acknowledge,
+  commit,
+  noEffects,
+  progress,
+  settlementSpan,
+  settleReliably,
+  tracedEffects,
+} from './settlement.ts'
 
 const DAY_MS: Millis = 24 * 3_600_000
 /** How long an acknowledgement waits for room in a full queue that the handler emitted to. */
@@ -287,4 +293,43 @@ function committed(): Error {
 /** Half of the lease, after which it is extended. A leader grants at most a day. */
 function halfOf(lease: Millis): Millis {
   return Math.min(lease, DAY_MS) / 2
+}
+
+/** The run of a batch handler: its messages, and what the handler can do with them. */
+export class BatchRun<Value> implements BatchContext<Value> {
+  readonly messages: readonly QueueMessage<Value>[]
+  readonly #runs: ReadonlyMap<QueueMessage<Value>, HandlerRun>
+  readonly #failures = new Map<HandlerRun, unknown>()
+  #signal: AbortSignal | undefined
+
+  constructor(runs: ReadonlyMap<QueueMessage<Value>, HandlerRun>) {
+    this.messages = [...runs.keys()]
+    this.#runs = runs
+  }
+
+  get signal(): AbortSignal {
+    this.#signal ??= AbortSignal.any([...this.#runs.values()].map((run) => run.signal))
+    return this.#signal
+  }
+
+  get of(): BatchContext<Value>['of'] {
+    return (message) => this.#runOf(message)
+  }
+
+  get fail(): BatchContext<Value>['fail'] {
+    return (message, error) => {
+      this.#failures.set(this.#runOf(message), error)
+    }
+  }
+
+  /** Returns the error that the handler passed to `fail`, wrapped because the error may be undefined. */
+  failureOf(run: HandlerRun): { readonly error: unknown } | undefined {
+    return this.#failures.has(run) ? { error: this.#failures.get(run) } : undefined
+  }
+
+  #runOf(message: QueueMessage<Value>): HandlerRun {
+    const run = this.#runs.get(message)
+    if (run === undefined) throw badArgument('message', 'one of the messages of this batch', message)
+    return run
+  }
 }

@@ -23,8 +23,10 @@ import type {
   Flows,
   InspectedMessage,
   NamedQueue,
+  NamedQueueStats,
   OutgoingMessage,
   PeekRange,
+  QueueAdmin,
   QueueStats,
   Sent,
 } from '../../contract/contract.ts'
@@ -424,4 +426,19 @@ function checkId(id: string): void {
 function checkMessageName(name: MessageName): void {
   if (typeof name === 'string' || (typeof name?.deduplicate === 'string' && name.deduplicate !== '')) return
   throw badArgument('id', 'the `id` that `send` resolved with, or `{ deduplicate: … }` with your own id', name)
+}
+
+/**
+ * Asks for all queues at once, or for one after the other if the engine, or a node of an older version, cannot tell all
+ * at once.
+ */
+export async function allQueueStats(admin: QueueAdmin, options: CallOptions): Promise<readonly NamedQueueStats[]> {
+  try {
+    if (admin.overview !== undefined) return await admin.overview(options)
+  } catch (error) {
+    if (!isTroupeError(error, 'UNSUPPORTED')) throw error
+  }
+  const found: NamedQueueStats[] = []
+  for (const { name } of await admin.queues(options)) found.push({ name, ...(await admin.stats(name, options)) })
+  return found
 }

@@ -1,12 +1,14 @@
 /**
- * Repeats the settlement of a message until it is answered. Because of the lease's token, the settlement takes effect
- * once.
+ * Settles messages, as a part of the handler's trace. A settlement is repeated until it is answered: because of the
+ * lease's token, it takes effect once.
  */
 
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import { DENIAL_MS, Denials, isDenial } from '../../call/denial.ts'
-import type { CallOptions, Delivery, Effect } from '../../contract/contract.ts'
+import type { CallOptions, Delivery, Effect, TransactionEffect } from '../../contract/contract.ts'
+import type { Span } from '../../telemetry/trace/span.ts'
+import type { Tracer } from '../../telemetry/trace/tracer.ts'
 import { NO_OPTIONS } from '../data/call.ts'
 import { pause } from '../data/waiting.ts'
 import type { MessageParts } from './parts.ts'
@@ -109,4 +111,32 @@ export async function postpone(
   } catch (error) {
     return !isTroupeError(error, 'UNSUPPORTED')
   }
+}
+
+/** Begins the span of a settlement, if its handler belongs to a sampled trace. */
+export function settlementSpan(tracer: Tracer | undefined, queue: string): Span | undefined {
+  return tracer?.part(() => ({
+    name: `settle ${queue}`,
+    kind: 'client',
+    attributes: {
+      'messaging.system': 'troupe',
+      'messaging.operation.name': 'settle',
+      'messaging.operation.type': 'settle',
+      'messaging.destination.name': queue,
+    },
+  }))
+}
+
+/** Lets the messages and records among these effects carry the present trace. */
+export function tracedEffects<Kind extends Effect | TransactionEffect>(
+  tracer: Tracer | undefined,
+  effects: readonly Kind[],
+): readonly Kind[] {
+  if (tracer?.isOn !== true || tracer.scope === undefined) return effects
+  return effects.map((effect) => {
+    if (effect.type === 'publish') return { ...effect, headers: tracer.headers(effect.headers) }
+    if (effect.type !== 'send') return effect
+    const { message } = effect
+    return { ...effect, message: { ...message, headers: tracer.headers(message.headers) } }
+  })
 }

@@ -24,9 +24,8 @@ import type {
 } from '../../contract/contract.ts'
 import { CALL_OPTIONS, checkCall, checkFence, checkSignal, fencedCallOf, NO_OPTIONS } from '../data/call.ts'
 import { checkBound } from '../data/key.ts'
-import { whenValid } from '../data/schema.ts'
+import { unreadable, whenValid } from '../data/schema.ts'
 import { mapStream, orderlyEnd } from '../data/stream.ts'
-import { unreadable } from '../data/unreadable.ts'
 import { afterwards, endOfCall, within } from '../data/waiting.ts'
 import { checkHeaders, NO_HEADERS, PUBLISH_OPTIONS } from './outgoing.ts'
 import type { MessageParts } from './parts.ts'
@@ -34,17 +33,19 @@ import { RecordReader } from './record-reader.ts'
 import { sendAll, type Words } from './send-all.ts'
 import { settleReliably } from './settlement.ts'
 import { openTable } from './table-view.ts'
-import type {
-  DeleteGroupOptions,
-  PeekedRecords,
-  PublishOptions,
-  TableView,
-  TopicBatch,
-  TopicDefinition,
-  TopicPeekOptions,
-  TopicRecord,
-  TopicSubscribeOptions,
-  TroupeTopic,
+import {
+  type DeleteGroupOptions,
+  type PatternSubscribeOptions,
+  type PeekedRecords,
+  type PublishOptions,
+  type TableView,
+  type TopicBatch,
+  type TopicDefinition,
+  type TopicPeekOptions,
+  type TopicRecord,
+  type TopicSubscribeOptions,
+  type TroupeTopic,
+  topicPattern,
 } from './topic.ts'
 
 const NOTHING = new Uint8Array(0)
@@ -327,4 +328,22 @@ class CommittingIterator<Value> implements AsyncIterator<TopicBatch<Value>> {
     await this.#batches.return?.()
     return { done: true, value: undefined }
   }
+}
+
+const PATTERN_OPTIONS: ReadonlySet<string> = new Set(['signal', 'from', 'batch', 'onSkipped'])
+
+/** Subscribes to all topics whose names match a pattern. */
+export function subscribePattern(
+  parts: MessageParts,
+  pattern: string,
+  options: PatternSubscribeOptions,
+): AsyncIterable<TopicBatch<unknown>> {
+  refuseUnknownOptions('troupe.subscribe', options, PATTERN_OPTIONS)
+  const { from } = options
+  if (typeof from === 'object' && from !== null && 'offsets' in from) {
+    throw badArgument('from', "'earliest', 'latest' or { time } for a pattern", from, {
+      remedy: 'offsets belong to one topic',
+    })
+  }
+  return new TopicHandle(topicPattern(pattern), parts).subscribe(options)
 }

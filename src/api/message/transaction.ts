@@ -24,7 +24,7 @@ import { type CallEnd, endOfCall, within } from '../data/waiting.ts'
 import { EffectBuffer, type EntryCheck } from './effects.ts'
 import type { MessageParts } from './parts.ts'
 import type { QueueDefinition, SendOptions } from './queue.ts'
-import { tracedEffects } from './settlement-trace.ts'
+import { tracedEffects } from './settlement.ts'
 import type { PublishOptions, TopicDefinition } from './topic.ts'
 
 /** How long a transaction waits for an earlier one of this program with the same key. */

@@ -41,12 +41,22 @@ import {
   observe,
   runReplaceableSingleton,
 } from '../data/election.ts'
-import type { Lease, Lock, LockOptions, LockState, ReadWriteLockOptions } from '../data/lock.ts'
-import { acquireLock, acquireSemaphore, lockState, openLease, useHeld } from '../data/lock.ts'
+import {
+  acquireLock,
+  acquireSemaphore,
+  type Lease,
+  type Lock,
+  type LockOptions,
+  type LockState,
+  lockState,
+  openLease,
+  type ReadWriteLockOptions,
+  readSequencer,
+  useHeld,
+} from '../data/lock.ts'
 import type { HandleParts } from '../data/map-handle.ts'
 import { checkDefinition } from '../data/name.ts'
 import { type AnyMapDefinition, openMap } from '../data/open-map.ts'
-import { readSequencer } from '../data/sequencer.ts'
 import { endingQuietly } from '../data/stream.ts'
 import { type HandlerName, Succession } from '../data/succession.ts'
 import { UpdateQueues } from '../data/update-queue.ts'
@@ -57,8 +67,7 @@ import type { EntityDefinition, EntityHandle, EntityHandlers } from '../entity/d
 import { NO_CONTEXTS } from '../entity/run/context.ts'
 import { readNextFirings } from '../message/next-firings.ts'
 import type { QueueDefinition } from '../message/queue.ts'
-import { QueueHandle } from '../message/queue-handle.ts'
-import { allQueueStats } from '../message/queue-stats.ts'
+import { allQueueStats, QueueHandle } from '../message/queue-handle.ts'
 import {
   listSchedules,
   pauseSchedule,
@@ -69,8 +78,7 @@ import {
   setSchedule,
 } from '../message/schedule.ts'
 import type { PatternSubscribeOptions, TopicBatch, TopicDefinition, TroupeTopic } from '../message/topic.ts'
-import { TopicHandle } from '../message/topic-handle.ts'
-import { subscribePattern } from '../message/topic-pattern.ts'
+import { subscribePattern, TopicHandle } from '../message/topic-handle.ts'
 import { type TenantTransaction, type Transaction, transact, transactForTenant } from '../message/transaction.ts'
 import type { TroupeQueue } from '../message/troupe-queue.ts'
 import { WorkerTroubles } from '../message/worker-troubles.ts'

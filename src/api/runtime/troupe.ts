@@ -27,8 +27,7 @@ import type {
   KeepBothMapDefinition,
 } from '../data/eventual-map.ts'
 import type { Lease, Lock, LockOptions, LockState, ReadWriteLockOptions } from '../data/lock.ts'
-import type { MapDefinition, TroupeMap } from '../data/map.ts'
-import type { PaxosMapDefinition } from '../data/paxos-definition.ts'
+import type { MapDefinition, PaxosMapDefinition, TroupeMap } from '../data/map.ts'
 import type { PaxosMap } from '../data/paxos-map.ts'
 import type { EntityCollection } from '../entity/definition/collection.ts'
 import type { EntityDefinition, EntityHandle, EntityHandlers } from '../entity/definition/entity.ts'

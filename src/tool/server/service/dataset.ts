@@ -2,8 +2,15 @@
 
 import type { EventualMap } from '../../../api/data/eventual-map.ts'
 import { defineMap, type MapDefinition } from '../../../api/data/map.ts'
-import { eventualMap, type KindMap, MAP_KINDS, type MapKind, mapOfKind } from '../../../api/data/map-kind.ts'
-import { HASH_PLACEMENT, twinsOf } from '../../../api/data/map-twins.ts'
+import {
+  eventualMap,
+  HASH_PLACEMENT,
+  type KindMap,
+  MAP_KINDS,
+  type MapKind,
+  mapOfKind,
+  twinsOf,
+} from '../../../api/data/map-kind.ts'
 import { placeOf } from '../../../api/data/name.ts'
 import { defineQueue, type QueueDefinition } from '../../../api/message/queue.ts'
 import { defineTopic, type TopicDefinition } from '../../../api/message/topic.ts'

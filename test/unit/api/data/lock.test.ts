@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { z } from 'zod'
+import { readSequencer } from '../../../../src/api/data/lock.ts'
 import { defineMap } from '../../../../src/api/data/map.ts'
-import { readSequencer } from '../../../../src/api/data/sequencer.ts'
 import { defineTopic } from '../../../../src/api/message/topic.ts'
 import { openWorld, settle } from '../message/world.ts'
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { unreadable } from '../../../../../../src/api/data/unreadable.ts'
+import { unreadable } from '../../../../../../src/api/data/schema.ts'
 import { TroupeError } from '../../../../../../src/base/error.ts'
 import { Marks, markOf } from '../../../../../../src/testing/simulation/workload/mixed/marks.ts'
 

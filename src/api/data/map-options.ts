@@ -1,9 +1,17 @@
-/** The option `ack` of writes of maps: how many replicas must have a write before the call resolves. */
+/** The options of reads and writes of maps, such as `ack`: how many replicas must have a write. */
 
-import { checkChoice, invalidArgument } from '../../base/argument.ts'
+import { badArgument, checkChoice, checkFlag, invalidArgument } from '../../base/argument.ts'
 import { TroupeError } from '../../base/error.ts'
-import type { Accepted, AckOptions, CallOptions, WriteOptions } from '../../contract/contract.ts'
+import type {
+  Accepted,
+  AckOptions,
+  CallOptions,
+  ReadLevel,
+  ReadOptions,
+  WriteOptions,
+} from '../../contract/contract.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
+import { CALL_OPTIONS, checkCall, checkFence } from './call.ts'
 
 /** Options of a write of a map that is committed before the call resolves. */
 export interface MapWriteOptions extends WriteOptions {
@@ -30,7 +38,35 @@ export interface LeaderWriteOptions extends CallOptions {
 
 export type AnyWriteOptions = WriteOptions & { readonly ack?: 'leader' | 'quorum' | 'all' }
 
-export function checkAck(options: AnyWriteOptions): void {
+export const READ_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'read'])
+const WRITE_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'ifRevision', 'fence', 'ack'])
+
+export function checkRead(call: string, options: ReadOptions, known: ReadonlySet<string> = READ_OPTIONS): void {
+  checkCall(call, options, known)
+  if (options.read !== undefined && !isReadLevel(options.read)) {
+    throw badArgument('read', `'linearizable', 'local' or { maxStalenessMs: milliseconds }`, options.read)
+  }
+}
+
+export function checkWrite(call: string, options: AnyWriteOptions): void {
+  checkCall(call, options, WRITE_OPTIONS)
+  checkAck(options)
+  checkFence(options.fence)
+  const { ifRevision } = options
+  if (ifRevision !== undefined && !(typeof ifRevision === 'bigint' && ifRevision >= 0n)) {
+    const remedy = 'pass the `revision` of an entry, or 0n for a key that must not exist yet'
+    throw badArgument('ifRevision', 'a bigint of at least 0n', ifRevision, { remedy })
+  }
+}
+
+function isReadLevel(read: ReadLevel): boolean {
+  if (typeof read === 'string') return read === 'linearizable' || read === 'local'
+  return (
+    typeof read === 'object' && read !== null && typeof read.maxStalenessMs === 'number' && read.maxStalenessMs >= 0
+  )
+}
+
+function checkAck(options: AnyWriteOptions): void {
   if (options.ack === undefined) return
   checkChoice('ack', options.ack, ['leader', 'quorum', 'all'])
   const condition = (['ifRevision', 'fence'] as const).find((name) => options[name] !== undefined)
@@ -69,4 +105,22 @@ export async function writeWithAck(
     (value === undefined ? maps.delete(map, key, plain) : maps.set(map, key, value, plain)))
   // Leave out a revision even if it is known, so that no program comes to rely on it.
   return { receipt }
+}
+
+/** An option of `get` on all kinds of maps. */
+export interface ReceiptOption {
+  /**
+   * With `true`, the call resolves with an object also if the key is absent. Its `value` is then undefined, and its
+   * `receipt` says how far to trust that.
+   */
+  readonly receipt?: boolean
+}
+
+/** The option with which `get` always resolves with an object. */
+export interface WithReceipt {
+  readonly receipt: true
+}
+
+export function checkReceipt({ receipt }: ReceiptOption): void {
+  if (receipt !== undefined) checkFlag('receipt', receipt)
 }
