@@ -41,7 +41,7 @@ export type { AgentCalls, AgentDefinition } from './api/actor/task/agent.ts'
 export { defineAgent } from './api/actor/task/agent.ts'
 export type { TaskCalls, TaskDefinition } from './api/actor/task/task.ts'
 export { defineTask } from './api/actor/task/task.ts'
-export type { Barrier, Latch } from './api/data/barrier.ts'
+export { crdt } from './api/data/crdt/catalogue.ts'
 export type {
   CounterDraft,
   Crdt,
@@ -56,10 +56,12 @@ export type {
   RegisterDraft,
   SetDraft,
   SetElement,
-} from './api/data/crdt.ts'
-export { crdt } from './api/data/crdt-catalogue.ts'
-export type { YjsDraft, YjsModule } from './api/data/crdt-yjs.ts'
-export type { CampaignOptions, ObserveOptions, Office } from './api/data/election.ts'
+} from './api/data/crdt/crdt.ts'
+export type { YjsDraft, YjsModule } from './api/data/crdt/yjs.ts'
+export type { Barrier, Latch } from './api/data/lock/barrier.ts'
+export type { CampaignOptions, ObserveOptions, Office } from './api/data/lock/election.ts'
+export type { Lease, Lock, LockOptions, LockPlace, LockState, ReadWriteLockOptions } from './api/data/lock/lock.ts'
+export { readSequencer } from './api/data/lock/lock.ts'
 export type {
   ConflictingValue,
   CrdtMap,
@@ -82,9 +84,7 @@ export type {
   KeepBothMapDefinition,
   MapConflict,
   MergeFunction,
-} from './api/data/eventual-map.ts'
-export type { Lease, Lock, LockOptions, LockPlace, LockState, ReadWriteLockOptions } from './api/data/lock.ts'
-export { readSequencer } from './api/data/lock.ts'
+} from './api/data/map/eventual-map.ts'
 export type {
   GetOptions,
   MapChange,
@@ -101,10 +101,10 @@ export type {
   TroupeMap,
   UpdateOptions,
   Versioned,
-} from './api/data/map.ts'
-export { defineMap } from './api/data/map.ts'
-export type { LeaderWriteOptions, MapWriteOptions, ReceiptOption, WithReceipt } from './api/data/map-options.ts'
-export type { PaxosGetOptions, PaxosMap, PaxosScanOptions, PaxosWriteOptions } from './api/data/paxos-map.ts'
+} from './api/data/map/map.ts'
+export { defineMap } from './api/data/map/map.ts'
+export type { LeaderWriteOptions, MapWriteOptions, ReceiptOption, WithReceipt } from './api/data/map/map-options.ts'
+export type { PaxosGetOptions, PaxosMap, PaxosScanOptions, PaxosWriteOptions } from './api/data/map/paxos-map.ts'
 export type { InputOf, OutputOf, SchemaIssue, SchemaResult, StandardSchema } from './api/data/schema.ts'
 export type { EntityCollection, EntityIdsOptions, InspectedEntity } from './api/entity/definition/collection.ts'
 export { defineEntity, type EntityOptions } from './api/entity/definition/define.ts'
@@ -121,22 +121,17 @@ export type {
   TimerOptions,
 } from './api/entity/definition/entity.ts'
 export type { DeepReadonly, DefinedSelf, InputFit, TimerFit } from './api/entity/definition/timer-types.ts'
-export type { DeadLetterFilter, DeadLetterOptions, DeadLetterProgress } from './api/message/dead-letters.ts'
 export type { FailureRecord } from './api/message/failure-record.ts'
 export type { ChildOutcome, FlowChildOptions, FlowChildren, FlowOptions } from './api/message/flow.ts'
+export type { DeadLetterFilter, DeadLetterOptions, DeadLetterProgress } from './api/message/queue/dead-letters.ts'
+export type { InspectedQueueMessage, MessageName } from './api/message/queue/inspected-message.ts'
 export type {
-  BatchContext,
-  BatchHandler,
-  BatchWorkOptions,
-  DrainResult,
-  FailedMessage,
-  Handler,
-  HandlerContext,
-  Worker,
-  WorkOptions,
-} from './api/message/handler.ts'
-export type { InspectedQueueMessage, MessageName } from './api/message/inspected-message.ts'
-export type { NextFiringsOptions } from './api/message/next-firings.ts'
+  PeekOptions,
+  ReceivedMessage,
+  ReceiveOptions,
+  RedriveOptions,
+  TroupeQueue,
+} from './api/message/queue/troupe-queue.ts'
 export type {
   DeduplicateOptions,
   PerKeyOptions,
@@ -150,6 +145,7 @@ export type {
 export { defineQueue } from './api/message/queue.ts'
 export type { ExponentialDelayOptions, JitterOptions, LinearDelayOptions, RetryPolicy } from './api/message/retry.ts'
 export { exponentialDelay, fixedDelay, linearDelay } from './api/message/retry.ts'
+export type { NextFiringsOptions } from './api/message/schedule/next-firings.ts'
 export type {
   CalendarDay,
   CalendarTime,
@@ -157,7 +153,7 @@ export type {
   ScheduleState,
   ScheduleTime,
   Weekday,
-} from './api/message/schedule.ts'
+} from './api/message/schedule/schedule.ts'
 export type {
   DeleteGroupOptions,
   PatternSubscribeOptions,
@@ -177,12 +173,16 @@ export type {
 export { defineTopic } from './api/message/topic.ts'
 export type { TenantTransaction, Transaction } from './api/message/transaction.ts'
 export type {
-  PeekOptions,
-  ReceivedMessage,
-  ReceiveOptions,
-  RedriveOptions,
-  TroupeQueue,
-} from './api/message/troupe-queue.ts'
+  BatchContext,
+  BatchHandler,
+  BatchWorkOptions,
+  DrainResult,
+  FailedMessage,
+  Handler,
+  HandlerContext,
+  Worker,
+  WorkOptions,
+} from './api/message/worker/handler.ts'
 export type { Health, RetireOptions } from './api/runtime/health.ts'
 export type { NamedMap } from './api/runtime/list-maps.ts'
 export type { ActivateOptions, Leadership, OrderedMap, RemoveNodeOptions } from './api/runtime/members.ts'

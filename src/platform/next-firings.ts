@@ -1,7 +1,7 @@
 /** `nextFirings` for applications, with the clock of this computer. */
 
-import { firingsOf, type NextFiringsOptions } from '../api/message/next-firings.ts'
-import type { ScheduleTime } from '../api/message/schedule.ts'
+import { firingsOf, type NextFiringsOptions } from '../api/message/schedule/next-firings.ts'
+import type { ScheduleTime } from '../api/message/schedule/schedule.ts'
 import type { WallMillis } from '../base/time.ts'
 
 /**

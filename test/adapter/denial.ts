@@ -1,7 +1,7 @@
 /** Takes the rights from a program while its loops run, and gives them back. */
 
 import { expect, onTestFinished } from 'vitest'
-import { defineMap } from '../../src/api/data/map.ts'
+import { defineMap } from '../../src/api/data/map/map.ts'
 import { defineQueue } from '../../src/api/message/queue.ts'
 import { defineTopic } from '../../src/api/message/topic.ts'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'

@@ -1,7 +1,7 @@
 /** Kills and suspends an engine under load, and checks in a ledger that nothing acknowledged is lost. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { defineMap } from '../../src/api/data/map.ts'
+import { defineMap } from '../../src/api/data/map/map.ts'
 import { defineQueue } from '../../src/api/message/queue.ts'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import { open } from '../../src/platform/open.ts'

@@ -1,6 +1,6 @@
 import { afterAll, afterEach, describe, expect, test } from 'vitest'
 import { type RedisOptions, redis } from '../../src/adapter/redis/redis.ts'
-import { defineMap } from '../../src/api/data/map.ts'
+import { defineMap } from '../../src/api/data/map/map.ts'
 import { defineQueue } from '../../src/api/message/queue.ts'
 import { defineTopic } from '../../src/api/message/topic.ts'
 import { open } from '../../src/platform/open.ts'

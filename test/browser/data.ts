@@ -1,7 +1,7 @@
 /** Data for the console to show. Wherever a text is free, it is a script that would change the title of the page. */
 
 import { defineActor } from '../../src/api/actor/server/definition.ts'
-import { defineMap } from '../../src/api/data/map.ts'
+import { defineMap } from '../../src/api/data/map/map.ts'
 import { defineQueue } from '../../src/api/message/queue.ts'
 import { defineTopic } from '../../src/api/message/topic.ts'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'

@@ -111,7 +111,7 @@ export const MAPS = [
   },
   {
     name: 'let a deletion overtake a write that waits for its schema',
-    file: 'api/data/write-lines.js',
+    file: 'api/data/map/write-lines.js',
     find: 'return this.#last.size === 0 || this.#before(map, key).length === 0;',
     replace: 'return true || this.#before(map, key).length === 0;',
     differ: true,
@@ -138,7 +138,7 @@ export const MAPS = [
   },
   {
     name: 'read a plain value as a counter',
-    file: 'api/data/crdt.js',
+    file: 'api/data/crdt/crdt.js',
     find: 'own.length === 0 && present.length > 0',
     replace: 'false',
     differ: true,

@@ -348,7 +348,7 @@ export const MESSAGES = [
   },
   {
     name: 'drain without waiting for handlers',
-    file: 'api/message/worker.js',
+    file: 'api/message/worker/worker.js',
     find: 'if (this.#running.size > 0) { const idle = new Promise((resolve) => {',
     replace: 'if (this.#running.size > 1e9) { const idle = new Promise((resolve) => {',
     seeds: 20,
@@ -356,7 +356,7 @@ export const MESSAGES = [
   },
   {
     name: 'count among what a drain finished what had been finished before',
-    file: 'api/message/worker.js',
+    file: 'api/message/worker/worker.js',
     find: 'this.#draining.abort(); this.#finished = 0; this.#released = 0;',
     replace: 'this.#draining.abort(); this.#released = 0;',
     seeds: 20,
@@ -404,7 +404,7 @@ export const MESSAGES = [
   },
   {
     name: 'end the loop over dead letters after 100',
-    file: 'api/message/queue-handle.js',
+    file: 'api/message/queue/queue-handle.js',
     find: "state = 'waiting', limit = Number.POSITIVE_INFINITY",
     replace: "state = 'waiting', limit = 100",
     seeds: 12,

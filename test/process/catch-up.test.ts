@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { rmSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { defineMap } from '../../src/api/data/map.ts'
+import { defineMap } from '../../src/api/data/map/map.ts'
 import { staged } from './examine/stage.ts'
 import { until } from './os-process.ts'
 

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { defineMap } from '../../src/api/data/map.ts'
+import { defineMap } from '../../src/api/data/map/map.ts'
 import { ProcessCluster } from './cluster.ts'
 import { freePorts, main, OsProcess, until } from './os-process.ts'
 

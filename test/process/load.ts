@@ -1,9 +1,9 @@
 /** Puts a cluster under load from several clients, and records the history of their operations. */
 
 import { randomUUID } from 'node:crypto'
-import type { TroupeMap } from '../../src/api/data/map.ts'
-import { defineMap } from '../../src/api/data/map.ts'
-import type { PaxosMap } from '../../src/api/data/paxos-map.ts'
+import type { TroupeMap } from '../../src/api/data/map/map.ts'
+import { defineMap } from '../../src/api/data/map/map.ts'
+import type { PaxosMap } from '../../src/api/data/map/paxos-map.ts'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import { isTroupeError } from '../../src/base/error.ts'
 import type { History, RegisterReply } from '../../src/testing/simulation/check/history.ts'

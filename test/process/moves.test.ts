@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { defineMap, type TroupeMap } from '../../src/api/data/map.ts'
+import { defineMap, type TroupeMap } from '../../src/api/data/map/map.ts'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import { quantile } from '../../src/tool/cli/command/observe/measure.ts'
 import type { ProcessCluster } from './cluster.ts'

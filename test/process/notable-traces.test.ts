@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from 'vitest'
-import { defineMap } from '../../src/api/data/map.ts'
+import { defineMap } from '../../src/api/data/map/map.ts'
 import { open } from '../../src/platform/open.ts'
 import { CollectorServer } from './collector-server.ts'
 import { endAll, freePorts, main, OsProcess, until } from './os-process.ts'

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { defineMap } from '../../src/api/data/map.ts'
+import { defineMap } from '../../src/api/data/map/map.ts'
 import { ProcessCluster } from './cluster.ts'
 import { troupe, until } from './os-process.ts'
 

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { defineMap } from '../../src/api/data/map.ts'
+import { defineMap } from '../../src/api/data/map/map.ts'
 import { defineTopic } from '../../src/api/message/topic.ts'
 import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'

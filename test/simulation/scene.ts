@@ -1,6 +1,6 @@
 /** Runs a simulated cluster with applications for a test, which controls time and faults. */
 
-import type { MapDefinition } from '../../src/api/data/map.ts'
+import type { MapDefinition } from '../../src/api/data/map/map.ts'
 import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import { required } from '../../src/base/assert.ts'

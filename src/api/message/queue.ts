@@ -21,7 +21,7 @@ import type {
 } from '../../contract/contract.ts'
 import { DEFAULT_QUEUE_RULES } from '../../contract/model/rules.ts'
 import { checkBound } from '../data/key.ts'
-import type { SelfFitting } from '../data/map.ts'
+import type { SelfFitting } from '../data/map/map.ts'
 import { checkName, checkSchema, placedName } from '../data/name.ts'
 import type { InputOf, OutputOf, StandardSchema } from '../data/schema.ts'
 import type { RetryPolicy } from './retry.ts'

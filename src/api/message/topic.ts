@@ -10,7 +10,7 @@ import type {
   SkippedRecords,
   TopicRules,
 } from '../../contract/contract.ts'
-import type { SelfFitting } from '../data/map.ts'
+import type { SelfFitting } from '../data/map/map.ts'
 import { checkName, checkSchema, isName, placedName } from '../data/name.ts'
 import type { InputOf, OutputOf, StandardSchema } from '../data/schema.ts'
 

@@ -17,8 +17,8 @@ import {
   plainFence,
 } from '../data/call.ts'
 import { checkKey, checkTenant } from '../data/key.ts'
-import type { MapDefinition } from '../data/map.ts'
-import { type HandleParts, MapHandle } from '../data/map-handle.ts'
+import type { MapDefinition } from '../data/map/map.ts'
+import { type HandleParts, MapHandle } from '../data/map/map-handle.ts'
 import { checkDefinition, checkName } from '../data/name.ts'
 import { type CallEnd, endOfCall, within } from '../data/waiting.ts'
 import { EffectBuffer, type EntryCheck } from './effects.ts'

@@ -11,7 +11,7 @@ import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import type { LeaderChange, MemberChange } from '../../contract/model/member.ts'
 import { CALL_OPTIONS, checkCall } from '../data/call.ts'
 import { checkKey } from '../data/key.ts'
-import type { MapDefinition } from '../data/map.ts'
+import type { MapDefinition } from '../data/map/map.ts'
 import { pause, retryOutages, type WaitingParts } from '../data/waiting.ts'
 
 export interface RemoveNodeOptions extends CallOptions {

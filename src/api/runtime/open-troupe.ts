@@ -31,8 +31,8 @@ import { Groups } from '../actor/remote/groups.ts'
 import { Names } from '../actor/remote/names.ts'
 import { type ProgramInfo, Programs } from '../actor/remote/programs.ts'
 import { Survey } from '../actor/remote/survey.ts'
-import { type Barrier, barrier, type Latch, latch, once } from '../data/barrier.ts'
 import { badFence, CALL_OPTIONS, checkCall, checkFence, NO_OPTIONS } from '../data/call.ts'
+import { type Barrier, barrier, type Latch, latch, once } from '../data/lock/barrier.ts'
 import {
   type CampaignOptions,
   campaign,
@@ -40,7 +40,7 @@ import {
   type Office,
   observe,
   runReplaceableSingleton,
-} from '../data/election.ts'
+} from '../data/lock/election.ts'
 import {
   acquireLock,
   acquireSemaphore,
@@ -53,21 +53,22 @@ import {
   type ReadWriteLockOptions,
   readSequencer,
   useHeld,
-} from '../data/lock.ts'
-import type { HandleParts } from '../data/map-handle.ts'
+} from '../data/lock/lock.ts'
+import type { HandleParts } from '../data/map/map-handle.ts'
+import { type AnyMapDefinition, openMap } from '../data/map/open-map.ts'
+import { UpdateQueues } from '../data/map/update-queue.ts'
+import { WriteLines } from '../data/map/write-lines.ts'
 import { checkDefinition } from '../data/name.ts'
-import { type AnyMapDefinition, openMap } from '../data/open-map.ts'
 import { endingQuietly } from '../data/stream.ts'
 import { type HandlerName, Succession } from '../data/succession.ts'
-import { UpdateQueues } from '../data/update-queue.ts'
-import { WriteLines } from '../data/write-lines.ts'
 import { Entities, type EntityParts } from '../entity/call/entities.ts'
 import type { EntityCollection } from '../entity/definition/collection.ts'
 import type { EntityDefinition, EntityHandle, EntityHandlers } from '../entity/definition/entity.ts'
 import { NO_CONTEXTS } from '../entity/run/context.ts'
-import { readNextFirings } from '../message/next-firings.ts'
+import { allQueueStats, QueueHandle } from '../message/queue/queue-handle.ts'
+import type { TroupeQueue } from '../message/queue/troupe-queue.ts'
 import type { QueueDefinition } from '../message/queue.ts'
-import { allQueueStats, QueueHandle } from '../message/queue-handle.ts'
+import { readNextFirings } from '../message/schedule/next-firings.ts'
 import {
   listSchedules,
   pauseSchedule,
@@ -76,11 +77,10 @@ import {
   type ScheduleState,
   type ScheduleTime,
   setSchedule,
-} from '../message/schedule.ts'
+} from '../message/schedule/schedule.ts'
+import { subscribePattern, TopicHandle } from '../message/topic/topic-handle.ts'
 import type { PatternSubscribeOptions, TopicBatch, TopicDefinition, TroupeTopic } from '../message/topic.ts'
-import { subscribePattern, TopicHandle } from '../message/topic-handle.ts'
 import { type TenantTransaction, type Transaction, transact, transactForTenant } from '../message/transaction.ts'
-import type { TroupeQueue } from '../message/troupe-queue.ts'
 import { WorkerTroubles } from '../message/worker-troubles.ts'
 import { ClusterCalls } from './cluster-calls.ts'
 import { driverLayers } from './driver-layers.ts'

@@ -1,7 +1,10 @@
 /** Derives from the type of a driver which calls of `Troupe` it supports. */
 
 import type { FacetDriver, FacetName, Feature } from '../../contract/contract.ts'
-import type { MapDefinition, TroupeMap } from '../data/map.ts'
+import type { MapDefinition, TroupeMap } from '../data/map/map.ts'
+import type { ReceivedMessage, ReceiveOptions, TroupeQueue } from '../message/queue/troupe-queue.ts'
+import type { QueueDefinition } from '../message/queue.ts'
+import type { TopicDefinition, TroupeTopic } from '../message/topic.ts'
 import type {
   BatchHandler,
   BatchWorkOptions,
@@ -9,10 +12,7 @@ import type {
   HandlerContext,
   Worker,
   WorkOptions,
-} from '../message/handler.ts'
-import type { QueueDefinition } from '../message/queue.ts'
-import type { TopicDefinition, TroupeTopic } from '../message/topic.ts'
-import type { ReceivedMessage, ReceiveOptions, TroupeQueue } from '../message/troupe-queue.ts'
+} from '../message/worker/handler.ts'
 import type { Troupe } from './troupe.ts'
 
 /** The facets and features that methods need: of `Troupe`, of its maps, queues and topics, and of handlers. */

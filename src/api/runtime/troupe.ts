@@ -16,8 +16,9 @@ import type { HandlersOf, ProcessBody, Spawnable } from '../actor/process/defini
 import type { SpawnOptions } from '../actor/process/spawn.ts'
 import type { ActorGroup } from '../actor/remote/group.ts'
 import type { ProgramInfo } from '../actor/remote/programs.ts'
-import type { Barrier, Latch } from '../data/barrier.ts'
-import type { CampaignOptions, ObserveOptions, Office } from '../data/election.ts'
+import type { Barrier, Latch } from '../data/lock/barrier.ts'
+import type { CampaignOptions, ObserveOptions, Office } from '../data/lock/election.ts'
+import type { Lease, Lock, LockOptions, LockState, ReadWriteLockOptions } from '../data/lock/lock.ts'
 import type {
   CrdtMap,
   CrdtMapDefinition,
@@ -25,17 +26,16 @@ import type {
   EventualMapDefinition,
   KeepBothMap,
   KeepBothMapDefinition,
-} from '../data/eventual-map.ts'
-import type { Lease, Lock, LockOptions, LockState, ReadWriteLockOptions } from '../data/lock.ts'
-import type { MapDefinition, PaxosMapDefinition, TroupeMap } from '../data/map.ts'
-import type { PaxosMap } from '../data/paxos-map.ts'
+} from '../data/map/eventual-map.ts'
+import type { MapDefinition, PaxosMapDefinition, TroupeMap } from '../data/map/map.ts'
+import type { PaxosMap } from '../data/map/paxos-map.ts'
 import type { EntityCollection } from '../entity/definition/collection.ts'
 import type { EntityDefinition, EntityHandle, EntityHandlers } from '../entity/definition/entity.ts'
+import type { TroupeQueue } from '../message/queue/troupe-queue.ts'
 import type { QueueDefinition } from '../message/queue.ts'
-import type { ScheduleOptions, ScheduleState, ScheduleTime } from '../message/schedule.ts'
+import type { ScheduleOptions, ScheduleState, ScheduleTime } from '../message/schedule/schedule.ts'
 import type { PatternSubscribeOptions, TopicBatch, TopicDefinition, TroupeTopic } from '../message/topic.ts'
 import type { TenantTransaction, Transaction } from '../message/transaction.ts'
-import type { TroupeQueue } from '../message/troupe-queue.ts'
 import type { Health, RetireOptions } from './health.ts'
 import type { NamedMap } from './list-maps.ts'
 import type { ActivateOptions, Leadership, OrderedMap, RemoveNodeOptions } from './members.ts'

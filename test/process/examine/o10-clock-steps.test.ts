@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
-import { defineMap } from '../../../src/api/data/map.ts'
+import { defineMap } from '../../../src/api/data/map/map.ts'
 import { defineQueue } from '../../../src/api/message/queue.ts'
 import type { Troupe } from '../../../src/api/runtime/troupe.ts'
 import { Application } from '../application.ts'

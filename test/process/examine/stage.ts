@@ -5,7 +5,7 @@
 
 import { writeFileSync } from 'node:fs'
 import { expect, type TestContext, test } from 'vitest'
-import { defineMap } from '../../../src/api/data/map.ts'
+import { defineMap } from '../../../src/api/data/map/map.ts'
 import type { Troupe } from '../../../src/api/runtime/troupe.ts'
 import { type ClusterOptions, ProcessCluster } from '../cluster.ts'
 import { Load, type LoadOptions, type LoadResult } from '../load.ts'

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { defineMap } from '../../../src/api/data/map.ts'
+import { defineMap } from '../../../src/api/data/map/map.ts'
 import { defineQueue } from '../../../src/api/message/queue.ts'
 import type { OpenOptions } from '../../../src/api/runtime/options.ts'
 import type { Troupe } from '../../../src/api/runtime/troupe.ts'

@@ -1,6 +1,6 @@
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import type { MapDefinition } from '../../data/map.ts'
+import type { MapDefinition } from '../../data/map/map.ts'
 import type { FailureRecord } from '../../message/failure-record.ts'
 import type { QueueDefinition, SendOptions } from '../../message/queue.ts'
 import type { PublishOptions, TopicDefinition } from '../../message/topic.ts'

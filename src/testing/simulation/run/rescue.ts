@@ -3,7 +3,7 @@
  * truth about the node that is left: it has all old data that they do not list as lost.
  */
 
-import { defineMap } from '../../../api/data/map.ts'
+import { defineMap } from '../../../api/data/map/map.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import { required } from '../../../base/assert.ts'
 import { isTroupeError } from '../../../base/error.ts'

@@ -3,7 +3,7 @@
  * been refused before.
  */
 
-import { defineMap } from '../../../api/data/map.ts'
+import { defineMap } from '../../../api/data/map/map.ts'
 import { defineQueue } from '../../../api/message/queue.ts'
 import { defineTopic } from '../../../api/message/topic.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'

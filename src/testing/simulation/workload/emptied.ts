@@ -3,7 +3,7 @@
  * After another deletion, the cluster must keep no more than a new one.
  */
 
-import { defineMap } from '../../../api/data/map.ts'
+import { defineMap } from '../../../api/data/map/map.ts'
 import { defineQueue } from '../../../api/message/queue.ts'
 import { defineTopic } from '../../../api/message/topic.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'

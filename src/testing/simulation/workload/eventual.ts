@@ -3,8 +3,8 @@
  * the end counters must be exact, and no deleted key may have returned.
  */
 
-import { crdt } from '../../../api/data/crdt-catalogue.ts'
-import { defineMap } from '../../../api/data/map.ts'
+import { crdt } from '../../../api/data/crdt/catalogue.ts'
+import { defineMap } from '../../../api/data/map/map.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import type { Millis } from '../../../base/time.ts'
 import { checkEventual, type EventualEvent } from '../check/eventual.ts'

@@ -2,7 +2,7 @@
  * Attaches keys to a lease, then writes one of these keys again without the lease: only that key may survive the lease.
  */
 
-import { defineMap } from '../../../api/data/map.ts'
+import { defineMap } from '../../../api/data/map/map.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { Program, ProgramContext } from '../cluster/program.ts'

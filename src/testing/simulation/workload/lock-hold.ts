@@ -3,8 +3,8 @@
  * considered itself the holder.
  */
 
-import type { Lock } from '../../../api/data/lock.ts'
-import { defineMap, type MapDefinition } from '../../../api/data/map.ts'
+import type { Lock } from '../../../api/data/lock/lock.ts'
+import { defineMap, type MapDefinition } from '../../../api/data/map/map.ts'
 import { defineQueue } from '../../../api/message/queue.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import type { Millis } from '../../../base/time.ts'

@@ -3,7 +3,7 @@
  * after they have lost them.
  */
 
-import type { Lock } from '../../../api/data/lock.ts'
+import type { Lock } from '../../../api/data/lock/lock.ts'
 import type { Millis } from '../../../base/time.ts'
 import { checkLocks } from '../check/lock.ts'
 import type { ProgramContext } from '../cluster/program.ts'

@@ -1,8 +1,8 @@
 /** Defines a map of each kind, with the same calls for all of them. */
 
-import { crdt } from '../../../api/data/crdt-catalogue.ts'
-import type { CrdtMap } from '../../../api/data/eventual-map.ts'
-import { defineMap, type MapDefinition, type TroupeMap } from '../../../api/data/map.ts'
+import { crdt } from '../../../api/data/crdt/catalogue.ts'
+import type { CrdtMap } from '../../../api/data/map/eventual-map.ts'
+import { defineMap, type MapDefinition, type TroupeMap } from '../../../api/data/map/map.ts'
 import type { StandardSchema } from '../../../api/data/schema.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 

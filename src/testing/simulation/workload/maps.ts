@@ -3,7 +3,7 @@
  * keys which it lacks, that a `clear` deletes a key once, and that a watch begins right after its cursor.
  */
 
-import type { MapChange, MapWatchOptions, TroupeMap } from '../../../api/data/map.ts'
+import type { MapChange, MapWatchOptions, TroupeMap } from '../../../api/data/map/map.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'

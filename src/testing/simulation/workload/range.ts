@@ -3,7 +3,7 @@
  * splits and merges its shards at random keys. Other maps whose shards have intervals of keys use it too.
  */
 
-import { defineMap, type MapDefinition } from '../../../api/data/map.ts'
+import { defineMap, type MapDefinition } from '../../../api/data/map/map.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'

@@ -3,7 +3,7 @@
  * the retention overtakes a slow group. No program may take missing work for done, or miss it without being told.
  */
 
-import { defineMap } from '../../../api/data/map.ts'
+import { defineMap } from '../../../api/data/map/map.ts'
 import { defineQueue } from '../../../api/message/queue.ts'
 import { defineTopic } from '../../../api/message/topic.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'

@@ -1,7 +1,7 @@
 /** The data of the `backup` workload: some of every kind that a backup must contain. */
 
-import { crdt } from '../../../api/data/crdt-catalogue.ts'
-import { defineMap } from '../../../api/data/map.ts'
+import { crdt } from '../../../api/data/crdt/catalogue.ts'
+import { defineMap } from '../../../api/data/map/map.ts'
 import { defineQueue, type QueueDefinition } from '../../../api/message/queue.ts'
 import { defineTopic, type TopicRecord } from '../../../api/message/topic.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'

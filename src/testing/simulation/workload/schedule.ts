@@ -4,7 +4,7 @@
  */
 
 import { defineQueue } from '../../../api/message/queue.ts'
-import type { ScheduleTime } from '../../../api/message/schedule.ts'
+import type { ScheduleTime } from '../../../api/message/schedule/schedule.ts'
 import { checkSchedules, type ScheduleEvent, type SchedulePromise } from '../check/schedule.ts'
 import type { Program } from '../cluster/program.ts'
 import { EPOCH } from '../world/event-queue.ts'

@@ -3,8 +3,8 @@
  * hand over, and write under their tokens. Another program attaches keys to leases.
  */
 
-import type { Office } from '../../../api/data/election.ts'
-import type { Lock } from '../../../api/data/lock.ts'
+import type { Office } from '../../../api/data/lock/election.ts'
+import type { Lock } from '../../../api/data/lock/lock.ts'
 import type { Millis } from '../../../base/time.ts'
 import { checkLocks } from '../check/lock.ts'
 import { attempt } from './attempt.ts'

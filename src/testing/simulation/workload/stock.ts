@@ -1,6 +1,6 @@
 /** The kinds of data with which the `space` workload fills disks. Each can be added, counted and deleted. */
 
-import { defineMap } from '../../../api/data/map.ts'
+import { defineMap } from '../../../api/data/map/map.ts'
 import { defineQueue } from '../../../api/message/queue.ts'
 import { defineTopic } from '../../../api/message/topic.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'

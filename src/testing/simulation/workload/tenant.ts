@@ -3,7 +3,7 @@
  * nodes.
  */
 
-import { defineMap } from '../../../api/data/map.ts'
+import { defineMap } from '../../../api/data/map/map.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import { isServing } from '../../../contract/model/status.ts'
 import type { ProgramContext } from '../cluster/program.ts'

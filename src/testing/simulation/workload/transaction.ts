@@ -3,11 +3,11 @@
  * shards, and publish a record, all with one acknowledgement.
  */
 
-import { defineMap } from '../../../api/data/map.ts'
-import type { HandlerContext } from '../../../api/message/handler.ts'
+import { defineMap } from '../../../api/data/map/map.ts'
 import { defineQueue, type QueueMessage } from '../../../api/message/queue.ts'
 import { fixedDelay } from '../../../api/message/retry.ts'
 import { defineTopic } from '../../../api/message/topic.ts'
+import type { HandlerContext } from '../../../api/message/worker/handler.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import type { Millis } from '../../../base/time.ts'
 import { checkTransactions, type OrderRecord, type TransactionEvent } from '../check/transaction.ts'

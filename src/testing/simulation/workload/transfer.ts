@@ -3,7 +3,7 @@
  * at once. No reader may see a sum other than zero, and each transfer happens exactly once.
  */
 
-import { defineMap } from '../../../api/data/map.ts'
+import { defineMap } from '../../../api/data/map/map.ts'
 import type { Transaction } from '../../../api/message/transaction.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import type { Millis } from '../../../base/time.ts'

@@ -1,6 +1,6 @@
 /** Finds the queue or topic that a command names; for a misspelt name the error suggests the nearest one. */
 
-import { type KindMap, MAP_KINDS, type MapOpener, mapOfKind } from '../../../api/data/map-kind.ts'
+import { type KindMap, MAP_KINDS, type MapOpener, mapOfKind } from '../../../api/data/map/map-kind.ts'
 import { placeOf } from '../../../api/data/name.ts'
 import { defineQueue, type QueueDefinition } from '../../../api/message/queue.ts'
 import { invalidArgument, nearestName } from '../../../base/argument.ts'

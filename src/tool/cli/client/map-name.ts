@@ -1,6 +1,6 @@
 /** Finds the map that a name on the command line means: `events` can be short for `events@+range`. */
 
-import { HASH_PLACEMENT, type Twin, twinsOf } from '../../../api/data/map-kind.ts'
+import { HASH_PLACEMENT, type Twin, twinsOf } from '../../../api/data/map/map-kind.ts'
 import { placeOf } from '../../../api/data/name.ts'
 import { unknownName } from '../../../base/argument.ts'
 import { isTroupeError } from '../../../base/error.ts'

@@ -1,6 +1,6 @@
 /** Finds slow and stuck parts of a cluster, and the causes. */
 
-import type { LockState } from '../../../api/data/lock.ts'
+import type { LockState } from '../../../api/data/lock/lock.ts'
 import type { NodeReport } from '../../../api/runtime/nodes.ts'
 import { SLOT_BYTES } from '../../../base/key/hash-range.ts'
 import { isHashRanged } from '../../../base/key/ranged-name.ts'

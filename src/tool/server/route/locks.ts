@@ -1,4 +1,4 @@
-import type { Lock, LockState } from '../../../api/data/lock.ts'
+import type { Lock, LockState } from '../../../api/data/lock/lock.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { JsonValue, LockItem } from '../schema/answer.ts'
 import { integer, text } from '../schema/field.ts'

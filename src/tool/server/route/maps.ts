@@ -1,6 +1,6 @@
-import type { MapConflict } from '../../../api/data/eventual-map.ts'
 import { endOfPrefix } from '../../../api/data/key.ts'
-import { hasCrdtValue, type KindEntry, settleConflict } from '../../../api/data/map-kind.ts'
+import type { MapConflict } from '../../../api/data/map/eventual-map.ts'
+import { hasCrdtValue, type KindEntry, settleConflict } from '../../../api/data/map/map-kind.ts'
 import { badArgument } from '../../../base/argument.ts'
 import type { ConflictItem, EntryChange, EntryItem, JsonValue } from '../schema/answer.ts'
 import { type Field, integer, optionalText, text } from '../schema/field.ts'

@@ -1,6 +1,6 @@
 /** Routes about single messages. */
 
-import type { InspectedQueueMessage, MessageName } from '../../../api/message/inspected-message.ts'
+import type { InspectedQueueMessage, MessageName } from '../../../api/message/queue/inspected-message.ts'
 import { invalidArgument } from '../../../base/argument.ts'
 import { LARGE_HEADER } from '../../../base/binary/headers.ts'
 import type { MessageHolder } from '../../../contract/contract.ts'

@@ -1,5 +1,5 @@
-import { nextFiringsOf } from '../../../api/message/next-firings.ts'
-import type { ScheduleState } from '../../../api/message/schedule.ts'
+import { nextFiringsOf } from '../../../api/message/schedule/next-firings.ts'
+import type { ScheduleState } from '../../../api/message/schedule/schedule.ts'
 import type { ScheduleItem } from '../schema/answer.ts'
 import { text } from '../schema/field.ts'
 import { QUEUE } from '../service/dataset.ts'

@@ -1,8 +1,8 @@
 /** Selects dead letters by reason, key and error. The list and the actions use the same selection. */
 
-import { type DeadLetterOptions, type DeadLetterProgress, mentions } from '../../../api/message/dead-letters.ts'
-import type { InspectedQueueMessage } from '../../../api/message/inspected-message.ts'
-import type { TroupeQueue } from '../../../api/message/troupe-queue.ts'
+import { type DeadLetterOptions, type DeadLetterProgress, mentions } from '../../../api/message/queue/dead-letters.ts'
+import type { InspectedQueueMessage } from '../../../api/message/queue/inspected-message.ts'
+import type { TroupeQueue } from '../../../api/message/queue/troupe-queue.ts'
 import { checkChoice } from '../../../base/argument.ts'
 import type { Clock, Millis } from '../../../base/time.ts'
 import { allEnded, inSteps } from '../../../call/steps.ts'

@@ -3,8 +3,8 @@
  * shard, so the highest id and the latest time of each shard name any number of messages.
  */
 
-import type { InspectedQueueMessage } from '../../../api/message/inspected-message.ts'
-import type { TroupeQueue } from '../../../api/message/troupe-queue.ts'
+import type { InspectedQueueMessage } from '../../../api/message/queue/inspected-message.ts'
+import type { TroupeQueue } from '../../../api/message/queue/troupe-queue.ts'
 import { badArgument } from '../../../base/argument.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { messageId, readMessageId } from '../../../contract/convention/message.ts'

@@ -1,7 +1,7 @@
 /** Finds the dataset that a request names. */
 
-import type { EventualMap } from '../../../api/data/eventual-map.ts'
-import { defineMap, type MapDefinition } from '../../../api/data/map.ts'
+import type { EventualMap } from '../../../api/data/map/eventual-map.ts'
+import { defineMap, type MapDefinition } from '../../../api/data/map/map.ts'
 import {
   eventualMap,
   HASH_PLACEMENT,
@@ -10,7 +10,7 @@ import {
   type MapKind,
   mapOfKind,
   twinsOf,
-} from '../../../api/data/map-kind.ts'
+} from '../../../api/data/map/map-kind.ts'
 import { placeOf } from '../../../api/data/name.ts'
 import { defineQueue, type QueueDefinition } from '../../../api/message/queue.ts'
 import { defineTopic, type TopicDefinition } from '../../../api/message/topic.ts'

@@ -1,8 +1,8 @@
 /** Takes messages of a queue for a client that settles them later. */
 
 import { waitAtMost } from '../../../api/data/waiting.ts'
+import type { ReceivedMessage, TroupeQueue } from '../../../api/message/queue/troupe-queue.ts'
 import type { QueueDefinition } from '../../../api/message/queue.ts'
-import type { ReceivedMessage, TroupeQueue } from '../../../api/message/troupe-queue.ts'
 import { badArgument, checkDuration } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { ProcessSelf } from '../../../../src/api/actor/process/plain.ts'
 import { defineActor } from '../../../../src/api/actor/server/definition.ts'
-import { defineMap } from '../../../../src/api/data/map.ts'
+import { defineMap } from '../../../../src/api/data/map/map.ts'
 import { defineEntity } from '../../../../src/api/entity/definition/define.ts'
 import { defineQueue } from '../../../../src/api/message/queue.ts'
 import { openRemoteWorld } from './remote-world.ts'

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { defineActor } from '../../../../src/api/actor/server/definition.ts'
 import { defineSupervisor } from '../../../../src/api/actor/supervisor/definition.ts'
-import { defineMap } from '../../../../src/api/data/map.ts'
+import { defineMap } from '../../../../src/api/data/map/map.ts'
 import type { NodeId } from '../../../../src/base/identity.ts'
 import { openRemoteWorld } from './remote-world.ts'
 

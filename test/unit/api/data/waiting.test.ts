@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { defineMap } from '../../../../src/api/data/map.ts'
+import { defineMap } from '../../../../src/api/data/map/map.ts'
 import type { StandardSchema } from '../../../../src/api/data/schema.ts'
 import { defineQueue } from '../../../../src/api/message/queue.ts'
 import { fixedDelay } from '../../../../src/api/message/retry.ts'

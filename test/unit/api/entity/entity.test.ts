@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { defineMap } from '../../../../src/api/data/map.ts'
+import { defineMap } from '../../../../src/api/data/map/map.ts'
 import { defineEntity } from '../../../../src/api/entity/definition/define.ts'
 import { defineQueue } from '../../../../src/api/message/queue.ts'
 import { openWorld } from './world.ts'

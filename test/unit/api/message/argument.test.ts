@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest'
-import { defineMap } from '../../../../src/api/data/map.ts'
-import type { HandlerContext } from '../../../../src/api/message/handler.ts'
+import { defineMap } from '../../../../src/api/data/map/map.ts'
 import { defineQueue } from '../../../../src/api/message/queue.ts'
 import { exponentialDelay, linearDelay, type RetryPolicy } from '../../../../src/api/message/retry.ts'
 import { defineTopic } from '../../../../src/api/message/topic.ts'
+import type { HandlerContext } from '../../../../src/api/message/worker/handler.ts'
 import { openWorld } from './world.ts'
 
 const { troupe } = openWorld()

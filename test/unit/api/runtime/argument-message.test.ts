@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { defineMap } from '../../../../src/api/data/map.ts'
+import { defineMap } from '../../../../src/api/data/map/map.ts'
 import { defineQueue } from '../../../../src/api/message/queue.ts'
 import { exponentialDelay, fixedDelay } from '../../../../src/api/message/retry.ts'
 import { defineTopic } from '../../../../src/api/message/topic.ts'

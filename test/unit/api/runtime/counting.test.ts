@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { defineActor } from '../../../../src/api/actor/server/definition.ts'
-import { defineMap } from '../../../../src/api/data/map.ts'
+import { defineMap } from '../../../../src/api/data/map/map.ts'
 import { defineQueue } from '../../../../src/api/message/queue.ts'
 import { createTroupe } from '../../../../src/api/runtime/open-troupe.ts'
 import type { Troupe } from '../../../../src/api/runtime/troupe.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { defineMap } from '../../../../src/api/data/map.ts'
+import { defineMap } from '../../../../src/api/data/map/map.ts'
 import { defineQueue } from '../../../../src/api/message/queue.ts'
 import type { Feature } from '../../../../src/contract/contract.ts'
 import { completeDriver } from '../../../../src/contract/middleware/complete.ts'

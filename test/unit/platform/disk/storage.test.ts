@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
-import { defineMap } from '../../../../src/api/data/map.ts'
+import { defineMap } from '../../../../src/api/data/map/map.ts'
 import { TroupeError } from '../../../../src/base/error.ts'
 import type { NodeId } from '../../../../src/base/identity.ts'
 import { DirectoryLock } from '../../../../src/platform/disk/directory-lock.ts'

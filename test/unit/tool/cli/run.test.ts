@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { defineMap } from '../../../../src/api/data/map.ts'
+import { defineMap } from '../../../../src/api/data/map/map.ts'
 import { TroupeError } from '../../../../src/base/error.ts'
 import { COMMANDS, run } from '../../../../src/tool/cli/run.ts'
 import { FakeTerminal } from './fake-terminal.ts'

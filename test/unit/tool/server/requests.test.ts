@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { defineMap } from '../../../../src/api/data/map.ts'
+import { defineMap } from '../../../../src/api/data/map/map.ts'
 import { TroupeError } from '../../../../src/base/error.ts'
 import { signer } from '../../../../src/platform/telemetry/http-key.ts'
 import { VirtualTime } from '../../native/client/world.ts'

@@ -3,9 +3,9 @@
  * calls.
  */
 
-import type { Office } from '../../../../api/data/election.ts'
-import type { Lease, Lock } from '../../../../api/data/lock.ts'
-import type { Worker } from '../../../../api/message/handler.ts'
+import type { Office } from '../../../../api/data/lock/election.ts'
+import type { Lease, Lock } from '../../../../api/data/lock/lock.ts'
+import type { Worker } from '../../../../api/message/worker/handler.ts'
 import type { Troupe } from '../../../../api/runtime/troupe.ts'
 import { hashText } from '../../../../base/binary/hash.ts'
 import { isTroupeError } from '../../../../base/error.ts'

@@ -3,9 +3,9 @@
  * same calls.
  */
 
-import type { HandlerContext } from '../../../../api/message/handler.ts'
+import type { ReceivedMessage } from '../../../../api/message/queue/troupe-queue.ts'
 import type { QueueMessage } from '../../../../api/message/queue.ts'
-import type { ReceivedMessage } from '../../../../api/message/troupe-queue.ts'
+import type { HandlerContext } from '../../../../api/message/worker/handler.ts'
 import { hashText } from '../../../../base/binary/hash.ts'
 import { SeededRandom } from '../../../../base/random.ts'
 import type { Actor, CallsOf } from './actor.ts'

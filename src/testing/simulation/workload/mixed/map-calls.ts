@@ -6,7 +6,7 @@ import type {
   MapWatchOptions,
   TroupeMap,
   UpdateOptions,
-} from '../../../../api/data/map.ts'
+} from '../../../../api/data/map/map.ts'
 import { isTroupeError } from '../../../../base/error.ts'
 import type { ReadLevel, ReadOptions, WriteOptions } from '../../../../contract/contract.ts'
 import type { Actor, CallsOf, OptionsOf } from './actor.ts'

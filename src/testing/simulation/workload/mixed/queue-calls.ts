@@ -1,9 +1,14 @@
 /** Generators for all calls on a queue. */
 
-import type { DeadLetterOptions } from '../../../../api/message/dead-letters.ts'
-import type { BatchWorkOptions, WorkOptions } from '../../../../api/message/handler.ts'
-import type { InspectedQueueMessage, MessageName } from '../../../../api/message/inspected-message.ts'
-import type { PeekOptions, ReceiveOptions, RedriveOptions, TroupeQueue } from '../../../../api/message/troupe-queue.ts'
+import type { DeadLetterOptions } from '../../../../api/message/queue/dead-letters.ts'
+import type { InspectedQueueMessage, MessageName } from '../../../../api/message/queue/inspected-message.ts'
+import type {
+  PeekOptions,
+  ReceiveOptions,
+  RedriveOptions,
+  TroupeQueue,
+} from '../../../../api/message/queue/troupe-queue.ts'
+import type { BatchWorkOptions, WorkOptions } from '../../../../api/message/worker/handler.ts'
 import type { Sent } from '../../../../contract/contract.ts'
 import type { Actor, CallsOf, OptionsOf } from './actor.ts'
 import { PATIENCE_MS } from './durations.ts'

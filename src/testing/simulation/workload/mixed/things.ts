@@ -3,7 +3,7 @@
  * extreme.
  */
 
-import { defineMap, type MapDefinition } from '../../../../api/data/map.ts'
+import { defineMap, type MapDefinition } from '../../../../api/data/map/map.ts'
 import type { StandardSchema } from '../../../../api/data/schema.ts'
 import { defineQueue, type QueueDefinition, type QueueOptions } from '../../../../api/message/queue.ts'
 import { exponentialDelay, fixedDelay, linearDelay } from '../../../../api/message/retry.ts'

@@ -1,12 +1,12 @@
 /** Generators for all calls on a `Troupe`, and on locks, offices, leases, latches and barriers. */
 
-import type { Barrier, Latch } from '../../../../api/data/barrier.ts'
-import type { CampaignOptions, ObserveOptions, Office } from '../../../../api/data/election.ts'
-import type { Lease, Lock, LockOptions, ReadWriteLockOptions } from '../../../../api/data/lock.ts'
-import type { Worker } from '../../../../api/message/handler.ts'
-import type { ScheduleOptions, ScheduleTime } from '../../../../api/message/schedule.ts'
+import type { Barrier, Latch } from '../../../../api/data/lock/barrier.ts'
+import type { CampaignOptions, ObserveOptions, Office } from '../../../../api/data/lock/election.ts'
+import type { Lease, Lock, LockOptions, ReadWriteLockOptions } from '../../../../api/data/lock/lock.ts'
+import type { ScheduleOptions, ScheduleTime } from '../../../../api/message/schedule/schedule.ts'
 import type { PatternSubscribeOptions } from '../../../../api/message/topic.ts'
 import type { Transaction } from '../../../../api/message/transaction.ts'
+import type { Worker } from '../../../../api/message/worker/handler.ts'
 import type { Troupe } from '../../../../api/runtime/troupe.ts'
 import { isTroupeError } from '../../../../base/error.ts'
 import type { Fence } from '../../../../contract/contract.ts'

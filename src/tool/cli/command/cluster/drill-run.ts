@@ -1,7 +1,7 @@
 /** Calls each kind of map through each node while the network is cut, and measures how soon everything works again. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { defineMap } from '../../../../api/data/map.ts'
+import { defineMap } from '../../../../api/data/map/map.ts'
 import { isTroupeError } from '../../../../base/error.ts'
 import type { Millis } from '../../../../base/time.ts'
 import type { NodeClient } from '../../../../platform/node-client.ts'

@@ -1,7 +1,7 @@
 /** `troupe conflicts` and `troupe settle`: conflicts in eventually consistent maps. */
 
-import type { ConflictingValue, MapConflict } from '../../../../api/data/eventual-map.ts'
-import { eventualMap, settleConflict } from '../../../../api/data/map-kind.ts'
+import type { ConflictingValue, MapConflict } from '../../../../api/data/map/eventual-map.ts'
+import { eventualMap, settleConflict } from '../../../../api/data/map/map-kind.ts'
 import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
 import { openerOf } from '../../client/dataset.ts'
 import type { Command } from '../../line/command.ts'

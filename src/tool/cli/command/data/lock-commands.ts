@@ -1,7 +1,7 @@
 /** `troupe lock` and `locks`: hold a lock while a command runs, and list locks. */
 
 import { hostname } from 'node:os'
-import type { Lock, LockState, ReadWriteLockOptions } from '../../../../api/data/lock.ts'
+import type { Lock, LockState, ReadWriteLockOptions } from '../../../../api/data/lock/lock.ts'
 import {
   CLIENT_FLAGS,
   CREDENTIAL_FLAGS,

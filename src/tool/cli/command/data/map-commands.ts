@@ -1,8 +1,8 @@
 /** `troupe maps` and `troupe map …`: list, read, write and watch maps. */
 
-import type { MapChange, TroupeMap, Versioned } from '../../../../api/data/map.ts'
-import { defineMap } from '../../../../api/data/map.ts'
-import { hasCrdtValue, type KindEntry } from '../../../../api/data/map-kind.ts'
+import type { MapChange, TroupeMap, Versioned } from '../../../../api/data/map/map.ts'
+import { defineMap } from '../../../../api/data/map/map.ts'
+import { hasCrdtValue, type KindEntry } from '../../../../api/data/map/map-kind.ts'
 import { checkName, placeOf } from '../../../../api/data/name.ts'
 import type { Written } from '../../../../contract/contract.ts'
 import { CLIENT_FLAGS, CREDENTIAL_FLAGS, callOptions, withClient } from '../../client/client-command.ts'

@@ -1,6 +1,6 @@
 /** The options of commands that work through dead letters, with their progress and their end by Ctrl-C. */
 
-import { type DeadLetterOptions, type DeadLetterProgress, REASONS } from '../../../../api/message/dead-letters.ts'
+import { type DeadLetterOptions, type DeadLetterProgress, REASONS } from '../../../../api/message/queue/dead-letters.ts'
 import { callOptions } from '../../client/client-command.ts'
 import type { Terminal } from '../../line/command.ts'
 import type { CommandLine, Flags } from '../../line/command-line.ts'

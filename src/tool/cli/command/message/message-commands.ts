@@ -1,8 +1,8 @@
 /** `troupe queue send`, `peek`, `inspect`, `move` and `remove`: work with single messages. */
 
-import type { InspectedQueueMessage, MessageName } from '../../../../api/message/inspected-message.ts'
+import type { InspectedQueueMessage, MessageName } from '../../../../api/message/queue/inspected-message.ts'
+import type { TroupeQueue } from '../../../../api/message/queue/troupe-queue.ts'
 import type { SendOptions } from '../../../../api/message/queue.ts'
-import type { TroupeQueue } from '../../../../api/message/troupe-queue.ts'
 import { LATEST_MS } from '../../../../base/argument.ts'
 import type { MessageHolder } from '../../../../contract/contract.ts'
 import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'

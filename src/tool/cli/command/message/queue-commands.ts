@@ -1,6 +1,6 @@
 /** `troupe queues`, and the commands on whole queues: `stats`, `pause`, `resume`, `purge` and `delete`. */
 
-import type { TroupeQueue } from '../../../../api/message/troupe-queue.ts'
+import type { TroupeQueue } from '../../../../api/message/queue/troupe-queue.ts'
 import type { NamedQueueStats, QueueStats } from '../../../../contract/contract.ts'
 import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
 import { checkQueue, existingQueue } from '../../client/dataset.ts'

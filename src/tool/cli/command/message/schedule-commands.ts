@@ -1,6 +1,6 @@
 /** `troupe schedules` and `troupe schedule …`: list, set, pause and remove schedules. */
 
-import { MISSED, OVERLAPS, type ScheduleState } from '../../../../api/message/schedule.ts'
+import { MISSED, OVERLAPS, type ScheduleState } from '../../../../api/message/schedule/schedule.ts'
 import { nextFirings } from '../../../../platform/next-firings.ts'
 import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
 import { existingQueue } from '../../client/dataset.ts'

@@ -1,6 +1,6 @@
 /** The options of `troupe schedule` that say when a schedule fires. */
 
-import type { ScheduleTime } from '../../../../api/message/schedule.ts'
+import type { ScheduleTime } from '../../../../api/message/schedule/schedule.ts'
 import { calendarText } from '../../../../base/calendar/calendar.ts'
 import type { CommandLine, Flags } from '../../line/command-line.ts'
 

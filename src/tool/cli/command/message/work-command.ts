@@ -1,8 +1,8 @@
 /** `troupe queue work`: prints the messages of a queue, or runs a command for each. */
 
-import type { HandlerContext, Worker } from '../../../../api/message/handler.ts'
+import type { TroupeQueue } from '../../../../api/message/queue/troupe-queue.ts'
 import type { QueueMessage } from '../../../../api/message/queue.ts'
-import type { TroupeQueue } from '../../../../api/message/troupe-queue.ts'
+import type { HandlerContext, Worker } from '../../../../api/message/worker/handler.ts'
 import { nearestName } from '../../../../base/argument.ts'
 import { DEFAULT_DRAIN_MS } from '../../../../base/time.ts'
 import { CLIENT_FLAGS, CREDENTIAL_FLAGS, childEnvironment, withClient } from '../../client/client-command.ts'

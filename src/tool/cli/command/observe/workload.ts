@@ -1,6 +1,6 @@
 /** The operations that `troupe bench` measures, and the map on which they work. */
 
-import { defineMap, type TroupeMap } from '../../../../api/data/map.ts'
+import { defineMap, type TroupeMap } from '../../../../api/data/map/map.ts'
 import type { Client } from '../../line/command.ts'
 
 export const WORKLOADS = ['map.set', 'map.get linearizable'] as const

@@ -1,6 +1,6 @@
 /** `troupe export …`: prints a map, a queue or a topic as JSON Lines. */
 
-import type { InspectedQueueMessage } from '../../../../api/message/inspected-message.ts'
+import type { InspectedQueueMessage } from '../../../../api/message/queue/inspected-message.ts'
 import { LATEST_MS } from '../../../../base/argument.ts'
 import { LARGE_HEADER, PARENT_HEADER } from '../../../../base/binary/headers.ts'
 import { isTroupeError, TroupeError } from '../../../../base/error.ts'

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
-import type { Handler, WorkOptions } from '../../../../../src/api/message/handler.ts'
 import { defineQueue } from '../../../../../src/api/message/queue.ts'
+import type { Handler, WorkOptions } from '../../../../../src/api/message/worker/handler.ts'
 import { createTroupe } from '../../../../../src/api/runtime/open-troupe.ts'
 import type { Troupe } from '../../../../../src/api/runtime/troupe.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { newestFirst } from '../../../../../../src/api/data/crdt.ts'
+import { newestFirst } from '../../../../../../src/api/data/crdt/crdt.ts'
 import type { Dot } from '../../../../../../src/base/causality/dot.ts'
 import { Replicas } from './replicas.ts'
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { defineMap } from '../../../../../../src/api/data/map.ts'
+import { defineMap } from '../../../../../../src/api/data/map/map.ts'
 import { FakeTerminal } from '../../fake-terminal.ts'
 
 test('`troupe conflicts` lists the values of each key in conflict, and `troupe settle` replaces them', async () => {

@@ -1,0 +1,218 @@
+/** Latches, barriers and one-time tasks, which keep their state in maps. */
+
+import { checkFunction, checkInteger } from '../../../base/argument.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { JoinedSignal } from '../../../call/aborts.ts'
+import { atDeadline } from '../../../call/deadlines.ts'
+import { standing } from '../../../call/standing.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
+import { CALL_OPTIONS, checkCall, NO_OPTIONS } from '../call.ts'
+import { defineMap, type TroupeMap } from '../map/map.ts'
+import { type HandleParts, MapHandle } from '../map/map-handle.ts'
+import { endOfCall, retryOutages, within } from '../waiting.ts'
+import { acquireLock, type LockParts, useHeld } from './lock.ts'
+
+/** A latch: it opens after a number of steps, and stays open. */
+export interface Latch {
+  /** Counts one step, and resolves with the number of remaining steps. */
+  countDown(options?: CallOptions): Promise<number>
+  /** Resolves when all steps are done. Without a `timeout` it waits without limit. */
+  wait(options?: CallOptions): Promise<void>
+}
+
+/** A barrier: it lets a number of parties continue together, round after round. */
+export interface Barrier {
+  /**
+   * Resolves when as many parties have arrived as the barrier requires. Then the next round begins. Without a `timeout`
+   * it waits without limit. A party that stops waiting no longer counts.
+   *
+   * The barrier counts arrivals, not parties: if a process dies while it waits, its arrival still counts, and it counts
+   * twice if it arrives again in the same round.
+   */
+  arrive(options?: CallOptions): Promise<void>
+}
+
+interface Round {
+  readonly round: number
+  readonly arrived: number
+}
+
+const latches = defineMap<number>('troupe/latch')
+const barriers = defineMap<Round>('troupe/barrier')
+/**
+ * The results of one-time tasks. An entry without `result` means that the task has run and that its result cannot be
+ * stored.
+ */
+const results = defineMap<{ readonly result?: unknown }>('troupe/once')
+type MeetingParts = HandleParts & LockParts
+
+const FIRST: Round = { round: 0, arrived: 0 }
+
+/**
+ * Returns the latch with this name.
+ *
+ * @param count the number of steps until the latch opens; if processes pass different numbers, that of the first step
+ * counts
+ */
+export function latch(parts: HandleParts, name: string, count: number): Latch {
+  checkInteger('count', count, 1)
+  const map = new MapHandle(latches, parts)
+  return {
+    countDown: async (options = NO_OPTIONS) => {
+      checkCall('latch.countDown', options, CALL_OPTIONS)
+      return (await map.update(name, (left = count) => Math.max(0, left - 1), options)).value
+    },
+    wait: async (options = NO_OPTIONS) => {
+      checkCall('latch.wait', options, CALL_OPTIONS)
+      return until(parts, { map, key: name }, (left) => left === 0, options)
+    },
+  }
+}
+
+export function barrier(parts: MeetingParts, name: string, count: number): Barrier {
+  checkInteger('count', count, 1)
+  const map = new MapHandle(barriers, parts)
+  return {
+    arrive: async (options = NO_OPTIONS) => {
+      checkCall('barrier.arrive', options, CALL_OPTIONS)
+      const deadline = parts.clock.now() + (options.timeout ?? Number.POSITIVE_INFINITY)
+      const left = (): CallOptions => ({ ...options, timeout: Math.max(1, deadline - parts.clock.now()) })
+      const mine = await arriveIn(parts, { map, key: name }, count, left)
+      try {
+        await until(parts, { map, key: name }, (now) => (now?.round ?? 0) > mine, left())
+      } catch (error) {
+        const leave = (now = FIRST): Round => (now.round === mine ? { ...now, arrived: now.arrived - 1 } : now)
+        const leaving = retryOutages(parts, {}, (call) => map.update(name, leave, call))
+        const gone = await within(leaving, 'leaving', endOfCall(parts, {}), parts).catch(() => undefined)
+        // If the barrier's round was completed at this moment, this arrival was part of the round.
+        if ((gone?.value.round ?? mine) === mine) throw error
+      }
+    },
+  }
+}
+
+/**
+ * Counts an arrival at the barrier, and resolves with the number of its round. After a lost answer, the method asks
+ * whether the arrival was counted.
+ */
+async function arriveIn(
+  parts: MeetingParts,
+  { map, key }: { readonly map: TroupeMap<Round>; readonly key: string },
+  count: number,
+  left: () => CallOptions,
+): Promise<number> {
+  let mine = 0
+  const arrive = ({ round, arrived } = FIRST): Round => {
+    mine = round
+    return arrived + 1 >= count ? { round: round + 1, arrived: 0 } : { round, arrived: arrived + 1 }
+  }
+  for (;;) {
+    try {
+      await retryOutages(parts, left(), (call) => map.update(key, arrive, call))
+      return mine
+    } catch (error) {
+      if (!isTroupeError(error, 'OUTCOME_UNKNOWN')) throw error
+      const outcome = await parts.driver.outcome(String(error.details.operationId), {}).catch(() => 'unknown')
+      if (outcome === 'committed') return mine
+      if (outcome === 'unknown') throw error
+    }
+  }
+}
+
+export async function once<Result>(
+  parts: MeetingParts,
+  name: string,
+  task: () => Result | Promise<Result>,
+  options: CallOptions,
+): Promise<Result> {
+  checkCall('troupe.once', options, CALL_OPTIONS)
+  checkFunction('task', task)
+  const { signal, timeout = Number.POSITIVE_INFINITY } = options
+  const end = { signal, deadline: parts.clock.now() + timeout, outcome: 'unknown' } as const
+  const map = new MapHandle(results, parts)
+  const known = await retryOutages(parts, options, (call) => map.get(name, call))
+  if (known !== undefined) return known.value.result as Result
+  const turn = acquireLock(parts, `troupe/once/${name}`, { ...options, timeout })
+  const done = useHeld(turn, async () => {
+    const earlier = await retryOutages(parts, {}, (call) => map.get(name, call))
+    return earlier === undefined ? keep(parts, map, name, await task()) : (earlier.value.result as Result)
+  })
+  // A caller that stops waiting does not end the task: the task keeps the lock, and its result counts.
+  return within(done, `the task of '${name}'`, end, parts)
+}
+
+/**
+ * Stores the result of a task that has run. The process keeps trying during an outage, because the next caller would
+ * run the task again. If this process lost its lock and another one has stored a result first, that result counts for
+ * all.
+ */
+async function keep<Result>(
+  parts: MeetingParts,
+  map: TroupeMap<{ readonly result?: unknown }>,
+  name: string,
+  result: Result,
+): Promise<Result> {
+  const kept = isStorable(parts, { result }) ? { result } : {}
+  try {
+    await retryOutages(parts, {}, (call) => map.set(name, kept, { ...call, ifRevision: 0n }))
+    return result
+  } catch (error) {
+    if (!isTroupeError(error, 'CONFLICT', 'OUTCOME_UNKNOWN')) throw error
+    const first = await retryOutages(parts, {}, (call) => map.get(name, call))
+    if (first === undefined) return keep(parts, map, name, result)
+    return 'result' in first.value ? (first.value.result as Result) : result
+  }
+}
+
+function isStorable({ codec }: HandleParts, value: unknown): boolean {
+  try {
+    codec.encode(value)
+    return true
+  } catch {
+    return false
+  }
+}
+
+/** Waits until the value of a key satisfies `holds`. */
+async function until<Value>(
+  parts: HandleParts,
+  { map, key }: { readonly map: TroupeMap<Value>; readonly key: string },
+  holds: (value: Value | undefined) => boolean,
+  { signal, timeout }: CallOptions,
+): Promise<void> {
+  const { clock, aborts } = parts
+  const ending = new JoinedSignal(aborts, [signal])
+  const late = (): void =>
+    ending.abort(new TroupeError('TIMEOUT', `the latch or barrier '${key}' did not open in time: allow more time`))
+  const timer = timeout === undefined ? undefined : atDeadline(parts, clock.now() + timeout, late)
+  const call = { signal: ending.signal }
+  try {
+    while (!(await retryOutages(parts, call, () => changedUntil(map, key, holds, ending.signal))));
+  } finally {
+    timer?.cancel()
+    ending.release()
+  }
+}
+
+/**
+ * Resolves with true if the value of the key satisfies `holds`, and otherwise with false after the next change. The
+ * watch starts before the value is read, so that no change is missed.
+ */
+async function changedUntil<Value>(
+  map: TroupeMap<Value>,
+  key: string,
+  holds: (value: Value | undefined) => boolean,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const range = { from: key, until: `${key}\0` }
+  const { changes, first: changed } = await standing((onStanding) => map.watch({ range, signal, onStanding }))
+  try {
+    if (holds((await map.get(key, { signal, timeout: Number.POSITIVE_INFINITY }))?.value)) return true
+    await changed
+  } catch (error) {
+    if (!isTroupeError(error, 'COMPACTED')) throw error
+  } finally {
+    await changes.return?.()
+  }
+  return false
+}

@@ -1,0 +1,213 @@
+/** Elects one of several candidates to an office, and runs a task wherever the office is held. */
+
+import { checkFunction } from '../../../base/argument.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { LOCK_VALUE_LIMIT_BYTES } from '../../../base/limit.ts'
+import type { Millis } from '../../../base/time.ts'
+import { JoinedSignal } from '../../../call/aborts.ts'
+import type { CallOptions, Hold } from '../../../contract/contract.ts'
+import { CALL_OPTIONS, checkCall, NO_OPTIONS } from '../call.ts'
+import { checkBound } from '../key.ts'
+import type { HandleParts } from '../map/map-handle.ts'
+import { mapStream, orderlyEnd } from '../stream.ts'
+import type { Succession } from '../succession.ts'
+import { type WaitingParts, within } from '../waiting.ts'
+import {
+  acquire,
+  HeldLock,
+  type Lock,
+  type LockParts,
+  type LockPlace,
+  type LockState,
+  lockName,
+  lockState,
+} from './lock.ts'
+
+/** Options of an election. */
+export interface CampaignOptions extends CallOptions {
+  /**
+   * How long this process may be out of touch with the cluster before it loses the office, in milliseconds. Default
+   * 10,000, at least 1,000.
+   */
+  readonly ttl?: Millis
+  /** The name of this candidate for `observe` and `handover`, up to 1,000 bytes. Default `''`. */
+  readonly candidate?: string
+  /** A key whose shard also keeps the office. By default the office's own name decides on the shard. */
+  readonly with?: LockPlace
+}
+
+/** Options of `troupe.observe`. */
+export interface ObserveOptions {
+  /** Ends the loop over the states when it aborts. The loop then throws the signal's reason. */
+  readonly signal?: AbortSignal
+  /** The option `with` of the lock or office, if it was acquired with one. */
+  readonly with?: LockPlace
+}
+
+/** An office that this process holds: a {@link Lock} that can be handed over. */
+export interface Office extends Lock {
+  /** Gives up the office. The next candidate in line gets it. */
+  resign(options?: CallOptions): Promise<void>
+  /**
+   * Hands the office over to this candidate, or to the next in line if that candidate is not waiting. If this rejects,
+   * the office is given up nevertheless, and any waiting candidate may get it, at the latest after the `ttl`.
+   */
+  handover(candidate: string, options?: CallOptions): Promise<void>
+}
+
+const CAMPAIGN_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'ttl', 'candidate', 'with'])
+const OBSERVE_OPTIONS: ReadonlySet<string> = new Set(['signal', 'with'])
+const ALONE = { permits: 1, of: 1 }
+
+export async function campaign(parts: LockParts, name: string, options: CampaignOptions): Promise<Office> {
+  return new HeldOffice(await elected(parts, name, options), parts)
+}
+
+async function elected(parts: LockParts, name: string, options: CampaignOptions): Promise<Hold> {
+  checkCall('troupe.campaign', options, CAMPAIGN_OPTIONS)
+  // Without a `timeout`, a campaign waits until it is won or aborted.
+  const { candidate = '', timeout = Number.POSITIVE_INFINITY, ...rest } = options
+  checkBound('candidate', candidate)
+  const { driver, codec } = parts
+  return acquire({ locks: driver.elections, codec }, name, ALONE, { ...rest, timeout, value: candidate })
+}
+
+/** Yields the state of a lock or office now and after each change. */
+export function observe(
+  parts: LockParts & Pick<HandleParts, 'ending'>,
+  name: string,
+  options: ObserveOptions,
+): AsyncIterable<LockState> {
+  checkCall('troupe.observe', options, OBSERVE_OPTIONS)
+  const { with: place, ...call } = options
+  const { elections } = parts.driver
+  const full = lockName(name, place)
+  return mapStream(
+    () => elections.observe(full, call),
+    (status) => lockState(parts, status),
+    orderlyEnd(parts.ending),
+  )
+}
+
+/**
+ * Runs `task` while this process holds the office. After a loss of the office, this process campaigns and runs the task
+ * again, until the task returns or the signal aborts. A task that knows of the loss may return or throw because of it,
+ * so its result is ignored.
+ */
+async function runSingleton<Result>(
+  parts: LockParts & WaitingParts,
+  name: string,
+  task: (office: Office) => Result | Promise<Result>,
+  options: CampaignOptions,
+): Promise<Result> {
+  checkFunction('task', task)
+  const { signal } = options
+  for (;;) {
+    const hold = await elected(parts, name, options)
+    const either = new JoinedSignal(parts.aborts, [hold.lost, signal])
+    const office = new HeldOffice(hold, parts, either.signal)
+    const served = serve(office, task).finally(() => either.release())
+    try {
+      const result = await within(served, `the task of '${name}'`, { signal }, parts)
+      if (!(office.isLost && office.isWatched)) return result
+    } catch (error) {
+      if (signal?.aborted === true || !office.isLost) throw error
+      if (!(office.isWatched || isOfLoss(error))) throw error
+    }
+  }
+}
+
+/**
+ * Runs a singleton until a reloaded module runs one with the same name. The replaced call then settles only when its
+ * Troupe ends, because its caller expects no other error.
+ */
+export async function runReplaceableSingleton<Result>(
+  parts: LockParts & WaitingParts & { readonly succession?: Succession | undefined; readonly ending: AbortSignal },
+  name: string,
+  task: (office: Office) => Result | Promise<Result>,
+  options: CampaignOptions,
+): Promise<Result> {
+  const { succession, ending } = parts
+  if (succession === undefined) return runSingleton(parts, name, task, options)
+  checkCall('troupe.campaign', options, CAMPAIGN_OPTIONS)
+  const replaced = new TroupeError('CLOSED', `a reloaded module has replaced the task of '${name}'`)
+  const either = new JoinedSignal(parts.aborts, [options.signal])
+  const ended = succession.add(`singleton ${name}`, () => either.abort(replaced))
+  try {
+    return await runSingleton(parts, name, task, { ...options, signal: either.signal })
+  } catch (error) {
+    if (either.signal.reason !== replaced) throw error
+  } finally {
+    ended()
+    either.release()
+  }
+  return within(new Promise(() => {}), 'a replaced singleton', { signal: ending }, parts)
+}
+
+/** Keeps the office until the task has ended, even if the caller no longer waits for it. */
+async function serve<Result>(office: HeldOffice, task: (office: Office) => Result | Promise<Result>): Promise<Result> {
+  try {
+    return await task(office)
+  } finally {
+    // After the office was released, its loss can no longer be detected.
+    office.settleLoss()
+    await office.resign().catch(() => undefined)
+  }
+}
+
+/** Errors by which a task can end because of a lost office or an outage. They may be the cause of another error. */
+const OF_LOSS = ['FENCED', 'LEASE_LOST', 'NO_QUORUM', 'UNREACHABLE', 'TIMEOUT', 'OUTCOME_UNKNOWN'] as const
+const MOST_CAUSES = 16
+
+function isOfLoss(thrown: unknown): boolean {
+  let error = thrown
+  for (let depth = 0; depth < MOST_CAUSES; depth++) {
+    if (isTroupeError(error, ...OF_LOSS)) return true
+    if (typeof error !== 'object' || error === null || !('cause' in error)) return false
+    error = error.cause
+  }
+  return false
+}
+
+class HeldOffice extends HeldLock implements Office {
+  readonly #holder: Hold
+  readonly #codec: LockParts['codec']
+  /** Aborts when the office is lost or when the caller's signal aborts. */
+  readonly #either: AbortSignal | undefined
+  /** Whether the task has read the office's `signal`, so that it may know that the office was lost. */
+  isWatched = false
+  #isLost = false
+
+  constructor(hold: Hold, { codec }: LockParts, either?: AbortSignal) {
+    super(hold)
+    this.#holder = hold
+    this.#codec = codec
+    this.#either = either
+  }
+
+  /** Whether the office was lost before it was given up. */
+  get isLost(): boolean {
+    return this.#isLost
+  }
+
+  settleLoss(): void {
+    this.#isLost = this.#holder.lost.aborted
+  }
+
+  override get signal(): AbortSignal {
+    this.isWatched = true
+    // Read `lost` each time, because its getter checks the clock: after a pause of the process no timer has fired yet.
+    const { lost } = this.#holder
+    return this.#either ?? lost
+  }
+
+  resign(options: CallOptions = NO_OPTIONS): Promise<void> {
+    return this.release(options)
+  }
+
+  async handover(candidate: string, options: CallOptions = NO_OPTIONS): Promise<void> {
+    checkCall('office.handover', options, CALL_OPTIONS)
+    checkBound('candidate', candidate)
+    return this.#holder.release({ ...options, to: this.#codec.encode(candidate, LOCK_VALUE_LIMIT_BYTES) })
+  }
+}

@@ -1,0 +1,301 @@
+/** Locks, semaphores, and leases with attached keys. */
+
+import { badArgument, checkDuration, checkFlag, checkInteger } from '../../../base/argument.ts'
+import { LOCK_DELAY_LIMIT_MS, LOCK_SHARES, LOCK_VALUE_LIMIT_BYTES } from '../../../base/limit.ts'
+import type { Millis } from '../../../base/time.ts'
+import type { ValueCodec } from '../../../base/value/codec.ts'
+import type { CallOptions, Fence, Hold, LockStatus, Locks } from '../../../contract/contract.ts'
+import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
+import { CALL_OPTIONS, checkCall, NO_OPTIONS } from '../call.ts'
+import { checkBound, checkKey, checkValue } from '../key.ts'
+import type { MapDefinition } from '../map/map.ts'
+import { checkStrongMap } from '../name.ts'
+import { unreadable, whenValid } from '../schema.ts'
+import { afterwards, type WaitingParts } from '../waiting.ts'
+
+/** Options of a lock. */
+export interface LockOptions extends CallOptions {
+  /**
+   * How long this process may be out of touch with the cluster before it loses the lock, in milliseconds. Default
+   * 10,000, at least 1,000. If the cluster needs more than a quarter of this time to reply, the time is longer, at most
+   * 30,000.
+   */
+  readonly ttl?: Millis
+  /**
+   * How long the lock stays closed after its holder was lost, in milliseconds, because the lost holder may still be
+   * writing. Default 0, at most a day.
+   */
+  readonly lockDelay?: Millis
+  /**
+   * Whether the call waits for the lock; default true. If false, the call fails with `LOCKED` when the lock is held.
+   * `timeout` bounds the wait.
+   */
+  readonly wait?: boolean
+  /** A value of up to 1 KiB by which others recognise the holder, in `observe` and `locks`. */
+  readonly value?: unknown
+  /** A key in whose shard the lock lives. By default the lock's own name decides on the shard. */
+  readonly with?: LockPlace
+}
+
+/**
+ * A key with which a lock shares its shard. A write with the lock as `fence` then succeeds only while the lock is held.
+ * (Otherwise a former holder can write until the next holder has written.) The place is part of the lock's name: the
+ * same name beside another key is another lock.
+ */
+export interface LockPlace {
+  readonly map: { readonly name: string }
+  readonly key: string
+}
+
+/** Options of a lock that several readers can share. */
+export interface ReadWriteLockOptions extends LockOptions {
+  /**
+   * Whether the lock is shared with other holders that also set this option. A reader does not overtake a process that
+   * waits for exclusive access. Default false.
+   */
+  readonly shared?: boolean
+}
+
+/**
+ * A lock that this process holds. Pass it as `fence` to a write: the write is refused once another process has taken
+ * over.
+ */
+export interface Lock extends AsyncDisposable {
+  /** The full name: `name@map#key` if the option `with` was set. */
+  readonly name: string
+  /** The fencing token. It grows with every grant of this name, across all holders and failures. */
+  readonly token: bigint
+  /** The name and the token of the lock as one printable string, to send along with a request. See `readSequencer`. */
+  readonly sequencer: string
+  /** Aborts with `LEASE_LOST` when the lock is lost, before another process can get it. */
+  readonly signal: AbortSignal
+  /**
+   * Releases the lock. Resolves even if the lock was lost already. If this rejects, the lock becomes free when the
+   * cluster can be reached again, at the latest after its `ttl`.
+   */
+  release(options?: CallOptions): Promise<void>
+  /** Like `release`, but never rejects, so that `await using` cannot replace the result of the work. */
+  [Symbol.asyncDispose](): Promise<void>
+}
+
+/** The holders of a lock, and how many calls wait for it. */
+export interface LockState {
+  /** The name of the lock, semaphore or office. */
+  readonly name: string
+  /** The holders with their tokens and the values that they passed as `value`. */
+  readonly holders: readonly { readonly token: bigint; readonly value: unknown; readonly permits: number }[]
+  /** How many calls wait for the lock. */
+  readonly waiting: number
+}
+
+/** A lease to which keys of maps can be attached. The keys are deleted when it ends. */
+export interface Lease extends AsyncDisposable {
+  /** Aborts with `LEASE_LOST` when the lease is lost, before its keys are deleted. */
+  readonly signal: AbortSignal
+  /**
+   * Writes a key and attaches it to the lease: the key is deleted when the lease ends. A later write without a lease
+   * keeps the key, and a write by another lease attaches it to that one. Rejects with `LEASE_LOST` when the lease is
+   * lost.
+   */
+  set<Value, Input>(map: MapDefinition<Value, Input>, key: string, value: Input, options?: CallOptions): Promise<void>
+  /** Ends the lease and deletes its keys. Resolves even if the lease was lost before. */
+  end(options?: CallOptions): Promise<void>
+  /** Like `end`, but never rejects. The keys are deleted at the latest after the `ttl`. */
+  [Symbol.asyncDispose](): Promise<void>
+}
+
+export interface LockParts {
+  readonly driver: CompleteDriver
+  readonly codec: ValueCodec
+}
+
+const TTL_MS: Millis = 10_000
+const LEAST_TTL_MS: Millis = 1000
+const LOCK_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'ttl', 'lockDelay', 'wait', 'value', 'with'])
+const READ_WRITE_OPTIONS: ReadonlySet<string> = new Set([...LOCK_OPTIONS, 'shared'])
+const LEASE_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'ttl'])
+
+export async function acquireLock(parts: LockParts, name: string, options: ReadWriteLockOptions): Promise<Lock> {
+  checkCall('troupe.lock', options, READ_WRITE_OPTIONS)
+  const { shared = false, ...rest } = options
+  checkFlag('shared', shared)
+  const permits = shared ? 1 : LOCK_SHARES
+  return new HeldLock(
+    await acquire({ locks: parts.driver.locks, codec: parts.codec }, name, { permits, of: LOCK_SHARES }, rest),
+  )
+}
+
+export async function acquireSemaphore(
+  parts: LockParts,
+  name: string,
+  permits: number,
+  options: LockOptions,
+): Promise<Lock> {
+  checkCall('troupe.semaphore', options, LOCK_OPTIONS)
+  checkInteger('permits', permits, 1, LOCK_SHARES - 1)
+  return new HeldLock(
+    await acquire({ locks: parts.driver.locks, codec: parts.codec }, name, { permits: 1, of: permits }, options),
+  )
+}
+
+export async function acquire(
+  { locks, codec }: { readonly locks: Pick<Locks, 'acquire'>; readonly codec: ValueCodec },
+  name: string,
+  share: { readonly permits: number; readonly of: number },
+  options: LockOptions,
+): Promise<Hold> {
+  const { ttl = TTL_MS, lockDelay = 0, wait = true, value = null, signal, timeout } = options
+  checkTtl(ttl)
+  checkDuration('lockDelay', lockDelay)
+  if (lockDelay > LOCK_DELAY_LIMIT_MS) {
+    throw badArgument('lockDelay', `at most ${LOCK_DELAY_LIMIT_MS} milliseconds (one day)`, lockDelay)
+  }
+  checkFlag('wait', wait)
+  return locks.acquire(lockName(name, options.with), {
+    ...share,
+    ttl,
+    lockDelay,
+    wait,
+    value: codec.encode(value, LOCK_VALUE_LIMIT_BYTES),
+    ...(signal === undefined ? {} : { signal }),
+    ...(timeout === undefined ? {} : { timeout }),
+  })
+}
+
+/** The full name of a lock: its name, followed by the map and key of the option `with`. */
+export function lockName(name: string, place: LockPlace | undefined): string {
+  if (name === '') throw badArgument('the name of a lock', 'a string of at least 1 character', name)
+  checkBound('the name of a lock', name)
+  if (place === undefined) return name
+  if (typeof place?.map?.name !== 'string' || typeof place.key !== 'string') {
+    throw badArgument('with', '{ map, key } with the result of defineMap() and a string', place)
+  }
+  const { map, key } = place
+  if (name.includes('@')) throw badArgument('the name of a lock that has `with`', "a string without '@'", name)
+  const full = `${name}@${map.name.slice(map.name.lastIndexOf('@') + 1)}#${key}`
+  checkKey(full)
+  return full
+}
+
+/**
+ * Runs `use` while holding a lock, then releases it. An error of the release is ignored, so that the caller gets the
+ * result of `use`.
+ */
+export async function useHeld<Held extends AsyncDisposable, Result>(
+  acquired: Promise<Held>,
+  use: (held: Held) => Result | Promise<Result>,
+): Promise<Result> {
+  const held = await acquired
+  try {
+    return await use(held)
+  } finally {
+    await held[Symbol.asyncDispose]()
+  }
+}
+
+export async function openLease(
+  parts: LockParts & WaitingParts,
+  options: CallOptions & { readonly ttl?: Millis },
+): Promise<Lease> {
+  checkCall('troupe.lease', options, LEASE_OPTIONS)
+  const { ttl = TTL_MS, ...call } = options
+  checkTtl(ttl)
+  const lease = await parts.driver.leases.lease({ ...call, ttl })
+  const end = async (endOptions: CallOptions = NO_OPTIONS): Promise<void> => {
+    checkCall('lease.end', endOptions, CALL_OPTIONS)
+    return lease.end(endOptions)
+  }
+  return {
+    get signal() {
+      return lease.lost
+    },
+    set: async (map, key, value, setOptions = NO_OPTIONS) => {
+      checkStrongMap('map', map)
+      checkKey(key)
+      checkCall('lease.set', setOptions, CALL_OPTIONS)
+      checkValue(key, value)
+      const { name, schema } = map
+      const encode = (valid: unknown): Uint8Array => parts.codec.encode(valid)
+      const put = (bytes: Uint8Array, left: CallOptions): Promise<void> => lease.set(name, key, bytes, left)
+      if (schema === undefined) return put(encode(value), setOptions)
+      const gate = { schema, codec: parts.codec }
+      const promised = Promise.resolve(whenValid(gate, value, `the value for '${key}'`, encode))
+      return afterwards({ promised, what: `the schema of '${name}'` }, setOptions, parts, put)
+    },
+    end,
+    [Symbol.asyncDispose]: () => end().catch(() => undefined),
+  }
+}
+
+export function lockState({ codec }: LockParts, status: LockStatus): LockState {
+  const holders = status.holders.map((holder) => {
+    try {
+      return { ...holder, value: codec.decode(holder.value) }
+    } catch (error) {
+      return unreadable({ ...holder }, error)
+    }
+  })
+  return { ...status, holders }
+}
+
+export class HeldLock implements Lock {
+  readonly name: string
+  readonly token: bigint
+  readonly #hold: Hold
+
+  constructor(hold: Hold) {
+    this.name = hold.name
+    this.token = hold.token
+    this.#hold = hold
+  }
+
+  get sequencer(): string {
+    return sequencerOf(this)
+  }
+
+  get signal(): AbortSignal {
+    return this.#hold.lost
+  }
+
+  async release(options: CallOptions = NO_OPTIONS): Promise<void> {
+    checkCall('lock.release', options, CALL_OPTIONS)
+    return this.#hold.release(options)
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#hold.release(NO_OPTIONS).catch(() => undefined)
+  }
+}
+
+function checkTtl(ttl: Millis): void {
+  checkDuration('ttl', ttl, LEAST_TTL_MS)
+}
+
+const SEQUENCER = /^([1-9]\d{0,15})\.([!-~]{1,16384})$/
+
+/** Writes a fence as `token.name` in printable ASCII. */
+export function sequencerOf({ name, token }: Fence): string {
+  return `${token}.${encodeURIComponent(name)}`
+}
+
+/**
+ * Reads the sequencer of a lock. Keep the highest token that you have seen of each name, and refuse requests with a
+ * lower one. Or pass the result as `fence` to a write or to `troupe.verify`.
+ *
+ * @throws TroupeError `INVALID_ARGUMENT` if the text is no sequencer
+ * @example
+ * const fence = readSequencer(String(request.headers['x-fence']))
+ */
+export function readSequencer(text: string): Fence {
+  const [, token, name] = (typeof text === 'string' && SEQUENCER.exec(text)) || []
+  if (token === undefined || name === undefined) throw noSequencer(text)
+  try {
+    return { name: decodeURIComponent(name), token: BigInt(token) }
+  } catch (cause) {
+    throw noSequencer(text, cause)
+  }
+}
+
+function noSequencer(text: unknown, cause?: unknown): Error {
+  return badArgument('the sequencer', "the text of `lock.sequencer`, such as '7.nightly'", text, { cause })
+}

@@ -1,0 +1,444 @@
+/** Implements the calls of a queue: checks arguments, validates and encodes values, and calls the driver. */
+
+import {
+  badArgument,
+  checkChoice,
+  checkDurationOrInfinity,
+  checkFunction,
+  checkInteger,
+  checkIntegerOrInfinity,
+  checkIterable,
+  checkTime,
+  invalidArgument,
+  refuseUnknownOptions,
+} from '../../../base/argument.ts'
+import { REQUEST_HEADER } from '../../../base/binary/headers.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { PAYLOAD_LIMIT_BYTES } from '../../../base/limit.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis, type WallMillis } from '../../../base/time.ts'
+import { DENIAL_MS } from '../../../call/denial.ts'
+import type {
+  CallOptions,
+  Delivery,
+  Flows,
+  InspectedMessage,
+  NamedQueue,
+  NamedQueueStats,
+  OutgoingMessage,
+  PeekRange,
+  QueueAdmin,
+  QueueStats,
+  Sent,
+} from '../../../contract/contract.ts'
+import { SENT_OPERATION } from '../../../contract/convention/known-outcome.ts'
+import { CALL_OPTIONS, callOf, checkCall, checkFence, checkSignal, fencedCallOf, NO_OPTIONS } from '../../data/call.ts'
+import { checkBound } from '../../data/key.ts'
+import { checkDefinition } from '../../data/name.ts'
+import { mapStream, orderlyEnd } from '../../data/stream.ts'
+import { afterwards, endOfCall, isPromise, within } from '../../data/waiting.ts'
+import { decodeFailure, encodeFailure } from '../failure-record.ts'
+import { ChildList, checkFlowName, checkIfDead, type FlowChildren, type FlowOptions } from '../flow.ts'
+import { checkDeduplicated, checkDueInTime, outgoingMessage, SEND_OPTIONS } from '../outgoing.ts'
+import type { MessageParts } from '../parts.ts'
+import type { QueueDefinition, RateLimit, SendOptions } from '../queue.ts'
+import { decide } from '../retry.ts'
+import { sendAll, type Words } from '../send-all.ts'
+import type { BatchHandler, BatchWorkOptions, Handler, Worker, WorkOptions } from '../worker/handler.ts'
+import { MessageReader } from '../worker/message-reader.ts'
+import { PatientConsumer } from '../worker/patient-consumer.ts'
+import { BATCH_WORK_OPTIONS, QueueWorker, WORK_OPTIONS } from '../worker/worker.ts'
+import {
+  checkDeadLetterOptions,
+  DEAD_LETTER_OPTIONS,
+  type DeadLetterOptions,
+  isAsync,
+  type SweepPorts,
+  sweep,
+} from './dead-letters.ts'
+import type { InspectedQueueMessage, MessageName } from './inspected-message.ts'
+import { receivedMessage, Unsettled } from './received.ts'
+import type { PeekOptions, ReceivedMessage, ReceiveOptions, RedriveOptions, TroupeQueue } from './troupe-queue.ts'
+
+const FLOW_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'name', 'key', 'ttl', 'priority', 'headers'])
+const RECEIVE_OPTIONS: ReadonlySet<string> = new Set(['signal', 'prefetch', 'consumer', 'attemptTimeout', 'draining'])
+const PEEK_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'state', 'limit', 'after'])
+const PURGE_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, ...DEAD_LETTER_OPTIONS])
+/** The options of `redrive` that cannot be combined with `ids`. */
+const SELECTING = [...DEAD_LETTER_OPTIONS, 'rate', 'to'] as const
+const REDRIVE_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, ...SELECTING, 'ids'])
+const STATES: ReadonlySet<string> = new Set(['waiting', 'delayed', 'leased', 'dead'])
+const WORDS: Words<Sent> = { noun: 'messages', verb: 'send', participle: 'sent', item: 'id' }
+
+export class QueueHandle<Value, Input> implements TroupeQueue<Value, Input> {
+  readonly name: string
+  readonly #definition: QueueDefinition<Value, Input>
+  readonly #parts: MessageParts
+  readonly #queue: NamedQueue
+  /** The codec for messages that `send` sends, which may be larger than other values. */
+  readonly #largeCodec: { encode(value: unknown): Uint8Array }
+
+  constructor(definition: QueueDefinition<Value, Input>, parts: MessageParts) {
+    this.name = definition.name
+    this.#definition = definition
+    this.#parts = parts
+    this.#largeCodec = { encode: (value) => parts.codec.encode(value, PAYLOAD_LIMIT_BYTES, parts.pool) }
+    this.#queue = { name: definition.name, rules: definition.rules }
+  }
+
+  // `send` is called very often, so it is not an `async` function, which would cost another promise.
+
+  send(value: Input, options: SendOptions = NO_OPTIONS): Promise<Sent> {
+    try {
+      checkCall('queue.send', options, SEND_OPTIONS)
+      checkFence(options.fence)
+      checkDueInTime(options, this.#parts.clock)
+      const { queues } = this.#parts.driver
+      const message = outgoingMessage(this.#definition, value, options, this.#largeCodec)
+      const call = fencedCallOf(options)
+      if (!(message instanceof Promise)) return queues.send(this.#queue, message, call)
+      return afterwards(this.#checked(message), call, this.#parts, (valid, left) =>
+        queues.send(this.#queue, valid, left),
+      )
+    } catch (error) {
+      return Promise.reject(error)
+    }
+  }
+
+  async sendFlow(
+    value: Input,
+    children: (children: FlowChildren) => void,
+    options: FlowOptions = NO_OPTIONS,
+  ): Promise<Sent> {
+    checkCall('queue.sendFlow', options, FLOW_OPTIONS)
+    const { codec, driver, random } = this.#parts
+    const { name = `${random.next()}${random.next()}`.replaceAll('0.', ''), ...sending } = options
+    checkFlowName(name)
+    checkFunction('children', children)
+    const list = new ChildList(this.#parts, sending.ttl)
+    if (isPromise(children(list) as unknown)) throw isAsync('children')
+    const message = Promise.resolve(outgoingMessage(this.#definition, value, sending, codec))
+    const { flows } = driver
+    return afterwards(
+      this.#checked(Promise.all([message, list.all()])),
+      callOf(options),
+      this.#parts,
+      async ([valid, named], left) => {
+        checkIfDead(flows, named)
+        return flows.sendFlow({ name, queue: this.#queue, message: valid, children: named }, left)
+      },
+    )
+  }
+
+  async request(value: Input, options: SendOptions = NO_OPTIONS): Promise<unknown> {
+    checkCall('queue.request', options, SEND_OPTIONS)
+    const { clock, driver } = this.#parts
+    const { flows } = driver
+    const { timeout = DEFAULT_TIMEOUT_MS, signal, headers } = options
+    const deadline = clock.now() + timeout
+    const { id } = await this.send(value, { ...options, timeout, headers: { ...headers, [REQUEST_HEADER]: '1' } })
+    try {
+      const left = Math.max(1, deadline - clock.now())
+      return await this.#result(flows, id, { timeout: left, ...(signal === undefined ? {} : { signal }) })
+    } catch (error) {
+      // The message was sent, and only the wait for its result has failed. If the error said "nothing has changed", the
+      // caller would send the message again.
+      if (isTroupeError(error, 'DEAD_LETTER', 'NOT_FOUND'))
+        throw new TroupeError(error.code, error.message, { details: error.details, cause: error, outcome: 'unknown' })
+      const why = error instanceof Error ? error.message : String(error)
+      throw new TroupeError(
+        'OUTCOME_UNKNOWN',
+        `message ${id} was sent, but its result is not known yet (${why}): call queue.result('${id}')`,
+        { details: { message: id, operationId: SENT_OPERATION }, cause: error },
+      )
+    }
+  }
+
+  async result(id: MessageName, options: CallOptions = NO_OPTIONS): Promise<unknown> {
+    checkCall('queue.result', options, CALL_OPTIONS)
+    const known = await this.#idOf(id, options)
+    return known === undefined ? undefined : this.#result(this.#parts.driver.flows, known, options)
+  }
+
+  async sendAll(values: Iterable<Input>, options: SendOptions = NO_OPTIONS): Promise<readonly Sent[]> {
+    checkIterable('values', values)
+    checkCall('queue.sendAll', options, SEND_OPTIONS)
+    checkFence(options.fence)
+    const { queues } = this.#parts.driver
+    const call = fencedCallOf(options)
+    // Read all values first, so that nothing is sent if the iterable throws.
+    const all = Array.from(values)
+    checkDeduplicated(all.length, options)
+    checkDueInTime(options, this.#parts.clock)
+    return sendAll(all, {
+      prepare: async (value) => this.#prepared(value, options),
+      send: (message) => queues.send(this.#queue, message, call),
+      words: WORDS,
+    })
+  }
+
+  work(handler: Handler<Value>, options: WorkOptions<Value> = NO_OPTIONS): Worker {
+    refuseUnknownOptions('queue.work', options, WORK_OPTIONS)
+    return new QueueWorker(this.#parts, this.#definition, { handler }, options)
+  }
+
+  workBatches(handler: BatchHandler<Value>, options: BatchWorkOptions<Value>): Worker {
+    refuseUnknownOptions('queue.workBatches', options, BATCH_WORK_OPTIONS)
+    return new QueueWorker(this.#parts, this.#definition, { handler, batch: options }, options)
+  }
+
+  receive(options: ReceiveOptions = NO_OPTIONS): AsyncIterable<ReceivedMessage<Value>> {
+    refuseUnknownOptions('queue.receive', options, RECEIVE_OPTIONS)
+    const { signal, prefetch = 1, consumer = 'receiver', attemptTimeout, draining } = options
+    checkSignal(signal)
+    checkSignal(draining)
+    checkBound('consumer', consumer)
+    if (attemptTimeout !== undefined) checkDurationOrInfinity('attemptTimeout', attemptTimeout, 1)
+    checkInteger('prefetch', prefetch, 1)
+    const reader = new MessageReader(this.#definition, this.#parts, () => undefined)
+    const signals = { ...(signal === undefined ? {} : { signal }), ...(draining === undefined ? {} : { draining }) }
+    const consume = { ...signals, consumer, credit: prefetch, begins: true }
+    const start = (): AsyncIterable<Delivery> => this.#parts.driver.queues.consume(this.#queue, consume)
+    const loop = (unsettled: Unsettled): AsyncIterable<ReceivedMessage<Value>> =>
+      mapStream(
+        () => new PatientConsumer(this.#parts, this.name, start, DENIAL_MS),
+        (delivered) =>
+          unsettled.isFull ? giveBack(delivered) : this.#received(delivered, { reader, unsettled }, attemptTimeout),
+        orderlyEnd(this.#parts.ending),
+      )
+    return { [Symbol.asyncIterator]: () => loop(new Unsettled(prefetch))[Symbol.asyncIterator]() }
+  }
+
+  async stats(options: CallOptions = NO_OPTIONS): Promise<QueueStats> {
+    checkCall('queue.stats', options, CALL_OPTIONS)
+    return this.#parts.driver.queueAdmin.stats(this.name, options)
+  }
+
+  peek(options: PeekOptions = NO_OPTIONS): AsyncIterable<InspectedQueueMessage> {
+    checkCall('queue.peek', options, PEEK_OPTIONS)
+    const { state = 'waiting', limit = Number.POSITIVE_INFINITY, after, ...call } = options
+    checkIntegerOrInfinity('limit', limit, 0)
+    checkChoice('state', state, STATES)
+    if (after !== undefined) checkId(after)
+    const range = { ...call, limit, ...(after === undefined ? {} : { after }) }
+    return mapStream(
+      () => (state === 'leased' ? this.#held(range) : this.#parts.driver.messages.peek(this.name, state, range)),
+      (message) => this.#inspected(message),
+    )
+  }
+
+  #held(range: CallOptions & PeekRange): AsyncIterable<InspectedMessage> {
+    const { messages, name } = this.#parts.driver
+    if (messages.held !== undefined) return messages.held(this.name, range)
+    throw new TroupeError(
+      'UNSUPPORTED',
+      `the driver '${name}' cannot list the messages that workers have: use Troupe's own engine`,
+    )
+  }
+
+  async inspect(id: MessageName, options: CallOptions = NO_OPTIONS): Promise<InspectedQueueMessage | undefined> {
+    checkCall('queue.inspect', options, CALL_OPTIONS)
+    const known = await this.#idOf(id, options)
+    const found = known === undefined ? undefined : await this.#parts.driver.messages.inspect(this.name, known, options)
+    return found === undefined ? undefined : this.#inspected(found)
+  }
+
+  async move(id: MessageName, to: { readonly at: WallMillis }, options: CallOptions = NO_OPTIONS): Promise<boolean> {
+    checkCall('queue.move', options, CALL_OPTIONS)
+    checkTime('at', to?.at)
+    const { messages } = this.#parts.driver
+    return this.#onMessage(id, options, (known) => messages.move(this.name, known, { dueAt: to.at }, options))
+  }
+
+  async remove(id: MessageName, options: CallOptions = NO_OPTIONS): Promise<boolean> {
+    checkCall('queue.remove', options, CALL_OPTIONS)
+    const { messages } = this.#parts.driver
+    return this.#onMessage(id, options, (known) => messages.remove(this.name, known, options))
+  }
+
+  /** Finds the id that `send` returned; undefined if no message has this deduplication id. */
+  async #idOf(name: MessageName, options: CallOptions): Promise<string | undefined> {
+    checkMessageName(name)
+    if (typeof name === 'string') return name
+    const { messages } = this.#parts.driver
+    if (messages.find !== undefined) return messages.find(this.name, name.deduplicate, options)
+    const text = `the driver '${this.#parts.driver.name}' finds no messages by \`deduplicate\`: pass the id from \`send\``
+    throw new TroupeError('UNSUPPORTED', text)
+  }
+
+  /**
+   * Changes a message by its deduplication id. If it ends between search and change, the next one with its
+   * deduplication id is changed.
+   */
+  async #onMessage(
+    name: MessageName,
+    options: CallOptions,
+    change: (id: string) => Promise<boolean>,
+  ): Promise<boolean> {
+    let last: string | undefined
+    for (;;) {
+      const id = await this.#idOf(name, options)
+      if (id === undefined || id === last) return false
+      if (await change(id)) return true
+      last = id
+    }
+  }
+
+  async pause(options: CallOptions = NO_OPTIONS): Promise<void> {
+    checkCall('queue.pause', options, CALL_OPTIONS)
+    return this.#parts.driver.queueAdmin.pause(this.name, true, options)
+  }
+
+  async resume(options: CallOptions = NO_OPTIONS): Promise<void> {
+    checkCall('queue.resume', options, CALL_OPTIONS)
+    return this.#parts.driver.queueAdmin.pause(this.name, false, options)
+  }
+
+  async purge(what: 'waiting' | 'dead' | 'all' = 'waiting', options: DeadLetterOptions = NO_OPTIONS): Promise<number> {
+    checkCall('queue.purge', options, PURGE_OPTIONS)
+    checkChoice('what', what, ['waiting', 'dead', 'all'])
+    checkDeadLetterOptions(options)
+    const selecting = DEAD_LETTER_OPTIONS.find((name) => Reflect.get(options, name) !== undefined)
+    if (selecting === undefined) return this.#parts.driver.queueAdmin.purge(this.name, what, callOf(options))
+    if (what !== 'dead') throw invalidArgument(`\`${selecting}\` needs dead letters: call purge('dead', …)`)
+    return this.#forget(options)
+  }
+
+  async delete(options: CallOptions = NO_OPTIONS): Promise<number> {
+    checkCall('queue.delete', options, CALL_OPTIONS)
+    return this.#parts.driver.queueAdmin.delete(this.name, options)
+  }
+
+  deadLetters(options: CallOptions & { readonly limit?: number } = NO_OPTIONS): AsyncIterable<InspectedQueueMessage> {
+    return this.peek({ ...options, state: 'dead' })
+  }
+
+  async redrive(options: RedriveOptions = NO_OPTIONS): Promise<number> {
+    checkCall('queue.redrive', options, REDRIVE_OPTIONS)
+    checkDeadLetterOptions(options)
+    const { ids, to, ...selection } = options
+    if (ids !== undefined) return this.#redriveIds(ids, options)
+    if (to === undefined) {
+      return this.#sweep(selection, (letters, call) => {
+        const chosen = letters.map(({ id }) => id)
+        return this.#parts.driver.messages.redrive(this.name, { ids: chosen }, call)
+      })
+    }
+    checkDefinition('to', to, 'queue')
+    if (to.name === this.name)
+      throw invalidArgument(
+        '`to` must name another queue: to send dead letters to their own queue again, leave `to` out',
+      )
+    return this.#forget(selection, { name: to.name, rules: to.rules })
+  }
+
+  async #redriveIds(ids: readonly string[], options: RedriveOptions): Promise<number> {
+    checkIterable('ids', ids)
+    const other = SELECTING.find((name) => Reflect.get(options, name) !== undefined)
+    if (other !== undefined) throw invalidArgument(`\`ids\` and \`${other}\` exclude each other: leave one of them out`)
+    const all = [...ids]
+    for (const id of all) checkId(id)
+    return this.#parts.driver.messages.redrive(this.name, { ids: all }, callOf(options))
+  }
+
+  async #forget(options: DeadLetterOptions, to?: NamedQueue): Promise<number> {
+    const { messages, name } = this.#parts.driver
+    if (messages.forget === undefined)
+      throw new TroupeError(
+        'UNSUPPORTED',
+        to === undefined
+          ? `the driver '${name}' can only delete all dead letters together: delete single ones with \`queue.remove\``
+          : `the driver '${name}' cannot move dead letters to another queue: leave \`to\` out to send them back to their own`,
+      )
+    return this.#sweep(options, (letters, call) => {
+      const target = to === undefined ? call : { ...call, to }
+      return messages.forget?.(this.name, letters, target) ?? Promise.resolve(0)
+    })
+  }
+
+  #sweep(options: DeadLetterOptions & { readonly rate?: RateLimit }, change: SweepPorts['change']): Promise<number> {
+    const inspected: SweepPorts['inspected'] = (message) => this.#inspected(message)
+    return sweep({ parts: this.#parts, queue: this.name, inspected, change }, options)
+  }
+
+  /**
+   * Reads a message. If the payload cannot be fetched or the schema throws, the attempt has failed, as after `retry`.
+   */
+  async #received(
+    delivered: Delivery,
+    { reader, unsettled }: { readonly reader: MessageReader<Value, Input>; readonly unsettled: Unsettled },
+    attemptMs: Millis | undefined = delivered.attemptMs,
+  ): Promise<ReceivedMessage<Value> | undefined> {
+    try {
+      await new Promise<void>((begun) => (delivered.begin === undefined ? begun() : delivered.begin(begun)))
+      if (delivered.lost.aborted) return undefined
+      const message = await reader.receive(delivered)
+      const parts = { ...this.#parts, definition: this.#definition, attemptMs, unsettled }
+      return message && receivedMessage(message, delivered, parts)
+    } catch (error) {
+      const delay = await decide(this.#definition.retry, error, delivered.attempt, this.#parts)
+      const record = encodeFailure(error)
+      const settled = delay === 'reject' ? delivered.reject('rejected', record, {}) : delivered.retry(delay, record, {})
+      await settled.catch(() => undefined)
+      return undefined
+    }
+  }
+
+  #inspected(message: InspectedMessage): InspectedQueueMessage {
+    const { payload, firstError, lastError, progress, result, ...rest } = message
+    const { codec } = this.#parts
+    return {
+      ...rest,
+      value: payload.length === 0 ? undefined : codec.decode(payload),
+      firstError: decodeFailure(firstError),
+      lastError: decodeFailure(lastError),
+      progress: progress === undefined ? undefined : codec.decode(progress),
+      result: result === undefined ? undefined : codec.decode(result),
+    }
+  }
+
+  /** Validates and encodes a value within the time of the call. */
+  #prepared(value: Input, options: SendOptions): OutgoingMessage | Promise<OutgoingMessage> {
+    const message = outgoingMessage(this.#definition, value, options, this.#largeCodec)
+    if (!(message instanceof Promise)) return message
+    const { promised, what } = this.#checked(message)
+    return within(promised, what, endOfCall(this.#parts, options), this.#parts)
+  }
+
+  #checked<Valid>(promised: Promise<Valid>): { readonly promised: Promise<Valid>; readonly what: string } {
+    return { promised, what: `the schema of '${this.name}'` }
+  }
+
+  async #result(flows: Flows, id: string, options: CallOptions): Promise<unknown> {
+    const result = await flows.result(this.name, id, options)
+    return result === undefined ? undefined : this.#parts.codec.decode(result)
+  }
+}
+
+/** Returns a message that a burst has brought beyond the loop's `prefetch`. */
+function giveBack(delivered: Delivery): undefined {
+  delivered.release({}).catch(() => undefined)
+}
+
+function checkId(id: string): void {
+  if (typeof id !== 'string') throw badArgument('id', 'a string, the `id` that `send` resolved with', id)
+}
+
+function checkMessageName(name: MessageName): void {
+  if (typeof name === 'string' || (typeof name?.deduplicate === 'string' && name.deduplicate !== '')) return
+  throw badArgument('id', 'the `id` that `send` resolved with, or `{ deduplicate: … }` with your own id', name)
+}
+
+/**
+ * Asks for all queues at once, or for one after the other if the engine, or a node of an older version, cannot tell all
+ * at once.
+ */
+export async function allQueueStats(admin: QueueAdmin, options: CallOptions): Promise<readonly NamedQueueStats[]> {
+  try {
+    if (admin.overview !== undefined) return await admin.overview(options)
+  } catch (error) {
+    if (!isTroupeError(error, 'UNSUPPORTED')) throw error
+  }
+  const found: NamedQueueStats[] = []
+  for (const { name } of await admin.queues(options)) found.push({ name, ...(await admin.stats(name, options)) })
+  return found
+}

@@ -1,0 +1,173 @@
+/** A message that the application settles itself, with the time limit of its attempt. */
+
+import { checkDuration } from '../../../base/argument.ts'
+import { PARENT_HEADER, REQUEST_HEADER } from '../../../base/binary/headers.ts'
+import { PROGRESS_LIMIT_BYTES } from '../../../base/limit.ts'
+import type { Millis, Timer } from '../../../base/time.ts'
+import type { CallOptions, Delivery } from '../../../contract/contract.ts'
+import { CALL_OPTIONS, callOf, checkCall, NO_OPTIONS } from '../../data/call.ts'
+import { EffectBuffer } from '../effects.ts'
+import { encodeFailure } from '../failure-record.ts'
+import type { MessageParts } from '../parts.ts'
+import type { QueueDefinition, QueueMessage } from '../queue.ts'
+import { decide } from '../retry.ts'
+import { commit, progress, settleReliably } from '../settlement.ts'
+import { attemptTimeout, overrunError } from '../worker/attempt-limit.ts'
+import type { ReceivedMessage } from './troupe-queue.ts'
+
+const RETRY_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'delay'])
+
+export interface ReceivedParts extends MessageParts {
+  readonly definition: Pick<QueueDefinition<unknown>, 'name' | 'retry'>
+  /** How long the message may stay unsettled; undefined or Infinity for no limit. */
+  readonly attemptMs: Millis | undefined
+  readonly unsettled: Unsettled
+}
+
+/** The messages that a loop has received, and has not begun to settle. */
+export class Unsettled {
+  readonly deliveries: Set<Delivery> = new Set()
+  readonly #prefetch: number
+
+  constructor(prefetch: number) {
+    this.#prefetch = prefetch
+  }
+
+  get isFull(): boolean {
+    if (this.deliveries.size < this.#prefetch) return false
+    for (const delivered of this.deliveries) if (delivered.lost.aborted) this.deliveries.delete(delivered)
+    return this.deliveries.size >= this.#prefetch
+  }
+}
+
+export function receivedMessage<Value>(
+  message: QueueMessage<Value>,
+  delivered: Delivery,
+  parts: ReceivedParts,
+): ReceivedMessage<Value> {
+  const { codec, attemptMs = Number.POSITIVE_INFINITY } = parts
+  const attempt = attemptMs === Number.POSITIVE_INFINITY ? undefined : new LimitedAttempt(delivered, attemptMs, parts)
+  const { deliveries } = parts.unsettled
+  deliveries.add(delivered)
+  const settle = (act: () => Promise<void>): Promise<void> => {
+    deliveries.delete(delivered)
+    return attempt === undefined ? act() : attempt.settle(act)
+  }
+  const none: CallOptions = NO_OPTIONS
+  const checked = (name: string, options: CallOptions): CallOptions => {
+    checkCall(`message.${name}`, options, CALL_OPTIONS)
+    return options
+  }
+  return {
+    ...message,
+    get signal() {
+      return attempt?.signal ?? delivered.lost
+    },
+    acknowledge: async (options = none) => {
+      checked('acknowledge', options)
+      return settle(() => acknowledge(message, delivered, parts, options))
+    },
+    retry: async (error: unknown, options: CallOptions & { readonly delay?: Millis } = none) => {
+      checkCall('message.retry', options, RETRY_OPTIONS)
+      if (options.delay !== undefined) checkDuration('delay', options.delay)
+      return settle(async () => (await failing(delivered, error, parts, options.delay))(callOf(options)))
+    },
+    reject: async (error: unknown, options = none) => {
+      checked('reject', options)
+      return settle(() => delivered.reject('rejected', encodeFailure(error), options))
+    },
+    release: async (options = none) => {
+      checked('release', options)
+      return settle(() => delivered.release(options))
+    },
+    extend: async (lease: Millis, options = none) => {
+      checkDuration('lease', lease, 1)
+      return delivered.extend(lease, checked('extend', options))
+    },
+    progress: async (value: unknown, options = none) =>
+      progress(delivered, codec.encode(value, PROGRESS_LIMIT_BYTES), checked('progress', options)),
+  }
+}
+
+/** Settles a message whose attempt has failed. Without a delay, the retry policy decides what follows. */
+async function failing(
+  delivered: Delivery,
+  error: unknown,
+  parts: ReceivedParts,
+  delay?: Millis,
+): Promise<(options: CallOptions) => Promise<void>> {
+  const decision = delay ?? (await decide(parts.definition.retry, error, delivered.attempt, parts))
+  const record = encodeFailure(error)
+  return (options) =>
+    decision === 'reject' ? delivered.reject('rejected', record, options) : delivered.retry(decision, record, options)
+}
+
+/** Fails the attempt if the message is not settled in time. */
+class LimitedAttempt {
+  readonly #delivered: Delivery
+  readonly #parts: ReceivedParts
+  readonly #limit: Millis
+  readonly #end: Millis
+  readonly #controller = new AbortController()
+  #timer: Timer | undefined
+  #isSettled = false
+  #overrun: Error | undefined
+
+  constructor(delivered: Delivery, limit: Millis, parts: ReceivedParts) {
+    this.#delivered = delivered
+    this.#parts = parts
+    this.#limit = limit
+    this.#end = parts.clock.now() + limit
+    this.#watch()
+    delivered.onLost((reason) => {
+      this.#timer?.cancel()
+      this.#controller.abort(reason)
+    })
+  }
+
+  get signal(): AbortSignal {
+    return this.#controller.signal
+  }
+
+  /** Settles the message. A settlement that begins in time counts, unless it fails. */
+  async settle(act: () => Promise<void>): Promise<void> {
+    if (this.#overrun !== undefined) throw overrunError(this.#delivered.id, this.#overrun)
+    this.#timer?.cancel()
+    try {
+      await act()
+      this.#isSettled = true
+      this.#timer?.cancel()
+    } catch (error) {
+      if (!this.#isSettled && !this.signal.aborted) this.#watch()
+      throw error
+    }
+  }
+
+  #watch(): void {
+    this.#timer = this.#parts.scheduler.at(this.#end, () => void this.#fail().catch(() => undefined))
+  }
+
+  async #fail(): Promise<void> {
+    this.#overrun = attemptTimeout(this.#parts.definition.name, this.#limit)
+    this.#controller.abort(this.#overrun)
+    this.#parts.unsettled.deliveries.delete(this.#delivered)
+    const settle = await failing(this.#delivered, this.#overrun, this.#parts)
+    await settleReliably(this.#parts, this.#delivered, () => settle({}))
+  }
+}
+
+/** Acknowledges a message. A flow or a caller that waits for it gets undefined as its result. */
+function acknowledge(
+  { headers }: Pick<ReceivedMessage<unknown>, 'headers'>,
+  delivered: Delivery,
+  parts: MessageParts,
+  options: CallOptions,
+): Promise<void> {
+  const parent = headers[PARENT_HEADER]
+  if (parent !== undefined)
+    return commit(delivered, [{ type: 'arrive', parent, value: parts.codec.encode(undefined) }], options)
+  if (headers[REQUEST_HEADER] === undefined || delivered.commit === undefined) return delivered.acknowledge(options)
+  const effects = new EffectBuffer(parts)
+  effects.addResult(headers)
+  return effects.all().then((all) => commit(delivered, all, options))
+}

@@ -1,0 +1,218 @@
+import type { Millis, WallMillis } from '../../../base/time.ts'
+import type { CallOptions, QueueStats, Sent } from '../../../contract/contract.ts'
+import type { FlowChildren, FlowOptions } from '../flow.ts'
+import type { QueueDefinition, QueueMessage, RateLimit, SendOptions } from '../queue.ts'
+import type { BatchHandler, BatchWorkOptions, Handler, Worker, WorkOptions } from '../worker/handler.ts'
+import type { DeadLetterOptions } from './dead-letters.ts'
+import type { InspectedQueueMessage, MessageName } from './inspected-message.ts'
+
+/**
+ * A received message, which your code settles itself, for example with `acknowledge` or `retry`. All methods fail with
+ * `FENCED` when the lease is over.
+ */
+export interface ReceivedMessage<Value> extends QueueMessage<Value> {
+  /**
+   * Aborts with `LEASE_LOST` when the lease is over: it has expired, or the message was removed, moved or replaced.
+   * Aborts with `TIMEOUT` when the message was not settled within the `attemptTimeout`.
+   */
+  readonly signal: AbortSignal
+  /** Settles the message as handled. */
+  acknowledge(options?: CallOptions): Promise<void>
+  /**
+   * Settles the message as failed. The next attempt follows after `delay` milliseconds, by default as the queue's retry
+   * policy says.
+   */
+  retry(error: unknown, options?: CallOptions & { readonly delay?: Millis }): Promise<void>
+  /** Turns the message into a dead letter. */
+  reject(error: unknown, options?: CallOptions): Promise<void>
+  /** Gives the message back to the queue. The attempt does not count. */
+  release(options?: CallOptions): Promise<void>
+  /** Sets the end of the lease to this many milliseconds from now. */
+  extend(lease: Millis, options?: CallOptions): Promise<void>
+  /** Stores a value with the message, up to 64 KiB. `inspect` shows the latest one. */
+  progress(value: unknown, options?: CallOptions): Promise<void>
+}
+
+/** Options of `queue.receive`. */
+export interface ReceiveOptions {
+  /** Ends the loop when it aborts. The loop then throws the signal's reason. */
+  readonly signal?: AbortSignal
+  /** The most messages that may be received and not yet settled. Default 1. */
+  readonly prefetch?: number
+  /** The name of the receiver in `stats`. Default `'receiver'`. */
+  readonly consumer?: string
+  /**
+   * How long each message may stay unsettled, in milliseconds, or Infinity. Then its attempt has failed, and its
+   * `signal` aborts. Default: the `attemptTimeout` of the queue.
+   */
+  readonly attemptTimeout?: Millis
+  /** Aborts when no further messages should come. Those that have come can still be settled while the loop goes on. */
+  readonly draining?: AbortSignal
+}
+
+/** Options of `queue.peek`. */
+export interface PeekOptions extends CallOptions {
+  /** The state of the messages to show; `'leased'` are those that workers have. Default `'waiting'`. */
+  readonly state?: 'waiting' | 'delayed' | 'leased' | 'dead'
+  /** The most messages to show. Default: all. */
+  readonly limit?: number
+  /**
+   * The id of the last message of the previous page, after which the new page begins. Default: from the first message.
+   */
+  readonly after?: string
+}
+
+/** Options of `queue.redrive`, which say which dead letters to send back, and how fast. */
+export interface RedriveOptions extends DeadLetterOptions {
+  /** The ids of the dead letters to send back. Cannot be combined with other options than `signal` and `timeout`. */
+  readonly ids?: readonly string[]
+  /**
+   * Another queue, to whose end the dead letters are moved. Each dead letter is in exactly one of the two queues,
+   * whatever fails. A moved dead letter becomes a new message with a new id. A flow, or a message above 1 MiB, stays
+   * where it is.
+   */
+  readonly to?: Pick<QueueDefinition<unknown>, 'kind' | 'name' | 'rules'>
+  /**
+   * The rate at which dead letters are sent back: at most `messages` at a time, with a pause of `per` milliseconds in
+   * between. A message that dies again meanwhile stays dead.
+   */
+  readonly rate?: RateLimit
+}
+
+/**
+ * A handle on a queue. The handle keeps no state and costs next to nothing, so make one wherever you need it.
+ *
+ * When `send` has resolved, the message is delivered at least once, and again until it is settled, whatever fails. A
+ * value is anything that structured clone can copy, up to 256 MiB with `send` and 1 MiB elsewhere. A value above 1 MiB
+ * is kept on the disks of its nodes, not in their memory.
+ *
+ * Calls fail with a `TroupeError`. `INVALID_ARGUMENT`, `VALIDATION`, `TOO_LARGE` and `UNSERIALIZABLE` come before
+ * anything is sent. After `FULL`, `FENCED`, `UNSUPPORTED`, `NO_QUORUM`, `TIMEOUT`, `OVERLOADED`, `UNREACHABLE` and
+ * `CLOSED`, nothing has changed. After `OUTCOME_UNKNOWN`, the change may have happened.
+ */
+export interface TroupeQueue<Value, Input = Value> {
+  /** The name of the queue. */
+  readonly name: string
+  /**
+   * Sends a message. Resolves when a majority of the replicas has it on disk. A `timeout` covers the whole call;
+   * without one, each piece of a large message may take 10,000 ms.
+   *
+   * @example
+   * await queue.send({ to: 'ann@example.org' }, { key: 'tenant-7', delay: 30_000, deduplicate: 'welcome-ann' })
+   */
+  send(value: Input, options?: SendOptions): Promise<Sent>
+  /**
+   * Sends any number of messages with the same options, and in order if they have a key. After a failure the call sends
+   * no further ones, but later messages may already be on their way. If none was sent, the call rejects with the first error, otherwise
+   * with `OUTCOME_UNKNOWN`: `details.sent` then has the id of each sent message at the index of its value, and
+   * `undefined` at the others. Send only the others again. `deduplicate` is refused for more than one value.
+   */
+  sendAll(values: Iterable<Input>, options?: SendOptions): Promise<readonly Sent[]>
+  /**
+   * Sends a flow: a message that is delivered when all its children are done. The children are messages of any queues,
+   * and the flow and its children are sent together or not at all.
+   *
+   * The handler of the flow gets the children's results, up to 64 KiB each, with `context.children()`. While a child is
+   * a dead letter, the flow waits, unless the child's option `ifDead` says otherwise.
+   *
+   * @example
+   * await queue.sendFlow({ month: 7 }, (children) => { for (const page of pages) children.send(renders, page) })
+   */
+  sendFlow(value: Input, children: (children: FlowChildren) => void, options?: FlowOptions): Promise<Sent>
+  /**
+   * Sends a message, waits until it is done, and resolves with the result that its handler left (undefined if it left
+   * none). Fails like `result`, but with the outcome `unknown`, because a handler may have changed something. After the
+   * `timeout` the call fails with `OUTCOME_UNKNOWN`, because the message may still be handled.
+   *
+   * @example
+   * const total = await queue.request({ order: 7 }, { timeout: 5_000 })
+   */
+  request(value: Input, options?: SendOptions): Promise<unknown>
+  /**
+   * Waits until a message is done, and resolves with its result. The call resolves with undefined if the handler left
+   * no result, or if the message is not known any more. Fails with `DEAD_LETTER` when the message becomes a dead
+   * letter, with `NOT_FOUND` when it is removed (and for an hour afterwards), and with `TIMEOUT` when it is not done in
+   * time.
+   */
+  result(id: MessageName, options?: CallOptions): Promise<unknown>
+  /**
+   * Runs a handler for each message, and as many at once as `concurrency` says. The message is done when the handler
+   * returns. If the handler throws, the attempt has failed, and the queue's retry policy decides when the next one
+   * follows.
+   *
+   * @example
+   * await using worker = queue.work(async ({ value }, { signal }) => deliver(value, signal), { concurrency: 16 })
+   */
+  work(handler: Handler<Value>, options?: WorkOptions<Value>): Worker
+  /**
+   * Runs a handler for batches of messages. The handler is called when `size` messages are there, or when the first one
+   * has waited for `linger` milliseconds. Each message succeeds or fails by itself.
+   *
+   * @example
+   * queue.workBatches(async (messages) => index(messages.map(({ value }) => value)), { size: 100, linger: 50 })
+   */
+  workBatches(handler: BatchHandler<Value>, options: BatchWorkOptions<Value>): Worker
+  /**
+   * Yields messages one by one. Your code settles them itself. Call `extend` if the work takes longer than the lease,
+   * because nothing else extends it. Messages that are unsettled when the loop ends go back to the queue.
+   *
+   * @example
+   * for await (const message of queue.receive({ prefetch: 8 })) await message.acknowledge()
+   */
+  receive(options?: ReceiveOptions): AsyncIterable<ReceivedMessage<Value>>
+  /** Counts waiting, delayed, leased and dead messages, and lists the workers. */
+  stats(options?: CallOptions): Promise<QueueStats>
+  /** Yields the messages of the queue in their order, and changes nothing. */
+  peek(options?: PeekOptions): AsyncIterable<InspectedQueueMessage>
+  /**
+   * Shows a message with its attempts, errors, progress and result. Resolves with undefined if the message is not
+   * known.
+   */
+  inspect(id: MessageName, options?: CallOptions): Promise<InspectedQueueMessage | undefined>
+  /**
+   * Changes the time at which a message is delivered. A worker that has the message loses it. Resolves with false if
+   * the message does not exist, or is a flow that waits for its children. A time after the end of the message's
+   * `ttl` is refused with `INVALID_ARGUMENT`.
+   */
+  move(id: MessageName, to: { readonly at: WallMillis }, options?: CallOptions): Promise<boolean>
+  /**
+   * Removes a message, whatever its state. If a handler works on it, the handler's `signal` aborts. Resolves with false
+   * if the message does not exist.
+   *
+   * @example
+   * await queue.remove({ deduplicate: 'welcome-ann' })
+   */
+  remove(id: MessageName, options?: CallOptions): Promise<boolean>
+  /** Stops the deliveries of the queue until `resume`. Sending still works. */
+  pause(options?: CallOptions): Promise<void>
+  /** Starts the deliveries of the queue again after `pause`. */
+  resume(options?: CallOptions): Promise<void>
+  /**
+   * Removes messages, and resolves with the number of removed messages. `'waiting'` (the default) removes all messages
+   * that are not dead, including those that workers have. `'dead'` removes the dead letters, of which the options can
+   * select some. `'all'` removes both.
+   *
+   * @example
+   * await queue.purge('dead', { error: 'unknown address', signal, onProgress: ({ changed }) => console.log(changed) })
+   */
+  purge(what?: 'waiting' | 'dead' | 'all', options?: DeadLetterOptions): Promise<number>
+  /**
+   * Deletes the queue with its messages, dead letters, results and rules, and resolves with the number of messages.
+   * Fails with `CONFLICT` while the queue has workers, receivers or schedules: end them first. The next use of the name
+   * creates a new queue.
+   */
+  delete(options?: CallOptions): Promise<number>
+  /**
+   * Yields all dead letters, each with its reason and its first and last error. The same as `peek` with `state:
+   * 'dead'`.
+   */
+  deadLetters(options?: CallOptions & { readonly limit?: number }): AsyncIterable<InspectedQueueMessage>
+  /**
+   * Sends dead letters back to the queue, oldest first and with 0 attempts, or moves them to another queue. Resolves
+   * with their number.
+   *
+   * @example
+   * await queue.redrive({ reason: 'attempts', rate: { messages: 100, per: 1_000 } })
+   */
+  redrive(options?: RedriveOptions): Promise<number>
+}

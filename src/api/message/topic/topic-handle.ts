@@ -1,0 +1,349 @@
+/** Implements the calls of a topic: checks arguments, validates and encodes values, and calls the driver. */
+
+import {
+  badArgument,
+  checkFlag,
+  checkFunction,
+  checkInteger,
+  checkIterable,
+  checkTime,
+  invalidArgument,
+  refuseUnknownOptions,
+} from '../../../base/argument.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { youngCopy } from '../../../base/value/young-copy.ts'
+import type {
+  CallOptions,
+  GroupOffsets,
+  NamedTopic,
+  OutgoingRecord,
+  PartitionStatus,
+  Position,
+  Published,
+  RecordBatch,
+} from '../../../contract/contract.ts'
+import { CALL_OPTIONS, checkCall, checkFence, checkSignal, fencedCallOf, NO_OPTIONS } from '../../data/call.ts'
+import { checkBound } from '../../data/key.ts'
+import { unreadable, whenValid } from '../../data/schema.ts'
+import { mapStream, orderlyEnd } from '../../data/stream.ts'
+import { afterwards, endOfCall, within } from '../../data/waiting.ts'
+import { checkHeaders, NO_HEADERS, PUBLISH_OPTIONS } from '../outgoing.ts'
+import type { MessageParts } from '../parts.ts'
+import { sendAll, type Words } from '../send-all.ts'
+import { settleReliably } from '../settlement.ts'
+import {
+  type DeleteGroupOptions,
+  type PatternSubscribeOptions,
+  type PeekedRecords,
+  type PublishOptions,
+  type TableView,
+  type TopicBatch,
+  type TopicDefinition,
+  type TopicPeekOptions,
+  type TopicRecord,
+  type TopicSubscribeOptions,
+  type TroupeTopic,
+  topicPattern,
+} from '../topic.ts'
+import { RecordReader } from './record-reader.ts'
+import { openTable } from './table-view.ts'
+
+const NOTHING = new Uint8Array(0)
+const WORDS: Words<Published> = { noun: 'records', verb: 'publish', participle: 'published', item: 'offset' }
+const DELETE_GROUP_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'force'])
+const PEEK_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'partition', 'from', 'limit'])
+const SUBSCRIBE_OPTIONS: ReadonlySet<string> = new Set([
+  'signal',
+  'group',
+  'from',
+  'batch',
+  'autoCommit',
+  'expires',
+  'onInvalid',
+  'onSkipped',
+])
+
+export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
+  readonly name: string
+  readonly #definition: TopicDefinition<Value, Input>
+  readonly #parts: MessageParts
+  readonly #topic: NamedTopic
+
+  constructor(definition: TopicDefinition<Value, Input>, parts: MessageParts) {
+    this.name = definition.name
+    this.#definition = definition
+    this.#parts = parts
+    this.#topic = { name: definition.name, rules: definition.rules }
+  }
+
+  publish(value: Input, options: PublishOptions = NO_OPTIONS): Promise<Published> {
+    try {
+      checkCall('topic.publish', options, PUBLISH_OPTIONS)
+      checkFence(options.fence)
+      const call = fencedCallOf(options)
+      const { topics } = this.#parts.driver
+      const record = this.#outgoing(value, options)
+      if (!(record instanceof Promise)) return topics.publish(this.#topic, record, call)
+      return afterwards(this.#checked(record), call, this.#parts, (valid, left) =>
+        topics.publish(this.#topic, valid, left),
+      )
+    } catch (error) {
+      return Promise.reject(error)
+    }
+  }
+
+  async publishAll(values: Iterable<Input>, options: PublishOptions = NO_OPTIONS): Promise<readonly Published[]> {
+    checkIterable('values', values)
+    checkCall('topic.publishAll', options, PUBLISH_OPTIONS)
+    checkFence(options.fence)
+    const { topics } = this.#parts.driver
+    const call = fencedCallOf(options)
+    // Read all values first, so that nothing is published if the iterable throws.
+    return sendAll(Array.from(values), {
+      prepare: async (value) => {
+        const record = this.#outgoing(value, options)
+        if (!(record instanceof Promise)) return record
+        const { promised, what } = this.#checked(record)
+        return within(promised, what, endOfCall(this.#parts, options), this.#parts)
+      },
+      send: (record) => topics.publish(this.#topic, record, call),
+      words: WORDS,
+    })
+  }
+
+  subscribe(options: TopicSubscribeOptions = NO_OPTIONS): AsyncIterable<TopicBatch<Value>> {
+    refuseUnknownOptions('topic.subscribe', options, SUBSCRIBE_OPTIONS)
+    const { batch = 256, autoCommit = false, onInvalid, onSkipped, ...subscribe } = options
+    checkInteger('batch', batch, 1)
+    checkFlag('autoCommit', autoCommit)
+    checkSignal(options.signal)
+    if (onInvalid !== undefined) checkFunction('onInvalid', onInvalid)
+    if (onSkipped !== undefined) checkFunction('onSkipped', onSkipped)
+    if (options.group !== undefined) this.#checkGroup(options.group)
+    checkExpiry(options)
+    if (options.from !== undefined) this.#checkPosition(options.from)
+    const reader = new RecordReader(this.#definition, this.#parts, options)
+    const batches = mapStream(
+      () => this.#parts.driver.topics.subscribe(this.#topic, { ...subscribe, batch, onSkipped: reader.noteSkipped }),
+      (records) => batchOf(records, reader.read(records)),
+      orderlyEnd(this.#parts.ending),
+    )
+    const { succession } = this.#parts
+    const name = `group ${options.group} ${this.#definition.name}` as const
+    const loops = options.group === undefined || succession === undefined ? batches : succession.loops(name, batches)
+    if (!autoCommit) return loops
+    return { [Symbol.asyncIterator]: () => new CommittingIterator(loops[Symbol.asyncIterator](), this.#parts) }
+  }
+
+  async peek(options: TopicPeekOptions): Promise<PeekedRecords<Value>> {
+    checkCall('topic.peek', options, PEEK_OPTIONS)
+    const { partition, from = 0n, limit = 100, ...call } = options
+    checkInteger('partition', partition, 0, this.#definition.rules.partitions - 1)
+    checkOffset('from', from)
+    checkInteger('limit', limit, 0)
+    const { name, topicAdmin } = this.#parts.driver
+    if (topicAdmin.read === undefined) {
+      throw new TroupeError('UNSUPPORTED', `the driver '${name}' cannot peek at topics: use \`subscribe\``)
+    }
+    const records = await topicAdmin.read(this.name, { partition, from, limit: limit + 1 }, call)
+    const page = records.slice(0, limit).map(({ payload, ...record }) => {
+      try {
+        return { ...record, value: (payload.length === 0 ? null : this.#parts.codec.decode(payload)) as Value }
+      } catch (error) {
+        return unreadable(record, error)
+      }
+    })
+    // The property is not enumerable, so that the page still equals a plain array.
+    return Object.defineProperty(page, 'next', { value: records[limit]?.offset })
+  }
+
+  async table(options: CallOptions = NO_OPTIONS): Promise<TableView<Value>> {
+    checkCall('topic.table', options, CALL_OPTIONS)
+    return openTable(this, { name: this.#topic, ...this.#parts }, options)
+  }
+
+  async groups(options: CallOptions = NO_OPTIONS): Promise<readonly GroupOffsets[]> {
+    checkCall('topic.groups', options, CALL_OPTIONS)
+    return this.#parts.driver.topicAdmin.groups(this.name, options)
+  }
+
+  async partitions(options: CallOptions = NO_OPTIONS): Promise<readonly PartitionStatus[]> {
+    checkCall('topic.partitions', options, CALL_OPTIONS)
+    return this.#parts.driver.topicAdmin.partitions(this.#topic, options)
+  }
+
+  async reset(group: string, to: Position, options: CallOptions = NO_OPTIONS): Promise<void> {
+    checkCall('topic.reset', options, CALL_OPTIONS)
+    this.#checkGroup(group)
+    this.#checkPosition(to)
+    return this.#parts.driver.topicAdmin.reset(this.#topic, group, to, options)
+  }
+
+  async deleteGroup(group: string, options: DeleteGroupOptions = NO_OPTIONS): Promise<boolean> {
+    checkCall('topic.deleteGroup', options, DELETE_GROUP_OPTIONS)
+    this.#checkGroup(group)
+    const { force = false, ...call } = options
+    checkFlag('force', force)
+    const { name, topicAdmin } = this.#parts.driver
+    if (topicAdmin.deleteGroup !== undefined) return topicAdmin.deleteGroup(this.name, group, { ...call, force })
+    throw new TroupeError('UNSUPPORTED', `the driver '${name}' cannot delete consumer groups: use Troupe's own engine`)
+  }
+
+  async delete(options: CallOptions = NO_OPTIONS): Promise<void> {
+    checkCall('topic.delete', options, CALL_OPTIONS)
+    return this.#parts.driver.topicAdmin.delete(this.name, options)
+  }
+
+  /** Validates and encodes the value of a record. */
+  #outgoing(
+    value: Input,
+    { key = '', headers = NO_HEADERS }: PublishOptions,
+  ): OutgoingRecord | Promise<OutgoingRecord> {
+    checkBound('key', key)
+    checkHeaders(headers)
+    const { schema, rules } = this.#definition
+    const { codec, pool } = this.#parts
+    const record = (payload: Uint8Array): OutgoingRecord => youngCopy({ key, headers, payload })
+    // In a compacted topic, null deletes the key.
+    if (rules.compact && value === null) return record(NOTHING)
+    return whenValid({ schema, codec }, value, `the record for '${this.name}'`, (valid) =>
+      record(rules.compact && valid === null ? NOTHING : codec.encode(valid, undefined, pool)),
+    )
+  }
+
+  #checked<Valid>(promised: Promise<Valid>): { readonly promised: Promise<Valid>; readonly what: string } {
+    return { promised, what: `the schema of '${this.name}'` }
+  }
+
+  #checkGroup(group: string): void {
+    checkBound('group', group)
+    if (group === '' || group.includes('/')) {
+      throw badArgument('group', "a string of at least 1 character, without '/'", group)
+    }
+    checkBound('the names of topic and group together', `${this.name}/${group}`)
+  }
+
+  #checkPosition(position: Position): void {
+    if (position === 'earliest' || position === 'latest') return
+    if (typeof position === 'object' && position !== null) {
+      if ('time' in position) {
+        checkTime('time', position.time)
+        return
+      }
+      if (position.offsets instanceof Map) {
+        checkOffsets(this.name, position.offsets, this.#definition.rules.partitions)
+        return
+      }
+    }
+    throw badArgument(
+      'the position',
+      `'earliest', 'latest', { time } or { offsets } with a Map from partitions to bigints`,
+      position,
+    )
+  }
+}
+
+function checkOffsets(topic: string, offsets: ReadonlyMap<number, bigint>, partitions: number): void {
+  for (const [partition, offset] of offsets) {
+    checkInteger(`a partition of '${topic}'`, partition, 0, partitions - 1)
+    checkOffset(`the offset of partition ${partition}`, offset)
+  }
+}
+
+function checkOffset(name: string, offset: bigint): void {
+  if (typeof offset === 'bigint' && offset >= 0n && offset <= Number.MAX_SAFE_INTEGER) return
+  throw badArgument(name, 'a bigint from 0n to 2n ** 53n - 1n', offset)
+}
+
+function checkExpiry({ group, expires }: TopicSubscribeOptions): void {
+  if (expires === undefined) return
+  if (group === undefined) throw invalidArgument('`expires` applies to a group only: add `group`')
+  if (!(typeof expires === 'number' && expires >= 1)) {
+    throw badArgument('expires', 'a number of milliseconds of at least 1', expires)
+  }
+}
+
+function batchOf<Value>(
+  batch: RecordBatch,
+  records: readonly TopicRecord<Value>[] | Promise<readonly TopicRecord<Value>[]>,
+): TopicBatch<Value> | Promise<TopicBatch<Value>> {
+  if (records instanceof Promise) return records.then((late) => batchOf(batch, late))
+  const { topic, partition } = batch
+  return {
+    topic,
+    partition,
+    records,
+    // Read the lag only when it is asked for, because some engines refuse to tell it.
+    get lag() {
+      return batch.lag
+    },
+    // Read the signal each time, because the driver's getter checks the clock: after a pause of the process no timer
+    // has fired yet.
+    get signal() {
+      return batch.lost
+    },
+    commit: async (options = NO_OPTIONS) => {
+      checkCall('batch.commit', options, CALL_OPTIONS)
+      return batch.commit(options)
+    },
+  }
+}
+
+/** Implements `autoCommit`: when the loop asks for the next batch, it commits the previous one. */
+class CommittingIterator<Value> implements AsyncIterator<TopicBatch<Value>> {
+  readonly #batches: AsyncIterator<TopicBatch<Value>>
+  readonly #parts: MessageParts
+  #given: TopicBatch<Value> | undefined
+
+  constructor(batches: AsyncIterator<TopicBatch<Value>>, parts: MessageParts) {
+    this.#batches = batches
+    this.#parts = parts
+  }
+
+  async next(): Promise<IteratorResult<TopicBatch<Value>>> {
+    const done = this.#given
+    this.#given = undefined
+    if (done !== undefined) await this.#commit(done)
+    const result = await this.#batches.next()
+    if (result.done !== true) this.#given = result.value
+    return result
+  }
+
+  /**
+   * Commits a batch, also through outages. If another member has taken over the partition, that member reads the batch
+   * again.
+   */
+  async #commit(batch: TopicBatch<Value>): Promise<void> {
+    try {
+      await settleReliably(this.#parts, { lost: batch.signal }, () => batch.commit())
+    } catch (error) {
+      // When the Troupe has ended, the subscription itself reports it.
+      if (this.#parts.ending.aborted || isTroupeError(error, 'FENCED', 'LEASE_LOST', 'CLOSED')) return
+      await this.return()
+      throw error
+    }
+  }
+
+  async return(): Promise<IteratorResult<TopicBatch<Value>>> {
+    await this.#batches.return?.()
+    return { done: true, value: undefined }
+  }
+}
+
+const PATTERN_OPTIONS: ReadonlySet<string> = new Set(['signal', 'from', 'batch', 'onSkipped'])
+
+/** Subscribes to all topics whose names match a pattern. */
+export function subscribePattern(
+  parts: MessageParts,
+  pattern: string,
+  options: PatternSubscribeOptions,
+): AsyncIterable<TopicBatch<unknown>> {
+  refuseUnknownOptions('troupe.subscribe', options, PATTERN_OPTIONS)
+  const { from } = options
+  if (typeof from === 'object' && from !== null && 'offsets' in from) {
+    throw badArgument('from', "'earliest', 'latest' or { time } for a pattern", from, {
+      remedy: 'offsets belong to one topic',
+    })
+  }
+  return new TopicHandle(topicPattern(pattern), parts).subscribe(options)
+}

@@ -1,0 +1,335 @@
+/** The run of a handler: its message, and what the handler can do with it. */
+
+import { badArgument, checkDuration, invalidArgument } from '../../../base/argument.ts'
+import { type Headers, PARENT_HEADER, REQUEST_HEADER } from '../../../base/binary/headers.ts'
+import type { Place } from '../../../base/collection/linked-list.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { PROGRESS_LIMIT_BYTES } from '../../../base/limit.ts'
+import type { Millis } from '../../../base/time.ts'
+import type { Delivery, Effect } from '../../../contract/contract.ts'
+import type { TracedOptions } from '../../../contract/facet/call.ts'
+import type { Span } from '../../../telemetry/trace/span.ts'
+import { NO_OPTIONS } from '../../data/call.ts'
+import { endOfCall, within } from '../../data/waiting.ts'
+import { EffectBuffer, idempotencyKeyOf } from '../effects.ts'
+import { outcomeOf } from '../flow.ts'
+import { NO_HEADERS } from '../outgoing.ts'
+import type { MessageParts } from '../parts.ts'
+import type { QueueMessage } from '../queue.ts'
+import {
+  acknowledge,
+  commit,
+  noEffects,
+  progress,
+  settlementSpan,
+  settleReliably,
+  tracedEffects,
+} from '../settlement.ts'
+import { overrunError } from './attempt-limit.ts'
+import type { BatchContext, HandlerContext } from './handler.ts'
+
+const DAY_MS: Millis = 24 * 3_600_000
+/** How long an acknowledgement waits for room in a full queue that the handler emitted to. */
+const ROOM_MS: Millis = 10_000
+
+/**
+ * The run of a handler for one message. Each message needs one of these objects, so the signal and the effects are
+ * created only when they are used.
+ */
+export class HandlerRun implements HandlerContext {
+  readonly delivered: Delivery
+  isCommitted = false
+  /** Whether the handler runs in a sampled trace. */
+  isSampled = false
+  /** The error of the last commit if a queue was full. */
+  full: unknown
+  /** The reason why the attempt has failed, if it has. */
+  failure: unknown
+  /** How long the message waits for its next attempt. */
+  retryDelay: Millis | undefined
+  /** The message, once it has been decoded and validated. */
+  message: QueueMessage<unknown> | undefined
+  /** The place among the worker's running handlers. */
+  running: Place<HandlerRun> | undefined
+  /** When the lease must be extended. */
+  renewAt: Millis
+  #leaseMs: Millis
+  #end: Error | undefined
+  /** The error that ends the attempt, once it has taken longer than its limit. */
+  #overrun: Error | undefined
+  readonly #parts: MessageParts
+  readonly #queue: string
+  readonly #renewEarlier: (at: Millis) => void
+  #effects: EffectBuffer | undefined
+  #controller: AbortController | undefined
+  /** The acknowledgement that is on its way. Effects are refused meanwhile. */
+  #committing: Promise<void> | undefined
+
+  /** @param renewEarlier called when the lease must be extended earlier than `renewAt` said */
+  constructor(parts: MessageParts, queue: string, delivered: Delivery, renewEarlier: (at: Millis) => void) {
+    this.delivered = delivered
+    this.#queue = queue
+    this.#parts = parts
+    this.#renewEarlier = renewEarlier
+    this.#leaseMs = delivered.leaseMs
+    this.renewAt = parts.clock.now() + halfOf(delivered.leaseMs)
+    delivered.onLost((error) => this.end(error))
+  }
+
+  get attempt(): number {
+    return this.delivered.attempt
+  }
+
+  get signal(): AbortSignal {
+    if (this.#controller === undefined) {
+      this.#controller = new AbortController()
+      const reason = this.#end ?? this.#overrun
+      if (reason !== undefined) this.#controller.abort(reason)
+    }
+    return this.#controller.signal
+  }
+
+  /** Whether the lease is lost or the worker has ended. */
+  get isLost(): boolean {
+    return this.#end !== undefined
+  }
+
+  get isCommitting(): boolean {
+    return this.#committing !== undefined
+  }
+
+  /** Ends the attempt, because it has taken too long. From now on its handler commits nothing. */
+  overrun(reason: Error): void {
+    this.#overrun = reason
+    this.#controller?.abort(reason)
+  }
+
+  /** Announces that work on the message begins. Calls `begun` when the announcement has left this process. */
+  begin(begun: () => void): void {
+    if (this.delivered.begin === undefined) begun()
+    else this.delivered.begin(begun)
+  }
+
+  end(reason: Error): void {
+    this.#end ??= reason
+    this.#controller?.abort(reason)
+  }
+
+  /** Extends the lease, and keeps trying until the lease is over, so that a short outage does no harm. */
+  renew(now: Millis): void {
+    const half = halfOf(this.#leaseMs)
+    this.delivered.extend(this.#leaseMs, { timeout: half }).catch(() => undefined)
+    this.renewAt = now + half
+  }
+
+  // These getters return bound functions, because handlers destructure their context.
+
+  get idempotencyKey(): HandlerContext['idempotencyKey'] {
+    return (effect) => idempotencyKeyOf(this.#queue, this.delivered.id, effect)
+  }
+
+  get emit(): HandlerContext['emit'] {
+    return (queue, value, options = NO_OPTIONS) => this.#open().send(queue, value, options)
+  }
+
+  get set(): HandlerContext['set'] {
+    return (map, key, value) => this.#open().set(map, key, value)
+  }
+
+  get delete(): HandlerContext['delete'] {
+    return (map, key) => this.#open().delete(map, key)
+  }
+
+  get publish(): HandlerContext['publish'] {
+    return (topic, value, options = NO_OPTIONS) => this.#open().publish(topic, value, options)
+  }
+
+  get result(): HandlerContext['result'] {
+    return (value, options = NO_OPTIONS) => this.#open().result(value, options)
+  }
+
+  get commit(): HandlerContext['commit'] {
+    return () => this.#commit()
+  }
+
+  get children(): HandlerContext['children'] {
+    return async () => {
+      const { driver, codec } = this.#parts
+      const results = await driver.flows.children(this.#queue, this.delivered.id, {})
+      return results.map((result) => (result === undefined ? undefined : codec.decode(result)))
+    }
+  }
+
+  get childOutcomes(): HandlerContext['childOutcomes'] {
+    return async () => {
+      const { driver, codec } = this.#parts
+      const ends = await driver.flows.outcomes?.(this.#queue, this.delivered.id, {})
+      if (ends === undefined)
+        throw new TroupeError(
+          'UNSUPPORTED',
+          'the driver cannot say how each child of a flow ended: call `context.children` for the results',
+        )
+      return ends.map((end) => outcomeOf(end, codec))
+    }
+  }
+
+  get progress(): HandlerContext['progress'] {
+    return async (value) => progress(this.delivered, this.#parts.codec.encode(value, PROGRESS_LIMIT_BYTES), {})
+  }
+
+  get extend(): HandlerContext['extend'] {
+    return async (lease) => {
+      checkDuration('lease', lease, 1)
+      const half = this.#parts.clock.now() + halfOf(lease)
+      await this.delivered.extend(lease, {})
+      this.#leaseMs = lease
+      this.renewAt = half
+      this.#renewEarlier(half)
+    }
+  }
+
+  /** Commits, or joins a commit that is on its way. After a failed commit the handler may continue and commit again. */
+  #commit(): Promise<void> {
+    if (this.isCommitted) return Promise.reject(committed())
+    if (this.#overrun !== undefined) return Promise.reject(overrunError(this.delivered.id, this.#overrun))
+    this.#committing ??= this.#settle()
+    return this.#committing
+  }
+
+  #settle(): Promise<void> {
+    const { headers = NO_HEADERS } = this.message ?? {}
+    const isAwaited = headers[PARENT_HEADER] !== undefined || headers[REQUEST_HEADER] !== undefined
+    if (isAwaited || this.#effects?.isEmpty === false)
+      return this.#finish(this.#sendEffects(isAwaited ? headers : undefined))
+    const span = this.#settlementSpan()
+    if (span !== undefined) return this.#finish(this.#send(undefined, span))
+    // Most messages take this way. It needs few promises, which are slow in a traced application.
+    const first = acknowledge(this.delivered)
+    return first.then(
+      () => this.#ended(true),
+      () => this.#finish(this.#send(undefined, undefined, first)),
+    )
+  }
+
+  #settlementSpan(): Span | undefined {
+    return this.isSampled ? settlementSpan(this.#parts.tracer, this.#queue) : undefined
+  }
+
+  async #finish(settlement: Promise<void>): Promise<void> {
+    try {
+      await settlement
+    } catch (error) {
+      this.#ended(false)
+      throw error
+    }
+    this.#ended(true)
+  }
+
+  #ended(isCommitted: boolean): void {
+    this.isCommitted = isCommitted
+    this.#committing = undefined
+  }
+
+  /** @param awaited the headers of the message, if a flow or a sender waits for its result */
+  async #sendEffects(awaited: Headers | undefined): Promise<void> {
+    const effects = this.#open()
+    if (awaited !== undefined) effects.addResult(awaited)
+    const send = async (): Promise<void> => {
+      const all = effects.isEmpty ? undefined : await this.#all(effects)
+      return this.#send(all, this.#settlementSpan())
+    }
+    try {
+      await send()
+    } catch (error) {
+      // The result is too large for the flow. Trying the message again would only produce the same result, so an error
+      // takes its place.
+      if (!isTroupeError(error, 'TOO_LARGE') || !effects.replaceResult(error)) throw error
+      await send()
+    }
+  }
+
+  /** @param first the first attempt, if it was made already */
+  #send(all: readonly Effect[] | undefined, span: Span | undefined, first?: Promise<void>): Promise<void> {
+    const { delivered } = this
+    const { tracer, clock } = this.#parts
+    const call: TracedOptions = span === undefined ? NO_OPTIONS : { trace: span }
+    const made = first === undefined ? [] : [first]
+    const settle = (): Promise<void> =>
+      made.pop() ??
+      (all === undefined ? delivered.acknowledge(call) : commit(delivered, tracedEffects(tracer, all), call))
+    let end: Millis | undefined
+    const settled = settleReliably(this.#parts, delivered, settle, (error) => {
+      if (!isTroupeError(error, 'FULL')) return false
+      this.full = error
+      end ??= clock.now() + ROOM_MS
+      return clock.now() < end
+    })
+    return span === undefined ? settled : span.follow(settled)
+  }
+
+  #all(effects: EffectBuffer): Promise<Effect[]> {
+    if (!effects.isAsync) return effects.all()
+    return within(effects.all(), 'the schema of what was emitted', endOfCall(this.#parts, {}), this.#parts)
+  }
+
+  #open(): EffectBuffer {
+    this.#assertOpen()
+    this.#effects ??= new EffectBuffer(this.#parts)
+    return this.#effects
+  }
+
+  #assertOpen(): void {
+    if (this.isCommitted || this.#committing !== undefined) throw committed()
+    if (this.delivered.commit === undefined) throw noEffects()
+  }
+}
+
+function committed(): Error {
+  return invalidArgument(
+    'the message has been committed already: call `emit`, `set`, `publish` and others before `commit`',
+  )
+}
+
+/** Half of the lease, after which it is extended. A leader grants at most a day. */
+function halfOf(lease: Millis): Millis {
+  return Math.min(lease, DAY_MS) / 2
+}
+
+/** The run of a batch handler: its messages, and what the handler can do with them. */
+export class BatchRun<Value> implements BatchContext<Value> {
+  readonly messages: readonly QueueMessage<Value>[]
+  readonly #runs: ReadonlyMap<QueueMessage<Value>, HandlerRun>
+  readonly #failures = new Map<HandlerRun, unknown>()
+  #signal: AbortSignal | undefined
+
+  constructor(runs: ReadonlyMap<QueueMessage<Value>, HandlerRun>) {
+    this.messages = [...runs.keys()]
+    this.#runs = runs
+  }
+
+  get signal(): AbortSignal {
+    this.#signal ??= AbortSignal.any([...this.#runs.values()].map((run) => run.signal))
+    return this.#signal
+  }
+
+  get of(): BatchContext<Value>['of'] {
+    return (message) => this.#runOf(message)
+  }
+
+  get fail(): BatchContext<Value>['fail'] {
+    return (message, error) => {
+      this.#failures.set(this.#runOf(message), error)
+    }
+  }
+
+  /** Returns the error that the handler passed to `fail`, wrapped because the error may be undefined. */
+  failureOf(run: HandlerRun): { readonly error: unknown } | undefined {
+    return this.#failures.has(run) ? { error: this.#failures.get(run) } : undefined
+  }
+
+  #runOf(message: QueueMessage<Value>): HandlerRun {
+    const run = this.#runs.get(message)
+    if (run === undefined) throw badArgument('message', 'one of the messages of this batch', message)
+    return run
+  }
+}

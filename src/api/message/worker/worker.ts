@@ -1,0 +1,478 @@
+/** Runs handlers for the messages of a queue, and extends the leases of these messages meanwhile. */
+
+import {
+  checkChoice,
+  checkDuration,
+  checkDurationOrInfinity,
+  checkFunction,
+  checkInteger,
+  refuseUnknownOptions,
+} from '../../../base/argument.ts'
+import { LinkedList } from '../../../base/collection/linked-list.ts'
+import { isTroupeError } from '../../../base/error.ts'
+import { DEFAULT_DRAIN_MS, type Millis, type Timer } from '../../../base/time.ts'
+import type { Delivery } from '../../../contract/contract.ts'
+import type { PolledIterator } from '../../../contract/facet/call.ts'
+import { checkSignal, NO_OPTIONS } from '../../data/call.ts'
+import { checkBound } from '../../data/key.ts'
+import { isTransient, pause, waitAtMost } from '../../data/waiting.ts'
+import { encodeFailure, failureRecord } from '../failure-record.ts'
+import type { MessageParts } from '../parts.ts'
+import type { QueueDefinition, QueueMessage } from '../queue.ts'
+import { decide } from '../retry.ts'
+import { postpone, settleReliably } from '../settlement.ts'
+import { withinLimit } from './attempt-limit.ts'
+import type { BatchHandler, BatchWorkOptions, DrainResult, Handler, Worker, WorkOptions } from './handler.ts'
+import { BatchRun, HandlerRun } from './handler-run.ts'
+import { HandlerTrace } from './handler-trace.ts'
+import { MessageReader } from './message-reader.ts'
+import { PatientConsumer } from './patient-consumer.ts'
+
+export const WORK_OPTIONS: ReadonlySet<string> = new Set([
+  'concurrency',
+  'prefetch',
+  'consumer',
+  'signal',
+  'attemptTimeout',
+  'onFailure',
+  'trace',
+])
+export const BATCH_WORK_OPTIONS: ReadonlySet<string> = new Set([...WORK_OPTIONS, 'size', 'linger'])
+const MOST_BATCHED = 1000
+const LINGER_MS: Millis = 10
+/** How long messages beyond the worker's `prefetch` wait for a free handler. Then the worker returns them. */
+const SURPLUS_MS: Millis = 100
+/** The shortest and the longest pause before a worker that could not read its queue tries again. */
+const FIRST_PAUSE_MS: Millis = 50
+const LONGEST_PAUSE_MS: Millis = 5000
+/** The pause before a message is delivered again after its handler emitted to a queue that stayed full. */
+const FULL_PAUSE_MS: Millis = 5000
+const DRAIN_OPTIONS: ReadonlySet<string> = new Set(['timeout'])
+const RESOLVED: Promise<void> = Promise.resolve()
+
+type BatchSize = Pick<BatchWorkOptions, 'size' | 'linger'>
+
+/** The handler of a worker, for single messages or for batches. */
+export type Work<Value> =
+  | { readonly handler: Handler<Value>; readonly batch?: undefined }
+  | { readonly handler: BatchHandler<Value>; readonly batch: BatchSize }
+
+export class QueueWorker<Value, Input> implements Worker {
+  readonly ended: Promise<void>
+  readonly #parts: MessageParts
+  readonly #definition: QueueDefinition<Value, Input>
+  readonly #work: Work<Value>
+  readonly #options: WorkOptions<Value>
+  readonly #concurrency: number
+  /** The most messages in one call of the handler. */
+  readonly #size: number
+  readonly #prefetch: number
+  readonly #reader: MessageReader<Value, Input>
+  #deliveries: PolledIterator<Delivery>
+  #waiting: HandlerRun[] = []
+  readonly #running = new LinkedList<HandlerRun>()
+  /** The number of handlers that run now. */
+  #busy = 0
+  /** The timer that ends the wait for a full batch. */
+  #gathering: Timer | undefined
+  #isGathered = false
+  /** The timer after which the worker returns messages beyond its `prefetch`. */
+  #surplus: Timer | undefined
+  readonly #ending = new AbortController()
+  readonly #draining = new AbortController()
+  /** One timer for all leases, because most messages are done long before their lease is extended. */
+  #renewal: Timer | undefined
+  #renewalAt: Millis = Number.POSITIVE_INFINITY
+  #idle: (() => void) | undefined
+  #drained: Promise<DrainResult> | undefined
+  #finished = 0
+  #released = 0
+  #hasFailed = false
+
+  constructor(
+    parts: MessageParts,
+    definition: QueueDefinition<Value, Input>,
+    work: Work<Value>,
+    options: WorkOptions<Value>,
+  ) {
+    const { concurrency = 1, prefetch = 0, signal, attemptTimeout, onFailure } = options
+    const { handler, batch } = work
+    checkBound('consumer', options.consumer ?? 'worker')
+    checkSignal(signal)
+    if (onFailure !== undefined) checkFunction('onFailure', onFailure)
+    if (batch !== undefined) checkBatch(batch)
+    checkFunction('handler', handler)
+    if (attemptTimeout !== undefined) checkDurationOrInfinity('attemptTimeout', attemptTimeout, 1)
+    checkChoice('trace', options.trace ?? 'continue', ['continue', 'link'])
+    checkInteger('concurrency', concurrency, 1)
+    checkInteger('prefetch', prefetch, 0)
+    parts.handling?.()
+    this.#parts = parts
+    this.#definition = definition
+    this.#work = work
+    this.#options = options
+    this.#concurrency = concurrency
+    this.#size = batch?.size ?? 1
+    this.#prefetch = prefetch
+    this.#reader = new MessageReader(definition, parts, (error, delivered) => this.#reportFailure(error, delivered))
+    this.#deliveries = this.#consume()
+    parts.troubles.clear(definition.name)
+    this.ended = this.#read()
+    this.ended.catch((error: unknown) => {
+      this.#hasFailed = true
+      this.#warnOfEnd(error)
+      this.#closeIfFailed()
+    })
+    if (signal?.aborted === true || parts.ending.aborted) {
+      void this.close()
+      return
+    }
+    parts.workers.add(this)
+    const ended = parts.succession?.add(`queue ${definition.name}`, () => this.drain())
+    if (ended !== undefined) this.#ending.signal.addEventListener('abort', ended)
+    // The Troupe drains and closes its workers itself. If the worker closed when `troupe.signal` aborts, it would cut
+    // off its own drain.
+    if (signal !== undefined && signal !== parts.ending) {
+      const close = (): void => void this.close()
+      parts.aborts.add(close, signal)
+      this.#ending.signal.addEventListener('abort', () => parts.aborts.remove(close, signal))
+    }
+  }
+
+  async drain(options: { readonly timeout?: Millis } = NO_OPTIONS): Promise<DrainResult> {
+    refuseUnknownOptions('worker.drain', options, DRAIN_OPTIONS)
+    const { timeout = DEFAULT_DRAIN_MS } = options
+    checkDuration('timeout', timeout)
+    this.#drained ??= this.#drain(timeout)
+    return this.#drained
+  }
+
+  async #drain(timeout: Millis): Promise<DrainResult> {
+    this.#draining.abort()
+    this.#finished = 0
+    this.#released = 0
+    const ends: Promise<void>[] = this.#waiting.splice(0).map(({ delivered }) => this.#release(delivered))
+    if (this.#running.size > 0) {
+      const idle = new Promise<void>((resolve) => {
+        this.#idle = resolve
+      })
+      ends.push(idle)
+    }
+    if (ends.length > 0) await waitAtMost(this.#parts, timeout, Promise.all(ends))
+    const result = { finished: this.#finished, released: this.#released, abandoned: this.#running.size }
+    await this.close()
+    return result
+  }
+
+  close(): Promise<void> {
+    if (this.#hasFailed) this.#parts.troubles.clear(this.#definition.name)
+    return this.#close()
+  }
+
+  async #close(): Promise<void> {
+    this.#parts.workers.delete(this)
+    this.#draining.abort()
+    if (!this.#ending.signal.aborted) this.#ending.abort(new Error('the worker has ended'))
+    this.#renewal?.cancel()
+    this.#gathering?.cancel()
+    this.#surplus?.cancel()
+    this.#waiting.length = 0
+    for (const run of this.#running) run.end(this.#ending.signal.reason)
+    this.#idle?.()
+    await this.#deliveries.return?.()
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  #consume(): PolledIterator<Delivery> {
+    const { name, rules } = this.#definition
+    const { consumer = 'worker' } = this.#options
+    const credit = this.#concurrency * this.#size + this.#prefetch
+    const options = { consumer, credit, begins: true, draining: this.#draining.signal }
+    const consume = (): AsyncIterable<Delivery> => this.#parts.driver.queues.consume({ name, rules }, options)
+    // A worker outlasts any denial, because no caller would learn of its end.
+    return new PatientConsumer(this.#parts, name, consume, Number.POSITIVE_INFINITY)
+  }
+
+  /** Reads the queue until the worker ends, also through outages and overload. */
+  async #read(): Promise<void> {
+    const { clock } = this.#parts
+    for (let wait = FIRST_PAUSE_MS; ; wait = Math.min(wait * 2, LONGEST_PAUSE_MS)) {
+      const since = clock.now()
+      try {
+        await this.#pull()
+        return
+      } catch (error) {
+        const isOrderly = this.#ending.signal.aborted || (this.#parts.ending.aborted && isTroupeError(error, 'CLOSED'))
+        if (isOrderly) return
+        if (!isTransient(error)) throw error
+      }
+      if (clock.now() - since > LONGEST_PAUSE_MS) wait = FIRST_PAUSE_MS
+      await pause(this.#parts, wait, this.#ending.signal).catch(() => undefined)
+      if (this.#ending.signal.aborted) return
+      this.#deliveries = this.#consume()
+    }
+  }
+
+  async #pull(): Promise<void> {
+    for (;;) {
+      const deliveries = this.#deliveries
+      const { done, value } = await deliveries.next()
+      if (done === true) return
+      for (let next: Delivery | undefined = value; next !== undefined; next = deliveries.poll?.()) this.#take(next)
+    }
+  }
+
+  /** Warns that the worker has ended, because programs need not look at `ended`. */
+  #warnOfEnd(error: unknown): void {
+    const { name, message, code = name } = failureRecord(error)
+    const queue = this.#definition.name
+    const text = `the worker of queue '${queue}' has ended, and takes no more messages: ${message}`
+    this.#parts.log?.add({ level: 'error', module: `queue:${queue}`, code, message: text })
+    this.#parts.troubles.note(queue, `${code}: ${text}`)
+  }
+
+  #take(delivered: Delivery): void {
+    if (this.#draining.signal.aborted) {
+      void this.#release(delivered)
+      return
+    }
+    const run = new HandlerRun(this.#parts, this.#definition.name, delivered, this.#scheduleRenewal)
+    this.#scheduleRenewal(run.renewAt)
+    this.#waiting.push(run)
+    this.#start()
+  }
+
+  #start(): void {
+    const { batch } = this.#work
+    while (!this.#draining.signal.aborted && this.#busy < this.#concurrency) {
+      if (batch !== undefined && !this.#gather(batch)) break
+      if (this.#waiting.length === 0) break
+      const runs = this.#waiting.splice(0, this.#size)
+      this.#begin(runs.every(isHeld) ? runs : runs.filter(isHeld))
+    }
+    this.#returnSurplus()
+  }
+
+  /** Whether a batch can begin: it is full, or its first message has waited long enough. */
+  #gather({ size, linger = LINGER_MS }: BatchSize): boolean {
+    const isReady = this.#waiting.length >= size || (this.#isGathered && this.#waiting.length > 0)
+    if (isReady || this.#waiting.length === 0) {
+      this.#gathering?.cancel()
+      this.#gathering = undefined
+      this.#isGathered = false
+      return isReady
+    }
+    const { clock, scheduler } = this.#parts
+    this.#gathering ??= scheduler.at(clock.now() + linger, () => {
+      this.#isGathered = true
+      this.#start()
+    })
+    return false
+  }
+
+  /** Returns messages for which this worker has no handler, because another worker may be free. */
+  #returnSurplus(): void {
+    if (this.#surplus !== undefined || this.#excess() <= 0) return
+    // Do not count messages that this worker has lost while they waited for a handler.
+    this.#waiting = this.#waiting.filter(isHeld)
+    if (this.#excess() <= 0) return
+    const { clock, scheduler } = this.#parts
+    this.#surplus = scheduler.at(clock.now() + SURPLUS_MS, () => {
+      this.#surplus = undefined
+      const excess = Math.max(0, this.#excess())
+      for (const { delivered } of this.#waiting.splice(this.#waiting.length - excess)) void this.#release(delivered)
+    })
+  }
+
+  #excess(): number {
+    const free = (this.#concurrency - this.#busy) * this.#size
+    return this.#waiting.length - free - this.#prefetch
+  }
+
+  /** Announces that work on these messages begins, then calls the handler, which may end the process. */
+  #begin(runs: readonly HandlerRun[]): void {
+    if (runs.length === 0) return
+    this.#busy += 1
+    let left = runs.length
+    const begun = (): void => {
+      left -= 1
+      if (left === 0) this.#handleTraced(runs)
+    }
+    for (const run of runs) run.running = this.#running.add(run)
+    for (const run of runs) run.begin(begun)
+  }
+
+  #handleTraced(runs: readonly HandlerRun[]): void {
+    const { tracer } = this.#parts
+    const isLinked = this.#options.trace === 'link'
+    const trace = tracer?.isOn === true ? new HandlerTrace(tracer, this.#definition.name, runs, isLinked) : undefined
+    const handled = trace === undefined ? this.#handleAll(runs) : trace.run(() => this.#handleAll(runs))
+    void handled.then(() => {
+      trace?.end()
+      this.#finish(runs)
+    })
+  }
+
+  /** Runs the handler for messages. Leaves out those whose lease ended while the process was suspended. */
+  #handleAll(runs: readonly HandlerRun[]): Promise<void> {
+    const { handler, batch } = this.#work
+    const first = runs[0]
+    if (batch !== undefined) return this.#handleTogether(runs.filter(isHeld), handler)
+    return first === undefined || first.isLost ? Promise.resolve() : this.#handle(first, handler)
+  }
+
+  #finish(runs: readonly HandlerRun[]): void {
+    for (const run of runs) this.#running.remove(run.running)
+    this.#busy -= 1
+    this.#finished += runs.length
+    if (this.#running.size === 0) this.#idle?.()
+    this.#start()
+    this.#closeIfFailed()
+  }
+
+  /** Closes a worker that can no longer read its queue, once it has handled the messages that it has. */
+  #closeIfFailed(): void {
+    if (this.#hasFailed && this.#running.size === 0 && !this.#waiting.some(isHeld)) void this.#close()
+  }
+
+  async #release(delivered: Delivery): Promise<void> {
+    this.#released += 1
+    await delivered.release({}).catch(() => undefined)
+  }
+
+  readonly #scheduleRenewal = (at: Millis): void => {
+    if (at >= this.#renewalAt || this.#ending.signal.aborted) return
+    this.#renewal?.cancel()
+    this.#renewalAt = at
+    this.#renewal = this.#parts.scheduler.at(at, () => this.#renewLeases())
+  }
+
+  /** Extends every lease of which half has passed. */
+  #renewLeases(): void {
+    const now = this.#parts.clock.now()
+    this.#renewalAt = Number.POSITIVE_INFINITY
+    let next = Number.POSITIVE_INFINITY
+    for (const run of [...this.#waiting, ...this.#running]) {
+      if (run.isLost) continue
+      if (run.renewAt <= now) run.renew(now)
+      next = Math.min(next, run.renewAt)
+    }
+    this.#scheduleRenewal(next)
+  }
+
+  async #handle(run: HandlerRun, handler: Handler<Value>): Promise<void> {
+    const { clock } = this.#parts
+    let began: Millis | undefined
+    try {
+      // This `await` gives the handler an async context of its own, which later handlers do not inherit.
+      await RESOLVED
+      const message = this.#reader.plain(run.delivered) ?? (await this.#reader.receive(run.delivered))
+      if (message === undefined) return
+      run.message = message
+      began = clock.now()
+      await this.#call([run], () => handler(message, run))
+    } catch (error) {
+      if (began !== undefined) this.#measure(began, true)
+      await this.#fail(run, error)
+      return
+    }
+    this.#measure(began, false)
+    try {
+      if (!run.isCommitted) await run.commit()
+    } catch (error) {
+      await this.#refused(run, error)
+    }
+  }
+
+  /** Calls the handler, with the time limit of an attempt if there is one. */
+  #call(runs: readonly HandlerRun[], handle: () => unknown): unknown {
+    const limit = this.#options.attemptTimeout ?? runs[0]?.delivered.attemptMs
+    if (limit === undefined || limit === Number.POSITIVE_INFINITY) return handle()
+    return withinLimit(this.#parts, { queue: this.#definition.name, limit }, runs, handle)
+  }
+
+  #measure(began: Millis, hasFailed: boolean): void {
+    const { handlers, clock } = this.#parts
+    handlers?.ended('queue', this.#definition.name, clock.now() - began, hasFailed)
+  }
+
+  /**
+   * Settles all messages of a batch in one turn of the event loop, so that the acknowledgements share entries of the
+   * log.
+   */
+  async #handleTogether(runs: readonly HandlerRun[], handler: BatchHandler<Value>): Promise<void> {
+    const received = new Map<QueueMessage<Value>, HandlerRun>()
+    const receive = async (run: HandlerRun): Promise<void> => {
+      try {
+        const message = await this.#reader.receive(run.delivered)
+        if (message === undefined) return
+        run.message = message
+        received.set(message, run)
+      } catch (error) {
+        await this.#fail(run, error)
+      }
+    }
+    await Promise.all(runs.map(receive))
+    if (received.size === 0) return
+    const batch = new BatchRun(received)
+    let thrown: { readonly error: unknown } | undefined
+    const began = this.#parts.clock.now()
+    try {
+      await this.#call([...received.values()], () => handler(batch.messages, batch))
+    } catch (error) {
+      thrown = { error }
+    }
+    this.#measure(began, thrown !== undefined)
+    const settle = (run: HandlerRun): Promise<void> => {
+      const failure = batch.failureOf(run) ?? thrown
+      if (failure !== undefined) return this.#fail(run, failure.error)
+      return run.isCommitted ? Promise.resolve() : run.commit().catch((error: unknown) => this.#refused(run, error))
+    }
+    await Promise.all(Array.from(received.values(), settle))
+  }
+
+  /** If an effect is refused, the attempt has failed. If the lease is over, there is nothing left to settle. */
+  async #refused(run: HandlerRun, error: unknown): Promise<void> {
+    if (!isTroupeError(error, 'FENCED', 'LEASE_LOST', 'CLOSED')) await this.#fail(run, error)
+  }
+
+  async #fail(run: HandlerRun, error: unknown): Promise<void> {
+    const { delivered } = run
+    // A handler has not failed if it ended because the worker closes or the message's lease is lost: the message goes
+    // back to the queue.
+    const isOver = (): boolean => this.#ending.signal.aborted || run.isLost || run.isCommitted
+    if (isOver()) return
+    // An effect for a full queue is no failure of the handler. Meanwhile this worker can take messages that make room.
+    const isFull = isTroupeError(error, 'FULL') && error === run.full
+    if (isFull && (await postpone(this.#parts, delivered, FULL_PAUSE_MS, encodeFailure(error)))) return
+    const decision = await decide(this.#definition.retry, error, delivered.attempt, this.#parts)
+    if (isOver()) return
+    run.failure = error
+    run.retryDelay = decision === 'reject' ? undefined : decision
+    const record = encodeFailure(error)
+    const settle = (): Promise<void> =>
+      decision === 'reject' ? delivered.reject('rejected', record, {}) : delivered.retry(decision, record, {})
+    await settleReliably(this.#parts, delivered, settle).catch(() => undefined)
+    this.#reportFailure(error, delivered, run.message?.value as Value | undefined)
+  }
+
+  /** Calls `onFailure`, and ignores its errors, so that they cannot stop the worker. */
+  #reportFailure(error: unknown, { id, key, attempt }: Delivery, value?: Value): void {
+    const report = async (): Promise<unknown> =>
+      this.#options.onFailure?.(failureRecord(error), { id, key, value, attempt })
+    report().catch(() => undefined)
+  }
+}
+
+function isHeld({ isLost }: HandlerRun): boolean {
+  return !isLost
+}
+
+function checkBatch(batch: BatchSize): void {
+  const { size, linger = LINGER_MS } = batch
+  checkInteger('size', size, 1, MOST_BATCHED)
+  checkDuration('linger', linger)
+}
