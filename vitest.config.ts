@@ -16,7 +16,7 @@ const LONG_FOLDERS = {
 
 /** These run only on request: by `npm run kills`, `examine`, `upgrade`, `engines` and `bench`. */
 const CAMPAIGNS = [
-  'test/process/examine/!(o04|o15)-*.test.ts',
+  'test/process/fault/!(o04|o15)-*.test.ts',
   ...['mishaps', 'queue-kills', 'entity-faults', 'entity-timers', 'upgrade', 'catch-up', 'long-scan'].map(
     (name) => `test/process/${name}.test.ts`,
   ),

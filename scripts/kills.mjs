@@ -44,7 +44,7 @@
 import { spawnSync } from 'node:child_process'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { built, RELEASED } from './earlier-version.mjs'
+import { built, RELEASED } from './campaign/earlier-version.mjs'
 import { readOptions } from './usage.mjs'
 
 const values = readOptions(import.meta.url, {

@@ -12,8 +12,8 @@
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { runScenario } from '../dist/otp/runner/run.js'
 import { trackProcesses } from '../dist/platform/actor/process-context.js'
-import { runScenario } from '../dist/testing/simulation/otp/run.js'
 import { readArguments } from './usage.mjs'
 
 const folder = join(dirname(dirname(fileURLToPath(import.meta.url))), 'test/otp')
@@ -23,7 +23,7 @@ const { values, positionals } = readArguments(import.meta.url, {
 })
 const [scenarioFile = join(folder, 'scenarios.json'), traceFile = join(folder, 'traces.json')] = positionals
 const wanted = values.only?.split(',')
-/** @type {import('../dist/testing/simulation/otp/scenario.js').Scenario[]} */
+/** @type {import('../dist/otp/runner/scenario.js').Scenario[]} */
 const scenarios = JSON.parse(readFileSync(scenarioFile, 'utf8'))
 /** @type {Record<string, string[][]>} */
 const traces = JSON.parse(readFileSync(traceFile, 'utf8'))
@@ -51,7 +51,7 @@ console.log(`${equal} equal, ${intended} different on purpose, ${different} diff
 if (different > 0) process.exitCode = 1
 
 /**
- * @param {import('../dist/testing/simulation/otp/scenario.js').Scenario} scenario
+ * @param {import('../dist/otp/runner/scenario.js').Scenario} scenario
  * @param {readonly (readonly string[])[]} expected
  * @param {readonly (readonly string[])[]} actual
  */

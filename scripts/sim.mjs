@@ -20,8 +20,8 @@ import { availableParallelism } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads'
-import { countFunctions, summarizeFunctions } from './sim-coverage.mjs'
-import { hasRegisters, runSeed, workloadInTurn, workloadsOf } from './sim-run.mjs'
+import { countFunctions, summarizeFunctions } from './sim/coverage.mjs'
+import { hasRegisters, runSeed, workloadInTurn, workloadsOf } from './sim/run.mjs'
 import { readOptions } from './usage.mjs'
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))

@@ -17,7 +17,7 @@ import { setPriority, tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-/** @typedef {import('./test-reporter.mjs').Count} Count */
+/** @typedef {import('./test/reporter.mjs').Count} Count */
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const scratch = mkdtempSync(join(tmpdir(), 'troupe-test-'))

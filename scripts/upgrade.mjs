@@ -11,7 +11,7 @@
 import { spawnSync } from 'node:child_process'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { built, RELEASED } from './earlier-version.mjs'
+import { built, RELEASED } from './campaign/earlier-version.mjs'
 import { readOptions } from './usage.mjs'
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))

@@ -1,6 +1,6 @@
 /** Runs the program of a guide page about an engine, on the engine that a test has started. */
 
-import { compileProgram } from '../../scripts/compile-example.mjs'
+import { compileProgram } from '../../scripts/examples/compile.mjs'
 import { blocks } from '../guide/blocks.ts'
 import { OsProcess } from '../process/os-process.ts'
 

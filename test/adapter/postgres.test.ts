@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { compileExample } from '../../scripts/compile-example.mjs'
+import { compileExample } from '../../scripts/examples/compile.mjs'
 import { type PostgresDriver, postgres } from '../../src/adapter/postgres/postgres.ts'
 import type { FacetName } from '../../src/contract/contract.ts'
 import { OUTPUT } from '../examples/output.ts'

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, afterEach, expect, test } from 'vitest'
-import { compileExample } from '../../scripts/compile-example.mjs'
+import { compileExample } from '../../scripts/examples/compile.mjs'
 import { ProcessCluster } from '../process/cluster.ts'
 import { endAll, freePorts, OsProcess, until } from '../process/os-process.ts'
 

@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
-import { compileExample } from '../../scripts/compile-example.mjs'
+import { compileExample } from '../../scripts/examples/compile.mjs'
 import { root } from '../process/os-process.ts'
 import { OUTPUT } from './output.ts'
 

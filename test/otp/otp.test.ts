@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import { trackProcesses } from '../../src/platform/actor/process-context.ts'
-import { runScenario, type Trace } from '../../src/testing/simulation/otp/run.ts'
-import type { Scenario } from '../../src/testing/simulation/otp/scenario.ts'
+import { runScenario, type Trace } from './runner/run.ts'
+import type { Scenario } from './runner/scenario.ts'
 
 function read(file: string): unknown {
   return JSON.parse(readFileSync(new URL(file, import.meta.url), 'utf8'))

@@ -7,11 +7,11 @@ import type { ProcessSelf } from '../../src/api/actor/process/plain.ts'
 import type { ActorMonitor } from '../../src/api/actor/process/self.ts'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import { required } from '../../src/base/assert.ts'
-import { Command } from '../../src/testing/simulation/otp/processes.ts'
-import type { Trace } from '../../src/testing/simulation/otp/run.ts'
-import type { ProcessSpec, Scenario, Step } from '../../src/testing/simulation/otp/scenario.ts'
-import { Show } from '../../src/testing/simulation/otp/show.ts'
 import { openRemoteWorld, type RemoteWorld } from '../unit/api/actor/remote-world.ts'
+import { Command } from './runner/processes.ts'
+import type { Trace } from './runner/run.ts'
+import type { ProcessSpec, Scenario, Step } from './runner/scenario.ts'
+import { Show } from './runner/show.ts'
 
 function read(file: string): unknown {
   return JSON.parse(readFileSync(new URL(file, import.meta.url), 'utf8'))

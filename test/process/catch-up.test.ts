@@ -2,8 +2,8 @@ import { randomBytes } from 'node:crypto'
 import { rmSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { defineMap } from '../../src/api/data/map/map.ts'
-import { staged } from './examine/stage.ts'
 import { until } from './os-process.ts'
+import { staged } from './stage.ts'
 
 /** `npm run kills -- --catch-up` sets it. The leader has a snapshot to send only after 128 MiB of log. */
 const MEGABYTES = Number(process.env.CATCH_UP_MEGABYTES ?? 300)

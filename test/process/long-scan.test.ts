@@ -2,7 +2,7 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { expect, test } from 'vitest'
 import { defineMap } from '../../src/api/data/map/map.ts'
-import { staged } from './examine/stage.ts'
+import { staged } from './stage.ts'
 
 /** `npm run kills -- --scan` sets it. */
 const KEYS = Number(process.env.SCANNED_KEYS ?? 1_000_000)

@@ -5,8 +5,8 @@ import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import type { ClusterStatus } from '../../src/contract/contract.ts'
 import { LEVEL } from '../../src/native/format/command/level.ts'
 import type { ProcessCluster } from './cluster.ts'
-import { byLeadership, FULL_LOAD, IS_CAMPAIGN, staged } from './examine/stage.ts'
 import { main, troupe, until } from './os-process.ts'
+import { byLeadership, FULL_LOAD, IS_CAMPAIGN, staged } from './stage.ts'
 
 /** `npm run kills -- --members` sets it: how long nodes are replaced, added and removed. Undefined: once. */
 const MINUTES = Number(process.env.MEMBER_MINUTES ?? 0)

@@ -4,8 +4,8 @@ import { defineMap, type TroupeMap } from '../../src/api/data/map/map.ts'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import { quantile } from '../../src/tool/cli/command/observe/measure.ts'
 import type { ProcessCluster } from './cluster.ts'
-import { IS_CAMPAIGN, staged } from './examine/stage.ts'
 import { pace } from './pace.ts'
+import { IS_CAMPAIGN, staged } from './stage.ts'
 
 /** How often keys move; `npm run kills -- --moves N` sets it. */
 const MOVES = Number(process.env.MOVES ?? 4)

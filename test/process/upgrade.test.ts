@@ -8,8 +8,8 @@ import { LEVEL } from '../../src/native/format/command/level.ts'
 import { RealClock, RealScheduler } from '../../src/platform/system/clock.ts'
 import { randomSeed } from '../../src/platform/system/random.ts'
 import type { ProcessCluster } from './cluster.ts'
-import { FULL_LOAD, type Stage, staged } from './examine/stage.ts'
 import { main, until } from './os-process.ts'
+import { FULL_LOAD, type Stage, staged } from './stage.ts'
 
 /** The directory with the earlier version. `npm run upgrade` builds it. */
 const EARLIER = process.env.UPGRADE_FROM ?? ''

@@ -4,9 +4,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
 import { open } from '../../../src/index.ts'
 import { until } from '../os-process.ts'
+import { probes, scenario } from '../stage.ts'
 import { logFiles } from './damage.ts'
 import { Faults } from './faults.ts'
-import { probes, scenario } from './stage.ts'
 
 const newest = (directory: string): string => logFiles(directory).at(-1) ?? ''
 

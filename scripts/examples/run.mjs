@@ -9,7 +9,7 @@ import { spawnSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { compileExample } from './compile-example.mjs'
+import { compileExample } from './compile.mjs'
 
 /** This example runs until it is stopped, so the script leaves it out. */
 const SERVICE = '09-cluster.ts'

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { scenario, writeEverywhere } from './stage.ts'
+import { scenario, writeEverywhere } from '../stage.ts'
 
 scenario(
   'O2',

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
+import { scenario, writeEverywhere } from '../stage.ts'
 import type { Cut } from '../switchboard.ts'
 import { countLeaders, LOGS_ELECTIONS, mostChanges } from './elections.ts'
-import { scenario, writeEverywhere } from './stage.ts'
 
 const PHASE_MS = 60_000
 const NAMES = ['n1', 'n2', 'n3', 'n4', 'n5']

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
+import { byLeadership, probes, scenario, writeEverywhere } from '../stage.ts'
 import { PinnedCalls } from './pinned.ts'
-import { byLeadership, probes, scenario, writeEverywhere } from './stage.ts'
 
 const PAUSE_MS = 20_000
 

@@ -1,6 +1,6 @@
 import { expect } from 'vitest'
+import { byLeadership, probes, scenario, writeEverywhere } from '../stage.ts'
 import { PinnedCalls } from './pinned.ts'
-import { byLeadership, probes, scenario, writeEverywhere } from './stage.ts'
 
 const TAIL = Array.from({ length: 32 }, (_, at) => `tail-${at}`)
 

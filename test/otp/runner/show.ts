@@ -1,8 +1,8 @@
 /** Writes reasons, messages and references as the traces of Erlang's OTP do. */
 
-import type { ActorRef } from '../../../api/actor/process/actor-ref.ts'
-import { DownSignal, ExitSignal } from '../../../api/actor/process/notice.ts'
-import { isTroupeError } from '../../../base/error.ts'
+import type { ActorRef } from '../../../src/api/actor/process/actor-ref.ts'
+import { DownSignal, ExitSignal } from '../../../src/api/actor/process/notice.ts'
+import { isTroupeError } from '../../../src/base/error.ts'
 
 /** The error of a step whose call has failed. Traces show this error as `call(reason)`. */
 export class CallFailure extends Error {

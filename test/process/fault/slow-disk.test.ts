@@ -3,8 +3,8 @@ import { expect } from 'vitest'
 import type { Troupe } from '../../../src/api/runtime/troupe.ts'
 import { quantile } from '../../../src/tool/cli/command/observe/measure.ts'
 import { troupe } from '../os-process.ts'
+import { byLeadership, probes, scenario } from '../stage.ts'
 import { Faults } from './faults.ts'
-import { byLeadership, probes, scenario } from './stage.ts'
 
 /** Writes one key of each shard after the other for a while, and returns the 99th percentile of their times. */
 async function slowest(client: Troupe): Promise<number> {

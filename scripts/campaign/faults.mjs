@@ -17,7 +17,7 @@ import { closeSync, existsSync, mkdtempSync, openSync, readdirSync, readFileSync
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { readOptions } from './usage.mjs'
+import { readOptions } from '../usage.mjs'
 
 const { scenario, times, jobs, list } = readOptions(import.meta.url, {
   scenario: { type: 'string', multiple: true },
@@ -26,7 +26,7 @@ const { scenario, times, jobs, list } = readOptions(import.meta.url, {
   list: { type: 'boolean', default: false },
 })
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
-const folder = 'test/process/examine'
+const folder = 'test/process/fault'
 const scenarios = readdirSync(join(root, folder))
   .filter((file) => file.endsWith('.test.ts'))
   .map((file) => {

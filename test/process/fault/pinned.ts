@@ -5,7 +5,7 @@
 
 import type { ClusterOptions, ProcessCluster } from '../cluster.ts'
 import { freePorts, troupe } from '../os-process.ts'
-import type { Stage } from './stage.ts'
+import type { Stage } from '../stage.ts'
 
 const SECRET = 'the secret of an examined cluster, 32 bytes'
 

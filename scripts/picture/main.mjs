@@ -10,9 +10,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { chromium } from 'playwright-core'
 
-const MAIN = fileURLToPath(new URL('../bundle/cli/main.js', import.meta.url))
+const MAIN = fileURLToPath(new URL('../../bundle/cli/main.js', import.meta.url))
 const SHOP = fileURLToPath(new URL('picture-shop.mjs', import.meta.url))
-const PICTURE = fileURLToPath(new URL('../docs/console.png', import.meta.url))
+const PICTURE = fileURLToPath(new URL('../../docs/console.png', import.meta.url))
 const BROWSERS = ['chromium', 'chromium-browser', 'google-chrome', 'google-chrome-stable']
 /** The charts show the last 15 minutes. An argument shortens the run, for a trial. */
 const SECONDS = Number(process.argv[2] ?? 900)

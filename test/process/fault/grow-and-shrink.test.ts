@@ -3,8 +3,8 @@ import type { Troupe } from '../../../src/api/runtime/troupe.ts'
 import { isTroupeError } from '../../../src/base/error.ts'
 import type { ProcessCluster } from '../cluster.ts'
 import { until } from '../os-process.ts'
+import { byLeadership, scenario } from '../stage.ts'
 import { countLeaders, LOGS_ELECTIONS } from './elections.ts'
-import { byLeadership, scenario } from './stage.ts'
 
 /** Resolves when exactly these nodes are members, all of them are up, and only they have replicas. */
 async function settled(cluster: ProcessCluster, nodes: readonly string[]): Promise<void> {

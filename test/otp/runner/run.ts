@@ -1,9 +1,9 @@
 /** Runs a scenario for actors in virtual time, and returns its trace, which is compared with that of Erlang's OTP. */
 
-import type { ActorPorts } from '../../../api/actor/actors.ts'
-import type { ActorRef } from '../../../api/actor/process/actor-ref.ts'
-import type { ProcessSelf } from '../../../api/actor/process/plain.ts'
-import { blueprintOf, spawn } from '../../../api/actor/process/spawn.ts'
+import type { ActorPorts } from '../../../src/api/actor/actors.ts'
+import type { ActorRef } from '../../../src/api/actor/process/actor-ref.ts'
+import type { ProcessSelf } from '../../../src/api/actor/process/plain.ts'
+import { blueprintOf, spawn } from '../../../src/api/actor/process/spawn.ts'
 import { Command } from './processes.ts'
 import type { Scenario } from './scenario.ts'
 import { Stage } from './stage.ts'

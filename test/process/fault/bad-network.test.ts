@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
 import type { ProcessCluster } from '../cluster.ts'
-import { scenario, writeEverywhere } from './stage.ts'
+import { scenario, writeEverywhere } from '../stage.ts'
 
 const FAULT_MS = 30_000
 /** A program for the kernel's packet filter: it drops a packet if a random number is below 30 % of its range. */

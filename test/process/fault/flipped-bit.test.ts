@@ -2,9 +2,9 @@ import { basename } from 'node:path'
 import { expect } from 'vitest'
 import type { ProcessCluster } from '../cluster.ts'
 import { troupe, until } from '../os-process.ts'
+import { byLeadership, probes, scenario, writeEverywhere } from '../stage.ts'
 import { flipBit, logFiles } from './damage.ts'
 import { countLeaders, eventsOf, LOGS_ELECTIONS } from './elections.ts'
-import { byLeadership, probes, scenario, writeEverywhere } from './stage.ts'
 
 const OLD = 'an old value. '.repeat(100)
 /** A node names the start of the damaged part of its log, which is at most so far before the flipped bit. */

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { expect } from 'vitest'
 import type { Troupe } from '../../../src/api/runtime/troupe.ts'
 import type { ProcessCluster } from '../cluster.ts'
-import { byLeadership, probes, scenario, writeEverywhere } from './stage.ts'
+import { byLeadership, probes, scenario, writeEverywhere } from '../stage.ts'
 
 /** Enough for some files of the log, which have up to 64 MiB. */
 const SIZE = 'size=256m'

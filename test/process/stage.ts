@@ -5,11 +5,11 @@
 
 import { writeFileSync } from 'node:fs'
 import { expect, type TestContext, test } from 'vitest'
-import { defineMap } from '../../../src/api/data/map/map.ts'
-import type { Troupe } from '../../../src/api/runtime/troupe.ts'
-import { type ClusterOptions, ProcessCluster } from '../cluster.ts'
-import { Load, type LoadOptions, type LoadResult } from '../load.ts'
-import { endAll } from '../os-process.ts'
+import { defineMap } from '../../src/api/data/map/map.ts'
+import type { Troupe } from '../../src/api/runtime/troupe.ts'
+import { type ClusterOptions, ProcessCluster } from './cluster.ts'
+import { Load, type LoadOptions, type LoadResult } from './load.ts'
+import { endAll } from './os-process.ts'
 
 /** `npm run examine` sets it: the file that gets the result of the scenario as JSON. */
 const REPORT = process.env.EXAMINE_REPORT

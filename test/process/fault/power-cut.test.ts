@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
 import { until } from '../os-process.ts'
+import { scenario } from '../stage.ts'
 import { Faults } from './faults.ts'
-import { scenario } from './stage.ts'
 
 const CUTS = 20
 

@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
+import { byLeadership, scenario, writeEverywhere } from '../stage.ts'
 import type { Cut } from '../switchboard.ts'
 import { countLeaders, eventsOf, highestTerms, LOGS_ELECTIONS, mostChanges } from './elections.ts'
-import { byLeadership, scenario, writeEverywhere } from './stage.ts'
 
 const FAULT_MS = 60_000
 const ELECTION_TIMEOUT_MS = 1000

@@ -3,7 +3,7 @@
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { Stage } from './stage.ts'
+import type { Stage } from '../stage.ts'
 
 export interface FaultSettings {
   /** How long each sync takes in addition. */

@@ -1,15 +1,15 @@
 /** Runs the processes of a scenario in virtual time, and records their events. */
 
-import { type ActorPorts, createProgram } from '../../../api/actor/actors.ts'
-import type { ActorRef } from '../../../api/actor/process/actor-ref.ts'
-import type { Process } from '../../../api/actor/process/process.ts'
-import type { Program } from '../../../api/actor/process/program.ts'
-import { referenceTo } from '../../../api/actor/process/reference.ts'
-import type { RegistryCalls } from '../../../api/actor/registry/definition.ts'
-import { required } from '../../../base/assert.ts'
-import { SeededRandom } from '../../../base/random.ts'
-import type { Millis } from '../../../base/time.ts'
-import { EventQueue } from '../world/event-queue.ts'
+import { type ActorPorts, createProgram } from '../../../src/api/actor/actors.ts'
+import type { ActorRef } from '../../../src/api/actor/process/actor-ref.ts'
+import type { Process } from '../../../src/api/actor/process/process.ts'
+import type { Program } from '../../../src/api/actor/process/program.ts'
+import { referenceTo } from '../../../src/api/actor/process/reference.ts'
+import type { RegistryCalls } from '../../../src/api/actor/registry/definition.ts'
+import { required } from '../../../src/base/assert.ts'
+import { SeededRandom } from '../../../src/base/random.ts'
+import type { Millis } from '../../../src/base/time.ts'
+import { EventQueue } from '../../../src/testing/simulation/world/event-queue.ts'
 import { BadArgument, Show } from './show.ts'
 
 /** How long nothing must happen until a step of the scenario is over. */

@@ -5,8 +5,8 @@ import { defineQueue } from '../../../src/api/message/queue.ts'
 import type { Troupe } from '../../../src/api/runtime/troupe.ts'
 import { Application } from '../application.ts'
 import { troupe, until } from '../os-process.ts'
+import { byLeadership, scenario } from '../stage.ts'
 import { Faults } from './faults.ts'
-import { byLeadership, scenario } from './stage.ts'
 
 const HOUR_MS = 3_600_000
 const TTL_MS = 10_000

@@ -1,7 +1,7 @@
 import { expect } from 'vitest'
 import { until } from '../os-process.ts'
+import { byLeadership, scenario, writeEverywhere } from '../stage.ts'
 import { Faults } from './faults.ts'
-import { byLeadership, scenario, writeEverywhere } from './stage.ts'
 
 scenario(
   'O15',

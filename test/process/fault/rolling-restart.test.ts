@@ -1,5 +1,5 @@
 import { expect } from 'vitest'
-import { FULL_LOAD, scenario } from './stage.ts'
+import { FULL_LOAD, scenario } from '../stage.ts'
 
 scenario(
   'O3',
