@@ -14,6 +14,7 @@ export default {
         'bench/**/*.{ts,mjs}',
         'examples/**/*.{ts,mjs}',
         'scripts/*.mjs',
+        'scripts/{examples/run,picture/*,test/reporter}.mjs',
         'console/{main.tsx,vite.config.ts}',
       ],
       project: [

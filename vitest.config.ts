@@ -5,6 +5,8 @@
 
 import { defineConfig } from 'vitest/config'
 import type { ProjectConfig } from 'vitest/node'
+import { CAMPAIGNS, type Campaign } from './scripts/campaign/table.mjs'
+import { IS_CAMPAIGN } from './test/campaign.ts'
 
 /** The folders of long tests, by the name of their project. `maxWorkers` files of a project run at a time. */
 const LONG_FOLDERS = {
@@ -14,19 +16,15 @@ const LONG_FOLDERS = {
   package: { folders: ['package'], maxWorkers: 2 },
 }
 
-/** These run only on request: by `npm run kills`, `examine`, `upgrade`, `engines` and `bench`. */
-const CAMPAIGNS = [
-  'test/process/fault/!(o04|o15)-*.test.ts',
-  ...['mishaps', 'queue-kills', 'entity-faults', 'entity-timers', 'upgrade', 'catch-up', 'long-scan'].map(
-    (name) => `test/process/${name}.test.ts`,
-  ),
-  ...['engine-kills', 'engine-speed', 'comparison'].map((name) => `test/adapter/${name}.test.ts`),
-]
+/** The suites leave these files out: only `npm run campaign` runs them. */
+const ONLY_CAMPAIGNS = Object.values(CAMPAIGNS).flatMap((row: Campaign) =>
+  'files' in row && row.isOnlyCampaign ? row.files : [],
+)
 
 const COMMON = {
   tags: [
     { name: 'long', description: 'runs in `npm run test:long` instead of `npm test`' },
-    { name: 'campaign', description: 'runs only on request, like `CAMPAIGNS`' },
+    { name: 'campaign', description: 'runs only in `npm run campaign`' },
   ],
   // Files share the modules that they load, because loading them anew for each file takes minutes.
   isolate: false,
@@ -49,7 +47,7 @@ const BUILT = { alias: [{ find: /^((?:\.\.\/)+)src\/(.*)\.ts$/, replacement: '$1
 export default defineConfig(({ mode }) => {
   const project = (name: string, test: ProjectConfig) => ({
     resolve: mode === 'built' ? BUILT : {},
-    test: { name, exclude: process.env.CAMPAIGN === undefined ? CAMPAIGNS : [], ...COMMON, ...test },
+    test: { name, exclude: IS_CAMPAIGN ? [] : ONLY_CAMPAIGNS, ...COMMON, ...test },
   })
   // The long folders run one group after the other. Each file has ports, directories and servers of its own.
   const long = Object.entries(LONG_FOLDERS).map(([name, { folders, maxWorkers }], at) =>

@@ -165,9 +165,9 @@ if (options.profile !== undefined) printProfiles(options.profile)
  * @param {string} [rounds]
  */
 function benchEngines(names, seconds, rounds = '5') {
-  const test = fileURLToPath(new URL('../scripts/test.mjs', import.meta.url))
-  const env = { ...process.env, CAMPAIGN: '1', ENGINES: names, ENGINE_SECONDS: seconds, ENGINE_ROUNDS: rounds }
-  const { status } = spawnSync(process.execPath, [test, 'test/adapter/engine-speed.test.ts'], { env, stdio: 'inherit' })
+  const campaign = fileURLToPath(new URL('../scripts/campaign.mjs', import.meta.url))
+  const words = [campaign, 'engine-speed', '--engine', names, '--seconds', seconds, '--size', rounds]
+  const { status } = spawnSync(process.execPath, words, { stdio: 'inherit' })
   process.exit(status ?? 1)
 }
 

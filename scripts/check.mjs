@@ -1,25 +1,73 @@
-/** Runs all scripts `check:*` of package.json in parallel. A change must pass them besides the tests. */
+/**
+ * Checks what a change must pass besides the tests. The steps run in parallel.
+ *
+ *   npm run check                   runs all steps
+ *   npm run check -- types style    runs only these steps
+ *   npm run check -- --update       rewrites the generated reference pages and the golden files. Read the difference
+ *                                   before you commit it
+ *
+ * The steps are types, style, promises, layers, unused (code), api (the public interface has not changed by accident)
+ * and canaries (each planted bug still fits the code).
+ */
 
-import { spawn } from 'node:child_process'
-import { readFileSync } from 'node:fs'
-import { delimiter, dirname, join } from 'node:path'
+import { spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { delimiter, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { readArguments } from './usage.mjs'
 
-const root = dirname(dirname(fileURLToPath(import.meta.url)))
+/** The shell command of each step. */
+const STEPS = new Map([
+  [
+    'types',
+    [types('tsconfig.json', 'src'), types('tsconfig.check.json', 'all'), types('console', 'console')].join(' && '),
+  ],
+  ['style', 'biome ci --error-on-warnings --colors=off'],
+  ['promises', 'oxlint --type-aware --deny-warnings'],
+  ['layers', 'depcruise src console --config'],
+  ['unused', 'knip --no-config-hints'],
+  ['api', 'node scripts/api.mjs'],
+  ['canaries', 'node scripts/canary.mjs --check'],
+])
+
+/** These tests compare generated text with committed files: see test/golden/golden.ts. */
+const GOLDEN_TESTS = ['test/golden/', 'test/unit/tool/cli/reference.test.ts', 'test/scenario/raft.test.ts']
+
+const root = fileURLToPath(new URL('../', import.meta.url))
 const PATH = [join(root, 'node_modules', '.bin'), process.env.PATH].join(delimiter)
+const { values, positionals } = readArguments(import.meta.url, { update: { type: 'boolean', default: false } })
+const unknown = positionals.find((name) => !STEPS.has(name))
+if (unknown !== undefined) refuse(`A step must be one of ${[...STEPS.keys()].join(', ')}, got '${unknown}'`)
+if (values.update && positionals.length > 0) refuse('--update rewrites all generated files: name no step with it')
 
-/** @type {{ scripts: Record<string, string> }} */
-const { scripts } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-const parts = Object.entries(scripts).filter(([name]) => name.startsWith('check:'))
-const verdicts = await Promise.all(parts.map(([name, command]) => runPart(name.slice('check:'.length), command)))
+const chosen = [...STEPS].filter(([name]) => positionals.length === 0 || positionals.includes(name))
+const verdicts = values.update ? update() : await Promise.all(chosen.map(([name, command]) => runStep(name, command)))
 process.exitCode = verdicts.every(Boolean) ? 0 : 1
+
+/**
+ * @param {string} project
+ * @param {string} cache
+ */
+function types(project, cache) {
+  const options = `--noEmit --incremental --tsBuildInfoFile node_modules/.cache/${cache}.tsbuildinfo`
+  return `node node_modules/@typescript/native/bin/tsc -p ${project} ${options}`
+}
+
+/** Returns whether each of the generators has succeeded. */
+function update() {
+  const env = { ...process.env, UPDATE: '1' }
+  return [
+    ['scripts/api.mjs', '--update'],
+    ['scripts/test.mjs', ...GOLDEN_TESTS],
+  ].map((words) => spawnSync(process.execPath, words, { cwd: root, env, stdio: 'inherit' }).status === 0)
+}
 
 /**
  * @param {string} name
  * @param {string} command
- * @returns {Promise<boolean>} whether the part passed
+ * @returns {Promise<boolean>} whether the step passed
  */
-function runPart(name, command) {
+async function runStep(name, command) {
   const started = performance.now()
   const child = spawn(command, {
     cwd: root,
@@ -29,12 +77,15 @@ function runPart(name, command) {
   })
   let output = ''
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk))
-  return new Promise((resolve) => {
-    child.on('close', (code) => {
-      const seconds = ((performance.now() - started) / 1000).toFixed(1)
-      console.log(`${code === 0 ? 'ok    ' : 'FAILED'} ${name} (${seconds} s)`)
-      if (code !== 0) console.log(output)
-      resolve(code === 0)
-    })
-  })
+  const [code] = await once(child, 'close')
+  const seconds = ((performance.now() - started) / 1000).toFixed(1)
+  console.log(`${code === 0 ? 'ok    ' : 'FAILED'} ${name} (${seconds} s)`)
+  if (code !== 0) console.log(output)
+  return code === 0
+}
+
+/** @param {string} reason */
+function refuse(reason) {
+  console.error(reason)
+  process.exit(2)
 }

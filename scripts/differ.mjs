@@ -1,9 +1,9 @@
 /**
  * Makes the same random calls on the memory driver and on the engine, and prints each difference as a short program.
  *
- *   npm run differ -- --seeds 500                 seeds 1 to 500
- *   npm run differ -- --seed 7                    one seed
- *   npm run differ -- --seed 7 --only 12,99,4     only these calls of the seed; a printed difference lists them
+ *   npm run campaign -- differ --seeds 500                 seeds 1 to 500
+ *   npm run campaign -- differ --seed 7                    one seed
+ *   npm run campaign -- differ --seed 7 --only 12,99,4     only these calls of the seed; a printed difference lists them
  *
  * More options: --from N (first seed), --calls N (calls in each program), --seconds N (starts no seed after that time),
  * --quick (does not shorten programs), --first-failure (stops at the first difference), --dist FOLDER (runs this build

@@ -55,9 +55,8 @@ buildWithGo('nats-server', 'github.com/nats-io/nats-server/v2', 'v2.15.3')
 if (values.peers) buildWithGo('etcd', 'go.etcd.io/etcd/server/v3', 'v3.7.4')
 
 if (!values.install && !values.peers) {
-  const words = values.table ? ['test/adapter/comparison.test.ts'] : ['test/adapter']
-  const env = values.table ? { CAMPAIGN: '1' } : {}
-  process.exitCode = run(process.execPath, [join(root, 'scripts/test.mjs'), ...words], env, root)
+  const words = values.table ? ['scripts/campaign.mjs', 'engine-table'] : ['scripts/test.mjs', 'test/adapter']
+  process.exitCode = run(process.execPath, words, {}, root)
 }
 
 /**

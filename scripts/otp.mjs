@@ -12,8 +12,7 @@
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { runScenario } from '../dist/otp/runner/run.js'
-import { trackProcesses } from '../dist/platform/actor/process-context.js'
+import { runnerImport } from 'vite'
 import { readArguments } from './usage.mjs'
 
 const folder = join(dirname(dirname(fileURLToPath(import.meta.url))), 'test/otp')
@@ -23,7 +22,7 @@ const { values, positionals } = readArguments(import.meta.url, {
 })
 const [scenarioFile = join(folder, 'scenarios.json'), traceFile = join(folder, 'traces.json')] = positionals
 const wanted = values.only?.split(',')
-/** @type {import('../dist/otp/runner/scenario.js').Scenario[]} */
+/** @type {import('../test/otp/runner/scenario.ts').Scenario[]} */
 const scenarios = JSON.parse(readFileSync(scenarioFile, 'utf8'))
 /** @type {Record<string, string[][]>} */
 const traces = JSON.parse(readFileSync(traceFile, 'utf8'))
@@ -31,10 +30,14 @@ const traces = JSON.parse(readFileSync(traceFile, 'utf8'))
 /** @type {Record<string, string>} */
 const reasons = JSON.parse(readFileSync(join(folder, 'differences.json'), 'utf8'))
 
+// Vite loads the runner, because Node 20 does not run TypeScript.
+/** @type {{ module: typeof import('../test/otp/runner/run.ts') }} */
+const { module: runner } = await runnerImport(join(folder, 'runner/run.ts'))
+
 let [equal, different, intended] = [0, 0, 0]
 for (const scenario of scenarios) {
   if (wanted !== undefined && !wanted.includes(scenario.id)) continue
-  const trace = await runScenario(scenario, trackProcesses)
+  const trace = await runner.runScenario(scenario)
   if (values.print) console.log(JSON.stringify(trace, undefined, 2))
   const differences = compare(scenario, traces[scenario.id] ?? [], trace)
   const reason = reasons[scenario.id]
@@ -51,7 +54,7 @@ console.log(`${equal} equal, ${intended} different on purpose, ${different} diff
 if (different > 0) process.exitCode = 1
 
 /**
- * @param {import('../dist/otp/runner/scenario.js').Scenario} scenario
+ * @param {import('../test/otp/runner/scenario.ts').Scenario} scenario
  * @param {readonly (readonly string[])[]} expected
  * @param {readonly (readonly string[])[]} actual
  */

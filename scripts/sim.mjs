@@ -6,7 +6,7 @@
  *
  * The workloads are map, queue, lifetime, topic, lock, share, schedule, transaction, deletion, watch, drain, mixed,
  * entity, deploy, eventual, range, tenant, maps, transfer, backup, space, removal, register (like map, with Paxos
- * registers), differing (a program of `npm run differ`) and emptied (on one node, unless --nodes says otherwise). Without
+ * registers), differing (a program of the campaign differ) and emptied (on one node, unless --nodes says otherwise). Without
  * --workload, every second seed is one of differing, and the others take the other workloads in turn.
  *
  * More options: --from N (first seed), --nodes N, --shards N, --clients N, --seconds N, --faults a,b, --history FILE
@@ -221,7 +221,7 @@ function tellFunctions(functions) {
  * @param {{ seed: number, workload: string }} task
  */
 function replay(values, { seed, workload }) {
-  if (workload === 'differing') return `npm run differ -- --seed ${seed}`
+  if (workload === 'differing') return `npm run campaign -- differ --seed ${seed}`
   const chosen = ['nodes', 'shards', 'clients', 'seconds', 'faults'].filter((name) => values[name] !== undefined)
   return [
     'npm run sim --',

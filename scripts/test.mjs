@@ -75,7 +75,7 @@ async function runOnVirtualTime(options, output) {
  */
 async function run(words, output = 'inherit') {
   const report = join(mkdtempSync(join(scratch, 'run-')), 'count.json')
-  const reporters = ['--reporter=default', '--hideSkippedTests', '--reporter=./scripts/test-reporter.mjs']
+  const reporters = ['--reporter=default', '--hideSkippedTests', '--reporter=./scripts/test/reporter.mjs']
   const filter = process.env.CAMPAIGN === undefined ? ['--tagsFilter', '!campaign'] : []
   const vitest = spawn(
     process.execPath,

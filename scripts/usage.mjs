@@ -36,8 +36,8 @@ export function readArguments(script, options, allowPositionals = true) {
   }
 }
 
-/** @param {string} script */
-function usageOf(script) {
+/** @param {string} script its URL */
+export function usageOf(script) {
   const text = readFileSync(fileURLToPath(script), 'utf8')
   const comment = text.slice(text.indexOf('/**') + 3, text.indexOf('*/'))
   return comment.replaceAll(/^ \* ?/gm, '').trim()

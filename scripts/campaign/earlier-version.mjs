@@ -2,14 +2,11 @@
 
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
 
-/** The commit of version 0.1.0. */
-export const RELEASED = '6d8b3b8'
-
-const root = dirname(dirname(fileURLToPath(import.meta.url)))
+const root = fileURLToPath(new URL('../../', import.meta.url))
 
 /**
  * Returns the directory with the built version of a commit.

@@ -1,11 +1,11 @@
 /** Compiles examples, because Node 20 does not run TypeScript. Their import of `troupe` resolves to this package. */
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import ts from 'typescript'
 
-const root = dirname(dirname(fileURLToPath(import.meta.url)))
+const root = fileURLToPath(new URL('../../', import.meta.url))
 const compiled = join(root, 'temp', 'examples')
 
 /**

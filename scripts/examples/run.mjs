@@ -7,14 +7,12 @@
 
 import { spawnSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'
-import { dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { compileExample } from './compile.mjs'
 
 /** This example runs until it is stopped, so the script leaves it out. */
 const SERVICE = '09-cluster.ts'
 
-const folder = join(dirname(dirname(fileURLToPath(import.meta.url))), 'examples')
+const folder = new URL('../../examples/', import.meta.url)
 const words = process.argv.slice(2)
 const names = readdirSync(folder)
   .filter((name) => name.endsWith('.ts') && name !== SERVICE)

@@ -1,4 +1,10 @@
-/** Makes the README's picture, docs/console.png: runs three nodes under a shop's load, and photographs their console. */
+/**
+ * Makes the README's picture, docs/console.png: runs three nodes under a shop's load, and photographs their console.
+ * It needs Chromium.
+ *
+ *   npm run campaign -- picture       takes 15 minutes, which fill the charts
+ *   npm run campaign -- picture 20    a trial of 20 seconds
+ */
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -11,7 +17,7 @@ import { fileURLToPath } from 'node:url'
 import { chromium } from 'playwright-core'
 
 const MAIN = fileURLToPath(new URL('../../bundle/cli/main.js', import.meta.url))
-const SHOP = fileURLToPath(new URL('picture-shop.mjs', import.meta.url))
+const SHOP = fileURLToPath(new URL('shop.mjs', import.meta.url))
 const PICTURE = fileURLToPath(new URL('../../docs/console.png', import.meta.url))
 const BROWSERS = ['chromium', 'chromium-browser', 'google-chrome', 'google-chrome-stable']
 /** The charts show the last 15 minutes. An argument shortens the run, for a trial. */

@@ -1,4 +1,4 @@
-/** The load for `picture.mjs`: sends orders in waves, to workers that fall behind at the peaks. Runs until it is killed. */
+/** The load for the README's picture: sends orders in waves, to workers that fall behind at the peaks. Runs until it is killed. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { defineMap, defineQueue, open } from 'troupe'

@@ -1,11 +1,12 @@
 import { join } from 'node:path'
 import { afterAll, describe, expect, test } from 'vitest'
+import { optionOf, sizeOf } from '../campaign.ts'
 import { endAll, OsProcess, root } from '../process/os-process.ts'
 import { ENGINES } from './engines.ts'
 
-/** The engines to measure, and for how long: `npm run bench -- --engines NAME,… --seconds S --rounds N` sets them. */
-const CHOSEN = process.env.ENGINES?.split(',') ?? ['postgres', 'rabbitmq', 'kafka', 'redis', 'sqs', 'nats']
-const { ENGINE_SECONDS = '2', ENGINE_ROUNDS = '5' } = process.env
+const CHOSEN = optionOf('engine')?.split(',') ?? ['postgres', 'rabbitmq', 'kafka', 'redis', 'sqs', 'nats']
+const SECONDS = optionOf('seconds') ?? '2'
+const ROUNDS = sizeOf('engine-speed', 5)
 const CLIENT = join(root, 'bench/adapter/client.mjs')
 
 afterAll(endAll)
@@ -17,7 +18,7 @@ describe('the speed of drivers beside the bare clients of their engines', () => 
       `the benchmark for ${name} measures each workload with Troupe's driver and with the engine's own client`,
       async () => {
         const server = await engine?.start()
-        const words = [CLIENT, name, server?.address ?? '', ENGINE_SECONDS, ENGINE_ROUNDS]
+        const words = [CLIENT, name, server?.address ?? '', SECONDS, String(ROUNDS)]
         const { code, stdout, stderr } = await new OsProcess(process.execPath, words).ended
         await server?.end()
         console.log(stdout + stderr)

@@ -4,12 +4,13 @@ import { defineMap } from '../../src/api/data/map/map.ts'
 import { defineQueue } from '../../src/api/message/queue.ts'
 import { defineTopic } from '../../src/api/message/topic.ts'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
+import { IS_CAMPAIGN, sizeOf } from '../campaign.ts'
 import { browserPath, Site } from './site.ts'
 
-/** The number of queues; `npm run kills -- --console N` sets it. */
-const QUEUES = Number(process.env.CONSOLE_QUEUES ?? 200)
+/** The number of queues. */
+const QUEUES = sizeOf('console', 200)
 /** The limit is strict only in the campaign, which has a machine without other load. */
-const MOST_MS = process.env.CONSOLE_QUEUES === undefined ? 180_000 : 1000
+const MOST_MS = IS_CAMPAIGN ? 1000 : 180_000
 /** The most bytes that a page gets from the node, so that it is fast on any machine. */
 const MOST_BYTES = 1_000_000
 
@@ -68,7 +69,7 @@ test.skipIf(browserPath === undefined)(
           await page.reload({ waitUntil: 'commit' })
           await page.locator('main').getByText(text).first().waitFor()
           const took = performance.now() - began
-          if (process.env.CONSOLE_QUEUES !== undefined) console.log(`${name} ${place}: ${took.toFixed(0)} ms`)
+          if (IS_CAMPAIGN) console.log(`${name} ${place}: ${took.toFixed(0)} ms`)
           if (took > MOST_MS) slow.push(`${name} ${place}`)
           if (bytes > MOST_BYTES) large.push(`${name} ${place}`)
         }

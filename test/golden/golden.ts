@@ -1,4 +1,4 @@
-/** Compares generated text with committed files. `UPDATE=1 npx vitest run test/golden` writes the files instead. */
+/** Compares generated text with committed files. `npm run check -- --update` writes the files instead. */
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -6,10 +6,12 @@ import { fileURLToPath } from 'node:url'
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))))
 
+export const IS_UPDATE: boolean = process.env.UPDATE === '1'
+
 /** The committed text of a file, named from the root of the repository; empty when there is none yet. */
 export function golden(path: string, found: string): string {
   const file = join(root, path)
-  if (process.env.UPDATE === '1') writeFileSync(file, found)
+  if (IS_UPDATE) writeFileSync(file, found)
   return existsSync(file) ? readFileSync(file, 'utf8') : ''
 }
 

@@ -1,6 +1,5 @@
 import { readFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
-import { trackProcesses } from '../../src/platform/actor/process-context.ts'
 import { runScenario, type Trace } from './runner/run.ts'
 import type { Scenario } from './runner/scenario.ts'
 
@@ -14,10 +13,10 @@ const differences = read('./differences.json') as Readonly<Record<string, string
 
 describe('actors behave as on Erlang/OTP', () => {
   test.each(scenarios.filter(({ id }) => !(id in differences)))('$title', async (scenario) => {
-    expect(await runScenario(scenario, trackProcesses)).toEqual(traces[scenario.id])
+    expect(await runScenario(scenario)).toEqual(traces[scenario.id])
   })
 
   test.each(scenarios.filter(({ id }) => id in differences))('not on purpose: $title', async (scenario) => {
-    expect(await runScenario(scenario, trackProcesses)).not.toEqual(traces[scenario.id])
+    expect(await runScenario(scenario)).not.toEqual(traces[scenario.id])
   })
 })

@@ -1,10 +1,10 @@
 import { afterEach, expect, test } from 'vitest'
+import { sizeOf } from '../campaign.ts'
 import { endAll, OsProcess } from './os-process.ts'
 
 afterEach(endAll)
 
-/** The number of idle actors. `ACTORS=1000000` is the size of the promise. */
-const ACTORS = Number(process.env.ACTORS ?? 100_000)
+const ACTORS = sizeOf('idle-actors', 100_000)
 const BUNDLE = new URL('../../bundle/index.js', import.meta.url).href
 
 /** Runs a program that has `troupe`, and returns the JSON that it prints. */

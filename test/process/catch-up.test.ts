@@ -2,11 +2,12 @@ import { randomBytes } from 'node:crypto'
 import { rmSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { defineMap } from '../../src/api/data/map/map.ts'
+import { sizeOf } from '../campaign.ts'
 import { until } from './os-process.ts'
 import { staged } from './stage.ts'
 
-/** `npm run kills -- --catch-up` sets it. The leader has a snapshot to send only after 128 MiB of log. */
-const MEGABYTES = Number(process.env.CATCH_UP_MEGABYTES ?? 300)
+/** The leader has a snapshot to send only after 128 MiB of log. */
+const MEGABYTES = sizeOf('catch-up', 300)
 const MEGABYTE = 1024 * 1024
 const VALUES_IN_MEGABYTE = 16
 /** The share of the data after which the connections are cut. The snapshot has at least half of the data. */

@@ -8,16 +8,13 @@ import { required } from '../../src/base/assert.ts'
 import { defineEntity, open } from '../../src/index.ts'
 import type { RegisterCall, RegisterReply } from '../../src/testing/simulation/check/history.ts'
 import { checkLinearizable } from '../../src/testing/simulation/check/linearizability.ts'
+import { optionOf, sizeOf } from '../campaign.ts'
 import { endAll, OsProcess, root, until } from './os-process.ts'
 import { type Perform, RegisterLoad } from './register-load.ts'
 import { Switchboard } from './switchboard.ts'
 
-/**
- * How long the test runs, and where it writes the history: `npm run kills -- --registers --minutes N --history FILE`
- * sets both.
- */
-const SECONDS = Number(process.env.REGISTER_MINUTES ?? 0.25) * 60
-const HISTORY = process.env.REGISTER_HISTORY
+const SECONDS = sizeOf('entity-faults', 0.25) * 60
+const HISTORY = optionOf('history')
 const NAMES = ['n1', 'n2', 'n3']
 const FAULT_MS = 4000
 const CALM_MS = 2000

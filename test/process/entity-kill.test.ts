@@ -2,13 +2,14 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
+import { IS_CAMPAIGN, sizeOf } from '../campaign.ts'
 import { endAll, freePorts, OsProcess, root } from './os-process.ts'
 
-/** The number of entities; `npm run kills -- --entities N` sets it. */
-const COUNT = Number(process.env.ENTITIES ?? 2000)
+/** The number of entities. */
+const COUNT = sizeOf('entity-kill', 2000)
 const PATIENCE_MS = 120_000 + 10 * COUNT
 /** The limit is strict only in the campaign, which has a machine without other load. */
-const MOST_MS = process.env.ENTITIES === undefined ? PATIENCE_MS : 3000
+const MOST_MS = IS_CAMPAIGN ? 3000 : PATIENCE_MS
 
 const directory = mkdtempSync(join(tmpdir(), 'troupe-entities-'))
 afterAll(async () => {
@@ -31,7 +32,7 @@ test(
     const { code, stdout, stderr } = await start('entity-caller.mjs', addresses, `${COUNT}`, `${victim.pid}`).ended
     if (code !== 0) throw new Error(`the caller has failed: ${stderr}`)
     expect((await victim.ended).signal).toBe('SIGKILL')
-    if (process.env.ENTITIES !== undefined) console.log(stdout.trim())
+    if (IS_CAMPAIGN) console.log(stdout.trim())
     const { before, afterKill } = JSON.parse(stdout)
     expect([before.wrong, afterKill.wrong]).toEqual([0, 0])
     expect(afterKill.answeredMs.max).toBeLessThan(MOST_MS)

@@ -4,12 +4,13 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, expect, test } from 'vitest'
 import { defineEntity, open, type Troupe } from '../../src/index.ts'
+import { sizeOf } from '../campaign.ts'
 import { endAll, freePorts, OsProcess, root } from './os-process.ts'
 
 /** The timers of each entity. */
 const EACH = 10
-/** The number of entities; `npm run kills -- --timers N` sets it. */
-const ENTITIES = Math.ceil(Number(process.env.TIMERS ?? 5000) / EACH)
+/** The number of entities. */
+const ENTITIES = Math.ceil(sizeOf('entity-timers', 5000) / EACH)
 const TIMERS = ENTITIES * EACH
 const NAMES = ['n1', 'n2', 'n3']
 /** The time for setting all timers, after which the first one is due. */

@@ -10,15 +10,16 @@ import type { ClusterStatus } from '../../src/contract/contract.ts'
 import { HashSharding } from '../../src/native/format/sharding/hash.ts'
 import { checkLinearizable } from '../../src/testing/simulation/check/linearizability.ts'
 import { quantile } from '../../src/tool/cli/command/observe/measure.ts'
+import { IS_CAMPAIGN, optionOf, sizeOf } from '../campaign.ts'
 import { ProcessCluster } from './cluster.ts'
 import { Load, type LoadResult, performOn } from './load.ts'
 import { until } from './os-process.ts'
 import { RegisterLoad } from './register-load.ts'
 
-/** How many leaders the test kills; `npm run kills -- --kills N` sets it. */
-const KILLS = Number(process.env.KILLS ?? 2)
-/** How many calls on Paxos registers each phase of their test has; `npm run kills -- --paxos N` sets it. */
-const PAXOS_CALLS = Number(process.env.PAXOS_CALLS ?? 100)
+/** How many leaders the test kills. */
+const KILLS = sizeOf('leader-kills', 2)
+/** How many calls on Paxos registers each phase of their test has. */
+const PAXOS_CALLS = sizeOf('paxos', 100)
 const probes = defineMap<number>('probes')
 
 let cluster: ProcessCluster
@@ -106,7 +107,7 @@ describe('three nodes under load', () => {
     const ascending = times.sort((a, b) => a - b)
     const [p50, p99] = [quantile(ascending, 0.5), quantile(ascending, 0.99)]
     expectNothingLost(result)
-    if (process.env.KILLS === undefined) return
+    if (!IS_CAMPAIGN) return
     console.log(
       JSON.stringify({
         kills: KILLS,
@@ -151,9 +152,9 @@ describe('three nodes under load', () => {
     const killed = await measure()
     await load.finish()
     expect(checkLinearizable(load.history.operations)).toMatchObject({ verdict: 'linearizable' })
-    if (process.env.PAXOS_CALLS === undefined) return
-    if (process.env.REGISTER_HISTORY !== undefined)
-      writeFileSync(process.env.REGISTER_HISTORY, load.history.toJsonLines())
+    if (!IS_CAMPAIGN) return
+    const history = optionOf('history')
+    if (history !== undefined) writeFileSync(history, load.history.toJsonLines())
     console.log(JSON.stringify({ p99Ms: { usual, suspended, killed }, calls, failed: load.failed.length }))
     expect(load.failed).toEqual([])
     expect(Math.max(suspended, killed)).toBeLessThan(2 * usual)

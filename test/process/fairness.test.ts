@@ -1,17 +1,18 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { defineQueue, type QueueDefinition, type SendOptions, type Troupe } from '../../src/index.ts'
+import { IS_CAMPAIGN, sizeOf } from '../campaign.ts'
 import { ProcessCluster } from './cluster.ts'
 import { until } from './os-process.ts'
 
-/** The number of messages of the large tenant; `npm run kills -- --crowd N` sets it. */
-const CROWD = Number(process.env.CROWD ?? 30_000)
+/** The number of messages of the large tenant. */
+const CROWD = sizeOf('fairness', 30_000)
 const BATCH = 1000
 const PATIENCE_MS = 60_000 + CROWD / 5
 /**
  * The limit for a tenant with few messages. It is strict only in the campaign, which has a machine without other load.
  */
-const MOST_MS = process.env.CROWD === undefined ? PATIENCE_MS : 1000
-const report = process.env.CROWD === undefined ? () => {} : (facts: object) => console.log(JSON.stringify(facts))
+const MOST_MS = IS_CAMPAIGN ? 1000 : PATIENCE_MS
+const report = IS_CAMPAIGN ? (facts: object) => console.log(JSON.stringify(facts)) : () => {}
 const FEW = 10
 
 let cluster: ProcessCluster

@@ -2,10 +2,10 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { expect, test } from 'vitest'
 import { defineMap } from '../../src/api/data/map/map.ts'
+import { sizeOf } from '../campaign.ts'
 import { staged } from './stage.ts'
 
-/** `npm run kills -- --scan` sets it. */
-const KEYS = Number(process.env.SCANNED_KEYS ?? 1_000_000)
+const KEYS = sizeOf('scan', 1_000_000)
 const AT_ONCE = 1000
 const MEASUREMENTS = 20
 /** A million of these values would take ten times as much memory as the client may use. */

@@ -1,10 +1,9 @@
 import { expect, test } from 'vitest'
 import { defineQueue } from '../../src/api/message/queue.ts'
 import { open } from '../../src/platform/open.ts'
+import { IS_CAMPAIGN, sizeOf } from '../campaign.ts'
 
-/** `METRICS_QUEUES=100000` runs the test at its full size with a limit of time: use a machine without other load. */
-const { METRICS_QUEUES } = process.env
-const QUEUES = Number(METRICS_QUEUES ?? 1_200)
+const QUEUES = sizeOf('metrics', 1_200)
 
 test(`with ${QUEUES} queues in a node, the metrics count each message, name the fullest queue, and have less than 5 MB`, async () => {
   await using troupe = await open()
@@ -26,7 +25,7 @@ test(`with ${QUEUES} queues in a node, the metrics count each message, name the 
   expect(body.length).toBeLessThan(5_000_000)
   const series = body.split('\n').flatMap((line) => (line.startsWith('#') ? [] : line.replace(/ \S+$/, '')))
   expect(new Set(series).size).toBe(series.length)
-  if (METRICS_QUEUES === undefined) return
+  if (!IS_CAMPAIGN) return
   console.log(`${body.length} bytes in ${took.toFixed(0)} ms`)
   expect(took).toBeLessThan(1_000)
 })

@@ -1,17 +1,18 @@
 import { rmSync } from 'node:fs'
-import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import type { ClusterStatus } from '../../src/contract/contract.ts'
 import { LEVEL } from '../../src/native/format/command/level.ts'
+import { IS_CAMPAIGN, optionOf, sizeOf } from '../campaign.ts'
 import type { ProcessCluster } from './cluster.ts'
+import { programIn } from './earlier-version.ts'
 import { main, troupe, until } from './os-process.ts'
-import { byLeadership, FULL_LOAD, IS_CAMPAIGN, staged } from './stage.ts'
+import { byLeadership, FULL_LOAD, staged } from './stage.ts'
 
-/** `npm run kills -- --members` sets it: how long nodes are replaced, added and removed. Undefined: once. */
-const MINUTES = Number(process.env.MEMBER_MINUTES ?? 0)
-/** The same command sets it: the directory of the version with which the nodes begin. Undefined: this version. */
-const EARLIER = process.env.UPGRADE_FROM
+/** How long nodes are replaced, added and removed. With 0, each happens once. */
+const MINUTES = sizeOf('members', 0)
+/** The directory of the version with which the nodes begin. Undefined: this version. */
+const EARLIER = optionOf('from')
 const NO_FAILED_CALLS = { failed: [], unknown: 0 }
 
 /** Runs a part of a round, and notes the longest write in all parts of this name. */
@@ -94,7 +95,7 @@ test(
   'after one of three machines is lost, a new one takes its place, and the cluster grows to five nodes and shrinks again, without a lost write or a failed call',
   { timeout: (MINUTES + 15) * 60_000 },
   staged(async (stage) => {
-    let program = EARLIER === undefined ? main : join(EARLIER, 'dist/cli/main.js')
+    let program = EARLIER === undefined ? main : programIn(EARLIER)
     const cluster = await stage.cluster({ programOf: () => program })
     const client = await cluster.client()
     const load = stage.load(client, FULL_LOAD)

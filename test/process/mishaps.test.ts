@@ -3,12 +3,13 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import type { Troupe } from '../../src/index.ts'
+import { sizeOf } from '../campaign.ts'
 import { ProcessCluster } from './cluster.ts'
 import { Load } from './load.ts'
 import { freePorts, main, OsProcess } from './os-process.ts'
 
-/** How often each mishap happens; `npm run kills -- --mishaps N` sets it. */
-const ROUNDS = Number(process.env.MISHAPS ?? 1)
+/** How often each mishap happens. */
+const ROUNDS = sizeOf('mishaps', 1)
 const ROUND_MS = 240_000
 
 let cluster: ProcessCluster

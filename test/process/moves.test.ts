@@ -3,12 +3,13 @@ import { expect, test } from 'vitest'
 import { defineMap, type TroupeMap } from '../../src/api/data/map/map.ts'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import { quantile } from '../../src/tool/cli/command/observe/measure.ts'
+import { IS_CAMPAIGN, sizeOf } from '../campaign.ts'
 import type { ProcessCluster } from './cluster.ts'
 import { pace } from './pace.ts'
-import { IS_CAMPAIGN, staged } from './stage.ts'
+import { staged } from './stage.ts'
 
-/** How often keys move; `npm run kills -- --moves N` sets it. */
-const MOVES = Number(process.env.MOVES ?? 4)
+/** How often keys move. */
+const MOVES = sizeOf('moves', 4)
 /** During every so many moves, the leader of the old or of the new shard is killed. */
 const KILL_EVERY = IS_CAMPAIGN ? 7 : 4
 const INCREMENTS_PER_SECOND = IS_CAMPAIGN ? 1000 : 200

@@ -1,6 +1,7 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import { IS_CAMPAIGN, sizeOf } from '../campaign.ts'
 import { endAll, OsProcess, root, until } from './os-process.ts'
 
 /** A folder within the package, so that the program can import `troupe` by name. */
@@ -15,8 +16,8 @@ afterAll(async () => {
   rmSync(directory, { recursive: true, force: true })
 })
 
-/** The number of reports, one each second; `npm run kills -- --overload --seconds N` sets it. */
-const SECONDS = Number(process.env.OVERLOAD_SECONDS ?? 10)
+/** The number of reports, one each second. */
+const SECONDS = sizeOf('overload', 10)
 const PATIENCE_MS = SECONDS * 10_000 + 180_000
 const LIMIT = 2000
 const MEGABYTE = 1_000_000
@@ -115,8 +116,7 @@ test(
     expect(last?.codes.FULL ?? 0).toBeGreaterThan(5 * (last?.worked ?? 0))
     expect(last?.most).toBe(LIMIT)
     expect(Math.max(...rss)).toBeLessThan(CAP_MEGABYTES)
-    if (process.env.OVERLOAD_SECONDS !== undefined)
-      console.log(JSON.stringify({ rssMegabytes: rss.map(Math.round), ...last }))
+    if (IS_CAMPAIGN) console.log(JSON.stringify({ rssMegabytes: rss.map(Math.round), ...last }))
     const half = Math.ceil(rss.length / 2)
     expect(Math.max(...rss.slice(half))).toBeLessThan(Math.max(...rss.slice(0, half)) + 100)
   },

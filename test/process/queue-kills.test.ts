@@ -1,14 +1,12 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
+import { IS_CAMPAIGN, optionOf, sizeOf } from '../campaign.ts'
 import { ProcessCluster } from './cluster.ts'
 import { type CampaignResult, QueueCampaign } from './queue-campaign.ts'
 
-/**
- * How long the test runs, and with how many messages: `npm run kills -- --queue --minutes M --messages N` sets both.
- */
-const MINUTES = Number(process.env.QUEUE_MINUTES ?? 0.15)
-const MESSAGES = Number(process.env.QUEUE_MESSAGES ?? 9_000)
+const MINUTES = Number(optionOf('minutes') ?? 0.15)
+const MESSAGES = sizeOf('queue-kills', 9_000)
 
-const SECONDS_BETWEEN_KILLS = process.env.QUEUE_MINUTES === undefined ? 3 : 5
+const SECONDS_BETWEEN_KILLS = IS_CAMPAIGN ? 5 : 3
 
 let cluster: ProcessCluster
 beforeEach(async () => {

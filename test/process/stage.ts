@@ -1,5 +1,5 @@
 /**
- * Helpers for the scenarios of `npm run examine`, and for other tests with limits of time. Each starts real processes,
+ * Helpers for the scenarios in fault/, and for other tests with limits of time. Each starts real processes,
  * lets something happen to them, and measures the result.
  */
 
@@ -7,14 +7,10 @@ import { writeFileSync } from 'node:fs'
 import { expect, type TestContext, test } from 'vitest'
 import { defineMap } from '../../src/api/data/map/map.ts'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
+import { IS_CAMPAIGN, REPORT_FILE } from '../campaign.ts'
 import { type ClusterOptions, ProcessCluster } from './cluster.ts'
 import { Load, type LoadOptions, type LoadResult } from './load.ts'
 import { endAll } from './os-process.ts'
-
-/** `npm run examine` sets it: the file that gets the result of the scenario as JSON. */
-const REPORT = process.env.EXAMINE_REPORT
-/** Whether a campaign runs, such as `npm run examine` or `npm run kills`. */
-export const IS_CAMPAIGN: boolean = process.env.CAMPAIGN !== undefined
 
 /** The load under which a cluster promises short pauses while its members change or restart. */
 export const FULL_LOAD = { workers: 32, writesPerSecond: 500 } as const
@@ -122,9 +118,9 @@ export async function byLeadership(cluster: ProcessCluster): Promise<readonly st
 async function play(context: TestContext, run: (stage: Stage) => Promise<void>): Promise<readonly string[]> {
   const stage = new Stage(context)
   context.onTestFinished(({ task: { result } }) => {
-    if (REPORT === undefined) return
+    if (REPORT_FILE === undefined) return
     const { state = 'fail', errors, note } = { note: undefined, ...result }
-    writeFileSync(REPORT, JSON.stringify({ state, reason: note ?? errors?.[0]?.message, figures: stage.figures }))
+    writeFileSync(REPORT_FILE, JSON.stringify({ state, reason: note ?? errors?.[0]?.message, figures: stage.figures }))
   })
   try {
     await run(stage)
@@ -140,7 +136,7 @@ export function staged(run: (stage: Stage) => Promise<void>): (context: TestCont
   return async (context) => expect(await play(context, run)).toEqual([])
 }
 
-/** Defines a scenario, with its id in the catalogue of faults, and a sentence about what must be true. */
-export function scenario(id: string, sentence: string, run: (stage: Stage) => Promise<void>): void {
-  test(`${id}: ${sentence}`, async (context) => expect(await play(context, run)).toEqual([]))
+/** Defines a scenario, with the name of its campaign, and a sentence about what must be true. */
+export function scenario(name: string, sentence: string, run: (stage: Stage) => Promise<void>): void {
+  test(`${name}: ${sentence}`, async (context) => expect(await play(context, run)).toEqual([]))
 }

@@ -11,6 +11,7 @@ import { httpKey, signer } from '../../src/platform/telemetry/http-key.ts'
 import { SPAN_ATTRIBUTES } from '../../src/telemetry/trace/attribute.ts'
 import { makeToken, OWNER } from '../../src/tool/server/access/token.ts'
 import type { TraceAnswer, TracesAnswer } from '../../src/tool/server/schema/answer.ts'
+import { optionOf } from '../campaign.ts'
 import { partsUs, totalUs } from '../unit/telemetry/trace/parts.ts'
 import { endAll, main, OsProcess, until } from './os-process.ts'
 import {
@@ -23,8 +24,6 @@ import {
   type TracingSystem,
 } from './tracing-systems.ts'
 
-/** The path of Jaeger's program; `npm run traces` sets it. */
-const { JAEGER } = process.env
 const SECRET = 'a secret for the tests of tracing'
 const users = defineMap<number>('users')
 const mails = defineQueue<string>('mails', { retry: fixedDelay(10) })
@@ -110,7 +109,7 @@ test.skipIf(!hasZipkin)('Zipkin shows the same trace as the console (it is skipp
 })
 
 test('Jaeger and Zipkin show the same trace as the console', { tags: 'campaign' }, async () => {
-  await using jaeger = await startJaeger(JAEGER ?? '')
+  await using jaeger = await startJaeger(optionOf('jaeger') ?? '')
   await using zipkin = await startZipkin()
   const { inConsole, inSystems, spans } = await traceMail([jaeger, zipkin], 5_000)
   expectAllSteps(inConsole)

@@ -1,5 +1,4 @@
 import { randomUUID } from 'node:crypto'
-import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { expect, test, vi } from 'vitest'
@@ -7,13 +6,15 @@ import { SeededRandom } from '../../src/base/random.ts'
 import { LEVEL } from '../../src/native/format/command/level.ts'
 import { RealClock, RealScheduler } from '../../src/platform/system/clock.ts'
 import { randomSeed } from '../../src/platform/system/random.ts'
+import { optionOf } from '../campaign.ts'
 import type { ProcessCluster } from './cluster.ts'
+import { compiledIn, programIn } from './earlier-version.ts'
 import { main, until } from './os-process.ts'
 import { FULL_LOAD, type Stage, staged } from './stage.ts'
 
 /** The directory with the earlier version. `npm run upgrade` builds it. */
-const EARLIER = process.env.UPGRADE_FROM ?? ''
-const PROGRAMS = { this: main, earlier: join(EARLIER, 'dist/cli/main.js') }
+const EARLIER = optionOf('from') ?? ''
+const PROGRAMS = { this: main, earlier: programIn(EARLIER) }
 /** How many conformance cases run at a time. Most of them wait for seconds. */
 const CASES_AT_ONCE = 8
 const REPEATS = 2
@@ -27,8 +28,8 @@ interface EarlierCase {
   run(context: object): Promise<unknown>
 }
 
-function importEarlier<Module>(path: string): Promise<Module> {
-  return import(pathToFileURL(join(EARLIER, 'dist', path)).href)
+function importEarlier<Module>(...paths: readonly string[]): Promise<Module> {
+  return import(pathToFileURL(compiledIn(EARLIER, ...paths)).href)
 }
 
 /** Starts three nodes of the earlier version. Also returns a function that restarts one, as a service manager would. */
@@ -122,14 +123,13 @@ async function brokenOf(
 
 /** Returns a function that connects a driver of the earlier version. */
 async function connector(cluster: ProcessCluster): Promise<Connect> {
-  // Version 0.1.0 has the files of `platform/` without folders.
-  const platform = <Module>(folder: string, file: string): Promise<Module> =>
-    importEarlier<Module>(`platform/${folder}/${file}`).catch(() => importEarlier<Module>(`platform/${file}`))
-  const { nativeDriver } =
-    await importEarlier<typeof import('../../src/native/client/native.ts')>('driver/native/native.js')
-  const { connectChannel } = await platform<typeof import('../../src/platform/network/tcp-channel.ts')>(
-    'network',
-    'tcp-channel.js',
+  const { nativeDriver } = await importEarlier<typeof import('../../src/native/client/native.ts')>(
+    'native/client/native.js',
+    'driver/native/native.js',
+  )
+  const { connectChannel } = await importEarlier<typeof import('../../src/platform/network/tcp-channel.ts')>(
+    'platform/network/tcp-channel.js',
+    'platform/tcp-channel.js',
   )
   const clock = new RealClock()
   return async () =>

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest'
 import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
 import { defineEntity, defineMap, defineQueue, fixedDelay, type Troupe } from '../../src/index.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'
+import { sizeOf } from '../campaign.ts'
 import { type Application, Scene } from './scene.ts'
 import { strike } from './strike.ts'
 
@@ -12,9 +13,9 @@ const ledger = defineMap<string>('ledger', { placement })
 const letters = defineQueue<string>('letters', { placement })
 const reminders = defineQueue<string>('reminders', { placement })
 
-/** The number of kills; `npm run kills -- --steps N` sets it. */
-const KILLS = Number(process.env.KILLED_STEPS ?? 64)
-const ENTITY_KILLS = Number(process.env.KILLED_STEPS ?? 32)
+/** The number of kills. */
+const KILLS = sizeOf('atomic-handlers', 64)
+const ENTITY_KILLS = sizeOf('atomic-handlers', 32)
 /** The number of steps from a send until all its effects are done. */
 const SPAN = 160
 /** The number of steps from the call of an entity until all its effects are done. */

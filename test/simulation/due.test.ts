@@ -1,12 +1,13 @@
 import { describe, expect, test } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
 import { defineQueue, type Troupe } from '../../src/index.ts'
+import { sizeOf } from '../campaign.ts'
 import { Scene } from './scene.ts'
 
 const jobs = defineQueue<string>('jobs')
 const HOUR = 3_600_000
-/** The virtual time in which leaders are killed; `npm run kills -- --cron --minutes N` sets it. */
-const CRON_MS = Number(process.env.CRON_MINUTES ?? 4.5) * 60_000
+/** The virtual time in which leaders are killed. */
+const CRON_MS = sizeOf('cron', 4.5) * 60_000
 
 /** Sends a message with a delay and runs `meanwhile`. Returns how late the message was delivered. */
 async function lateness(scene: Scene, delay: number, meanwhile: (troupe: Troupe) => Promise<void>): Promise<number> {

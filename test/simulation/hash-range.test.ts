@@ -1,12 +1,13 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { compareKeys } from '../../src/base/key/key-order.ts'
 import { defineMap, type MapScanOptions, type Troupe, type TroupeMap } from '../../src/index.ts'
+import { IS_CAMPAIGN, sizeOf } from '../campaign.ts'
 import { Scene } from './scene.ts'
 
 const counts = defineMap<number>('counts', { sharding: 'hash-range' })
 const KEYS = [...Array.from({ length: 300 }, (_, at) => `k${at}`), 'a', 'a\0', '😀', '＄'].toSorted(compareKeys)
-const SHARDS = Number(process.env.SHARDS ?? 2)
-const INCREMENTS_PER_SECOND = process.env.SHARDS === undefined ? 50 : 1000
+const SHARDS = sizeOf('resize', 2)
+const INCREMENTS_PER_SECOND = IS_CAMPAIGN ? 1000 : 50
 const COUNTED_KEYS = 10 * INCREMENTS_PER_SECOND
 const PATIENT = { timeout: 600_000 }
 let scene: Scene

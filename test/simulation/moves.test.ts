@@ -1,6 +1,7 @@
 import { afterEach, expect, test, vi } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
 import { defineMap, type MapDefinition, type Troupe } from '../../src/index.ts'
+import { sizeOf } from '../campaign.ts'
 import { Scene, type SceneOptions } from './scene.ts'
 
 const KIB = 1024
@@ -212,7 +213,7 @@ test('a split or merge that is cancelled at any moment, with or without a crash,
   const counts = troupe.map(defineMap<number>('zz-counts', { sharding: 'range' }))
   const outcomes = new Set<string>()
   let [added, isSplit] = [0, false]
-  const rounds = Number(process.env.CANCELS ?? 18)
+  const rounds = sizeOf('cancelled-moves', 18)
   // The moments are random, so further rounds may be needed to see each outcome.
   for (let round = 0; round < (outcomes.size < 4 ? 4 * rounds : rounds); round++) {
     const moved = (isSplit ? troupe.mergeMap(events, 'k1030') : troupe.splitMap(events, 'k1030')).catch(() => {})

@@ -1,9 +1,10 @@
 import { expect, test } from 'vitest'
 import { defineActor } from '../../src/index.ts'
+import { sizeOf } from '../campaign.ts'
 import { Scene } from './scene.ts'
 
-/** The number of races; `npm run kills -- --races N` sets it. */
-const RACES = Number(process.env.RACES ?? 10)
+/** The number of races. */
+const RACES = sizeOf('name-races', 10)
 
 const worker = defineActor('worker', { state: () => ({}), handlers: {} })
 

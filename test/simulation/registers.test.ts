@@ -2,11 +2,12 @@ import { describe, expect, test } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
 import { defineMap, type PaxosMap } from '../../src/index.ts'
 import { simulate } from '../../src/simulation.ts'
+import { sizeOf } from '../campaign.ts'
 import { Scene } from './scene.ts'
 
 const flags = defineMap<number>('flags', { consensus: 'paxos' })
 /** How many registers a test makes and deletes. A campaign sets a million. */
-const ERASED = Number(process.env.ERASED_REGISTERS ?? 600)
+const ERASED = sizeOf('deleted-registers', 600)
 const AT_ONCE = 500
 /** The size from which on a node shortens its log. */
 const LOG_BYTES = ERASED > 10_000 ? 2 ** 22 : 2 ** 15

@@ -7,10 +7,11 @@ import { OPERATION } from '../../src/native/format/wire/request.ts'
 import { allocateMeters, readMeters } from '../../src/telemetry/metric/memory.ts'
 import { Meters } from '../../src/telemetry/metric/meters.ts'
 import { quantile } from '../../src/tool/cli/command/observe/measure.ts'
+import { sizeOf } from '../campaign.ts'
 import { type Application, Scene, type SceneOptions } from './scene.ts'
 
 const SHARDINGS = ['hash', 'hash-range', 'range', 'directory'] as const
-const MOVES = Number(process.env.MOVES ?? 10)
+const MOVES = sizeOf('outdated-map', 10)
 const PATIENT = { timeout: 60_000 }
 const TENANTS = ['acme', 'bolt', 'core', 'dash', 'echo', 'flux']
 const KEYS = TENANTS.flatMap((tenant) => [1, 2, 3, 4].map((cart) => `${tenant}/cart-${cart}`))

@@ -1,6 +1,5 @@
 /** Runs a scenario for actors in virtual time, and returns its trace, which is compared with that of Erlang's OTP. */
 
-import type { ActorPorts } from '../../../src/api/actor/actors.ts'
 import type { ActorRef } from '../../../src/api/actor/process/actor-ref.ts'
 import type { ProcessSelf } from '../../../src/api/actor/process/plain.ts'
 import { blueprintOf, spawn } from '../../../src/api/actor/process/spawn.ts'
@@ -14,16 +13,8 @@ import { Steps } from './steps.ts'
  */
 export type Trace = readonly (readonly string[])[]
 
-/**
- * Runs a scenario.
- *
- * @param trackProcesses of the platform; without it, actors that wait for themselves are not noticed after an `await`
- */
-export async function runScenario(
-  { processes, steps, unordered = [] }: Scenario,
-  trackProcesses?: ActorPorts['trackProcesses'],
-): Promise<Trace> {
-  const stage = new Stage(trackProcesses)
+export async function runScenario({ processes, steps, unordered = [] }: Scenario): Promise<Trace> {
+  const stage = new Stage()
   const doer = new Steps(stage)
   const tester = await startTester(stage)
   const trace: (readonly string[])[] = []

@@ -1,6 +1,6 @@
 /** Runs the processes of a scenario in virtual time, and records their events. */
 
-import { type ActorPorts, createProgram } from '../../../src/api/actor/actors.ts'
+import { createProgram } from '../../../src/api/actor/actors.ts'
 import type { ActorRef } from '../../../src/api/actor/process/actor-ref.ts'
 import type { Process } from '../../../src/api/actor/process/process.ts'
 import type { Program } from '../../../src/api/actor/process/program.ts'
@@ -9,6 +9,7 @@ import type { RegistryCalls } from '../../../src/api/actor/registry/definition.t
 import { required } from '../../../src/base/assert.ts'
 import { SeededRandom } from '../../../src/base/random.ts'
 import type { Millis } from '../../../src/base/time.ts'
+import { trackProcesses } from '../../../src/platform/actor/process-context.ts'
 import { EventQueue } from '../../../src/testing/simulation/world/event-queue.ts'
 import { BadArgument, Show } from './show.ts'
 
@@ -33,7 +34,7 @@ export class Stage {
   #events: string[] = []
   #count = 0
 
-  constructor(trackProcesses?: ActorPorts['trackProcesses']) {
+  constructor() {
     this.show = new Show((actor) => this.idOf(actor))
     this.program = createProgram({
       clock: this.time,

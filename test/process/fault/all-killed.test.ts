@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { scenario, writeEverywhere } from '../stage.ts'
 
 scenario(
-  'O2',
+  'all-killed',
   'three nodes that were killed at the same moment serve again as soon as two of them run, and lose nothing',
   async (stage) => {
     const cluster = await stage.cluster()

@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
+import { IS_ISOLATED } from '../../campaign.ts'
 import type { ProcessCluster } from '../cluster.ts'
 import { scenario, writeEverywhere } from '../stage.ts'
 
@@ -17,11 +18,11 @@ function memoryOf(cluster: ProcessCluster): number {
 }
 
 scenario(
-  'O7',
+  'bad-network',
   'a cluster goes on while the network loses 30 % of all packets, and one node has 1 Mbit/s',
   async (stage) => {
     // Never change the network that other programs use.
-    const canFilter = process.env.EXAMINE_ISOLATED === '1' && tc('qdisc add dev lo clsact')
+    const canFilter = IS_ISOLATED && tc('qdisc add dev lo clsact')
     stage.needs(canFilter, 'a network of its own, and `tc` with the module `clsact`')
     const cluster = await stage.cluster()
     const client = await cluster.client()

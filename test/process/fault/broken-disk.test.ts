@@ -4,7 +4,7 @@ import { byLeadership, scenario, writeEverywhere } from '../stage.ts'
 import { Faults } from './faults.ts'
 
 scenario(
-  'O15',
+  'broken-disk',
   'a leader whose disk fails stops at once and syncs nothing again, and the others go on',
   async (stage) => {
     const faults = new Faults(stage)

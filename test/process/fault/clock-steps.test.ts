@@ -42,7 +42,7 @@ async function timeToDie(countExpired: () => Promise<number>, sentAt: number): P
 }
 
 scenario(
-  'O10',
+  'clock-steps',
   'leases, their keys, and messages with a `ttl` last as long as they should while the clock of a leader jumps by an hour',
   async (stage) => {
     const faults = new Faults(stage)

@@ -1,6 +1,6 @@
 /**
  * Lets the disk and the clock of a node fail. The node loads this module before its own program. The JSON file that
- * EXAMINED_FAULTS names says which faults there are at the moment: see `FaultSettings`.
+ * FAULTS_FILE names says which faults there are at the moment: see `FaultSettings`.
  */
 
 import fs from 'node:fs'
@@ -9,7 +9,7 @@ import { beginSync, losePower, noteWrite } from './unsynced.mjs'
 
 const { appendFileSync, constants, fdatasync, fdatasyncSync, fsyncSync, openSync, readFileSync, writeSync } = fs
 const { now } = Date
-const file = process.env.EXAMINED_FAULTS ?? ''
+const file = process.env.FAULTS_FILE ?? ''
 const LOOK_MS = 20
 
 /** @type {Map<number, { path: string, isDirect: boolean }>} The open files. Direct writes return when the device has the bytes. */

@@ -30,7 +30,7 @@ export class Faults {
   /** The environment variables of a node that can get faults. */
   environmentOf(node: string): Readonly<Record<string, string>> {
     const module = new URL('./faults.mjs', import.meta.url).href
-    return { NODE_OPTIONS: `--import ${module}`, EXAMINED_FAULTS: this.#fileOf(node) }
+    return { NODE_OPTIONS: `--import ${module}`, FAULTS_FILE: this.#fileOf(node) }
   }
 
   set(node: string, settings: FaultSettings): void {

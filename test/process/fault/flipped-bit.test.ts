@@ -20,7 +20,7 @@ function follow(cluster: ProcessCluster, node: string, id: number): () => readon
 }
 
 scenario(
-  'O12',
+  'flipped-bit',
   'a follower with a flipped bit in its log names file and offset, neither leads nor elects a node that lacks the entry, and gets the entry from its peers',
   async (stage) => {
     const cluster = await stage.cluster({ environmentOf: () => LOGS_ELECTIONS })

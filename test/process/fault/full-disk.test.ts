@@ -4,14 +4,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'vitest'
 import type { Troupe } from '../../../src/api/runtime/troupe.ts'
+import { IS_ISOLATED } from '../../campaign.ts'
 import type { ProcessCluster } from '../cluster.ts'
 import { byLeadership, probes, scenario, writeEverywhere } from '../stage.ts'
 
 /** Enough for some files of the log, which have up to 64 MiB. */
 const SIZE = 'size=256m'
 const LARGE = 'x'.repeat(128 * 1024)
-/** `npm run examine` sets it if the mounts of this process are its own. */
-const hasOwnMounts = process.env.EXAMINE_ISOLATED === '1'
 
 function mount(...words: readonly string[]): void {
   const { status, stderr } = spawnSync('mount', ['-t', 'tmpfs', ...words])
@@ -50,10 +49,10 @@ async function writeUntilFull(client: Troupe): Promise<void> {
 }
 
 scenario(
-  'O14',
+  'full-disk',
   'a node with a full disk refuses writes, serves deletions, and goes on when there is room',
   async (stage) => {
-    stage.needs(hasOwnMounts, 'mounts of its own (`unshare --mount`)')
+    stage.needs(IS_ISOLATED, 'mounts of its own (`unshare --mount`)')
     const cluster = await stage.cluster()
     const [leader = ''] = await byLeadership(cluster)
     stage.afterwards(() => spawnSync('umount', ['--lazy', cluster.directoryOf(leader)]))

@@ -48,7 +48,7 @@ function remove(client: Troupe, node: string): Promise<void> {
 }
 
 scenario(
-  'O17',
+  'grow-and-shrink',
   'a cluster grows to five nodes and shrinks to three while a follower is cut off and a leader is killed, and no term has two leaders',
   async (stage) => {
     const cluster = await stage.cluster({ hasBoard: true, environmentOf: () => LOGS_ELECTIONS })

@@ -5,7 +5,7 @@ import { PinnedCalls } from './pinned.ts'
 const TAIL = Array.from({ length: 32 }, (_, at) => `tail-${at}`)
 
 scenario(
-  'O4',
+  'isolated-leader',
   'a leader without its peers refuses reads and writes, and the majority goes on without it',
   async (stage) => {
     const [cluster, calls] = await PinnedCalls.start(stage, { hasBoard: true })

@@ -21,7 +21,7 @@ const PARTITIONS = {
 }
 
 scenario(
-  'O5',
+  'partitions',
   'five nodes keep working and change leaders seldom while they are split in halves, in a ring, or joined by one node',
   async (stage) => {
     const cluster = await stage.cluster({ size: 5, hasBoard: true, environmentOf: () => LOGS_ELECTIONS })

@@ -7,7 +7,7 @@ import { Faults } from './faults.ts'
 const CUTS = 20
 
 scenario(
-  'O13',
+  'power-cut',
   'a single node starts by itself after each of 20 power cuts, and has every confirmed write (five runs make 100 cuts)',
   async (stage) => {
     const faults = new Faults(stage)

@@ -2,7 +2,7 @@ import { expect } from 'vitest'
 import { FULL_LOAD, scenario } from '../stage.ts'
 
 scenario(
-  'O3',
+  'rolling-restart',
   'five nodes restart one after the other, and hand over their shards first, so that no call fails',
   async (stage) => {
     const cluster = await stage.cluster({ size: 5 })

@@ -21,7 +21,7 @@ async function slowest(client: Troupe): Promise<number> {
 }
 
 scenario(
-  'O16',
+  'slow-disk',
   'a leader whose disk takes 500 ms for each sync slows writes only for seconds, and `troupe doctor` names the disk',
   async (stage) => {
     const faults = new Faults(stage)

@@ -62,7 +62,7 @@ async function replay(port: number): Promise<number> {
 }
 
 scenario(
-  'O25',
+  'strangers',
   'strangers stay outside: each is refused within seconds, named in the log without a secret, and disturbs nobody',
   async (stage) => {
     const directory = mkdtempSync(join(tmpdir(), 'troupe-doors-'))

@@ -6,7 +6,7 @@ import { PinnedCalls } from './pinned.ts'
 const PAUSE_MS = 20_000
 
 scenario(
-  'O8',
+  'suspended-leader',
   'a leader that was suspended for 20 s answers its first read with the newest value or an error, and confirms no write of its old term',
   async (stage) => {
     const [cluster, calls] = await PinnedCalls.start(stage)

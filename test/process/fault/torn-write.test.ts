@@ -11,7 +11,7 @@ import { Faults } from './faults.ts'
 const newest = (directory: string): string => logFiles(directory).at(-1) ?? ''
 
 scenario(
-  'O11',
+  'torn-write',
   'a node starts wherever its last write was torn, and loses at most this write, which nobody had confirmed',
   async (stage) => {
     const faults = new Faults(stage)

@@ -2,12 +2,13 @@ import { describe, expect, test } from 'vitest'
 import type { ActorRef } from '../../../../src/api/actor/process/actor-ref.ts'
 import type { GroupChange } from '../../../../src/api/actor/remote/group.ts'
 import { defineActor } from '../../../../src/api/actor/server/definition.ts'
+import { sizeOf } from '../../../campaign.ts'
 import { settle } from '../message/world.ts'
 import { type Opened, openRemoteWorld, type RemoteWorld } from './remote-world.ts'
 
 const NODES = ['n1', 'n2', 'n3']
-/** The number of members of each program that leaves. `PRESENCES=10000` is the size of the promise. */
-const PRESENCES = Number(process.env.PRESENCES ?? 1000)
+/** The number of members of each program that leaves. */
+const PRESENCES = sizeOf('actor-groups', 1000)
 const listener = defineActor('listener', {
   state: () => [] as unknown[],
   handlers: { heard: (self) => self.state },

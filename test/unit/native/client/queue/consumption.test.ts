@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import type { NodeId } from '../../../../../src/base/identity.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
+import { sizeOf } from '../../../../campaign.ts'
 import { TestCluster } from '../../engine/cluster/cluster.ts'
 import { RULES } from '../../engine/cluster/rules.ts'
 import { SlowIntroductions } from '../../engine/cluster/slow-introductions.ts'
@@ -8,8 +9,8 @@ import { SlowIntroductions } from '../../engine/cluster/slow-introductions.ts'
 const NODES = ['n1', 'n2', 'n3', 'n4', 'n5'] as NodeId[]
 const QUEUE = { name: 'jobs', rules: { ...RULES, maxAttempts: 1000 } }
 const PLAIN = { headers: {}, delay: 0, ttl: Number.POSITIVE_INFINITY, priority: 0, deduplication: undefined }
-/** The variable `CONSUMERS` adds this many seeds for each kind of consumer. */
-const CAMPAIGN = Array.from({ length: Number(process.env.CONSUMERS ?? 0) }, (_, at) => at + 1)
+/** A campaign adds these seeds for each kind of consumer. */
+const CAMPAIGN = Array.from({ length: sizeOf('consumers', 0) }, (_, at) => at + 1)
 /** The fixed seeds have found faults. */
 const CASES = [
   ...[20, 40, 375, 1236, ...CAMPAIGN].map((seed) => ['quick', seed] as const),

@@ -9,6 +9,7 @@ import type { BlockId } from '../../../../../../src/native/engine/records/cold-s
 import { keyOf } from '../../../../../../src/native/engine/records/key.ts'
 import { KeyHash } from '../../../../../../src/native/engine/records/key-hash.ts'
 import { NONE } from '../../../../../../src/native/engine/records/record-store.ts'
+import { sizeOf } from '../../../../../campaign.ts'
 import { MemoryCold } from '../../records/cold.ts'
 
 const HASH = new KeyHash({ low: 1, high: 2 })
@@ -165,7 +166,7 @@ class Run {
   }
 }
 
-test.each(Array.from({ length: Number(process.env.SEEDS ?? 2) }, (_, seed) => seed))(
+test.each(Array.from({ length: sizeOf('storage', 2) }, (_, seed) => seed))(
   'an image that is written while its table changes loads as the frozen table, which goes on working and leaves nothing behind (seed %i)',
   { tags: 'long' },
   (seed) => {

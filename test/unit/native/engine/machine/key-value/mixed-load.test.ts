@@ -6,6 +6,7 @@ import { Memtable } from '../../../../../../src/native/engine/machine/key-value/
 import { keyOf } from '../../../../../../src/native/engine/records/key.ts'
 import { KeyHash } from '../../../../../../src/native/engine/records/key-hash.ts'
 import { NONE } from '../../../../../../src/native/engine/records/record-store.ts'
+import { sizeOf } from '../../../../../campaign.ts'
 import { MemoryCold } from '../../records/cold.ts'
 
 const HASH = new KeyHash({ low: 1, high: 2 })
@@ -97,7 +98,7 @@ function readerOf(generation: FrozenMemtable, model: Content, portion: number): 
   }
 }
 
-test.each(Array.from({ length: Number(process.env.SEEDS ?? 5) }, (_, seed) => seed))(
+test.each(Array.from({ length: sizeOf('storage', 5) }, (_, seed) => seed))(
   'keys and values of all lengths survive moves to the disk, mass deletes and snapshots, and leave nothing behind (seed %i)',
   { tags: 'long' },
   (seed) => {

@@ -10,6 +10,7 @@ import { KeyHash } from '../../../../../../src/native/engine/records/key-hash.ts
 import { NONE } from '../../../../../../src/native/engine/records/record-store.ts'
 import { decodeMaps, encodeMaps } from '../../../../../../src/native/format/command/command.ts'
 import { LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import { sizeOf } from '../../../../../campaign.ts'
 import { MemoryCold } from '../../records/cold.ts'
 import { attaching, granting, part, revoking, together } from '../lease/operations.ts'
 import { applyEntry, batchOf, bytes, clearing, deleting, get, scan, setting } from '../operations.ts'
@@ -105,7 +106,7 @@ function observe(seed: number, isLazy: boolean): unknown[] {
   return [...seen, observed.cold.blocks.size]
 }
 
-test.each(Array.from({ length: Number(process.env.SEEDS ?? 1) }, (_, seed) => seed))(
+test.each(Array.from({ length: sizeOf('storage', 1) }, (_, seed) => seed))(
   'no caller of a large table can tell buffered writes from direct ones (seed %i)',
   { tags: 'long' },
   (seed) => {
@@ -184,11 +185,11 @@ test('leases, transactions, conditions, lists and clearing treat a large map lik
   large.apply(batchOf(1, filling, LEVEL), () => {})
   const random = new SeededRandom(1)
   const listing = bytes((writer) => encodeMaps(writer, '', 1))
-  const sizeOf = (shard: Shard): number => decodeMaps(shard.query(listing))[0]?.keys ?? 0
+  const keysOf = (shard: Shard): number => decodeMaps(shard.query(listing))[0]?.keys ?? 0
   const views = [
     (shard: Shard) => get(shard, 'k1'),
     (shard: Shard) => scan(shard, { until: 'z' }).entries,
-    (shard: Shard) => sizeOf(shard) - (shard === large ? BALLAST.length : 0),
+    (shard: Shard) => keysOf(shard) - (shard === large ? BALLAST.length : 0),
   ]
   for (let round = 1; round <= 150; round++) {
     const commands = [...Array.from({ length: 8 }, () => randomCommand(random)), setting('k1', round)]

@@ -19,6 +19,7 @@ import {
 import { attachPart } from '../../../../../../src/native/format/command/lease.ts'
 import { LEVEL } from '../../../../../../src/native/format/command/level.ts'
 import { encodeRestore, type RestoreStep } from '../../../../../../src/native/format/command/restore.ts'
+import { sizeOf } from '../../../../../campaign.ts'
 import { MemoryCold } from '../../records/cold.ts'
 import { granting, part, revoking, together } from '../lease/operations.ts'
 import { batchOf, bytes, clearing, command, get } from '../operations.ts'
@@ -162,7 +163,7 @@ class Twins {
   }
 }
 
-test.each(Array.from({ length: Number(process.env.SEEDS ?? 2) }, (_, seed) => seed))(
+test.each(Array.from({ length: sizeOf('storage', 2) }, (_, seed) => seed))(
   'a group that starts from an image, with another secret for its hashes, goes on like a group that never stopped (seed %i)',
   { tags: 'long' },
   (seed) => {

@@ -4,10 +4,11 @@ import type { EventualStep } from '../../../../../../src/contract/model/eventual
 import { DELETION_MS, LOSER_MS } from '../../../../../../src/native/engine/protocol/eventual/aging.ts'
 import { ITEMS_LIMIT } from '../../../../../../src/native/engine/protocol/eventual/draft.ts'
 import { readItems } from '../../../../../../src/native/engine/protocol/eventual/reading.ts'
+import { sizeOf } from '../../../../../campaign.ts'
 import { decoded, encoded, Replicas } from './replicas.ts'
 
 /** How many times the test lets a replica return after an absence. Long campaigns set 1,000. */
-const RETURNS = Number(process.env.RETURNS ?? 20)
+const RETURNS = sizeOf('absent-replica', 20)
 const AWAY = 'n3'
 
 function newest(text?: string): readonly EventualStep[] {

@@ -9,10 +9,11 @@ import type { SeededRandom } from '../../../../../../src/base/random.ts'
 import { ValueCodec } from '../../../../../../src/base/value/codec.ts'
 import { type EventualItem, isDead } from '../../../../../../src/contract/model/eventual/item.ts'
 import type { EventualStep } from '../../../../../../src/contract/model/eventual/step.ts'
+import { sizeOf } from '../../../../../campaign.ts'
 import { Replicas } from './replicas.ts'
 
 /** How many operations each test makes. A campaign sets 100,000. */
-const OPERATIONS = Number(process.env.OPERATIONS ?? 1000)
+const OPERATIONS = sizeOf('crdts', 1000)
 const SITES = 7
 const codec = new ValueCodec()
 
