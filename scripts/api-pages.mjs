@@ -1,165 +1,143 @@
-/**
- * Renders the API reference, `docs/reference/api/`, from the exported declarations in `src/` and their docstrings.
- *
- * This script does not use the model of API Extractor, which sorts members by name, while the source has them in the
- * order of their use.
- */
+/** Writes the API reference with TypeDoc: one page for each subject of `troupe`, and one for each other entry. */
 
 import { readFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
-import ts from 'typescript'
-import { PAGES } from './api-page-list.mjs'
-import { isHandle, renderItem } from './api-render.mjs'
+import { Application, Comment, DeclarationReflection, ReflectionKind } from 'typedoc'
 
-const source = join(dirname(dirname(fileURLToPath(import.meta.url))), 'src')
-/** The import path of each entry file. */
-const ENTRIES = {
-  'index.ts': 'troupe',
-  'driver.ts': 'troupe/driver',
-  'etcd.ts': 'troupe/etcd',
-  'kafka.ts': 'troupe/kafka',
-  'postgres.ts': 'troupe/postgres',
-  'rabbitmq.ts': 'troupe/rabbitmq',
-  'nats.ts': 'troupe/nats',
-  'redis.ts': 'troupe/redis',
-  'simulation.ts': 'troupe/simulation',
-  'sqs.ts': 'troupe/sqs',
+/** The pages of `troupe`, with the modules whose exports they show. An export goes to the last page that fits. */
+const SUBJECTS = [
+  { name: 'types', about: 'Options, receipts and states that many calls share.', modules: /./ },
+  {
+    name: 'open',
+    about: 'How a program starts and ends, and the `Troupe` object.',
+    modules: /^(api\/runtime|platform|telemetry|testing\/memory)/,
+  },
+  { name: 'errors', about: 'The error of each refused call.', modules: /^base\/error/ },
+  { name: 'queues', about: 'Job queues with workers, retries, flows and dead letters.', modules: /^api\/message/ },
+  { name: 'topics', about: 'Logs of records, and their consumer groups.', modules: /^api\/.*topic/ },
+  {
+    name: 'schedules',
+    about: 'Messages that a queue gets at set times.',
+    modules: /^(api|platform).*(schedule|firings)/,
+  },
+  { name: 'maps', about: 'Replicated maps, schemas and transactions.', modules: /^api\/(data|message\/.*transaction)/ },
+  {
+    name: 'eventual-maps',
+    about: 'Maps that each node writes by itself, and CRDTs.',
+    modules: /^api\/.*(eventual|crdt)/,
+  },
+  { name: 'registers', about: 'Maps without a leader, on Paxos.', modules: /^api\/.*paxos/ },
+  {
+    name: 'locks',
+    about: 'Locks, elections, leases, latches and barriers.',
+    modules: /^api\/data\/.*(lock|election|barrier|sequencer)/,
+  },
+  { name: 'actors', about: 'Processes with a mailbox, and their groups.', modules: /^api\/(runtime\/)?actor/ },
+  {
+    name: 'supervisors',
+    about: 'Actors that start, restart and find others.',
+    modules: /^api\/actor\/(supervisor|registry)/,
+  },
+  { name: 'entities', about: 'Objects with an id and a durable state.', modules: /^api\/entity/ },
+  {
+    name: 'cluster',
+    about: 'The calls of operators, under `troupe.cluster`.',
+    modules: /^(api\/runtime\/(cluster|members|moves|nodes|tenants|list)|contract\/model\/moves|telemetry\/node)/,
+  },
+  { name: 'deprecated', about: 'Released names that keep working.', modules: /^api\/runtime\/deprecated/ },
+]
+
+const OPTIONS = {
+  name: 'API reference',
+  plugin: ['typedoc-plugin-markdown'],
+  tsconfig: 'scripts/api-pages.tsconfig.json',
+  readme: 'none',
+  router: 'module',
+  flattenOutputFiles: true,
+  sort: ['source-order'],
+  groupOrder: ['Functions', 'Variables', 'Classes', 'Interfaces', '*'],
+  skipErrorChecking: true,
+  disableSources: true,
+  excludeExternals: true,
+  excludePrivate: true,
+  excludeReferences: true,
+  hidePageHeader: true,
+  hideBreadcrumbs: true,
+  useCodeBlocks: true,
+  expandParameters: true,
+  indexFormat: 'table',
+  parametersFormat: 'table',
+  propertiesFormat: 'table',
+  typeDeclarationFormat: 'table',
+  tableColumnSettings: { hideInherited: true, hideModifiers: true, hideOverrides: true, hideSources: true },
+  validation: { notExported: false },
+  logLevel: 'Warn',
 }
 
 /**
- * @typedef {{ name: string, file: string, entries: Set<string>, declarations: ts.Statement[] }} Item an exported name
- * @typedef {{ entry: string, items: Map<string, Item> }} Found
+ * @param {readonly string[]} entries the declarations of the entries in `dist`, the main one first
+ * @param {string} out the folder for the pages
  */
-
-/** @returns {Map<string, string>} the text of each page by its file name */
-export function apiPages() {
-  /** @type {Map<string, Item>} */
-  const items = new Map()
-  for (const [file, entry] of Object.entries(ENTRIES)) collect(file, undefined, { entry, items })
-  const places = new Map([...items.values()].map((item) => [item.name, pageOf(item)]))
-  const pages = PAGES.map(({ page }) => {
-    const own = [...items.values()].filter(({ name }) => places.get(name) === page)
-    return /** @type {const} */ ([page, renderPage(page, inReadingOrder(page, own), places)])
-  })
-  return new Map([['README.md', renderIndex(places)], ...pages])
+export async function writePages(entries, out) {
+  const app = await Application.bootstrapWithPlugins(/** @type {object} */ ({ ...OPTIONS, entryPoints: entries, out }))
+  app.converter.on('resolveBegin', ({ project }) => divide(project, readFileSync(entries[0] ?? '', 'utf8')), 1000)
+  app.converter.on('resolveEnd', ({ project }) => hideDeprecated(project), 1000)
+  const project = await app.convert()
+  if (project === undefined) throw new Error('TypeDoc could not read the declarations: see its errors above')
+  await app.generateOutputs(project)
 }
 
 /**
- * @param {string} file below `src`
- * @param {ReadonlySet<string> | undefined} wanted names; undefined for all
- * @param {Found} found
+ * Replaces the page of `troupe` by the pages of its subjects.
+ * @param {import('typedoc').ProjectReflection} project
+ * @param {string} index the text of the main entry
  */
-function collect(file, wanted, found) {
-  const text = readFileSync(join(source, file), 'utf8')
-  for (const statement of ts.createSourceFile(file, text, ts.ScriptTarget.Latest, true).statements) {
-    if (ts.isExportDeclaration(statement)) follow(file, statement, found)
-    const name = exportedName(statement)
-    if (name === undefined || wanted?.has(name) === false) continue
-    const known = found.items.get(name)
-    if (known === undefined) {
-      found.items.set(name, { name, file, entries: new Set([found.entry]), declarations: [statement] })
-    } else if (!known.entries.has(found.entry)) known.entries.add(found.entry)
-    // Another declaration of the same name is an overload.
-    else if (known.declarations[0]?.parent === statement.parent) known.declarations.push(statement)
+function divide(project, index) {
+  const [main, ...entries] = project.children ?? []
+  if (main === undefined) return
+  const driver = entries.find(({ name }) => name === 'driver')
+  const pages = SUBJECTS.map((subject) => ({ ...subject, page: addPage(project, subject) }))
+  for (const item of [...(main.children ?? [])]) {
+    const module = project.getSymbolIdFromReflection(item)?.packagePath.replace(/^(dist|src)\//, '') ?? ''
+    // The main entry also exports the whole driver contract, without naming its types.
+    const isForDrivers =
+      !new RegExp(`\\b${item.name}\\b`).test(index) && !/^(api|platform|telemetry\/node)/.test(module)
+    const page = (isForDrivers ? driver : pages.findLast(({ modules }) => modules.test(module))?.page) ?? main
+    main.removeChild(item)
+    page.addChild(item)
+    item.parent = page
+  }
+  project.removeReflection(main)
+  for (const entry of entries) {
+    entry.comment = summary(`All exports of \`troupe/${entry.name}\`.`)
+    project.removeChild(entry)
+    project.addChild(entry)
   }
 }
 
 /**
- * @param {string} file
- * @param {ts.ExportDeclaration} statement such as `export { open } from './platform/open.ts'`
- * @param {Found} found
+ * Shows deprecated members only where they are declared, and not in `Troupe`, which inherits them.
+ * @param {import('typedoc').ProjectReflection} project
  */
-function follow(file, { moduleSpecifier, exportClause }, found) {
-  if (moduleSpecifier === undefined || !ts.isStringLiteral(moduleSpecifier)) return
-  const named = exportClause !== undefined && ts.isNamedExports(exportClause) ? exportClause.elements : undefined
-  collect(join(dirname(file), moduleSpecifier.text), named && new Set(named.map(({ name }) => name.text)), found)
-}
-
-/**
- * @param {ts.Statement} statement
- * @returns {string | undefined}
- */
-function exportedName(statement) {
-  if (!ts.canHaveModifiers(statement)) return undefined
-  if (!ts.getModifiers(statement)?.some(({ kind }) => kind === ts.SyntaxKind.ExportKeyword)) return undefined
-  if (ts.isVariableStatement(statement)) return statement.declarationList.declarations[0]?.name.getText()
-  return /** @type {ts.DeclarationStatement} */ (statement).name?.getText()
-}
-
-/**
- * @param {Item} item
- * @returns {string} the page that names it, or else the one that has its file
- */
-function pageOf({ name, file }) {
-  const page =
-    PAGES.find(({ names }) => names?.includes(name)) ??
-    PAGES.find(({ files }) => files.some((start) => file.startsWith(start)))
-  if (page !== undefined) return page.page
-  throw new Error(`\`${name}\` has no page in the API reference: add src/${file} to scripts/api-page-list.mjs`)
-}
-
-/**
- * Functions come first, then interfaces with methods, then options and results, each in the order of the source.
- * @param {string} page
- * @param {readonly Item[]} items
- */
-function inReadingOrder(page, items) {
-  const { files = [], names = [] } = PAGES.find((candidate) => candidate.page === page) ?? {}
-  /** @param {Item} item */
-  const rank = ({ name, file, declarations: [first] }) => {
-    const kind =
-      first === undefined || ts.isFunctionDeclaration(first) ? 0 : isHandle(first) && !names.includes(name) ? 1 : 2
-    const place = names.includes(name)
-      ? files.length + names.indexOf(name)
-      : files.findIndex((at) => file.startsWith(at))
-    return [kind, place, first?.pos ?? 0]
+function hideDeprecated(project) {
+  for (const member of project.getReflectionsByKind(ReflectionKind.SomeMember | ReflectionKind.CallSignature)) {
+    const isInherited = (member.isDeclaration() || member.isSignature()) && member.inheritedFrom !== undefined
+    if (isInherited && member.isDeprecated()) project.removeReflection(member)
   }
-  return items.toSorted((a, b) => {
-    const other = rank(b)
-    return (
-      rank(a)
-        .map((value, at) => value - (other[at] ?? 0))
-        .find((difference) => difference !== 0) ?? 0
-    )
-  })
-}
-
-/** @param {ReadonlyMap<string, string>} places the page of each name */
-function renderIndex(places) {
-  const rows = PAGES.map(({ page, title, about }) => `| [${title}](${page}) | ${about} |`)
-  const names = [...places].sort(([a], [b]) => (a.toLowerCase() < b.toLowerCase() ? -1 : 1))
-  return `# API reference
-
-All exports of \`troupe\`, \`troupe/driver\` and \`troupe/simulation\`. \`npm run api:update\` generates these pages from
-the docstrings in \`src/\`, so change the docstrings.
-
-| page | what it covers |
-| --- | --- |
-${rows.join('\n')}
-
-## All names
-
-${names.map(([name, page]) => `[\`${name}\`](${page}#${name.toLowerCase()})`).join(',\n')}
-`
 }
 
 /**
- * @param {string} page
- * @param {readonly Item[]} items
- * @param {ReadonlyMap<string, string>} places the page of each name
+ * @param {import('typedoc').ProjectReflection} project
+ * @param {{ name: string, about: string }} subject
  */
-function renderPage(page, items, places) {
-  /** @param {string} name */
-  const link = (name) => {
-    const place = places.get(name)
-    return place === undefined ? undefined : `${place === page ? '' : place}#${name.toLowerCase()}`
-  }
-  const { title = page, about = '', entry = 'troupe' } = PAGES.find((candidate) => candidate.page === page) ?? {}
-  const sections = items.map(({ name, entries, declarations }) => {
-    const origin = entries.has(entry) ? [] : [`Import it from \`${[...entries][0]}\`.`]
-    return [`## ${name}`, ...origin, ...renderItem(name, declarations, link)].join('\n\n')
-  })
-  const contents = items.map(({ name }) => `[\`${name}\`](#${name.toLowerCase()})`).join(',\n')
-  return `${[`# ${title}`, `${about} Import from \`${entry}\`.`, contents, ...sections].join('\n\n')}\n`
+function addPage(project, { name, about }) {
+  const page = new DeclarationReflection(name, ReflectionKind.Module, project)
+  page.comment = summary(`${about} Import from \`troupe\`.`)
+  project.addChild(page)
+  project.registerReflection(page, undefined, undefined)
+  return page
+}
+
+/** @param {string} text */
+function summary(text) {
+  return new Comment([{ kind: 'text', text }])
 }

@@ -3,11 +3,11 @@
  * the reference pages in `docs/reference/api/`. With `--update` it rewrites them.
  */
 
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Extractor, ExtractorConfig, ExtractorLogLevel } from '@microsoft/api-extractor'
-import { apiPages } from './api-pages.mjs'
+import { writePages } from './api-pages.mjs'
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const update = process.argv.includes('--update')
@@ -16,7 +16,7 @@ const packageJsonFullPath = join(root, 'package.json')
 /** @type {{ exports: Record<string, string | { types: string }> }} */
 const { exports } = JSON.parse(readFileSync(packageJsonFullPath, 'utf8'))
 const entries = Object.values(exports).flatMap((target) =>
-  typeof target === 'string' ? [] : [`dist/${basename(target.types)}`],
+  typeof target === 'string' ? [] : [join(root, 'dist', basename(target.types))],
 )
 // `troupe` also exports all types of the driver contract, without naming them.
 const contract = join(root, 'dist/contract/facet')
@@ -24,28 +24,31 @@ const facets = readdirSync(contract).filter((name) => name.endsWith('.d.ts'))
 const main = [join(root, 'dist/index.d.ts'), ...facets.map((name) => join(contract, name))]
   .map((file) => readFileSync(file, 'utf8').replace(/\{[^}]*\}/g, (names) => names.replace(/\s+/g, ' ')))
   .join('\n')
-const changed = entries.map((types) => join(root, types)).filter((types) => existsSync(types) && !isAsCommitted(types))
+const changed = entries.filter((types) => !isAsCommitted(types))
 
 if (changed.length > 0 && !update) {
   console.error(
-    'The public interface has changed. If you meant to change it, run `npm run api:update` and commit test/golden/api.',
+    'The public interface has changed. If you meant to change it, run `npm run check -- --update` and commit test/golden/api.',
   )
   process.exitCode = 1
 }
 
-const pages = apiPages()
-const folder = join(root, 'docs/reference/api')
-mkdirSync(folder, { recursive: true })
-const outdated = [...new Set([...pages.keys(), ...readdirSync(folder)])].filter((page) => {
-  const file = join(folder, page)
-  return !existsSync(file) || readFileSync(file, 'utf8') !== pages.get(page)
-})
-if (update) {
-  for (const page of outdated) rmSync(join(folder, page), { force: true })
-  for (const [page, text] of pages) writeFileSync(join(folder, page), text)
-} else if (outdated.length > 0) {
-  console.error(`docs/reference/api is outdated (${outdated.join(', ')}): run \`npm run api:update\` and commit it.`)
+const committed = join(root, 'docs/reference/api')
+const written = update ? committed : join(root, 'temp/api-pages')
+await writePages(entries, written)
+const outdated = [...new Set([...readdirSync(written), ...readdirSync(committed)])].filter(
+  (page) => textOf(join(written, page)) !== textOf(join(committed, page)),
+)
+if (outdated.length > 0) {
+  console.error(
+    `docs/reference/api is outdated (${outdated.join(', ')}): run \`npm run check -- --update\` and commit it.`,
+  )
   process.exitCode = 1
+}
+
+/** @param {string} file */
+function textOf(file) {
+  return existsSync(file) ? readFileSync(file, 'utf8') : undefined
 }
 
 /** @param {string} types the declarations of one entry */

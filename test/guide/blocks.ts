@@ -8,10 +8,7 @@ export function textOf(document: string): string {
   return readFileSync(join(root, document), 'utf8')
 }
 
-/**
- * Returns the code blocks of a document that have exactly this mark. A block with a further word, such as `ts
- * signature`, is no program.
- */
+/** Returns the code blocks of a document that have exactly this mark. A block with a further word is no program. */
 export function blocks(document: string, mark: string): readonly string[] {
   return [...textOf(document).matchAll(new RegExp(`^\`\`\`${mark}\\n(.*?)^\`\`\``, 'gms'))].map(([, code = '']) => code)
 }

@@ -29,6 +29,13 @@ function foldersBelow(folder: string): readonly string[] {
   return [folder, ...entries.flatMap(({ name }) => foldersBelow(join(folder, name)))]
 }
 
+/** The code under the headings "Example" of a page of the API reference. Its other blocks are signatures. */
+function examplesOf(page: string): readonly string[] {
+  const sections = textOf(page).split(/^(?=#+ |\*\*\*$)/m)
+  const examples = sections.filter((section) => /^#+ Examples?\n/.test(section)).join('')
+  return [...examples.matchAll(/^```ts\n([\s\S]*?)^```$/gm)].map(([, code = '']) => code)
+}
+
 function nameOf(document: string): string {
   return document.replaceAll('/', '-').replace('.md', '').toLowerCase()
 }
@@ -56,7 +63,7 @@ async function compile(servers: readonly PageServer[]): Promise<string> {
   // The line with another engine needs its server. The page of that engine runs the same line.
   const runnable = PATTERNS.filter(({ code }) => !code.includes('driver:'))
   writeFileSync(join(compiled, 'own-patterns.mts'), patternProgram(runnable))
-  const examples = documents.filter((document) => document.startsWith(API)).flatMap((page) => blocks(page, 'ts'))
+  const examples = documents.filter((document) => document.startsWith(API)).flatMap(examplesOf)
   const functions = examples.map((example, at) => `export async function example${at}() {\n${example}}`)
   writeFileSync(join(compiled, 'api.mts'), [API_READER, ...functions].join('\n'))
   const compilerOptions = {
