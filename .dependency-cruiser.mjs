@@ -1,52 +1,34 @@
 /** Enforces the layers of `src/`: a file imports its own folder and lower layers only. Type imports count. */
 
-/** From the lowest layer to the highest. Folders of one layer do not see each other, except as `VISIBLE` says. */
-const layers = [
-  ['base'],
-  ['records'],
-  ['command', 'protocol', 'sharding', 'telemetry'],
-  ['machine'],
-  ['wire'],
-  ['host'],
-  ['cluster'],
-  ['driver'],
-  ['data', 'message'],
-  ['actor', 'entity'],
-  ['runtime'],
-  ['server'],
-  ['platform', 'simulation'],
-  ['cli'],
-]
-const folders = layers.flat()
-
-/** The folders that these folders may import, where that is not "every lower layer". */
-const VISIBLE = {
-  machine: ['base', 'records', 'command', 'sharding'],
-  data: ['base', 'telemetry', 'driver/contract'],
-  message: ['base', 'telemetry', 'command/rules', 'data', 'driver/contract'],
-  actor: ['base', 'telemetry', 'data', 'message', 'driver/contract'],
-  entity: ['base', 'telemetry', 'data', 'message', 'driver/contract'],
+/** The subfolders of each folder, from the lowest layer to the highest. Folders of one layer do not see each other. */
+const LAYERS = {
+  src: ['base', 'telemetry', 'call', 'contract', 'api native', 'testing', 'platform', 'adapter', 'tool'],
+  'src/api': ['data', 'message', 'link', 'actor entity', 'runtime'],
+  'src/native': ['format', 'client engine'],
+  'src/native/engine': ['records', 'protocol', 'machine', 'host', 'cluster'],
 }
 
-const engines = '(broker|etcd|kafka|nats|postgres|rabbitmq|redis|sqs)'
 /** The only folders that may import Node's modules: all others run in the simulation, on its clock, disk and network. */
-const withNode = `^src/(platform/|driver/${engines}[./]|cli/)`
+const WITH_NODE = '^src/(platform/|adapter/|tool/(cli|telemetry))'
 
-const layerRules = folders.map((folder) => {
-  const seen =
-    VISIBLE[folder] ??
-    layers
-      .slice(
-        0,
-        layers.findIndex((layer) => layer.includes(folder)),
-      )
-      .flat()
-  return forbid(
-    `layer-of-${folder}`,
-    `src/${folder} may import itself and: ${seen.join(', ') || 'nothing'}.`,
-    { path: `^src/${folder}/` },
-    { path: '^src/', pathNot: `^src/(${[folder, ...seen].join('|')})[./]` },
-  )
+const layerRules = Object.entries(LAYERS).flatMap(([parent, layers]) => {
+  const foldersOf = (some) => some.flatMap((layer) => layer.split(' '))
+  const rules = layers.flatMap((layer, at) => {
+    const lower = foldersOf(layers.slice(0, at))
+    return foldersOf([layer]).map((folder) =>
+      forbid(
+        `layer-of-${folder}`,
+        `In ${parent}/, ${folder}/ may import itself and: ${lower.join(', ') || 'nothing'}.`,
+        { path: `^${parent}/${folder}/` },
+        { path: `^${parent}/`, pathNot: `^${parent}/(${[folder, ...lower].join('|')})/` },
+      ),
+    )
+  })
+  const unknown = { path: `^${parent}/[^/]+/`, pathNot: `^${parent}/(${foldersOf(layers).join('|')})/` }
+  return [
+    ...rules,
+    forbid('every-folder-has-a-layer', 'Add the folder to LAYERS in .dependency-cruiser.mjs.', unknown, {}),
+  ]
 })
 
 /** @type {import('dependency-cruiser').IConfiguration} */
@@ -54,34 +36,28 @@ export default {
   forbidden: [
     ...layerRules,
     forbid(
-      'every-folder-has-a-layer',
-      'Add a new folder of src/ to the list of layers in .dependency-cruiser.mjs.',
-      { path: '^src/[^/]+/', pathNot: `^src/(${folders.join('|')})/` },
-      {},
+      'adapters-know-the-contract-only',
+      'An adapter implements the contract by itself. From the layers above the contract it takes only the real clock and randomness.',
+      { path: '^src/adapter/' },
+      { path: '^src/(api|native|testing|platform)/', pathNot: '^src/platform/system/' },
     ),
     forbid(
-      'only-the-native-driver-sees-the-engine',
-      'Only driver/native may import wire/, host/ and cluster/. Other drivers implement the contract by themselves.',
-      { path: '^src/driver/', pathNot: '^src/native/client[./]' },
-      { path: '^src/(wire|host|cluster|driver/native)[./]' },
-    ),
-    forbid(
-      'clients-know-formats-only',
-      'The native driver shares formats with the engine, from command/ and wire/, and no code of its tables.',
-      { path: '^src/native/client/' },
-      { path: '^src/native/engine/machine/' },
+      'adapters-are-independent',
+      'Adapters do not import each other. Move code that two of them need to adapter/shared/.',
+      { path: '^src/adapter/([^/]+)/' },
+      { path: '^src/adapter/', pathNot: '^src/adapter/($1|shared)/' },
     ),
     forbid(
       'node-modules-only-in-platform',
-      'Only platform/, drivers of other engines and cli/ may import Node modules, so that the rest runs in the simulation.',
-      { path: '^src/', pathNot: withNode },
+      'Only platform/, adapters and the processes of tool/ may import Node modules, so that the rest runs in the simulation.',
+      { path: '^src/', pathNot: WITH_NODE },
       { dependencyTypes: ['core'] },
     ),
     forbid(
       'console-knows-the-api-only',
       'The console runs in a browser. From src/ it may import the types of src/tool/server/schema/answer.ts, and nothing else.',
       { path: '^console/' },
-      { path: '^src/', pathNot: '^src/server/answer\\.ts$' },
+      { path: '^src/', pathNot: '^src/tool/server/schema/answer\\.ts$' },
     ),
     forbid(
       'no-cycles',
@@ -89,15 +65,6 @@ export default {
       {},
       { circular: true },
     ),
-    {
-      ...forbid(
-        'no-folder-cycles',
-        'Two folders must not import each other. Move the shared file to the lower one of them.',
-        {},
-        { circular: true },
-      ),
-      scope: 'folder',
-    },
     forbid(
       'no-unresolvable',
       'This import names a file or a package that does not exist.',
@@ -111,7 +78,7 @@ export default {
       {
         dependencyTypes: ['npm-no-pkg', 'npm-unknown', 'npm-dev'],
         dependencyTypesNot: ['type-only', 'npm-peer'],
-        pathNot: 'node_modules/(croner|msgpackr)/',
+        pathNot: 'node_modules/(croner|msgpackr|string-width)/',
       },
     ),
     {

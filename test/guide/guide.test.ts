@@ -64,6 +64,7 @@ async function compile(servers: readonly PageServer[]): Promise<string> {
   const runnable = PATTERNS.filter(({ code }) => !code.includes('driver:'))
   writeFileSync(join(compiled, 'own-patterns.mts'), patternProgram(runnable))
   const examples = documents.filter((document) => document.startsWith(API)).flatMap(examplesOf)
+  expect(examples.length).toBeGreaterThan(100)
   const functions = examples.map((example, at) => `export async function example${at}() {\n${example}}`)
   writeFileSync(join(compiled, 'api.mts'), [API_READER, ...functions].join('\n'))
   const compilerOptions = {

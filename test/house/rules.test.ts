@@ -12,7 +12,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { dirname, join, relative, sep } from 'node:path'
+import { dirname, join, posix, relative, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 
@@ -21,8 +21,6 @@ interface Violation {
   readonly file: string
   readonly content: string
   readonly rule: string
-  /** The folder that the linter names instead of the file, if it does. */
-  readonly reported?: string
 }
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
@@ -31,211 +29,186 @@ const tools = join(root, 'node_modules')
 
 /** Valid files, which the violations can import; no linter may report them. */
 const validFiles: readonly (readonly [string, string])[] = [
-  ['src/entry.ts', "export { port } from './host/port.ts'\n"],
-  ['src/base/base.ts', 'export const base = 1\n'],
-  ['src/protocol/core.ts', 'export type Core = string\n'],
-  ['src/sharding/shard.ts', 'export const shard = 1\n'],
-  ['src/machine/machine.ts', "import { shard } from '../sharding/shard.ts'\n\nexport const machine: number = shard\n"],
-  ['src/wire/frame.ts', 'export type Frame = string\n'],
-  [
-    'src/host/port.ts',
-    "import type { Core } from '../protocol/core.ts'\n\nexport const port = (core: Core): Core => core\n",
-  ],
-  ['src/driver/contract.ts', 'export const contract = 1\n'],
-  ['src/driver/native/native.ts', "import type { Frame } from '../../wire/frame.ts'\n\nexport type Native = Frame\n"],
-  ['src/data/map.ts', "import { contract } from '../driver/contract.ts'\n\nexport const map: number = contract\n"],
-  ['src/message/queue.ts', "import { map } from '../data/map.ts'\n\nexport const queue: number = map\n"],
-  ['src/runtime/table.ts', "export const table: ReadonlyMap<string, number> = new Map([['a', 1]])\n"],
+  ...['base', 'contract', 'testing', 'platform', 'platform/system', 'adapter/shared', 'adapter/redis'].map(lowest),
+  ...['api/data', 'api/message', 'native/format', 'native/client', 'native/engine/machine'].map(lowest),
+  ['src/entry.ts', "export { low } from './api/message/low.ts'\n"],
+  ['src/api/message/map.ts', "export { low } from '../data/low.ts'\n"],
+  ['src/api/data/map.ts', "export { low as map } from '../../contract/low.ts'\n"],
+  ['src/api/runtime/table.ts', "export const table: ReadonlyMap<string, number> = new Map([['a', 1]])\n"],
+  ['src/native/client/frame.ts', "export { low } from '../format/low.ts'\n"],
+  ['src/adapter/redis/clock.ts', "export { low } from '../../platform/system/low.ts'\n"],
+  ['src/adapter/redis/calls.ts', "export { low } from '../shared/low.ts'\n"],
   [
     'src/platform/clock.ts',
     "import { hrtime } from 'node:process'\n\nlet last = 0n\nexport function now(): bigint {\n  last = hrtime.bigint()\n  return last\n}\n",
   ],
-  ['src/simulation/clock.ts', 'export const clock = 1\n'],
-  ['src/server/answer.ts', 'export type Answer = string\n'],
-  ['console/page.ts', "import type { Answer } from '../src/server/answer.ts'\n\nexport type Page = Answer\n"],
+  ['src/tool/server/schema/answer.ts', 'export type Answer = string\n'],
+  [
+    'console/page.ts',
+    "import type { Answer } from '../src/tool/server/schema/answer.ts'\n\nexport type Page = Answer\n",
+  ],
   [
     'test/unit/fine.test.ts',
     "import { readFileSync } from 'node:fs'\n\nexport const text: string = readFileSync('a', 'utf8')\n",
   ],
 ]
 
+function lowest(folder: string): readonly [string, string] {
+  return [`src/${folder}/low.ts`, 'export const low = 1\n']
+}
+
+/** A file in one folder of `src/` that imports from another. */
+function crossing(from: string, to: string, rule: string): Violation {
+  const content = `import type { low } from '${posix.relative(from, to)}/low.ts'`
+  return { file: `src/${from}/to-${to.replaceAll('/', '-')}.ts`, content, rule }
+}
+
 const layers: readonly Violation[] = [
-  { file: 'src/base/high.ts', content: "import { shard } from '../sharding/shard.ts'", rule: 'layer-of-base' },
-  { file: 'src/base/entry.ts', content: "import { port } from '../entry.ts'", rule: 'layer-of-base' },
-  { file: 'src/protocol/high.ts', content: "import type { Frame } from '../wire/frame.ts'", rule: 'layer-of-protocol' },
+  crossing('base', 'contract', 'layer-of-base'),
+  crossing('call', 'contract', 'layer-of-call'),
+  crossing('contract', 'native/format', 'layer-of-contract'),
+  crossing('api/data', 'native/client', 'layer-of-api'),
+  crossing('api/data', 'adapter/redis', 'layer-of-api'),
+  crossing('api/data', 'api/message', 'layer-of-data'),
+  crossing('native/client', 'api/data', 'layer-of-native'),
+  crossing('native/client', 'native/engine/machine', 'layer-of-client'),
+  crossing('native/engine/host', 'native/client', 'layer-of-engine'),
+  crossing('native/format', 'native/engine/machine', 'layer-of-format'),
+  crossing('native/engine/protocol', 'native/engine/machine', 'layer-of-protocol'),
+  crossing('testing', 'platform', 'layer-of-testing'),
+  crossing('platform', 'adapter/redis', 'layer-of-platform'),
+  crossing('adapter/nats', 'native/format', 'adapters-know-the-contract-only'),
+  crossing('adapter/nats', 'api/data', 'adapters-know-the-contract-only'),
+  crossing('adapter/nats', 'platform', 'adapters-know-the-contract-only'),
+  crossing('adapter/nats', 'adapter/redis', 'adapters-are-independent'),
+  crossing('garage', 'base', 'every-folder-has-a-layer'),
+  crossing('api/garage', 'base', 'every-folder-has-a-layer'),
+  { file: 'src/base/entry.ts', content: "import { low } from '../entry.ts'", rule: 'layer-of-base' },
   {
-    file: 'src/protocol/side.ts',
-    content: "import { machine } from '../machine/machine.ts'",
-    rule: 'layer-of-protocol',
-  },
-  {
-    file: 'src/sharding/side.ts',
-    content: "import { machine } from '../machine/machine.ts'",
-    rule: 'layer-of-sharding',
-  },
-  { file: 'src/machine/side.ts', content: "import type { Core } from '../protocol/core.ts'", rule: 'layer-of-machine' },
-  { file: 'src/host/high.ts', content: "export type { contract } from '../driver/contract.ts'", rule: 'layer-of-host' },
-  {
-    file: 'src/cluster/high.ts',
-    content: "import { contract } from '../driver/contract.ts'",
-    rule: 'layer-of-cluster',
-  },
-  {
-    file: 'src/driver/memory.ts',
-    content: "import type { Frame } from '../wire/frame.ts'",
-    rule: 'only-the-native-driver-sees-the-engine',
-  },
-  {
-    file: 'src/driver/nats.ts',
-    content: "import type { Native } from './native/native.ts'",
-    rule: 'only-the-native-driver-sees-the-engine',
-  },
-  {
-    file: 'src/driver/native/side.ts',
-    content: "import { machine } from '../../machine/machine.ts'",
-    rule: 'clients-know-formats-only',
-  },
-  { file: 'src/data/deep.ts', content: "import { machine } from '../machine/machine.ts'", rule: 'layer-of-data' },
-  { file: 'src/data/side.ts', content: "import { queue } from '../message/queue.ts'", rule: 'layer-of-data' },
-  {
-    file: 'src/message/deep.ts',
-    content: "import type { Native } from '../driver/native/native.ts'",
-    rule: 'layer-of-message',
-  },
-  {
-    file: 'src/platform/side.ts',
-    content: "import { clock } from '../simulation/clock.ts'",
-    rule: 'layer-of-platform',
-  },
-  {
-    file: 'src/simulation/side.ts',
-    content: "export const load = () => import('../platform/clock.ts')",
-    rule: 'layer-of-simulation',
+    file: 'src/testing/late.ts',
+    content: "export const load = () => import('../platform/low.ts')",
+    rule: 'layer-of-testing',
   },
   {
     file: 'console/deep.ts',
-    content: "import type { contract } from '../src/driver/contract.ts'",
+    content: "import type { low } from '../src/contract/low.ts'",
     rule: 'console-knows-the-api-only',
   },
-  { file: 'src/garage/car.ts', content: "import { base } from '../base/base.ts'", rule: 'every-folder-has-a-layer' },
   {
-    file: 'src/runtime/disk.ts',
+    file: 'src/api/runtime/disk.ts',
     content: "import { readFileSync } from 'node:fs'",
     rule: 'node-modules-only-in-platform',
   },
-  { file: 'src/simulation/bare.ts', content: "import type { Stats } from 'fs'", rule: 'node-modules-only-in-platform' },
-  { file: 'src/host/egg.ts', content: "import type { Hen } from './hen.ts'\nexport type Egg = Hen", rule: 'no-cycles' },
-  { file: 'src/host/hen.ts', content: "import type { Egg } from './egg.ts'\nexport type Hen = Egg", rule: 'no-cycles' },
-  {
-    file: 'src/host/south/low.ts',
-    content: 'export const low = 1',
-    rule: 'no-folder-cycles',
-    reported: 'src/host/south',
-  },
-  {
-    file: 'src/host/south/high.ts',
-    content: "export { high } from '../north/high.ts'",
-    rule: 'no-folder-cycles',
-    reported: 'src/host/south',
-  },
-  {
-    file: 'src/host/north/high.ts',
-    content: 'export const high = 1',
-    rule: 'no-folder-cycles',
-    reported: 'src/host/north',
-  },
-  {
-    file: 'src/host/north/low.ts',
-    content: "export { low } from '../south/low.ts'",
-    rule: 'no-folder-cycles',
-    reported: 'src/host/north',
-  },
-  { file: 'src/host/lost.ts', content: "import { gone } from './gone.ts'", rule: 'no-unresolvable' },
-  { file: 'src/cli/stranger.ts', content: "import { test } from 'vitest'", rule: 'only-declared-dependencies' },
-  { file: 'src/cluster/index.ts', content: 'export const index = 1', rule: 'no-index-or-utils' },
-  { file: 'src/host/utils.ts', content: 'export const utils = 1', rule: 'no-index-or-utils' },
+  { file: 'src/testing/bare.ts', content: "import type { Stats } from 'fs'", rule: 'node-modules-only-in-platform' },
+  { file: 'src/base/egg.ts', content: "import type { Hen } from './hen.ts'\nexport type Egg = Hen", rule: 'no-cycles' },
+  { file: 'src/base/hen.ts', content: "import type { Egg } from './egg.ts'\nexport type Hen = Egg", rule: 'no-cycles' },
+  { file: 'src/base/lost.ts', content: "import { gone } from './gone.ts'", rule: 'no-unresolvable' },
+  { file: 'src/tool/cli/stranger.ts', content: "import { test } from 'vitest'", rule: 'only-declared-dependencies' },
+  { file: 'src/call/index.ts', content: 'export const index = 1', rule: 'no-index-or-utils' },
+  { file: 'src/base/utils.ts', content: 'export const utils = 1', rule: 'no-index-or-utils' },
+]
+
+/** Three neighbours that import each other in a ring, and a folder that imports its subfolder and back. */
+const folderCycles: readonly Violation[] = [
+  crossing('base/north', 'base/east', 'cycle'),
+  crossing('base/east', 'base/south', 'cycle'),
+  crossing('base/south', 'base/north', 'cycle'),
+  crossing('platform/system', 'platform', 'cycle'),
+  { file: 'src/platform/down.ts', content: "export { low } from './system/low.ts'", rule: 'cycle' },
 ]
 
 const many = (count: number, line: string) => Array.from({ length: count }, () => line).join('\n')
 
 const style: readonly Violation[] = [
   {
-    file: 'src/runtime/date.ts',
+    file: 'src/api/runtime/date.ts',
     content: 'export const at = (): number => Date.now()',
     rule: 'style/noRestrictedGlobals',
   },
   {
-    file: 'src/runtime/newdate.ts',
+    file: 'src/api/runtime/newdate.ts',
     content: 'export const at = (): unknown => new Date()',
     rule: 'style/noRestrictedGlobals',
   },
-  { file: 'src/host/timer.ts', content: 'setTimeout(() => {}, 1)', rule: 'style/noRestrictedGlobals' },
-  { file: 'src/host/interval.ts', content: 'setInterval(() => {}, 1)', rule: 'style/noRestrictedGlobals' },
-  { file: 'src/host/immediate.ts', content: 'setImmediate(() => {})', rule: 'style/noRestrictedGlobals' },
+  { file: 'src/native/engine/host/timer.ts', content: 'setTimeout(() => {}, 1)', rule: 'style/noRestrictedGlobals' },
   {
-    file: 'src/host/stopwatch.ts',
+    file: 'src/native/engine/host/interval.ts',
+    content: 'setInterval(() => {}, 1)',
+    rule: 'style/noRestrictedGlobals',
+  },
+  { file: 'src/native/engine/host/immediate.ts', content: 'setImmediate(() => {})', rule: 'style/noRestrictedGlobals' },
+  {
+    file: 'src/native/engine/host/stopwatch.ts',
     content: 'export const at = (): number => performance.now()',
     rule: 'style/noRestrictedGlobals',
   },
   { file: 'src/platform/timer.ts', content: 'setTimeout(() => {}, 1)', rule: 'style/noRestrictedGlobals' },
-  { file: 'src/data/talk.ts', content: "console.log('x')", rule: 'style/noRestrictedGlobals' },
-  { file: 'src/data/exit.ts', content: 'process.exit()', rule: 'style/noRestrictedGlobals' },
+  { file: 'src/api/data/talk.ts', content: "console.log('x')", rule: 'style/noRestrictedGlobals' },
+  { file: 'src/api/data/exit.ts', content: 'process.exit()', rule: 'style/noRestrictedGlobals' },
   {
-    file: 'src/wire/buffer.ts',
+    file: 'src/native/format/wire/buffer.ts',
     content: "export const bytes: Uint8Array = Buffer.from('x')",
     rule: 'style/noRestrictedGlobals',
   },
-  { file: 'src/wire/escape.ts', content: 'globalThis.setTimeout(() => {}, 1)', rule: 'style/noRestrictedGlobals' },
-  { file: 'src/driver/memory.ts', content: "fetch('x')", rule: 'style/noRestrictedGlobals' },
   {
-    file: 'src/data/counter.ts',
+    file: 'src/native/format/wire/escape.ts',
+    content: 'globalThis.setTimeout(() => {}, 1)',
+    rule: 'style/noRestrictedGlobals',
+  },
+  { file: 'src/testing/fetch.ts', content: "fetch('x')", rule: 'style/noRestrictedGlobals' },
+  {
+    file: 'src/api/data/counter.ts',
     content: 'let counter = 0\nexport const next = (): number => ++counter',
     rule: 'plugin',
   },
-  { file: 'src/data/cache.ts', content: 'export const cache = new Map<string, number>()', rule: 'plugin' },
-  { file: 'src/data/static.ts', content: 'export class Counter {\n  static count = 0\n}', rule: 'plugin' },
+  { file: 'src/api/data/cache.ts', content: 'export const cache = new Map<string, number>()', rule: 'plugin' },
+  { file: 'src/api/data/static.ts', content: 'export class Counter {\n  static count = 0\n}', rule: 'plugin' },
   {
     file: 'src/platform/open.ts',
     content: 'export const open = (s: { listen(p: number): void }): void => s.listen(80)',
     rule: 'plugin',
   },
-  { file: 'src/data/any.ts', content: 'export const any = (x: any): string => x', rule: 'suspicious/noExplicitAny' },
   {
-    file: 'src/data/bang.ts',
+    file: 'src/api/data/any.ts',
+    content: 'export const any = (x: any): string => x',
+    rule: 'suspicious/noExplicitAny',
+  },
+  {
+    file: 'src/api/data/bang.ts',
     content: 'export const bang = (x?: string): string => x!',
     rule: 'style/noNonNullAssertion',
   },
   {
-    file: 'src/data/type.ts',
+    file: 'src/api/data/type.ts',
     content: "import { Frame } from '../wire/frame.ts'\n\nexport type F = Frame",
     rule: 'style/useImportType',
   },
-  { file: 'src/data/suffix.ts', content: "export { map } from './map'", rule: 'correctness/useImportExtensions' },
-  { file: 'src/data/default.ts', content: 'export default 1', rule: 'style/noDefaultExport' },
-  { file: 'src/data/enum.ts', content: 'export enum Colour {\n  red = 1,\n}', rule: 'style/noEnum' },
+  { file: 'src/api/data/suffix.ts', content: "export { map } from './map'", rule: 'correctness/useImportExtensions' },
+  { file: 'src/api/data/default.ts', content: 'export default 1', rule: 'style/noDefaultExport' },
+  { file: 'src/api/data/enum.ts', content: 'export enum Colour {\n  red = 1,\n}', rule: 'style/noEnum' },
   {
-    file: 'src/data/namespace.ts',
+    file: 'src/api/data/namespace.ts',
     content: 'export namespace N {\n  export const a = 1\n}',
     rule: 'style/noNamespace',
   },
   {
-    file: 'src/data/property.ts',
+    file: 'src/api/data/property.ts',
     content: 'export class P {\n  constructor(readonly a: string) {}\n}',
     rule: 'style/noParameterProperties',
   },
-  { file: 'src/data/CamelCase.ts', content: 'export const name = 1', rule: 'style/useFilenamingConvention' },
+  { file: 'src/api/data/CamelCase.ts', content: 'export const name = 1', rule: 'style/useFilenamingConvention' },
   {
-    file: 'src/data/five.ts',
+    file: 'src/api/data/five.ts',
     content: 'export const five = (a: 1, b: 1, c: 1, d: 1, e: 1): number => a + b + c + d + e',
     rule: 'complexity/useMaxParams',
   },
   {
-    file: 'src/data/long.ts',
+    file: 'src/api/data/long.ts',
     content: `export function long(): void {\n${many(61, '  long()')}\n}`,
     rule: 'complexity/noExcessiveLinesPerFunction',
   },
   {
-    file: 'src/data/file.ts',
+    file: 'src/api/data/file.ts',
     content: `${many(800, '// one more')}\nexport const last = 1`,
     rule: 'style/noExcessiveLinesPerFile',
   },
@@ -243,39 +216,39 @@ const style: readonly Violation[] = [
 
 const purity: readonly Violation[] = [
   {
-    file: 'src/runtime/dice.ts',
+    file: 'src/api/runtime/dice.ts',
     content: 'export const dice = (): number => Math.random()',
     rule: 'no-restricted-properties',
   },
   {
-    file: 'src/runtime/uuid.ts',
+    file: 'src/api/runtime/uuid.ts',
     content: 'export const uuid = (): string => crypto.randomUUID()',
     rule: 'no-restricted-properties',
   },
   { file: 'src/base/async.ts', content: 'export async function f(): Promise<void> {}', rule: 'no-async-await' },
   {
-    file: 'src/protocol/promise.ts',
+    file: 'src/native/engine/protocol/promise.ts',
     content: 'export const p: unknown = new Promise(() => {})',
     rule: 'no-restricted-globals',
   },
-  { file: 'src/sharding/micro.ts', content: 'queueMicrotask(() => {})', rule: 'no-restricted-globals' },
+  { file: 'src/native/format/sharding/micro.ts', content: 'queueMicrotask(() => {})', rule: 'no-restricted-globals' },
   {
-    file: 'src/machine/like.ts',
+    file: 'src/native/engine/machine/like.ts',
     content: 'export const later = (done: PromiseLike<void>): void => void done',
     rule: 'no-restricted-types',
   },
   {
-    file: 'src/host/floating.ts',
+    file: 'src/native/engine/host/floating.ts',
     content: 'export const f = (g: () => Promise<void>): void => {\n  g()\n}',
     rule: 'no-floating-promises',
   },
   {
-    file: 'src/host/misused.ts',
+    file: 'src/native/engine/host/misused.ts',
     content: 'export const f = (g: Promise<boolean>): number => (g ? 1 : 2)',
     rule: 'no-misused-promises',
   },
   {
-    file: 'src/host/thenable.ts',
+    file: 'src/native/engine/host/thenable.ts',
     content: 'export const f = async (): Promise<number> => await 1',
     rule: 'await-thenable',
   },
@@ -307,6 +280,7 @@ afterAll(() => rmSync(project, { recursive: true, force: true }))
 
 describe.each([
   { name: 'dependency-cruiser', violations: layers, find: cruise },
+  { name: 'folder-cycles', violations: folderCycles, find: findFolderCycles },
   { name: 'biome', violations: style, find: lintStyle },
   { name: 'oxlint', violations: purity, find: lintPromises },
 ])('$name', { tags: 'long' }, ({ violations, find }) => {
@@ -325,8 +299,8 @@ describe.each([
     expect(foundInValidFiles).toEqual([])
   })
 
-  test.each(violations)('the linter reports that $file breaks the rule $rule', ({ file, rule, reported = file }) => {
-    expect(found).toContain(`${reported} ${rule}`)
+  test.each(violations)('the linter reports that $file breaks the rule $rule', ({ file, rule }) => {
+    expect(found).toContain(`${file} ${rule}`)
   })
 })
 
@@ -364,6 +338,11 @@ function cruise(): readonly string[] {
   return summary.violations.flatMap(({ from, rule, cycle = [] }) =>
     [from, ...cycle.map((file) => file.name)].map((file) => `${file} ${rule.name}`),
   )
+}
+
+function findFolderCycles(): readonly string[] {
+  const { stderr } = spawnSync(process.execPath, ['scripts/lint/folder-cycles.mjs'], { cwd: project, encoding: 'utf8' })
+  return stderr.split('\n').flatMap((line) => (line === '' ? [] : [`${/: (\S+) imports/.exec(line)?.[1]} cycle`]))
 }
 
 function lintStyle(): readonly string[] {

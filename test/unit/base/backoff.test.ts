@@ -19,5 +19,6 @@ test('the jitter shortens a pause by at most half, and a success makes the next 
 test('programs that fail together pause for different times', () => {
   const pauses = Array.from({ length: 100 }, (_, seed) => new Backoff(PAUSES, new SeededRandom(seed)).next())
   expect(new Set(pauses).size).toBe(100)
+  expect(Math.min(...pauses)).toBeGreaterThanOrEqual(5)
   expect(Math.max(...pauses)).toBeLessThan(10)
 })
