@@ -10,10 +10,11 @@ import { Aborts } from '../call/aborts.ts'
 import { CredentialFiles } from '../platform/network/credentials.ts'
 import { RealClock, RealScheduler } from '../platform/system/clock.ts'
 import { randomSeed } from '../platform/system/random.ts'
-import { keyOf, signer } from '../platform/telemetry/http-key.ts'
+import { keyOf } from '../platform/telemetry/http-key.ts'
 import type { FromTelemetry, SpansMessage, TelemetryData, ToTelemetry } from '../platform/telemetry/message.ts'
 import { allocateMeters } from '../telemetry/metric/memory.ts'
 import { Meters } from '../telemetry/metric/meters.ts'
+import { makeToken, OWNER } from './server/access/token.ts'
 import { watchWorkers } from './server/diagnosis/silent-workers.ts'
 import type { HealthAnswer } from './server/schema/answer.ts'
 import { type ApiPorts, answerRequest } from './server/server.ts'
@@ -25,6 +26,7 @@ import { HttpServer } from './telemetry/http-server.ts'
 import { logExport } from './telemetry/log-export.ts'
 import { MetricExport } from './telemetry/metric-export.ts'
 import { recordSeries } from './telemetry/series-recorder.ts'
+import { signer } from './telemetry/signer.ts'
 import { TraceExport } from './telemetry/trace-export.ts'
 
 const parent = required(parentPort ?? undefined, 'the thread that started this one')
@@ -109,7 +111,7 @@ process.on('unhandledRejection', (error) => api.failed('a part of the telemetry 
 
 // Messages to this thread wait until it listens for them, so none is lost.
 const server = await listen()
-tell({ type: 'opened', port: server?.port })
+tell({ type: 'opened', port: server?.port, ownerToken: makeToken(OWNER, signer(data.key)) })
 if (data.connect.length > 0) await serve(connectTo({ ...data, meters: [memory, ...data.meters] }, credentials, ports))
 
 parent.on('message', (message: ToTelemetry) => {

@@ -7,8 +7,7 @@ import type { OpenOptions } from '../../src/api/runtime/options.ts'
 import { defineActor, defineEntity, defineMap, defineQueue, defineTopic, open, type Troupe } from '../../src/index.ts'
 import { Handshake } from '../../src/native/format/wire/handshake.ts'
 import { passDoor, socketPath } from '../../src/platform/network/door.ts'
-import { HANDSHAKE_LIMITS, shakeHands } from '../../src/platform/network/handshake.ts'
-import { systemCrypto } from '../../src/platform/system/random.ts'
+import { HANDSHAKE_LIMITS, shakeHands, systemCrypto } from '../../src/platform/network/handshake.ts'
 import { endAll, freePorts, OsProcess, until } from './os-process.ts'
 
 const PATIENT = { timeout: 180_000 }

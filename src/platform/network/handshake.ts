@@ -1,12 +1,19 @@
 /** Runs a handshake over a socket, with limits on the time and the bytes that an unknown peer may take. */
 
+import { createHmac, randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { clearTimeout, setTimeout } from 'node:timers'
 import { TLSSocket } from 'node:tls'
 import { encodeFrame, FRAME_HEADER_BYTES } from '../../base/binary/frame.ts'
 import { type ErrorDetails, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import type { Agreement, Handshake, HandshakeSettings } from '../../native/format/wire/handshake.ts'
+import {
+  type Agreement,
+  type Handshake,
+  type HandshakeCrypto,
+  type HandshakeSettings,
+  NONCE_BYTES,
+} from '../../native/format/wire/handshake.ts'
 
 export interface HandshakeLimits {
   /** The time for the whole handshake in milliseconds. */
@@ -16,6 +23,11 @@ export interface HandshakeLimits {
 }
 
 export const HANDSHAKE_LIMITS: HandshakeLimits = { timeoutMs: 5_000, bytes: 4_096 }
+
+export const systemCrypto: HandshakeCrypto = {
+  nonce: () => randomBytes(NONCE_BYTES),
+  hmac: (key, bytes) => createHmac('sha256', key).update(bytes).digest(),
+}
 
 /** Refuses the other side of a connection whose certificate does not fit; see `HandshakeSettings`. */
 export type Identify = NonNullable<HandshakeSettings['identify']>

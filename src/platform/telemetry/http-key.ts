@@ -1,11 +1,10 @@
 /** The key that signs the tokens of the HTTP API. All nodes of a cluster have the same one. */
 
-import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
+import { createHmac, randomBytes } from 'node:crypto'
 import { linkSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import type { Settings } from '../../api/runtime/options.ts'
-import type { Signer } from '../../tool/server/access/token.ts'
 import { secretOf } from '../network/secret-file.ts'
 
 /** The text that separates this use of the secret from all others. */
@@ -16,11 +15,11 @@ const KEY_BYTES = 32
  * Derives the key from the cluster's secret. Without a secret, all nodes run on this machine: then the key is in a file
  * that only the user who runs them can read, as Erlang's cookie is.
  *
- * @param failed called if the file cannot be written: then the tokens end with this process
+ * @param warn called if the file cannot be written: then the tokens end with this process
  */
 export function httpKey(
   settings: Pick<Settings, 'secret' | 'secretFile'>,
-  failed: (path: string, error: Error) => void,
+  warn: (message: string) => void,
 ): Uint8Array {
   const secret = secretOf(settings)
   if (secret !== undefined) return keyOf(secret)
@@ -28,7 +27,11 @@ export function httpKey(
   try {
     return readKey(path) ?? createKey(path)
   } catch (error) {
-    failed(path, error instanceof Error ? error : new Error(String(error)))
+    const reason = error instanceof Error ? error.message : String(error)
+    warn(
+      `cannot keep the key of the HTTP API in ${path}, so its tokens end with this process: ${reason}. ` +
+        'Set `secret` (or TROUPE_SECRET), from which all nodes derive the key.',
+    )
     return randomBytes(KEY_BYTES)
   }
 }
@@ -36,22 +39,6 @@ export function httpKey(
 /** Derives the key from a secret. */
 export function keyOf(secret: Uint8Array): Uint8Array {
   return createHmac('sha256', secret).update(PURPOSE).digest()
-}
-
-/**
- * Signs and checks tokens.
- *
- * @param keys the key that signs, and others whose signatures are accepted
- */
-export function signer(...keys: readonly [Uint8Array, ...Uint8Array[]]): Signer {
-  const digest = (key: Uint8Array, text: string): Buffer => createHmac('sha256', key).update(text).digest()
-  return {
-    sign: (text) => digest(keys[0], text).toString('base64url'),
-    isSigned: (text, signature) => {
-      const given = Buffer.from(signature, 'base64url')
-      return given.length === KEY_BYTES && keys.some((key) => timingSafeEqual(given, digest(key, text)))
-    },
-  }
 }
 
 function readKey(path: string): Uint8Array | undefined {

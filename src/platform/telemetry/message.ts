@@ -4,7 +4,6 @@ import type { MessagePort } from 'node:worker_threads'
 import type { Settings } from '../../api/runtime/options.ts'
 import type { LogEvent } from '../../telemetry/log/event.ts'
 import type { SpanRecord } from '../../telemetry/span.ts'
-import type { HealthAnswer } from '../../tool/server/schema/answer.ts'
 import type { CredentialSettings } from '../network/credentials.ts'
 
 /** The data with which the telemetry thread starts. */
@@ -21,6 +20,12 @@ export interface TelemetryData
   readonly loaded: Float64Array
 }
 
+/** Says why this process serves no more requests. */
+export interface Ending {
+  readonly state: 'stopping' | 'failed'
+  readonly reason: string
+}
+
 export type ToTelemetry =
   /** Says that the engine of this process is ready, and accepts channels through this port. */
   | {
@@ -30,7 +35,7 @@ export type ToTelemetry =
       /** The memory in which the engine's thread counts. */
       readonly meters: SharedArrayBuffer
     }
-  | { readonly type: 'health'; readonly health: HealthAnswer }
+  | { readonly type: 'health'; readonly health: Ending }
   | SpansMessage
   | { readonly type: 'event'; readonly event: LogEvent }
   | { readonly type: 'close' }
@@ -43,8 +48,8 @@ export interface SpansMessage {
 }
 
 export type FromTelemetry =
-  /** Says at which port the HTTP server listens, or that it could not listen. */
-  | { readonly type: 'opened'; readonly port: number | undefined }
+  /** Says at which port the HTTP server listens, or that it could not listen. Brings a token with all rights. */
+  | { readonly type: 'opened'; readonly port: number | undefined; readonly ownerToken: string }
   /** Says how many spans the thread has received. */
   | { readonly type: 'received'; readonly spans: number }
   /** Says that somebody asks for the health of this node again and again, such as a load balancer. */

@@ -6,20 +6,17 @@ import { clearTimeout, setTimeout } from 'node:timers'
 import { MessageChannel, type Worker } from 'node:worker_threads'
 import { type Address, formatAddress } from '../../api/runtime/address.ts'
 import { PROBED_MS } from '../../api/runtime/health.ts'
-import type { Settings } from '../../api/runtime/options.ts'
+import type { Environment, Settings } from '../../api/runtime/options.ts'
 import { isTroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { SpanExchange } from '../../contract/facet/spans.ts'
 import type { SpanRecord } from '../../telemetry/span.ts'
-import { makeToken, OWNER } from '../../tool/server/access/token.ts'
-import type { HealthAnswer } from '../../tool/server/schema/answer.ts'
-import { exportsLog } from '../../tool/telemetry/log-export.ts'
 import type { Engine } from '../engine/engine.ts'
 import type { ProcessLog } from '../log/process-log.ts'
 import { credentialsIn } from '../network/credentials.ts'
 import { startOwnThread, threadFile } from '../thread/thread-file.ts'
-import { httpKey, signer } from './http-key.ts'
-import type { FromTelemetry, TelemetryData, ToTelemetry } from './message.ts'
+import { httpKey } from './http-key.ts'
+import type { Ending, FromTelemetry, TelemetryData, ToTelemetry } from './message.ts'
 
 /** How long the thread may take to answer its last requests. */
 const CLOSE_MS: Millis = 2_000
@@ -56,12 +53,12 @@ export class Telemetry implements SpanExchange {
   /** Resolves when the HTTP server listens, with its address; with undefined if it could not listen. */
   readonly opened: Promise<string | undefined>
   readonly #worker: Worker
-  /** The key that signs the tokens of the HTTP API; empty if there is none. */
-  readonly #key: Uint8Array
   readonly #ended: Promise<void>
   readonly #closeMs: Millis
   /** How much of its log the engine has read and executed; see `EngineSettings`. */
   readonly loaded: Float64Array = new Float64Array(new SharedArrayBuffer(16))
+  /** The token with all rights, which the thread makes. */
+  #ownerToken = ''
   #probedAt: Millis = Number.NEGATIVE_INFINITY
   #spansUnderWay = 0
   #droppedSpans = 0
@@ -70,8 +67,6 @@ export class Telemetry implements SpanExchange {
     const { http, httpHosts, otlp, zipkin, cluster, connect } = settings
     const warn = (message: string, code: string, module = 'http'): void =>
       log.add({ level: 'warn', module, code, message })
-    const warnOfKey = (path: string, error: Error): void => warn(keyWarning(path, error), 'INSECURE')
-    this.#key = http === undefined ? new Uint8Array() : httpKey(settings, warnOfKey)
     this.#closeMs = http === undefined ? COLLECTORS_CLOSE_MS : CLOSE_MS
     const workerData: TelemetryData = {
       http,
@@ -81,7 +76,7 @@ export class Telemetry implements SpanExchange {
       cluster,
       ...credentialsIn(settings),
       connect: connect.map(formatAddress),
-      key: this.#key,
+      key: http === undefined ? new Uint8Array() : httpKey(settings, (message) => warn(message, 'INSECURE')),
       meters: meters === undefined ? [] : [meters],
       loaded: this.loaded,
     }
@@ -96,7 +91,10 @@ export class Telemetry implements SpanExchange {
         if (message.type === 'warning') warn(message.message, message.code, message.module)
         else if (message.type === 'received') this.#spansUnderWay -= message.spans
         else if (message.type === 'probed') this.#probedAt = performance.now()
-        else resolve(http && message.port !== undefined ? urlOf({ ...http, port: message.port }) : undefined)
+        else {
+          this.#ownerToken = message.ownerToken
+          resolve(http && message.port !== undefined ? urlOf({ ...http, port: message.port }) : undefined)
+        }
       })
       void this.#ended.then(() => resolve(undefined))
     })
@@ -109,18 +107,14 @@ export class Telemetry implements SpanExchange {
     const { node, meters } = engine
     this.#worker.postMessage({ type: 'engine', door: port2, node, meters } satisfies ToTelemetry, [port2])
     const { failed } = engine
-    failed.addEventListener('abort', () => this.tell({ state: 'failed', reason: String(failed.reason) }))
-  }
-
-  tell(health: HealthAnswer): void {
-    this.#post({ type: 'health', health })
+    failed.addEventListener('abort', () => this.#tell({ state: 'failed', reason: String(failed.reason) }))
   }
 
   /**
    * Prepares the end: lets `/ready` fail and live streams end. Returns whether somebody has asked for `/ready` lately.
    */
   retire(): boolean {
-    this.tell({ state: 'stopping', reason: 'this process is about to end' })
+    this.#tell({ state: 'stopping', reason: 'this process is about to end' })
     return performance.now() - this.#probedAt < PROBED_MS
   }
 
@@ -139,10 +133,10 @@ export class Telemetry implements SpanExchange {
     return () => {}
   }
 
-  /** Returns the address of the console. It contains a token, in the part that browsers do not send to servers. */
+  /** Returns the address of the console, with a token. */
   async link(): Promise<string | undefined> {
     const address = await this.opened
-    return address === undefined ? undefined : consoleLink(address, this.#key)
+    return address === undefined ? undefined : consoleLink(address, this.#ownerToken)
   }
 
   /** Prints the console's address for a developer at a terminal. Logs never get the token. */
@@ -158,13 +152,18 @@ export class Telemetry implements SpanExchange {
     clearTimeout(timer)
   }
 
+  #tell(health: Ending): void {
+    this.#post({ type: 'health', health })
+  }
+
   #post(message: ToTelemetry): void {
     this.#worker.postMessage(message)
   }
 }
 
-export function consoleLink(address: string, key: Uint8Array): string {
-  return `${address}/#token=${makeToken(OWNER, signer(key))}`
+/** The address of the console with a token, which is in the part that browsers do not send to servers. */
+export function consoleLink(address: string, token: string): string {
+  return `${address}/#token=${token}`
 }
 
 /** The URL of the console. Browsers cannot open the address that stands for all addresses, so it is replaced. */
@@ -173,9 +172,7 @@ function urlOf(address: Address): string {
   return `http://${formatAddress(isAny ? { ...address, host: 'localhost' } : address)}`
 }
 
-export function keyWarning(path: string, error: Error): string {
-  return (
-    `cannot keep the key of the HTTP API in ${path}, so its tokens end with this process: ${error.message}. ` +
-    'Set `secret` (or TROUPE_SECRET), from which all nodes derive the key.'
-  )
+/** Whether OpenTelemetry's variable asks to export the log. That is off by default: Jaeger takes no logs. */
+function exportsLog({ OTEL_LOGS_EXPORTER: names = '' }: Environment): boolean {
+  return names.split(',').some((name) => name.trim().toLowerCase() === 'otlp')
 }

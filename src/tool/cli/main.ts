@@ -2,6 +2,7 @@
 
 /** The `troupe` command: connects the commands to this process and its terminal. */
 
+import { fileURLToPath } from 'node:url'
 import type { Troupe } from '../../api/runtime/troupe.ts'
 import type { BackupClient } from '../../platform/backup-client.ts'
 import type { ClientSettings } from '../../platform/client-driver.ts'
@@ -29,6 +30,7 @@ const LEFTOVER_MS = 200
 const PLAIN_WIDTH = 120
 
 const terminal: Terminal = {
+  program: fileURLToPath(import.meta.url),
   // The command gets a copy of the environment, because `connect` removes variables from it.
   environment: { ...process.env },
   print,

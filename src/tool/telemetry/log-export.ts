@@ -12,11 +12,6 @@ export interface LogExportPorts extends Pick<DeliveryPorts<LogEvent>, 'clock' | 
   warn(message: string, code: string): void
 }
 
-/** Whether the variable of OpenTelemetry asks for the export. It is off by default, because Jaeger takes no logs. */
-export function exportsLog({ OTEL_LOGS_EXPORTER: names = '' }: Environment): boolean {
-  return names.split(',').some((name) => name.trim().toLowerCase() === 'otlp')
-}
-
 /** @param otlp the collector's URL, without `/v1/logs` */
 export function logExport(otlp: string, ports: LogExportPorts): Delivery<LogEvent> {
   const collector = { url: `${otlp}/v1/logs`, headers: otlpHeaders(ports.environment, 'LOGS') }

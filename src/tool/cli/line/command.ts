@@ -5,6 +5,7 @@ import type { Troupe } from '../../../api/runtime/troupe.ts'
 import type { BackupClient } from '../../../platform/backup-client.ts'
 import type { NodeClient } from '../../../platform/node-client.ts'
 import type { TraceReader } from '../../telemetry/trace-reader.ts'
+import type { Screen } from '../terminal/screen.ts'
 import type { CommandLine, Syntax } from './command-line.ts'
 
 export interface Command extends Syntax {
@@ -62,6 +63,8 @@ export type ClientOptions = Pick<OpenOptions, 'namespace' | 'secretFile' | 'tlsC
 
 /** The terminal and process in which a command runs. */
 export interface Terminal {
+  /** The path of the file that Node runs for the command `troupe`. */
+  readonly program: string
   readonly environment: Readonly<Record<string, string | undefined>>
   /** Writes a line to standard output, and resolves when the line is written. */
   print(line: string): Promise<void>
@@ -88,16 +91,4 @@ export interface Terminal {
   readonly width: number
   /** The screen of the terminal; undefined if standard output is no terminal. */
   readonly screen: Screen | undefined
-}
-
-/** A whole terminal, on which a command draws pages. */
-export interface Screen {
-  /**
-   * Shows pages instead of the present content of the terminal, until `close`. `stop` is called when the user presses
-   * `q` or Ctrl-C.
-   */
-  open(stop: () => void): void
-  /** Replaces the page on the screen. Lines that have no room are left out. */
-  draw(lines: readonly string[]): void
-  close(): void
 }

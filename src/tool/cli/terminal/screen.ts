@@ -1,7 +1,18 @@
 /** Draws pages on the terminal of this process. */
 
-import type { Screen } from '../line/command.ts'
 import { visible } from './text.ts'
+
+/** A whole terminal, on which a command draws pages. */
+export interface Screen {
+  /**
+   * Shows pages instead of the present content of the terminal, until `close`. `stop` is called when the user presses
+   * `q` or Ctrl-C.
+   */
+  open(stop: () => void): void
+  /** Replaces the page on the screen. Lines that have no room are left out. */
+  draw(lines: readonly string[]): void
+  close(): void
+}
 
 /** Switches the terminal to a second page, so that the first one is as before at the end, and hides the cursor. */
 const ENTER = '\u001b[?1049h\u001b[?25l'

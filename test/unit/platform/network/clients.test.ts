@@ -4,11 +4,15 @@ import { afterEach, describe, expect, test } from 'vitest'
 import type { NodeId } from '../../../../src/base/identity.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
 import { Handshake } from '../../../../src/native/format/wire/handshake.ts'
-import { HANDSHAKE_LIMITS, type HandshakeResult, shakeHands } from '../../../../src/platform/network/handshake.ts'
+import {
+  HANDSHAKE_LIMITS,
+  type HandshakeResult,
+  shakeHands,
+  systemCrypto,
+} from '../../../../src/platform/network/handshake.ts'
 import type { NetworkLimits } from '../../../../src/platform/network/network-limits.ts'
 import { connectChannel } from '../../../../src/platform/network/tcp-channel.ts'
 import { TcpNetwork } from '../../../../src/platform/network/tcp-network.ts'
-import { systemCrypto } from '../../../../src/platform/system/random.ts'
 
 const cleanups: (() => void)[] = []
 afterEach(() => {

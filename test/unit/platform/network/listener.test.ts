@@ -3,9 +3,8 @@ import { connect, Socket } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { expect, test } from 'vitest'
 import { Handshake } from '../../../../src/native/format/wire/handshake.ts'
-import { HANDSHAKE_LIMITS, shakeHands } from '../../../../src/platform/network/handshake.ts'
+import { HANDSHAKE_LIMITS, shakeHands, systemCrypto } from '../../../../src/platform/network/handshake.ts'
 import { Listener } from '../../../../src/platform/network/listener.ts'
-import { systemCrypto } from '../../../../src/platform/system/random.ts'
 
 test('`localhost` binds 127.0.0.1 and ::1, and fails when either port is in use', async () => {
   const listener = await Listener.bind('localhost:0')

@@ -6,13 +6,15 @@ import type { Troupe } from '../../../../src/api/runtime/troupe.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
 import { memoryDriver } from '../../../../src/platform/memory.ts'
 import { RealClock, RealScheduler } from '../../../../src/platform/system/clock.ts'
-import type { Client, ClientOptions, Screen, Terminal } from '../../../../src/tool/cli/line/command.ts'
+import type { Client, ClientOptions, Terminal } from '../../../../src/tool/cli/line/command.ts'
 import { run } from '../../../../src/tool/cli/run.ts'
+import type { Screen } from '../../../../src/tool/cli/terminal/screen.ts'
 import type { TraceReader } from '../../../../src/tool/telemetry/trace-reader.ts'
 
 const clock = new RealClock()
 
 export class FakeTerminal implements Terminal {
+  readonly program = 'troupe'
   readonly environment: Record<string, string | undefined> = {}
   readonly out: string[] = []
   readonly errors: string[] = []

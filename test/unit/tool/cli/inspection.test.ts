@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { defineQueue } from '../../../../src/api/message/queue.ts'
 import type { SpanRecord } from '../../../../src/telemetry/span.ts'
-import type { Screen } from '../../../../src/tool/cli/line/command.ts'
+import type { Screen } from '../../../../src/tool/cli/terminal/screen.ts'
 import { report } from '../server/node-reports.ts'
 import { FakeTerminal } from './fake-terminal.ts'
 

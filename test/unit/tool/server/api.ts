@@ -9,7 +9,6 @@ import type { Clock, Scheduler } from '../../../../src/base/time.ts'
 import { Aborts } from '../../../../src/call/aborts.ts'
 import { memoryDriver } from '../../../../src/platform/memory.ts'
 import { RealClock, RealScheduler } from '../../../../src/platform/system/clock.ts'
-import { signer } from '../../../../src/platform/telemetry/http-key.ts'
 import { SeriesStore } from '../../../../src/telemetry/metric/series.ts'
 import { TraceStore } from '../../../../src/telemetry/trace/store.ts'
 import { makeToken } from '../../../../src/tool/server/access/token.ts'
@@ -23,6 +22,7 @@ import {
   type ServerPorts,
   type Services,
 } from '../../../../src/tool/server/service/services.ts'
+import { signer } from '../../../../src/tool/telemetry/signer.ts'
 
 /** The OpenAPI document that clients get. An answer may have only members that the document describes. */
 const DOCUMENT = JSON.parse(

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { defineMap } from '../../../../src/api/data/map/map.ts'
 import { TroupeError } from '../../../../src/base/error.ts'
-import { signer } from '../../../../src/platform/telemetry/http-key.ts'
+import { signer } from '../../../../src/tool/telemetry/signer.ts'
 import { VirtualTime } from '../../native/client/world.ts'
 import { TestApi } from './api.ts'
 

@@ -2,17 +2,17 @@
 
 import { join, relative } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { fileURLToPath } from 'node:url'
 import type { ClusterStatus } from '../../../../contract/contract.ts'
-import { httpKey } from '../../../../platform/telemetry/http-key.ts'
-import { consoleLink, keyWarning } from '../../../../platform/telemetry/telemetry.ts'
-import { DEFAULT_CONNECT, HELP_FLAG, secretIn } from '../../client/client-command.ts'
+import { consoleLink } from '../../../../platform/telemetry/telemetry.ts'
+import { OWNER } from '../../../server/access/token.ts'
+import { DEFAULT_CONNECT, HELP_FLAG } from '../../client/client-command.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
 import { EXIT } from '../../line/failure.ts'
 import { columns, json } from '../../terminal/text.ts'
 import { devPorts, freePorts } from './dev-ports.ts'
 import { type Ending, NodeProcess } from './node-process.ts'
+import { signedToken } from './token-command.ts'
 
 const NODES = ['n1', 'n2', 'n3']
 const FIRST_CONSOLE_PORT = 7480
@@ -56,7 +56,8 @@ async function dev(line: CommandLine, terminal: Terminal): Promise<number> {
     const place = { name, address: addresses[at] ?? '', http: consoles[at] ?? '', directory: join(directory, name) }
     // Drop the nodes' own reports of lost nodes: nodes that are stopped one after the other would report each other as
     // lost.
-    return new NodeProcess(place, addresses, (text) => interruption.aborted || terminal.printError(text))
+    const printError = (text: string): unknown => interruption.aborted || terminal.printError(text)
+    return new NodeProcess(place, addresses, { program: terminal.program, printError })
   })
   try {
     const endings = await Promise.all(nodes.map((node) => node.start()))
@@ -162,9 +163,7 @@ class Reporter {
 
   /** Returns the address of the console. Any node serves the console of the whole cluster, with the same token. */
   #consoleLink(): string {
-    const warn = (path: string, error: Error): void => this.#terminal.printError(keyWarning(path, error))
-    const key = httpKey(secretIn(process.env), warn)
-    return consoleLink(`http://${this.#nodes[0]?.place.http}`, key)
+    return consoleLink(`http://${this.#nodes[0]?.place.http}`, signedToken(OWNER, this.#terminal))
   }
 
   ended(node: NodeProcess, { how }: Ending): Promise<void> {
@@ -206,7 +205,7 @@ class Reporter {
     const addresses = this.#nodes.map(({ place }) => place.address)
     const isDefault = addresses.every((address, at) => address === DEFAULT_CONNECT[at])
     const connect = isDefault ? '' : ` --connect ${addresses.join(',')}`
-    const command = commandName()
+    const command = commandName(this.#terminal)
     const rows = [
       [`  ${command} map set greetings hello Hi${connect}`, 'write a value'],
       [`  ${command} where hello --map greetings${connect}`, 'show which node leads the key'],
@@ -229,7 +228,7 @@ function leads(status: ClusterStatus | undefined, node: string): number {
 }
 
 /** Tells how to call `troupe` in this directory: in a checkout of Troupe the command is not installed. */
-function commandName(): string {
-  const main = relative(process.cwd(), fileURLToPath(new URL('./main.js', import.meta.url)))
+function commandName({ program }: Terminal): string {
+  const main = relative(process.cwd(), program)
   return main.includes('node_modules') || main.startsWith('..') ? 'npx troupe' : `node ${main}`
 }

@@ -2,7 +2,7 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
-import { fileURLToPath } from 'node:url'
+import type { Terminal } from '../../line/command.ts'
 
 export interface NodePlace {
   readonly name: string
@@ -18,21 +18,20 @@ export interface Ending {
   readonly how: string
 }
 
-const MAIN = fileURLToPath(new URL('./main.js', import.meta.url))
 /** Environment variables that would contradict the addresses that `troupe dev` gives its nodes. */
 const NOT_INHERITED = ['TROUPE_CONNECT', 'TROUPE_ADVERTISE']
 
 export class NodeProcess {
   readonly place: NodePlace
   readonly #join: readonly string[]
-  readonly #printError: (line: string) => unknown
+  readonly #terminal: Pick<Terminal, 'program' | 'printError'>
   #child: ChildProcess | undefined
   #ended: Promise<Ending> = Promise.resolve({ exitCode: 0, how: 'was not started' })
 
-  constructor(place: NodePlace, join: readonly string[], printError: (line: string) => unknown) {
+  constructor(place: NodePlace, join: readonly string[], terminal: Pick<Terminal, 'program' | 'printError'>) {
     this.place = place
     this.#join = join
-    this.#printError = printError
+    this.#terminal = terminal
   }
 
   get pid(): number | undefined {
@@ -47,8 +46,9 @@ export class NodeProcess {
   /** Starts the process. Resolves with undefined when the node listens, or with the node's ending if it never does. */
   start(): Promise<Ending | undefined> {
     const { name, address, http, directory } = this.place
+    const { program, printError } = this.#terminal
     const options = ['--node', name, '--cluster', 'dev', '--listen', address, '--http', http, '--data-dir', directory]
-    const child = spawn(process.execPath, [MAIN, 'start', '--json', ...options, '--join', this.#join.join(',')], {
+    const child = spawn(process.execPath, [program, 'start', '--json', ...options, '--join', this.#join.join(',')], {
       // Start the node in a process group of its own, so that Ctrl-C reaches only `troupe dev`, which ends its nodes in
       // order. If `troupe dev` is killed, the nodes notice that their channel to it has closed.
       detached: true,
@@ -60,7 +60,7 @@ export class NodeProcess {
       child.once('error', (error) => resolve({ exitCode: undefined, how: `could not be started: ${error.message}` }))
       child.once('exit', (code, signal) => resolve(endingOf(code, signal)))
     })
-    if (child.stderr !== null) createInterface(child.stderr).on('line', (line) => this.#printError(`${name}: ${line}`))
+    if (child.stderr !== null) createInterface(child.stderr).on('line', (line) => printError(`${name}: ${line}`))
     const ready = new Promise<undefined>((resolve) => {
       if (child.stdout !== null) createInterface(child.stdout).once('line', () => resolve(undefined))
     })

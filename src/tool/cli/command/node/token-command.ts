@@ -1,10 +1,10 @@
 /** `troupe token`: makes a token for the HTTP API and the console. */
 
-import { httpKey, signer } from '../../../../platform/telemetry/http-key.ts'
-import { keyWarning } from '../../../../platform/telemetry/telemetry.ts'
-import { makeToken, OWNER } from '../../../server/access/token.ts'
+import { httpKey } from '../../../../platform/telemetry/http-key.ts'
+import { type Claims, makeToken, OWNER } from '../../../server/access/token.ts'
+import { signer } from '../../../telemetry/signer.ts'
 import { HELP_FLAG, secretIn } from '../../client/client-command.ts'
-import type { Command } from '../../line/command.ts'
+import type { Command, Terminal } from '../../line/command.ts'
 import { EXIT } from '../../line/failure.ts'
 import { json } from '../../terminal/text.ts'
 
@@ -45,9 +45,13 @@ directory. To revoke tokens before they end, change the secret on all nodes, or 
       ...(namespace === undefined ? {} : { namespace }),
       ...(duration === undefined ? {} : { until: Date.now() + duration }),
     }
-    const warn = (path: string, error: Error): void => terminal.printError(keyWarning(path, error))
-    const token = makeToken(claims, signer(httpKey(secretIn(terminal.environment), warn)))
+    const token = signedToken(claims, terminal)
     await terminal.print(line.has('json') ? json({ token, ...claims }) : token)
     return EXIT.done
   },
+}
+
+/** Makes a token with the key that nodes in this environment have. */
+export function signedToken(claims: Claims, terminal: Terminal): string {
+  return makeToken(claims, signer(httpKey(secretIn(terminal.environment), (warning) => terminal.printError(warning))))
 }
