@@ -1,8 +1,21 @@
 /** Reads the code blocks of the documentation. */
 
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { root } from '../process/os-process.ts'
+
+/** The paths of the files in a folder and its subfolders. */
+export function filesBelow(folder: string): readonly string[] {
+  const names = readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
+  return names.filter((name) => /\.\w+$/.test(name)).map((name) => join(folder, name))
+}
+
+/** All Markdown pages. */
+export const documents: readonly string[] = [
+  ...readdirSync(root),
+  ...filesBelow('examples'),
+  ...filesBelow('docs'),
+].filter((path) => path.endsWith('.md'))
 
 export function textOf(document: string): string {
   return readFileSync(join(root, document), 'utf8')

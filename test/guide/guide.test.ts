@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process'
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { parseOptions } from '../../src/api/runtime/options.ts'
@@ -10,24 +10,14 @@ import { findCommand } from '../../src/tool/cli/line/find-command.ts'
 import { COMMANDS } from '../../src/tool/cli/run.ts'
 import { ProcessCluster } from '../process/cluster.ts'
 import { root } from '../process/os-process.ts'
-import { blocks, textOf } from './blocks.ts'
+import { blocks, documents, textOf } from './blocks.ts'
 import { API_READER, PAGES, type PageServer, SERVERS } from './pages.ts'
 import { PATTERNS, patternProgram } from './patterns.ts'
 
 const API = 'docs/reference/api'
-const documents = ['.', 'examples', ...foldersBelow('docs')].flatMap((folder) =>
-  readdirSync(join(root, folder))
-    .filter((name) => name.endsWith('.md'))
-    .map((name) => join(folder, name)),
-)
 const compiled = join(root, 'temp', 'guide')
 const data = mkdtempSync(join(tmpdir(), 'troupe-guide-'))
 afterAll(() => rmSync(data, { recursive: true, force: true }))
-
-function foldersBelow(folder: string): readonly string[] {
-  const entries = readdirSync(join(root, folder), { withFileTypes: true }).filter((entry) => entry.isDirectory())
-  return [folder, ...entries.flatMap(({ name }) => foldersBelow(join(folder, name)))]
-}
 
 /** The code under the headings "Example" of a page of the API reference. Its other blocks are signatures. */
 function examplesOf(page: string): readonly string[] {
@@ -162,7 +152,7 @@ describe('the code blocks of README and docs', () => {
     expect(printed.get('application')).toEqual(['start 1'])
   })
 
-  test('the program of the leader guide also runs as a client of three nodes', async () => {
+  test('the program of the guide on locks and elections also runs as a client of three nodes', async () => {
     const cluster = await ProcessCluster.start()
     try {
       const file = join(compiled, 'docs-guide-data-locks-and-elections.mjs')
@@ -234,36 +224,10 @@ test.each(shells)('each command line in %s has commands, options and variables t
 })
 
 test('each environment variable in the Docker Compose file of the guide exists', () => {
-  const [file = ''] = blocks('docs/guide/start/environments.md', 'yaml')
+  const [file = ''] = blocks('docs/guide/operate/containers.md', 'yaml')
   const variables = Array.from(file.matchAll(/(TROUPE_\w+): (.+)/g), ([, name = '', value = '']) => [
     name,
     value.replace(/\$\{.*\}/, 'x'.repeat(32)),
   ])
   expect(parseOptions({}, Object.fromEntries(variables))).toMatchObject({ dataDir: '/data' })
-})
-
-/** The address of a heading, as GitHub makes it. */
-function anchorOf(heading: string): string {
-  const text = heading.replace(/\[([^\]]*)\]\([^)]*\)/g, '$1').toLowerCase()
-  return text.replace(/[^\p{L}\p{N}_ -]/gu, '').replaceAll(' ', '-')
-}
-
-test('each link between documents leads to a file of the package, and to a heading in it', () => {
-  const { files }: { files: string[] } = JSON.parse(textOf('package.json'))
-  const broken = documents.flatMap((document) => {
-    const prose = textOf(document).replace(/^```.*?^```/gms, '')
-    const links = Array.from(prose.matchAll(/\]\(([^)\s:]+)\)/g), ([, link = '']) => link)
-    return links
-      .filter((link) => {
-        const [path = '', anchor] = link.split('#')
-        const target = path === '' ? document : join(dirname(document), path)
-        if (!existsSync(join(root, target))) return true
-        if (document === 'README.md' && !files.includes(target.split('/')[0] ?? '')) return true
-        if (anchor === undefined) return false
-        const headings = Array.from(textOf(target).matchAll(/^#+ (.*)$/gm), ([, heading = '']) => anchorOf(heading))
-        return !headings.includes(anchor)
-      })
-      .map((link) => `${document}: ${link}`)
-  })
-  expect(broken).toEqual([])
 })

@@ -70,11 +70,19 @@ export const PAGES: Readonly<Record<string, Page>> = {
     end: `
       console.log('items', (await troupe.entity(cart, 'cart-42').items()).join(' '))
       ${CLOSE}`,
-    prints: ["cart-42 { items: [ 'sku-1' ] }", 'items sku-1 sku-2'],
+    prints: ["cart-42 { items: [ 'sku-1', 'sku-2' ] }", 'items sku-1 sku-2'],
   },
-  'docs/guide/start/environments.md': {
-    end: `await other.close(); await shop.close(); ${CLOSE}`,
+  'docs/guide/actors/entity-timers.md': {
+    end: `
+      const bank = await open({ entities: [payer, payee] })
+      await bank.entity(payer, 'ann').transfer('bob', 30)
+      while (!(await bank.entities(payee).exists('bob'))) ${WAIT}
+      console.log((await bank.entities(payee).inspect('bob'))?.state)
+      await bank.close()
+      ${CLOSE}`,
+    prints: ['{ balance: 30 }'],
   },
+  'docs/guide/operate/namespaces.md': { end: 'await shop.close()' },
   'docs/guide/engines/overview.md': { end: `await both.close(); ${CLOSE}`, needs: 'etcd' },
   'docs/guide/engines/etcd.md': {
     end: `console.log((await troupe.map(defineMap('users')).get('ann'))?.value, lock.name); ${CLOSE}`,
@@ -105,7 +113,7 @@ export const PAGES: Readonly<Record<string, Page>> = {
       ${CLOSE}`,
     prints: ['200 sent', '412 another process holds the lock'],
   },
-  'docs/guide/operate/observability.md': {
+  'docs/guide/operate/tracing.md': {
     reader: `
       import { createServer, type ServerResponse } from 'node:http'
       import { defineQueue, open } from 'troupe'
@@ -122,7 +130,7 @@ export const PAGES: Readonly<Record<string, Page>> = {
       ${CLOSE}`,
     prints: ['accepted'],
   },
-  'docs/guide/operate/http-api.md': {
+  'docs/guide/operate/containers.md': {
     reader: `
       import { open } from 'troupe'
       const troupe = await open()`,
@@ -183,35 +191,42 @@ export const PAGES: Readonly<Record<string, Page>> = {
       ${CLOSE}
       await following`,
     prints: [
-      'linearizable 1 memory',
       'de/ann 220',
       'de/eve 0',
       'de/eve',
       'de/ann',
       'de/ann',
       'de/eve',
-      '2026-07-01/a',
       'accounts 2',
       'credits@shop 1',
       'debts@shop 1',
-      'events@+range 1',
       'people 1',
       'false true',
     ],
   },
+  'docs/guide/data/consistency.md': { end: CLOSE, prints: ['linearizable 1 memory'] },
   'docs/guide/messages/queues.md': {
     reader: `
       const delivered: string[] = []
-      async function deliver({ to }: { to: string }, _: { signal: AbortSignal }) { delivered.push(to) }
+      async function deliver({ to }: { to: string }, _: { signal: AbortSignal }) { delivered.push(to) }`,
+    end: `
+      while (delivered.length < 2) ${WAIT}
+      console.log(delivered.sort().join(', '))
+      await worker.drain()
+      ${CLOSE}`,
+    prints: ['ann@example.org, eve'],
+  },
+  'docs/guide/messages/flows.md': {
+    reader: `
       const bound: unknown[] = []
       function bind(pages: readonly unknown[]) { bound.push(...pages) }`,
     end: `
-      while (bound.length < 3 || delivered.length < 2) ${WAIT}
-      console.log(delivered.sort().join(', '), bound.join(', '), 'and', total)
-      await worker.drain()
+      while (bound.length < 3) ${WAIT}
+      console.log(bound.join(', '), 'and', total)
       ${CLOSE}`,
-    prints: ['0 of 0, 0 moved', 'ann@example.org, eve page 1, page 2, page 3 and 42'],
+    prints: ['page 1, page 2, page 3 and 42'],
   },
+  'docs/guide/messages/retries.md': { end: CLOSE, prints: ['0 of 0, 0 moved'] },
   'docs/guide/engines/kafka.md': { isOnlyCompiled: true },
   'docs/guide/engines/postgres.md': { isOnlyCompiled: true },
   'docs/guide/engines/rabbitmq.md': { isOnlyCompiled: true },
@@ -219,7 +234,7 @@ export const PAGES: Readonly<Record<string, Page>> = {
   'docs/guide/engines/redis.md': { isOnlyCompiled: true },
   'docs/guide/messages/schedules.md': {
     reader: 'async function report(_: { kind: string }, __: string | undefined) {}',
-    end: `console.log((await troupe.schedules()).map(({ id }) => id).join(', ')); ${CLOSE}`,
+    end: `console.log((await troupe.schedules.list()).map(({ id }) => id).join(', ')); ${CLOSE}`,
     prints: [
       expect.stringMatching(/^beat \d+/),
       expect.stringMatching(/^new-year \d+/),
@@ -227,7 +242,8 @@ export const PAGES: Readonly<Record<string, Page>> = {
       'beat, closing, nightly, payroll, quarter, sync',
     ],
   },
-  'docs/guide/start/simulate.md': {
+  'docs/guide/start/testing.md': {
+    end: `await other.close(); ${CLOSE}`,
     prints: ['false Error: seat 1 was sold twice'],
   },
   'docs/guide/messages/topics.md': {

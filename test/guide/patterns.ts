@@ -39,7 +39,7 @@ const END = `
     (await troupe.map(stock).get('tea'))?.value,
     waiting + delayed,
     office.name,
-    await (await troupe.lookup<typeof counter>('visits'))?.call.add(),
+    await (await troupe.actors.lookup<typeof counter>('visits'))?.call.add(),
     ...(await troupe.entity(cart, 'cart-42').items()),
   )
   await troupe.close()`

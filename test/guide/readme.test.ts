@@ -1,14 +1,9 @@
-import { readdirSync } from 'node:fs'
-import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { root } from '../process/os-process.ts'
-import { textOf } from './blocks.ts'
+import { filesBelow, textOf } from './blocks.ts'
 import { PATTERNS } from './patterns.ts'
 import { STOPS } from './tour-page.ts'
 
-const guides = readdirSync(join(root, 'docs/guide'), { recursive: true, encoding: 'utf8' }).filter((name) =>
-  name.endsWith('.md'),
-)
+const guides = filesBelow('docs/guide')
 
 function rowsOf(document: string): readonly (readonly string[])[] {
   const rows = textOf(document).match(/^\|.*\|$/gm) ?? []
@@ -41,14 +36,8 @@ test('the figures of the README are those of the page on performance', () => {
   for (const row of figures) expect(rowsOf('docs/reference/performance.md')).toContainEqual(row)
 })
 
-test('the index of the documentation leads to each guide, and to that of an engine through the page of engines', () => {
-  const engines = rowsOf('docs/guide/engines/overview.md').map(([engine = '']) => engine.replace('](', '](engines/'))
-  const links = [textOf('docs/README.md').replaceAll('](guide/', ']('), ...engines].join('\n')
-  expect(guides.filter((name) => !links.includes(`](${name})`))).toEqual([])
-})
-
 test('no page tells the reader to install the package by its name, which is not on npm', () => {
-  const pages = ['README.md', 'examples/README.md', ...guides.map((name) => `docs/guide/${name}`)]
+  const pages = ['README.md', 'examples/README.md', ...guides]
   const installs = /\b(npm|pnpm|yarn|bun) (i|install|add)( [^\s#`]+)* troupe(@(?!file:)\S+)?(\s|`|$)/
   expect(pages.filter((page) => installs.test(textOf(page)))).toEqual([])
 })

@@ -1,0 +1,75 @@
+import { existsSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { expect, test } from 'vitest'
+import { documents, filesBelow, textOf } from '../guide/blocks.ts'
+import { root } from '../process/os-process.ts'
+
+interface Link {
+  readonly target: string
+  readonly anchor: string | undefined
+}
+
+function proseOf(document: string): string {
+  return textOf(document).replace(/^```.*?^```/gms, '')
+}
+
+/** The relative links of a page, with targets from the root of the repository. */
+function linksOf(document: string): readonly Link[] {
+  return Array.from(proseOf(document).matchAll(/\]\(([^)\s:]+)\)/g), ([, link = '']) => {
+    const [path = '', anchor] = link.split('#')
+    return { target: path === '' ? document : join(dirname(document), path), anchor }
+  })
+}
+
+const anchors = new Map(documents.map((document) => [document, anchorsOf(document)]))
+
+/** The anchors of a page as GitHub makes them: a repeated heading gets a number. */
+function anchorsOf(document: string): ReadonlySet<string> {
+  const prose = proseOf(document)
+  const found = new Set<string>()
+  for (const [, heading = ''] of prose.matchAll(/^#+ (.*)$/gm)) {
+    const text = heading.replace(/\[([^\]]*)\]\([^)]*\)/g, '$1').toLowerCase()
+    const first = text.replace(/[^\p{L}\p{N}_ -]/gu, '').replaceAll(' ', '-')
+    let anchor = first
+    for (let repeat = 1; found.has(anchor); repeat++) anchor = `${first}-${repeat}`
+    found.add(anchor)
+  }
+  for (const [, id = ''] of prose.matchAll(/<a (?:id|name)="([^"]+)"/g)) found.add(id)
+  return found
+}
+
+function isBroken({ target, anchor }: Link): boolean {
+  return anchor === undefined ? !existsSync(join(root, target)) : anchors.get(target)?.has(anchor) !== true
+}
+
+test('each relative link leads to a file, and to a heading in it', () => {
+  const broken = documents.flatMap((document) =>
+    linksOf(document)
+      .filter(isBroken)
+      .map(({ target, anchor = '' }) => `${document}: ${target}#${anchor}`),
+  )
+  expect(broken).toEqual([])
+})
+
+test('the README links only to files that the package has', () => {
+  const { files }: { files: string[] } = JSON.parse(textOf('package.json'))
+  expect(linksOf('README.md').filter(({ target }) => !files.includes(target.split('/')[0] ?? ''))).toEqual([])
+})
+
+test.each([
+  ['docs/README.md', 'docs/guide'],
+  ['docs/decisions/README.md', 'docs/decisions'],
+])('the index %s leads to each page in %s', (index, folder) => {
+  const listed = [index, ...linksOf(index).map(({ target }) => target)]
+  expect(filesBelow(folder).filter((page) => !listed.includes(page))).toEqual([])
+})
+
+test('each npm script that a page names exists', () => {
+  const scripts = Object.keys(JSON.parse(textOf('package.json')).scripts)
+  const missing = documents.flatMap((document) =>
+    Array.from(textOf(document).matchAll(/npm\srun\s([\w:-]+)/g), ([, script = '']) => script)
+      .filter((script) => !scripts.includes(script))
+      .map((script) => `${document}: ${script}`),
+  )
+  expect(missing).toEqual([])
+})
