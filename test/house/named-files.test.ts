@@ -3,7 +3,9 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { root } from '../process/os-process.ts'
 
-const decisions = readdirSync(join(root, 'docs/decisions')).map((page) => `docs/decisions/${page}`)
+const decisions = readdirSync(join(root, 'docs/decisions'))
+  .filter((page) => page !== 'README.md')
+  .map((page) => `docs/decisions/${page}`)
 
 test.each(['ARCHITECTURE.md', ...decisions])('every file that %s names exists', (page) => {
   const named = [...readFileSync(join(root, page), 'utf8').matchAll(/`(?<path>[a-z-]+\/[a-z/.-]+)`/g)]
