@@ -102,7 +102,7 @@ export const MAPS = [
   },
   {
     name: 'leave revision 0 in a cursor for the keys that are not watched',
-    file: 'native/client/stream/range-spread.js',
+    file: 'native/client/stream/range-layout.js',
     find: 'this.#marks[first + at] = markOf(mark.key, revision);',
     replace: 'this.#marks[first + at] = markOf(mark.key, 0);',
     differ: true,

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { defineQueue, type ReceivedMessage, type TroupeError } from '../../src/index.ts'
-import { Beginnings } from '../../src/native/client/queue/beginnings.ts'
+import { Beginnings } from '../../src/native/client/queue/start-reports.ts'
 import { Scene } from './scene.ts'
 
 /** Sends so many messages to a cluster of three nodes, and receives all of them. */

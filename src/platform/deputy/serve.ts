@@ -3,7 +3,7 @@
 import type { MessagePort } from 'node:worker_threads'
 import { SeededRandom } from '../../base/random.ts'
 import type { Millis } from '../../base/time.ts'
-import { runErrand } from '../../native/client/lease/errand.ts'
+import { runErrand } from '../../native/client/lease/delegation.ts'
 import { Router } from '../../native/client/route/router.ts'
 import type { RouterOptions } from '../../native/client/route/router-options.ts'
 import type { Channel } from '../../native/format/wire/channel.ts'

@@ -7,8 +7,8 @@ import { isHashRanged } from '../../../base/key/ranged-name.ts'
 import type { CallOptions, EventualEntry, EventualOptions, Maps } from '../../../contract/contract.ts'
 import { checkWhole } from '../../../contract/model/eventual/page.ts'
 import { readItems, writeItems } from '../../format/wire/eventual.ts'
-import type { NativeEventualMaps } from '../eventual.ts'
-import type { NativeRegisters } from '../registers.ts'
+import type { NativeEventualMaps } from '../map/eventual.ts'
+import type { NativeRegisters } from '../map/registers.ts'
 import type { BackupBlock, BackupEntries } from './format.ts'
 
 /** The kinds of entries. Backups contain these numbers. */

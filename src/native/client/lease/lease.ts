@@ -36,11 +36,11 @@ import {
   placeOfLock,
 } from '../../format/command/lease.ts'
 import { CORRECTED_LEVEL } from '../../format/command/level.ts'
-import { changePart } from '../map/change.ts'
-import type { BackoffPorts } from '../route/backoff.ts'
 import { ASK, Bodies, commandVerb } from '../route/body.ts'
 import { tokenNumber } from '../route/fence.ts'
 import { Operation, type Verb } from '../route/operation.ts'
+import { changePart } from '../route/parts.ts'
+import type { BackoffPorts } from '../route/retry-timer.ts'
 import type { Router } from '../route/router.ts'
 import type { Subscriber } from '../route/router-options.ts'
 import { watch } from '../stream/watch.ts'

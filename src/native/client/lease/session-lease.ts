@@ -5,13 +5,13 @@ import { randomId } from '../../../base/random.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { encodeGrant, encodeLease, LEASE_COMMAND } from '../../format/command/lease.ts'
-import type { BackoffPorts } from '../route/backoff.ts'
 import { type Bodies, commandVerb, type Done } from '../route/body.ts'
 import type { Renewals } from '../route/deputy.ts'
 import { Operation, type Verb } from '../route/operation.ts'
+import type { BackoffPorts } from '../route/retry-timer.ts'
 import type { Router } from '../route/router.ts'
 import type { Subscriber } from '../route/router-options.ts'
-import { KEEP_ALIVE } from './errand.ts'
+import { KEEP_ALIVE } from './delegation.ts'
 
 const GRANT = commandVerb(LEASE_COMMAND.grant)
 /** A lease may be revoked twice, so the command needs no session and may be sent again. */

@@ -1,9 +1,9 @@
 /** Asks the cluster for its first range shard, with one request for all operations that wait for it. */
 
 import { isTroupeError } from '../../../base/error.ts'
-import { askForChange } from '../nodes.ts'
-import { Backoff } from '../route/backoff.ts'
+import { askForChange } from '../route/nodes.ts'
 import type { Operation } from '../route/operation.ts'
+import { Backoff } from '../route/retry-timer.ts'
 import type { Router } from '../route/router.ts'
 
 /** The waiting operations have timeouts of their own. */

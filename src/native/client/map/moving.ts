@@ -3,8 +3,8 @@
 import { TroupeError } from '../../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { Backoff, type BackoffPorts } from '../route/backoff.ts'
 import { Moved } from '../route/operation.ts'
+import { Backoff, type BackoffPorts } from '../route/retry-timer.ts'
 
 /** Calls `read` until no shard says that another one has its keys. Throws `TIMEOUT`. */
 export async function despiteMoves<Result>(

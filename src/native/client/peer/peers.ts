@@ -19,8 +19,8 @@ import {
   writeHead,
 } from '../../format/wire/program.ts'
 import { NO_SHARD, OPERATION } from '../../format/wire/request.ts'
-import type { BackoffPorts } from '../route/backoff.ts'
 import type { Renewals } from '../route/deputy.ts'
+import type { BackoffPorts } from '../route/retry-timer.ts'
 import type { Router } from '../route/router.ts'
 import type { Subscriber } from '../route/router-options.ts'
 import { ShardStream, type StreamHandler } from '../stream/shard-stream.ts'

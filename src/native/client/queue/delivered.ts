@@ -19,10 +19,10 @@ import { type Bundling, bundleVerb } from '../route/bundle.ts'
 import { Caller, Operation, type Verb } from '../route/operation.ts'
 import { refusal } from '../route/refusal.ts'
 import type { Router } from '../route/router.ts'
-import type { Beginning, BeginningReporter } from './beginnings.ts'
 import type { EffectParts } from './effects.ts'
 import { type LargeName, type LargePayloads, largeOf, PieceMissing } from './large.ts'
 import type { Begun } from './notes.ts'
+import type { Beginning, BeginningReporter } from './start-reports.ts'
 
 const ACKNOWLEDGED: Measured = { kind: 'queue', operation: 'acknowledge' }
 const ACKNOWLEDGE = settleVerb(QUEUE_COMMAND.acknowledge, ACKNOWLEDGED)

@@ -16,7 +16,7 @@ import {
 } from '../../format/command/queue-encode.ts'
 import { encodePublish, TOPIC_COMMAND } from '../../format/command/topic.ts'
 import { emitPart, PARTS_LIMIT, type Part } from '../../format/command/transaction.ts'
-import { changePart } from '../map/change.ts'
+import { changePart } from '../route/parts.ts'
 import type { Router } from '../route/router.ts'
 import { sendCommand } from './outgoing.ts'
 import type { QueueRuleBook } from './rules.ts'

@@ -9,7 +9,7 @@ import { atDeadline, timeLeft } from '../../../call/deadlines.ts'
 import type { CallOptions, InspectedMessage } from '../../../contract/contract.ts'
 import { deadLetter } from '../../../contract/errors.ts'
 import { RESULT_MAP, resultKey } from '../../format/command/queue.ts'
-import type { BackoffPorts } from '../route/backoff.ts'
+import type { BackoffPorts } from '../route/retry-timer.ts'
 import type { Router } from '../route/router.ts'
 import { watch } from '../stream/watch.ts'
 

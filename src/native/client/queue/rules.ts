@@ -7,9 +7,9 @@ import type { CallOptions, NamedQueue, QueueRules } from '../../../contract/cont
 import { CORRECTED_LEVEL } from '../../format/command/level.ts'
 import { QUEUE_COMMAND, QUEUE_QUERY, QUEUE_SETTINGS } from '../../format/command/queue.ts'
 import { decodeSettingsAnswer, encodeConfigure, encodeQueueQuery } from '../../format/command/queue-encode.ts'
-import type { BackoffPorts } from '../route/backoff.ts'
 import { ASK, type Bodies, commandVerb } from '../route/body.ts'
 import { Operation } from '../route/operation.ts'
+import type { BackoffPorts } from '../route/retry-timer.ts'
 import type { Router } from '../route/router.ts'
 import { ATTEMPT_MS, RuleBook, type RuleKind, type RulePorts, TRANSIENT, waitFor } from '../route/rule-book.ts'
 

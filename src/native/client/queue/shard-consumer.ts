@@ -12,15 +12,15 @@ import {
   writeExtendRequest,
 } from '../../format/wire/delivery.ts'
 import { OPERATION } from '../../format/wire/request.ts'
-import type { BackoffPorts } from '../route/backoff.ts'
 import type { Bodies } from '../route/body.ts'
+import type { BackoffPorts } from '../route/retry-timer.ts'
 import type { Router } from '../route/router.ts'
 import { ShardStream, type StreamHandler } from '../stream/shard-stream.ts'
 import type { Allowance, Member } from './allowance.ts'
-import type { BeginningReporter, Beginnings } from './beginnings.ts'
 import { DeliveredMessage, type Holder } from './delivered.ts'
 import type { EffectParts } from './effects.ts'
 import type { LargePayloads } from './large.ts'
+import type { BeginningReporter, Beginnings } from './start-reports.ts'
 
 export interface ConsumptionParts {
   readonly router: Router

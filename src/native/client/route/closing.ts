@@ -2,11 +2,11 @@
 
 import type { Millis } from '../../../base/time.ts'
 import type { Admission } from './admission.ts'
-import type { Backoff } from './backoff.ts'
 import { closedError, closeError } from './failure.ts'
 import type { Lanes } from './lanes.ts'
 import type { Links } from './links.ts'
 import type { Operation } from './operation.ts'
+import type { Backoff } from './retry-timer.ts'
 import type { RouterOptions, Subscriber } from './router-options.ts'
 import type { Sessions } from './sessions.ts'
 

@@ -5,8 +5,8 @@ import { isRanged } from '../../../base/key/ranged-name.ts'
 import { HashSharding } from '../../format/sharding/hash.ts'
 import { NO_SHARD } from '../../format/wire/request.ts'
 import type { RangeOwner, ShardOwner, Topology } from '../../format/wire/topology.ts'
-import { Lane } from './lane.ts'
 import { NO_RECEIPT, type Operation } from './operation.ts'
+import { Lane } from './shard-route.ts'
 
 export class Lanes {
   /** The route of operations that any node can answer. */

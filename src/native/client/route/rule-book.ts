@@ -7,10 +7,10 @@ import type { CallOptions } from '../../../contract/contract.ts'
 import { replacedRules } from '../../../contract/errors.ts'
 import { fieldsOf } from '../../format/command/differing.ts'
 import { TOPIC_IDLE_MICROS } from '../../format/command/topic.ts'
-import type { BackoffPorts } from './backoff.ts'
 import type { Bodies, Done } from './body.ts'
 import { overloadedError } from './failure.ts'
 import { Operation, type Verb } from './operation.ts'
+import type { BackoffPorts } from './retry-timer.ts'
 import type { Router } from './router.ts'
 
 interface Known {

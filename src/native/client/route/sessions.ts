@@ -8,10 +8,10 @@ import type { Clock } from '../../../base/time.ts'
 import { ANONYMOUS, COMMAND, encodeEndSession, encodeHead, sequenceAt } from '../../format/command/command.ts'
 import { CORRECTED_LEVEL, type Level } from '../../format/command/level.ts'
 import { OPERATION } from '../../format/wire/request.ts'
-import type { Lane } from './lane.ts'
 import type { Link } from './link.ts'
 import { Operation, type Verb } from './operation.ts'
 import { Session } from './session.ts'
+import type { Lane } from './shard-route.ts'
 
 /** Ends the session that the operation carries. */
 const END_SESSION: Verb<undefined> = {

@@ -7,9 +7,9 @@
 import { VALUE_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import { PARTS_LIMIT } from '../../format/command/transaction.ts'
-import { Batch, type BatchPorts } from './batch.ts'
 import { Line } from './line.ts'
 import { type Operation, takeAll, wait } from './operation.ts'
+import { Batch, type BatchPorts } from './write-batch.ts'
 
 /** A held write is sent only with a quarter of its timeout left, or with this much time. */
 const ENOUGH_TIME_MS: Millis = 1000

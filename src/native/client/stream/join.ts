@@ -3,8 +3,8 @@
  * so that no change is missed or repeated.
  */
 
+import type { WatchPart } from './layout.ts'
 import type { ShardWatch } from './shard-watch.ts'
-import type { WatchPart } from './spread.ts'
 
 /** Adjacent watches, and the part that can take their place. */
 export interface Join {

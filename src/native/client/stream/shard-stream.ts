@@ -5,8 +5,8 @@
 
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import { isTroupeError, type TroupeError } from '../../../base/error.ts'
-import { Backoff, type BackoffPorts } from '../route/backoff.ts'
 import type { Link, StreamSink } from '../route/link.ts'
+import { Backoff, type BackoffPorts } from '../route/retry-timer.ts'
 import type { Router } from '../route/router.ts'
 
 export interface StreamHandler {

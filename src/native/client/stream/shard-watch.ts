@@ -4,10 +4,10 @@ import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
 import { isTroupeError, type TroupeError } from '../../../base/error.ts'
 import { decodeChanges, type MapChange } from '../../format/command/change.ts'
 import { OPERATION, readWatchEvent, writeWatchRequest } from '../../format/wire/request.ts'
-import type { BackoffPorts } from '../route/backoff.ts'
+import type { BackoffPorts } from '../route/retry-timer.ts'
 import type { Router } from '../route/router.ts'
+import type { WatchPart } from './layout.ts'
 import { ShardStream, type StreamHandler } from './shard-stream.ts'
-import type { WatchPart } from './spread.ts'
 
 /** The revision that means "from now on" in a request for a watch. */
 const NOW = 0

@@ -6,14 +6,14 @@ import { isRanged } from '../../../base/key/ranged-name.ts'
 import type { Change, WatchOptions } from '../../../contract/contract.ts'
 import type { MapChange } from '../../format/command/change.ts'
 import type { RangeOwner } from '../../format/wire/topology.ts'
-import type { BackoffPorts } from '../route/backoff.ts'
 import { onReady } from '../route/on-ready.ts'
+import type { BackoffPorts } from '../route/retry-timer.ts'
 import type { Router } from '../route/router.ts'
 import type { Subscriber } from '../route/router-options.ts'
 import { align, joinOf } from './join.ts'
-import { RangeSpread } from './range-spread.ts'
+import { HashSpread, type Spread, type WatchedPlace, type WatchedRange, type WatchPart } from './layout.ts'
+import { RangeSpread } from './range-layout.ts'
 import { type Chunk, ShardWatch, type ShardWatchHandler } from './shard-watch.ts'
-import { HashSpread, type Spread, type WatchedPlace, type WatchedRange, type WatchPart } from './spread.ts'
 
 /**
  * How many bytes of changes may wait for the consumer, divided among the shards. Each shard may exceed its part by one

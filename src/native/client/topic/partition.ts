@@ -7,7 +7,7 @@ import type { CallOptions, ReadRecord, RecordBatch, SubscribeOptions } from '../
 import { decodeRecords } from '../../format/command/topic.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { readSubscriptionEvent, skippedIn, writeSubscribeRequest } from '../../format/wire/subscription.ts'
-import type { BackoffPorts } from '../route/backoff.ts'
+import type { BackoffPorts } from '../route/retry-timer.ts'
 import type { Router } from '../route/router.ts'
 import { ShardStream, type StreamHandler } from '../stream/shard-stream.ts'
 import { PresentRecord } from './read.ts'

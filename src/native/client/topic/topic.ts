@@ -46,10 +46,10 @@ import {
   TOPIC_QUERY,
   TOPIC_SETTINGS,
 } from '../../format/command/topic.ts'
-import type { BackoffPorts } from '../route/backoff.ts'
 import { ASK, answeringVerb, Bodies, commandVerb, type Done } from '../route/body.ts'
 import { fenceOf } from '../route/fence.ts'
 import { Operation } from '../route/operation.ts'
+import type { BackoffPorts } from '../route/retry-timer.ts'
 import type { Router } from '../route/router.ts'
 import { RuleBook, type RuleKind, type RulePorts } from '../route/rule-book.ts'
 import { Member } from './member.ts'

@@ -1,7 +1,7 @@
 /** The deputy of a simulated program: another thread of its computer, which starts when it is first needed. */
 
 import type { Millis } from '../../../base/time.ts'
-import { runErrand } from '../../../native/client/lease/errand.ts'
+import { runErrand } from '../../../native/client/lease/delegation.ts'
 import type { Deputy, Errand, Renewals } from '../../../native/client/route/deputy.ts'
 import { Router } from '../../../native/client/route/router.ts'
 import type { RouterOptions } from '../../../native/client/route/router-options.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { KEEP_ALIVE } from '../../../../../src/native/client/lease/errand.ts'
+import { KEEP_ALIVE } from '../../../../../src/native/client/lease/delegation.ts'
 import { Admission } from '../../../../../src/native/client/route/admission.ts'
 import { ASK } from '../../../../../src/native/client/route/body.ts'
 import { Operation } from '../../../../../src/native/client/route/operation.ts'

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { changePart } from '../../../../../src/native/client/map/change.ts'
 import { Bodies } from '../../../../../src/native/client/route/body.ts'
+import { changePart } from '../../../../../src/native/client/route/parts.ts'
 
 test('the driver refuses a transaction above the size limit of a command before it sends anything', () => {
   const bodies = new Bodies()

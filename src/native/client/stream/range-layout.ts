@@ -6,7 +6,7 @@ import { invalidCursor } from '../../../contract/errors.ts'
 import type { Selection } from '../../format/command/change.ts'
 import { partsOf } from '../../format/sharding/ranges.ts'
 import type { RangeOwner } from '../../format/wire/topology.ts'
-import type { Spread, WatchedPlace, WatchPart } from './spread.ts'
+import type { Spread, WatchedPlace, WatchPart } from './layout.ts'
 
 /** How far the consumer has come with the keys from `key` on, up to the next mark. */
 interface Mark {

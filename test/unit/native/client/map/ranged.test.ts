@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { SeededRandom } from '../../../../src/base/random.ts'
-import { despiteMoves } from '../../../../src/native/client/map/moving.ts'
-import { Moved } from '../../../../src/native/client/route/operation.ts'
-import { VirtualTime } from './world.ts'
+import { SeededRandom } from '../../../../../src/base/random.ts'
+import { despiteMoves } from '../../../../../src/native/client/map/moving.ts'
+import { Moved } from '../../../../../src/native/client/route/operation.ts'
+import { VirtualTime } from '../world.ts'
 
 test('a read of keys that never arrive in their new shard ends at its timeout', async () => {
   const time = new VirtualTime()

@@ -1,13 +1,13 @@
 /** The request of a write of an eventually consistent map. It is encoded straight into its frame. */
 
-import type { ByteWriter } from '../../base/binary/bytes.ts'
-import type { Dot } from '../../base/causality/dot.ts'
-import { type Stamp, stampAt } from '../../base/causality/hybrid-clock.ts'
-import { type Clock, DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
-import type { EventualOptions } from '../../contract/contract.ts'
-import type { Write } from '../../contract/model/eventual/step.ts'
-import { type Condition, type WrittenAnswer, writeEventualRequest } from '../format/wire/eventual.ts'
-import { type LazyRequest, SendAgain } from './route/operation.ts'
+import type { ByteWriter } from '../../../base/binary/bytes.ts'
+import type { Dot } from '../../../base/causality/dot.ts'
+import { type Stamp, stampAt } from '../../../base/causality/hybrid-clock.ts'
+import { type Clock, DEFAULT_TIMEOUT_MS, type Millis } from '../../../base/time.ts'
+import type { EventualOptions } from '../../../contract/contract.ts'
+import type { Write } from '../../../contract/model/eventual/step.ts'
+import { type Condition, type WrittenAnswer, writeEventualRequest } from '../../format/wire/eventual.ts'
+import { type LazyRequest, SendAgain } from '../route/operation.ts'
 
 /** How much earlier than the call a node gives up waiting for changes, so that its answer arrives in time. */
 const ANSWER_MS: Millis = 100

@@ -1,13 +1,13 @@
 /** Sends finished spans to the node that collects them, and receives those of others. */
 
-import type { SpanExchange } from '../../../contract/facet/spans.ts'
-import type { SpanRecord } from '../../../telemetry/span.ts'
-import { readSpans } from '../../../telemetry/trace/read-spans.ts'
-import { NO_SHARD, OPERATION } from '../../format/wire/request.ts'
-import { REPORT_LIMIT_BYTES } from '../../format/wire/trace.ts'
-import type { BackoffPorts } from '../route/backoff.ts'
-import type { Router } from '../route/router.ts'
-import { ShardStream } from '../stream/shard-stream.ts'
+import type { SpanExchange } from '../../contract/facet/spans.ts'
+import type { SpanRecord } from '../../telemetry/span.ts'
+import { readSpans } from '../../telemetry/trace/read-spans.ts'
+import { NO_SHARD, OPERATION } from '../format/wire/request.ts'
+import { REPORT_LIMIT_BYTES } from '../format/wire/trace.ts'
+import type { BackoffPorts } from './route/retry-timer.ts'
+import type { Router } from './route/router.ts'
+import { ShardStream } from './stream/shard-stream.ts'
 
 export class NativeSpans implements SpanExchange {
   readonly #router: Router

@@ -1,9 +1,9 @@
 /** Eventually consistent maps: any node answers, and all calls go to the same one as long as it can be reached. */
 
-import { ByteReader, ByteWriter } from '../../base/binary/bytes.ts'
-import { type Dot, readDots } from '../../base/causality/dot.ts'
-import { isTroupeError } from '../../base/error.ts'
-import type { Clock } from '../../base/time.ts'
+import { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
+import { type Dot, readDots } from '../../../base/causality/dot.ts'
+import { isTroupeError } from '../../../base/error.ts'
+import type { Clock } from '../../../base/time.ts'
 import type {
   CallOptions,
   EventualEntry,
@@ -16,9 +16,9 @@ import type {
   EventualWritten,
   KeyRange,
   Receipt,
-} from '../../contract/contract.ts'
-import type { Page, Selection } from '../../contract/model/eventual/page.ts'
-import type { MapSize } from '../../contract/model/status.ts'
+} from '../../../contract/contract.ts'
+import type { Page, Selection } from '../../../contract/model/eventual/page.ts'
+import type { MapSize } from '../../../contract/model/status.ts'
 import {
   type EventualCall,
   readItems,
@@ -27,11 +27,11 @@ import {
   readWritten,
   type WrittenAnswer,
   writeEventualRequest,
-} from '../format/wire/eventual.ts'
-import { NO_SHARD, OPERATION } from '../format/wire/request.ts'
+} from '../../format/wire/eventual.ts'
+import { NO_SHARD, OPERATION } from '../../format/wire/request.ts'
+import { type Asked, Operation, type Verb } from '../route/operation.ts'
+import type { Router } from '../route/router.ts'
 import { conditionOf, NodeTimes, WriteRequest } from './eventual-request.ts'
-import { type Asked, Operation, type Verb } from './route/operation.ts'
-import type { Router } from './route/router.ts'
 
 type Place = Pick<Asked, 'map' | 'key'>
 

@@ -1,14 +1,14 @@
 /** Asks single nodes about themselves. Any node forwards the question. */
 
-import type { ByteWriter } from '../../base/binary/bytes.ts'
-import { isTroupeError } from '../../base/error.ts'
-import type { CallOptions, Nodes } from '../../contract/contract.ts'
-import type { MemberChange, MemberProgress } from '../../contract/model/member.ts'
-import type { NodeAnswers, NodeQuestion } from '../../telemetry/node/facts.ts'
-import { OPERATION } from '../format/wire/request.ts'
-import { readJson } from './route/json.ts'
-import { Operation, type Verb } from './route/operation.ts'
-import type { Router } from './route/router.ts'
+import type { ByteWriter } from '../../../base/binary/bytes.ts'
+import { isTroupeError } from '../../../base/error.ts'
+import type { CallOptions, Nodes } from '../../../contract/contract.ts'
+import type { MemberChange, MemberProgress } from '../../../contract/model/member.ts'
+import type { NodeAnswers, NodeQuestion } from '../../../telemetry/node/facts.ts'
+import { OPERATION } from '../../format/wire/request.ts'
+import { readJson } from './json.ts'
+import { Operation, type Verb } from './operation.ts'
+import type { Router } from './router.ts'
 
 const INSPECT: Verb<unknown> = {
   operation: OPERATION.inspect,

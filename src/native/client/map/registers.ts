@@ -1,7 +1,7 @@
 /** Paxos registers: any node carries out a call, and all calls go to the same one as long as it can be reached. */
 
-import { ByteReader, ByteWriter } from '../../base/binary/bytes.ts'
-import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
+import { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis } from '../../../base/time.ts'
 import type {
   Absent,
   CallOptions,
@@ -13,10 +13,10 @@ import type {
   ScannedEntry,
   StoredValue,
   Written,
-} from '../../contract/contract.ts'
-import { wrongRevision } from '../../contract/errors.ts'
-import { type MapSize, sizesOf } from '../../contract/model/status.ts'
-import type { Measured } from '../../telemetry/metric/call-meters.ts'
+} from '../../../contract/contract.ts'
+import { wrongRevision } from '../../../contract/errors.ts'
+import { type MapSize, sizesOf } from '../../../contract/model/status.ts'
+import type { Measured } from '../../../telemetry/metric/call-meters.ts'
 import {
   type Change,
   type ListedRegister,
@@ -27,12 +27,12 @@ import {
   readRegisterPage,
   writeRegisterCall,
   writeRegisterListCall,
-} from '../format/wire/register.ts'
-import { NO_SHARD, OPERATION } from '../format/wire/request.ts'
-import { revisionNumber } from './map/change.ts'
-import { unknownOutcome } from './route/failure.ts'
-import { Operation, type Verb } from './route/operation.ts'
-import type { Router } from './route/router.ts'
+} from '../../format/wire/register.ts'
+import { NO_SHARD, OPERATION } from '../../format/wire/request.ts'
+import { unknownOutcome } from '../route/failure.ts'
+import { Operation, type Verb } from '../route/operation.ts'
+import { revisionNumber } from '../route/parts.ts'
+import type { Router } from '../route/router.ts'
 
 function verbOf(measured: Measured): Verb<RegisterAnswer> {
   return {

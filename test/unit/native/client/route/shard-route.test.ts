@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { Lane } from '../../../../../src/native/client/route/lane.ts'
 import type { Link } from '../../../../../src/native/client/route/link.ts'
 import type { Operation } from '../../../../../src/native/client/route/operation.ts'
+import { Lane } from '../../../../../src/native/client/route/shard-route.ts'
 
 function linkOf(node: string): Link {
   const answered = new Set<number>()
