@@ -1,6 +1,6 @@
 /** A client of a cluster that only backs it up and restores it. */
 
-import type { NativeBackups } from '../native/client/backup/backups.ts'
+import type { NativeBackups } from '../native/client/native.ts'
 import { type ClientSettings, openClientDriver } from './client-driver.ts'
 
 export interface BackupClient {

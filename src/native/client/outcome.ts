@@ -2,6 +2,7 @@
 
 import { badArgument } from '../../base/argument.ts'
 import type { ByteWriter } from '../../base/binary/bytes.ts'
+import type { SessionId } from '../../base/identity.ts'
 import type { CallOptions, OperationOutcome } from '../../contract/contract.ts'
 import {
   ANONYMOUS,
@@ -13,9 +14,8 @@ import {
   RESOLUTIONS,
 } from '../format/command/command.ts'
 import { OPERATION } from '../format/wire/request.ts'
+import { refusal } from './route/failure.ts'
 import { Operation, type Verb } from './route/operation.ts'
-import { readOperationId } from './route/operation-id.ts'
-import { refusal } from './route/refusal.ts'
 import type { Router } from './route/router.ts'
 
 /**
@@ -46,4 +46,14 @@ export function askOutcome(router: Router, id: string, options: CallOptions): Pr
   operation.session = asked?.session ?? NO_SESSION
   operation.sequence = asked?.sequence ?? 0
   return router.submit(operation, options)
+}
+
+/** The form of an id: the number of the shard plus 1, as in requests; the session; the sequence. */
+const PATTERN = /^(\d{1,10})\.(\d{1,16})\.(\d{1,16})$/
+
+/** Reads the id of an operation. Undefined for a text that is not such an id. */
+function readOperationId(text: string): Pick<Operation<unknown>, 'shard' | 'session' | 'sequence'> | undefined {
+  const [place = 0, session = 0, sequence = 0] = PATTERN.exec(text)?.slice(1).map(Number) ?? []
+  const isValid = [place, session, sequence].every((number) => number > 0 && Number.isSafeInteger(number))
+  return isValid ? { shard: place - 1, session: session as SessionId, sequence } : undefined
 }

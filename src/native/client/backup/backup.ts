@@ -3,7 +3,7 @@
 import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
 import { dateAt } from '../../../base/calendar/date.ts'
 import { TroupeError } from '../../../base/error.ts'
-import { readIntervals } from '../../../base/key/key-interval.ts'
+import { comparePoints, FIRST_POINT, readIntervals } from '../../../base/key/key-interval.ts'
 import { type Random, randomId } from '../../../base/random.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { CallOptions, EventualOptions } from '../../../contract/contract.ts'
@@ -13,8 +13,7 @@ import { Bodies, leaderVerb } from '../route/body.ts'
 import { Operation } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import { EntryBlocks, type LeaderlessMaps, leaderlessBlocks } from './entries.ts'
-import { type BackupBlock, type BackupHeader, FORMAT } from './format.ts'
-import { addRecords, areComplete } from './ranges.ts'
+import { type BackupBlock, type BackupHeader, type CopiedRange, FORMAT } from './format.ts'
 
 export interface BackupPorts extends TimePorts {
   readonly random: Random
@@ -65,7 +64,7 @@ export class Backup {
    *
    * @param from where an earlier backup has stopped; it begins again if the cluster does not have its copies any more
    */
-  async *blocks({ without = [], ...options }: BackupOptions, from?: BackupPosition): AsyncGenerator<BackupBlock> {
+  async *blocks({ without = [], ...options }: BackupOptions = {}, from?: BackupPosition): AsyncGenerator<BackupBlock> {
     const after = await this.#ports.eventualMaps.allChanges(without, options)
     let position = from
     for (let attempt = 1; ; attempt++) {
@@ -163,4 +162,23 @@ function unsettled(): TroupeError {
       "overloaded, or are near their memory limit while programs write: see 'troupe status', and try again with fewer " +
       'writes or more memory',
   )
+}
+
+/** Whether each key was in exactly one of these shards. At the end of a move, some keys are in none for a moment. */
+function areComplete(ranges: readonly CopiedRange[]): boolean {
+  const all = ranges.flatMap(({ owned }) => owned).toSorted((one, other) => comparePoints(one.from, other.from))
+  const isJoined = all.every(({ from }, at) => {
+    const before = at === 0 ? FIRST_POINT : all[at - 1]?.until
+    return before !== undefined && comparePoints(before, from) === 0
+  })
+  return ranges.length === 0 || (all.length > 0 && isJoined && all.at(-1)?.until === undefined)
+}
+
+/** Adds the records in a part of a range shard's copy to the blocks; see `writeRecord`. A restoration divides them anew. */
+function addRecords(part: Uint8Array, blocks: EntryBlocks): void {
+  for (const reader = new ByteReader(part); reader.remaining > 0; ) {
+    const name = { map: reader.text(), key: reader.text() }
+    reader.u53()
+    blocks.add('ranged', name).blob(reader.blob())
+  }
 }

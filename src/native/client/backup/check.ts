@@ -1,3 +1,5 @@
+/** Checks a backup before it is restored. */
+
 import { TroupeError } from '../../../base/error.ts'
 import { BackupDecoder, type BackupEnding, type BackupHeader, type ReadBlock } from './format.ts'
 

@@ -1,3 +1,5 @@
+/** Restores a backup into a cluster without data. */
+
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
@@ -6,8 +8,8 @@ import { encodeRestore, type RestoreStep } from '../../format/command/restore.ts
 import { OPERATION } from '../../format/wire/request.ts'
 import { listRangedMaps } from '../map/list.ts'
 import { Bodies } from '../route/body.ts'
+import { refusal } from '../route/failure.ts'
 import { Operation, SendAgain, type Verb } from '../route/operation.ts'
-import { refusal } from '../route/refusal.ts'
 import type { Router } from '../route/router.ts'
 import { blocksOf, type CheckedBackup, checkBackup, type OpenBackup } from './check.ts'
 import { loadEntries, type RestoredMaps } from './entries.ts'
@@ -89,7 +91,7 @@ export class Restoration {
   }
 
   /** Deletes what an interrupted restoration has stored, except for registers and eventually consistent keys. */
-  async cancel(options: CallOptions): Promise<Cancellation> {
+  async cancel(options: CallOptions = {}): Promise<Cancellation> {
     const shards = await this.#router.whenReady(options)
     const checked = await Promise.all(shards.map((shard) => this.#step(shard, { type: 'check', backup: 1 }, options)))
     // Delete the range-sharded maps while the shards are closed, so that an interrupted call can be repeated.

@@ -3,7 +3,7 @@
 import { badArgument } from '../../../base/argument.ts'
 import { equalBytes } from '../../../base/binary/bytes.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
-import { DEFAULT_TIMEOUT_MS, type Millis } from '../../../base/time.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis, type Scheduler } from '../../../base/time.ts'
 import { JoinedSignal } from '../../../call/aborts.ts'
 import { atDeadline, timeLeft } from '../../../call/deadlines.ts'
 import { standing } from '../../../call/standing.ts'
@@ -37,16 +37,12 @@ import {
 } from '../../format/command/lease.ts'
 import { CORRECTED_LEVEL } from '../../format/command/level.ts'
 import { ASK, Bodies, commandVerb } from '../route/body.ts'
-import { tokenNumber } from '../route/fence.ts'
 import { Operation, type Verb } from '../route/operation.ts'
-import { changePart } from '../route/parts.ts'
+import { changePart, tokenNumber } from '../route/parts.ts'
 import type { BackoffPorts } from '../route/retry-timer.ts'
-import type { Router } from '../route/router.ts'
-import type { Subscriber } from '../route/router-options.ts'
+import type { Router, Subscriber } from '../route/router.ts'
 import { watch } from '../stream/watch.ts'
-import { KnownLock } from './known-lock.ts'
 import { type LeaseParts, SessionLease } from './session-lease.ts'
-import { Turnstile } from './turnstile.ts'
 
 const ACQUIRE = commandVerb(LEASE_COMMAND.acquire)
 const ACQUIRED: Measured = { kind: 'lock', operation: 'acquire' }
@@ -335,6 +331,64 @@ export class NativeLeases implements LeaseFacet {
     const value = bodies.write((writer) => encodeLockQuery(writer, name))
     const answer = await router.submit(onLock(ASK, name, value), options)
     return decodeCommandReply(answer).status === 'ok' ? decodeLockState(answer.subarray(ANSWER_HEAD_BYTES)) : undefined
+  }
+}
+
+/** How many replies of the cluster a lease must outlast at least, because its owner extends the lease by calls. */
+const REPLIES = 4
+const LONGEST_TTL_MS: Millis = 30_000
+
+/** Remembers how fast the cluster answered for a lock, for the next time that this process asks for the lock. */
+class KnownLock {
+  /** The highest fencing token that this process has got for the lock. */
+  token = 0n
+  #last: Millis = 0
+  /**
+   * The time that the cluster usually needs to grant a lease. One slow reply may be due to an election, so the faster
+   * one of the last two counts.
+   */
+  #usual: Millis = 0
+
+  /**
+   * The time to live of the lease for the next attempt. With the requested one, a process that waits longer than that
+   * for a reply would never get the lock.
+   */
+  ttlFor(asked: Millis): Millis {
+    return Math.max(asked, Math.min(LONGEST_TTL_MS, REPLIES * this.#usual))
+  }
+
+  granted(after: Millis): void {
+    this.#usual = Math.min(this.#last, after)
+    this.#last = after
+  }
+}
+
+/** A call that begins or ends its wait for a lock costs up to a millisecond. */
+const TASKS_A_TURN = 32
+
+/** Spreads a burst of work on locks over turns of the event loop, so that the held locks are renewed in between. */
+class Turnstile {
+  readonly #scheduler: Scheduler
+  readonly #waiting: (() => void)[] = []
+  #passed = 0
+
+  constructor(scheduler: Scheduler) {
+    this.#scheduler = scheduler
+  }
+
+  /** Runs a task now, or in a later turn. Tasks run in the order in which they came. */
+  pass(task: () => void): void {
+    if (this.#passed === TASKS_A_TURN) {
+      this.#waiting.push(task)
+      return
+    }
+    if (this.#passed++ === 0) this.#scheduler.defer(() => this.#nextTurn())
+    task()
+  }
+
+  #nextTurn(): void {
+    this.#passed = 0
+    for (const task of this.#waiting.splice(0, TASKS_A_TURN)) this.pass(task)
   }
 }
 

@@ -9,8 +9,7 @@ import { type Bodies, commandVerb, type Done } from '../route/body.ts'
 import type { Renewals } from '../route/deputy.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import type { BackoffPorts } from '../route/retry-timer.ts'
-import type { Router } from '../route/router.ts'
-import type { Subscriber } from '../route/router-options.ts'
+import type { Router, Subscriber } from '../route/router.ts'
 import { KEEP_ALIVE } from './delegation.ts'
 
 const GRANT = commandVerb(LEASE_COMMAND.grant)

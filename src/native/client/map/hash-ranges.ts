@@ -5,9 +5,8 @@ import { rangeInSlot, SLOT_BYTES, SLOTS, storedKey } from '../../../base/key/has
 import { compareKeys } from '../../../base/key/key-order.ts'
 import { KEY_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { Change, KeyRange, ScanOptions } from '../../../contract/contract.ts'
-import type { Pages } from './paged.ts'
 import type { RangedMaps } from './ranged.ts'
-import { mergePages, type PageReader } from './scan.ts'
+import { mergePages, type PageReader, type Pages } from './scan.ts'
 
 /** The size of a page of one slot. A scan has up to two pages of each slot in memory. */
 const PAGE_BYTES = 16 * 1024

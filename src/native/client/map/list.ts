@@ -1,9 +1,11 @@
+/** Lists the maps that have keys, with their sizes. */
+
 import type { CallOptions, MapSize } from '../../../contract/contract.ts'
 import { decodeMaps, encodeMaps } from '../../format/command/command.ts'
 import { intervalsOf } from '../../format/sharding/ranges.ts'
 import { type ListQuery, readList } from '../route/lists.ts'
 import type { Router } from '../route/router.ts'
-import { despiteMoves } from './moving.ts'
+import { despiteMoves } from './ranged.ts'
 
 const MAPS: ListQuery<MapSize> = { encode: encodeMaps, decode: decodeMaps, nameOf: ({ name }) => name }
 

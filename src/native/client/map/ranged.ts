@@ -1,23 +1,21 @@
 /** Reads, deletes and finds the keys of maps that are sharded by ranges. */
 
-import { isTroupeError } from '../../../base/error.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { boundsOf } from '../../../base/key/key-interval.ts'
 import { compareKeys } from '../../../base/key/key-order.ts'
-import type { Millis } from '../../../base/time.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis } from '../../../base/time.ts'
 import { allEnded, inSteps, type Step } from '../../../call/steps.ts'
 import type { CallOptions, KeyRange, ScanOptions } from '../../../contract/contract.ts'
 import { COMMAND, type Page, type ScanQuery } from '../../format/command/command.ts'
 import { partsOf } from '../../format/sharding/ranges.ts'
 import { type Bodies, commandVerb } from '../route/body.ts'
+import { askForChange } from '../route/nodes.ts'
 import { Moved, Operation, RANGES_READY, READY } from '../route/operation.ts'
-import type { Router } from '../route/router.ts'
+import { Backoff, type BackoffPorts } from '../route/retry-timer.ts'
+import { ENDLESS, type Router } from '../route/router.ts'
 import type { WatchedPlace } from '../stream/layout.ts'
-import { FirstRange } from './first-range.ts'
-import { despiteMoves } from './moving.ts'
-import { readPage } from './page.ts'
-import type { Pages } from './paged.ts'
 import { DELETE } from './record.ts'
-import { missingOf, PAGE_BYTES, PAGE_ENTRIES, type RangePage } from './scan.ts'
+import { missingOf, PAGE_BYTES, PAGE_ENTRIES, type Pages, type RangePage, readPage } from './scan.ts'
 
 /** How long a watch that begins waits for the revision of a shard whose keys it does not watch. */
 const REVISION_MS: Millis = 1000
@@ -196,4 +194,72 @@ function restOf(
   if (next !== undefined) return reverse ? { ...bounds, until: next } : { ...bounds, from: next }
   if (range === undefined) return undefined
   return reverse ? { from: range.from, until: from } : { from: until, until: range.until }
+}
+
+/** Asks the cluster for its first range shard, with one request for all operations that wait for it. */
+class FirstRange {
+  readonly #router: Router
+  readonly #waiting = new Set<Operation<unknown>>()
+  #isAsking = false
+
+  constructor(router: Router) {
+    this.#router = router
+  }
+
+  /** Asks until the shard exists or the operation has ended. Rejects the operation if the cluster refuses. */
+  askFor(operation: Operation<unknown>, answer: Promise<unknown>): void {
+    this.#waiting.add(operation)
+    const leave = (): void => void this.#waiting.delete(operation)
+    answer.then(leave, leave)
+    if (!this.#isAsking) void this.#keepAsking()
+  }
+
+  get #isNeeded(): boolean {
+    return this.#waiting.size > 0 && this.#router.lanes.ranges.length === 0
+  }
+
+  async #keepAsking(): Promise<void> {
+    this.#isAsking = true
+    while (this.#isNeeded) {
+      await this.#ask()
+      if (this.#isNeeded) await new Promise<void>((resolve) => new Backoff(this.#router.options).retry(resolve))
+    }
+    this.#isAsking = false
+  }
+
+  async #ask(): Promise<void> {
+    const router = this.#router
+    try {
+      // The waiting operations have timeouts of their own.
+      if (!router.lanes.isKnown) await router.whenReady(ENDLESS)
+      if (this.#isNeeded) await askForChange(router, { type: 'ranges' }, ENDLESS)
+    } catch (error) {
+      // The waiting operations may have taken all admission slots.
+      if (!this.#isNeeded || isTroupeError(error, 'OVERLOADED')) return
+      for (const operation of this.#waiting) router.reject(operation, error)
+      this.#waiting.clear()
+    }
+  }
+}
+
+/** Calls `read` until no shard says that another one has its keys. Throws `TIMEOUT`. */
+export async function despiteMoves<Result>(
+  ports: BackoffPorts,
+  { timeout = DEFAULT_TIMEOUT_MS }: CallOptions,
+  read: () => Promise<Result>,
+): Promise<Result> {
+  const deadline = ports.clock.now() + timeout
+  const backoff = new Backoff(ports)
+  do {
+    try {
+      return await read()
+    } catch (error) {
+      if (!(error instanceof Moved)) throw error
+    }
+    await new Promise<void>((resolve) => backoff.retry(resolve))
+  } while (ports.clock.now() < deadline)
+  throw new TroupeError(
+    'TIMEOUT',
+    `some keys were still moving to another shard after ${timeout} ms: see \`troupe plan\`, and try again`,
+  )
 }

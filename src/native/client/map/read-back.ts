@@ -8,8 +8,8 @@ import type { Written } from '../../../contract/contract.ts'
 import type { Invariants } from '../../../telemetry/metric/invariants.ts'
 import { decodeGetReply, encodeGet } from '../../format/command/command.ts'
 import { OPERATION } from '../../format/wire/request.ts'
+import { refusal } from '../route/failure.ts'
 import { Operation, type Verb } from '../route/operation.ts'
-import { refusal } from '../route/refusal.ts'
 import type { Router } from '../route/router.ts'
 
 /** How long after a write its key is read again. A change of leader in between makes the check worth more. */

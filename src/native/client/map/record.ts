@@ -1,5 +1,17 @@
-import type { ByteWriter } from '../../../base/binary/bytes.ts'
-import type { Absent, StoredValue, Written } from '../../../contract/contract.ts'
+/** The reads and writes of single keys. */
+
+import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import type { Millis } from '../../../base/time.ts'
+import type {
+  Absent,
+  Accepted,
+  AckOptions,
+  ReadLevel,
+  Receipt,
+  StoredValue,
+  Written,
+} from '../../../contract/contract.ts'
 import {
   COMMAND,
   decodeCommandReply,
@@ -10,9 +22,8 @@ import {
   encodeSet,
 } from '../../format/command/command.ts'
 import { ONLY_WHEN_CUT_OFF, OPERATION } from '../../format/wire/request.ts'
+import { refusal } from '../route/failure.ts'
 import type { Operation, Verb } from '../route/operation.ts'
-import { refusal } from '../route/refusal.ts'
-import { localAnswer } from './local.ts'
 
 export const SET: Verb<Written> = {
   operation: OPERATION.command,
@@ -88,4 +99,51 @@ export const GET_OR_STALE: Verb<StoredValue | Absent> = {
       return GET_OR_STALE
     },
   },
+}
+
+/** The same write, answered once the leader has it. The leader may wait for the commit instead. */
+export function onLeader(verb: Verb<Accepted>): Verb<Accepted> {
+  return {
+    ...verb,
+    operation: OPERATION.commandOnLeader,
+    decode: (bytes, operation) =>
+      bytes.length > 0
+        ? verb.decode(bytes, operation)
+        : { receipt: { ...operation.receipt, guarantee: 'leader', copies: 1 } },
+  }
+}
+
+/** The same write, answered once all replicas have it. */
+export function onAll<Answer extends Accepted>(verb: Verb<Answer>): Verb<Answer> {
+  return {
+    ...verb,
+    operation: OPERATION.commandOnAll,
+    decode(bytes, operation) {
+      const answer = verb.decode(bytes, operation)
+      return { ...answer, receipt: { ...answer.receipt, copies: bytes.at(-1) ?? 1 } }
+    },
+  }
+}
+
+/** Adds the remedy to the refusal of a node of version 0.1.0, which names only the number of the operation. */
+export function explained(error: unknown, { ack }: AckOptions): unknown {
+  if (!isTroupeError(error, 'UNSUPPORTED')) return error
+  const message = `a node runs an older version, which does not know \`ack: '${ack}'\`: upgrade all nodes, or write without \`ack\``
+  return new TroupeError('UNSUPPORTED', message, { cause: error })
+}
+
+/** The greatest age that a read level allows; -1 for `'linearizable'`. */
+export function maxAgeOf(read: ReadLevel | undefined): Millis {
+  if (read === undefined || read === 'linearizable') return -1
+  return read === 'local' ? Number.POSITIVE_INFINITY : read.maxStalenessMs
+}
+
+/** Splits the reply to a local read into the age, in milliseconds, and the answer. */
+export function localAnswer(
+  bytes: Uint8Array,
+  linearizable: Receipt,
+): { readonly reply: Uint8Array; readonly receipt: Receipt } {
+  const reader = new ByteReader(bytes)
+  const receipt: Receipt = { ...linearizable, guarantee: 'local', ageMs: reader.f64() }
+  return { reply: reader.raw(reader.remaining), receipt }
 }

@@ -1,13 +1,17 @@
-/** Merges the keys of several shards in order, page by page, as the consumer reads. */
+/** Scans maps: reads pages of keys from the shards as the reader needs them, and merges them in order. */
 
+import { ByteWriter } from '../../../base/binary/bytes.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import { compareKeys } from '../../../base/key/key-order.ts'
-import type { KeyRange, ScanOptions } from '../../../contract/contract.ts'
+import type { KeyRange, ReadOptions, ScannedEntry, ScanOptions } from '../../../contract/contract.ts'
+import type { PolledIterator } from '../../../contract/facet/call.ts'
 import type { MissingShard } from '../../../contract/facet/map.ts'
-import type { PageEntry } from '../../format/command/command.ts'
+import { decodePage, encodeScan, type Page, type PageEntry, type ScanQuery } from '../../format/command/command.ts'
+import { OPERATION } from '../../format/wire/request.ts'
+import { refusal } from '../route/failure.ts'
+import { Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
-import { readPage } from './page.ts'
-import type { Pages } from './paged.ts'
+import { localAnswer, maxAgeOf } from './record.ts'
 
 export const PAGE_ENTRIES = 1000
 export const PAGE_BYTES: number = 256 * 1024
@@ -29,6 +33,47 @@ export function missingOf(shard: number, error: unknown, { onMissing, signal }: 
 
 /** Reads the first entries of a range, which may be none. */
 export type PageReader = (range: KeyRange) => Promise<RangePage>
+
+/** Reads a page. The value of the operation is the encoded query. */
+const PAGE: Verb<Page> = {
+  operation: OPERATION.query,
+  isWrite: false,
+  encode(writer: ByteWriter, { value }: Operation<Page>): void {
+    writer.raw(value)
+  },
+  decode(bytes: Uint8Array): Page {
+    const page = decodePage(bytes)
+    if (page.status !== 'ok') throw refusal(page.status, page.revision)
+    return page
+  },
+  measured: { kind: 'map', operation: 'scan' },
+}
+
+const LOCAL_PAGE: Verb<Page> = {
+  operation: OPERATION.localQuery,
+  isWrite: false,
+  encode(writer: ByteWriter, { value, maxAge }: Operation<Page>): void {
+    writer.f64(maxAge)
+    writer.raw(value)
+  },
+  decode(bytes: Uint8Array, operation: Operation<Page>): Page {
+    return PAGE.decode(localAnswer(bytes, operation.receipt).reply, operation)
+  },
+  measured: PAGE.measured,
+}
+
+/** Reads one page of a shard's keys, in order and as of one moment. */
+export function readPage(router: Router, shard: number, query: ScanQuery, options: ReadOptions): Promise<Page> {
+  const writer = new ByteWriter()
+  encodeScan(writer, query)
+  const maxAge = maxAgeOf(options.read)
+  const verb = maxAge < 0 ? PAGE : LOCAL_PAGE
+  const operation = new Operation(verb, { map: query.map, shard, value: writer.take(0), maxAge })
+  const page = router.submit(operation, options)
+  // The node reads this page while the application takes the last one, which may not end the turn of the event loop.
+  if (query.limit > 1) operation.link?.flush()
+  return page
+}
 
 /** Yields the keys of a range from all shards of hashed keys. */
 export async function* scan(router: Router, map: string, range: KeyRange, options: ScanOptions): Pages {
@@ -131,4 +176,63 @@ function insert(queue: PageStream[], stream: PageStream, reverse: boolean): void
     else high = middle
   }
   queue.splice(low, 0, stream)
+}
+
+/** The entries of a scan in order, some at a time. */
+export type Pages = AsyncGenerator<readonly PageEntry[], undefined>
+
+/** Gives the entries of a scan to its reader one by one, and needs no promise for those that have arrived. */
+export class PagedScan implements PolledIterator<ScannedEntry>, AsyncIterable<ScannedEntry> {
+  readonly #pages: Pages
+  readonly #signal: AbortSignal | undefined
+  #page: readonly PageEntry[] = []
+  #at = 0
+  /** Resolves with false after the last page. Undefined while no page is awaited. */
+  #turning: Promise<boolean> | undefined
+
+  constructor(pages: Pages, signal: AbortSignal | undefined) {
+    this.#pages = pages
+    this.#signal = signal
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this
+  }
+
+  poll(): ScannedEntry | undefined {
+    const entry = this.#page[this.#at]
+    if (entry === undefined || this.#signal?.aborted === true) return undefined
+    this.#at++
+    return { key: entry.key, value: entry.value, revision: BigInt(entry.revision) }
+  }
+
+  async next(): Promise<IteratorResult<ScannedEntry, undefined>> {
+    for (;;) {
+      const value = this.poll()
+      if (value !== undefined) return { done: false, value }
+      if (this.#at < this.#page.length) {
+        await this.return()
+        throw this.#signal?.reason
+      }
+      this.#turning ??= this.#turn()
+      if (!(await this.#turning)) return { done: true, value: undefined }
+    }
+  }
+
+  async return(): Promise<IteratorResult<ScannedEntry, undefined>> {
+    await this.#pages.return(undefined)
+    this.#page = []
+    return { done: true, value: undefined }
+  }
+
+  async #turn(): Promise<boolean> {
+    try {
+      const { done, value = [] } = await this.#pages.next()
+      this.#page = value
+      this.#at = 0
+      return done !== true
+    } finally {
+      this.#turning = undefined
+    }
+  }
 }

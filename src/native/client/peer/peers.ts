@@ -21,8 +21,7 @@ import {
 import { NO_SHARD, OPERATION } from '../../format/wire/request.ts'
 import type { Renewals } from '../route/deputy.ts'
 import type { BackoffPorts } from '../route/retry-timer.ts'
-import type { Router } from '../route/router.ts'
-import type { Subscriber } from '../route/router-options.ts'
+import type { Router, Subscriber } from '../route/router.ts'
 import { ShardStream, type StreamHandler } from '../stream/shard-stream.ts'
 import { NativePeer } from './peer.ts'
 

@@ -10,14 +10,19 @@ import type { CallOptions, DeathReason, Delivered, Effect, LargePayload } from '
 import { messageId } from '../../../contract/convention/message.ts'
 import type { Measured } from '../../../telemetry/metric/call-meters.ts'
 import { COMMAND, decodeCommandReply } from '../../format/command/command.ts'
-import { QUEUE_COMMAND } from '../../format/command/queue.ts'
-import { encodeMessageId, encodeProgress, encodeReject, encodeRetry } from '../../format/command/queue-encode.ts'
+import {
+  encodeMessageId,
+  encodeProgress,
+  encodeReject,
+  encodeRetry,
+  QUEUE_COMMAND,
+} from '../../format/command/queue.ts'
 import { type Delivery, writeExtendRequest } from '../../format/wire/delivery.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { type Bodies, type Done, leaderVerb, settleVerb } from '../route/body.ts'
 import { type Bundling, bundleVerb } from '../route/bundle.ts'
+import { refusal } from '../route/failure.ts'
 import { Caller, Operation, type Verb } from '../route/operation.ts'
-import { refusal } from '../route/refusal.ts'
 import type { Router } from '../route/router.ts'
 import type { EffectParts } from './effects.ts'
 import { type LargeName, type LargePayloads, largeOf, PieceMissing } from './large.ts'

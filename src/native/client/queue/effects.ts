@@ -6,21 +6,20 @@ import type { CallOptions, Effect, NamedQueue, NamedTopic, OutgoingMessage, Plac
 import { parentOf } from '../../../contract/convention/flow.ts'
 import { partitionOf } from '../../../contract/convention/topic.ts'
 import { checkChildResult, otherShard } from '../../../contract/errors.ts'
-import { QUEUE_COMMAND } from '../../format/command/queue.ts'
 import {
   encodeArrive,
   encodeMessageId,
   encodeResult,
   encodeSend,
   type MessageName,
-} from '../../format/command/queue-encode.ts'
+  QUEUE_COMMAND,
+} from '../../format/command/queue.ts'
 import { encodePublish, TOPIC_COMMAND } from '../../format/command/topic.ts'
 import { emitPart, PARTS_LIMIT, type Part } from '../../format/command/transaction.ts'
 import { changePart } from '../route/parts.ts'
 import type { Router } from '../route/router.ts'
-import { sendCommand } from './outgoing.ts'
 import type { QueueRuleBook } from './rules.ts'
-import type { Sender } from './sending.ts'
+import { type Sender, sendCommand } from './sending.ts'
 
 export interface EffectPorts {
   readonly router: Router

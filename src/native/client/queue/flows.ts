@@ -11,20 +11,20 @@ import { headerOf } from '../../../contract/convention/flow.ts'
 import { messageId } from '../../../contract/convention/message.ts'
 import { decodeOutcomes, type EncodedOutcome, encodeOutcomesQuery } from '../../format/command/child-loss.ts'
 import { COMMAND, decodeCommandReply } from '../../format/command/command.ts'
-import { QUEUE_COMMAND } from '../../format/command/queue.ts'
 import {
   decodeChildren,
   encodeChildrenQuery,
   encodeContent,
   encodeFlowHead,
   type MessageName,
-} from '../../format/command/queue-encode.ts'
+  QUEUE_COMMAND,
+} from '../../format/command/queue.ts'
 import { ASK, type Bodies, commandVerb, type Done } from '../route/body.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import type { EffectParts } from './effects.ts'
-import { sendCommand } from './outgoing.ts'
 import type { QueueRuleBook, RuledQueue } from './rules.ts'
+import { sendCommand } from './sending.ts'
 
 const TRANSACTION = commandVerb(COMMAND.transaction)
 /** Sends a flow in a transaction. A conflict is no error: the flow exists already, and nothing of this one was sent. */

@@ -1,6 +1,7 @@
 /** The queues of the native driver. Messages go to the shard of their key; consumers read from all shards. */
 
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
+import { decodeHeaders, LARGE_HEADER } from '../../../base/binary/headers.ts'
 import { CronTimes } from '../../../base/calendar/cron.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import { allEnded, inSteps } from '../../../call/steps.ts'
@@ -23,10 +24,9 @@ import type {
   ScheduleStatus,
   Sent,
 } from '../../../contract/contract.ts'
-import { mergeConsumers, messageId, readMessageId } from '../../../contract/convention/message.ts'
+import { mergeConsumers, messageId, movedMessage, readMessageId } from '../../../contract/convention/message.ts'
 import { checkUnused, movedBeyondTtl, removedMessage } from '../../../contract/errors.ts'
-import { decodeCommandReply } from '../../format/command/command.ts'
-import { QUEUE_COMMAND, QUEUE_QUERY, WAS_REMOVED } from '../../format/command/queue.ts'
+import { COMMAND, decodeCommandReply } from '../../format/command/command.ts'
 import {
   decodeInspect,
   decodePeek,
@@ -43,32 +43,32 @@ import {
   encodeQueueQuery,
   encodeQueues,
   encodeRedrive,
-} from '../../format/command/queue-encode.ts'
+  type PeekedMessage,
+  QUEUE_COMMAND,
+  QUEUE_QUERY,
+  WAS_REMOVED,
+} from '../../format/command/queue.ts'
 import { type ConsumersRequest, writeConsumersRequest } from '../../format/wire/delivery.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { ASK, Bodies, commandVerb, type Done, leaderVerb } from '../route/body.ts'
 import { type ListQuery, readList } from '../route/lists.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import type { BackoffPorts } from '../route/retry-timer.ts'
-import type { Router } from '../route/router.ts'
+import { ENDLESS, type Router } from '../route/router.ts'
 import type { RulePorts } from '../route/rule-book.ts'
-import { readConsumers } from './consumer-status.ts'
 import { Consumption } from './consumption.ts'
-import { forgetAll } from './dead-letters.ts'
 import { EffectParts, type EffectPorts } from './effects.ts'
 import { Flows } from './flows.ts'
-import { askHeld, askHolder, type HeldPorts } from './held.ts'
 import type { FencedOptions } from './key-order.ts'
 import { LargePayloads, type LargePorts } from './large.ts'
 import { reportLosses } from './losses.ts'
 import { type NoteFile, Notes, type SharedNotes } from './notes.ts'
-import { present } from './present.ts'
 import { Results } from './results.ts'
 import { QueueRuleBook } from './rules.ts'
 import { NativeSchedules } from './schedule.ts'
 import { Sender, sentOf } from './sending.ts'
 import { Beginnings } from './start-reports.ts'
-import { consumersOfAll, readOverview, sumOf } from './status.ts'
+import { askHeld, askHolder, consumersOfAll, type HeldPorts, readConsumers, readOverview, sumOf } from './status.ts'
 import { NativeTransactions } from './transactions.ts'
 
 const PAUSE = commandVerb(QUEUE_COMMAND.pause)
@@ -197,7 +197,7 @@ export class NativeQueues implements QueueFacet {
       prepare: async () => {
         await this.#lossesReported
         this.#rules.renew(queue.name)
-        return this.#rules.prepare(queue, { timeout: Number.POSITIVE_INFINITY })
+        return this.#rules.prepare(queue, ENDLESS)
       },
     }
     return { [Symbol.asyncIterator]: () => new Consumption(queue.name, options, parts).feed }
@@ -435,5 +435,66 @@ export class NativeQueues implements QueueFacet {
 
   async #place(id: string, options: CallOptions): Promise<Place> {
     return readMessageId(id, (await this.#router.whenReady(options)).length)
+  }
+}
+
+/** Converts a stored message to the form of the driver contract. */
+function present({ id, time, due, died, headers, ...message }: PeekedMessage, shard: number): InspectedMessage {
+  return {
+    ...message,
+    id: messageId(shard, id),
+    headers: decodeHeaders(headers),
+    sentAt: time / 1000,
+    dueAt: due / 1000,
+    ...(died === 0 ? {} : { diedAt: died / 1000 }),
+  }
+}
+
+const FORGET = commandVerb(QUEUE_COMMAND.forget)
+const TRANSACTION = commandVerb(COMMAND.transaction)
+
+interface DeadLetterPorts {
+  readonly router: Router
+  readonly bodies: Bodies
+  readonly effects: EffectParts
+}
+
+/** Deletes or moves the given dead letters. Returns how many of them were still dead letters. See `Messages.forget`. */
+async function forgetAll(
+  ports: DeadLetterPorts,
+  queue: string,
+  letters: readonly InspectedMessage[],
+  options: CallOptions & { readonly to?: NamedQueue },
+): Promise<number> {
+  await ports.router.whenReady(options)
+  const ends = await inSteps((step) => allEnded(letters.map((letter) => step(forget(ports, queue, letter, options)))))
+  return ends.filter((isDone) => isDone).length
+}
+
+async function forget(
+  { router, bodies, effects }: DeadLetterPorts,
+  queue: string,
+  letter: InspectedMessage,
+  { to, ...options }: CallOptions & { readonly to?: NamedQueue },
+): Promise<boolean> {
+  const { shard, number } = readMessageId(letter.id, router.shards.length)
+  const encode = (writer: ByteWriter): void => {
+    encodeMessageId(writer, queue, number)
+    writer.u53(Math.round((letter.diedAt ?? 0) * 1000))
+  }
+  if (to === undefined) {
+    const { status } = await router.submit(new Operation(FORGET, { shard, value: bodies.write(encode) }), options)
+    return status === 'ok'
+  }
+  // A payload that is stored in pieces belongs to its shard, so its message cannot be moved.
+  if (letter.headers[LARGE_HEADER] !== undefined) return false
+  const send = await effects.sendPart(to, movedMessage(letter), shard, options)
+  const value = bodies.transaction([{ kind: QUEUE_COMMAND.forget, encode }, send])
+  try {
+    await router.submit(new Operation(TRANSACTION, { shard, value }), options)
+    return true
+  } catch (error) {
+    if (isTroupeError(error, 'FENCED')) return false
+    throw error
   }
 }

@@ -5,12 +5,18 @@ import { isTroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { CallOptions, NamedQueue, QueueRules } from '../../../contract/contract.ts'
 import { CORRECTED_LEVEL } from '../../format/command/level.ts'
-import { QUEUE_COMMAND, QUEUE_QUERY, QUEUE_SETTINGS } from '../../format/command/queue.ts'
-import { decodeSettingsAnswer, encodeConfigure, encodeQueueQuery } from '../../format/command/queue-encode.ts'
+import {
+  decodeSettingsAnswer,
+  encodeConfigure,
+  encodeQueueQuery,
+  QUEUE_COMMAND,
+  QUEUE_QUERY,
+  QUEUE_SETTINGS,
+} from '../../format/command/queue.ts'
 import { ASK, type Bodies, commandVerb } from '../route/body.ts'
 import { Operation } from '../route/operation.ts'
 import type { BackoffPorts } from '../route/retry-timer.ts'
-import type { Router } from '../route/router.ts'
+import { ENDLESS, type Router } from '../route/router.ts'
 import { ATTEMPT_MS, RuleBook, type RuleKind, type RulePorts, TRANSIENT, waitFor } from '../route/rule-book.ts'
 
 /** A queue whose rules all shards have. */
@@ -182,7 +188,7 @@ export class QueueRuleBook {
   }
 
   async #fetch(name: string, learnt: Learnt): Promise<void> {
-    await this.#router.whenReady({ timeout: Infinity })
+    await this.#router.whenReady(ENDLESS)
     const shard = this.#router.shardOf(name, '')
     while (learnt.queue === undefined) {
       try {

@@ -1,16 +1,21 @@
-/** Adds up the state of queues over all shards. */
+/** Reads the state of queues from all shards: their numbers, their consumers, and the messages that these hold. */
 
-import type { CallOptions, ConsumerStatus, NamedQueueStats, QueueStats } from '../../../contract/contract.ts'
+import { malformed } from '../../../base/binary/bytes.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import type {
+  CallOptions,
+  ConsumerStatus,
+  MessageHolder,
+  NamedQueueStats,
+  QueueStats,
+} from '../../../contract/contract.ts'
 import { mergeConsumers } from '../../../contract/convention/message.ts'
-import {
-  decodeOverview,
-  encodeOverview,
-  type OverviewAnswer,
-  type StatsAnswer,
-} from '../../format/command/queue-encode.ts'
-import { writeConsumersRequest } from '../../format/wire/delivery.ts'
-import type { Bodies } from '../route/body.ts'
+import { decodeOverview, encodeOverview, type OverviewAnswer, type StatsAnswer } from '../../format/command/queue.ts'
+import { type HeldFacts, type HeldPage, writeConsumersRequest } from '../../format/wire/delivery.ts'
+import { OPERATION } from '../../format/wire/request.ts'
+import { type Bodies, leaderVerb, readJson } from '../route/body.ts'
 import { type ListQuery, readList } from '../route/lists.ts'
+import { Operation } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 
 const OVERVIEW: ListQuery<OverviewAnswer> = {
@@ -71,4 +76,73 @@ export function sumOf(all: readonly StatsAnswer[], consumers: readonly ConsumerS
     oldestWaitingMs: Number.isFinite(oldest) ? Math.max(0, now - oldest / 1000) : 0,
     consumers,
   }
+}
+
+export function readConsumers(bytes: Uint8Array): readonly ConsumerStatus[] {
+  const consumers = readJson(bytes, 'a list of consumers')
+  if (!Array.isArray(consumers) || !consumers.every(isConsumer))
+    throw malformed('each entry in a list of consumers must have the field `consumer`')
+  return consumers
+}
+
+function isConsumer(facts: unknown): facts is ConsumerStatus {
+  return typeof facts === 'object' && facts !== null && 'consumer' in facts
+}
+
+const HELD = leaderVerb(OPERATION.consumers, readHeld)
+
+export interface HeldPorts {
+  readonly router: Router
+  readonly bodies: Bodies
+  readonly wallTime: () => number
+}
+
+/** A message that a consumer holds, with its number in the shard. */
+interface Held {
+  readonly number: number
+  readonly holder: MessageHolder
+}
+
+export async function askHeld(
+  { router, bodies, wallTime }: HeldPorts,
+  { queue, shard }: { readonly queue: string; readonly shard: number },
+  held: HeldPage,
+  options: CallOptions,
+): Promise<readonly Held[]> {
+  const value = bodies.write((writer) => writeConsumersRequest(writer, { queue, held }))
+  const found = await router.submit(new Operation(HELD, { shard, value }), options)
+  const now = wallTime()
+  return found.map(({ id, attempt, consumer, begunMs }) => ({
+    number: id,
+    holder: { consumer, attempt, startedAt: begunMs === undefined ? undefined : now - begunMs },
+  }))
+}
+
+/** Finds the holder of one message. Undefined if nobody holds it, or if a leader of version 0.1.0 cannot tell. */
+export async function askHolder(
+  ports: HeldPorts,
+  { queue, shard, number }: { readonly queue: string; readonly shard: number; readonly number: number },
+  options: CallOptions,
+): Promise<MessageHolder | undefined> {
+  try {
+    const [held] = await askHeld(ports, { queue, shard }, { after: number - 1, limit: 1 }, options)
+    return held?.number === number ? held.holder : undefined
+  } catch (error) {
+    if (isTroupeError(error, 'UNSUPPORTED')) return undefined
+    throw error
+  }
+}
+
+/** Reads the answer of a leader. A leader of version 0.1.0 answers with consumers instead of messages. */
+function readHeld(bytes: Uint8Array): readonly HeldFacts[] {
+  const facts = readJson(bytes, 'a list of held messages')
+  if (Array.isArray(facts) && facts.every(isHeld)) return facts
+  throw new TroupeError(
+    'UNSUPPORTED',
+    'a node with an older version cannot list the messages that workers are handling: upgrade all nodes',
+  )
+}
+
+function isHeld(facts: unknown): facts is HeldFacts {
+  return typeof facts === 'object' && facts !== null && 'id' in facts && 'attempt' in facts
 }

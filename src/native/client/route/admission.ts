@@ -1,10 +1,10 @@
 /** Limits the operations that are under way, and ends those that are aborted or out of time. */
 
 import { badArgument } from '../../../base/argument.ts'
-import { DEFAULT_TIMEOUT_MS, type Millis, type TimePorts } from '../../../base/time.ts'
+import { type Clock, DEFAULT_TIMEOUT_MS, type Millis, type TimePorts } from '../../../base/time.ts'
 import { Aborts } from '../../../call/aborts.ts'
+import { Deadlines } from '../../../call/deadlines.ts'
 import type { TracedOptions } from '../../../contract/facet/call.ts'
-import { Deadlines } from './deadlines.ts'
 import { abortError, overloadedError } from './failure.ts'
 import { afterAll, type Operation } from './operation.ts'
 
@@ -19,7 +19,8 @@ interface AdmissionPorts extends TimePorts {
 }
 
 export class Admission {
-  readonly #deadlines: Deadlines
+  readonly #deadlines: Deadlines<Operation<unknown>>
+  readonly #clock: Clock
   readonly #aborts: Aborts<Operation<unknown>>
   #count = 0
   #bytes = 0
@@ -27,6 +28,7 @@ export class Admission {
   #admitted = 0
 
   constructor(ports: AdmissionPorts) {
+    this.#clock = ports.clock
     this.#deadlines = new Deadlines(ports, (operation) => ports.late(operation))
     this.#aborts = new Aborts((operation) => ports.aborted(operation, abortError(operation)))
   }
@@ -37,7 +39,7 @@ export class Admission {
 
   /** Returns a copy of the list of operations that are under way. */
   operations(): readonly Operation<unknown>[] {
-    return this.#deadlines.operations()
+    return this.#deadlines.items()
   }
 
   /** Admits an operation, or throws if it must not begin. */
@@ -58,7 +60,10 @@ export class Admission {
     this.#count += operation.calls
     this.#bytes += operation.bytes
     operation.number = ++this.#admitted
-    this.#deadlines.add(operation, timeout)
+    const now = this.#clock.now()
+    operation.timeout = Math.ceil(timeout)
+    if (timeout === Number.POSITIVE_INFINITY) operation.endlessSince = now
+    this.#deadlines.add(operation, timeout, now)
   }
 
   ended(operation: Operation<unknown>): void {

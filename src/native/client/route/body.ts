@@ -3,7 +3,7 @@
  * operations are answered.
  */
 
-import { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter, malformed } from '../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { COMMAND_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { Receipt } from '../../../contract/contract.ts'
@@ -17,8 +17,8 @@ import {
 } from '../../format/command/command.ts'
 import { encodeTransaction, type Part } from '../../format/command/transaction.ts'
 import { OPERATION } from '../../format/wire/request.ts'
+import { refusal } from './failure.ts'
 import type { Operation, Verb } from './operation.ts'
-import { refusal } from './refusal.ts'
 
 const BUFFER_BYTES = 65_536
 /** `begin` replaces a buffer with less room than this. A body that does not fit makes the writer copy its buffer. */
@@ -176,5 +176,14 @@ export function leaderVerb<Answer>(operation: number, decode: (bytes: Uint8Array
       writer.raw(asked.value)
     },
     decode,
+  }
+}
+
+/** Reads a JSON text in which an engine reports status for people and tools. */
+export function readJson(bytes: Uint8Array, what: string): unknown {
+  try {
+    return JSON.parse(new TextDecoder().decode(bytes))
+  } catch {
+    throw malformed(`${what} is not JSON`)
   }
 }

@@ -1,12 +1,13 @@
-/** Asks single nodes about themselves. Any node forwards the question. */
+/** Asks nodes about themselves and the cluster, and changes the members. Any node takes these calls. */
 
-import type { ByteWriter } from '../../../base/binary/bytes.ts'
+import { type ByteWriter, malformed } from '../../../base/binary/bytes.ts'
 import { isTroupeError } from '../../../base/error.ts'
-import type { CallOptions, Nodes } from '../../../contract/contract.ts'
+import type { CallOptions, ClusterStatus, GroupLag, Measures, Nodes } from '../../../contract/contract.ts'
+import type { NodeMeasures } from '../../../contract/model/measures.ts'
 import type { MemberChange, MemberProgress } from '../../../contract/model/member.ts'
 import type { NodeAnswers, NodeQuestion } from '../../../telemetry/node/facts.ts'
 import { OPERATION } from '../../format/wire/request.ts'
-import { readJson } from './json.ts'
+import { readJson } from './body.ts'
 import { Operation, type Verb } from './operation.ts'
 import type { Router } from './router.ts'
 
@@ -66,4 +67,59 @@ export class NativeNodes implements Nodes {
   change(change: MemberChange, options: CallOptions): Promise<MemberProgress> {
     return askForChange(this.#router, change, options)
   }
+}
+
+const STATUS: Verb<ClusterStatus> = {
+  operation: OPERATION.status,
+  isWrite: false,
+  isForAnyNode: true,
+  encode(): void {},
+  decode(bytes: Uint8Array): ClusterStatus {
+    const status = readJson(bytes, 'a status')
+    if (!isStatus(status)) throw malformed('the status of a cluster must have lists of its members and groups')
+    return status
+  },
+}
+
+export function askStatus(router: Router, options: CallOptions): Promise<ClusterStatus> {
+  return router.submit(new Operation(STATUS, {}), options)
+}
+
+/** Checks only that both lists exist: the status comes from an engine whose version fits the driver's. */
+function isStatus(status: unknown): status is ClusterStatus {
+  if (typeof status !== 'object' || status === null) return false
+  return 'members' in status && Array.isArray(status.members) && 'groups' in status && Array.isArray(status.groups)
+}
+
+const MEASURES: Verb<NodeMeasures> = {
+  operation: OPERATION.measures,
+  isWrite: false,
+  isForAnyNode: true,
+  encode(): void {},
+  decode(bytes: Uint8Array): NodeMeasures {
+    const measures = readJson(bytes, 'the measures of a node')
+    if (typeof measures !== 'object' || measures === null || !('queues' in measures))
+      throw malformed('the measurements of a node must contain its queues')
+    return measures as NodeMeasures
+  },
+}
+
+/**
+ * Asks the node of this process for the figures of its shards.
+ *
+ * @param lagOf asks the leaders of the topic's partitions how far a group is behind
+ */
+export async function askMeasures(
+  router: Router,
+  lagOf: (topic: string, group: string) => Promise<GroupLag>,
+  options: CallOptions,
+): Promise<Measures> {
+  const { groups, ...measures } = await router.submit(new Operation(MEASURES, {}), options)
+  const lags = groups.map((key) => {
+    const at = key.lastIndexOf('/')
+    return lagOf(key.slice(0, at), key.slice(at + 1))
+  })
+  // A group whose partitions have no leader at the moment is missing in the answer.
+  const known = await Promise.allSettled(lags)
+  return { ...measures, groups: known.flatMap((lag) => (lag.status === 'fulfilled' ? [lag.value] : [])) }
 }

@@ -3,11 +3,11 @@
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import type { SessionId } from '../../../base/identity.ts'
 import type { Millis } from '../../../base/time.ts'
+import type { DeadlineList, Expiring } from '../../../call/deadlines.ts'
 import type { Receipt } from '../../../contract/contract.ts'
 import type { Measured } from '../../../telemetry/metric/call-meters.ts'
 import type { TracedCall } from '../../../telemetry/span.ts'
 import { NO_SHARD } from '../../format/wire/request.ts'
-import { operationId } from './operation-id.ts'
 import type { Session } from './session.ts'
 
 /** How an operation is encoded and its answer decoded. Each kind has one constant object: no closures. */
@@ -142,7 +142,7 @@ const NOTHING = new Uint8Array(0)
  * Invariant: `link` is set while a copy is under way on it, and its table then holds the operation as `requestId`.
  * Invariant: `parked` is set while the operation waits for a link, a leader, the topology or the end of the turn.
  */
-export class Operation<Answer> {
+export class Operation<Answer> implements Expiring {
   /** Changes only between a read and the `stale` one in its place. */
   verb: Verb<Answer>
   readonly map: string
@@ -191,9 +191,9 @@ export class Operation<Answer> {
   /** The number of the call: later calls of the driver have higher ones. */
   number = 0
 
-  /** The neighbours among the operations with the same timeout; see `Deadlines`. */
-  previous: Operation<unknown> | undefined
-  next: Operation<unknown> | undefined
+  deadlineList: DeadlineList | undefined
+  earlier: Expiring | undefined
+  later: Expiring | undefined
   timeout: Millis
   /** The part of the caller's timeout that a refused bundle has used up. */
   spent: Millis = 0
@@ -247,9 +247,9 @@ export class Operation<Answer> {
     return this.verb.isWrite && (isExposed || link !== undefined)
   }
 
-  /** The id by which a caller can ask for an unknown outcome; see `operation-id.ts`. */
+  /** The id by which a caller can ask for an unknown outcome. Applications may store it. */
   get id(): string {
-    return operationId(this)
+    return `${this.shard + 1}.${this.session}.${this.sequence}`
   }
 }
 

@@ -1,7 +1,11 @@
-import type { Effect, Expectation, TransactionEffect } from '../../../contract/contract.ts'
+/** Encodes the parts of transactions: changes of keys, conditions and fences. */
+
+import type { Effect, Expectation, Fence, TransactionEffect } from '../../../contract/contract.ts'
 import { COMMAND, encodeDelete, encodeSet } from '../../format/command/command.ts'
+import { fencePart, placeOfLock } from '../../format/command/lease.ts'
 import { encodeSplice } from '../../format/command/splice.ts'
 import type { Part } from '../../format/command/transaction.ts'
+import type { Router } from './router.ts'
 
 export type ChangeEffect = Extract<Effect, { type: 'set' | 'delete' }>
 
@@ -35,3 +39,17 @@ export function expectPart({ map, key, ifRevision }: Expectation): Part {
 }
 
 const NEVER = BigInt(Number.MAX_SAFE_INTEGER)
+
+/** Encodes a fence as a part of a transaction in this shard. The driver must know the shards already. */
+export function fenceOf(router: Router, { name, token }: Fence, shard: number): Part {
+  const { map, key } = placeOfLock(name)
+  return fencePart(name, tokenNumber(token), router.shardOf(map, key) === shard)
+}
+
+/**
+ * Turns a fencing token into the number that shards store. A token above the safe integers was never granted, and
+ * becomes 0, the oldest.
+ */
+export function tokenNumber(token: bigint): number {
+  return token > 0n && token <= BigInt(Number.MAX_SAFE_INTEGER) ? Number(token) : 0
+}

@@ -3,31 +3,64 @@
 import { badArgument } from '../../../base/argument.ts'
 import { ByteReader } from '../../../base/binary/bytes.ts'
 import { isTroupeError, type TroupeError } from '../../../base/error.ts'
+import type { Random } from '../../../base/random.ts'
+import type { Millis, TimePorts } from '../../../base/time.ts'
 import { Aborts } from '../../../call/aborts.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
+import type { Log } from '../../../telemetry/log/log.ts'
 import { Invariants } from '../../../telemetry/metric/invariants.ts'
+import type { Meters } from '../../../telemetry/metric/meters.ts'
 import { CORRECTED_LEVEL } from '../../format/command/level.ts'
 import { NO_SHARD, REPLY, type Reply } from '../../format/wire/request.ts'
 import { isOtherCluster, type ShardOwner, type Topology } from '../../format/wire/topology.ts'
 import { Admission } from './admission.ts'
 import { Bundler } from './bundle.ts'
-import { Closing } from './closing.ts'
-import { closedError, readRefusal, replacedCluster, timeoutError, unknownOutcome } from './failure.ts'
-import { Lanes } from './lanes.ts'
+import type { Deputy } from './deputy.ts'
+import { closedError, closeError, readRefusal, replacedCluster, timeoutError, unknownOutcome } from './failure.ts'
 import type { Link, LinkHandler } from './link.ts'
-import { Links } from './links.ts'
+import { type Connect, Links } from './links.ts'
 import { detach, inOrder, Operation, RANGES_READY, READY, SendAgain, takeAll, wait } from './operation.ts'
 import { OperationMeters } from './operation-meters.ts'
 import { Backoff, MOVE_GROWTH } from './retry-timer.ts'
-import type { RouterOptions, Subscriber } from './router-options.ts'
 import { Sessions } from './sessions.ts'
-import type { Lane } from './shard-route.ts'
+import { type Lane, Lanes } from './shard-route.ts'
 import { Waves } from './waves.ts'
 import type { BatchPorts } from './write-batch.ts'
 import { WriteOrder } from './write-order.ts'
 
+export const ENDLESS: CallOptions = { timeout: Number.POSITIVE_INFINITY }
 /** How often in a row a node may name another one as the leader before the operation pauses. */
 const HOPS_LIMIT = 3
+/** How long a closing driver waits until the cluster has confirmed the end of its leases. */
+const CLOSE_TIMEOUT_MS: Millis = 1000
+
+export interface RouterOptions extends TimePorts {
+  /** Creates the ids of sessions, which must be unique in the cluster: seed it from the system's randomness. */
+  readonly random: Random
+  /** Opens a channel to the engine at an address. Called again when a channel is lost. */
+  readonly connect: Connect
+  /** The first addresses to connect to. An embedded engine has one, which may be `''`. */
+  readonly seeds: readonly string[]
+  /** Whether to connect to the leaders of all shards directly. Otherwise the seeds forward all requests. */
+  readonly direct: boolean
+  /** Whether the engine runs in this process. The driver then does not check whether its channel has gone silent. */
+  readonly isInProcess?: boolean | undefined
+  /** Aborts with the reason if the engine ends by itself. Calls then reject with this reason. */
+  readonly failed?: AbortSignal | undefined
+  /** Renews the locks and memberships that have a `pauseLimit`. The driver closes it. */
+  readonly deputy?: Deputy | undefined
+  /** Prints warnings, such as one about changed rules of a queue. */
+  readonly warn?: ((message: string) => void) | undefined
+  /** Counts the calls of the application. */
+  readonly meters?: Meters | undefined
+  /** Reports violations of guarantees. */
+  readonly log?: Log | undefined
+}
+
+/** Called once when the driver closes. */
+export interface Subscriber {
+  driverClosed(error: TroupeError): void
+}
 
 export class Router implements LinkHandler {
   readonly subscribers: Set<Subscriber> = new Set()
@@ -52,7 +85,11 @@ export class Router implements LinkHandler {
   /** The pause before operations whose shard is unknown are placed again. A move's new epoch resets it. */
   readonly #replacing: Backoff
   #topology: Topology | undefined
-  readonly #closing: Closing
+  /** A closing driver takes only operations that release something, and a shut one sends nothing. */
+  #state: 'open' | 'closing' | 'shut' = 'open'
+  /** Set while the driver is closing. */
+  #shut: (() => void) | undefined
+  #closed: Promise<void> | undefined
 
   constructor(options: RouterOptions) {
     this.options = options
@@ -84,16 +121,6 @@ export class Router implements LinkHandler {
       },
       aborted: (operation, error) => this.reject(operation, error),
     })
-    this.#closing = new Closing({
-      ...options,
-      admission: this.#admission,
-      links: this.#links,
-      subscribers: this.subscribers,
-      reject: (operation, error) => this.reject(operation, error),
-      lanes: this.lanes,
-      sessions: this.sessions,
-      replacing: this.#replacing,
-    })
     this.#dial()
   }
 
@@ -124,7 +151,7 @@ export class Router implements LinkHandler {
   }
 
   get isClosed(): boolean {
-    return this.#closing.hasBegun
+    return this.#state !== 'open'
   }
 
   submit<Answer>(operation: Operation<Answer>, options: CallOptions): Promise<Answer> {
@@ -133,6 +160,38 @@ export class Router implements LinkHandler {
       operation.reject = reject
       this.admit(operation, options)
     })
+  }
+
+  /** Like `submit(operation, options).then(convert)`, with one promise instead of two. */
+  submitAs<Answer, Result>(
+    operation: Operation<Answer>,
+    options: CallOptions,
+    convert: (answer: Answer) => Result,
+  ): Promise<Result> {
+    return new Promise((resolve, reject) => {
+      const answered = (answer: Answer): void => {
+        try {
+          resolve(convert(answer))
+        } catch (error) {
+          reject(error)
+        }
+      }
+      operation.resolve = answered
+      operation.reject = reject
+      this.admit(operation, options)
+    })
+  }
+
+  /** Unlike `whenReady`, this calls `ready` before the router sends operations that were submitted later. */
+  onReady(
+    ready: (shards: readonly number[]) => void,
+    failed: (error: unknown) => void,
+    options: CallOptions = ENDLESS,
+  ): void {
+    const operation = new Operation(READY, {})
+    operation.resolve = ready
+    operation.reject = failed
+    this.admit(operation, options)
   }
 
   /** Resolves with all shards, like `shards`, once they are known. */
@@ -183,7 +242,33 @@ export class Router implements LinkHandler {
   /** Ends all operations that are under way. Only those that end leases have one second for their answers. */
   close(): Promise<void> {
     this.bundler.send()
-    return this.#closing.begin()
+    this.#closed ??= new Promise((resolve) => this.#close(resolve))
+    return this.#closed
+  }
+
+  #close(closed: () => void): void {
+    const { clock, scheduler, failed } = this.options
+    const abandon = (operation: Operation<unknown>): void =>
+      this.reject(operation, closeError(operation, failed?.reason))
+    this.#state = 'closing'
+    for (const operation of this.#admission.operations()) if (operation.verb.isRelease !== true) abandon(operation)
+    for (const subscriber of this.subscribers) subscriber.driverClosed(this.closedError)
+    const timer = scheduler.at(clock.now() + CLOSE_TIMEOUT_MS, () => this.#shut?.())
+    this.#shut = () => {
+      this.#shut = undefined
+      timer.cancel()
+      this.#state = 'shut'
+      for (const operation of this.#admission.operations()) abandon(operation)
+      this.#admission.stop()
+      this.#replacing.cancel()
+      for (const lane of this.lanes.all) {
+        lane.pause?.cancel()
+        this.sessions.end(lane, lane.openLink ?? this.#links.any())
+      }
+      this.#links.close()
+      closed()
+    }
+    if (this.#admission.isEmpty || !this.#links.isConnected) this.#shut()
   }
 
   leaving(): void {
@@ -276,7 +361,7 @@ export class Router implements LinkHandler {
   closed(link: Link, operations: readonly Operation<unknown>[]): void {
     this.#links.closed(link)
     this.collector = this.#links.findCollector()
-    if (this.#closing.isShut) return
+    if (this.#state === 'shut') return
     for (const lane of this.lanes.all) if (lane.link === link) lane.link = undefined
     for (const operation of operations) {
       if (operation.verb.isSentOnce !== true) this.#park(operation, this.lanes.of(operation))
@@ -289,7 +374,7 @@ export class Router implements LinkHandler {
     this.bundler.send()
     try {
       options.signal?.throwIfAborted()
-      if (this.#closing.isShut || (this.isClosed && operation.verb.isRelease !== true)) throw this.closedError
+      if (this.#state === 'shut' || (this.isClosed && operation.verb.isRelease !== true)) throw this.closedError
       this.#admission.admit(operation, options)
     } catch (error) {
       operation.reject(error)
@@ -456,7 +541,7 @@ export class Router implements LinkHandler {
     if (operation.ordered !== undefined) this.order.ended(operation, operation.ordered)
     if (operation.source !== undefined && (isUnknown || operation.isExposed)) operation.source.hasUnknownOutcome = true
     if (!isUnknown) operation.source?.settle(operation.sequence)
-    if (this.#admission.isEmpty) this.#closing.idle()
+    if (this.#admission.isEmpty) this.#shut?.()
   }
 
   #adopt(topology: Topology): void {

@@ -11,7 +11,7 @@ import type { Bodies, Done } from './body.ts'
 import { overloadedError } from './failure.ts'
 import { Operation, type Verb } from './operation.ts'
 import type { BackoffPorts } from './retry-timer.ts'
-import type { Router } from './router.ts'
+import { ENDLESS, type Router } from './router.ts'
 
 interface Known {
   /** The object with the rules that the last call passed. Most calls pass the same one. */
@@ -199,7 +199,7 @@ export class RuleBook {
   }
 
   async #publish(name: string, entry: Known, verb: Verb<Done>): Promise<void> {
-    const groups = await this.#router.whenReady({ timeout: Number.POSITIVE_INFINITY })
+    const groups = await this.#router.whenReady(ENDLESS)
     await this.#check(groups, entry)
     const home = this.#ports.home?.(name)
     const atHome = home === undefined ? 0 : await this.#tell(home, entry, verb)

@@ -7,7 +7,6 @@
 import { VALUE_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import { PARTS_LIMIT } from '../../format/command/transaction.ts'
-import { Line } from './line.ts'
 import { type Operation, takeAll, wait } from './operation.ts'
 import { Batch, type BatchPorts } from './write-batch.ts'
 
@@ -133,4 +132,29 @@ function isPlainSet({ verb, ifRevision }: Operation<unknown>): boolean {
 /** Whether the answer might come after the timeout. A write that is not sent ends with `TIMEOUT`, which is certain. */
 function isTooLate({ verb, deadline, timeout }: Operation<unknown>, now: Millis): boolean {
   return verb.isWrite && deadline - now < Math.min(timeout / 4, ENOUGH_TIME_MS)
+}
+
+/** A first-in, first-out queue from which any item can leave in constant time. */
+class Line<Item> {
+  readonly #items = new Set<Item>()
+  /** One iterator for all items, because a new one would first skip the places of all deleted items. */
+  readonly #cursor = this.#items.values()
+  #first: Item | undefined
+
+  get first(): Item | undefined {
+    // An iterator that has reached the end misses later items.
+    if (this.#items.size > 0) this.#first ??= this.#cursor.next().value
+    return this.#first
+  }
+
+  add(item: Item): this {
+    this.#items.add(item)
+    return this
+  }
+
+  /** Returns whether the item was in the line. */
+  delete(item: Item): boolean {
+    if (item === this.#first) this.#first = undefined
+    return this.#items.delete(item)
+  }
 }

@@ -1,8 +1,7 @@
 /** An async iterator whose items are pushed into it. It ends with its consumer, its signal or the driver. */
 
 import type { TroupeError } from '../../../base/error.ts'
-import type { Router } from '../route/router.ts'
-import type { Subscriber } from '../route/router-options.ts'
+import type { Router, Subscriber } from '../route/router.ts'
 
 interface Waiting<Item> {
   readonly resolve: (result: IteratorResult<Item, undefined>) => void

@@ -6,11 +6,8 @@ import { isRanged } from '../../../base/key/ranged-name.ts'
 import type { Change, WatchOptions } from '../../../contract/contract.ts'
 import type { MapChange } from '../../format/command/change.ts'
 import type { RangeOwner } from '../../format/wire/topology.ts'
-import { onReady } from '../route/on-ready.ts'
 import type { BackoffPorts } from '../route/retry-timer.ts'
-import type { Router } from '../route/router.ts'
-import type { Subscriber } from '../route/router-options.ts'
-import { align, joinOf } from './join.ts'
+import type { Router, Subscriber } from '../route/router.ts'
 import { HashSpread, type Spread, type WatchedPlace, type WatchedRange, type WatchPart } from './layout.ts'
 import { RangeSpread } from './range-layout.ts'
 import { type Chunk, ShardWatch, type ShardWatchHandler } from './shard-watch.ts'
@@ -173,7 +170,7 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
     }
     const needsRanges = isRanged(this.#selection.map) && this.#router.lanes.ranges.length === 0
     if (needsRanges && this.#ports.ready !== undefined) this.#ports.ready().then(() => begin([]), fail)
-    else onReady(this.#router, begin, fail)
+    else this.#router.onReady(begin, fail)
   }
 
   #beginParts(shards: readonly number[]): void {
@@ -297,4 +294,32 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
     for (const shardWatch of this.#shards) shardWatch.end()
     for (const { resolve } of this.#waiting.splice(0)) resolve({ done: true, value: undefined })
   }
+}
+
+/** Adjacent watches, and the part that can take their place. */
+interface Join {
+  readonly old: readonly ShardWatch[]
+  readonly part: WatchPart
+}
+
+/** Asks for the positions of a watch and its neighbours together. Those that are up to date get the same answer. */
+function align(all: readonly ShardWatch[], one: ShardWatch): void {
+  const near = withNeighbours(all, one)
+  if (near.length > 1) for (const shardWatch of near) shardWatch.askProgress()
+}
+
+/**
+ * Joins adjacent parts that are in one shard, as after a merge. They must have the same position, so that no change is
+ * missed or repeated. Returns undefined if no neighbour has the position of this watch.
+ */
+function joinOf(all: readonly ShardWatch[], one: ShardWatch): Join | undefined {
+  const old = withNeighbours(all, one).filter(({ through }) => through === one.through)
+  const [first, last] = [old[0] ?? one, old.at(-1) ?? one]
+  return first === last ? undefined : { old, part: { ...first.part, until: last.part.until, after: one.through } }
+}
+
+/** Returns a watch with its neighbours that the same shard has accepted, in the order of their keys. */
+function withNeighbours(all: readonly ShardWatch[], one: ShardWatch): readonly ShardWatch[] {
+  const at = all.indexOf(one)
+  return all.slice(Math.max(0, at - 1), at + 2).filter(({ part, wasOpen }) => wasOpen && part.shard === one.part.shard)
 }

@@ -22,6 +22,7 @@ import {
 import { SessionLease } from '../lease/session-lease.ts'
 import { commandVerb, type Done } from '../route/body.ts'
 import { Operation, type Verb } from '../route/operation.ts'
+import { ENDLESS } from '../route/router.ts'
 import { Feed, type FeedSource } from '../stream/feed.ts'
 import { watch } from '../stream/watch.ts'
 import { Batch, type BatchHandler, type Beginning, FIRST, PartitionReader } from './partition.ts'
@@ -175,7 +176,7 @@ export class Member implements FeedSource, BatchHandler {
   async #follow(): Promise<void> {
     const { router, ports, bodies } = this.#parts
     const key = `${this.#topic}/${this.#group}`
-    await router.whenReady({ timeout: Number.POSITIVE_INFINITY })
+    await router.whenReady(ENDLESS)
     const shard = router.shardOf(GROUP_MAP, key)
     const lease = await SessionLease.grant(this.#parts, shard, MEMBER_TTL_MS, { timeout: MEMBER_TTL_MS })
     this.#lease = lease

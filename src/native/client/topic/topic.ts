@@ -1,6 +1,6 @@
 /** The topics of the native driver. The partitions of a topic and its groups are spread over the shards. */
 
-import { ByteReader } from '../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { allEnded, inSteps } from '../../../call/steps.ts'
 import type {
@@ -47,14 +47,14 @@ import {
   TOPIC_SETTINGS,
 } from '../../format/command/topic.ts'
 import { ASK, answeringVerb, Bodies, commandVerb, type Done } from '../route/body.ts'
-import { fenceOf } from '../route/fence.ts'
+import { refusal } from '../route/failure.ts'
 import { Operation } from '../route/operation.ts'
+import { fenceOf } from '../route/parts.ts'
 import type { BackoffPorts } from '../route/retry-timer.ts'
-import type { Router } from '../route/router.ts'
+import { ENDLESS, type Router } from '../route/router.ts'
 import { RuleBook, type RuleKind, type RulePorts } from '../route/rule-book.ts'
 import { Member } from './member.ts'
 import type { Beginning } from './partition.ts'
-import { checkPartitions } from './partition-count.ts'
 import { countRecords, readRecords } from './read.ts'
 import { batches, GrouplessSubscription, type SubscriptionParts } from './subscription.ts'
 
@@ -71,7 +71,6 @@ const KIND: RuleKind = {
   fields: TOPIC_SETTINGS,
 }
 const PAGE_LIMIT = 1000
-const ENDLESS: CallOptions = { timeout: Number.POSITIVE_INFINITY }
 
 export class NativeTopics implements TopicFacet {
   readonly #router: Router
@@ -393,4 +392,35 @@ export class NativeTopics implements TopicFacet {
       }
     }
   }
+}
+
+/**
+ * Rejects with `CONFLICT` if the shard knows the topic with another number of partitions, and changes nothing. Shards
+ * without records forget an idle topic, and would accept any number.
+ *
+ * @param definition the body of `topicConfigure`
+ */
+async function checkPartitions(
+  router: Router,
+  shard: number,
+  definition: Uint8Array,
+  options: CallOptions,
+): Promise<void> {
+  const wanted = readTopic(new ByteReader(definition))
+  const query = new ByteWriter()
+  query.u8(TOPIC_QUERY.topics)
+  encodePage(query, justBefore(wanted.name), 1)
+  const answer = await router.submit(new Operation(ASK, { shard, value: query.take(0) }), options)
+  const page = new ByteReader(answer, ANSWER_HEAD_BYTES + 1)
+  const known = page.u32() === 0 ? undefined : readTopic(page)
+  if (known?.name === wanted.name && known.partitions !== wanted.partitions) throw refusal('conflict', known.partitions)
+}
+
+function readTopic(reader: ByteReader): { readonly name: string; readonly partitions: number } {
+  return { name: reader.text(), partitions: decodeTopicSettings(reader).partitions }
+}
+
+/** Returns a text that sorts directly before this name. */
+function justBefore(name: string): string {
+  return name.slice(0, -1) + String.fromCharCode(name.charCodeAt(name.length - 1) - 1, 0xffff)
 }

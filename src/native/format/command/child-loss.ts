@@ -2,8 +2,7 @@
 
 import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
 import { CHILD_RESULT_LIMIT_BYTES, KEY_LIMIT_BYTES } from '../../../base/limit.ts'
-import { DEATHS, QUEUE_QUERY } from './queue.ts'
-import { type ChildName, encodeMessageId, type MessageName, oneOf } from './queue-encode.ts'
+import { type ChildName, DEATHS, encodeMessageId, type MessageName, oneOf, QUEUE_QUERY } from './queue.ts'
 
 /** A child of a flow that is a dead letter, or was removed. */
 export interface ChildLoss extends MessageName {

@@ -1,6 +1,7 @@
 /** Encodes what consumers and leaders of shards send each other: deliveries, settlements and extensions of leases. */
 
 import { type ByteReader, type ByteWriter, malformed } from '../../../base/binary/bytes.ts'
+import { OPERATION, type Request } from './request.ts'
 
 /** Opens a stream of deliveries from one shard of the queue. */
 export interface ConsumeRequest {
@@ -318,4 +319,16 @@ export function readConsumersRequest(reader: ByteReader): ConsumersRequest {
   const how = reader.remaining === 0 ? 0 : reader.u8()
   if (how === ASKS_HELD) return { queue, held: { after: reader.u53(), limit: reader.u32() } }
   return { queue, isPatient: how === ASKS_PATIENTLY }
+}
+
+/** Whether the bytes of a request with this operation are a machine command. */
+export function isCommand(operation: number): boolean {
+  return (
+    operation === OPERATION.command || operation === OPERATION.commandOnLeader || operation === OPERATION.commandOnAll
+  )
+}
+
+export function commandOf({ operation, bytes }: Request): Uint8Array | undefined {
+  if (isCommand(operation)) return bytes
+  return operation === OPERATION.settle ? settledCommand(bytes) : undefined
 }

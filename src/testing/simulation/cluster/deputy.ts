@@ -3,8 +3,7 @@
 import type { Millis } from '../../../base/time.ts'
 import { runErrand } from '../../../native/client/lease/delegation.ts'
 import type { Deputy, Errand, Renewals } from '../../../native/client/route/deputy.ts'
-import { Router } from '../../../native/client/route/router.ts'
-import type { RouterOptions } from '../../../native/client/route/router-options.ts'
+import { Router, type RouterOptions } from '../../../native/client/route/router.ts'
 import type { Computer } from '../world/computer.ts'
 
 export class SimulatedDeputy implements Deputy {

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { TroupeError } from '../../../../src/base/error.ts'
 import type { Change, ScannedEntry } from '../../../../src/contract/contract.ts'
-import { Cursor, readCursor } from '../../../../src/native/client/stream/cursor.ts'
+import { Cursor, readCursor } from '../../../../src/native/client/stream/layout.ts'
 import { OPERATION } from '../../../../src/native/format/wire/request.ts'
 import { text, World } from './world.ts'
 

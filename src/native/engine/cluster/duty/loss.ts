@@ -2,8 +2,7 @@
 
 import { lossRecord } from '../../../../contract/convention/message.ts'
 import { anonymousCommand } from '../../../format/command/command.ts'
-import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
-import { encodeRetry } from '../../../format/command/queue-encode.ts'
+import { encodeRetry, QUEUE_COMMAND } from '../../../format/command/queue.ts'
 import type { Lease } from './consumer.ts'
 
 /** Makes the command that counts the failed attempt and makes the message available again. */

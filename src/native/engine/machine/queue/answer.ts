@@ -3,8 +3,13 @@ import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { writeOutcome } from '../../../format/command/child-loss.ts'
 import { expectQueryEnd, STATUS } from '../../../format/command/command.ts'
-import { QUEUE_QUERY, WAS_REMOVED } from '../../../format/command/queue.ts'
-import { encodeSettings, MESSAGE_STATES, writeOptional } from '../../../format/command/queue-encode.ts'
+import {
+  encodeSettings,
+  MESSAGE_STATES,
+  QUEUE_QUERY,
+  WAS_REMOVED,
+  writeOptional,
+} from '../../../format/command/queue.ts'
 import type { QueueFacts } from './facts.ts'
 import { FLAG, PLACE } from './messages.ts'
 import { QueueState } from './state.ts'

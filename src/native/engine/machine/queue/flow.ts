@@ -4,7 +4,7 @@ import { type ByteReader, type ByteWriter, malformed } from '../../../../base/bi
 import { CHILDREN_LIMIT } from '../../../../base/limit.ts'
 import { NO_RESULT } from '../../../../contract/convention/flow.ts'
 import type { StoredLoss } from '../../../format/command/child-loss.ts'
-import { readOptional, writeOptional } from '../../../format/command/queue-encode.ts'
+import { readOptional, writeOptional } from '../../../format/command/queue.ts'
 
 /** The state of a flow. A change replaces the whole object. */
 export interface Flow {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { SeededRandom } from '../../../../../src/base/random.ts'
-import { despiteMoves } from '../../../../../src/native/client/map/moving.ts'
+import { despiteMoves } from '../../../../../src/native/client/map/ranged.ts'
 import { Moved } from '../../../../../src/native/client/route/operation.ts'
 import { VirtualTime } from '../world.ts'
 

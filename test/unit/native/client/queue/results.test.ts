@@ -27,7 +27,7 @@ test.each(ENDS)(
     const router = {
       aborts: new Aborts<() => void>((aborted) => aborted()),
       subscribers: new Set(),
-      admit: (ready: { resolve(shards: readonly number[]): void }) => ready.resolve([0]),
+      onReady: (ready: (shards: readonly number[]) => void) => ready([0]),
       linkTo: () => link,
     } as unknown as Router
     const results = new Results(router, { clock: time, scheduler: time, random: new SeededRandom(1) })

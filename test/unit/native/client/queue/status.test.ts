@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { readConsumers } from '../../../../../src/native/client/queue/consumer-status.ts'
+import { readConsumers } from '../../../../../src/native/client/queue/status.ts'
 
 const read = (text: string) => readConsumers(new TextEncoder().encode(text))
 

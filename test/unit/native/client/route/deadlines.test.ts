@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { Deadlines as ActorDeadlines, Call } from '../../../../../src/api/actor/process/call.ts'
 import { CallTimes } from '../../../../../src/api/entity/call/times.ts'
 import type { Millis, TimePorts } from '../../../../../src/base/time.ts'
-import { Deadlines } from '../../../../../src/native/client/route/deadlines.ts'
+import { Deadlines } from '../../../../../src/call/deadlines.ts'
 import { Operation } from '../../../../../src/native/client/route/operation.ts'
 
 const VERB = { operation: 0, isWrite: false, encode: () => {}, decode: () => undefined }
@@ -32,7 +32,7 @@ function run(tasks: (() => void)[]): void {
 test('after the event loop was blocked, replies that have arrived are read before calls time out', () => {
   const loop = new Loop()
   const late: unknown[] = []
-  const deadlines: Deadlines = new Deadlines({ clock: loop, scheduler: loop }, (operation) => {
+  const deadlines: Deadlines<Operation<unknown>> = new Deadlines({ clock: loop, scheduler: loop }, (operation) => {
     deadlines.remove(operation)
     late.push(operation)
   })
@@ -55,7 +55,7 @@ type List = (ports: TimePorts, late: () => void) => () => void
 
 const LISTS: Readonly<Record<string, List>> = {
   maps(ports, late) {
-    const list: Deadlines = new Deadlines(ports, (operation) => {
+    const list: Deadlines<Operation<unknown>> = new Deadlines(ports, (operation) => {
       list.remove(operation)
       late()
     })

@@ -4,12 +4,13 @@ import { defineTopic } from '../../../../../src/api/message/topic.ts'
 import { ByteWriter } from '../../../../../src/base/binary/bytes.ts'
 import type { NamedQueue, NamedTopic, Queues, Sent } from '../../../../../src/contract/contract.ts'
 import { encodeHead, NO_SESSION } from '../../../../../src/native/format/command/command.ts'
-import { QUEUE_COMMAND, QUEUE_QUERY } from '../../../../../src/native/format/command/queue.ts'
 import {
   decodeSettingsAnswer,
   encodeDelete,
   encodeQueueQuery,
-} from '../../../../../src/native/format/command/queue-encode.ts'
+  QUEUE_COMMAND,
+  QUEUE_QUERY,
+} from '../../../../../src/native/format/command/queue.ts'
 import { text, World } from '../world.ts'
 
 const MESSAGE = { key: 'k', headers: {}, payload: text('1'), delay: 0, ttl: Number.POSITIVE_INFINITY, priority: 0 }

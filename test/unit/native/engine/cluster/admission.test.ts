@@ -2,8 +2,7 @@ import { expect, test } from 'vitest'
 import { ByteReader, ByteWriter } from '../../../../../src/base/binary/bytes.ts'
 import { encodeRelay } from '../../../../../src/native/engine/machine/shard/outbox.ts'
 import { type Envelope, encodeHead, NO_SESSION } from '../../../../../src/native/format/command/command.ts'
-import { QUEUE_COMMAND } from '../../../../../src/native/format/command/queue.ts'
-import { encodePause } from '../../../../../src/native/format/command/queue-encode.ts'
+import { encodePause, QUEUE_COMMAND } from '../../../../../src/native/format/command/queue.ts'
 import {
   FRAME,
   OPERATION,

@@ -4,8 +4,7 @@ import { SHARD_LIMITS, Shard } from '../../../../../src/native/engine/machine/sh
 import { COMMAND } from '../../../../../src/native/format/command/command.ts'
 import { attachPart, fencePart } from '../../../../../src/native/format/command/lease.ts'
 import { CORRECTED_LEVEL } from '../../../../../src/native/format/command/level.ts'
-import { QUEUE_COMMAND } from '../../../../../src/native/format/command/queue.ts'
-import { encodeSend } from '../../../../../src/native/format/command/queue-encode.ts'
+import { encodeSend, QUEUE_COMMAND } from '../../../../../src/native/format/command/queue.ts'
 import { emitPart, PARTS_LIMIT, type Part } from '../../../../../src/native/format/command/transaction.ts'
 import { testRuns } from '../../../../seeds.ts'
 import {

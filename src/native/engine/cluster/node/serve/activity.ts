@@ -5,10 +5,9 @@ import { isTroupeError } from '../../../../../base/error.ts'
 import type { Clock, Millis } from '../../../../../base/time.ts'
 import type { BusyKey, NodeFacts } from '../../../../../telemetry/node/facts.ts'
 import { COMMAND, COMMAND_HEAD_BYTES, QUERY } from '../../../../format/command/command.ts'
-import { QUEUE_COMMAND } from '../../../../format/command/queue.ts'
-import { countMessages } from '../../../../format/command/queue-encode.ts'
+import { countMessages, QUEUE_COMMAND } from '../../../../format/command/queue.ts'
 import { forEachBody } from '../../../../format/command/transaction.ts'
-import { isCommand } from '../../../../format/wire/command.ts'
+import { isCommand } from '../../../../format/wire/delivery.ts'
 import { OPERATION, type Request } from '../../../../format/wire/request.ts'
 
 /** How many keys one sample counts by name. Later ones count only in the sum. */

@@ -9,7 +9,7 @@ import type { MemberProgress } from '../../../../../contract/model/member.ts'
 import { engineKind } from '../../../../format/command/admission.ts'
 import { ownerOf } from '../../../../format/sharding/shard-map.ts'
 import { type Channel, sendView } from '../../../../format/wire/channel.ts'
-import { commandOf, isCommand } from '../../../../format/wire/command.ts'
+import { commandOf, isCommand } from '../../../../format/wire/delivery.ts'
 import {
   FRAME,
   NO_SHARD,

@@ -7,8 +7,7 @@ import { MemorySnapshots } from '../../../../../../src/native/engine/host/snapsh
 import { Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
 import { MemoryPieces, type Piece } from '../../../../../../src/native/engine/machine/table/pieces.ts'
 import type { RaftRequest } from '../../../../../../src/native/engine/protocol/raft/message.ts'
-import { QUEUE_COMMAND } from '../../../../../../src/native/format/command/queue.ts'
-import { encodePieceName } from '../../../../../../src/native/format/command/queue-encode.ts'
+import { encodePieceName, QUEUE_COMMAND } from '../../../../../../src/native/format/command/queue.ts'
 import { apply, command } from '../../machine/operations.ts'
 import { QUEUE } from '../../machine/queue/operations.ts'
 

@@ -3,8 +3,13 @@ import { ByteReader } from '../../../../../../src/base/binary/bytes.ts'
 import { needsMemory } from '../../../../../../src/native/format/command/admission.ts'
 import { COMMAND, COMMAND_HEAD_BYTES } from '../../../../../../src/native/format/command/command.ts'
 import { CORRECTED_LEVEL, RULED_LEVEL } from '../../../../../../src/native/format/command/level.ts'
-import { BUNDLE_LIMIT, QUEUE_COMMAND } from '../../../../../../src/native/format/command/queue.ts'
-import { countMessages, encodeBody, encodeSend } from '../../../../../../src/native/format/command/queue-encode.ts'
+import {
+  BUNDLE_LIMIT,
+  countMessages,
+  encodeBody,
+  encodeSend,
+  QUEUE_COMMAND,
+} from '../../../../../../src/native/format/command/queue.ts'
 import { encodeTransaction } from '../../../../../../src/native/format/command/transaction.ts'
 import { command } from '../operations.ts'
 import { type Content, configuring, outgoing, QUEUE, TestShard } from './operations.ts'

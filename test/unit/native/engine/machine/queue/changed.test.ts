@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest'
-import { QUEUE_COMMAND } from '../../../../../../src/native/format/command/queue.ts'
-import { encodeSend } from '../../../../../../src/native/format/command/queue-encode.ts'
+import { encodeSend, QUEUE_COMMAND } from '../../../../../../src/native/format/command/queue.ts'
 import { command } from '../operations.ts'
 import { outgoing, TestShard } from './operations.ts'
 

@@ -4,7 +4,6 @@ import type { IfDead } from '../../../../../../src/contract/contract.ts'
 import { headerOf } from '../../../../../../src/contract/convention/flow.ts'
 import { decodeOutcomes, encodeOutcomesQuery } from '../../../../../../src/native/format/command/child-loss.ts'
 import { CORRECTED_LEVEL } from '../../../../../../src/native/format/command/level.ts'
-import { QUEUE_COMMAND } from '../../../../../../src/native/format/command/queue.ts'
 import {
   decodeChildren,
   encodeArrive,
@@ -13,7 +12,8 @@ import {
   encodeFlowHead,
   encodeMove,
   encodeResult,
-} from '../../../../../../src/native/format/command/queue-encode.ts'
+  QUEUE_COMMAND,
+} from '../../../../../../src/native/format/command/queue.ts'
 import { bytes, command } from '../operations.ts'
 import {
   acknowledging,

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { decodeCommandReply } from '../../../../../../src/native/format/command/command.ts'
 import { CORRECTED_LEVEL } from '../../../../../../src/native/format/command/level.ts'
-import { encodeFind } from '../../../../../../src/native/format/command/queue-encode.ts'
+import { encodeFind } from '../../../../../../src/native/format/command/queue.ts'
 import { bytes } from '../operations.ts'
 import { QUEUE, redriving, rejecting, removing, TestShard } from './operations.ts'
 

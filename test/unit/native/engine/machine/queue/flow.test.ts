@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest'
-import { QUEUE_COMMAND } from '../../../../../../src/native/format/command/queue.ts'
 import {
   decodeChildren,
   encodeArrive,
   encodeChildrenQuery,
   encodeContent,
   encodeFlowHead,
-} from '../../../../../../src/native/format/command/queue-encode.ts'
+  QUEUE_COMMAND,
+} from '../../../../../../src/native/format/command/queue.ts'
 import { bytes, command } from '../operations.ts'
 import { acknowledging, type Content, outgoing, QUEUE, redriving, TestShard, text, textOf } from './operations.ts'
 

@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest'
 import { CORRECTED_LEVEL, RULED_LEVEL } from '../../../../../../src/native/format/command/level.ts'
-import { QUEUE_COMMAND } from '../../../../../../src/native/format/command/queue.ts'
-import { encodeRetry } from '../../../../../../src/native/format/command/queue-encode.ts'
+import { encodeRetry, QUEUE_COMMAND } from '../../../../../../src/native/format/command/queue.ts'
 import { command } from '../operations.ts'
 import { acknowledging, QUEUE, retrying, sending, TestShard, text } from './operations.ts'
 

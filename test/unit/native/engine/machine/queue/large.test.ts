@@ -6,12 +6,13 @@ import { encodePiece } from '../../../../../../src/native/engine/machine/shard/s
 import { MemoryPieces, type Piece } from '../../../../../../src/native/engine/machine/table/pieces.ts'
 import { COMMAND, decodeCommandReply } from '../../../../../../src/native/format/command/command.ts'
 import { CORRECTED_LEVEL } from '../../../../../../src/native/format/command/level.ts'
-import { QUEUE_COMMAND, QUEUE_QUERY } from '../../../../../../src/native/format/command/queue.ts'
 import {
   encodeContent,
   encodeLargeHead,
   encodePieceName,
-} from '../../../../../../src/native/format/command/queue-encode.ts'
+  QUEUE_COMMAND,
+  QUEUE_QUERY,
+} from '../../../../../../src/native/format/command/queue.ts'
 import { encodeTransaction } from '../../../../../../src/native/format/command/transaction.ts'
 import { apply, bytes, command } from '../operations.ts'
 import {

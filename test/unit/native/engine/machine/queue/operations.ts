@@ -5,7 +5,6 @@ import { encodeRelay, encodeRelayed } from '../../../../../../src/native/engine/
 import { Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
 import type { CommandReply } from '../../../../../../src/native/format/command/command.ts'
 import { FIRST_LEVEL, type Level, RULED_LEVEL } from '../../../../../../src/native/format/command/level.ts'
-import { QUEUE_COMMAND, QUEUE_QUERY } from '../../../../../../src/native/format/command/queue.ts'
 import {
   decodeInspect,
   decodePeek,
@@ -23,9 +22,11 @@ import {
   encodeSend,
   type PeekedMessage,
   type PeekedState,
+  QUEUE_COMMAND,
+  QUEUE_QUERY,
   type SendCommand,
   type StatsAnswer,
-} from '../../../../../../src/native/format/command/queue-encode.ts'
+} from '../../../../../../src/native/format/command/queue.ts'
 import { applyEntry, batchOf, bytes, command } from '../operations.ts'
 
 export const QUEUE = 'jobs'

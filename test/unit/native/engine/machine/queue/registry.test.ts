@@ -9,7 +9,6 @@ import { Uploads } from '../../../../../../src/native/engine/machine/queue/uploa
 import { MACHINE_LIMITS } from '../../../../../../src/native/engine/machine/table/limits.ts'
 import { MemoryPieces } from '../../../../../../src/native/engine/machine/table/pieces.ts'
 import { CORRECTED_LEVEL } from '../../../../../../src/native/format/command/level.ts'
-import { QUEUE_COMMAND, QUEUE_QUERY } from '../../../../../../src/native/format/command/queue.ts'
 import {
   decodeQueues,
   decodeSettingsAnswer,
@@ -20,7 +19,9 @@ import {
   encodeQueueQuery,
   encodeQueues,
   encodeSend,
-} from '../../../../../../src/native/format/command/queue-encode.ts'
+  QUEUE_COMMAND,
+  QUEUE_QUERY,
+} from '../../../../../../src/native/format/command/queue.ts'
 import { bytes, command } from '../operations.ts'
 import { configuring, outgoing, pausing, purging, QUEUE, redriving, sending, TestShard } from './operations.ts'
 

@@ -1,8 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { COMMAND } from '../../../../../../src/native/format/command/command.ts'
 import { CORRECTED_LEVEL } from '../../../../../../src/native/format/command/level.ts'
-import { QUEUE_COMMAND } from '../../../../../../src/native/format/command/queue.ts'
-import { encodeMove, encodeSend } from '../../../../../../src/native/format/command/queue-encode.ts'
+import { encodeMove, encodeSend, QUEUE_COMMAND } from '../../../../../../src/native/format/command/queue.ts'
 import { encodeTransaction } from '../../../../../../src/native/format/command/transaction.ts'
 import { command } from '../operations.ts'
 import {

@@ -6,14 +6,14 @@ import { Shard } from '../../../../../../src/native/engine/machine/shard/shard.t
 import { MemoryPieces } from '../../../../../../src/native/engine/machine/table/pieces.ts'
 import { COMMAND, decodeCommandReply } from '../../../../../../src/native/format/command/command.ts'
 import { CORRECTED_LEVEL } from '../../../../../../src/native/format/command/level.ts'
-import { QUEUE_COMMAND } from '../../../../../../src/native/format/command/queue.ts'
 import {
   encodeMessageId,
   encodeMove,
   encodeProgress,
   encodeResult,
   encodeSend,
-} from '../../../../../../src/native/format/command/queue-encode.ts'
+  QUEUE_COMMAND,
+} from '../../../../../../src/native/format/command/queue.ts'
 import { encodeTransaction, type Part } from '../../../../../../src/native/format/command/transaction.ts'
 import { testRuns } from '../../../../../seeds.ts'
 import { apply, bytes, command, get, services } from '../operations.ts'

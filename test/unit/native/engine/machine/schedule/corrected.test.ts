@@ -2,8 +2,7 @@ import { expect, test } from 'vitest'
 import { ByteReader } from '../../../../../../src/base/binary/bytes.ts'
 import { ScheduleTable } from '../../../../../../src/native/engine/machine/schedule/schedule.ts'
 import { CORRECTED_LEVEL } from '../../../../../../src/native/format/command/level.ts'
-import { QUEUE_COMMAND } from '../../../../../../src/native/format/command/queue.ts'
-import { encodeSend } from '../../../../../../src/native/format/command/queue-encode.ts'
+import { encodeSend, QUEUE_COMMAND } from '../../../../../../src/native/format/command/queue.ts'
 import {
   decodeScheduleStatuses,
   encodeScheduleName,

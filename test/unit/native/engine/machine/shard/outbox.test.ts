@@ -9,13 +9,13 @@ import { MACHINE_LIMITS } from '../../../../../../src/native/engine/machine/tabl
 import { TABLE, type Task } from '../../../../../../src/native/engine/machine/table/table.ts'
 import { type CommandReply, decodeCommandReply, STATUS } from '../../../../../../src/native/format/command/command.ts'
 import { LEVEL } from '../../../../../../src/native/format/command/level.ts'
-import { QUEUE_COMMAND } from '../../../../../../src/native/format/command/queue.ts'
 import {
   decodePeek,
   encodeArrive,
   encodePeek,
   encodeSend,
-} from '../../../../../../src/native/format/command/queue-encode.ts'
+  QUEUE_COMMAND,
+} from '../../../../../../src/native/format/command/queue.ts'
 import { emitPart, type Part } from '../../../../../../src/native/format/command/transaction.ts'
 import { testRuns } from '../../../../../seeds.ts'
 import { part, restored, together } from '../lease/operations.ts'
