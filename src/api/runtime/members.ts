@@ -19,7 +19,7 @@ export interface RemoveNodeOptions extends CallOptions {
   readonly fewerCopies?: boolean
 }
 
-/** The options of `troupe.activateVersion`. */
+/** The options of `troupe.cluster.activateVersion`. */
 export interface ActivateOptions extends CallOptions {
   /** A member that is down, and whose version does not count. It must be upgraded before it can return. */
   readonly without?: string
@@ -31,7 +31,7 @@ const LEADERSHIP: ReadonlySet<string> = new Set(['node', 'shard', 'to'])
 /** The pause between two questions about the progress of a change. */
 export const ASK_MS: Millis = 250
 
-/** The leaderships that `troupe.transferLeadership` moves. */
+/** The leaderships that `troupe.cluster.transferLeadership` moves. */
 export type Leadership =
   /** Everything that a node leads. It goes to the node `to` where that has a replica, and otherwise to any node. */
   | { readonly node: string; readonly to?: string }
@@ -50,14 +50,14 @@ export async function removeNode(
   nodes: string | readonly string[],
   options: RemoveNodeOptions,
 ): Promise<void> {
-  refuseUnknownOptions('troupe.removeNode', options, REMOVE_OPTIONS)
+  refuseUnknownOptions('troupe.cluster.removeNode', options, REMOVE_OPTIONS)
   const { fewerCopies = false, ...call } = options
   if (typeof fewerCopies !== 'boolean') throw badArgument('fewerCopies', 'true or false', fewerCopies)
   const given: readonly unknown[] = Array.isArray(nodes) ? nodes : [nodes]
   if (given.length === 0 || given.length > MEMBERS_LIMIT)
     throw badArgument('node', `the name of a node, or a list of 1 to ${MEMBERS_LIMIT} names`, nodes)
   const names = [...new Set(given.map((node) => checkNode('node', node)))]
-  checkCall('troupe.removeNode', call, CALL_OPTIONS)
+  checkCall('troupe.cluster.removeNode', call, CALL_OPTIONS)
   const deadline = deadlineOf(parts, call)
   for (const [at, node] of names.entries()) {
     const others = at + 1 < names.length ? { others: names.slice(at + 1) } : {}
@@ -66,7 +66,7 @@ export async function removeNode(
 }
 
 export async function activateVersion(parts: MemberParts, options: ActivateOptions): Promise<void> {
-  checkCall('troupe.activateVersion', options, ACTIVATE_OPTIONS)
+  checkCall('troupe.cluster.activateVersion', options, ACTIVATE_OPTIONS)
   const { without, ...call } = options
   const wanted = { type: 'activate', without: without === undefined ? without : checkNode('without', without) } as const
   await retryOutages(parts, call, async (attempt) => {
@@ -75,7 +75,7 @@ export async function activateVersion(parts: MemberParts, options: ActivateOptio
 }
 
 export async function replaceNode(parts: MemberParts, node: string, options: CallOptions): Promise<void> {
-  checkCall('troupe.replaceNode', options, CALL_OPTIONS)
+  checkCall('troupe.cluster.replaceNode', options, CALL_OPTIONS)
   await change(parts, { type: 'replace', node: checkNode('node', node) }, options, deadlineOf(parts, options))
 }
 
@@ -84,7 +84,7 @@ export async function transferLeadership(
   leadership: Leadership,
   options: CallOptions,
 ): Promise<void> {
-  const method = 'troupe.transferLeadership'
+  const method = 'troupe.cluster.transferLeadership'
   checkCall(method, options, CALL_OPTIONS)
   const wanted = readLeadership(leadership)
   const deadline = parts.clock.now() + TRANSFER_MS
@@ -113,11 +113,11 @@ export async function changeRanges(
   { type, map, key }: { readonly type: 'split' | 'merge'; readonly map: OrderedMap; readonly key: string },
   options: CallOptions,
 ): Promise<void> {
-  checkCall(`troupe.${type}Map`, options, CALL_OPTIONS)
+  checkCall(`troupe.cluster.${type}`, options, CALL_OPTIONS)
   const name = map?.name
   const rule = "a map that is defined with `sharding: 'range'`"
   if (typeof name !== 'string') throw badArgument('map', rule, map, { remedy: 'pass the result of `defineMap`' })
-  const remedy = isHashRanged(name) ? { remedy: 'change its shards with `troupe.resizeMap`' } : undefined
+  const remedy = isHashRanged(name) ? { remedy: 'change its shards with `troupe.cluster.resize`' } : undefined
   if (!isRanged(name) || remedy !== undefined) throw badArgument('map', rule, name, remedy)
   checkKey(key)
   await moveKeys(parts, { type, map: name, key }, options, deadlineOf(parts, options))
@@ -146,7 +146,7 @@ export async function moveKeys(
 }
 
 function readLeadership(leadership: Partial<Record<'node' | 'shard' | 'to', unknown>>): LeaderChange {
-  refuseUnknownOptions('troupe.transferLeadership', leadership, LEADERSHIP)
+  refuseUnknownOptions('troupe.cluster.transferLeadership', leadership, LEADERSHIP)
   const { node, shard, to } = leadership
   const target = to === undefined ? {} : { to: checkNode('to', to) }
   if (shard === undefined) return { type: 'lead', node: checkNode('node', node), ...target }

@@ -17,7 +17,7 @@ import { CALL_OPTIONS, checkCall } from '../data/call.ts'
 import { pause, retryOutages } from '../data/waiting.ts'
 import { checkNode, type MemberParts } from './members.ts'
 
-/** Options of `troupe.moves`. */
+/** Options of `troupe.cluster.moves`. */
 export interface MovesOptions extends CallOptions {
   /** The names of nodes that might join. The plan says what would move then. Nothing changes. */
   readonly adding?: readonly string[]
@@ -25,7 +25,7 @@ export interface MovesOptions extends CallOptions {
   readonly removing?: readonly string[]
 }
 
-/** Options of `troupe.changeMoves`. */
+/** Options of `troupe.cluster.changeMoves`. */
 export interface ChangeMovesOptions extends MoveChange, CallOptions {}
 
 const MOVES_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'adding', 'removing'])
@@ -43,7 +43,7 @@ interface Source {
 }
 
 export async function planMoves(parts: MemberParts, options: MovesOptions): Promise<MovePlan> {
-  checkCall('troupe.moves', options, MOVES_OPTIONS)
+  checkCall('troupe.cluster.moves', options, MOVES_OPTIONS)
   const { adding = [], removing = [], ...call } = options
   const request = {
     type: 'plan',
@@ -71,13 +71,15 @@ export async function planMoves(parts: MemberParts, options: MovesOptions): Prom
 }
 
 export async function changeMoves(parts: MemberParts, options: ChangeMovesOptions): Promise<void> {
-  checkCall('troupe.changeMoves', options, CHANGE_OPTIONS)
+  checkCall('troupe.cluster.changeMoves', options, CHANGE_OPTIONS)
   const { action, bytesPerSecond, concurrency, ...call } = options
   if (action !== undefined) checkChoice('action', action, MOVE_ACTIONS)
   if (bytesPerSecond !== undefined) checkIntegerOrInfinity('bytesPerSecond', bytesPerSecond, LEAST_BYTES_PER_SECOND)
   if (concurrency !== undefined) checkIntegerOrInfinity('concurrency', concurrency, 1)
   if ((action ?? bytesPerSecond ?? concurrency) === undefined)
-    throw invalidArgument('troupe.changeMoves needs `action`, `bytesPerSecond` or `concurrency`: pass one of them')
+    throw invalidArgument(
+      'troupe.cluster.changeMoves needs `action`, `bytesPerSecond` or `concurrency`: pass one of them',
+    )
   const { signal, timeout = CHANGE_MS, ...change } = options
   const deadline = parts.clock.now() + timeout
   await retryOutages(parts, { ...call, timeout }, async (attempt) => {

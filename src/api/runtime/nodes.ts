@@ -14,7 +14,7 @@ const PATIENCE_MS: Millis = 2_000
 const LONGEST_SAMPLE_MS: Millis = 10_000
 const MOST_EVENTS = 2_000
 
-/** Options of `troupe.nodes`. */
+/** Options of `troupe.cluster.nodes`. */
 export interface NodesOptions extends CallOptions {
   /** For how long the nodes count the calls of each key, to find the busiest ones. Default 0: not at all. */
   readonly sampleMs?: Millis
@@ -35,7 +35,7 @@ export interface NodeReport {
   readonly travelMs: Millis
 }
 
-/** Options of `troupe.events`. */
+/** Options of `troupe.cluster.events`. */
 export interface EventsOptions extends CallOptions {
   /** The level of the least important events to return. Default: all that were logged. */
   readonly level?: LogLevel
@@ -74,7 +74,7 @@ export class NodeSurvey {
   }
 
   async nodes(options: NodesOptions): Promise<readonly NodeReport[]> {
-    checkCall('troupe.nodes', options, NODES_OPTIONS)
+    checkCall('troupe.cluster.nodes', options, NODES_OPTIONS)
     const { sampleMs = 0, ...call } = options
     checkInteger('sampleMs', sampleMs, 0, LONGEST_SAMPLE_MS)
     const reports = new Map<string, NodeReport>()
@@ -94,7 +94,7 @@ export class NodeSurvey {
   }
 
   async events(options: EventsOptions): Promise<Events> {
-    refuseUnknownOptions('troupe.events', options, EVENTS_OPTIONS)
+    refuseUnknownOptions('troupe.cluster.events', options, EVENTS_OPTIONS)
     const { level, module, after, limit = 200, ...call } = options
     if (level !== undefined) checkChoice('level', level, LOG_LEVELS)
     checkInteger('limit', limit, 1, MOST_EVENTS)
@@ -114,7 +114,7 @@ export class NodeSurvey {
   }
 
   async setLogLevel(module: string, level: LogLevel, options: CallOptions): Promise<readonly string[]> {
-    checkCall('troupe.setLogLevel', options, LEVEL_OPTIONS)
+    checkCall('troupe.cluster.setLogLevel', options, LEVEL_OPTIONS)
     if (typeof module !== 'string') throw badArgument('module', "a string, such as 'disk' or '' for all", module)
     checkChoice('level', level, LOG_LEVELS)
     const answers = await this.#ask(() => ({ type: 'level', module, level }), options)

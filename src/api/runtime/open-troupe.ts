@@ -1,63 +1,29 @@
 import { badArgument, checkFunction, refuseUnknownOptions } from '../../base/argument.ts'
 import { BytePool } from '../../base/binary/byte-pool.ts'
-import { DEFAULT_DRAIN_MS, type Millis, type WallMillis } from '../../base/time.ts'
+import { DEFAULT_DRAIN_MS, type Millis } from '../../base/time.ts'
 import { ValueCodec } from '../../base/value/codec.ts'
 import { Aborts } from '../../call/aborts.ts'
-import type {
-  CallOptions,
-  ClusterStatus,
-  Fence,
-  NamedQueue,
-  NamedQueueStats,
-  NamedTopic,
-  OperationOutcome,
-} from '../../contract/contract.ts'
+import type { CallOptions, Fence, OperationOutcome } from '../../contract/contract.ts'
 import { knownOutcome } from '../../contract/convention/known-outcome.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
-import type { LogLevel } from '../../telemetry/log/event.ts'
 import { HandlerMeters } from '../../telemetry/metric/handler-meters.ts'
 import { traceWork } from '../../telemetry/trace/traced-work.ts'
 import type { Tracer } from '../../telemetry/trace/tracer.ts'
 import { createProgram } from '../actor/actors.ts'
 import { ActorMeters } from '../actor/inspect/actor-meters.ts'
-import type { ProgramActors } from '../actor/inspect/census.ts'
 import type { ActorRef, Handlers } from '../actor/process/actor-ref.ts'
 import type { HandlersOf, ProcessBody, Spawnable } from '../actor/process/definition.ts'
 import type { Program } from '../actor/process/program.ts'
 import { referenceTo } from '../actor/process/reference.ts'
 import { blueprintOf, type SpawnOptions, spawn } from '../actor/process/spawn.ts'
-import type { ActorGroup } from '../actor/remote/group.ts'
-import { Groups } from '../actor/remote/groups.ts'
 import { Names } from '../actor/remote/names.ts'
-import { type ProgramInfo, Programs } from '../actor/remote/programs.ts'
+import { Programs } from '../actor/remote/programs.ts'
 import { Survey } from '../actor/remote/survey.ts'
 import { badFence, CALL_OPTIONS, checkCall, checkFence, NO_OPTIONS } from '../data/call.ts'
 import { type Barrier, barrier, type Latch, latch, once } from '../data/lock/barrier.ts'
-import {
-  type CampaignOptions,
-  campaign,
-  type ObserveOptions,
-  type Office,
-  observe,
-  runReplaceableSingleton,
-} from '../data/lock/election.ts'
-import {
-  acquireLock,
-  acquireSemaphore,
-  type Lease,
-  type Lock,
-  type LockOptions,
-  type LockState,
-  lockState,
-  openLease,
-  type ReadWriteLockOptions,
-  readSequencer,
-  useHeld,
-} from '../data/lock/lock.ts'
+import { type CampaignOptions, campaign, type ObserveOptions, type Office, observe, runReplaceableSingleton } from '../data/lock/election.ts'
+import { type Lease, type Lock, type LockOptions, type LockState, type ReadWriteLockOptions, acquireLock, acquireSemaphore, openLease, useHeld, readSequencer } from '../data/lock/lock.ts'
 import type { HandleParts } from '../data/map/map-handle.ts'
-import { type AnyMapDefinition, openMap } from '../data/map/open-map.ts'
-import { UpdateQueues } from '../data/map/update-queue.ts'
-import { WriteLines } from '../data/map/write-lines.ts'
 import { checkDefinition } from '../data/name.ts'
 import { endingQuietly } from '../data/stream.ts'
 import { type HandlerName, Succession } from '../data/succession.ts'
@@ -65,43 +31,46 @@ import { Entities, type EntityParts } from '../entity/call/entities.ts'
 import type { EntityCollection } from '../entity/definition/collection.ts'
 import type { EntityDefinition, EntityHandle, EntityHandlers } from '../entity/definition/entity.ts'
 import { NO_CONTEXTS } from '../entity/run/context.ts'
-import { allQueueStats, QueueHandle } from '../message/queue/queue-handle.ts'
-import type { TroupeQueue } from '../message/queue/troupe-queue.ts'
 import type { QueueDefinition } from '../message/queue.ts'
-import { readNextFirings } from '../message/schedule/next-firings.ts'
-import {
-  listSchedules,
-  pauseSchedule,
-  removeSchedule,
-  type ScheduleOptions,
-  type ScheduleState,
-  type ScheduleTime,
-  setSchedule,
-} from '../message/schedule/schedule.ts'
-import { subscribePattern, TopicHandle } from '../message/topic/topic-handle.ts'
+import { QueueHandle } from '../message/queue/queue-handle.ts'
+import { type ScheduleOptions, type ScheduleTime, setSchedule } from '../message/schedule/schedule.ts'
 import type { PatternSubscribeOptions, TopicBatch, TopicDefinition, TroupeTopic } from '../message/topic.ts'
 import { type TenantTransaction, type Transaction, transact, transactForTenant } from '../message/transaction.ts'
 import { WorkerTroubles } from '../message/worker-troubles.ts'
-import { ClusterCalls } from './cluster-calls.ts'
+import { actorCalls } from './actors.ts'
+import { clusterCalls } from './cluster.ts'
+import { type CallGroups, callable, type DeprecatedCalls, defineAliases } from './deprecated.ts'
 import { driverLayers } from './driver-layers.ts'
 import { Ending } from './ending.ts'
 import { type Health, HealthChecks, type RetireOptions } from './health.ts'
-import { listMaps, type NamedMap } from './list-maps.ts'
 import { Metrics } from './metrics.ts'
-import { type Events, type EventsOptions, type NodeReport, NodeSurvey, type NodesOptions } from './nodes.ts'
 import type { TroupeParts } from './parts.ts'
-import { placementsIn, type TenantPlacement } from './tenants.ts'
+import { scheduleCalls } from './schedules.ts'
 import type { DrainOptions, MetricsOptions, MetricsText, TraceOptions, Troupe } from './troupe.ts'
+import { type AnyMapDefinition, openMap } from '../data/map/open-map.ts'
+import { UpdateQueues } from '../data/map/update-queue.ts'
+import { WriteLines } from '../data/map/write-lines.ts'
+import type { TroupeQueue } from '../message/queue/troupe-queue.ts'
+import { subscribePattern, TopicHandle } from '../message/topic/topic-handle.ts'
 
 export function createTroupe(parts: TroupeParts): Troupe {
-  return new OpenTroupe(parts)
+  // The class has the deprecated names, but does not declare them.
+  return new OpenTroupe(parts) as OpenTroupe & DeprecatedCalls
 }
 
 const METRICS_OPTIONS: ReadonlySet<string> = new Set(['accept', 'timeout'])
 const TRACE_OPTIONS: ReadonlySet<string> = new Set(['headers'])
 const DRAIN_OPTIONS: ReadonlySet<string> = new Set(['timeout'])
 
-class OpenTroupe extends ClusterCalls implements Troupe {
+class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
+  static {
+    defineAliases(OpenTroupe.prototype, (troupe) => troupe.#groups)
+  }
+
+  readonly cluster: Troupe['cluster']
+  readonly actors: Troupe['actors']
+  readonly schedules: Troupe['schedules']
+  readonly #groups: CallGroups
   readonly #driver: CompleteDriver
   readonly #tracer: Tracer | undefined
   readonly #handleParts: HandleParts & EntityParts
@@ -109,17 +78,13 @@ class OpenTroupe extends ClusterCalls implements Troupe {
   readonly #actors: Program
   readonly #programs: Programs
   readonly #names: Names
-  readonly #survey: Survey
-  readonly #nodes: NodeSurvey
   #isShared = false
   readonly #health: HealthChecks
-  readonly #groups: Groups
   readonly #metrics: Metrics
   /** The entities of this program, created when they are needed. */
   #entities: Entities | undefined
 
   constructor(parts: TroupeParts) {
-    super(() => this.#handleParts)
     const { driver, untraced, tracer } = driverLayers(parts)
     this.#tracer = tracer
     this.#driver = driver
@@ -161,14 +126,16 @@ class OpenTroupe extends ClusterCalls implements Troupe {
     this.#actors = createProgram({ ...parts, tracer: this.#tracer, handlers: this.#handleParts.handlers })
     this.#programs = new Programs(this.#actors, () => this.#driver.peers, undefined, parts.room)
     this.#names = new Names(this.#programs, this.#driver)
-    this.#survey = new Survey(this.#actors, this.#programs, this.#names)
-    this.#groups = new Groups(this.#programs, this.#ending.closed)
+    const survey = new Survey(this.#actors, this.#programs, this.#names)
+    this.cluster = clusterCalls(this.#handleParts, survey)
+    this.actors = callable(actorCalls(this.#handleParts, { programs: this.#programs, names: this.#names, survey }))
+    this.schedules = callable(scheduleCalls(this.#handleParts))
+    this.#groups = { cluster: this.cluster, actors: this.actors, schedules: this.schedules }
     if (counting !== undefined) {
       const actors = new ActorMeters(this.#actors, counting.meters, parts.clock)
       counting.regularly(() => actors.measure())
     }
     this.#metrics = new Metrics({ ...parts, source: parts.metrics, measures: this.#driver.measures })
-    this.#nodes = new NodeSurvey(this.#driver, parts.clock)
     if (parts.entities !== undefined && parts.entities.length > 0)
       this.#entities = new Entities(this.#handleParts, parts.entities)
     this.signal.addEventListener('abort', () => this.#handleParts.succession?.leave())
@@ -231,26 +198,6 @@ class OpenTroupe extends ClusterCalls implements Troupe {
     return subscribePattern(this.#handleParts, pattern, options)
   }
 
-  async maps(options: CallOptions = NO_OPTIONS): Promise<readonly NamedMap[]> {
-    checkCall('troupe.maps', options, CALL_OPTIONS)
-    return listMaps(this.#driver, options)
-  }
-
-  async queueStats(options: CallOptions = NO_OPTIONS): Promise<readonly NamedQueueStats[]> {
-    checkCall('troupe.queueStats', options, CALL_OPTIONS)
-    return allQueueStats(this.#driver.queueAdmin, options)
-  }
-
-  async queues(options: CallOptions = NO_OPTIONS): Promise<readonly NamedQueue[]> {
-    checkCall('troupe.queues', options, CALL_OPTIONS)
-    return this.#driver.queueAdmin.queues(options)
-  }
-
-  async topics(options: CallOptions = NO_OPTIONS): Promise<readonly NamedTopic[]> {
-    checkCall('troupe.topics', options, CALL_OPTIONS)
-    return this.#driver.topicAdmin.topics(options)
-  }
-
   async schedule<Value, Input>(
     queue: QueueDefinition<Value, Input>,
     id: string,
@@ -259,30 +206,6 @@ class OpenTroupe extends ClusterCalls implements Troupe {
   ): Promise<void> {
     checkDefinition('queue', queue, 'queue')
     return setSchedule(this.#handleParts, queue, { id, time }, options)
-  }
-
-  unschedule(queue: { readonly name: string }, id: string, options: CallOptions = NO_OPTIONS): Promise<boolean> {
-    return removeSchedule(this.#handleParts, queue, id, options)
-  }
-
-  pauseSchedule(queue: { readonly name: string }, id: string, options: CallOptions = NO_OPTIONS): Promise<boolean> {
-    return pauseSchedule(this.#handleParts, { queue, id }, true, options)
-  }
-
-  resumeSchedule(queue: { readonly name: string }, id: string, options: CallOptions = NO_OPTIONS): Promise<boolean> {
-    return pauseSchedule(this.#handleParts, { queue, id }, false, options)
-  }
-
-  nextFirings(
-    queue: { readonly name: string },
-    id: string,
-    options: CallOptions & { readonly count?: number } = NO_OPTIONS,
-  ): Promise<readonly WallMillis[] | undefined> {
-    return readNextFirings(this.#handleParts, { queue, id }, options)
-  }
-
-  schedules(options: CallOptions = NO_OPTIONS): Promise<readonly ScheduleState[]> {
-    return listSchedules(this.#handleParts, options)
   }
 
   lock(name: string, options: ReadWriteLockOptions = NO_OPTIONS): Promise<Lock> {
@@ -326,11 +249,6 @@ class OpenTroupe extends ClusterCalls implements Troupe {
     return this.#driver.locks.verify(fence.name, fence.token, options)
   }
 
-  async locks(options: CallOptions = NO_OPTIONS): Promise<readonly LockState[]> {
-    checkCall('troupe.locks', options, CALL_OPTIONS)
-    return (await this.#driver.locks.locks(options)).map((status) => lockState(this.#handleParts, status))
-  }
-
   lease(options: CallOptions & { readonly ttl?: Millis } = NO_OPTIONS): Promise<Lease> {
     return openLease(this.#handleParts, options)
   }
@@ -360,54 +278,9 @@ class OpenTroupe extends ClusterCalls implements Troupe {
     return (await spawn(this.#actors, blueprint, options, undefined)) as ActorRef<Known>
   }
 
-  async actors(options: CallOptions = NO_OPTIONS): Promise<readonly ProgramActors[]> {
-    return this.#survey.actors(options)
-  }
-
-  async findActors(name: string, options: CallOptions = NO_OPTIONS): Promise<readonly ActorRef[]> {
-    return this.#survey.find(name, options)
-  }
-
   whereis<Definition extends Spawnable>(name: string): ActorRef<HandlersOf<Definition>> | undefined {
     const process = this.#actors.find(name)
     return process === undefined ? undefined : (referenceTo(process) as ActorRef<HandlersOf<Definition>>)
-  }
-
-  async offer(...definitions: readonly Spawnable[]): Promise<void> {
-    this.signal.throwIfAborted()
-    await this.#programs.offer(definitions)
-  }
-
-  async programs(): Promise<readonly ProgramInfo[]> {
-    this.signal.throwIfAborted()
-    return await this.#programs.list()
-  }
-
-  async spawnOn<Known extends Handlers, Input>(
-    program: string,
-    definition: Spawnable<Known, Input>,
-    options: SpawnOptions<Input> = NO_OPTIONS,
-  ): Promise<ActorRef<Known>> {
-    this.signal.throwIfAborted()
-    return (await this.#programs.spawn(program, definition as Spawnable, options)) as ActorRef<Known>
-  }
-
-  async register(name: string, actor: ActorRef, options: CallOptions = NO_OPTIONS): Promise<Lock> {
-    this.signal.throwIfAborted()
-    const replaced = this.#handleParts.succession?.replace(`registered ${name}`)
-    if (replaced) await replaced
-    return this.#names.register(name, actor, options)
-  }
-
-  async lookup<Definition extends Spawnable>(
-    name: string,
-    options: CallOptions = NO_OPTIONS,
-  ): Promise<ActorRef<HandlersOf<Definition>> | undefined> {
-    return (await this.#names.lookup(name, options)) as ActorRef<HandlersOf<Definition>> | undefined
-  }
-
-  group<Message, Meta>(name: string): ActorGroup<Message, Meta> {
-    return this.#groups.group(name) as ActorGroup<Message, Meta>
   }
 
   async health(options: CallOptions = NO_OPTIONS): Promise<Health> {
@@ -415,31 +288,9 @@ class OpenTroupe extends ClusterCalls implements Troupe {
     return this.#health.ask(options)
   }
 
-  async status(options: CallOptions = NO_OPTIONS): Promise<ClusterStatus> {
-    checkCall('troupe.status', options, CALL_OPTIONS)
-    return this.#driver.status(options)
-  }
-
-  async placements(options: CallOptions = NO_OPTIONS): Promise<readonly TenantPlacement[]> {
-    return placementsIn(await this.status(options))
-  }
-
   async metrics(options: MetricsOptions = NO_OPTIONS): Promise<MetricsText> {
     refuseUnknownOptions('troupe.metrics', options, METRICS_OPTIONS)
     return this.#metrics.text(options.accept, options.timeout)
-  }
-
-  async nodes(options: NodesOptions = NO_OPTIONS): Promise<readonly NodeReport[]> {
-    return this.#nodes.nodes(options)
-  }
-
-  async events(options: EventsOptions = NO_OPTIONS): Promise<Events> {
-    return this.#nodes.events(options)
-  }
-
-  async setLogLevel(module: string, level: LogLevel, options: CallOptions = NO_OPTIONS): Promise<readonly string[]> {
-    const nodes = await this.#nodes.setLogLevel(module, level, options)
-    return [...nodes, ...(await this.#survey.setLogLevel(module, level, options))]
   }
 
   trace<Result>(

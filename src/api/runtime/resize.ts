@@ -13,7 +13,7 @@ export async function resizeMap(
   { map, shards }: { readonly map: OrderedMap; readonly shards: number },
   options: CallOptions,
 ): Promise<void> {
-  checkCall('troupe.resizeMap', options, CALL_OPTIONS)
+  checkCall('troupe.cluster.resize', options, CALL_OPTIONS)
   const name = map?.name
   if (typeof name !== 'string' || !isHashRanged(name))
     throw badArgument('map', "a map that is defined with `sharding: 'hash-range'`", name ?? map)

@@ -10,13 +10,13 @@ import { checkTenant } from '../data/key.ts'
 import { pause, retryOutages } from '../data/waiting.ts'
 import { ASK_MS, checkNode, type MemberParts } from './members.ts'
 
-/** Options of `troupe.placeTenant`. */
+/** Options of `troupe.cluster.placeTenant`. */
 export interface PlaceOptions extends CallOptions {
   /** The node that is to lead the tenant's shard. Default: any node, as the cluster chooses. */
   readonly on?: string
 }
 
-/** Where a tenant is that `troupe.placeTenant` has placed. */
+/** Where a tenant is that `troupe.cluster.placeTenant` has placed. */
 export interface TenantPlacement {
   readonly tenant: string
   /** The node on which the tenant was placed. It leads the shard unless it is down or has left the cluster. */
@@ -32,9 +32,9 @@ const PLACE_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'on'])
 
 /** Repeats the request until the tenant has its place. */
 export async function placeTenant(parts: MemberParts, tenant: string, options: PlaceOptions): Promise<void> {
-  refuseUnknownOptions('troupe.placeTenant', options, PLACE_OPTIONS)
+  refuseUnknownOptions('troupe.cluster.placeTenant', options, PLACE_OPTIONS)
   const { on, ...call } = options
-  checkCall('troupe.placeTenant', call, CALL_OPTIONS)
+  checkCall('troupe.cluster.placeTenant', call, CALL_OPTIONS)
   checkTenant(tenant)
   const place = { type: 'place', tenant, ...(on === undefined ? {} : { node: checkNode('on', on) }) } as const
   const { clock, driver } = parts

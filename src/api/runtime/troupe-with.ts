@@ -1,25 +1,21 @@
 /** Derives from the type of a driver which calls of `Troupe` it supports. */
 
 import type { FacetDriver, FacetName, Feature } from '../../contract/contract.ts'
+import type { ProgramActors } from '../actor/inspect/census.ts'
 import type { MapDefinition, TroupeMap } from '../data/map/map.ts'
-import type { ReceivedMessage, ReceiveOptions, TroupeQueue } from '../message/queue/troupe-queue.ts'
+import type { BatchHandler, BatchWorkOptions, Handler, HandlerContext, Worker, WorkOptions } from '../message/worker/handler.ts'
 import type { QueueDefinition } from '../message/queue.ts'
 import type { TopicDefinition, TroupeTopic } from '../message/topic.ts'
-import type {
-  BatchHandler,
-  BatchWorkOptions,
-  Handler,
-  HandlerContext,
-  Worker,
-  WorkOptions,
-} from '../message/worker/handler.ts'
+import type { ReceivedMessage, ReceiveOptions, TroupeQueue } from '../message/queue/troupe-queue.ts'
+import type { TroupeActors } from './actors.ts'
+import type { TroupeCluster } from './cluster.ts'
+import type { CallGroups, DeprecatedList, DeprecatedNeeds } from './deprecated.ts'
 import type { Troupe } from './troupe.ts'
 
-/** The facets and features that methods need: of `Troupe`, of its maps, queues and topics, and of handlers. */
+/** The facets and features that methods need: of `Troupe`, of its groups of calls and handles, and of handlers. */
 export interface FacetNeeds {
-  readonly troupe: {
+  readonly troupe: DeprecatedNeeds<Pick<FacetNeeds, keyof CallGroups>> & {
     readonly map: 'maps'
-    readonly maps: 'maps'
     readonly entity: 'maps' | 'queues' | 'locks' | 'transactions'
     readonly entities: 'maps' | 'queues' | 'locks' | 'transactions'
     readonly transaction: 'maps' | 'transactions'
@@ -28,48 +24,55 @@ export interface FacetNeeds {
     readonly barrier: 'maps' | 'watches'
     readonly once: 'maps' | 'locks'
     readonly queue: 'queues'
-    readonly queues: 'queueAdmin'
-    readonly queueStats: 'queueAdmin'
     readonly schedule: 'schedules'
-    readonly unschedule: 'schedules'
-    readonly pauseSchedule: 'schedules'
-    readonly resumeSchedule: 'schedules'
-    readonly schedules: 'schedules'
-    readonly nextFirings: 'schedules'
     readonly topic: 'topics'
     readonly subscribe: 'topics'
-    readonly topics: 'topicAdmin'
     readonly lock: 'locks'
     readonly withLock: 'locks'
     readonly semaphore: 'locks'
     readonly verify: 'locks'
-    readonly locks: 'locks'
     readonly campaign: 'elections'
     readonly singleton: 'elections'
     readonly observe: 'elections'
     readonly lease: 'leases'
+  }
+  readonly cluster: {
     readonly nodes: 'nodes'
+    readonly events: 'nodes'
+    readonly setLogLevel: 'nodes' | 'peers'
     readonly removeNode: 'nodes'
     readonly replaceNode: 'nodes'
     readonly activateVersion: 'nodes'
     readonly transferLeadership: 'nodes'
-    readonly splitMap: 'nodes'
-    readonly mergeMap: 'nodes'
-    readonly resizeMap: 'nodes'
     readonly moves: 'nodes'
     readonly changeMoves: 'nodes'
     readonly placeTenant: 'nodes'
     readonly placements: 'nodes'
-    readonly events: 'nodes'
-    readonly setLogLevel: 'nodes' | 'peers'
-    readonly actors: 'peers'
-    readonly findActors: 'peers' | 'locks' | 'elections'
+    readonly split: 'nodes'
+    readonly merge: 'nodes'
+    readonly resize: 'nodes'
+    readonly maps: 'maps'
+    readonly queues: 'queueAdmin'
+    readonly queueStats: 'queueAdmin'
+    readonly topics: 'topicAdmin'
+    readonly locks: 'locks'
+  }
+  readonly actors: {
+    readonly list: 'peers'
+    readonly find: 'peers' | 'locks' | 'elections'
     readonly offer: 'peers'
     readonly programs: 'peers'
     readonly spawnOn: 'peers'
     readonly register: 'peers' | 'locks' | 'elections'
     readonly lookup: 'peers' | 'locks' | 'elections'
     readonly group: 'peers'
+  }
+  readonly schedules: {
+    readonly list: 'schedules'
+    readonly remove: 'schedules'
+    readonly pause: 'schedules'
+    readonly resume: 'schedules'
+    readonly nextFirings: 'schedules'
   }
   readonly map: {
     readonly watch: 'watches'
@@ -169,7 +172,9 @@ export type TroupeWith<
 > = [Exclude<FacetName, 'eventualMaps' | 'registers'>, Lacks] extends [Has, never]
   ? Troupe
   : Carried<
-      Omit<Troupe, 'map' | 'queue' | 'topic'> & {
+      Omit<Troupe, 'map' | 'queue' | 'topic' | 'cluster' | 'actors'> & {
+        readonly cluster: Carried<TroupeCluster, FacetNeeds['cluster'], Has>
+        readonly actors: Carried<TroupeActors, FacetNeeds['actors'], Has> & DeprecatedList<ProgramActors>
         map<Value, Input>(
           definition: MapDefinition<Value, Input>,
         ): Carried<

@@ -1,32 +1,12 @@
-import type { Millis, WallMillis } from '../../base/time.ts'
-import type {
-  CallOptions,
-  ClusterStatus,
-  Fence,
-  NamedQueue,
-  NamedQueueStats,
-  NamedTopic,
-  OperationOutcome,
-} from '../../contract/contract.ts'
-import type { MovePlan } from '../../contract/model/moves.ts'
-import type { LogLevel } from '../../telemetry/log/event.ts'
+import type { Millis } from '../../base/time.ts'
+import type { CallOptions, Fence, OperationOutcome } from '../../contract/contract.ts'
 import type { ProgramActors } from '../actor/inspect/census.ts'
 import type { ActorRef, Handlers } from '../actor/process/actor-ref.ts'
 import type { HandlersOf, ProcessBody, Spawnable } from '../actor/process/definition.ts'
 import type { SpawnOptions } from '../actor/process/spawn.ts'
-import type { ActorGroup } from '../actor/remote/group.ts'
-import type { ProgramInfo } from '../actor/remote/programs.ts'
 import type { Barrier, Latch } from '../data/lock/barrier.ts'
 import type { CampaignOptions, ObserveOptions, Office } from '../data/lock/election.ts'
-import type { Lease, Lock, LockOptions, LockState, ReadWriteLockOptions } from '../data/lock/lock.ts'
-import type {
-  CrdtMap,
-  CrdtMapDefinition,
-  EventualMap,
-  EventualMapDefinition,
-  KeepBothMap,
-  KeepBothMapDefinition,
-} from '../data/map/eventual-map.ts'
+import type { CrdtMap, CrdtMapDefinition, EventualMap, EventualMapDefinition, KeepBothMap, KeepBothMapDefinition } from '../data/map/eventual-map.ts'
 import type { MapDefinition, PaxosMapDefinition, TroupeMap } from '../data/map/map.ts'
 import type { PaxosMap } from '../data/map/paxos-map.ts'
 import type { EntityCollection } from '../entity/definition/collection.ts'
@@ -36,12 +16,12 @@ import type { QueueDefinition } from '../message/queue.ts'
 import type { ScheduleOptions, ScheduleState, ScheduleTime } from '../message/schedule/schedule.ts'
 import type { PatternSubscribeOptions, TopicBatch, TopicDefinition, TroupeTopic } from '../message/topic.ts'
 import type { TenantTransaction, Transaction } from '../message/transaction.ts'
+import type { TroupeActors } from './actors.ts'
+import type { TroupeCluster } from './cluster.ts'
+import type { DeprecatedCalls, DeprecatedList } from './deprecated.ts'
 import type { Health, RetireOptions } from './health.ts'
-import type { NamedMap } from './list-maps.ts'
-import type { ActivateOptions, Leadership, OrderedMap, RemoveNodeOptions } from './members.ts'
-import type { ChangeMovesOptions, MovesOptions } from './moves.ts'
-import type { Events, EventsOptions, NodeReport, NodesOptions } from './nodes.ts'
-import type { PlaceOptions, TenantPlacement } from './tenants.ts'
+import type { TroupeSchedules } from './schedules.ts'
+import type { Lease, Lock, LockOptions, LockState, ReadWriteLockOptions } from '../data/lock/lock.ts'
 
 /** Options of `troupe.trace`. */
 export interface TraceOptions {
@@ -81,7 +61,7 @@ export interface MetricsText {
  * Every call takes `{ signal, timeout }` in its last argument. The default `timeout` is 10,000 ms, unless the call says
  * otherwise. Errors are `TroupeError`s with a `code`.
  */
-export interface Troupe {
+export interface Troupe extends DeprecatedCalls {
   /** Returns a handle on a map. See {@link TroupeMap}. */
   map<Value, Input>(definition: MapDefinition<Value, Input>): TroupeMap<Value, Input>
   /** Returns a handle on a map whose keys are Paxos registers. See {@link PaxosMap}. */
@@ -163,22 +143,6 @@ export interface Troupe {
   subscribe(pattern: string, options?: PatternSubscribeOptions): AsyncIterable<TopicBatch<unknown>>
 
   /**
-   * Lists the maps of all kinds that have keys, with their number. Keys that move to another shard are missing from
-   * it for a moment. Maps whose names begin with `troupe/` belong to Troupe itself.
-   *
-   * @example
-   * for (const { name, keys } of await troupe.maps()) console.log(name, keys)
-   */
-  maps(options?: CallOptions): Promise<readonly NamedMap[]>
-
-  /** Counts the messages of all queues and lists their workers, as `queue.stats` does for one queue. */
-  queueStats(options?: CallOptions): Promise<readonly NamedQueueStats[]>
-  /** Lists all queues by name, with the placement if they have one: `name` or `name@placement`. */
-  queues(options?: CallOptions): Promise<readonly NamedQueue[]>
-  /** Lists all topics with their rules. */
-  topics(options?: CallOptions): Promise<readonly NamedTopic[]>
-
-  /**
    * Sets a schedule: the queue gets a message at each due time, once in the whole cluster. The message's header
    * `troupe-firing` names the firing.
    *
@@ -194,28 +158,8 @@ export interface Troupe {
     time: ScheduleTime,
     options: ScheduleOptions<Input>,
   ): Promise<void>
-  /** Deletes a schedule. Resolves with false if the schedule does not exist. */
-  unschedule(queue: { readonly name: string }, id: string, options?: CallOptions): Promise<boolean>
-  /**
-   * Pauses a schedule until `resumeSchedule`, even if a program sets it again. Times that pass meanwhile are missed,
-   * and the option `missed` applies to them when the schedule is resumed. Resolves with false if the schedule does not
-   * exist.
-   */
-  pauseSchedule(queue: { readonly name: string }, id: string, options?: CallOptions): Promise<boolean>
-  /** Resumes a paused schedule. Resolves with false if the schedule does not exist. */
-  resumeSchedule(queue: { readonly name: string }, id: string, options?: CallOptions): Promise<boolean>
-  /** Lists all schedules, with the next due time and the missed times of each. */
-  schedules(options?: CallOptions): Promise<readonly ScheduleState[]>
-  /**
-   * Returns the next times of a schedule in milliseconds since 1970, at most `count` (default 5); none while the
-   * schedule is paused. Resolves with undefined if the schedule does not exist. The function `nextFirings` computes the
-   * times of a schedule that is not set yet.
-   */
-  nextFirings(
-    queue: { readonly name: string },
-    id: string,
-    options?: CallOptions & { readonly count?: number },
-  ): Promise<readonly WallMillis[] | undefined>
+  /** The calls for schedules that are set: they list, pause and remove them. */
+  readonly schedules: TroupeSchedules & DeprecatedList<ScheduleState>
 
   /**
    * Acquires a lock, waiting in line if needed, and holds it until `release`. With `shared: true` the lock is shared
@@ -284,8 +228,6 @@ export interface Troupe {
    * seen. The lock may be lost right after the answer.
    */
   verify(fence: Fence | string, options?: CallOptions): Promise<boolean>
-  /** Lists all locks and offices that are held or waited for. */
-  locks(options?: CallOptions): Promise<readonly LockState[]>
   /**
    * Creates a lease to which keys can be attached. The keys are deleted when the lease ends: by `end`, or when its
    * process has been out of touch for `ttl` milliseconds (default 10,000, at least 1,000).
@@ -348,75 +290,8 @@ export interface Troupe {
    */
   whereis<Definition extends Spawnable>(name: string): ActorRef<HandlersOf<Definition>> | undefined
 
-  /**
-   * Describes the actors of this program and of all others in the cluster, without asking the actors: even while they
-   * are busy. For people and tools.
-   *
-   * @example
-   * for (const { actors } of await troupe.actors()) console.log(actors.filter(({ waiting }) => waiting > 1000))
-   */
-  actors(options?: CallOptions): Promise<readonly ProgramActors[]>
-  /**
-   * Finds actors in the whole cluster by their name or id. Several programs may each have an actor of this name, unless
-   * it got the name from `register`. For people and tools.
-   */
-  findActors(name: string, options?: CallOptions): Promise<readonly ActorRef[]>
-
-  /**
-   * Lets other programs of the cluster start actors of these definitions here, with `spawnOn`.
-   *
-   * @example
-   * await troupe.offer(counter)
-   */
-  offer(...definitions: readonly Spawnable[]): Promise<void>
-  /**
-   * Lists the other programs that share actors: nodes and clients that have called `spawn`, `offer`, `programs`,
-   * `register`, `lookup` or `group`. The offers of a program that does not answer within a second may be incomplete.
-   */
-  programs(): Promise<readonly ProgramInfo[]>
-  /**
-   * Starts an actor in another program, which must `offer` a definition of this name. Otherwise this works like
-   * `spawn`; if the program is out of reach, the call rejects with `UNREACHABLE`.
-   *
-   * @example
-   * const [worker] = await troupe.programs()
-   * const far = await troupe.spawnOn(worker.id, counter, { input: 1 })
-   */
-  spawnOn<Known extends Handlers, Input>(
-    program: string,
-    definition: Spawnable<Known, Input>,
-    options?: SpawnOptions<Input>,
-  ): Promise<ActorRef<Known>>
-
-  /**
-   * Gives an actor a name that no other actor of the cluster has, until it ends. Rejects with `CONFLICT` if another
-   * actor has the name.
-   *
-   * `register` resolves with a lock: pass it as `fence` to writes that only the holder of the name may make. If this
-   * program loses the cluster for 5 s, the actor ends with `LEASE_LOST`, because the name may then belong to another
-   * one.
-   *
-   * @example
-   * await troupe.register('billing', await troupe.spawn(billing))
-   */
-  register(name: string, actor: ActorRef, options?: CallOptions): Promise<Lock>
-  /**
-   * Finds the actor with this name in the whole cluster. Undefined if no running actor has it.
-   *
-   * @example
-   * const found = await troupe.lookup<typeof billing>('billing')
-   */
-  lookup<Definition extends Spawnable>(
-    name: string,
-    options?: CallOptions,
-  ): Promise<ActorRef<HandlersOf<Definition>> | undefined>
-  /**
-   * Returns a handle on a group of actors, which can be in all programs of the cluster. See {@link ActorGroup}.
-   *
-   * @example
-   * await troupe.group('room/7').broadcast({ text: 'hello' })
-   */
-  group<Message = unknown, Meta = unknown>(name: string): ActorGroup<Message, Meta>
+  /** The calls for actors in the whole cluster: names, groups, and starts in other programs. */
+  readonly actors: TroupeActors & DeprecatedList<ProgramActors>
 
   /**
    * Says whether this program is ready and whether writes succeed, for the health checks of your own server. This call
@@ -428,95 +303,8 @@ export interface Troupe {
    */
   health(options?: CallOptions): Promise<Health>
 
-  /** Describes members, groups and leaders as one node sees them. */
-  status(options?: CallOptions): Promise<ClusterStatus>
-
-  /**
-   * Removes a node from the cluster. Other nodes take over its data first, which can take minutes: the call resolves
-   * after that, and the node can be stopped. A node that is lost can be removed, too. Rejects with `CONFLICT` if fewer
-   * than three copies of the data would be left, unless `fewerCopies` is true. Several nodes leave together, or none
-   * does.
-   *
-   * @example
-   * await troupe.removeNode('n3')
-   */
-  removeNode(node: string | readonly string[], options?: RemoveNodeOptions): Promise<void>
-  /**
-   * Lets a node with an empty data directory take the place of one that has lost its directory, or that was removed.
-   * Resolves once the new node can join under this name.
-   *
-   * @example
-   * await troupe.replaceNode('n3')
-   */
-  replaceNode(node: string, options?: CallOptions): Promise<void>
-  /**
-   * Lets a cluster with `activation: 'manual'` use the formats of the version to which all its nodes were upgraded. The
-   * former version cannot run on its data afterwards. Resolves at once if there is nothing to activate.
-   *
-   * @example
-   * await troupe.activateVersion()
-   */
-  activateVersion(options?: ActivateOptions): Promise<void>
-  /**
-   * Lets other nodes lead what a node leads, or lets a node lead a shard. Resolves once they do. They go on leading until
-   * the members of the cluster change.
-   *
-   * @example
-   * await troupe.transferLeadership({ node: 'n3' })
-   */
-  transferLeadership(leadership: Leadership, options?: CallOptions): Promise<void>
-  /**
-   * Divides a shard of a map that is sharded by ranges: a new shard takes all keys from this one on, up to the next
-   * shard. Programs go on reading and writing meanwhile. Resolves once the new shard serves. The cluster never
-   * merges the two by itself.
-   *
-   * @example
-   * await troupe.splitMap(events, '2026-07')
-   */
-  splitMap(map: OrderedMap, key: string, options?: CallOptions): Promise<void>
-  /**
-   * Undoes a split: the shard that begins at this key gives its keys to the shard before it. Programs go on reading and
-   * writing meanwhile. Resolves once no shard begins at the key.
-   *
-   * @example
-   * await troupe.mergeMap(events, '2026-07')
-   */
-  mergeMap(map: OrderedMap, key: string, options?: CallOptions): Promise<void>
-  /**
-   * Divides a map with `sharding: 'hash-range'` into so many equal shards, from 1 to 256. Programs go on reading and
-   * writing meanwhile. Resolves once all keys have moved. After an interruption, call it again.
-   *
-   * @example
-   * await troupe.resizeMap(users, 32)
-   */
-  resizeMap(map: OrderedMap, shards: number, options?: CallOptions): Promise<void>
-  /**
-   * Lists the moves of data that the cluster makes, with their size, and the last ones that have ended. With `adding` or
-   * `removing`, it lists the moves that such a change of the members would cause.
-   *
-   * @example
-   * const { moves, bytes } = await troupe.moves({ adding: ['n4'] })
-   */
-  moves(options?: MovesOptions): Promise<MovePlan>
-  /**
-   * Pauses, resumes or cancels the moves of data, or changes their limits. Resolves once the cluster has agreed on that,
-   * and has rolled cancelled moves back. The default `timeout` is a minute.
-   *
-   * @example
-   * await troupe.changeMoves({ bytesPerSecond: 20_000_000, concurrency: 2 })
-   */
-  changeMoves(options: ChangeMovesOptions): Promise<void>
-  /**
-   * Moves a tenant of the maps with `sharding: 'directory'` to a node, while programs read and write its keys. The tenant
-   * gets a shard of its own, which the node leads; other nodes have copies. Resolves once the node leads. Without `on`,
-   * the cluster chooses the node again.
-   *
-   * @example
-   * await troupe.placeTenant('tenant-7', { on: 'n5' })
-   */
-  placeTenant(tenant: string, options?: PlaceOptions): Promise<void>
-  /** Lists the tenants that were placed on nodes, in the order of their names. */
-  placements(options?: CallOptions): Promise<readonly TenantPlacement[]>
+  /** The calls for operators: they describe the cluster, list its data, and change its members and shards. */
+  readonly cluster: TroupeCluster
 
   /**
    * Runs work of the application as a span, so that its calls, the messages that it sends and their handlers appear as
@@ -536,32 +324,6 @@ export interface Troupe {
    * response.setHeader('content-type', contentType).end(body)
    */
   metrics(options?: MetricsOptions): Promise<MetricsText>
-
-  /**
-   * Asks each node about itself: its version, process, load, disk and clock, and its distance to the other nodes. For
-   * people and tools.
-   *
-   * @example
-   * for (const { node, facts } of await troupe.nodes()) console.log(node, facts?.disk?.freeBytes)
-   */
-  nodes(options?: NodesOptions): Promise<readonly NodeReport[]>
-  /**
-   * Returns the newest events from the logs of all nodes. A node keeps about the last thousand in memory, with those of
-   * the program that runs in its process.
-   *
-   * @example
-   * const { events, next } = await troupe.events({ level: 'warn' })
-   * const later = await troupe.events({ level: 'warn', after: next })
-   */
-  events(options?: EventsOptions): Promise<Events>
-  /**
-   * Sets the level from which on a module logs events, on all nodes and in their programs, until they restart. `''`
-   * means all modules without a level of their own. Resolves with the nodes and programs that did not answer.
-   *
-   * @example
-   * await troupe.setLogLevel('actor:cart', 'debug')
-   */
-  setLogLevel(module: string, level: LogLevel, options?: CallOptions): Promise<readonly string[]>
 
   /**
    * Tells the outcome of a write that ended with `OUTCOME_UNKNOWN`. After `'not-committed'` the write has not happened

@@ -84,7 +84,7 @@ export interface GroupStatus {
   readonly from?: { readonly map: string; readonly key: string }
   /** The first keys of the shard's other intervals, if it has several. */
   readonly further?: readonly { readonly map: string; readonly key: string }[]
-  /** The node on which `troupe.placeTenant` has placed the shard's tenant, which is the part of `from` before the slash. */
+  /** The node on which `troupe.cluster.placeTenant` has placed the shard's tenant, which is the part of `from` before the slash. */
   readonly home?: string
   /** The shard from which a new shard still copies its keys. */
   readonly copies?: number

@@ -152,7 +152,7 @@ export function unsentError(error: unknown, subject: string, { type, id }: Targe
 export function lostError(program: string): TroupeError {
   return new TroupeError(
     'UNREACHABLE',
-    `the program '${program}' has ended or is out of reach: choose one that \`troupe.programs()\` lists`,
+    `the program '${program}' has ended or is out of reach: choose one that \`troupe.actors.programs()\` lists`,
     {
       details: { program },
     },

@@ -50,7 +50,7 @@ export interface ActorGroup<Message = unknown, Meta = unknown> {
    * members anew. The loop ends when the Troupe closes, and throws the signal's reason when `signal` aborts.
    *
    * @example
-   * for await (const change of troupe.group('room/7').watch({ signal })) show(change)
+   * for await (const change of troupe.actors.group('room/7').watch({ signal })) show(change)
    */
   watch(options?: { readonly signal?: AbortSignal }): AsyncIterable<GroupChange<Meta>>
 }

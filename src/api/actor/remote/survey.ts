@@ -28,7 +28,7 @@ export class Survey {
   }
 
   async actors(options: CallOptions): Promise<readonly ProgramActors[]> {
-    const answers = await this.#ask('troupe.actors', options, ['actors'])
+    const answers = await this.#ask('troupe.actors.list', options, ['actors'])
     const others = answers.map(([program, answer]) =>
       answer === undefined
         ? { program, isSilent: true, count: 0, lost: 0, losses: [], actors: [] }
@@ -40,7 +40,7 @@ export class Survey {
   async find(text: string, options: CallOptions): Promise<readonly ActorRef[]> {
     const named = await this.#names.lookup(text, options)
     if (named !== undefined) return [named]
-    const answers = await this.#ask('troupe.findActors', options, ['find', text])
+    const answers = await this.#ask('troupe.actors.find', options, ['find', text])
     const found = answers.flatMap(([, answer]) => (answer ?? []) as readonly ActorRef[])
     return [...findActors(this.#program, text), ...found]
   }
@@ -51,7 +51,7 @@ export class Survey {
    */
   async setLogLevel(module: string, level: LogLevel, options: CallOptions): Promise<readonly string[]> {
     this.#program.ports.log.levels.set(module, level)
-    const answers = await this.#ask('troupe.setLogLevel', options, ['level', module, level])
+    const answers = await this.#ask('troupe.cluster.setLogLevel', options, ['level', module, level])
     return answers.flatMap(([program, answer]) => (answer === undefined ? [program] : []))
   }
 

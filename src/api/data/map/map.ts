@@ -70,9 +70,9 @@ export interface MapOptions {
   /**
    * `'hash'`, the default, spreads the keys evenly over all shards. `'range'` keeps them in order: neighbouring keys are
    * in the same shard, and a scan asks only the shards that have keys of its range. `'directory'` keeps the keys of each
-   * tenant in one shard, for which `troupe.placeTenant` chooses the node: each key begins with its tenant and a slash,
+   * tenant in one shard, for which `troupe.cluster.placeTenant` chooses the node: each key begins with its tenant and a slash,
    * such as `acme/cart-1`. `'hash-range'` spreads keys like `'hash'`, over shards whose number changes with the load, or
-   * by `troupe.resizeMap`. The same name with another `sharding` is another map. Only a map with `'hash'` can take part
+   * by `troupe.cluster.resize`. The same name with another `sharding` is another map. Only a map with `'hash'` can take part
    * in `troupe.transaction`, leases and fences.
    */
   readonly sharding?: 'hash' | 'hash-range' | 'range' | 'directory'

@@ -40,7 +40,7 @@ export async function readNextFirings(
   { queue, id }: { readonly queue: { readonly name: string }; readonly id: string },
   options: CallOptions & Pick<NextFiringsOptions, 'count'>,
 ): Promise<readonly WallMillis[] | undefined> {
-  checkCall('troupe.nextFirings', options, CALL)
+  checkCall('troupe.schedules.nextFirings', options, CALL)
   checkNames(queue, id)
   const { count: _count, ...call } = options
   const count = countOf(options)

@@ -151,7 +151,7 @@ export async function removeSchedule(
   id: string,
   options: CallOptions,
 ): Promise<boolean> {
-  checkCall('troupe.unschedule', options, CALL_OPTIONS)
+  checkCall('troupe.schedules.remove', options, CALL_OPTIONS)
   checkNames(queue, id)
   return driver.schedules.unschedule(queue.name, id, options)
 }
@@ -162,7 +162,7 @@ export async function pauseSchedule(
   isPaused: boolean,
   options: CallOptions,
 ): Promise<boolean> {
-  const call = isPaused ? 'troupe.pauseSchedule' : 'troupe.resumeSchedule'
+  const call = isPaused ? 'troupe.schedules.pause' : 'troupe.schedules.resume'
   checkCall(call, options, CALL_OPTIONS)
   checkNames(queue, id)
   return driver.schedules.pauseSchedule({ queue: queue.name, id }, isPaused, options)
@@ -172,7 +172,7 @@ export async function listSchedules(
   { driver, codec }: MessageParts,
   options: CallOptions,
 ): Promise<readonly ScheduleState[]> {
-  checkCall('troupe.schedules', options, CALL_OPTIONS)
+  checkCall('troupe.schedules.list', options, CALL_OPTIONS)
   const found = await driver.schedules.schedules(options)
   const all = found.map(({ payload, skippedCount = 0, ...state }) => {
     return { ...state, skippedCount, value: codec.decode(payload) }
