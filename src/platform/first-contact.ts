@@ -66,7 +66,7 @@ export class FirstContact {
   async writable(troupe: Pick<Troupe, 'status'>): Promise<void> {
     let status: ClusterStatus | undefined
     for (;;) {
-      status = await troupe.status({ timeout: STATUS_MS }).catch((error: unknown) => {
+      status = await troupe.cluster.status({ timeout: STATUS_MS }).catch((error: unknown) => {
         if (!isTransient(error)) throw error
         return status
       })

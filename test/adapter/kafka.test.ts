@@ -365,7 +365,7 @@ describe.skipIf(!hasKafka)('the Kafka driver (these tests are skipped without Ka
     const warned = once(process, 'warning')
     const troupe = await openTroupe({ minInSyncReplicas: 1 })
     expect(String(await warned)).toContain('Kafka has a single broker')
-    expect((await troupe.status()).members).toMatchObject([{ address: server.address, state: 'up' }])
+    expect((await troupe.cluster.status()).members).toMatchObject([{ address: server.address, state: 'up' }])
     await expect(open({ driver: kafka({ brokers: '127.0.0.1:1' }) })).rejects.toMatchObject({ code: 'UNREACHABLE' })
   })
 

@@ -27,8 +27,8 @@ const till = defineActor('till', {
 
 const troupe = await open({ dataDir, drivers: { locks: etcd(etcdAddress), queues: nats(natsAddress, { monitor }) } })
 // The actor and the worker start outside the trace, so that only a message or a call can bring them its context.
-await troupe.register('till', await troupe.spawn(till))
-const found = /** @type {import('troupe').ActorRef<any> | undefined} */ (await troupe.lookup('till'))
+await troupe.actors.register('till', await troupe.spawn(till))
+const found = /** @type {import('troupe').ActorRef<any> | undefined} */ (await troupe.actors.lookup('till'))
 const orders = troupe.queue(defineQueue('orders', { order: 'none' }))
 /** @type {(sum: unknown) => void} */
 let report = () => {}

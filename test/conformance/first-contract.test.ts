@@ -48,7 +48,7 @@ describe('a call that needs a facet which the driver lacks', () => {
         troupe.lock('nightly'),
         troupe.campaign('planner'),
         troupe.lease(),
-        troupe.schedules(),
+        troupe.schedules.list(),
       ]
       for (const call of refused) await expect(call).rejects.toMatchObject({ code: 'UNSUPPORTED' })
       await troupe.close()

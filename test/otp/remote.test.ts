@@ -34,7 +34,7 @@ let programs: readonly Troupe[]
 beforeAll(async () => {
   world = await openRemoteWorld()
   programs = ['n1', 'n2', 'n1', 'n2'].map((node) => world.open(node).troupe)
-  await world.settled(Promise.all(programs.map((troupe) => troupe.programs())))
+  await world.settled(Promise.all(programs.map((troupe) => troupe.actors.programs())))
 })
 
 interface Placed {
@@ -55,7 +55,7 @@ class Play {
     for (const spec of [...processes, { id: 'tester', traps: true, keeps: true }]) await this.#start(spec)
     for (const { troupe, sees } of this.#placed.values()) {
       for (const [id, { actor }] of this.#placed) {
-        const [found] = await world.settled(troupe.findActors(actor.id))
+        const [found] = await world.settled(troupe.actors.find(actor.id))
         sees.set(id, required(found, id))
       }
     }

@@ -33,7 +33,7 @@ test(
     const follower = cluster.names.find((name) => name !== leader) ?? ''
     await cluster.process(follower).end('SIGKILL')
     rmSync(cluster.directoryOf(follower), { recursive: true })
-    await client.replaceNode(follower)
+    await client.cluster.replaceNode(follower)
 
     const { board } = cluster
     const [bytesBefore, memoryBefore] = [board.receivedBy(follower), cluster.process(leader).memoryMb]
@@ -64,7 +64,7 @@ test(
     stage.measure('leaderGrowthMb', mostMemory - memoryBefore, 100)
     expect(receivedMb()).toBeGreaterThanOrEqual(MEGABYTES)
 
-    await client.transferLeadership({ shard: 0, to: follower })
+    await client.cluster.transferLeadership({ shard: 0, to: follower })
     let intact = 0
     for await (const entry of client.map(blobs).scan()) if (Buffer.compare(entry.value, value) === 0) intact++
     expect(intact).toBe(MEGABYTES * VALUES_IN_MEGABYTE)

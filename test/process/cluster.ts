@@ -110,7 +110,7 @@ export class ProcessCluster {
   async statusOf(name: string): Promise<ClusterStatus | undefined> {
     try {
       await using client = await open({ ...this.#options.client, connect: [this.addressOf(name)] })
-      const status = await client.status({ timeout: 1_000 })
+      const status = await client.cluster.status({ timeout: 1_000 })
       return status.answeredBy === name ? status : undefined
     } catch {
       return undefined
@@ -122,7 +122,7 @@ export class ProcessCluster {
     const watcher = await this.client()
     let status: ClusterStatus | undefined
     await until(async () => {
-      status = await watcher.status({ timeout: 1_000 }).catch(() => undefined)
+      status = await watcher.cluster.status({ timeout: 1_000 }).catch(() => undefined)
       return status !== undefined && isHealthy(status, this.names.length)
     }, patienceMs).catch((error: unknown) => {
       throw new Error(`the cluster is not healthy: ${JSON.stringify(status)}`, { cause: error })

@@ -105,7 +105,7 @@ describe('one `troupe dev`', () => {
     expect(events(dev, 'restarted')[0]?.node).toBe(leader)
     await using client = await open({ connect: nodes.map((node) => node.address) })
     await until(async () => {
-      const status = await client.status({ timeout: 1000 }).catch(() => undefined)
+      const status = await client.cluster.status({ timeout: 1000 }).catch(() => undefined)
       return status?.members.every(({ state }) => state === 'up') === true
     })
   })

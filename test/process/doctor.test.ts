@@ -84,7 +84,7 @@ test('`troupe doctor` names each of the problems that the test causes, with a re
     await new Promise((resolve) => setTimeout(resolve, 600))
   }
 
-  await until(async () => (await client.events({ module: 'actor' })).events.length > 0)
+  await until(async () => (await client.cluster.events({ module: 'actor' })).events.length > 0)
   await busy.end()
   const stop = new AbortController()
   const users = client.map(defineMap<number>('users'))

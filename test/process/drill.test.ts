@@ -29,7 +29,7 @@ afterAll(async () => {
 })
 
 async function nodesUp(): Promise<number> {
-  const status = await client.status({ timeout: 10_000 }).catch(() => undefined)
+  const status = await client.cluster.status({ timeout: 10_000 }).catch(() => undefined)
   return status?.members.filter(({ state }) => state === 'up').length ?? Number.NaN
 }
 

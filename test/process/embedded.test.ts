@@ -120,9 +120,9 @@ describe('three programs', () => {
     const [busy, ...others] = three.processes
     await using client = await open({ connect: three.addresses.slice(1) })
     // Wait until every shard is led by its intended node: then no leadership is transferred during the test.
-    let before = await client.status()
+    let before = await client.cluster.status()
     await until(async () => {
-      before = await client.status()
+      before = await client.cluster.status()
       const { groups } = createShardMap({ shards: before.groups.length - 1 }, NODES)
       return groups.length > 0 && groups.every(({ leader }, at) => before.groups[at + 1]?.leader === leader)
     })
@@ -136,7 +136,7 @@ describe('three programs', () => {
     // Each write has another key, so some of them belong to shards that the busy node leads.
     const areServed = () => others.every((other, at) => writesOf(other) > (written[at] ?? 0) + 20)
     while (performance.now() < until5s || !areServed()) {
-      const now = await client.status()
+      const now = await client.cluster.status()
       expect(terms(now)).toEqual(terms(before))
       expect(now.members.map(({ state }) => state)).toEqual(['up', 'up', 'up'])
       await sleep(100)

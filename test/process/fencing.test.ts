@@ -76,7 +76,7 @@ describe('a lock holder that was suspended for longer than its lease', () => {
   const directory = mkdtempSync(join(tmpdir(), 'troupe-fencing-'))
   beforeAll(async () => {
     troupe = await open({ listen: '127.0.0.1:0' })
-    address = (await troupe.status()).members[0]?.address ?? ''
+    address = (await troupe.cluster.status()).members[0]?.address ?? ''
   })
   afterAll(async () => {
     await endAll()

@@ -18,7 +18,7 @@ function membership(): Promise<unknown[]> {
   return Promise.all(
     cluster.names.map(async (name) => {
       await using client = await cluster.client([cluster.addressOf(name)])
-      const { members, groups } = await client.status()
+      const { members, groups } = await client.cluster.status()
       return [members.map(({ node, address }) => `${node} ${address}`), groups.map(({ replicas }) => replicas)]
     }),
   )

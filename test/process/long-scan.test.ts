@@ -32,7 +32,7 @@ for (const sharding of ['hash', 'range'] as const) {
       const rows = defineMap<string>('rows', { sharding })
       const map = troupe.map(rows)
       await map.set(keyOf(0), VALUE)
-      if (sharding === 'range') await troupe.splitMap(rows, keyOf(Math.ceil(KEYS / 2)))
+      if (sharding === 'range') await troupe.cluster.split(rows, keyOf(Math.ceil(KEYS / 2)))
       for (let first = 0; first < KEYS; first += AT_ONCE) {
         const count = Math.min(AT_ONCE, KEYS - first)
         await Promise.all(Array.from({ length: count }, (_, at) => map.set(keyOf(first + at), VALUE)))

@@ -27,7 +27,7 @@ function placesOf({ members, groups }: ClusterStatus): readonly string[] {
 async function spreadOver(client: Troupe, nodes: readonly string[]): Promise<void> {
   const wanted = nodes.toSorted().join()
   await until(async () => {
-    const status = await client.status({ timeout: 1000 }).catch(() => undefined)
+    const status = await client.cluster.status({ timeout: 1000 }).catch(() => undefined)
     return status !== undefined && placesOf(status).join() === wanted
   }, 120_000)
 }
@@ -111,7 +111,7 @@ test(
     do {
       // The first restarts upgrade the nodes. Members can change only after that.
       await phase('restart', () => restartEach(cluster, client, nodes))
-      await until(async () => (await client.status()).level === LEVEL)
+      await until(async () => (await client.cluster.status()).level === LEVEL)
       nodes = await changeAll(cluster, client, nodes, phase)
       stage.measure('rounds', ++rounds)
     } while (performance.now() < end)
@@ -154,8 +154,8 @@ test(
     const load = stage.load(client, FULL_LOAD)
     const [old, added] = [[...cluster.names], ['n4', 'n5', 'n6']]
     for (const node of added) await cluster.addNode(node, 'n1')
-    await until(async () => (await client.status()).members.length === 6)
-    await client.removeNode(old)
+    await until(async () => (await client.cluster.status()).members.length === 6)
+    await client.cluster.removeNode(old)
     for (const node of old) await discard(cluster, node, 'SIGKILL')
     await spreadOver(client, added)
     expect(await stage.finish(load, client, { ...FULL_LOAD, longestWriteMs: 1000 })).toEqual(NO_FAILED_CALLS)

@@ -173,7 +173,7 @@ describe('a schedule for every second, while one leader after the other is kille
       await restart([victim])
     }
     await cluster.healthy()
-    await client.unschedule(ticks, 'second')
+    await client.schedules.remove(ticks, 'second')
     await drained(ticks)
     await Promise.all(workers.map((worker) => worker.drain()))
     await until(async () => (await client.queue(runs).stats()).waiting >= firings.size)

@@ -64,12 +64,12 @@ function tenantAt(number: number): string {
 async function move(troupe: Troupe, number: number, nodes: readonly string[]): Promise<void> {
   const round = Math.floor(number / 4)
   const tenant = tenantAt(1 + ((7 * round) % (KEYS_OF_WORKER - 1)))
-  if (number % 4 === 0) await troupe.splitMap(events, tenant, PATIENT)
-  else if (number % 4 === 1) await troupe.mergeMap(events, tenant, PATIENT)
+  if (number % 4 === 0) await troupe.cluster.split(events, tenant, PATIENT)
+  else if (number % 4 === 1) await troupe.cluster.merge(events, tenant, PATIENT)
   else if (number % 4 === 2) await placeOn(troupe, tenant, nodes[round % nodes.length] ?? '')
   else {
-    await troupe.placeTenant(tenant, PATIENT)
-    await troupe.mergeMap(carts, `${tenant}/`, PATIENT)
+    await troupe.cluster.placeTenant(tenant, PATIENT)
+    await troupe.cluster.merge(carts, `${tenant}/`, PATIENT)
   }
 }
 
@@ -77,7 +77,7 @@ async function move(troupe: Troupe, number: number, nodes: readonly string[]): P
 async function placeOn(troupe: Troupe, tenant: string, on: string): Promise<void> {
   for (;;) {
     try {
-      return await troupe.placeTenant(tenant, { on, ...PATIENT })
+      return await troupe.cluster.placeTenant(tenant, { on, ...PATIENT })
     } catch (error) {
       expect(error).toMatchObject({ code: 'CONFLICT' })
       await sleep(100)
@@ -88,7 +88,7 @@ async function placeOn(troupe: Troupe, tenant: string, on: string): Promise<void
 /** Kills the leader of the first range shard or of the other one, which give and take the keys. */
 async function killDuringMove(cluster: ProcessCluster, troupe: Troupe, kill: number): Promise<void> {
   await sleep(Math.random() * 200)
-  const { groups } = await troupe.status(PATIENT)
+  const { groups } = await troupe.cluster.status(PATIENT)
   const ranges = groups.filter(({ from, isSpare }) => from !== undefined || isSpare === true)
   const victim = ranges.at(kill % 2 === 0 ? 0 : -1)?.leader ?? 'n1'
   await cluster.process(victim).end('SIGKILL')

@@ -85,7 +85,7 @@ async function expectAll(troupe: Troupe): Promise<number> {
     expect(records.map(({ value }) => value.n)).toEqual(['after'])
     break
   }
-  expect((await troupe.schedules()).map(({ id }) => id)).toEqual(['yearly'])
+  expect((await troupe.schedules.list()).map(({ id }) => id)).toEqual(['yearly'])
   const fenced = (await users.get('fenced'))?.value as { token: string }
   await using lock = await troupe.lock('nightly')
   expect(lock.token).toBeGreaterThan(BigInt(fenced.token))

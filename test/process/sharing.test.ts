@@ -142,14 +142,14 @@ describe('a second `open` of a directory in one process', () => {
       await until(() => steps.includes(`${version} begins`))
       const teller = defineActor('teller', { state: () => 0, handlers: { tell: () => version } })
       await troupe.spawn(teller, { name: 'local' })
-      await troupe.register('global', await troupe.spawn(teller), PATIENT)
+      await troupe.actors.register('global', await troupe.spawn(teller), PATIENT)
       return { troupe, teller }
     }
     const { troupe: old, teller } = await start('old')
     await start('new')
     expect(steps).toEqual(['old begins', 'old ends', 'new begins'])
     expect(old.whereis('local')).toBeUndefined()
-    expect(await (await old.lookup<typeof teller>('global', PATIENT))?.call.tell()).toBe('new')
+    expect(await (await old.actors.lookup<typeof teller>('global', PATIENT))?.call.tell()).toBe('new')
   })
 })
 

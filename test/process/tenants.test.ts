@@ -32,7 +32,7 @@ test('`troupe place` moves a tenant from node to node while a program counts, an
   const before = written
   await until(() => written > before + 10, 60_000)
   await cluster.startNode('n3')
-  await until(async () => (await client.placements())[0]?.leader === 'n3', 60_000)
+  await until(async () => (await client.cluster.placements())[0]?.leader === 'n3', 60_000)
   isOver = true
   await counting
   expect((await counts.get('acme/1'))?.value).toBe(written)
@@ -46,7 +46,7 @@ test('`troupe split` and `troupe resize` refuse a map of another kind, and say i
   for (const words of ['split m --map users', 'merge m --map users', 'resize events --shards 2'])
     expect(await run(words)).toMatchObject({ code: 2, stderr: expect.stringContaining('is sharded in another way') })
   expect((await run('split m --map é!@+range')).stderr).toContain('é!')
-  expect((await client.status()).groups.filter(({ from }) => from !== undefined)).toHaveLength(1)
+  expect((await client.cluster.status()).groups.filter(({ from }) => from !== undefined)).toHaveLength(1)
   expect((await run('split m --map events')).stdout).not.toContain('no keys yet')
   expect((await run('split m --map evnets')).stdout).toContain('evnets@+range has no keys yet')
 })

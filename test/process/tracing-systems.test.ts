@@ -77,7 +77,7 @@ class TracedNode {
 async function sendMail(address: string, delay: number): Promise<string> {
   await using client = await open({ connect: [address], secret: SECRET })
   // Make a first call, because programs make spans only once they know that their node collects them.
-  await client.status()
+  await client.cluster.status()
   const handled: string[] = []
   const note = async (_self: unknown, attempt: number): Promise<void> =>
     void (await client.map(users).set('ann', attempt))

@@ -7,14 +7,14 @@ async function heardWith(seed: number): Promise<readonly string[]> {
   const heard: string[] = []
   const application: Application = async (troupe, { node, start, signal, sleep }) => {
     const listener = defineActor('listener', {
-      state: async (_: undefined, self) => void (await troupe.group('all').join(self.ref)),
+      state: async (_: undefined, self) => void (await troupe.actors.group('all').join(self.ref)),
       handlers: {},
       message: (_self, message) => void heard.push(`${node} from ${String(message)}`),
     })
     await troupe.spawn(defineSupervisor('top', { children: [listener] }))
     for (let number = 1; !signal.aborted; number++) {
       try {
-        await troupe.group('all').broadcast(`${node}/${start}: ${number}`)
+        await troupe.actors.group('all').broadcast(`${node}/${start}: ${number}`)
       } catch (error) {
         if (!isTroupeError(error)) throw error
       }

@@ -42,7 +42,7 @@ test('after a split of an empty map, a watch resumes from 0 and from a new revis
   const map = troupe.map(events)
   // The first call creates the range shard.
   await scene.settled(map.delete('absent'))
-  await scene.settled(troupe.splitMap(events, 'm'))
+  await scene.settled(troupe.cluster.split(events, 'm'))
   for (const prefix of ['a', 'z']) {
     const { revision } = await scene.settled(map.set(prefix, 'first'))
     await scene.settled(map.set(prefix, 'second'))

@@ -224,7 +224,7 @@ describe('a restoration', () => {
     await copy.pass(5000)
     await copy.settled(operator(copy).driver.backups.restore(reading(backup), { timeout: 60_000 }))
     const waiting = async (): Promise<Readonly<Record<string, number>>> => {
-      const found = await copy.application().troupe.queueStats()
+      const found = await copy.application().troupe.cluster.queueStats()
       return Object.fromEntries(found.map((queue) => [queue.name, queue.waiting]))
     }
     await copy.pass(1000)
@@ -302,13 +302,13 @@ describe('maps whose shards have intervals of keys', () => {
   test('a backup has each key once, with the value of its owner, although a move has copied an older one', async () => {
     const scene = await filled()
     const { troupe } = scene.application()
-    await scene.settled(troupe.placeTenant('t5', { on: 'n2' }))
-    await scene.settled(troupe.changeMoves({ bytesPerSecond: 65_536 }))
-    troupe.splitMap(events, 't1').catch(() => {})
+    await scene.settled(troupe.cluster.placeTenant('t5', { on: 'n2' }))
+    await scene.settled(troupe.cluster.changeMoves({ bytesPerSecond: 65_536 }))
+    troupe.cluster.split(events, 't1').catch(() => {})
     await scene.pass(2000)
     await scene.settled(Promise.all([troupe.map(events).delete('t1/key'), troupe.map(events).set('t10/key', 'new')]))
     const copy = await restored(await backUp(scene))
-    expect((await scene.settled(troupe.moves())).moves).toHaveLength(1)
+    expect((await scene.settled(troupe.cluster.moves())).moves).toHaveLength(1)
     const counts = []
     for (const map of maps) counts.push(await copy.count(map))
     expect(counts).toEqual([KEYS - 1, KEYS, KEYS])
@@ -328,7 +328,7 @@ describe('maps whose shards have intervals of keys', () => {
     const { backups } = operator(copy).driver
     await expect(copy.settled(backups.restore(reading(first), { onProgress: stop }))).rejects.toThrow('interrupted')
     await copy.settled(backups.restore(reading(await backUp(scene))))
-    expect(await copy.settled(copy.application().troupe.maps())).toMatchObject([{ name: events.name, keys: 1 }])
+    expect(await copy.settled(copy.application().troupe.cluster.maps())).toMatchObject([{ name: events.name, keys: 1 }])
     for (const one of [scene, copy]) one.close()
   })
 
@@ -342,7 +342,7 @@ describe('maps whose shards have intervals of keys', () => {
     const { backups } = operator(copy).driver
     await expect(copy.settled(backups.restore(reading(backup), { onProgress: stop }))).rejects.toThrow('interrupted')
     expect(await copy.settled(backups.cancel())).toEqual({ isCancelled: true, hasKeysLeft: false })
-    expect(await copy.settled(copy.application().troupe.maps())).toEqual([])
+    expect(await copy.settled(copy.application().troupe.cluster.maps())).toEqual([])
     for (const one of [scene, copy]) one.close()
   })
 })

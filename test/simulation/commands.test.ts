@@ -22,9 +22,9 @@ async function begin(options: SceneOptions): Promise<void> {
 async function printed(line: string): Promise<readonly string[]> {
   const terminal = new FakeTerminal()
   terminal.replaced = {
-    status: (options) => troupe.status(options),
-    nodes: (options) => troupe.nodes(options),
-    moves: (options) => troupe.moves(options),
+    status: (options) => troupe.cluster.status(options),
+    nodes: (options) => troupe.cluster.nodes(options),
+    moves: (options) => troupe.cluster.moves(options),
   }
   const draw = (page: readonly string[]): void => {
     terminal.out.push(...page)
@@ -59,9 +59,9 @@ function keepWriting(definition: MapDefinition<number>, everyMs: number, keyOf: 
 async function divided(sharding: 'hash' | 'hash-range' | 'range' | 'directory'): Promise<MapDefinition<number>> {
   const carts = defineMap<number>('carts', { sharding })
   await scene.settled(troupe.map(carts).set('acme/1', 0))
-  if (sharding === 'hash-range') await scene.settled(troupe.resizeMap(carts, 4))
-  if (sharding === 'range') for (const key of ['bolt/', 'dash/']) await scene.settled(troupe.splitMap(carts, key))
-  if (sharding === 'directory') await scene.settled(troupe.placeTenant('core', { on: 'n5' }))
+  if (sharding === 'hash-range') await scene.settled(troupe.cluster.resize(carts, 4))
+  if (sharding === 'range') for (const key of ['bolt/', 'dash/']) await scene.settled(troupe.cluster.split(carts, key))
+  if (sharding === 'directory') await scene.settled(troupe.cluster.placeTenant('core', { on: 'n5' }))
   return carts
 }
 
@@ -121,7 +121,7 @@ test.each(['hash', 'hash-range', 'range', 'directory'] as const)(
     await begin({ nodes: 5, shards: 4 })
     const map = troupe.map(await divided(sharding))
     const writes = await scene.settled(Promise.all(KEYS.map((key) => map.set(key, 1))))
-    const { groups } = await scene.settled(troupe.status())
+    const { groups } = await scene.settled(troupe.cluster.status())
     const owners = writes.map(({ receipt }) => groups.find(({ shard }) => shard === receipt.shard))
     expect(new Set(owners).size).toBeGreaterThan(1)
     for (const [at, key] of KEYS.entries()) {
@@ -143,8 +143,8 @@ test('`troupe plan` prints the bytes of each move and their sum, and how long th
     const { receipt } = await scene.settled(texts.set(`k${at}`, 'x'.repeat(10 * KIB)))
     stored.set(receipt.shard, (stored.get(receipt.shard) ?? 0) + 10 * KIB)
   }
-  await scene.settled(troupe.changeMoves({ bytesPerSecond: 64 * KIB, concurrency: 1 }))
-  const { moves, bytes = 0, durationMs } = await scene.settled(troupe.moves({ adding: ['n4'] }))
+  await scene.settled(troupe.cluster.changeMoves({ bytesPerSecond: 64 * KIB, concurrency: 1 }))
+  const { moves, bytes = 0, durationMs } = await scene.settled(troupe.cluster.moves({ adding: ['n4'] }))
   expect(moves.length).toBeGreaterThan(1)
   const lines = await printed('plan --add n4')
   for (const { shard, bytes: moved = 0 } of moves) {

@@ -19,7 +19,7 @@ test('a node that crashes just after it deleted a replica starts again', async (
     cluster.storageOf(node).files.filter((file) => /^snapshot-[1-9]\d*-\d+$/.test(file)).length
   const before = snapshots()
   expect(before).toBeGreaterThan(1)
-  const removed = troupe.removeNode(node, { timeout: 60_000 })
+  const removed = troupe.cluster.removeNode(node, { timeout: 60_000 })
   await scene.until(scene.now + 60_000, () => snapshots() < before)
   cluster.crash(node)
   await scene.pass(1000)

@@ -101,7 +101,7 @@ test('a cron schedule fires once for each second, or lists it as missed, while l
     fired.set(firing, (fired.get(firing) ?? new Set()).add(id))
   })
   const look = async () => {
-    const looked = troupe.schedules().then(([schedule]) => {
+    const looked = troupe.schedules.list().then(([schedule]) => {
       for (const time of schedule?.missedTimes ?? []) missed.add(time)
       return schedule?.missedCount
     })

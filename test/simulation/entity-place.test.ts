@@ -42,7 +42,7 @@ test('entities run on the node that leads their shard, and follow it when the le
   const { transactions } = cluster.connect(computer, cluster.nodes)
   const shards = await scene.settled(transactions.shards(counter.map, {}))
   const findStrays = async (): Promise<readonly string[]> => {
-    const { groups } = await scene.settled(troupe.status())
+    const { groups } = await scene.settled(troupe.cluster.status())
     const leaders = groups.filter(({ shard }) => shard !== 'meta').map(({ leader }) => leader)
     const nodes = await scene.settled(Promise.all(IDS.map((id) => troupe.entity(counter, id).node())))
     return IDS.filter((id, at) => nodes[at] !== leaders[shards.shardOf(id)])

@@ -208,7 +208,7 @@ describe('an eventually consistent map on three nodes', () => {
     scene.cluster.crash('n4' as NodeId)
     const away = one.map(online).get('ann', { after: token, timeout: 1000 })
     await expect(scene.settled(away)).rejects.toMatchObject({ code: 'TIMEOUT', message: expect.stringContaining('n4') })
-    await scene.settled(one.removeNode('n4', { timeout: 60_000 }))
+    await scene.settled(one.cluster.removeNode('n4', { timeout: 60_000 }))
     const lost = one.map(online).get('ann', { after: token, timeout: 60_000 })
     await expect(scene.settled(lost)).rejects.toMatchObject({ code: 'CONFLICT' })
   })
@@ -306,7 +306,7 @@ describe('an eventually consistent map on three nodes', () => {
     scene = await Scene.begin({ nodes: 4 })
     const [one, four] = [at('n1'), at('n4')]
     await scene.settled(four.map(online).set('ann', 'member'))
-    await scene.settled(one.removeNode('n4', { timeout: 60_000 }))
+    await scene.settled(one.cluster.removeNode('n4', { timeout: 60_000 }))
     await scene.pass(5000)
     await expect(scene.settled(four.map(online).set('ann', 'removed'))).rejects.toMatchObject({ code: 'CLOSED' })
     expect((await scene.settled(one.map(online).get('ann')))?.value).toBe('member')
@@ -319,7 +319,7 @@ describe('an eventually consistent map on three nodes', () => {
       scene = await Scene.begin({ nodes: 4, syncMs: [20, 40] })
       const [own, other] = [at(node), at(node === 'n1' ? 'n2' : 'n1')]
       await scene.settled(own.map(online).set('ann', 'member'))
-      await scene.settled(other.removeNode(node, { timeout: 60_000 }))
+      await scene.settled(other.cluster.removeNode(node, { timeout: 60_000 }))
       await scene.pass(2000)
       await expect(scene.settled(own.map(online).set('ann', 'removed'))).rejects.toMatchObject({ code: 'CLOSED' })
     },
@@ -328,16 +328,16 @@ describe('an eventually consistent map on three nodes', () => {
   test('a node that leaves takes no writes while it reaches no other node, because the others remove it without them', async () => {
     scene = await Scene.begin({ nodes: 4, shards: 8 })
     const [one, four] = [at('n1'), at('n4')]
-    const removed = four.removeNode('n1', { timeout: 120_000 })
+    const removed = four.cluster.removeNode('n1', { timeout: 120_000 })
     await scene.pass(10)
-    await scene.settled(four.changeMoves({ action: 'pause' }))
+    await scene.settled(four.cluster.changeMoves({ action: 'pause' }))
     await scene.pass(1500)
     scene.split(['n1'])
     await scene.pass(5000)
     await expect(scene.settled(one.map(online).set('ann', 'alone'))).rejects.toMatchObject({
       message: expect.stringContaining('this node is leaving'),
     })
-    await scene.settled(four.changeMoves({ action: 'resume' }))
+    await scene.settled(four.cluster.changeMoves({ action: 'resume' }))
     await scene.settled(removed)
   })
 

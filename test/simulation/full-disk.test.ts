@@ -54,7 +54,7 @@ test('the full disk of a follower refuses all kinds of writes and is reported, u
   expect(await writeAll()).toEqual(['OVERLOADED', 'OVERLOADED', 'OVERLOADED'])
   await expect(scene.settled(troupe.map(files).set('a', 'c'))).rejects.toThrow(`the disk of node ${follower} is full`)
   expect(await outcomeOf(scene, troupe.map(files).delete('a'))).toBe('done')
-  const status = await scene.settled(troupe.status())
+  const status = await scene.settled(troupe.cluster.status())
   expect(status.members.filter(({ isDiskFull }) => isDiskFull).map(({ node }) => node)).toEqual([follower])
   expect(findProblems({ status, events: [], queues: [] })).toMatchObject([{ code: 'DISK_FULL' }])
   expect(await scene.settled(troupe.health())).toMatchObject({ isReady: true, isWritable: false })

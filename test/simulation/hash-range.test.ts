@@ -48,12 +48,12 @@ async function count(isOver: () => boolean): Promise<number> {
 test('a map gets four times as many shards, and then fewer, while programs count and nodes crash, and each increment counts once', {
   timeout: 900_000 + 60_000 * SHARDS,
 }, async () => {
-  await scene.settled(troupe.resizeMap(counts, SHARDS, PATIENT))
+  await scene.settled(troupe.cluster.resize(counts, SHARDS, PATIENT))
   expect(await shards()).toBe(SHARDS)
   let [added, crashes] = [0, 0]
   for (const wanted of [4 * SHARDS, 3]) {
     let isResized = false
-    const resized = troupe.resizeMap(counts, wanted, PATIENT).finally(() => {
+    const resized = troupe.cluster.resize(counts, wanted, PATIENT).finally(() => {
       isResized = true
     })
     const counted = count(() => isResized)
@@ -71,7 +71,7 @@ test('a map gets four times as many shards, and then fewer, while programs count
 })
 
 test('a scan of hash ranges yields the keys of its range in their order', async () => {
-  await scene.settled(troupe.resizeMap(counts, 3))
+  await scene.settled(troupe.cluster.resize(counts, 3))
   await scene.settled(Promise.all(KEYS.map((key) => map.set(key, 1))))
   const keys = async (options?: MapScanOptions): Promise<readonly string[]> =>
     (await scene.settled(scanned(options))).map(({ key }) => key)
@@ -90,7 +90,7 @@ test('a watch of hash ranges gets the changes of its keys only, also while the m
   const watches = Promise.all([watch({ prefix: 'b' }, 3), watch({ range: { from: 'b1', until: 'b1\0' } }, 2)])
   await scene.pass(2000)
   await scene.settled(Promise.all([map.set('a', 1), map.set('b1', 1), map.set('c', 1)]))
-  await scene.settled(troupe.resizeMap(counts, 4))
+  await scene.settled(troupe.cluster.resize(counts, 4))
   await scene.settled(Promise.all([map.set('b2', 1), map.delete('b1')]))
   expect(await scene.settled(watches)).toEqual([
     ['delete b1', 'set b1', 'set b2'],
@@ -101,7 +101,7 @@ test('a watch of hash ranges gets the changes of its keys only, also while the m
 test('hash ranges refuse a key without room for its slot, a split at a key, and a wrong number of shards', async () => {
   await scene.settled(map.set('k'.repeat(4093), 1))
   await expect(map.set('k'.repeat(4094), 1)).rejects.toMatchObject({ code: 'TOO_LARGE' })
-  await expect(troupe.splitMap(counts, 'm')).rejects.toThrow('troupe.resizeMap')
-  await expect(troupe.resizeMap(counts, 257)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
-  await expect(troupe.resizeMap(defineMap('plain'), 2)).rejects.toThrow("sharding: 'hash-range'")
+  await expect(troupe.cluster.split(counts, 'm')).rejects.toThrow('troupe.resizeMap')
+  await expect(troupe.cluster.resize(counts, 257)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+  await expect(troupe.cluster.resize(defineMap('plain'), 2)).rejects.toThrow("sharding: 'hash-range'")
 })

@@ -146,7 +146,7 @@ test.each(['at once', 'after the move'])(
     await scene.pass(100)
     const operator = scene.application().troupe
     let isOver = false
-    const over = operator.splitMap(events, 'm').finally(() => {
+    const over = operator.cluster.split(events, 'm').finally(() => {
       isOver = true
     })
     const calls: Promise<boolean>[] = []

@@ -9,7 +9,7 @@ test('when a follower that was cut off for a minute returns, it causes no electi
   const { cluster } = scene
   const { troupe } = scene.application()
   const terms = async () => {
-    const { groups } = await scene.settled(troupe.status())
+    const { groups } = await scene.settled(troupe.cluster.status())
     return groups.map(({ group, leader, term }) => ({ group, leader, term }))
   }
   await scene.settled(troupe.map(values).set('k', 0))

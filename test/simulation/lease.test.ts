@@ -30,12 +30,12 @@ test('after a program was killed, another one can take over the name of its acto
   const worker = defineActor('worker', { state: () => ({}), handlers: {} })
   const [first, second] = [scene.application(), scene.application()]
   const options = { timeout: 60_000 }
-  await scene.settled(first.troupe.register('worker', await scene.settled(first.troupe.spawn(worker)), options))
+  await scene.settled(first.troupe.actors.register('worker', await scene.settled(first.troupe.spawn(worker)), options))
   scene.cluster.abandon(first.computer)
   second.computer.lagMs = 700
   await scene.pass(500)
   const successor = await scene.settled(second.troupe.spawn(worker))
-  const lock = await scene.settled(second.troupe.register('worker', successor, options))
+  const lock = await scene.settled(second.troupe.actors.register('worker', successor, options))
   expect(lock.signal.aborted).toBe(false)
   scene.close()
 })

@@ -16,12 +16,12 @@ beforeEach(async () => {
   terminal = new FakeTerminal()
   terminal.replaced = {
     map: troupe.map.bind(troupe),
-    maps: (options) => troupe.maps(options),
-    status: (options) => troupe.status(options),
-    splitMap: (map, key, options) => troupe.splitMap(map, key, options),
-    mergeMap: (map, key, options) => troupe.mergeMap(map, key, options),
-    resizeMap: (map, shards, options) => troupe.resizeMap(map, shards, options),
-    placeTenant: (tenant, options) => troupe.placeTenant(tenant, options),
+    maps: (options) => troupe.cluster.maps(options),
+    status: (options) => troupe.cluster.status(options),
+    splitMap: (map, key, options) => troupe.cluster.split(map, key, options),
+    mergeMap: (map, key, options) => troupe.cluster.merge(map, key, options),
+    resizeMap: (map, shards, options) => troupe.cluster.resize(map, shards, options),
+    placeTenant: (tenant, options) => troupe.cluster.placeTenant(tenant, options),
   }
   await scene.settled(troupe.map(events).set('a', 1))
 })
@@ -49,7 +49,7 @@ test.each(['map set events b 2', 'map delete events a', 'map clear events --yes'
   async (line) => {
     terminal.stdin = '{"key":"b","value":2}\n'
     expect(await refusal(line)).toContain('events@+range')
-    expect(await scene.settled(troupe.maps())).toMatchObject([{ name: 'events@+range', keys: 1 }])
+    expect(await scene.settled(troupe.cluster.maps())).toMatchObject([{ name: 'events@+range', keys: 1 }])
   },
 )
 
@@ -66,7 +66,7 @@ test('`@+hash` creates a map beside a sharded one, and the short name then means
 })
 
 test('a command takes a name as it is, and warns, while the cluster cannot list its maps', async () => {
-  terminal.replaced.maps = () => Promise.reject(new TroupeError('NO_QUORUM', 'a shard has no leader'))
+  terminal.replaced.cluster.maps = () => Promise.reject(new TroupeError('NO_QUORUM', 'a shard has no leader'))
   expect(await scene.settled(terminal.run('map set users ann 1'))).toBe(0)
   expect(terminal.errors).toEqual([expect.stringContaining('cannot list the maps')])
 })
@@ -76,7 +76,7 @@ test.each(['hash', 'range'] as const)(
   async (sharding) => {
     const { name } = defineMap('orders', { sharding })
     const orders = { ...events, name: `shop~${name}` }
-    if (sharding === 'range') await scene.settled(troupe.splitMap(orders, 'c'))
+    if (sharding === 'range') await scene.settled(troupe.cluster.split(orders, 'c'))
     for (const key of 'abcdef') {
       const { shard } = (await scene.settled(troupe.map(orders).set(key, 1))).receipt
       for (const flags of [`${name} --namespace shop`, `shop~${name} --namespace *`])
@@ -121,18 +121,18 @@ test('`troupe split` names the right command for a map that is sharded by ranges
 
 test('the errors of a move have no advice about the HTTP API or about revisions', async () => {
   expect(await refusal('place acme --on N1')).toMatch(/NOT_FOUND.*\n {2}See 'troupe place --help'\.$/)
-  await scene.settled(troupe.changeMoves({ action: 'pause' }))
+  await scene.settled(troupe.cluster.changeMoves({ action: 'pause' }))
   expect(await refusal('split m --map events')).toMatch(/CONFLICT.*\n {2}See 'troupe split --help'\.$/)
   expect(await refusal(`split ${'x'.repeat(4097)} --map events`)).toMatch(/TOO_LARGE.*\n {2}See 'troupe split/)
 })
 
 test.each(['events', undefined, {}])('`splitMap` and `mergeMap` refuse %j instead of a definition', async (map) => {
   const error = { code: 'INVALID_ARGUMENT', message: expect.stringContaining('`map` must be') }
-  await expect(troupe.splitMap(map as never, 'm')).rejects.toMatchObject(error)
-  await expect(troupe.mergeMap(map as never, 'm')).rejects.toMatchObject(error)
+  await expect(troupe.cluster.split(map as never, 'm')).rejects.toMatchObject(error)
+  await expect(troupe.cluster.merge(map as never, 'm')).rejects.toMatchObject(error)
 })
 
 test('the error for an empty tenant names the tenant', async () => {
-  await expect(troupe.placeTenant('', { on: 'n1' })).rejects.toThrow('`tenant` must be')
+  await expect(troupe.cluster.placeTenant('', { on: 'n1' })).rejects.toThrow('`tenant` must be')
   await expect(troupe.tenantTransaction('', () => 1)).rejects.toThrow('`tenant` must be')
 })

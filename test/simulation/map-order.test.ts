@@ -132,7 +132,7 @@ test('`clear` deletes the keys that move to another shard just before its comman
   ) {
     if (operation.verb.isWrite) {
       held.mockRestore()
-      await other.splitMap(events, 'm')
+      await other.cluster.split(events, 'm')
       await other.map(events).set('y', 1)
     }
     return submit.call(this, operation, options)
@@ -157,7 +157,7 @@ test.each(['range', 'directory', 'hash-range'] as const)(
     const map = troupe.map(definition)
     await scene.settled(map.set('a/first', 0))
     await scene.settled<unknown>(
-      sharding === 'hash-range' ? troupe.resizeMap(definition, 2) : troupe.splitMap(definition, 'm/'),
+      sharding === 'hash-range' ? troupe.cluster.resize(definition, 2) : troupe.cluster.split(definition, 'm/'),
     )
     const write = async (name: string): Promise<void> => {
       for (const tenant of 'abxy') await map.set(`${tenant}/${name}`, 0)

@@ -76,7 +76,7 @@ async function whenSealed(): Promise<NodeId> {
 }
 
 const splitOrMerge = (round: number): Promise<unknown> =>
-  round % 2 === 0 ? operator.splitMap(events, 'm', PATIENT) : operator.mergeMap(events, 'm', PATIENT)
+  round % 2 === 0 ? operator.cluster.split(events, 'm', PATIENT) : operator.cluster.merge(events, 'm', PATIENT)
 
 test.each([
   { program: 'a client', hasOneNode: false },
@@ -89,16 +89,16 @@ test.each([
 test('writes to one key keep their order while its tenant moves', async () => {
   await begin()
   for (const node of scene.cluster.nodes) {
-    expect(await disorder(carts, ['acme/a'], operator.placeTenant('acme', { on: node }))).toEqual([])
-    await scene.settled(operator.placeTenant('acme'))
-    expect(await disorder(carts, ['acme/a'], operator.mergeMap(carts, 'acme/'))).toEqual([])
+    expect(await disorder(carts, ['acme/a'], operator.cluster.placeTenant('acme', { on: node }))).toEqual([])
+    await scene.settled(operator.cluster.placeTenant('acme'))
+    expect(await disorder(carts, ['acme/a'], operator.cluster.merge(carts, 'acme/'))).toEqual([])
   }
 })
 
 test('writes to one key keep their order while its map is resized', async () => {
   await begin()
   for (const shards of [4, 1])
-    expect(await disorder(counts, ['a', 'b', 'c'], operator.resizeMap(counts, shards))).toEqual([])
+    expect(await disorder(counts, ['a', 'b', 'c'], operator.cluster.resize(counts, shards))).toEqual([])
 })
 
 test.each([
@@ -112,13 +112,13 @@ test.each([
       () => 'cancelled',
     )
     const leader = await whenSealed()
-    const changed = operator.changeMoves({ action: isCancelled ? 'cancel' : 'pause' })
+    const changed = operator.cluster.changeMoves({ action: isCancelled ? 'cancel' : 'pause' })
     await after(5)
     scene.cluster.crash(leader)
     scene.cluster.restart(leader)
     await changed
     await after(2000)
-    await operator.changeMoves({ action: 'resume' })
+    await operator.cluster.changeMoves({ action: 'resume' })
     expect(await split).toBe(isCancelled ? 'cancelled' : 'done')
   }
   expect(await disorder(events, ['z'], move())).toEqual([])
@@ -146,7 +146,7 @@ test('the transaction of a tenant does not overtake earlier writes to its keys',
   const keys: string[] = []
   const calls: Promise<unknown>[] = []
   let isOver = false
-  const moved = operator.placeTenant('acme', { on: 'n2' }).finally(() => {
+  const moved = operator.cluster.placeTenant('acme', { on: 'n2' }).finally(() => {
     isOver = true
   })
   while (!isOver) {

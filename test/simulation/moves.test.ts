@@ -22,12 +22,12 @@ async function fill(map: MapDefinition<string>, keys: number): Promise<void> {
   for (let at = 0; at < keys; at++) await scene.settled(troupe.map(map).set(`k${1000 + at}`, 'x'.repeat(10 * KIB)))
 }
 
-const plan = (): ReturnType<Troupe['moves']> => scene.settled(troupe.moves())
+const plan = (): ReturnType<Troupe['moves']> => scene.settled(troupe.cluster.moves())
 const change = (options: Parameters<Troupe['changeMoves']>[0]): Promise<void> =>
-  scene.settled(troupe.changeMoves(options))
+  scene.settled(troupe.cluster.changeMoves(options))
 
 async function places(): Promise<readonly string[]> {
-  const { groups } = await scene.settled(troupe.status())
+  const { groups } = await scene.settled(troupe.cluster.status())
   return groups.flatMap(({ shard, replicas }) => (shard === 'meta' ? [] : replicas.toSorted().join(' ')))
 }
 
@@ -51,7 +51,7 @@ async function addPaused(): Promise<NodeId> {
 test('the plan for a further node changes nothing, and names the moves that the node then causes', async () => {
   await begin({ shards: 8 })
   const before = await places()
-  const { moves } = await scene.settled(troupe.moves({ adding: ['n4'] }))
+  const { moves } = await scene.settled(troupe.cluster.moves({ adding: ['n4'] }))
   expect(moves.length).toBeGreaterThan(1)
   expect(await addPaused()).toBe('n4')
   expect(await places()).toEqual(before)
@@ -64,9 +64,9 @@ test('the plan for a further node changes nothing, and names the moves that the 
 
 test('the plan refuses at once to remove one of three nodes, an unknown one, and to add a member', async () => {
   await begin()
-  await expect(scene.settled(troupe.moves({ removing: ['n3'] }))).rejects.toMatchObject({ code: 'CONFLICT' })
-  await expect(scene.settled(troupe.moves({ removing: ['n9'] }))).rejects.toMatchObject({ code: 'NOT_FOUND' })
-  await expect(scene.settled(troupe.moves({ adding: ['n1'] }))).rejects.toMatchObject({ code: 'CONFLICT' })
+  await expect(scene.settled(troupe.cluster.moves({ removing: ['n3'] }))).rejects.toMatchObject({ code: 'CONFLICT' })
+  await expect(scene.settled(troupe.cluster.moves({ removing: ['n9'] }))).rejects.toMatchObject({ code: 'NOT_FOUND' })
+  await expect(scene.settled(troupe.cluster.moves({ adding: ['n1'] }))).rejects.toMatchObject({ code: 'CONFLICT' })
 })
 
 test.each([{}, { action: 'stop' }, { bytesPerSecond: 1000 }, { concurrency: 0 }, { rate: 1 }])(
@@ -133,7 +133,7 @@ test('a split keeps to the limit, waits while moves are paused, and ends with a 
   await begin()
   await fill(events, 200)
   await change({ bytesPerSecond: 100 * KIB })
-  const split = troupe.splitMap(events, 'k1100')
+  const split = troupe.cluster.split(events, 'k1100')
   await scene.pass(5000)
   await change({ action: 'pause' })
   await scene.pass(60_000)
@@ -148,7 +148,7 @@ test('while one byte of a copy is damaged on its way, the new shard does not ope
   await begin()
   const [map, value] = [troupe.map(events), 'a value that moves']
   const { shard } = (await scene.settled(map.set('y', value))).receipt
-  const owner = (await scene.settled(troupe.status())).groups.find((group) => group.shard === shard)?.leader
+  const owner = (await scene.settled(troupe.cluster.status())).groups.find((group) => group.shard === shard)?.leader
   await scene.pass(1000)
   const { network } = scene.cluster
   const send = network.send.bind(network)
@@ -164,7 +164,7 @@ test('while one byte of a copy is damaged on its way, the new shard does not ope
     const at = from === owner ? Buffer.from(frame).indexOf(value) : -1
     return send(from, to, at < 0 ? frame : frame.with(at, 'A'.charCodeAt(0)))
   })
-  const split = troupe.splitMap(events, 'm', { timeout: 60_000 })
+  const split = troupe.cluster.split(events, 'm', { timeout: 60_000 })
   await scene.until(scene.now + 30_000, () => repeated >= 3)
   expect(repeated).toBe(3)
   expect(await scene.settled(map.set('z', 'new'))).toMatchObject({ receipt: { shard } })
@@ -181,7 +181,7 @@ test('a cancelled split does not begin again, even if the moves are resumed at o
   await begin()
   await fill(events, 100)
   await change({ bytesPerSecond: 64 * KIB })
-  const split = troupe.splitMap(events, 'k1010').catch((error: unknown) => error)
+  const split = troupe.cluster.split(events, 'k1010').catch((error: unknown) => error)
   await scene.pass(1010)
   await change({ action: 'cancel' })
   await change({ action: 'resume' })
@@ -197,9 +197,9 @@ test('the pause holds after a restart of all nodes, and changes that need moves 
   for (const node of scene.cluster.nodes) scene.cluster.restart(node)
   await scene.pass(10_000)
   for (const call of [
-    troupe.splitMap(events, 'm'),
-    troupe.removeNode('n4'),
-    troupe.placeTenant('acme', { on: 'n1' }),
+    troupe.cluster.split(events, 'm'),
+    troupe.cluster.removeNode('n4'),
+    troupe.cluster.placeTenant('acme', { on: 'n1' }),
   ].map((one) => one.catch((error: unknown) => error)))
     expect(await scene.settled(call)).toMatchObject({
       code: 'CONFLICT',
@@ -216,19 +216,21 @@ test('a split or merge that is cancelled at any moment, with or without a crash,
   const rounds = sizeOf('cancelled-moves', 18)
   // The moments are random, so further rounds may be needed to see each outcome.
   for (let round = 0; round < (outcomes.size < 4 ? 4 * rounds : rounds); round++) {
-    const moved = (isSplit ? troupe.mergeMap(events, 'k1030') : troupe.splitMap(events, 'k1030')).catch(() => {})
+    const moved = (isSplit ? troupe.cluster.merge(events, 'k1030') : troupe.cluster.split(events, 'k1030')).catch(
+      () => {},
+    )
     const adding = (async (): Promise<void> => {
       for (let left = 20; left > 0; left--, added++)
         await counts.update('count', (count = 0) => count + 1, { timeout: 60_000 })
     })()
     await scene.pass(scene.random.below(400))
-    const cancelled = troupe.changeMoves({ action: 'cancel' })
+    const cancelled = troupe.cluster.changeMoves({ action: 'cancel' })
     await scene.pass(scene.random.below(20))
     if (round % 3 === 0) await scene.restart(scene.cluster.nodes[scene.random.below(3)] ?? scene.leader, 500)
     await scene.settled(Promise.all([cancelled, moved, adding]))
     await change({ action: 'resume' })
     await scene.pass(2000)
-    const { groups } = await scene.settled(troupe.status())
+    const { groups } = await scene.settled(troupe.cluster.status())
     const hasBorder = groups.some(({ from }) => from?.key === 'k1030')
     outcomes.add(`${isSplit ? 'merge' : 'split'} ${hasBorder === isSplit ? 'cancelled' : 'done'}`)
     isSplit = hasBorder
@@ -236,7 +238,7 @@ test('a split or merge that is cancelled at any moment, with or without a crash,
     expect(await scene.count(events)).toBe(60)
   }
   expect([...outcomes].toSorted()).toEqual(['merge cancelled', 'merge done', 'split cancelled', 'split done'])
-  expect(await scene.settled(troupe.maps())).toMatchObject([{ keys: 60 }, { keys: 1 }])
+  expect(await scene.settled(troupe.cluster.maps())).toMatchObject([{ keys: 60 }, { keys: 1 }])
 })
 
 test('the list of maps has all keys of a range-sharded map while it is split and merged', async () => {
@@ -246,12 +248,12 @@ test('the list of maps has all keys of a range-sharded map while it is split and
   let isOver = false
   const list = async (): Promise<void> => {
     const other = scene.application().troupe
-    while (!isOver) counts.add((await other.maps())[0]?.keys)
+    while (!isOver) counts.add((await other.cluster.maps())[0]?.keys)
   }
   const listing = Promise.all([list(), list(), list()])
   for (let round = 0; round < 3; round++) {
-    await scene.settled(troupe.splitMap(events, 'k1005'))
-    await scene.settled(troupe.mergeMap(events, 'k1005'))
+    await scene.settled(troupe.cluster.split(events, 'k1005'))
+    await scene.settled(troupe.cluster.merge(events, 'k1005'))
   }
   isOver = true
   await scene.settled(listing)

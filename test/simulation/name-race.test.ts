@@ -23,7 +23,7 @@ test('when five programs try at the same time to register an actor under one nam
       cluster.cut(node, other)
       cluster.cut(other, node)
     }
-    const tries = programs.map((troupe, at) => troupe.register('worker', actors[at] as never, { timeout: 8000 }))
+    const tries = programs.map((troupe, at) => troupe.actors.register('worker', actors[at] as never, { timeout: 8000 }))
     const ends = await scene.settled(Promise.allSettled(tries))
     const winners = ends.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []))
     expect(winners).toHaveLength(1)

@@ -97,11 +97,11 @@ test('the status of a node lists which calls its side of a partition accepts, an
   const [one, five] = [at('n1'), at('n5')]
   await scene.settled(one.map(flags).set('a', 'before'))
   const whole = { strong: 'all', stale: 'all', eventual: true, paxos: true }
-  for (const troupe of [one, five]) expect((await scene.settled(troupe.status())).accepts).toMatchObject(whole)
+  for (const troupe of [one, five]) expect((await scene.settled(troupe.cluster.status())).accepts).toMatchObject(whole)
   scene.split(['n4', 'n5'])
   await scene.pass(10_000)
-  expect((await scene.settled(one.status())).accepts).toMatchObject({ eventual: true, paxos: true })
-  const { accepts } = await scene.settled(five.status())
+  expect((await scene.settled(one.cluster.status())).accepts).toMatchObject({ eventual: true, paxos: true })
+  const { accepts } = await scene.settled(five.cluster.status())
   expect(accepts).toMatchObject({ eventual: true, paxos: false })
   expect(accepts?.staleMs).toBeGreaterThan(9000)
   for (const troupe of [one, five]) {
@@ -121,11 +121,11 @@ test('the status of a node lists which calls its side of a partition accepts, an
     }
     const found = new Set(groups.values())
     const expected = found.size === 2 ? 'some' : found.has(true) ? 'all' : 'none'
-    expect((await scene.settled(troupe.status())).accepts?.strong).toBe(expected)
+    expect((await scene.settled(troupe.cluster.status())).accepts?.strong).toBe(expected)
   }
   scene.split(['n4', 'n5'], false)
   await scene.pass(10_000)
-  for (const troupe of [one, five]) expect((await scene.settled(troupe.status())).accepts).toMatchObject(whole)
+  for (const troupe of [one, five]) expect((await scene.settled(troupe.cluster.status())).accepts).toMatchObject(whole)
 })
 
 test('during an election, reads of a map with `read-stale` wait for the new leader', async () => {

@@ -68,10 +68,10 @@ test.each([0, 2, 4])(
     const events = defineMap<number>('events', { sharding: 'range' })
     const keys = ['a', 'c', 'e', 'g', 'i']
     for (const key of keys) await scene.settled(troupe.map(events).set(key, 1))
-    for (const key of keys.slice(1)) await scene.settled(troupe.splitMap(events, key))
+    for (const key of keys.slice(1)) await scene.settled(troupe.cluster.split(events, key))
     await scene.pass(1000)
     const node = cluster.nodes[kept] as NodeId
-    const { groups } = await scene.settled(troupe.status())
+    const { groups } = await scene.settled(troupe.cluster.status())
     const isLost = (key: string): boolean =>
       groups.some(({ from, replicas }) => from?.key === (key === 'a' ? '' : key) && !replicas.includes(node))
     expect(keys.some(isLost)).toBe(true)
@@ -83,8 +83,8 @@ test.each([0, 2, 4])(
     const values = keys.map(async (key) => (await later.map(events).get(key))?.value)
     expect(await scene.settled(Promise.all(values))).toEqual(keys.map((key) => (isLost(key) ? undefined : 1)))
     for (const key of keys) await scene.settled(later.map(events).set(key, 2))
-    for (const key of keys.slice(1)) await scene.settled(later.mergeMap(events, key))
-    expect(await scene.settled(later.maps())).toEqual([{ name: events.name, keys: 5, kind: 'strong' }])
+    for (const key of keys.slice(1)) await scene.settled(later.cluster.merge(events, key))
+    expect(await scene.settled(later.cluster.maps())).toEqual([{ name: events.name, keys: 5, kind: 'strong' }])
   },
 )
 
@@ -100,7 +100,7 @@ test.each([
     const events = defineMap<number>('events', { sharding: 'range' })
     for (const key of ['a', 'z']) await scene.settled(troupe.map(events).set(key, 1))
     if (type === 'merge') {
-      await scene.settled(troupe.splitMap(events, 'm'))
+      await scene.settled(troupe.cluster.split(events, 'm'))
       await scene.pass(1000)
     }
     troupe[`${type}Map`](events, 'm', { timeout: 700 }).catch(() => {})
@@ -112,9 +112,9 @@ test.each([
     cluster.restart(node)
     const later = scene.application([node]).troupe
     for (const key of ['a', 'z']) await scene.settled(later.map(events).set(key, 2))
-    await scene.settled(later.mergeMap(events, 'm'))
-    for (const key of ['c', 'x']) await scene.settled(later.splitMap(events, key))
-    expect(await scene.settled(later.maps())).toEqual([{ name: events.name, keys: 2, kind: 'strong' }])
+    await scene.settled(later.cluster.merge(events, 'm'))
+    for (const key of ['c', 'x']) await scene.settled(later.cluster.split(events, key))
+    expect(await scene.settled(later.cluster.maps())).toEqual([{ name: events.name, keys: 2, kind: 'strong' }])
   },
 )
 
@@ -130,8 +130,8 @@ test.each(
     const { troupe } = scene.application()
     const events = defineMap<number>('events', { sharding: 'range' })
     for (const key of ['a', 'z']) await scene.settled(troupe.map(events).set(key, 1))
-    await scene.settled(troupe.splitMap(events, 'm'))
-    if (type === 'split') await scene.settled(troupe.mergeMap(events, 'm'))
+    await scene.settled(troupe.cluster.split(events, 'm'))
+    if (type === 'split') await scene.settled(troupe.cluster.merge(events, 'm'))
     await scene.pass(3000)
     cluster.cut(node, far)
     cluster.cut(far, node)
@@ -145,10 +145,10 @@ test.each(
     const isThere = (await scene.settled(later.map(events).get('z'))) !== undefined
     expect(isThere || lostKeys.some(({ from }) => from.key === 'm')).toBe(true)
     await scene.settled(later.map(events).set('z', 2))
-    await scene.settled(later.mergeMap(events, 'm'))
-    for (const key of ['c', 'x']) await scene.settled(later.splitMap(events, key))
+    await scene.settled(later.cluster.merge(events, 'm'))
+    for (const key of ['c', 'x']) await scene.settled(later.cluster.split(events, key))
     expect((await scene.settled(later.map(events).get('z')))?.value).toBe(2)
-    expect(await scene.settled(later.maps())).toEqual([{ name: events.name, keys: 2, kind: 'strong' }])
+    expect(await scene.settled(later.cluster.maps())).toEqual([{ name: events.name, keys: 2, kind: 'strong' }])
   },
 )
 
@@ -211,7 +211,7 @@ test('`recover` shows earlier positions and an earlier last write for a node tha
 test('`recover` does not count the shards that a new node was still copying as kept', async () => {
   scene = await Scene.begin({ shards: 4 })
   const { troupe } = scene.application()
-  await scene.settled(troupe.changeMoves({ bytesPerSecond: 65_536 }))
+  await scene.settled(troupe.cluster.changeMoves({ bytesPerSecond: 65_536 }))
   const texts = troupe.map(defineMap<string>('texts'))
   const written = await scene.settled(
     Promise.all(Array.from({ length: 60 }, (_, at) => texts.set(`k${at}`, 'x'.repeat(40_000)))),
@@ -219,7 +219,7 @@ test('`recover` does not count the shards that a new node was still copying as k
   const { id } = scene.cluster.roster.create()
   scene.cluster.restart(id)
   await scene.pass(3000)
-  const { groups } = await scene.settled(troupe.status())
+  const { groups } = await scene.settled(troupe.cluster.status())
   expect(groups.filter(({ shard, move }) => shard !== 'meta' && move !== undefined)).not.toEqual([])
   const { kept } = await planOf(id)
   const later = (await recovered(id)).map(defineMap<string>('texts'))
@@ -233,7 +233,7 @@ test('`repair` names a damaged range shard, and `recover` names its keys', async
   const { troupe } = scene.application()
   const events = defineMap<string>('events', { sharding: 'range' })
   await scene.settled(troupe.map(events).set('z', 'marked value'))
-  await scene.settled(troupe.splitMap(events, 'm'))
+  await scene.settled(troupe.cluster.split(events, 'm'))
   await scene.pass(1000)
   expect(await planOf(N1)).toMatchObject({ kept: [0, 1, 2], lostKeys: [] })
   await cluster.storageOf(N1).whileStopped(async (disk) => {
@@ -286,7 +286,7 @@ test('a node that has missed writes goes on alone from its snapshot', async () =
   scene.cluster.crash(N1)
   await scene.settled(texts.set('missed', ''))
   const later = await recovered(N1)
-  expect(await scene.settled(later.maps())).toMatchObject([{ keys: 100 }])
+  expect(await scene.settled(later.cluster.maps())).toMatchObject([{ keys: 100 }])
 })
 
 test('`recover` refuses a node that has joined, but does not know the shards yet', async () => {

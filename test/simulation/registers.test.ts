@@ -102,7 +102,9 @@ describe('Paxos registers in a cluster', () => {
     }
     const added = [scene.cluster.roster.add(), scene.cluster.roster.add()]
     await updateUntilOn([...nodes, ...added])
-    const left = troupe.removeNode('n2', { timeout: 60_000 }).then(() => troupe.removeNode('n3', { timeout: 60_000 }))
+    const left = troupe.cluster
+      .removeNode('n2', { timeout: 60_000 })
+      .then(() => troupe.cluster.removeNode('n3', { timeout: 60_000 }))
     await updateUntilOn(['n1' as NodeId, ...added])
     await scene.settled(left)
     expect(scene.events).toContainEqual({ type: 'registers-copied', registers: 101, duration: expect.any(Number) })

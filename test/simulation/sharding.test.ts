@@ -30,9 +30,9 @@ async function begin(options: SceneOptions = {}): Promise<void> {
 async function filled(sharding: (typeof SHARDINGS)[number]): Promise<TroupeMap<number>> {
   const carts = defineMap<number>('carts', { sharding })
   await scene.settled(Promise.all(KEYS.map((key) => troupe.map(carts).set(key, 1, PATIENT))))
-  if (sharding === 'hash-range') await scene.settled(troupe.resizeMap(carts, 4))
+  if (sharding === 'hash-range') await scene.settled(troupe.cluster.resize(carts, 4))
   if (sharding === 'range' || sharding === 'directory')
-    for (const key of ['bolt/', 'dash/', 'flux/']) await scene.settled(troupe.splitMap(carts, key))
+    for (const key of ['bolt/', 'dash/', 'flux/']) await scene.settled(troupe.cluster.split(carts, key))
   return troupe.map(carts)
 }
 
@@ -119,7 +119,9 @@ test.each(SHARDINGS)('a scan names a shard that has lost its majority, and can g
   await scene.pass(5000)
   const read = await scene.settled(Promise.all(KEYS.map((key) => map.get(key))))
   const shards = read.map((found) => found?.receipt.shard)
-  const groups = (await scene.settled(troupe.status())).groups.filter(({ shard }) => shards.includes(Number(shard)))
+  const groups = (await scene.settled(troupe.cluster.status())).groups.filter(({ shard }) =>
+    shards.includes(Number(shard)),
+  )
   const down = groups[1]?.replicas.slice(0, 2) ?? []
   for (const node of down) scene.cluster.crash(node as NodeId)
   await scene.pass(5000)
@@ -158,7 +160,7 @@ test('a program whose shard map is outdated by each move gets no wrong answer, a
   const counter = new Counter(program, program.troupe.map(events), KEYS.slice(-4))
   for (let move = 0; move < MOVES; move++) {
     await scene.pass(100)
-    await scene.settled(move % 2 === 0 ? troupe.splitMap(events, 'e') : troupe.mergeMap(events, 'e'))
+    await scene.settled(move % 2 === 0 ? troupe.cluster.split(events, 'e') : troupe.cluster.merge(events, 'e'))
   }
   await counter.stop()
   for (const [key, count] of counter.counts)
@@ -170,7 +172,7 @@ test('a program whose shard map is outdated by each move gets no wrong answer, a
 test('a fourth node gets only its share of the replicas, and the p99 of calls does not double meanwhile', async () => {
   await begin({ shards: 8, delayMs: 2 })
   const replicas = async (): Promise<string[]> =>
-    (await scene.settled(troupe.status())).groups.flatMap(({ shard, replicas }) =>
+    (await scene.settled(troupe.cluster.status())).groups.flatMap(({ shard, replicas }) =>
       shard === 'meta' ? [] : replicas.map((node) => `${shard} ${node}`),
     )
   const before = await replicas()
@@ -182,7 +184,7 @@ test('a fourth node gets only its share of the replicas, and the p99 of calls do
   await scene.pass(10_000)
   expect(counter.takeP99()).toBeLessThan(2 * usual)
   await counter.stop()
-  expect((await scene.settled(troupe.moves())).moves).toEqual([])
+  expect((await scene.settled(troupe.cluster.moves())).moves).toEqual([])
   const moved = (await replicas()).filter((replica) => !before.includes(replica))
   expect(moved.filter((replica) => !replica.endsWith(' n4'))).toEqual([])
   expect(moved.length).toBeGreaterThan(0)
@@ -198,23 +200,23 @@ test('while a tenant moves to a node of its own, the p99 of the other tenants st
   const counter = new Counter(program, program.troupe.map(carts), KEYS)
   await scene.pass(6000)
   const usual = counter.takeP99()
-  await Promise.all([troupe.placeTenant('tenant42', { on: 'n5' }), scene.pass(6000)])
+  await Promise.all([troupe.cluster.placeTenant('tenant42', { on: 'n5' }), scene.pass(6000)])
   expect(counter.takeP99()).toBeLessThan(1.25 * usual)
   await counter.stop()
-  expect(await scene.settled(troupe.placements())).toMatchObject([{ tenant: 'tenant42', leader: 'n5' }])
+  expect(await scene.settled(troupe.cluster.placements())).toMatchObject([{ tenant: 'tenant42', leader: 'n5' }])
 })
 
 test('an old owner that was suspended while its keys moved neither executes nor answers the calls that waited for it', async () => {
   await begin()
   const events = defineMap<string>('events', { sharding: 'range' })
   const { receipt } = await scene.settled(troupe.map(events).set('z', 'old'))
-  const { groups } = await scene.settled(troupe.status())
+  const { groups } = await scene.settled(troupe.cluster.status())
   const owner = groups.find(({ shard }) => shard === receipt.shard)?.leader as NodeId
   const left = scene.application([owner]).troupe.map(events)
   const { revision = 0n } = (await scene.settled(left.get('z'))) ?? {}
   scene.cluster.pause(owner)
   await scene.pass(5000)
-  await scene.settled(troupe.splitMap(events, 'm', PATIENT))
+  await scene.settled(troupe.cluster.split(events, 'm', PATIENT))
   const moved = await scene.settled(troupe.map(events).set('z', 'new'))
   expect(moved.receipt.shard).not.toBe(receipt.shard)
   const write = left.set('z', 'late', { ifRevision: revision, ...PATIENT }).catch((error: unknown) => error)

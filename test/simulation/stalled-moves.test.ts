@@ -18,12 +18,12 @@ async function begin(options: SceneOptions, borders: readonly string[] = []): Pr
   scene = await Scene.begin(options)
   troupe = scene.application().troupe
   await scene.settled(troupe.map(events).set('z', 'first', PATIENT))
-  for (const key of borders) await scene.settled(troupe.splitMap(events, key, PATIENT))
+  for (const key of borders) await scene.settled(troupe.cluster.split(events, key, PATIENT))
   await scene.pass(10_000)
 }
 
 async function metaLeader(): Promise<NodeId> {
-  const { groups } = await scene.settled(troupe.status())
+  const { groups } = await scene.settled(troupe.cluster.status())
   return required(groups.find(({ shard }) => shard === 'meta')?.leader, 'a leader') as NodeId
 }
 
@@ -72,10 +72,10 @@ test.each(LINKS)('merges and splits end while the link between %s and %s is cut'
 test.each(LINKS)('a split ends although the link between %s and %s breaks during its copy', async (one, other) => {
   await begin({})
   for (let at = 0; at < 100; at++) await scene.settled(troupe.map(events).set(`x${at}`, 'x'.repeat(10 * KIB)))
-  await scene.settled(troupe.changeMoves({ bytesPerSecond: 256 * KIB }))
-  const split = troupe.splitMap(events, 'm', { timeout: 30_000 })
+  await scene.settled(troupe.cluster.changeMoves({ bytesPerSecond: 256 * KIB }))
+  const split = troupe.cluster.split(events, 'm', { timeout: 30_000 })
   await scene.pass(1500)
-  expect((await scene.settled(troupe.moves())).moves).toHaveLength(1)
+  expect((await scene.settled(troupe.cluster.moves())).moves).toHaveLength(1)
   cut(one, other)
   await scene.settled(split)
   expect(await failingNodes('z')).toEqual([])
@@ -87,7 +87,7 @@ test.each(DIRECTIONS)('merges end while nothing gets from %s to %s', async (from
   await begin({}, ['g', 'm', 't'])
   scene.cluster.cut(from, to)
   for (const key of ['t', 'm', 'g']) {
-    await scene.settled(troupe.mergeMap(events, key, { timeout: 20_000 }))
+    await scene.settled(troupe.cluster.merge(events, key, { timeout: 20_000 }))
     expect(await failingNodes(key)).toEqual([])
   }
 })
@@ -98,7 +98,7 @@ test('in a cluster of seven, each node learns of a split although it has no link
     const leader = await metaLeader()
     if (node === leader) continue
     cut(leader, node)
-    await scene.settled(troupe.splitMap(events, node, { timeout: 20_000 }))
+    await scene.settled(troupe.cluster.split(events, node, { timeout: 20_000 }))
     expect(await failingNodes(node)).toEqual([])
     scene.split([node], false)
     await scene.pass(3000)
@@ -130,7 +130,7 @@ test('a node learns of a split although it has a link only to the former leader 
   metaOf(leader).submit({ type: 'transfer', to: next })
   await scene.pass(500)
   expect([metaOf(next).isLeader, metaOf(node).leader]).toEqual([true, leader])
-  await scene.settled(troupe.splitMap(events, 'm', { timeout: 30_000 }))
+  await scene.settled(troupe.cluster.split(events, 'm', { timeout: 30_000 }))
   expect(await failingNodes('z')).toEqual([])
 })
 
@@ -140,7 +140,7 @@ test('if no node reaches all others, splits end, and then the meta group keeps i
   cut(a, b)
   cut(c, d)
   for (const key of ['g', 'm', 't']) {
-    await scene.settled(troupe.splitMap(events, key, { timeout: 30_000 }))
+    await scene.settled(troupe.cluster.split(events, key, { timeout: 30_000 }))
     expect(await failingNodes(key)).toEqual([])
   }
   await scene.pass(20_000)
@@ -152,7 +152,8 @@ test('if no node reaches all others, splits end, and then the meta group keeps i
 test('the meta group keeps its leader while another node is down, and when that node returns', async () => {
   await begin({})
   const leader = await metaLeader()
-  const termOf = async () => (await scene.settled(troupe.status())).groups.find(({ shard }) => shard === 'meta')?.term
+  const termOf = async () =>
+    (await scene.settled(troupe.cluster.status())).groups.find(({ shard }) => shard === 'meta')?.term
   const term = await termOf()
   await scene.restart(
     required(
@@ -167,15 +168,15 @@ test('the meta group keeps its leader while another node is down, and when that 
 
 test('a split and a merge end although each of their steps takes more than a second', async () => {
   await begin({ delayMs: 300 })
-  await scene.settled(troupe.splitMap(events, 'm', PATIENT))
+  await scene.settled(troupe.cluster.split(events, 'm', PATIENT))
   await scene.pass(20_000)
-  await scene.settled(troupe.mergeMap(events, 'm', PATIENT))
+  await scene.settled(troupe.cluster.merge(events, 'm', PATIENT))
   expect((await scene.settled(troupe.map(events).get('z', PATIENT)))?.value).toBe('first')
 })
 
 test('the status says that only some calls succeed while a range shard has no majority', async () => {
   await begin({ nodes: 7 }, ['g', 'm', 't'])
-  const { groups, accepts } = await scene.settled(troupe.status())
+  const { groups, accepts } = await scene.settled(troupe.cluster.status())
   expect(accepts?.strong).toBe('all')
   const hashed = groups.find(({ shard }) => shard === 0)?.replicas ?? []
   const others = groups.flatMap(({ from, replicas }) => (from ? [replicas.filter((one) => !hashed.includes(one))] : []))
@@ -185,5 +186,5 @@ test('the status says that only some calls succeed while a range shard has no ma
   ).slice(0, 2)
   for (const node of down) scene.cluster.crash(node as NodeId)
   await scene.pass(5000)
-  expect((await scene.settled(troupe.status())).accepts?.strong).toBe('some')
+  expect((await scene.settled(troupe.cluster.status())).accepts?.strong).toBe('some')
 })

@@ -51,7 +51,7 @@ async function attempts(openWith: Open, queues: QueueDriver, maps: MapDriver): P
     onMaps.queue(defineQueue('jobs')),
     // @ts-expect-error a latch watches a map
     onMaps.latch('migrated', 3),
-    onMaps.status(),
+    onMaps.cluster.status(),
     onMaps.close(),
   ]
 }
@@ -66,7 +66,7 @@ async function onEtcd(openWith: Open): Promise<unknown> {
     // @ts-expect-error etcd has no queues
     troupe.queue(defineQueue('jobs')),
     // @ts-expect-error etcd has no topics
-    troupe.topics(),
+    troupe.cluster.topics(),
   ]
 }
 
@@ -121,7 +121,7 @@ async function onSeveral(openWith: Open, queues: PlainQueueDriver): Promise<unkn
     // @ts-expect-error no driver is named for locks, although etcd has them
     troupe.lock('nightly'),
     // @ts-expect-error no driver is named for topics
-    troupe.topics(),
+    troupe.cluster.topics(),
   ]
 }
 
@@ -172,7 +172,7 @@ async function onPostgres(openWith: Open): Promise<unknown> {
     driver.within({ query: async () => ({ rows: [] }) }, () => jobs.send(1)),
     jobs.request(1),
     // @ts-expect-error PostgreSQL has no topics
-    troupe.topics(),
+    troupe.cluster.topics(),
   ]
 }
 

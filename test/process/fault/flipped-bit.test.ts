@@ -56,7 +56,7 @@ scenario(
     await until(() => ofFollower().some((message) => message.includes('have repaired the data')))
     await cluster.healthy()
     stage.measure('peerToHealthyMs', performance.now() - startedAt)
-    await client.transferLeadership({ shard, to: follower })
+    await client.cluster.transferLeadership({ shard, to: follower })
     expect(await client.map(probes).get('old')).toMatchObject({ value: OLD })
     await stage.finish(load, client)
     countLeaders(cluster)

@@ -10,7 +10,7 @@ import { countLeaders, LOGS_ELECTIONS } from './elections.ts'
 async function settled(cluster: ProcessCluster, nodes: readonly string[]): Promise<void> {
   const client = await cluster.client()
   await until(async () => {
-    const status = await client.status({ timeout: 1000 }).catch(() => undefined)
+    const status = await client.cluster.status({ timeout: 1000 }).catch(() => undefined)
     if (status?.groups.some(({ leader }) => leader === undefined) !== false) return false
     const up = status.members.flatMap(({ node, state }) => (state === 'up' ? [node] : []))
     const places = new Set(status.groups.flatMap(({ replicas }) => replicas))
@@ -38,7 +38,7 @@ async function killLeader(cluster: ProcessCluster, witness: string, cutOff: stri
 function remove(client: Troupe, node: string): Promise<void> {
   return until(async () => {
     try {
-      await client.removeNode(node)
+      await client.cluster.removeNode(node)
       return true
     } catch (error) {
       if (isTroupeError(error, 'CONFLICT') && error.message.includes('cannot be reached')) return false
@@ -71,7 +71,9 @@ scenario(
     await leaving
     for (const name of [leader, follower]) await cluster.process(name).end('SIGTERM')
     await settled(cluster, [other, 'n4', 'n5'])
-    expect((await client.status()).members.map(({ node }) => node).toSorted()).toEqual([other, 'n4', 'n5'].toSorted())
+    expect((await client.cluster.status()).members.map(({ node }) => node).toSorted()).toEqual(
+      [other, 'n4', 'n5'].toSorted(),
+    )
     await stage.finish(load, client)
     stage.measure('mostLeadersOfGroup', Math.max(...countLeaders(cluster).values()))
   },

@@ -44,7 +44,7 @@ describe('`open` with several drivers', () => {
     await troupe.queue(jobs).send(1)
     await troupe.map(users).set('ann', 'Ann')
     await troupe.topic(events).publish(1)
-    expect((await troupe.status()).members).toHaveLength(1)
+    expect((await troupe.cluster.status()).members).toHaveLength(1)
   })
 
   test('a handler cannot commit a change of a map in another engine, and its message is tried again', async () => {

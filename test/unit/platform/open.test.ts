@@ -19,7 +19,7 @@ async function start(options: OpenOptions): Promise<Troupe> {
 }
 
 async function addressOf(troupe: Troupe): Promise<string> {
-  return (await troupe.status()).members[0]?.address ?? ''
+  return (await troupe.cluster.status()).members[0]?.address ?? ''
 }
 
 const users = defineMap('users')
@@ -40,7 +40,7 @@ describe('open', () => {
     const client = await start({ connect: [address] })
     await client.map(users).set('ann', 1)
     expect(await node.map(users).get('ann')).toMatchObject({ value: 1 })
-    expect(await client.status()).toMatchObject({ cluster: 'shop' })
+    expect(await client.cluster.status()).toMatchObject({ cluster: 'shop' })
   })
 
   test('a client can receive more values and messages at once than fit into one frame', { tags: 'long' }, async () => {
@@ -95,7 +95,7 @@ describe('open', () => {
   test('`open` with a driver starts no engine', async () => {
     const troupe = await start({ driver: memoryDriver() })
     await troupe.map(users).set('ann', 1)
-    expect((await troupe.status()).members).toEqual([])
+    expect((await troupe.cluster.status()).members).toEqual([])
   })
 
   test('three nodes that list each other form a cluster, and each of them serves it', { tags: 'long' }, async () => {
@@ -104,7 +104,7 @@ describe('open', () => {
     const nodes = await Promise.all(join.map((listen, at) => start({ engine: 'inline', node: `n${at}`, listen, join })))
     await nodes[0]?.map(users).set('ann', 1)
     for (const node of nodes) expect(await node.map(users).get('ann')).toMatchObject({ value: 1 })
-    expect((await nodes[1]?.status())?.members.map(({ node, state }) => [node, state])).toEqual([
+    expect((await nodes[1]?.cluster.status())?.members.map(({ node, state }) => [node, state])).toEqual([
       ['n0', 'up'],
       ['n1', 'up'],
       ['n2', 'up'],
@@ -117,7 +117,7 @@ describe('open', () => {
     const join = (await freeAddresses(3)).map((address) => address.replace('127.0.0.1', 'localhost'))
     const nodes = await Promise.all(join.map((listen, at) => start({ engine: 'inline', node: `n${at}`, listen, join })))
     await nodes[0]?.map(users).set('ann', 1)
-    expect((await nodes[1]?.status())?.members.map(({ address }) => address)).toEqual(join)
+    expect((await nodes[1]?.cluster.status())?.members.map(({ address }) => address)).toEqual(join)
     expect(warnings).toEqual([IN_MEMORY, IN_MEMORY, IN_MEMORY])
   })
 

@@ -77,7 +77,7 @@ function writer(known: Known): Program {
   return {
     name: 'the writer of old data',
     async run(troupe, { sleep }) {
-      await troupe.changeMoves({ bytesPerSecond: LEAST_BYTES_PER_SECOND })
+      await troupe.cluster.changeMoves({ bytesPerSecond: LEAST_BYTES_PER_SECOND })
       for (const key of KEYS) {
         known.shards.set(key, Number((await troupe.map(hashed).set(key, VALUE)).receipt.shard))
         await troupe.map(ranged).set(key, key)
@@ -109,7 +109,8 @@ function mover(): Program {
     async run(troupe, { random, sleep }) {
       for (;;) {
         const key = required(KEYS[1 + random.below(3) * 4], 'a key')
-        const move = random.next() < 0.6 ? troupe.splitMap(ranged, key, CALL) : troupe.mergeMap(ranged, key, CALL)
+        const move =
+          random.next() < 0.6 ? troupe.cluster.split(ranged, key, CALL) : troupe.cluster.merge(ranged, key, CALL)
         await attempt(move, 'CONFLICT')
         await sleep(random.below(200))
       }

@@ -99,7 +99,7 @@ function program(number: number, isClient: boolean, log: Log): Program {
       const member = { log, troupe, context, life: new Life(context.name, isClient, context.now()) }
       log.lives.set(context.name, member.life)
       const beating = beat(member)
-      await troupe.group('keepers').join(await troupe.spawn(keeper, { input: member }), { meta: context.name })
+      await troupe.actors.group('keepers').join(await troupe.spawn(keeper, { input: member }), { meta: context.name })
       const bonds = new Map<Life, Bond>()
       while (!context.closing.aborted) {
         const bond = await pickBond(member, bonds)
@@ -120,7 +120,7 @@ async function beat({ life, context: { closing, now, sleep } }: Member): Promise
 /** Picks the actor of another program, and links to it unless there is a link. */
 async function pickBond(member: Member, bonds: Map<Life, Bond>): Promise<Bond | undefined> {
   const { log, troupe, context, life } = member
-  const listed = await attempt(troupe.group<never, string>('keepers').members())
+  const listed = await attempt(troupe.actors.group<never, string>('keepers').members())
   const picked = listed.outcome === 'ok' ? listed.value[context.random.below(listed.value.length)] : undefined
   const far = log.lives.get(picked?.meta ?? '')
   if (picked === undefined || far === undefined || far === life) return undefined

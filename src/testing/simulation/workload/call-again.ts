@@ -53,7 +53,7 @@ const CALLS: Readonly<Record<string, (troupe: Troupe, context: ProgramContext) =
   },
   async 'have a schedule'(troupe) {
     await troupe.schedule(QUEUE, NAME, { every: YEAR_MS }, { value: NAME, ...PATIENCE })
-    await troupe.unschedule(QUEUE, NAME, PATIENCE)
+    await troupe.schedules.remove(QUEUE, NAME, PATIENCE)
   },
   async 'read a topic in a group'(troupe, { sleep }) {
     await troupe.topic(TOPIC).publish(NAME, PATIENCE)

@@ -78,13 +78,13 @@ async function deleteAll(troupe: Troupe): Promise<number> {
     found++
     await deletion.catch(ignorePassing)
   }
-  for (const { queue, id } of await troupe.schedules()) await end(troupe.unschedule({ name: queue }, id))
-  for (const { name } of await troupe.queues()) {
+  for (const { queue, id } of await troupe.schedules.list()) await end(troupe.schedules.remove({ name: queue }, id))
+  for (const { name } of await troupe.cluster.queues()) {
     const [first = name, placement] = name.split('@')
     const options = placement === undefined ? {} : { placement }
     await end(troupe.queue(defineQueue(first, { ...options, keepRules: true })).delete())
   }
-  for (const { name } of await troupe.topics()) await end(troupe.topic(defineTopic(name)).delete())
+  for (const { name } of await troupe.cluster.topics()) await end(troupe.topic(defineTopic(name)).delete())
   for (const map of MAPS) for await (const { key } of troupe.map(map).scan()) await end(troupe.map(map).delete(key))
   return found
 }

@@ -39,7 +39,8 @@ const splits: Scheme = {
   maps: [lists],
   keyAt,
   disturb: reshape,
-  settle: async (troupe) => (await attempt(troupe.splitMap(lists, keyAt(KEYS), { timeout: CALL_MS }))).outcome === 'ok',
+  settle: async (troupe) =>
+    (await attempt(troupe.cluster.split(lists, keyAt(KEYS), { timeout: CALL_MS }))).outcome === 'ok',
 }
 
 interface Log {
@@ -173,14 +174,14 @@ async function reshape(troupe: Troupe, { random }: ProgramContext, { borders, co
   const call = { timeout: CALL_MS }
   const [border] = random.below(MOST_SPLITS) < borders.length ? borders.splice(random.below(borders.length), 1) : []
   if (border !== undefined) {
-    const { outcome } = await attempt(troupe.mergeMap(lists, border, call), 'NOT_FOUND')
+    const { outcome } = await attempt(troupe.cluster.merge(lists, border, call), 'NOT_FOUND')
     if (outcome === 'ok') coverage.reached('range-merged')
     return
   }
   // The key lies between two others, or is one of them.
   const key = `${keyAt(random.below(KEYS))}${random.next() < 0.5 ? '' : 'a'}`
   borders.push(key)
-  const { outcome } = await attempt(troupe.splitMap(lists, key, call), 'NOT_FOUND')
+  const { outcome } = await attempt(troupe.cluster.split(lists, key, call), 'NOT_FOUND')
   if (outcome === 'ok') coverage.reached('range-split')
 }
 

@@ -129,12 +129,12 @@ function pauserOf(name: string, schedules: readonly string[], log: ScheduleLog):
       while (!closing.aborted) {
         await sleep(random.below(5000))
         const schedule = schedules[random.below(schedules.length)] ?? RESTING
-        const paused = await attempt(troupe.pauseSchedule(ticks, schedule, options))
+        const paused = await attempt(troupe.schedules.pause(ticks, schedule, options))
         const isPaused = paused.outcome === 'ok' && paused.value
         const from = now()
         await sleep(random.below(5000))
         const until = now()
-        while (!ending.aborted && (await attempt(troupe.resumeSchedule(ticks, schedule, options))).outcome !== 'ok') {
+        while (!ending.aborted && (await attempt(troupe.schedules.resume(ticks, schedule, options))).outcome !== 'ok') {
           isCertain = false
         }
         isCertain &&= paused.outcome === 'ok'

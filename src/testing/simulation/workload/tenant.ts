@@ -29,7 +29,7 @@ const scheme: Scheme = {
   },
   async settle(troupe, context, { coverage }) {
     for (const tenant of PLACED) if (!(await place(troupe, context, { tenant, coverage }))) return false
-    const placed = await attempt(troupe.placements({ timeout: CALL_MS }))
+    const placed = await attempt(troupe.cluster.placements({ timeout: CALL_MS }))
     return placed.outcome === 'ok' && placed.value.length === PLACED.length
   },
 }
@@ -41,7 +41,7 @@ export function tenantWorkload(ports: WorkloadPorts): Workload {
 /** Gives the keys of a tenant back to the shard before it, unless that has a placed tenant. */
 async function dissolve(troupe: Troupe, tenant: string, coverage: Coverage): Promise<void> {
   const call = { timeout: CALL_MS }
-  const merged = troupe.placeTenant(tenant, call).then(() => troupe.mergeMap(carts, `${tenant}/`, call))
+  const merged = troupe.cluster.placeTenant(tenant, call).then(() => troupe.cluster.merge(carts, `${tenant}/`, call))
   if ((await attempt(merged, 'CONFLICT', 'NOT_FOUND')).outcome === 'ok') coverage.reached('range-merged')
 }
 
@@ -51,12 +51,16 @@ async function place(
   { random }: ProgramContext,
   { tenant, coverage }: { readonly tenant: string; readonly coverage: Coverage },
 ): Promise<boolean> {
-  const known = await attempt(troupe.status({ timeout: CALL_MS }))
+  const known = await attempt(troupe.cluster.status({ timeout: CALL_MS }))
   const up = known.outcome === 'ok' ? known.value.members.filter(isServing) : []
   const on = up[random.below(Math.max(1, up.length))]?.node
   if (on === undefined) return false
   // The node may fail, leave, or be unable to lead.
-  const { outcome } = await attempt(troupe.placeTenant(tenant, { on, timeout: 3 * CALL_MS }), 'CONFLICT', 'NOT_FOUND')
+  const { outcome } = await attempt(
+    troupe.cluster.placeTenant(tenant, { on, timeout: 3 * CALL_MS }),
+    'CONFLICT',
+    'NOT_FOUND',
+  )
   if (outcome === 'ok') coverage.reached('tenant-placed')
   return outcome === 'ok'
 }

@@ -32,12 +32,12 @@ export function existingQueue(given: string): QueueDefinition<unknown> {
 }
 
 export async function checkQueue(client: Client, name: string, options: CallOptions): Promise<void> {
-  const known = await client.queues(options)
+  const known = await client.cluster.queues(options)
   if (!known.some((queue) => queue.name === name)) throw unknown('queue', name, known)
 }
 
 export async function knownTopic(client: Client, name: string, options: CallOptions): Promise<NamedTopic> {
-  const known = await client.topics(options)
+  const known = await client.cluster.topics(options)
   const found = known.find((topic) => topic.name === name)
   if (found === undefined) throw unknown('topic', name, known)
   return found

@@ -58,7 +58,11 @@ async function twinsNamed(
   name: string,
 ): Promise<readonly Twin[]> {
   try {
-    return await twinsOf({ ...openerOf(client), maps: (options) => client.maps(options) }, name, callOptions(line))
+    return await twinsOf(
+      { ...openerOf(client), maps: (options) => client.cluster.maps(options) },
+      name,
+      callOptions(line),
+    )
   } catch (error) {
     if (!isTroupeError(error)) throw error
     if (isTroupeError(error, 'NO_QUORUM', 'TIMEOUT'))

@@ -22,7 +22,7 @@ export function watchWorkers(troupe: Pick<Troupe, 'queueStats'>, ports: SilentWo
   const review = async (): Promise<void> => {
     const began = clock.now()
     // Keep the last finding while the queues cannot be counted. The log reports a lost quorum by itself.
-    const queues = await troupe.queueStats({ timeout: PATIENCE_MS }).catch(() => undefined)
+    const queues = await troupe.cluster.queueStats({ timeout: PATIENCE_MS }).catch(() => undefined)
     if (isOver) return
     const found = queues === undefined ? warned : queueProblems(queues).find(({ code }) => code === CODE)?.message
     if (found !== undefined && found !== warned) ports.warn(found, CODE)

@@ -29,7 +29,7 @@ export const CLUSTER_ROUTES: Routes = {
     access: { right: 'read', kind: 'cluster' },
     query: {},
     answer: async ({ troupe }, { options }) => {
-      const all = await troupe.actors(options)
+      const all = await troupe.actors.list(options)
       // Leave out programs without actors: most of them are tools, such as this server.
       const programs = all.filter(({ count, lost, isSilent }) => count + lost > 0 || isSilent)
       return { programs, silent: programs.filter(({ isSilent }) => isSilent).map(({ program }) => program) }
@@ -45,7 +45,7 @@ export const CLUSTER_ROUTES: Routes = {
       minutes: integer('How far back the points go.', 1, LONGEST_MINUTES, LONGEST_MINUTES),
     },
     answer: async ({ nodes, troupe }, { query, options }) => {
-      const expected = (await troupe.status(options)).members.map(({ node }) => node)
+      const expected = (await troupe.cluster.status(options)).members.map(({ node }) => node)
       const { answers, silent } = await nodes.ask('series', query, expected)
       return { ...sumPoints([...answers.values()]), silent }
     },

@@ -39,7 +39,7 @@ export async function healthAnswer(
  */
 async function readyAnswer(health: HealthAnswer, ports: HealthPorts, signal: AbortSignal): Promise<HttpAnswer> {
   try {
-    const { accepts } = await ports.services().troupe.status({ signal, timeout: READY_PATIENCE_MS })
+    const { accepts } = await ports.services().troupe.cluster.status({ signal, timeout: READY_PATIENCE_MS })
     return jsonAnswer(accepts === undefined ? health : { ...health, accepts })
   } catch {
     // Ignore the error: the node can serve requests before this server has connected to it.

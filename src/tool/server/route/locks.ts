@@ -18,7 +18,7 @@ export const LOCK_ROUTES: Routes = {
     access: { right: 'read', kind: 'lock' },
     query: listFields('lock', 'waiting'),
     answer: async ({ troupe }, { query, options, may }) => {
-      const all = await troupe.locks(options)
+      const all = await troupe.cluster.locks(options)
       const shown = all.filter(({ name }) => isListed(name, query.filter) && may('read', 'lock', name))
       return pageOf(shown.map(lockItem), query)
     },

@@ -14,7 +14,7 @@ export const LOG_ROUTES: Routes = {
     },
     answer: async ({ troupe }, { query: { level, module, after, limit }, options }) => {
       const range = { ...(module === undefined ? {} : { module }), ...(after === undefined ? {} : { after }) }
-      const { events, ...rest } = await troupe.events({ ...options, level, limit, ...range })
+      const { events, ...rest } = await troupe.cluster.events({ ...options, level, limit, ...range })
       return { items: events.toReversed(), ...rest }
     },
   }),
@@ -30,7 +30,7 @@ export const LOG_ROUTES: Routes = {
     },
     isAction: true,
     answer: async ({ troupe }, { query: { module, level }, options }) => ({
-      silent: await troupe.setLogLevel(module, level, options),
+      silent: await troupe.cluster.setLogLevel(module, level, options),
     }),
   }),
 }

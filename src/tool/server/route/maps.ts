@@ -37,7 +37,7 @@ export const MAP_ROUTES: Routes = {
     access: { right: 'read', kind: 'map' },
     query: listFields('map', 'keys'),
     answer: async ({ troupe }, { query, options, may }) => {
-      const all = (await troupe.maps(options)).map(({ name, keys, kind }) => ({ map: name, keys, kind }))
+      const all = (await troupe.cluster.maps(options)).map(({ name, keys, kind }) => ({ map: name, keys, kind }))
       return pageOf(
         all.filter(({ map }) => isListed(map, query.filter) && may('read', 'map', map)),
         query,

@@ -19,7 +19,7 @@ export const QUEUE_ROUTES: Routes = {
     access: { right: 'read', kind: 'queue' },
     query: listFields('queue', 'waiting', 'delayed', 'leased', 'dead', 'oldestWaitingMs', 'consumers', 'isPaused'),
     answer: async ({ troupe }, { query, options, may }) => {
-      const all = await troupe.queueStats(options)
+      const all = await troupe.cluster.queueStats(options)
       const shown = all.filter(({ name }) => isListed(name, query.filter) && may('read', 'queue', name))
       return pageOf(shown.map(queueItem), query)
     },
@@ -31,8 +31,8 @@ export const QUEUE_ROUTES: Routes = {
     answer: async ({ troupe }, { query: { queue }, options }) => {
       const [stats, schedules, known] = await Promise.all([
         troupe.queue(queueNamed(queue)).stats(options),
-        troupe.schedules(options),
-        troupe.queues(options),
+        troupe.schedules.list(options),
+        troupe.cluster.queues(options),
       ])
       if (!known.some(({ name }) => name === queue)) throw notFound(`there is no queue '${queue}'`)
       return {
@@ -105,7 +105,8 @@ export const QUEUE_ROUTES: Routes = {
     answer: async ({ troupe, clock }, { query: { queue: name, to, ...selection }, options, may }) => {
       const queue = troupe.queue(queueNamed(name))
       if (to === undefined) return changeSome(selection, options, clock, (some) => queue.redrive(some))
-      const isThere = may('write', 'queue', to) && (await troupe.queues(options)).some((known) => known.name === to)
+      const isThere =
+        may('write', 'queue', to) && (await troupe.cluster.queues(options)).some((known) => known.name === to)
       if (!isThere) throw notFound(`there is no queue '${to}' to which you may send`)
       return changeSome(selection, options, clock, (some) => queue.redrive({ ...some, to: queueNamed(to) }))
     },

@@ -16,7 +16,7 @@ export const SCHEDULE_ROUTES: Routes = {
     access: { right: 'read', kind: 'queue' },
     query: listFields('queue', 'id', 'missedCount'),
     answer: async ({ troupe }, { query, options, may }) => {
-      const all = await troupe.schedules(options)
+      const all = await troupe.schedules.list(options)
       const shown = all.filter(
         ({ id, queue }) => `${queue} ${id}`.includes(query.filter) && may('read', 'queue', queue),
       )
@@ -29,7 +29,7 @@ export const SCHEDULE_ROUTES: Routes = {
     query: { queue: QUEUE, id: ID },
     isAction: true,
     answer: async ({ troupe }, { query: { queue, id }, options }) => ({
-      changed: (await troupe.pauseSchedule({ name: queue }, id, options)) ? 1 : 0,
+      changed: (await troupe.schedules.pause({ name: queue }, id, options)) ? 1 : 0,
     }),
   }),
   'POST /api/schedule/resume': route({
@@ -38,7 +38,7 @@ export const SCHEDULE_ROUTES: Routes = {
     query: { queue: QUEUE, id: ID },
     isAction: true,
     answer: async ({ troupe }, { query: { queue, id }, options }) => ({
-      changed: (await troupe.resumeSchedule({ name: queue }, id, options)) ? 1 : 0,
+      changed: (await troupe.schedules.resume({ name: queue }, id, options)) ? 1 : 0,
     }),
   }),
   'POST /api/schedule/delete': route({
@@ -47,7 +47,7 @@ export const SCHEDULE_ROUTES: Routes = {
     query: { queue: QUEUE, id: ID },
     isAction: true,
     answer: async ({ troupe }, { query: { queue, id }, options }) => ({
-      changed: (await troupe.unschedule({ name: queue }, id, options)) ? 1 : 0,
+      changed: (await troupe.schedules.remove({ name: queue }, id, options)) ? 1 : 0,
     }),
   }),
 }

@@ -20,7 +20,7 @@ export const TOPIC_ROUTES: Routes = {
     access: { right: 'read', kind: 'topic' },
     query: listFields('topic', 'partitions', 'records', 'bytes', 'groups', 'lagRecords', 'lagMs'),
     answer: async ({ troupe }, { query, options, may }) => {
-      const all = await troupe.topics(options)
+      const all = await troupe.cluster.topics(options)
       const shown = all.filter(({ name }) => isListed(name, query.filter) && may('read', 'topic', name))
       return pageOf(await Promise.all(shown.map((topic) => topicItem(troupe, topic, options))), query)
     },

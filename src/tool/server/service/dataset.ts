@@ -89,7 +89,7 @@ export async function topicNamed(
   name: string,
   options: CallOptions,
 ): Promise<TopicDefinition<unknown> | undefined> {
-  const known = (await troupe.topics(options)).find((topic) => topic.name === name)
+  const known = (await troupe.cluster.topics(options)).find((topic) => topic.name === name)
   return known === undefined ? undefined : { kind: 'topic', name, schema: undefined, rules: known.rules }
 }
 

@@ -94,7 +94,7 @@ export class Nodes {
   /** Lets the other servers find this one. */
   async join(): Promise<void> {
     const actor = await this.#room.spawn(SERVER, { input: this.#answers })
-    await this.#room.group<unknown, Meta>(ROOM).join(actor, { meta: { node: this.self } })
+    await this.#room.actors.group<unknown, Meta>(ROOM).join(actor, { meta: { node: this.self } })
   }
 
   /**
@@ -139,7 +139,7 @@ export class Nodes {
 
   /** The HTTP servers of the other nodes, by the names of their nodes. */
   async #members(): Promise<ReadonlyMap<string, ActorRef<Asking>>> {
-    const members = await this.#room.group<unknown, Meta>(ROOM).members({ timeout: PATIENCE_MS })
+    const members = await this.#room.actors.group<unknown, Meta>(ROOM).members({ timeout: PATIENCE_MS })
     const all = members.map(({ actor, meta }) => [meta.node, actor as unknown as ActorRef<Asking>] as const)
     return new Map(all.filter(([node]) => node !== this.self))
   }

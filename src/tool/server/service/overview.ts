@@ -35,15 +35,15 @@ export class Overview {
     this.#troupe = troupe
     this.#clock = clock
     const options = { timeout: PATIENCE_MS }
-    this.#reports = new Latest(clock, () => troupe.nodes(options))
-    this.#queues = new Latest(clock, () => troupe.queueStats(options))
-    this.#moves = new Latest(clock, () => troupe.moves(options))
-    this.#events = new Latest(clock, async () => (await troupe.events({ level: 'warn', ...options })).events)
+    this.#reports = new Latest(clock, () => troupe.cluster.nodes(options))
+    this.#queues = new Latest(clock, () => troupe.cluster.queueStats(options))
+    this.#moves = new Latest(clock, () => troupe.cluster.moves(options))
+    this.#events = new Latest(clock, async () => (await troupe.cluster.events({ level: 'warn', ...options })).events)
   }
 
   async describe(options: CallOptions): Promise<ClusterAnswer> {
     const [status, reports = [], queues, logged = [], moves] = await Promise.all([
-      this.#troupe.status(options),
+      this.#troupe.cluster.status(options),
       this.#reports.recent(),
       this.#queues.recent(),
       this.#events.recent(),

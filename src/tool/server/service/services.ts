@@ -64,7 +64,7 @@ export async function openServices(
   const { clock, random } = ports
   const self = isClient
     ? `(client ${randomId(random).toString(36)})`
-    : ((await retryOutages(ports, {}, () => troupe.status())).answeredBy ?? '')
+    : ((await retryOutages(ports, {}, () => troupe.cluster.status())).answeredBy ?? '')
   const holdings = new Holdings(self, ports)
   const nodes = new Nodes(self, room, {
     series,

@@ -49,6 +49,6 @@ export class Traces {
   }
 
   async #expected(options: CallOptions): Promise<readonly string[]> {
-    return (await this.#troupe.status(options)).members.map(({ node }) => node)
+    return (await this.#troupe.cluster.status(options)).members.map(({ node }) => node)
   }
 }

@@ -13,8 +13,8 @@ const jobs = defineQueue<number>('jobs')
 test('each kind of wait accepts a reply that it finds only after its event loop was blocked beyond the timeout', async () => {
   const { cluster, open, settled } = await openRemoteWorld()
   const [{ troupe, driver }, far] = [open('n1'), open('n2', [cart]).troupe]
-  await settled(far.register('counter', await far.spawn(counter)))
-  const actor = await settled(troupe.lookup<typeof counter>('counter'))
+  await settled(far.actors.register('counter', await far.spawn(counter)))
+  const actor = await settled(troupe.actors.lookup<typeof counter>('counter'))
   const held = await settled(far.lock('door'))
   await settled(troupe.entity(cart, 'a').add())
   const { id } = await settled(troupe.queue(jobs).send(1))
@@ -24,8 +24,8 @@ test('each kind of wait accepts a reply that it finds only after its event loop 
     receiving = self
     await new Promise(() => {})
   })
-  await settled(troupe.register('receiver', receiver))
-  const there = await settled(far.lookup('receiver'))
+  await settled(troupe.actors.register('receiver', receiver))
+  const there = await settled(far.actors.lookup('receiver'))
   const early = {
     lock: troupe.lock('door', options),
     latch: troupe.latch('go', 1).wait(options),
@@ -38,7 +38,7 @@ test('each kind of wait accepts a reply that it finds only after its event loop 
     map: troupe.map(defineMap('m')).set('k', 1, options),
     actor: actor?.with(options).call.get(),
     entity: troupe.entity(cart, 'a').with(options).add(),
-    lookup: troupe.lookup('counter', options),
+    lookup: troupe.actors.lookup('counter', options),
   }
   const ends = Object.entries(waits).map(([name, wait]) =>
     Promise.resolve(wait).then(

@@ -27,7 +27,7 @@ test('while a supervisor waits for a child that starts, another program can stil
   void far.troupe.spawn(top)
   await cluster.run(100)
   far.troupe.whereis('first')?.exit('kill')
-  const programs = await settled(near.troupe.actors())
+  const programs = await settled(near.troupe.actors.list())
   const program = programs.find(({ count }) => count > 0)
   expect(program).toMatchObject({ isSilent: false, count: 2, lost: 0 })
   expect(program?.actors).toMatchObject([
@@ -49,7 +49,7 @@ test('an actor with 100,000 waiting messages shows their number, the age of the 
   busy?.cast.add(1)
   await cluster.run(3000)
   for (let sent = 1; sent < 100_000; sent++) busy?.cast.add(1)
-  const [program] = await settled(troupe.actors())
+  const [program] = await settled(troupe.actors.list())
   const [, found] = program?.actors ?? []
   expect(found).toMatchObject({ name: 'busy', state: 'busy', waiting: 100_000, handled: 2, restarts: 1 })
   expect(found?.oldestMs).toBeGreaterThanOrEqual(3000)
@@ -69,7 +69,7 @@ test('if there are too many actors to list, the list has those with the longest 
   const busy = troupe.whereis<typeof counter>('busy')
   await settled(Promise.resolve())
   for (let sent = 0; sent < 5; sent++) busy?.cast.add(1)
-  const [program] = await settled(troupe.actors())
+  const [program] = await settled(troupe.actors.list())
   expect(program?.count).toBe(1502)
   expect(program?.actors.length).toBeLessThan(1100)
   expect(program?.actors.slice(-2)).toMatchObject([
@@ -85,5 +85,5 @@ test('a program counts the messages that its actors have lost', async () => {
   one.send('nobody handles this')
   await one.stop()
   one.cast.add(1)
-  expect(await settled(troupe.actors())).toMatchObject([{ count: 0, lost: 2 }])
+  expect(await settled(troupe.actors.list())).toMatchObject([{ count: 0, lost: 2 }])
 })

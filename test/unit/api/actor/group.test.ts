@@ -28,7 +28,9 @@ function watch({ troupe }: Opened, signal?: AbortSignal): string[] {
           .join(' ')}`
       : `${change.type} ${change.member.meta}`
   const read = async (): Promise<void> => {
-    for await (const change of troupe.group<unknown, string>('room').watch(signal === undefined ? {} : { signal }))
+    for await (const change of troupe.actors
+      .group<unknown, string>('room')
+      .watch(signal === undefined ? {} : { signal }))
       seen.push(show(change))
     seen.push('end')
   }
@@ -44,13 +46,13 @@ describe('a group of actors', () => {
     for (const program of programs) {
       for (let at = 0; at < 2; at++) {
         const actor = await spawn(world, program)
-        await world.settled(program.troupe.group('room').join(actor))
+        await world.settled(program.troupe.actors.group('room').join(actor))
         actors.push(actor)
       }
     }
     await world.cluster.run(50)
     const [first] = programs
-    const room = (first as Opened).troupe.group('room')
+    const room = (first as Opened).troupe.actors.group('room')
     expect((await world.settled(room.members())).map(({ actor }) => actor.id)).toEqual(actors.map(({ id }) => id))
     await world.settled(room.broadcast('to all'))
     await world.settled(room.broadcast('to others', { except: actors[0] as unknown as ActorRef }))
@@ -69,11 +71,13 @@ describe('a group of actors', () => {
     })
     const programs = NODES.map((node) => world.open(node))
     for (const { troupe } of programs) {
-      const joining = Array.from({ length: 10_000 }, async () => troupe.group('room').join(await troupe.spawn(member)))
+      const joining = Array.from({ length: 10_000 }, async () =>
+        troupe.actors.group('room').join(await troupe.spawn(member)),
+      )
       await world.settled(Promise.all(joining))
     }
     await world.cluster.run(1000)
-    await world.settled((programs[0] as Opened).troupe.group('room').broadcast('hello'))
+    await world.settled((programs[0] as Opened).troupe.actors.group('room').broadcast('hello'))
     await world.cluster.run(200)
     expect(heard.size).toBe(30_000)
     expect(new Set(heard.values())).toEqual(new Set([1]))
@@ -83,7 +87,7 @@ describe('a group of actors', () => {
     const world = await openRemoteWorld(NODES)
     const program = world.open('n1')
     const actor = await spawn(world, program)
-    const room = program.troupe.group('room')
+    const room = program.troupe.actors.group('room')
     const memberships = [await world.settled(room.join(actor)), await world.settled(room.join(actor))]
     for (const [at, membership] of memberships.entries()) {
       await world.settled(room.broadcast(at))
@@ -99,8 +103,8 @@ describe('a group of actors', () => {
     const world = await openRemoteWorld(NODES)
     const [one, two] = [world.open('n1'), world.open('n2')]
     const far = await spawn(world, two)
-    await world.settled(two.troupe.group('room').join(far))
-    const room = one.troupe.group('room')
+    await world.settled(two.troupe.actors.group('room').join(far))
+    const room = one.troupe.actors.group('room')
     expect((await world.settled(room.pick()))?.id).toBe(far.id)
     const near = [await spawn(world, one), await spawn(world, one)]
     for (const actor of near) await world.settled(room.join(actor))
@@ -111,12 +115,12 @@ describe('a group of actors', () => {
   test('a watch of an actor group yields all members first, and then each change without missing any', async () => {
     const world = await openRemoteWorld(NODES)
     const [one, two] = [world.open('n1'), world.open('n2')]
-    const ann = await world.settled(one.troupe.group('room').join(await spawn(world, one), { meta: 'ann' }))
-    await world.settled(two.troupe.group('room').members())
+    const ann = await world.settled(one.troupe.actors.group('room').join(await spawn(world, one), { meta: 'ann' }))
+    await world.settled(two.troupe.actors.group('room').members())
     const seen = watch(two)
     await world.cluster.run(20)
     const actor = await spawn(world, one)
-    const bob = await world.settled(one.troupe.group<unknown, string>('room').join(actor, { meta: 'bob' }))
+    const bob = await world.settled(one.troupe.actors.group<unknown, string>('room').join(actor, { meta: 'bob' }))
     bob.update('bob, away')
     ann.leave()
     await world.settled(actor.stop())
@@ -133,7 +137,7 @@ describe('a group of actors', () => {
     const world = await openRemoteWorld(NODES)
     const [one, two] = [world.open('n1'), world.open('n2')]
     const actor = await spawn(world, one)
-    const room = one.troupe.group('room')
+    const room = one.troupe.actors.group('room')
     const joined = []
     for (let at = 0; at < 1000; at++) joined.push(room.join(actor, { meta: at }))
     const memberships = await world.settled(Promise.all(joined))
@@ -143,7 +147,7 @@ describe('a group of actors', () => {
     for (const view of views) {
       await world.cluster.run(5)
       void (async () => {
-        for await (const change of two.troupe.group('room').watch()) {
+        for await (const change of two.troupe.actors.group('room').watch()) {
           if (change.type === 'members') for (const { meta } of change.members) view.add(meta)
           else if (change.type === 'joined') view.add(change.member.meta)
           else view.delete(change.member.meta)
@@ -157,9 +161,9 @@ describe('a group of actors', () => {
   test('the members of a killed program leave their actor groups within seconds, those of a closed program at once', async () => {
     const world = await openRemoteWorld(NODES)
     const [one, two, three] = [world.open('n1'), world.open('n2'), world.open('n3')]
-    await world.settled(two.troupe.group('room').join(await spawn(world, two), { meta: 'bob' }))
-    await world.settled(three.troupe.group('room').join(await spawn(world, three), { meta: 'cyd' }))
-    await world.settled(one.troupe.group('room').members())
+    await world.settled(two.troupe.actors.group('room').join(await spawn(world, two), { meta: 'bob' }))
+    await world.settled(three.troupe.actors.group('room').join(await spawn(world, three), { meta: 'cyd' }))
+    await world.settled(one.troupe.actors.group('room').members())
     const seen = watch(one)
     await world.cluster.run(20)
     await world.settled(two.troupe.close())
@@ -176,11 +180,12 @@ describe('a group of actors', () => {
     const world = await openRemoteWorld(NODES)
     const [one, two, three] = [world.open('n1'), world.open('n2'), world.open('n3')]
     for (const [meta, { troupe }] of Object.entries({ two, three })) {
-      const join = async (): Promise<unknown> => troupe.group('room').join(await troupe.spawn(listener), { meta })
+      const join = async (): Promise<unknown> =>
+        troupe.actors.group('room').join(await troupe.spawn(listener), { meta })
       await world.settled(Promise.all(Array.from({ length: PRESENCES }, join)))
     }
     await world.cluster.run(1000)
-    expect(await world.settled(one.troupe.group('room').members())).toHaveLength(2 * PRESENCES)
+    expect(await world.settled(one.troupe.actors.group('room').members())).toHaveLength(2 * PRESENCES)
     const seen = watch(one)
     await settle()
     expect(seen.splice(0)).toEqual([expect.stringMatching(/^members /)])
@@ -200,8 +205,8 @@ describe('a group of actors', () => {
   test('if a program loses its connection and reconnects at once, its actors stay members of their groups', async () => {
     const world = await openRemoteWorld(NODES)
     const [one, two] = [world.open('n1'), world.open('n2')]
-    const bob = await world.settled(two.troupe.group('room').join(await spawn(world, two), { meta: 'bob' }))
-    await world.settled(one.troupe.group('room').members())
+    const bob = await world.settled(two.troupe.actors.group('room').join(await spawn(world, two), { meta: 'bob' }))
+    await world.settled(one.troupe.actors.group('room').members())
     const seen = watch(one)
     await world.cluster.run(20)
     world.cluster.disconnect(two.driver)

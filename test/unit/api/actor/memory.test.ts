@@ -51,8 +51,8 @@ test('a program forgets another one that has left as soon as no reference to its
   const { open, settled, cluster } = await openRemoteWorld()
   const [near, far] = [open('n1').troupe, open('n2').troupe]
   const { id } = await settled(far.spawn(quiet))
-  await settled(far.programs())
-  const found = [...(await settled(near.findActors(id)))]
+  await settled(far.actors.programs())
+  const found = [...(await settled(near.actors.find(id)))]
   const connection = new WeakRef((targetOf(found[0] as ActorRef, 'actor') as RemoteProcess).carrier)
   await settled(far.close())
   await cluster.run(3000)

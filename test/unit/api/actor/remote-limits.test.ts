@@ -22,9 +22,9 @@ const store = defineActor('store', {
 async function scene() {
   const world = await openRemoteWorld()
   const [near, far] = [world.open('n1'), world.open('n2')]
-  await world.settled(far.troupe.offer(store))
-  const [program] = await world.settled(near.troupe.programs())
-  return { ...world, near, far, start: () => world.settled(near.troupe.spawnOn(program?.id ?? '', store)) }
+  await world.settled(far.troupe.actors.offer(store))
+  const [program] = await world.settled(near.troupe.actors.programs())
+  return { ...world, near, far, start: () => world.settled(near.troupe.actors.spawnOn(program?.id ?? '', store)) }
 }
 
 test('if an error is too large to be sent, callers and monitors in other programs get the beginning of its text', async () => {
@@ -48,9 +48,9 @@ test('a message from another program to an actor that has ended counts as lost',
 
 test('broadcasts to a program for which 16 MiB wait already are lost and counted', { tags: 'long' }, async () => {
   const { settled, cluster, near, far } = await scene()
-  await settled(far.troupe.group('room').join(await settled(far.troupe.spawn(store))))
+  await settled(far.troupe.actors.group('room').join(await settled(far.troupe.spawn(store))))
   await cluster.run(20)
-  const room = near.troupe.group('room')
+  const room = near.troupe.actors.group('room')
   await settled(room.members())
   const message = new Uint8Array(1_000_000)
   for (let sent = 0; sent < 30; sent++) await room.broadcast(message)
@@ -60,9 +60,9 @@ test('broadcasts to a program for which 16 MiB wait already are lost and counted
 test('a program that joins later gets the `meta` of a group member as it was when the member joined', async () => {
   const { settled, open, far } = await scene()
   const meta: Record<string, unknown> = { user: 'ann' }
-  await settled(far.troupe.group('room').join(await settled(far.troupe.spawn(store)), { meta }))
+  await settled(far.troupe.actors.group('room').join(await settled(far.troupe.spawn(store)), { meta }))
   meta.close = () => {}
-  const members = await settled(open('n1').troupe.group('room').members())
+  const members = await settled(open('n1').troupe.actors.group('room').members())
   expect(members.map((member) => member.meta)).toEqual([{ user: 'ann' }])
 })
 
@@ -106,10 +106,10 @@ test('when a client aborts its call, the signal of the third handler in a chain 
       },
     },
   })
-  for (const node of ['n1', 'n2', 'n1']) await settled(open(node).troupe.offer(hop))
+  for (const node of ['n1', 'n2', 'n1']) await settled(open(node).troupe.actors.offer(hop))
   const client = open('n2').troupe
-  const programs = await settled(client.programs())
-  const [first, ...others] = await settled(Promise.all(programs.map(({ id }) => client.spawnOn(id, hop))))
+  const programs = await settled(client.actors.programs())
+  const [first, ...others] = await settled(Promise.all(programs.map(({ id }) => client.actors.spawnOn(id, hop))))
   expect(others).toHaveLength(2)
   const cancel = new AbortController()
   const called = first?.with({ signal: cancel.signal }).call.pass(others).catch(String)
@@ -126,8 +126,8 @@ test('replies to a program for which 16 MiB wait already become errors that name
   const bytes = new Uint8Array(1_000_000)
   const read = (_: unknown, length: number): Uint8Array => bytes.subarray(0, length)
   const files = defineActor('files', { state: () => 0, handlers: { read } })
-  await settled(far.troupe.register('files', await far.troupe.spawn(files)))
-  const actor = await settled(near.troupe.lookup<typeof files>('files'))
+  await settled(far.troupe.actors.register('files', await far.troupe.spawn(files)))
+  const actor = await settled(near.troupe.actors.lookup<typeof files>('files'))
   await cluster.run(10)
   const long = Promise.allSettled(Array.from({ length: 20 }, async () => actor?.call.read(bytes.length)))
   expect(await settled(Promise.resolve(actor?.call.read(3)))).toHaveLength(3)
@@ -153,14 +153,14 @@ test('broadcasts and the input of `spawnOn` reach another program as they were w
   const seen: unknown[] = []
   const see = ([first]: readonly number[]): unknown => seen.push(first)
   const reader = defineActor('reader', { state: see, handlers: {}, message: (_, list) => see(list as number[]) })
-  await settled(far.offer(reader))
-  await settled(far.group('room').join(await far.spawn(reader, { input: [0] })))
-  const [program] = await settled(near.programs())
+  await settled(far.actors.offer(reader))
+  await settled(far.actors.group('room').join(await far.spawn(reader, { input: [0] })))
+  const [program] = await settled(near.actors.programs())
   const reused = [1]
-  const spawned = near.spawnOn(program?.id ?? '', reader, { input: reused })
+  const spawned = near.actors.spawnOn(program?.id ?? '', reader, { input: reused })
   for (const value of [2, 3]) {
     reused[0] = value
-    const sent = near.group('room').broadcast(reused)
+    const sent = near.actors.group('room').broadcast(reused)
     reused[0] = -1
     await settled(Promise.all([spawned, sent]))
   }

@@ -49,10 +49,10 @@ interface Scene extends RemoteWorld {
 async function scene(): Promise<Scene> {
   const world = await openRemoteWorld()
   const [near, far] = [world.open('n1'), world.open('n2')]
-  await world.settled(far.troupe.offer(counter))
-  const [program] = await world.settled(near.troupe.programs())
+  await world.settled(far.troupe.actors.offer(counter))
+  const [program] = await world.settled(near.troupe.actors.programs())
   expect(program?.offers).toEqual(['counter'])
-  const remote = await world.settled(near.troupe.spawnOn(program?.id ?? '', counter, { input: 1 }))
+  const remote = await world.settled(near.troupe.actors.spawnOn(program?.id ?? '', counter, { input: 1 }))
   return { ...world, near, far, remote: remote as never }
 }
 
@@ -165,8 +165,8 @@ describe('an actor in another program', () => {
     await world.cluster.run(20)
     expect(heard.map((signal) => (signal as ExitSignal).reason)).toEqual([['shutdown', 7]])
     expect((heard[0] as ExitSignal).from).toBe(world.remote)
-    const [program] = await world.settled(world.near.troupe.programs())
-    const second = await world.settled(world.near.troupe.spawnOn(program?.id ?? '', counter))
+    const [program] = await world.settled(world.near.troupe.actors.programs())
+    const second = await world.settled(world.near.troupe.actors.spawnOn(program?.id ?? '', counter))
     self.link(second as never)
     await world.cluster.run(20)
     const ended = second.ended()
@@ -199,18 +199,18 @@ describe('an actor in another program', () => {
 
   test('a program refuses to start an actor that it does not offer, and names those that it offers', async () => {
     const { near, settled } = await scene()
-    const [program] = await settled(near.troupe.programs())
+    const [program] = await settled(near.troupe.actors.programs())
     const other = defineActor('other', { state: () => ({}), handlers: {} })
-    const refused = settled(near.troupe.spawnOn(program?.id ?? '', other))
+    const refused = settled(near.troupe.actors.spawnOn(program?.id ?? '', other))
     await expect(refused).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', details: { offered: ['counter'] } })
-    await expect(settled(near.troupe.spawnOn('nobody', other))).rejects.toMatchObject({ code: 'UNREACHABLE' })
+    await expect(settled(near.troupe.actors.spawnOn('nobody', other))).rejects.toMatchObject({ code: 'UNREACHABLE' })
   })
 
   test('a program lists all offers of another one, also if it joins late or connects again', async () => {
     const { open, settled, far, cluster } = await scene()
-    await settled(far.troupe.offer(asking))
+    await settled(far.troupe.actors.offer(asking))
     const late = open('n1')
-    const offers = async () => (await settled(late.troupe.programs())).flatMap((program) => program.offers)
+    const offers = async () => (await settled(late.troupe.actors.programs())).flatMap((program) => program.offers)
     expect(await offers()).toEqual(['counter', 'asking'])
     cluster.disconnect(far.driver)
     await cluster.run(3000)
@@ -258,7 +258,7 @@ test('malformed messages from one program do not disturb the actors of the other
     },
   })
   await cluster.run(100)
-  expect((await settled(near.troupe.programs())).map(({ id }) => id)).toContain('faulty')
+  expect((await settled(near.troupe.actors.programs())).map(({ id }) => id)).toContain('faulty')
   expect(await settled(remote.call.add(1))).toBe(2)
   await settled(remote.stop())
   // A lost connection would have ended this wait with `noconnection`.
@@ -268,10 +268,10 @@ test('malformed messages from one program do not disturb the actors of the other
 test('two actors of different programs that call each other get an error that names both', async () => {
   const { open, settled } = await openRemoteWorld()
   const [near, far] = [open('n1').troupe, open('n2').troupe]
-  await settled(far.offer(asking))
-  const [program] = await settled(near.programs())
+  await settled(far.actors.offer(asking))
+  const [program] = await settled(near.actors.programs())
   const one = await settled(near.spawn(asking))
-  const two = await settled(near.spawnOn(program?.id ?? '', asking))
+  const two = await settled(near.actors.spawnOn(program?.id ?? '', asking))
   const ends = await settled(Promise.allSettled([one.call.ask(two), two.call.ask(one)]))
   const cycle = [one.id, two.id, one.id]
   expect(ends).toContainEqual(expect.objectContaining({ reason: expect.objectContaining({ code: 'DEADLOCK' }) }))

@@ -19,9 +19,9 @@ async function linked(nearNode: string | undefined, farNode: string | undefined)
   const world = await openRemoteWorld(NODES)
   const [near, far] = [world.open(nearNode), world.open(farNode)]
   const local = await world.settled(far.troupe.spawn(notebook))
-  await world.settled(far.troupe.register('notes', local))
-  await world.settled(far.troupe.group('all').join(local))
-  const remote = await world.settled(near.troupe.lookup<typeof notebook>('notes'))
+  await world.settled(far.troupe.actors.register('notes', local))
+  await world.settled(far.troupe.actors.group('all').join(local))
+  const remote = await world.settled(near.troupe.actors.lookup<typeof notebook>('notes'))
   if (remote === undefined) throw new Error('the name is unknown')
   const reasons: unknown[] = []
   await near.troupe.spawn(async (self: ProcessSelf<{ readonly reason: unknown }>) => {
@@ -46,8 +46,8 @@ test.each(NODES)('links, monitors, names, groups and messages of two clients out
   await cluster.run(6000)
   expect(await settled(remote.call.notes())).toEqual(calls.map((_, at) => at))
   expect(reasons).toEqual([])
-  expect(await settled(near.troupe.lookup('notes'))).toBe(remote)
-  expect(await settled(near.troupe.group('all').members())).toHaveLength(1)
+  expect(await settled(near.troupe.actors.lookup('notes'))).toBe(remote)
+  expect(await settled(near.troupe.actors.group('all').members())).toHaveLength(1)
 })
 
 test('a client that is killed together with its node breaks its links after five seconds', async () => {

@@ -28,9 +28,9 @@ test('a call of an actor in another program, and what its handler does, belong t
       },
     },
   })
-  await until(far.offer(clerk))
-  const [program] = await until(near.programs())
-  const actor = await until(near.spawnOn(program?.id ?? '', clerk))
+  await until(far.actors.offer(clerk))
+  const [program] = await until(near.actors.programs())
+  const actor = await until(near.actors.spawnOn(program?.id ?? '', clerk))
   expect(await until(near.trace('GET /', () => actor.call.greet('ann')))).toBe(1)
   await expect(until(near.trace('GET /no', () => actor.call.refuse()))).rejects.toThrow('not today')
   await pass(100)
@@ -66,9 +66,9 @@ test.each(['near', 'far'])(
       handlers: { work: () => sleep(300) },
       message: () => {},
     })
-    await until(far.offer(clerk))
-    const [program] = await until(near.programs())
-    const actor = await until(place === 'near' ? near.spawn(clerk) : near.spawnOn(program?.id ?? '', clerk))
+    await until(far.actors.offer(clerk))
+    const [program] = await until(near.actors.programs())
+    const actor = await until(place === 'near' ? near.spawn(clerk) : near.actors.spawnOn(program?.id ?? '', clerk))
     actor.cast.work()
     await until(near.trace('GET /', () => [actor.cast.work(), actor.send('hello')]))
     await pass(1_000)

@@ -112,8 +112,8 @@ const attempts: [string, () => unknown, code?: string][] = [
   ['a fence without a name', () => troupe.verify({ name: '', token: 1n })],
   ['a fence that UTF-8 cannot encode', () => troupe.verify({ name: '\ud800', token: 1n })],
   ['a fence with a long name', () => troupe.verify({ name: 'x'.repeat(4097), token: 1n }), 'TOO_LARGE'],
-  ['pausing a schedule without a queue', () => troupe.pauseSchedule(bad({}), 'nightly')],
-  ['deleting a schedule without a queue', () => troupe.unschedule(bad({}), 'nightly')],
+  ['pausing a schedule without a queue', () => troupe.schedules.pause(bad({}), 'nightly')],
+  ['deleting a schedule without a queue', () => troupe.schedules.remove(bad({}), 'nightly')],
   [
     'a cron in a time zone that is empty',
     () => troupe.schedule(jobs, 'a', { cron: '* * * * *', timeZone: '' }, { value: 1 }),

@@ -214,7 +214,7 @@ test('`troupe.maps()` also works while the calls of the program are traced', asy
   const listed = troupe
     .map(users)
     .set('ann', 'new')
-    .then(() => troupe.maps())
+    .then(() => troupe.cluster.maps())
   await Promise.all([listed, pass(10)])
   expect(await listed).toEqual([{ name: 'users', keys: 1, kind: 'strong' }])
 })

@@ -35,9 +35,9 @@ describe('a Troupe', () => {
 
   test("`status` and `outcome` of a Troupe return the driver's answers, and refuse unknown options", async () => {
     const troupe = troupeOf()
-    expect((await troupe.status()).cluster).toBe('memory')
+    expect((await troupe.cluster.status()).cluster).toBe('memory')
     expect(await troupe.outcome('7')).toBe('unknown')
-    await expect(troupe.status({ timout: 1 } as object)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+    await expect(troupe.cluster.status({ timout: 1 } as object)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
     await expect(troupe.outcome(7 as unknown as string)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
   })
 })

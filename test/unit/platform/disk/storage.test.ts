@@ -173,7 +173,7 @@ describe('a node with a data directory', () => {
     await first.close()
     const second = await open({ engine: 'inline', dataDir })
     expect(await second.map(users).get('user-49')).toMatchObject({ value: { at: 49 }, revision: written?.revision })
-    expect((await second.status()).members[0]).toMatchObject({ generation: 2 })
+    expect((await second.cluster.status()).members[0]).toMatchObject({ generation: 2 })
     await second.close()
   })
 
@@ -193,7 +193,7 @@ describe('a node with a data directory', () => {
 
   test('a node that fails because its port is in use writes nothing to an empty directory', async () => {
     const other = await open({ engine: 'inline', listen: '127.0.0.1:0' })
-    const listen = (await other.status()).members[0]?.address ?? ''
+    const listen = (await other.cluster.status()).members[0]?.address ?? ''
     await expect(open({ engine: 'inline', dataDir, listen })).rejects.toMatchObject({ code: 'ADDRESS_IN_USE' })
     expect(readdirSync(dataDir)).toEqual([])
     await other.close()

@@ -10,9 +10,9 @@ test('a new log level for one type of actors applies at three nodes within 2 s, 
   const spawnAll = (): Promise<unknown> =>
     settled(Promise.all(programs.flatMap(({ troupe }) => types.map((type) => troupe.spawn(type)))))
   await spawnAll()
-  await settled(Promise.all(programs.map(({ troupe }) => troupe.programs())))
+  await settled(Promise.all(programs.map(({ troupe }) => troupe.actors.programs())))
   const began = cluster.queue.now()
-  await settled(open('n1').troupe.setLogLevel('actor:Cart', 'debug'))
+  await settled(open('n1').troupe.cluster.setLogLevel('actor:Cart', 'debug'))
   await spawnAll()
   expect(cluster.queue.now() - began).toBeLessThan(2_000)
   for (const { warnings } of programs) expect(warnings).toEqual([expect.stringMatching(/^Cart \S+ has started$/)])

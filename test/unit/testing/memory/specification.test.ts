@@ -74,9 +74,9 @@ test('a queue appears in the list once it has options or a message, and not when
   const jobs = troupe.queue(defineQueue('jobs'))
   jobs.work(() => {})
   await pass(100)
-  expect(await troupe.queues()).toEqual([])
+  expect(await troupe.cluster.queues()).toEqual([])
   await jobs.send('job')
-  expect((await troupe.queues()).map(({ name }) => name)).toEqual(['jobs'])
+  expect((await troupe.cluster.queues()).map(({ name }) => name)).toEqual(['jobs'])
 })
 
 test('when a full queue is deleted, a `send` that waits for room succeeds, and its message is in the new queue of that name', async () => {
@@ -105,7 +105,7 @@ test('a `send` that waits for room goes on waiting when another definition of th
 test('the statistics of all queues say which of them are full', async () => {
   await troupe.queue(defineQueue('full', { limit: 1 })).send('job')
   await troupe.queue(defineQueue('roomy', { limit: 2 })).send('job')
-  const stats = await troupe.queueStats()
+  const stats = await troupe.cluster.queueStats()
   expect(stats.map(({ name, isFull }) => [name, isFull])).toEqual([
     ['full', true],
     ['roomy', false],
@@ -145,7 +145,7 @@ test('a schedule counts a time as missed when its queue is full', async () => {
   await troupe.schedule(jobs, 'soon', { at: Date.now() + 300 }, { value: 2 })
   await pass(1000)
   expect((await troupe.queue(jobs).stats()).waiting).toBe(1)
-  expect(await troupe.schedules()).toMatchObject([{ missedCount: 1, lastFiring: undefined }])
+  expect(await troupe.schedules.list()).toMatchObject([{ missedCount: 1, lastFiring: undefined }])
 })
 
 test("a handler can change a map with the placement of the handler's queue, but no other map", async () => {
@@ -167,7 +167,7 @@ test('sending to a new queue with an outdated fencing token is refused, and the 
   await lock.release()
   const fence = { name: lock.name, token: lock.token - 1n }
   expect(await codeOf(jobs.send('job', { fence }))).toBe('FENCED')
-  expect(await troupe.queues()).toEqual([])
+  expect(await troupe.cluster.queues()).toEqual([])
 })
 
 test('when a flow sends its children, a waiting worker gets the one with the highest priority first', async () => {

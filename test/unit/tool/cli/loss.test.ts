@@ -9,7 +9,7 @@ test('`troupe queue send` refuses options that could only lose messages, and JSO
   expect(await terminal.run('queue send numbers 1 --delay 1h --ttl 1m')).not.toBe(0)
   await terminal.run(`queue send numbers ${'['.repeat(1000)} --json-value`)
   expect(terminal.errors.at(-1)).toContain('128 levels')
-  expect(await terminal.troupe.queues()).toEqual([])
+  expect(await terminal.troupe.cluster.queues()).toEqual([])
 })
 
 test('`troupe queue peek` says when it prints only the first messages', async () => {

@@ -10,8 +10,8 @@ export async function contentsOf(actor: Actor, tell: (what: string, found: unkno
   const look = async (what: string, read: () => Promise<unknown>): Promise<void> => {
     tell(what, await read().catch((error: unknown) => error))
   }
-  await look('schedules', () => troupe.schedules(patience))
-  await look('locks', () => troupe.locks(patience))
+  await look('schedules', () => troupe.schedules.list(patience))
+  await look('locks', () => troupe.cluster.locks(patience))
   for (const map of maps) await look(map.name, () => actor.all(troupe.map(map).scan()))
   for (const definition of queues) {
     const queue = troupe.queue(definition)

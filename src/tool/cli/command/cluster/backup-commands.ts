@@ -150,7 +150,7 @@ async function load(file: FileHandle, line: CommandLine, terminal: Terminal): Pr
     await print(restored, line, terminal)
   })
   if (line.has('json')) return EXIT.done
-  const queues = await withClient(line, terminal, (own) => own.queueStats(callOptions(line)))
+  const queues = await withClient(line, terminal, (own) => own.cluster.queueStats(callOptions(line)))
   if (queues.length === 0) return EXIT.done
   const rows = queues.map((queue) => [queue.name, ...[queue.waiting, queue.delayed, queue.dead].map(String)])
   await terminal.print(columns([['QUEUE', 'WAITING', 'DELAYED', 'DEAD'], ...rows]))

@@ -78,7 +78,7 @@ the change goes on; the same command waits for it again.`,
   run: (line, terminal) =>
     withClient(line, terminal, async (client) => {
       const nodes = line.parameters(0)
-      await client.removeNode(nodes, { ...callOptions(line), fewerCopies: line.has('fewer-copies') })
+      await client.cluster.removeNode(nodes, { ...callOptions(line), fewerCopies: line.has('fewer-copies') })
       for (const node of nodes) await terminal.print(`${node} is no longer a member: you can stop it`)
       return EXIT.done
     }),
@@ -97,7 +97,7 @@ const replace: Command = {
   run: (line, terminal) =>
     withClient(line, terminal, async (client) => {
       const node = line.parameter(0)
-      await client.replaceNode(node, callOptions(line))
+      await client.cluster.replaceNode(node, callOptions(line))
       await terminal.print(`a node with the name ${node} can join now: start it with an empty data directory`)
       return EXIT.done
     }),
@@ -116,7 +116,7 @@ const activate: Command = {
   run: (line, terminal) =>
     withClient(line, terminal, async (client) => {
       const without = line.text('without')
-      await client.activateVersion({ ...callOptions(line), ...(without === undefined ? {} : { without }) })
+      await client.cluster.activateVersion({ ...callOptions(line), ...(without === undefined ? {} : { without }) })
       await terminal.print('the cluster uses the version that its nodes run')
       return EXIT.done
     }),
@@ -143,11 +143,11 @@ const transfer: Command = {
       const to = line.text('to')
       if (shard === undefined) {
         if (node === '') throw line.wrong("'transfer' needs the name of a node, or --shard N and --to NODE")
-        await client.transferLeadership({ node, ...(to === undefined ? {} : { to }) }, callOptions(line))
+        await client.cluster.transferLeadership({ node, ...(to === undefined ? {} : { to }) }, callOptions(line))
         await terminal.print(`${node} leads no shard any more`)
       } else {
         if (node !== '' || to === undefined) throw line.wrong('--shard needs --to NODE, and no other node')
-        await client.transferLeadership({ shard, to }, callOptions(line))
+        await client.cluster.transferLeadership({ shard, to }, callOptions(line))
         await terminal.print(`${to} leads shard ${shard}`)
       }
       return EXIT.done
@@ -175,7 +175,7 @@ const where: Command = {
     if (name === undefined) throw line.wrong("'where' needs --map MAP: the shard of a key depends on its map")
     return withClient(line, terminal, async (client) => {
       const map = await fullMapName(client, line, terminal, { name, isChanged: false })
-      return printPlace(await client.status(callOptions(line)), map, line, terminal)
+      return printPlace(await client.cluster.status(callOptions(line)), map, line, terminal)
     })
   },
 }
@@ -197,7 +197,7 @@ function withStatus(
   terminal: Terminal,
   use: (found: ClusterStatus) => Promise<number>,
 ): Promise<number> {
-  return withClient(line, terminal, async (client) => use(await client.status(callOptions(line))))
+  return withClient(line, terminal, async (client) => use(await client.cluster.status(callOptions(line))))
 }
 
 async function printStatus(found: ClusterStatus, line: CommandLine, terminal: Terminal): Promise<number> {

@@ -46,7 +46,7 @@ async function drill(line: CommandLine, terminal: Terminal): Promise<number> {
   const seconds = line.count('seconds', LEAST_SECONDS) ?? 30
   if (seconds * 1000 > LONGEST_SPLIT_MS)
     throw line.wrong(`--seconds must be at most ${LONGEST_SPLIT_MS / 1000}, got ${seconds}`)
-  const status = await withClient(line, terminal, (client) => client.status())
+  const status = await withClient(line, terminal, (client) => client.cluster.status())
   const cluster = line.text('cluster') ?? DEV_CLUSTER
   checkCluster(status, cluster)
   const apart = apartOf(status, splitList(line.parameter(0)))

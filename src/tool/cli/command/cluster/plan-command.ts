@@ -50,8 +50,8 @@ the whole cluster, also after restarts. While moves are paused, no node takes ov
     if (change !== undefined && adding.length + removing.length > 0)
       throw line.wrong('--add and --remove change nothing, so they cannot be combined with flags that do')
     return withClient(line, terminal, async (client) => {
-      if (change !== undefined) await client.changeMoves({ ...change, ...callOptions(line) })
-      const plan = await client.moves({ adding, removing, ...callOptions(line) })
+      if (change !== undefined) await client.cluster.changeMoves({ ...change, ...callOptions(line) })
+      const plan = await client.cluster.moves({ adding, removing, ...callOptions(line) })
       await terminal.print(line.has('json') ? json(plan) : describe(plan))
       return EXIT.done
     })

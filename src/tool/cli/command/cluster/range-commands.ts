@@ -60,7 +60,7 @@ const resize: Command = {
     checkName('the name of a map', placeOf(given).name)
     return withClient(line, terminal, async (client) => {
       const map = await findMap(client, { given, sharding: 'hash-range' }, line, terminal)
-      await client.resizeMap(map, shards, callOptions(line))
+      await client.cluster.resize(map, shards, callOptions(line))
       const text = `${map.name} has ${shards} ${shards === 1 ? 'shard' : 'shards'}`
       await terminal.print(line.has('json') ? json({ map: map.name, shards }) : text)
       return EXIT.done
@@ -88,7 +88,7 @@ function changeBorder(command: 'split' | 'merge', line: CommandLine, terminal: T
     if (isHashRanged(map.name))
       throw line.wrong(`${map.name} is sharded by ranges of hashes: use 'troupe resize ${placeOf(map.name).name}'`)
     const point = outsideTenants(pointOf(storedMapName(map.name, line, terminal), key))
-    const hadBorder = hasBorder(await client.status(callOptions(line)), point)
+    const hadBorder = hasBorder(await client.cluster.status(callOptions(line)), point)
     await client[`${command}Map`](map, key, callOptions(line))
     const border = { map: map.name, key: point.key, isChanged: hadBorder === (command === 'merge') }
     await terminal.print(line.has('json') ? json(border) : borderText(command, border))
@@ -125,7 +125,7 @@ async function findMap(
   if (placement !== undefined && !isRanged(given))
     throw line.wrong(`the map must have a name such as ${short} or ${short}@+${sharding}, got '${given}'`)
   const name = placement === undefined ? `${short}@+${sharding}` : given
-  const names = (await client.maps(callOptions(line))).map((map) => map.name)
+  const names = (await client.cluster.maps(callOptions(line))).map((map) => map.name)
   if (names.includes(name)) return { kind: 'map', name }
   const [other, another] = names.filter((each) => placeOf(each).name === short)
   if (other === undefined) {

@@ -40,7 +40,7 @@ async function askAlone(
   const asked = async (): Promise<ClusterStatus | undefined> => {
     const client = await terminal.connectNode(address, options)
     try {
-      return await client.troupe.status({ timeout: PATIENCE_MS })
+      return await client.troupe.cluster.status({ timeout: PATIENCE_MS })
     } finally {
       await client.close()
     }

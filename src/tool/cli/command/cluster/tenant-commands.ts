@@ -29,7 +29,7 @@ tenant returns when a node of this name joins.`,
       const tenant = line.parameter(0)
       const on = line.text('on')
       if ((on === undefined) !== line.has('anywhere')) throw line.wrong("'place' needs either --on NODE or --anywhere")
-      await client.placeTenant(tenant, { ...callOptions(line), ...(on === undefined ? {} : { on }) })
+      await client.cluster.placeTenant(tenant, { ...callOptions(line), ...(on === undefined ? {} : { on }) })
       const text = on === undefined ? `${tenant} can be on any node` : `${on} leads ${tenant}`
       await terminal.print(line.has('json') ? json({ tenant, node: on ?? null }) : text)
       return EXIT.done
@@ -48,7 +48,7 @@ const placements: Command = {
   notes: ["All other tenants share shards: 'troupe where' tells the shard of a key."],
   run: (line, terminal) =>
     withClient(line, terminal, async (client) => {
-      const placed = await client.placements(callOptions(line))
+      const placed = await client.cluster.placements(callOptions(line))
       const rows = placed.map(({ tenant, node, shard, leader, replicas }) => [
         tenant,
         node,

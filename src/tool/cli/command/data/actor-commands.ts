@@ -29,7 +29,7 @@ are shown.`,
   ],
   run: (line, terminal) =>
     withClient(line, terminal, async (client) => {
-      const programs = await client.actors(callOptions(line))
+      const programs = await client.actors.list(callOptions(line))
       const shown = programs.filter(({ isSilent, count, lost }) => isSilent || count + lost > 0)
       for (const program of shown) await terminal.print(line.has('json') ? json(program) : programText(program))
       if (shown.length === 0 && !line.has('json')) await terminal.print('no program has actors')
@@ -68,7 +68,7 @@ const send: Command = {
     actor.send(parseValue(line, line.parameter(1)))
     // Ask the actor's program something: signals to one program arrive in order, so the message is there when this
     // question is answered.
-    await client.findActors(actor.id, callOptions(line))
+    await client.actors.find(actor.id, callOptions(line))
     await terminal.print(line.has('json') ? json({ actor: actor.id }) : 'sent')
   }),
 }
@@ -101,7 +101,7 @@ function withActor(use: Use): Command['run'] {
   return (line, terminal) =>
     withClient(line, terminal, async (client) => {
       const name = line.parameter(0)
-      const [actor, ...others] = await client.findActors(name, callOptions(line))
+      const [actor, ...others] = await client.actors.find(name, callOptions(line))
       if (actor === undefined)
         throw new TroupeError(
           'ACTOR_ENDED',

@@ -147,7 +147,7 @@ async function runWhileHolding(held: Lock, line: CommandLine, terminal: Terminal
 
 async function listLocks(client: Client, line: CommandLine, terminal: Terminal): Promise<number> {
   const name = line.parameter(0)
-  const all = await client.locks(callOptions(line))
+  const all = await client.cluster.locks(callOptions(line))
   const found = all.filter((state) => name === '' || state.name === name)
   if (line.has('json')) for (const state of found) await terminal.print(json(state))
   else if (found.length === 0) await terminal.print(name === '' ? 'nothing is held' : `nobody holds ${name}`)

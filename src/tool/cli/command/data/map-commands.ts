@@ -47,7 +47,7 @@ sharded by hash beside these, call it events@+hash.`,
   ],
   run: (line, terminal) =>
     withClient(line, terminal, async (client) => {
-      const found = await client.maps(callOptions(line))
+      const found = await client.cluster.maps(callOptions(line))
       const shown = found.filter(({ name }) => line.has('own') || !name.startsWith('troupe/'))
       if (line.has('json')) for (const map of shown) await terminal.print(json(map))
       else if (shown.length === 0) await terminal.print('there are no maps')

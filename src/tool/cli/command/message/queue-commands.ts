@@ -28,7 +28,7 @@ their next attempt.`,
   ],
   run: (line, terminal) =>
     withClient(line, terminal, async (client) => {
-      const found = await client.queueStats(callOptions(line))
+      const found = await client.cluster.queueStats(callOptions(line))
       const heads = ['QUEUE', 'WAITING', 'DELAYED', 'UNDER WAY', 'DEAD', 'OLDEST', 'WORKERS', 'STATE']
       if (line.has('json')) for (const queue of found) await terminal.print(json(queue))
       else if (found.length === 0) await terminal.print('there are no queues')

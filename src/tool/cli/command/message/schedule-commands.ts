@@ -23,7 +23,7 @@ those at which the last message was not done.`,
   ],
   run: (line, terminal) =>
     withClient(line, terminal, async (client) => {
-      const found = await client.schedules(callOptions(line))
+      const found = await client.schedules.list(callOptions(line))
       if (line.has('json')) for (const schedule of found) await terminal.print(json(schedule))
       else if (found.length === 0) await terminal.print('there are no schedules')
       else {
@@ -79,7 +79,7 @@ is paused or no leader runs.`,
         ...(overlap === undefined ? {} : { overlap }),
         ...(until === undefined ? {} : { until }),
       })
-      const all = await client.schedules(callOptions(line))
+      const all = await client.schedules.list(callOptions(line))
       const nextAt = all.find((each) => each.queue === queue.name && each.id === id)?.nextAt
       await terminal.print(line.has('json') ? json({ queue: queue.name, id, nextAt }) : `next at ${timeText(nextAt)}`)
       return EXIT.done
@@ -113,7 +113,7 @@ const next: Command = {
     }
     if (queue === '') return print(nextFirings(timeOf(line), { count }))
     return withClient(line, terminal, async (client) => {
-      const times = await client.nextFirings(existingQueue(queue), id, { ...callOptions(line), count })
+      const times = await client.schedules.nextFirings(existingQueue(queue), id, { ...callOptions(line), count })
       if (times !== undefined) return print(times)
       terminal.printError(absent(queue, id))
       return EXIT.failed
@@ -138,7 +138,7 @@ const pause: Command = {
   examples: [['troupe schedule pause reports nightly', 'messages that were sent stay in the queue']],
   notes: [`Setting the schedule again does not resume it. ${ABSENT}`],
   run: withSchedule(async (client, { queue, id }, line) => ({
-    isThere: await client.pauseSchedule(queue, id, callOptions(line)),
+    isThere: await client.schedules.pause(queue, id, callOptions(line)),
     said: { text: 'paused', json: { queue: queue.name, id, isPaused: true } },
   })),
 }
@@ -151,7 +151,7 @@ const resume: Command = {
   examples: [['troupe schedule resume reports nightly', 'after a pause']],
   notes: [`Times that passed meanwhile are missed: the option --missed of 'schedule set' applies. ${ABSENT}`],
   run: withSchedule(async (client, { queue, id }, line) => ({
-    isThere: await client.resumeSchedule(queue, id, callOptions(line)),
+    isThere: await client.schedules.resume(queue, id, callOptions(line)),
     said: { text: 'resumed', json: { queue: queue.name, id, isPaused: false } },
   })),
 }
@@ -164,7 +164,7 @@ const remove: Command = {
   examples: [['troupe schedule remove reports nightly', 'messages that were sent stay in the queue']],
   notes: [ABSENT],
   run: withSchedule(async (client, { queue, id }, line) => ({
-    isThere: await client.unschedule(queue, id, callOptions(line)),
+    isThere: await client.schedules.remove(queue, id, callOptions(line)),
     said: { text: '1 removed', json: { removed: 1 } },
   })),
 }

@@ -32,7 +32,7 @@ const list: Command = {
   notes: ['A topic exists after the first record was published to it, or a subscriber has read it.'],
   run: (line, terminal) =>
     withClient(line, terminal, async (client) => {
-      const found = await client.topics(callOptions(line))
+      const found = await client.cluster.topics(callOptions(line))
       if (line.has('json')) for (const topic of found) await terminal.print(json(topic))
       else if (found.length === 0) await terminal.print('there are no topics')
       else await terminal.print(columns([['TOPIC', 'PARTITIONS', 'KEEPS'], ...found.map(topicRow)]))
@@ -206,7 +206,7 @@ export const TOPIC_COMMANDS: readonly Command[] = [list, publish, tail, groups, 
 export async function definitionOf(client: Client, line: CommandLine): Promise<TopicDefinition<unknown>> {
   const { name, ...place } = placeOf(line.parameter(0))
   const fresh = defineTopic(name, place)
-  const known = (await client.topics(callOptions(line))).find((topic) => topic.name === fresh.name)
+  const known = (await client.cluster.topics(callOptions(line))).find((topic) => topic.name === fresh.name)
   return known === undefined ? fresh : definition(known)
 }
 
@@ -252,7 +252,7 @@ async function batchesOf(
   }
   if (group !== undefined) throw line.wrong('--group needs the name of one topic, not a pattern')
   topicPattern(name)
-  const topics = await client.topics({})
+  const topics = await client.cluster.topics({})
   if (!topics.some((topic) => matchesPattern(name, topic.name))) {
     terminal.printError(`no topic matches '${name}' yet: waiting for one ('troupe topics' lists them)`)
   }

@@ -62,7 +62,7 @@ in time, the exit code is 1.`,
   run: (line, terminal) =>
     withClient(line, terminal, async (client) => {
       const queue = client.queue(existingQueue(line.parameter(0)))
-      const names = (await client.queues()).map(({ name }) => name)
+      const names = (await client.cluster.queues()).map(({ name }) => name)
       if (!names.includes(queue.name)) {
         const near = nearestName(queue.name, names)
         const hint = near === undefined ? '' : ` (did you mean '${near}'?)`

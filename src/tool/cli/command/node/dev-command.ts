@@ -113,7 +113,7 @@ async function waitForLeaders(
 ): Promise<ClusterStatus | undefined> {
   const end = performance.now() + LEADERS_PATIENCE_MS
   while (performance.now() < end && !stop.aborted) {
-    const status = await client.status({ timeout: 1_000 }).catch(() => undefined)
+    const status = await client.cluster.status({ timeout: 1_000 }).catch(() => undefined)
     const isLed = status?.groups.every(({ leader }) => leader !== undefined && fits(leader))
     if (status !== undefined && status.groups.length > 1 && isLed === true) return status
     await sleep(POLL_MS)

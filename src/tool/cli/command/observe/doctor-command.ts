@@ -48,19 +48,19 @@ type Dial = (address: string) => Promise<Client>
 
 async function observe(client: Client, dial: Dial, timeout: number): Promise<Observation> {
   const call = { timeout }
-  const status = await client.status(call)
+  const status = await client.cluster.status(call)
   const known = <Value>(promise: Promise<Value>): Promise<Value | undefined> => promise.catch(() => undefined)
-  const before = known(client.locks(call))
+  const before = known(client.cluster.locks(call))
   const [found, nodes, queues, recent, moves, locks] = await Promise.all([
     reachable(status, dial, timeout),
-    client.nodes({ sampleMs: SAMPLE_MS, timeout: timeout + SAMPLE_MS }),
-    known(client.queueStats(call)),
-    known(client.events({ ...call, level: 'warn' })),
-    known(client.moves(call)),
+    client.cluster.nodes({ sampleMs: SAMPLE_MS, timeout: timeout + SAMPLE_MS }),
+    known(client.cluster.queueStats(call)),
+    known(client.cluster.events({ ...call, level: 'warn' })),
+    known(client.cluster.moves(call)),
     before.then(async (first) => {
       if (first === undefined) return undefined
       await sleep(SAMPLE_MS)
-      const second = await known(client.locks(call))
+      const second = await known(client.cluster.locks(call))
       return second === undefined ? undefined : ([first, second] as const)
     }),
   ])
@@ -85,7 +85,7 @@ async function reachable({ members }: ClusterStatus, dial: Dial, timeout: number
 function answers(dial: Dial, address: string, timeout: number): Promise<boolean> {
   const asked = async (): Promise<boolean> => {
     const client = await dial(address)
-    await client.status({ timeout })
+    await client.cluster.status({ timeout })
     await client.close()
     return true
   }

@@ -63,7 +63,7 @@ async function printEvents(client: Client, line: CommandLine, terminal: Terminal
     ...(limit === undefined ? {} : { limit }),
   }
   const stop = line.has('follow') ? terminal.interruption() : AbortSignal.abort()
-  let { events, next, silent } = await client.events(options)
+  let { events, next, silent } = await client.cluster.events(options)
   if (silent.length > 0) terminal.printError(`troupe: no answer from ${silent.join(', ')}`)
   else if (events.length === 0 && !line.has('json'))
     terminal.printError('troupe: no event of this kind among the newest ones, which the nodes keep')
@@ -72,7 +72,7 @@ async function printEvents(client: Client, line: CommandLine, terminal: Terminal
     if (stop.aborted) return EXIT.done
     await sleep(PAUSE_MS, undefined, { signal: stop }).catch(() => undefined)
     // Show nothing while no node answers. The next question may have an answer.
-    const later = await client.events({ ...options, after: next }).catch(() => ({ events: [], next }))
+    const later = await client.cluster.events({ ...options, after: next }).catch(() => ({ events: [], next }))
     events = later.events
     next = later.next
   }
@@ -88,7 +88,7 @@ async function setLevel(client: Client, line: CommandLine, terminal: Terminal): 
   const wanted = LOG_LEVELS.find((each) => each === line.parameter(1))
   if (wanted === undefined)
     throw line.wrong(`LEVEL must be one of ${LOG_LEVELS.join(', ')}, got '${line.parameter(1)}'`)
-  const silent = await client.setLogLevel(module === 'all' ? '' : module, wanted, callOptions(line))
+  const silent = await client.cluster.setLogLevel(module === 'all' ? '' : module, wanted, callOptions(line))
   if (line.has('json')) await terminal.print(json({ module, level: wanted, silent }))
   else if (silent.length > 0) terminal.printError(`troupe: no answer from ${silent.join(', ')}: set it there again`)
   else await terminal.print(`${module} logs from ${wanted} on`)

@@ -58,9 +58,9 @@ interface Look {
 async function look(client: Client): Promise<Look> {
   const call = { timeout: PATIENCE_MS }
   const [status, nodes, queues] = await Promise.all([
-    client.status(call).catch(() => undefined),
-    client.nodes({ ...call, sampleMs: SAMPLE_MS }).catch(() => []),
-    client.queueStats(call).catch(() => undefined),
+    client.cluster.status(call).catch(() => undefined),
+    client.cluster.nodes({ ...call, sampleMs: SAMPLE_MS }).catch(() => []),
+    client.cluster.queueStats(call).catch(() => undefined),
   ])
   return { at: performance.now(), status, nodes, queues }
 }

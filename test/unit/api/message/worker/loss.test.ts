@@ -206,7 +206,7 @@ describe.each([
     await expect(set({ every: 5000 }, at)).rejects.toMatchObject(REFUSED)
     await expect(set({ every: 10, from: at }, at - 1)).rejects.toMatchObject(REFUSED)
     await expect(set({ cron: '* * * * *' }, at / 1000)).rejects.toMatchObject(REFUSED)
-    expect(await done(stage, stage.troupe.schedules())).toEqual([])
+    expect(await done(stage, stage.troupe.schedules.list())).toEqual([])
     await set({ at }, at)
     await set({ every: 500 }, at, 'b')
     await stage.pass(62_000)

@@ -51,7 +51,7 @@ test('a node keeps its count of sent messages when another node takes over the s
   const before = await counts()
   expect(sum(before)).toBe(40)
   for (const node of ['n1', 'n2']) {
-    await world.settled(troupe?.transferLeadership({ node, to: 'n3' }) ?? Promise.reject())
+    await world.settled(troupe?.cluster.transferLeadership({ node, to: 'n3' }) ?? Promise.reject())
   }
   expect(await counts()).toEqual(before)
   await send()

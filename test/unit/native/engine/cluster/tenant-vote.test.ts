@@ -9,7 +9,7 @@ test('in a cluster that has grown to two nodes, a tenant can move to the node th
   const computer = cluster.computerOf(driver)
   const troupe = createTroupe({ driver, clock: computer, scheduler: computer, random: cluster.random.fork() })
   const leaderAfterPlacing = async (on: string): Promise<string | undefined> => {
-    await Promise.all([troupe.placeTenant('acme', { on, timeout: 4000 }), cluster.run(5000)])
+    await Promise.all([troupe.cluster.placeTenant('acme', { on, timeout: 4000 }), cluster.run(5000)])
     return cluster.nodes[0]?.status().groups.find(({ home }) => home === on)?.leader
   }
   expect(await leaderAfterPlacing('n1')).toBe('n1')

@@ -80,7 +80,7 @@ test('`troupe doctor` reports nodes that run but do not reach each other as a pa
     const computer = cluster.computerOf(driver)
     return createTroupe({ driver, clock: computer, scheduler: computer, random: cluster.random.fork() })
   }) as [Troupe, Troupe]
-  const answers = Promise.all([near.status(), near.nodes(), far.status()])
+  const answers = Promise.all([near.cluster.status(), near.cluster.nodes(), far.cluster.status()])
   await cluster.run(5_000)
   const [status, nodes, beyond] = await answers
   const reachable = new Set([beyond.answeredBy ?? ''])

@@ -51,19 +51,21 @@ test('an upgraded cluster activates its version by itself', async () => {
 
 test('with manual activation, an upgraded cluster keeps its level until an operator activates the version', async () => {
   const cluster = await upgraded(true)
-  expect(await outcomeOf(cluster, (troupe) => troupe.removeNode('n3'))).toContain('run `troupe activate` first')
+  expect(await outcomeOf(cluster, (troupe) => troupe.cluster.removeNode('n3'))).toContain('run `troupe activate` first')
   expect(levelOf(cluster)).toBe(CORRECTED_LEVEL - 1)
-  expect(await outcomeOf(cluster, (troupe) => troupe.activateVersion())).toBe('done')
+  expect(await outcomeOf(cluster, (troupe) => troupe.cluster.activateVersion())).toBe('done')
   expect(levelOf(cluster)).toBe(LEVEL)
 })
 
 test('an operator can activate a version without a member that is down, but only by naming it', async () => {
   const cluster = await upgraded(true)
-  const without = (troupe: Troupe) => troupe.activateVersion({ without: 'n3' })
+  const without = (troupe: Troupe) => troupe.cluster.activateVersion({ without: 'n3' })
   expect(await outcomeOf(cluster, without)).toContain('n3 is up, so its version counts')
   cluster.crash('n3')
   await cluster.run(10_000)
-  expect(await outcomeOf(cluster, (troupe) => troupe.activateVersion())).toContain('`troupe activate --without n3`')
+  expect(await outcomeOf(cluster, (troupe) => troupe.cluster.activateVersion())).toContain(
+    '`troupe activate --without n3`',
+  )
   expect(levelOf(cluster)).toBe(CORRECTED_LEVEL - 1)
   expect(await outcomeOf(cluster, without)).toBe('done')
   expect(levelOf(cluster)).toBe(LEVEL)
@@ -82,8 +84,10 @@ test('an operator can activate a version without a member that has returned with
   cluster.crash('n3')
   cluster.join('n3', 'n1', 'a new directory')
   await cluster.run(10_000)
-  expect(await outcomeOf(cluster, (troupe) => troupe.activateVersion())).toContain('`troupe activate --without n3`')
-  expect(await outcomeOf(cluster, (troupe) => troupe.activateVersion({ without: 'n3' }))).toBe('done')
+  expect(await outcomeOf(cluster, (troupe) => troupe.cluster.activateVersion())).toContain(
+    '`troupe activate --without n3`',
+  )
+  expect(await outcomeOf(cluster, (troupe) => troupe.cluster.activateVersion({ without: 'n3' }))).toBe('done')
 })
 
 test.each(NAMES)('a new cluster uses its version although %s stops as soon as the cluster is founded', async (lost) => {

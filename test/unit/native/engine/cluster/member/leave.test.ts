@@ -23,7 +23,7 @@ test('nodes that leave together stay members until the new ones have their event
   for (const from of old) for (const to of added) cluster.network.slowDown(from, to, 1000)
   for (const node of added) cluster.join(node, 'n1')
   await until(cluster, () => membersOf(cluster).length === 6)
-  await settled(cluster, troupe.removeNode(old))
+  await settled(cluster, troupe.cluster.removeNode(old))
   for (const node of old) cluster.crash(node)
   await cluster.run(10_000)
   expect(cluster.nodes.slice(3).map((node) => node.leaderless.eventual.digest === digest)).toEqual([true, true, true])
@@ -42,7 +42,7 @@ test('the removal of several nodes goes on waiting for the first one after a rep
   await until(cluster, () => membersOf(cluster).includes('n6 leaving'))
   const request = { type: 'remove', node: 'n2', others: ['n6'], fewerCopies: false } as const
   const { directory } = await ask(request)
-  await settled(cluster, troupe.replaceNode('n6'))
+  await settled(cluster, troupe.cluster.replaceNode('n6'))
   // The caller would take `NOT_FOUND` to mean that n2 has left.
   await expect(ask({ ...request, directory })).resolves.toBeDefined()
 })
@@ -52,7 +52,7 @@ test('a removal that cannot finish ends with its timeout', async () => {
   for (const node of ['n4', 'n5']) cluster.crash(node)
   await cluster.run(5000)
   const begun = cluster.queue.now()
-  const removal = troupeOf(cluster).removeNode(['n4', 'n5'], { timeout: 3000 })
+  const removal = troupeOf(cluster).cluster.removeNode(['n4', 'n5'], { timeout: 3000 })
   await expect(settled(cluster, removal)).rejects.toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' })
   expect(cluster.queue.now() - begun).toBeLessThan(3500)
 })

@@ -64,7 +64,10 @@ test('`troupe where` finds the range shard of a map in its namespace', async () 
     const indexes = { commitIndex: 0, appliedIndex: 0, lastIndex: 0 }
     return { group: shard + 1, shard, from: { map, key: '' }, leader: 'n1', term: 1, replicas: ['n1'], ...indexes }
   }
-  const status = { ...(await terminal.troupe.status()), groups: [shardFrom(1, ''), shardFrom(2, 'shop~events@+range')] }
+  const status = {
+    ...(await terminal.troupe.cluster.status()),
+    groups: [shardFrom(1, ''), shardFrom(2, 'shop~events@+range')],
+  }
   terminal.replaced = { status: async () => status }
   await terminal.run('where a --map events@+range --namespace shop --json')
   expect(JSON.parse(terminal.out.join(''))).toMatchObject({ shard: 2 })

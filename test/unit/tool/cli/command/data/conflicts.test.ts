@@ -80,7 +80,7 @@ test.each([
 test('`--kind strong` keeps the placement of a map, and an eventually consistent write prints no revision', async () => {
   const terminal = new FakeTerminal()
   await terminal.run('map set users@shop ann 1 --kind strong')
-  expect(await terminal.troupe.maps()).toMatchObject([{ name: 'users@shop' }])
+  expect(await terminal.troupe.cluster.maps()).toMatchObject([{ name: 'users@shop' }])
   await terminal.run('map set online ann 1 --kind eventual')
   expect(terminal.out).toEqual(['written'])
 })

@@ -483,10 +483,10 @@ describe('lock', () => {
   test('an interrupt ends the command of `troupe lock` and releases the lock', async () => {
     const terminal = new FakeTerminal()
     const ended = run(['lock', 'nightly', '--', NODE, '-e', 'setTimeout(() => {}, 60000)'], terminal, '')
-    await expect.poll(async () => (await terminal.troupe.locks())[0]?.holders.length).toBe(1)
+    await expect.poll(async () => (await terminal.troupe.cluster.locks())[0]?.holders.length).toBe(1)
     terminal.interrupt()
     expect(await ended).toBe(143)
-    expect((await terminal.troupe.locks())[0]?.holders ?? []).toEqual([])
+    expect((await terminal.troupe.cluster.locks())[0]?.holders ?? []).toEqual([])
   })
 
   test.each([
