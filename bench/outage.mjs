@@ -59,8 +59,8 @@ async function killLeader() {
     })
     await sleep(WARM_UP_MS)
     const { shard } = (await maps.strong.set(KEY, -1)).receipt
-    const leader = (await troupe.status()).groups.find((group) => group.shard === shard)?.leader
-    const pid = (await troupe.nodes()).find(({ node }) => node === leader)?.facts?.pid
+    const leader = (await troupe.cluster.status()).groups.find((group) => group.shard === shard)?.leader
+    const pid = (await troupe.cluster.nodes()).find(({ node }) => node === leader)?.facts?.pid
     if (pid === undefined) throw new Error(`the leader '${leader}' of shard ${shard} did not tell its process id`)
     const usual = writers.map(({ pauses }) => pauses.take())
     process.kill(pid, 'SIGKILL')

@@ -24,8 +24,8 @@ const start = (troupe) => troupe.spawn(counter)
 
 async function serve() {
   const troupe = await open({ listen: '127.0.0.1:0', engine: 'inline' })
-  await troupe.register('counter', await start(troupe))
-  const { members } = await troupe.status()
+  await troupe.actors.register('counter', await start(troupe))
+  const { members } = await troupe.cluster.status()
   process.send?.(members[0]?.address)
   process.once('disconnect', () => process.exit())
 }
@@ -34,7 +34,7 @@ async function measure() {
   const server = fork(fileURLToPath(import.meta.url), ['serve'])
   const [address] = await once(server, 'message')
   const troupe = await open({ connect: [address] })
-  const one = /** @type {Awaited<ReturnType<typeof start>> | undefined} */ (await troupe.lookup('counter'))
+  const one = /** @type {Awaited<ReturnType<typeof start>> | undefined} */ (await troupe.actors.lookup('counter'))
   if (one === undefined) throw new Error('the counter has no name')
   for await (const _ of createInterface({ input: process.stdin })) {
     const times = []

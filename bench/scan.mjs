@@ -63,7 +63,7 @@ async function filledTroupe(site, keys) {
   const value = new Uint8Array(VALUE_BYTES)
   await eventually(() => map.set(keyOf(0), value), PATIENCE_MS)
   for (let shard = 1; shard < SHARDS; shard++)
-    await troupe.splitMap(definition, keyOf(Math.floor((shard * keys) / SHARDS)))
+    await troupe.cluster.split(definition, keyOf(Math.floor((shard * keys) / SHARDS)))
   let next = 0
   await repeat(keys, () => map.set(keyOf(next++), value))
   const scan = async () => {

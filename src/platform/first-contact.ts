@@ -63,7 +63,7 @@ export class FirstContact {
   }
 
   /** Resolves when all shards take writes. Rejects with `NO_QUORUM`, which names the missing nodes. */
-  async writable(troupe: Pick<Troupe, 'status'>): Promise<void> {
+  async writable(troupe: Pick<Troupe, 'cluster'>): Promise<void> {
     let status: ClusterStatus | undefined
     for (;;) {
       status = await troupe.cluster.status({ timeout: STATUS_MS }).catch((error: unknown) => {

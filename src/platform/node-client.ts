@@ -6,7 +6,7 @@ import type { Millis } from '../base/time.ts'
 import { type ClientSettings, openClientDriver } from './client-driver.ts'
 
 export interface NodeClient {
-  readonly troupe: Pick<Troupe, 'map' | 'status'>
+  readonly troupe: Pick<Troupe, 'map' | 'cluster'>
   /**
    * Cuts the node off from others for `duration`, which may be 0 to end the cut. The node refuses this unless `cluster`
    * is the name of its cluster.

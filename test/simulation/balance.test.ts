@@ -78,13 +78,13 @@ test('a large shard is split in halves, which stay apart although they are idle'
   expect(ranges().map(({ from }) => from?.key)).toEqual(['', expect.stringMatching(/^k1(49|50)$/)])
 })
 
-test.each(['splitMap', 'mergeMap'] as const)('`clear` leaves no keys while `%s` moves them', async (call) => {
+test.each(['split', 'merge'] as const)('`clear` leaves no keys while `%s` moves them', async (call) => {
   await begin()
   const { troupe } = scene.application()
-  if (call === 'mergeMap') await scene.settled(troupe.cluster.split(events, 'm'))
+  if (call === 'merge') await scene.settled(troupe.cluster.split(events, 'm'))
   await scene.settled(Promise.all(Array.from({ length: 100 }, (_, at) => map.set(`x${at}`, 'x'.repeat(10_000)))))
   scene.events.length = 0
-  const moved = troupe[call](events, 'm')
+  const moved = troupe.cluster[call](events, 'm')
   await scene.until(scene.now + 20_000, () => scene.events.some(({ type }) => type === 'keys-moved'))
   await scene.settled(Promise.all([map.clear(), moved]))
   expect(await scene.count(events)).toBe(0)

@@ -101,7 +101,7 @@ test('a watch of hash ranges gets the changes of its keys only, also while the m
 test('hash ranges refuse a key without room for its slot, a split at a key, and a wrong number of shards', async () => {
   await scene.settled(map.set('k'.repeat(4093), 1))
   await expect(map.set('k'.repeat(4094), 1)).rejects.toMatchObject({ code: 'TOO_LARGE' })
-  await expect(troupe.cluster.split(counts, 'm')).rejects.toThrow('troupe.resizeMap')
+  await expect(troupe.cluster.split(counts, 'm')).rejects.toThrow('troupe.cluster.resize')
   await expect(troupe.cluster.resize(counts, 257)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
   await expect(troupe.cluster.resize(defineMap('plain'), 2)).rejects.toThrow("sharding: 'hash-range'")
 })

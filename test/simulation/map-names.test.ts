@@ -16,12 +16,7 @@ beforeEach(async () => {
   terminal = new FakeTerminal()
   terminal.replaced = {
     map: troupe.map.bind(troupe),
-    maps: (options) => troupe.cluster.maps(options),
-    status: (options) => troupe.cluster.status(options),
-    splitMap: (map, key, options) => troupe.cluster.split(map, key, options),
-    mergeMap: (map, key, options) => troupe.cluster.merge(map, key, options),
-    resizeMap: (map, shards, options) => troupe.cluster.resize(map, shards, options),
-    placeTenant: (tenant, options) => troupe.cluster.placeTenant(tenant, options),
+    ...troupe.cluster,
   }
   await scene.settled(troupe.map(events).set('a', 1))
 })
@@ -66,7 +61,7 @@ test('`@+hash` creates a map beside a sharded one, and the short name then means
 })
 
 test('a command takes a name as it is, and warns, while the cluster cannot list its maps', async () => {
-  terminal.replaced.cluster.maps = () => Promise.reject(new TroupeError('NO_QUORUM', 'a shard has no leader'))
+  terminal.replaced.maps = () => Promise.reject(new TroupeError('NO_QUORUM', 'a shard has no leader'))
   expect(await scene.settled(terminal.run('map set users ann 1'))).toBe(0)
   expect(terminal.errors).toEqual([expect.stringContaining('cannot list the maps')])
 })
@@ -126,7 +121,7 @@ test('the errors of a move have no advice about the HTTP API or about revisions'
   expect(await refusal(`split ${'x'.repeat(4097)} --map events`)).toMatch(/TOO_LARGE.*\n {2}See 'troupe split/)
 })
 
-test.each(['events', undefined, {}])('`splitMap` and `mergeMap` refuse %j instead of a definition', async (map) => {
+test.each(['events', undefined, {}])('`split` and `merge` refuse %j instead of a definition', async (map) => {
   const error = { code: 'INVALID_ARGUMENT', message: expect.stringContaining('`map` must be') }
   await expect(troupe.cluster.split(map as never, 'm')).rejects.toMatchObject(error)
   await expect(troupe.cluster.merge(map as never, 'm')).rejects.toMatchObject(error)

@@ -22,8 +22,8 @@ async function fill(map: MapDefinition<string>, keys: number): Promise<void> {
   for (let at = 0; at < keys; at++) await scene.settled(troupe.map(map).set(`k${1000 + at}`, 'x'.repeat(10 * KIB)))
 }
 
-const plan = (): ReturnType<Troupe['moves']> => scene.settled(troupe.cluster.moves())
-const change = (options: Parameters<Troupe['changeMoves']>[0]): Promise<void> =>
+const plan = (): ReturnType<Troupe['cluster']['moves']> => scene.settled(troupe.cluster.moves())
+const change = (options: Parameters<Troupe['cluster']['changeMoves']>[0]): Promise<void> =>
   scene.settled(troupe.cluster.changeMoves(options))
 
 async function places(): Promise<readonly string[]> {

@@ -61,9 +61,9 @@ const LINKS = [
 test.each(LINKS)('merges and splits end while the link between %s and %s is cut', async (one, other) => {
   await begin({}, ['g', 'm', 't'])
   cut(one, other)
-  for (const change of ['mergeMap', 'splitMap'] as const) {
+  for (const change of ['merge', 'split'] as const) {
     for (const key of ['t', 'm', 'g']) {
-      await scene.settled(troupe[change](events, key, { timeout: 20_000 }))
+      await scene.settled(troupe.cluster[change](events, key, { timeout: 20_000 }))
       expect(await failingNodes(key)).toEqual([])
     }
   }

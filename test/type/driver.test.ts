@@ -245,6 +245,7 @@ describe('the type of a Troupe', () => {
       | 'spawn'
       | 'whereis'
       | 'status'
+      | 'cluster'
       | 'trace'
       | 'health'
       | 'retire'
@@ -255,6 +256,27 @@ describe('the type of a Troupe', () => {
       | 'close'
       | typeof Symbol.asyncDispose
     >()
+    expectTypeOf<keyof TroupeWith<MapDriver>['cluster']>().toEqualTypeOf<'maps' | 'status'>()
+  })
+
+  test('a deprecated name exists if the driver supports the call for which it stands', () => {
+    type OnPeers = TroupeWith<MapDriver & Pick<Facets, 'peers' | 'schedules'>>
+    expectTypeOf<Exclude<keyof OnPeers, keyof TroupeWith<MapDriver>>>().toEqualTypeOf<
+      | 'actors'
+      | 'offer'
+      | 'programs'
+      | 'spawnOn'
+      | 'group'
+      | 'schedule'
+      | 'schedules'
+      | 'unschedule'
+      | 'pauseSchedule'
+      | 'resumeSchedule'
+      | 'nextFirings'
+    >()
+    expectTypeOf<keyof OnPeers['actors']>().toEqualTypeOf<'list' | 'offer' | 'programs' | 'spawnOn' | 'group'>()
+    expectTypeOf<ReturnType<OnPeers['actors']>>().toEqualTypeOf<ReturnType<Troupe['actors']['list']>>()
+    expectTypeOf<ReturnType<OnPeers['schedules']>>().toEqualTypeOf<ReturnType<Troupe['schedules']['list']>>()
   })
 
   test('a Troupe has all calls if its driver has all facets, or if the type of the driver does not tell its facets', () => {

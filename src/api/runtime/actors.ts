@@ -12,7 +12,7 @@ import type { ProgramInfo, Programs } from '../actor/remote/programs.ts'
 import type { Survey } from '../actor/remote/survey.ts'
 import { NO_OPTIONS } from '../data/call.ts'
 import type { Lock } from '../data/lock/lock.ts'
-import type { HandleParts } from '../data/map/map-handle.ts'
+import type { MessageParts } from '../message/parts.ts'
 
 /**
  * The calls for actors in the whole cluster. `troupe.spawn` and `troupe.whereis` serve the actors of this program.
@@ -98,7 +98,7 @@ export interface TroupeActors {
 }
 
 export function actorCalls(
-  { ending, closed, succession }: HandleParts,
+  { ending, closed, succession }: MessageParts & { readonly closed: AbortSignal },
   { programs, names, survey }: { readonly programs: Programs; readonly names: Names; readonly survey: Survey },
 ): TroupeActors {
   const groups = new Groups(programs, closed)

@@ -9,7 +9,17 @@ import { type LockState, lockState } from '../data/lock/lock.ts'
 import type { HandleParts } from '../data/map/map-handle.ts'
 import { allQueueStats } from '../message/queue/queue-handle.ts'
 import { listMaps, type NamedMap } from './list-maps.ts'
-import { type ActivateOptions, activateVersion, changeRanges, type Leadership, type OrderedMap, type RemoveNodeOptions, removeNode, replaceNode, transferLeadership } from './members.ts'
+import {
+  type ActivateOptions,
+  activateVersion,
+  changeRanges,
+  type Leadership,
+  type OrderedMap,
+  type RemoveNodeOptions,
+  removeNode,
+  replaceNode,
+  transferLeadership,
+} from './members.ts'
 import { type ChangeMovesOptions, changeMoves, type MovesOptions, planMoves } from './moves.ts'
 import { type Events, type EventsOptions, type NodeReport, NodeSurvey, type NodesOptions } from './nodes.ts'
 import { resizeMap } from './resize.ts'

@@ -147,8 +147,9 @@ export function defineAliases<Owner>(prototype: Owner, groupsOf: (owner: Owner) 
 
 /** Returns a function that has the calls of a group, and that stands for `list` itself. */
 export function callable<Calls extends object, Item>(
+  name: string,
   calls: Calls & { list(options?: CallOptions): Promise<readonly Item[]> },
 ): Calls & DeprecatedList<Item> {
   const group = Object.assign((options?: CallOptions): Promise<readonly Item[]> => group.list(options), calls)
-  return group
+  return Object.defineProperty(group, 'name', { value: name })
 }

@@ -1,7 +1,7 @@
 /** Collects the metrics of a process: the counters of its threads, and the figures of the shards that its node leads. */
 
 import type { Millis, TimePorts } from '../../base/time.ts'
-import type { Measures } from '../../contract/contract.ts'
+import type { GroupLag, Measures } from '../../contract/contract.ts'
 import { METRIC_LIST, type Metric, type MetricName } from '../../telemetry/metric/catalogue.ts'
 import { exposition } from '../../telemetry/metric/exposition.ts'
 import { readMeters, type Sample } from '../../telemetry/metric/memory.ts'

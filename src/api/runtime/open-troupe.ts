@@ -21,9 +21,30 @@ import { Programs } from '../actor/remote/programs.ts'
 import { Survey } from '../actor/remote/survey.ts'
 import { badFence, CALL_OPTIONS, checkCall, checkFence, NO_OPTIONS } from '../data/call.ts'
 import { type Barrier, barrier, type Latch, latch, once } from '../data/lock/barrier.ts'
-import { type CampaignOptions, campaign, type ObserveOptions, type Office, observe, runReplaceableSingleton } from '../data/lock/election.ts'
-import { type Lease, type Lock, type LockOptions, type LockState, type ReadWriteLockOptions, acquireLock, acquireSemaphore, openLease, useHeld, readSequencer } from '../data/lock/lock.ts'
+import {
+  type CampaignOptions,
+  campaign,
+  type ObserveOptions,
+  type Office,
+  observe,
+  runReplaceableSingleton,
+} from '../data/lock/election.ts'
+import {
+  acquireLock,
+  acquireSemaphore,
+  type Lease,
+  type Lock,
+  type LockOptions,
+  type LockState,
+  openLease,
+  type ReadWriteLockOptions,
+  readSequencer,
+  useHeld,
+} from '../data/lock/lock.ts'
 import type { HandleParts } from '../data/map/map-handle.ts'
+import { type AnyMapDefinition, openMap } from '../data/map/open-map.ts'
+import { UpdateQueues } from '../data/map/update-queue.ts'
+import { WriteLines } from '../data/map/write-lines.ts'
 import { checkDefinition } from '../data/name.ts'
 import { endingQuietly } from '../data/stream.ts'
 import { type HandlerName, Succession } from '../data/succession.ts'
@@ -31,9 +52,11 @@ import { Entities, type EntityParts } from '../entity/call/entities.ts'
 import type { EntityCollection } from '../entity/definition/collection.ts'
 import type { EntityDefinition, EntityHandle, EntityHandlers } from '../entity/definition/entity.ts'
 import { NO_CONTEXTS } from '../entity/run/context.ts'
-import type { QueueDefinition } from '../message/queue.ts'
 import { QueueHandle } from '../message/queue/queue-handle.ts'
+import type { TroupeQueue } from '../message/queue/troupe-queue.ts'
+import type { QueueDefinition } from '../message/queue.ts'
 import { type ScheduleOptions, type ScheduleTime, setSchedule } from '../message/schedule/schedule.ts'
+import { subscribePattern, TopicHandle } from '../message/topic/topic-handle.ts'
 import type { PatternSubscribeOptions, TopicBatch, TopicDefinition, TroupeTopic } from '../message/topic.ts'
 import { type TenantTransaction, type Transaction, transact, transactForTenant } from '../message/transaction.ts'
 import { WorkerTroubles } from '../message/worker-troubles.ts'
@@ -47,11 +70,6 @@ import { Metrics } from './metrics.ts'
 import type { TroupeParts } from './parts.ts'
 import { scheduleCalls } from './schedules.ts'
 import type { DrainOptions, MetricsOptions, MetricsText, TraceOptions, Troupe } from './troupe.ts'
-import { type AnyMapDefinition, openMap } from '../data/map/open-map.ts'
-import { UpdateQueues } from '../data/map/update-queue.ts'
-import { WriteLines } from '../data/map/write-lines.ts'
-import type { TroupeQueue } from '../message/queue/troupe-queue.ts'
-import { subscribePattern, TopicHandle } from '../message/topic/topic-handle.ts'
 
 export function createTroupe(parts: TroupeParts): Troupe {
   // The class has the deprecated names, but does not declare them.
@@ -128,8 +146,11 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     this.#names = new Names(this.#programs, this.#driver)
     const survey = new Survey(this.#actors, this.#programs, this.#names)
     this.cluster = clusterCalls(this.#handleParts, survey)
-    this.actors = callable(actorCalls(this.#handleParts, { programs: this.#programs, names: this.#names, survey }))
-    this.schedules = callable(scheduleCalls(this.#handleParts))
+    this.actors = callable(
+      'actors',
+      actorCalls(this.#handleParts, { programs: this.#programs, names: this.#names, survey }),
+    )
+    this.schedules = callable('schedules', scheduleCalls(this.#handleParts))
     this.#groups = { cluster: this.cluster, actors: this.actors, schedules: this.schedules }
     if (counting !== undefined) {
       const actors = new ActorMeters(this.#actors, counting.meters, parts.clock)

@@ -7,9 +7,28 @@ import type { Drivers } from '../../contract/middleware/combined.ts'
 import type { LevelTable } from '../../telemetry/log/levels.ts'
 import type { Logger } from '../../telemetry/log/logger.ts'
 import type { EntityDefinition } from '../entity/definition/entity.ts'
-import { type Address, parseAddress } from './address.ts'
+import type { Address } from './address.ts'
+import { parseAddress } from './address.ts'
 import { OTLP, parseCollector, ZIPKIN } from './collector-url.ts'
-import { addresses, copies, driver, drivers, entities, id, integer, levels, logger, MEMORY_MB, memory, names, namespace, number, oneOf, secret, text } from './option-value.ts'
+import {
+  addresses,
+  copies,
+  driver,
+  drivers,
+  entities,
+  id,
+  integer,
+  levels,
+  logger,
+  MEMORY_MB,
+  memory,
+  names,
+  namespace,
+  number,
+  oneOf,
+  secret,
+  text,
+} from './option-value.ts'
 
 /**
  * Where an acknowledged write is, on a majority of the replicas: on disk, in the operating system's cache, or in

@@ -1,7 +1,8 @@
 /** Reads the values of options, and checks them. `name` is the option or variable that an error names. */
 
 import { badArgument, checkChoice, checkInteger, invalidArgument } from '../../base/argument.ts'
-import { type NodeId, isNodeId } from '../../base/identity.ts'
+import type { NodeId } from '../../base/identity.ts'
+import { isNodeId } from '../../base/identity.ts'
 import type { Driver, FacetDriver } from '../../contract/contract.ts'
 import { isNamespace } from '../../contract/convention/namespace.ts'
 import { checkDrivers, type Drivers } from '../../contract/middleware/combined.ts'

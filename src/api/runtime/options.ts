@@ -10,8 +10,10 @@ import type { Drivers } from '../../contract/middleware/combined.ts'
 import { DEFAULT_LEVELS, type LevelTable } from '../../telemetry/log/levels.ts'
 import type { Logger } from '../../telemetry/log/logger.ts'
 import type { EntityDefinition } from '../entity/definition/entity.ts'
-import { type Address, formatAddress, isLoopback, isWildcard, parseAddress } from './address.ts'
-import { type Durability, type EngineMode, type LogFormat, type OptionName, type OptionValues, type ReadProof, type Trigger, OPTIONS } from './option-table.ts'
+import type { Address } from './address.ts'
+import { formatAddress, isLoopback, isWildcard, parseAddress } from './address.ts'
+import type { Durability, EngineMode, LogFormat, OptionName, OptionValues, ReadProof, Trigger } from './option-table.ts'
+import { OPTIONS } from './option-table.ts'
 
 /**
  * Options of `open`. The reference page `options.md` describes each of them with its environment variable, its limits and

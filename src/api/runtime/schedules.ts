@@ -3,8 +3,8 @@
 import type { WallMillis } from '../../base/time.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 import { NO_OPTIONS } from '../data/call.ts'
-import { readNextFirings } from '../message/schedule/next-firings.ts'
 import type { MessageParts } from '../message/parts.ts'
+import { readNextFirings } from '../message/schedule/next-firings.ts'
 import { listSchedules, pauseSchedule, removeSchedule, type ScheduleState } from '../message/schedule/schedule.ts'
 
 /**

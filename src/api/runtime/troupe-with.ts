@@ -3,10 +3,17 @@
 import type { FacetDriver, FacetName, Feature } from '../../contract/contract.ts'
 import type { ProgramActors } from '../actor/inspect/census.ts'
 import type { MapDefinition, TroupeMap } from '../data/map/map.ts'
-import type { BatchHandler, BatchWorkOptions, Handler, HandlerContext, Worker, WorkOptions } from '../message/worker/handler.ts'
+import type { ReceivedMessage, ReceiveOptions, TroupeQueue } from '../message/queue/troupe-queue.ts'
 import type { QueueDefinition } from '../message/queue.ts'
 import type { TopicDefinition, TroupeTopic } from '../message/topic.ts'
-import type { ReceivedMessage, ReceiveOptions, TroupeQueue } from '../message/queue/troupe-queue.ts'
+import type {
+  BatchHandler,
+  BatchWorkOptions,
+  Handler,
+  HandlerContext,
+  Worker,
+  WorkOptions,
+} from '../message/worker/handler.ts'
 import type { TroupeActors } from './actors.ts'
 import type { TroupeCluster } from './cluster.ts'
 import type { CallGroups, DeprecatedList, DeprecatedNeeds } from './deprecated.ts'

@@ -6,7 +6,15 @@ import type { HandlersOf, ProcessBody, Spawnable } from '../actor/process/defini
 import type { SpawnOptions } from '../actor/process/spawn.ts'
 import type { Barrier, Latch } from '../data/lock/barrier.ts'
 import type { CampaignOptions, ObserveOptions, Office } from '../data/lock/election.ts'
-import type { CrdtMap, CrdtMapDefinition, EventualMap, EventualMapDefinition, KeepBothMap, KeepBothMapDefinition } from '../data/map/eventual-map.ts'
+import type { Lease, Lock, LockOptions, LockState, ReadWriteLockOptions } from '../data/lock/lock.ts'
+import type {
+  CrdtMap,
+  CrdtMapDefinition,
+  EventualMap,
+  EventualMapDefinition,
+  KeepBothMap,
+  KeepBothMapDefinition,
+} from '../data/map/eventual-map.ts'
 import type { MapDefinition, PaxosMapDefinition, TroupeMap } from '../data/map/map.ts'
 import type { PaxosMap } from '../data/map/paxos-map.ts'
 import type { EntityCollection } from '../entity/definition/collection.ts'
@@ -21,7 +29,6 @@ import type { TroupeCluster } from './cluster.ts'
 import type { DeprecatedCalls, DeprecatedList } from './deprecated.ts'
 import type { Health, RetireOptions } from './health.ts'
 import type { TroupeSchedules } from './schedules.ts'
-import type { Lease, Lock, LockOptions, LockState, ReadWriteLockOptions } from '../data/lock/lock.ts'
 
 /** Options of `troupe.trace`. */
 export interface TraceOptions {

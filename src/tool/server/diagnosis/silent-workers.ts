@@ -15,7 +15,10 @@ export interface SilentWorkerPorts extends TimePorts {
 }
 
 /** Reviews the queues regularly, and warns once for each new finding. Returns a function that stops the reviews. */
-export function watchWorkers(troupe: Pick<Troupe, 'queueStats'>, ports: SilentWorkerPorts): () => void {
+export function watchWorkers(
+  troupe: { readonly cluster: Pick<Troupe['cluster'], 'queueStats'> },
+  ports: SilentWorkerPorts,
+): () => void {
   const { clock, scheduler } = ports
   let warned: string | undefined
   let isOver = false

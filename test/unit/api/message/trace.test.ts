@@ -209,7 +209,7 @@ test('the answer to a request, its message and the handler belong to the trace o
   expect(spans.at(-1)).toMatchObject({ name: 'GET /orders', hasFailed: true, traceId: TRACE })
 })
 
-test('`troupe.maps()` also works while the calls of the program are traced', async () => {
+test('`troupe.cluster.maps()` also works while the calls of the program are traced', async () => {
   const { troupe, pass } = openTraced()
   const listed = troupe
     .map(users)

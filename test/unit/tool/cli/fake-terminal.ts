@@ -34,7 +34,7 @@ export class FakeTerminal implements Terminal {
   screen: Screen | undefined
   traces: TraceReader | undefined
   /** Answers in the place of those of the memory driver. */
-  replaced: Partial<Client> = {}
+  replaced: Partial<Pick<Client, 'map'> & Client['cluster']> = {}
 
   async print(line: string): Promise<void> {
     this.out.push(line)
@@ -63,42 +63,18 @@ export class FakeTerminal implements Terminal {
   async connect(addresses: readonly string[], { namespace }: ClientOptions = {}): Promise<Client> {
     this.connectedTo = addresses
     const troupe = namespace === undefined ? this.troupe : createTroupe({ ...this.#parts, namespace })
+    const { map = troupe.map.bind(troupe), ...cluster } = this.replaced
     return {
-      map: ((definition: never) => troupe.map(definition)) as Client['map'],
-      maps: (options) => troupe.cluster.maps(options),
+      map,
       queue: (definition) => troupe.queue(definition),
-      queues: (options) => troupe.cluster.queues(options),
       topic: (definition) => troupe.topic(definition),
-      topics: (options) => troupe.cluster.topics(options),
       subscribe: (pattern, options) => troupe.subscribe(pattern, options),
       schedule: (queue, id, time, options) => troupe.schedule(queue, id, time, options),
-      unschedule: (queue, id, options) => troupe.schedules.remove(queue, id, options),
-      pauseSchedule: (queue, id, options) => troupe.schedules.pause(queue, id, options),
-      resumeSchedule: (queue, id, options) => troupe.schedules.resume(queue, id, options),
-      schedules: (options) => troupe.schedules.list(options),
-      nextFirings: (queue, id, options) => troupe.schedules.nextFirings(queue, id, options),
       lock: (name, options) => troupe.lock(name, options),
-      locks: (options) => troupe.cluster.locks(options),
       observe: (name, options) => troupe.observe(name, options),
-      actors: (options) => troupe.actors.list(options),
-      findActors: (name, options) => troupe.actors.find(name, options),
-      status: (options) => troupe.cluster.status(options),
-      removeNode: (node, options) => troupe.cluster.removeNode(node, options),
-      activateVersion: (options) => troupe.cluster.activateVersion(options),
-      replaceNode: (node, options) => troupe.cluster.replaceNode(node, options),
-      transferLeadership: (leadership, options) => troupe.cluster.transferLeadership(leadership, options),
-      mergeMap: (map, key, options) => troupe.cluster.merge(map, key, options),
-      resizeMap: (map, shards, options) => troupe.cluster.resize(map, shards, options),
-      moves: (options) => troupe.cluster.moves(options),
-      changeMoves: (options) => troupe.cluster.changeMoves(options),
-      splitMap: (map, key, options) => troupe.cluster.split(map, key, options),
-      placeTenant: (tenant, options) => troupe.cluster.placeTenant(tenant, options),
-      placements: (options) => troupe.cluster.placements(options),
-      queueStats: (options) => troupe.cluster.queueStats(options),
-      nodes: (options) => troupe.cluster.nodes(options),
-      events: (options) => troupe.cluster.events(options),
-      setLogLevel: (module, level, options) => troupe.cluster.setLogLevel(module, level, options),
-      ...this.replaced,
+      actors: troupe.actors,
+      schedules: troupe.schedules,
+      cluster: { ...troupe.cluster, ...cluster },
       close: async () => {
         this.closed++
       },

@@ -7,6 +7,7 @@ import type { ScheduleOptions, ScheduleTime } from '../../../../api/message/sche
 import type { PatternSubscribeOptions } from '../../../../api/message/topic.ts'
 import type { Transaction } from '../../../../api/message/transaction.ts'
 import type { Worker } from '../../../../api/message/worker/handler.ts'
+import type { DeprecatedCalls } from '../../../../api/runtime/deprecated.ts'
 import type { Troupe } from '../../../../api/runtime/troupe.ts'
 import { isTroupeError } from '../../../../base/error.ts'
 import type { Fence } from '../../../../contract/contract.ts'
@@ -87,36 +88,12 @@ const all =
  * The calls that are not drawn: actors and entities have tests and workloads of their own, changes of the members are
  * faults, and logs belong to the process, which the simulation lacks.
  */
-type OtherCalls =
-  | 'retire'
-  | 'entity'
-  | 'entities'
-  | 'spawn'
-  | 'whereis'
-  | 'actors'
-  | 'findActors'
-  | 'offer'
-  | 'programs'
-  | 'spawnOn'
-  | 'register'
-  | 'lookup'
-  | 'group'
-  | 'events'
-  | 'splitMap'
-  | 'mergeMap'
-  | 'resizeMap'
-  | 'moves'
-  | 'changeMoves'
-  | 'tenantTransaction'
-  | 'placeTenant'
-  | 'placements'
-  | 'setLogLevel'
-  | 'removeNode'
-  | 'replaceNode'
-  | 'activateVersion'
-  | 'transferLeadership'
+type OtherCalls = 'retire' | 'entity' | 'entities' | 'spawn' | 'whereis' | 'actors' | 'tenantTransaction'
+type ClusterCalls = 'status' | 'nodes' | 'maps' | 'queues' | 'queueStats' | 'topics' | 'locks'
+/** The names of the generators for `troupe.schedules`. A seed draws by name, so other names would change its program. */
+type ScheduleCalls = 'unschedule' | 'pauseSchedule' | 'resumeSchedule' | 'nextFirings'
 
-const TROUPE_CALLS: CallsOf<Omit<Troupe, OtherCalls>> = {
+const TROUPE_CALLS: CallsOf<Omit<Troupe, OtherCalls | Exclude<keyof DeprecatedCalls, ClusterCalls | ScheduleCalls>>> = {
   map: all(MAP_CALLS),
   queue: all(QUEUE_CALLS),
   topic: all(TOPIC_CALLS),
@@ -141,23 +118,27 @@ const TROUPE_CALLS: CallsOf<Omit<Troupe, OtherCalls>> = {
     const placement = actor.mostly([first.name.split('@')[1] ?? first.name], ['', 'elsewhere'])
     return actor.call(actor.troupe, 'transaction', placement, key, use, actor.patience)
   },
-  maps: (actor) => actor.call(actor.troupe, 'maps', actor.patience),
-  queueStats: (actor) => actor.call(actor.troupe, 'queueStats', actor.patience),
+  maps: (actor) => actor.call(actor.troupe.cluster, 'maps', actor.patience),
+  queueStats: (actor) => actor.call(actor.troupe.cluster, 'queueStats', actor.patience),
   trace: (actor) => actor.call(actor.troupe, 'trace', 'some work', () => one(actor, QUEUE_CALLS)),
-  queues: (actor) => actor.call(actor.troupe, 'queues', actor.patience),
-  topics: (actor) => actor.call(actor.troupe, 'topics', actor.patience),
+  queues: (actor) => actor.call(actor.troupe.cluster, 'queues', actor.patience),
+  topics: (actor) => actor.call(actor.troupe.cluster, 'topics', actor.patience),
   schedule: (actor) => {
     const options = { ...actor.options(SCHEDULE), value: contentOf(actor) }
     return actor.call(actor.troupe, 'schedule', queueFor(actor), scheduleId(actor), ruleOf(actor), options)
   },
-  unschedule: (actor) => actor.call(actor.troupe, 'unschedule', queueFor(actor), scheduleId(actor), actor.patience),
+  unschedule: (actor) =>
+    actor.call(actor.troupe.schedules, 'remove', queueFor(actor), scheduleId(actor), actor.patience),
   pauseSchedule: (actor) =>
-    actor.call(actor.troupe, 'pauseSchedule', queueFor(actor), scheduleId(actor), actor.patience),
+    actor.call(actor.troupe.schedules, 'pause', queueFor(actor), scheduleId(actor), actor.patience),
   resumeSchedule: (actor) =>
-    actor.call(actor.troupe, 'resumeSchedule', queueFor(actor), scheduleId(actor), actor.patience),
+    actor.call(actor.troupe.schedules, 'resume', queueFor(actor), scheduleId(actor), actor.patience),
   nextFirings: (actor) =>
-    actor.call(actor.troupe, 'nextFirings', queueFor(actor), scheduleId(actor), { ...actor.patience, count: 3 }),
-  schedules: (actor) => actor.call(actor.troupe, 'schedules', actor.patience),
+    actor.call(actor.troupe.schedules, 'nextFirings', queueFor(actor), scheduleId(actor), {
+      ...actor.patience,
+      count: 3,
+    }),
+  schedules: (actor) => actor.call(actor.troupe.schedules, 'list', actor.patience),
   lock: async (actor) =>
     hold(actor, await actor.call(actor.troupe, 'lock', nameFor(actor), actor.options(SHARED_LOCK))),
   withLock: (actor) => {
@@ -186,7 +167,7 @@ const TROUPE_CALLS: CallsOf<Omit<Troupe, OtherCalls>> = {
     const sequencer = actor.mostly([actor.recent(actor.locks)?.sequencer ?? '1.first'], ['', 'first'])
     return actor.call(actor.troupe, 'verify', actor.pick<Fence | string>(fenceOf(actor), sequencer), actor.patience)
   },
-  locks: (actor) => actor.call(actor.troupe, 'locks', actor.patience),
+  locks: (actor) => actor.call(actor.troupe.cluster, 'locks', actor.patience),
   lease: async (actor) => {
     const lease = await actor.call(actor.troupe, 'lease', { ...actor.patience, ttl: ttl(actor) })
     actor.leases.push(lease)
@@ -199,7 +180,7 @@ const TROUPE_CALLS: CallsOf<Omit<Troupe, OtherCalls>> = {
   },
   // Leave the answer out of the record, because drivers describe themselves differently.
   status: async (actor) => {
-    await actor.call(actor.troupe, 'status', actor.patience)
+    await actor.call(actor.troupe.cluster, 'status', actor.patience)
   },
   health: async (actor) => {
     await actor.call(actor.troupe, 'health', actor.patience)
@@ -208,7 +189,7 @@ const TROUPE_CALLS: CallsOf<Omit<Troupe, OtherCalls>> = {
     await actor.call(actor.troupe, 'metrics', actor.patience)
   },
   nodes: async (actor) => {
-    const asking = actor.call(actor.troupe, 'nodes', { ...actor.patience, sampleMs: actor.pick(0, 100) })
+    const asking = actor.call(actor.troupe.cluster, 'nodes', { ...actor.patience, sampleMs: actor.pick(0, 100) })
     await asking.catch((error: unknown) => {
       // Ignore the error UNSUPPORTED, because the memory driver has no nodes.
       if (!isTroupeError(error, 'UNSUPPORTED')) throw error

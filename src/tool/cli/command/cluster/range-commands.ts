@@ -89,7 +89,7 @@ function changeBorder(command: 'split' | 'merge', line: CommandLine, terminal: T
       throw line.wrong(`${map.name} is sharded by ranges of hashes: use 'troupe resize ${placeOf(map.name).name}'`)
     const point = outsideTenants(pointOf(storedMapName(map.name, line, terminal), key))
     const hadBorder = hasBorder(await client.cluster.status(callOptions(line)), point)
-    await client[`${command}Map`](map, key, callOptions(line))
+    await client.cluster[command](map, key, callOptions(line))
     const border = { map: map.name, key: point.key, isChanged: hadBorder === (command === 'merge') }
     await terminal.print(line.has('json') ? json(border) : borderText(command, border))
     return EXIT.done
@@ -116,7 +116,7 @@ function borderText(command: 'split' | 'merge', { map, key, isChanged }: Border)
  * name. Otherwise an empty map may be divided in advance.
  */
 async function findMap(
-  client: Pick<Troupe, 'maps'>,
+  client: Pick<Troupe, 'cluster'>,
   { given, sharding }: { readonly given: string; readonly sharding: 'range' | 'hash-range' },
   line: CommandLine,
   terminal: Terminal,

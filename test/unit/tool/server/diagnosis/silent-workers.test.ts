@@ -12,7 +12,7 @@ test('the log warns once of a worker that has stopped asking for messages, and a
   }
   const warnings: string[] = []
   const warn = (message: string, code: string): void => void warnings.push(`${code}: ${message}`)
-  const stop = watchWorkers({ queueStats }, { clock: time, scheduler: time, warn })
+  const stop = watchWorkers({ cluster: { queueStats } }, { clock: time, scheduler: time, warn })
   const countAfter = async (silence: number | undefined): Promise<number> => {
     lastPollMs = silence
     for (let review = 0; review < 3; review++) await time.advance(30_000)

@@ -219,7 +219,7 @@ test('the HTTP API deletes a consumer group with members only by force', async (
 test('the HTTP server asks the nodes for the list of topics only once when several records are published soon after each other', async () => {
   const { troupe, time, pass } = openWorld()
   await troupe.topic(defineTopic('events', { partitions: 3 })).publish('a')
-  const topics = vi.spyOn(troupe, 'topics')
+  const topics = vi.spyOn(troupe.cluster, 'topics')
   const publisher = new Publisher(troupe, time)
   for (const value of ['b', 'c', 'd']) await publisher.publish('events', value, {})
   expect(topics).toHaveBeenCalledTimes(1)

@@ -22,7 +22,7 @@ test('a monitor that asks for `/status` only now and then gets the present probl
   const time = new VirtualTime()
   const api = await time.until(TestApi.open(time))
   const queue = { waiting: 1, delayed: 0, leased: 0, dead: 0, isPaused: false, oldestWaitingMs: 60_000, consumers: [] }
-  const queueStats = vi.spyOn(api.troupe, 'queueStats')
+  const queueStats = vi.spyOn(api.troupe.cluster, 'queueStats')
   const codes = async (queues: readonly NamedQueueStats[]): Promise<readonly string[]> => {
     queueStats.mockImplementation(() => new Promise((resolve) => time.at(time.now() + 50, () => resolve(queues))))
     await time.advance(15_000)
