@@ -8,22 +8,22 @@ import { mkdirSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { benchActors } from './actors.mjs'
-import { measureAll, printRatios } from './cells.mjs'
-import { compareVersions } from './compare.mjs'
-import { benchEntities } from './entities.mjs'
-import { printEventual } from './eventual.mjs'
-import { printGoals } from './goals.mjs'
-import { printGrowth } from './growth.mjs'
-import { printIdle } from './idle.mjs'
-import { printKeys } from './keys.mjs'
-import { benchOutage } from './outage.mjs'
-import { printProfiles } from './profile.mjs'
-import { printScan } from './scan.mjs'
-import { Site } from './site.mjs'
-import { CLIENT, OURS, startAll } from './systems.mjs'
-import { benchTracing } from './tracing.mjs'
-import { printWaiting } from './waiting.mjs'
+import { measureAll, printRatios } from './harness/cells.mjs'
+import { compareVersions } from './harness/compare.mjs'
+import { printProfiles } from './harness/profile.mjs'
+import { Site } from './harness/site.mjs'
+import { CLIENT, OURS, startAll } from './harness/systems.mjs'
+import { benchActors } from './mode/actors/actors.mjs'
+import { benchEntities } from './mode/entities.mjs'
+import { printEventual } from './mode/eventual.mjs'
+import { printGoals } from './mode/goals.mjs'
+import { printGrowth } from './mode/growth.mjs'
+import { printIdle } from './mode/idle.mjs'
+import { printKeys } from './mode/keys.mjs'
+import { benchOutage } from './mode/outage.mjs'
+import { printScan } from './mode/scan.mjs'
+import { benchTracing } from './mode/tracing.mjs'
+import { printWaiting } from './mode/waiting.mjs'
 
 const USAGE = `npm run bench -- [options]
 
@@ -101,7 +101,7 @@ const BESIDE_JOB_QUEUES = {
   inflight: '1,256',
 }
 const SYSTEMS = ['troupe', 'floor', 'etcd', 'nats', 'rabbitmq']
-const TURN_CLIENT = fileURLToPath(new URL('./turn-client.mjs', import.meta.url))
+const TURN_CLIENT = fileURLToPath(new URL('./harness/turn-client.mjs', import.meta.url))
 
 /** @satisfies {import('node:util').ParseArgsConfig['options']} */
 const ARGUMENTS = {

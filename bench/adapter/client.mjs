@@ -5,7 +5,7 @@
  *   node bench/adapter/client.mjs ENGINE ADDRESS SECONDS ROUNDS
  */
 
-import { built, VALUE_BYTES } from '../built.mjs'
+import { built, VALUE_BYTES } from '../harness/built.mjs'
 
 /**
  * @typedef {object} Works

@@ -1,6 +1,6 @@
 /** etcd, used with `etcd3` alone. */
 
-import { built, client, installClients } from '../built.mjs'
+import { built, client, installClients } from '../harness/built.mjs'
 
 /** @param {string} address */
 export async function driver(address) {

@@ -1,7 +1,7 @@
 /** Kafka, used with `kafkajs` alone. */
 
 import { Kafka, logLevel } from 'kafkajs'
-import { built } from '../built.mjs'
+import { built } from '../harness/built.mjs'
 
 const PARTITIONS = 8
 const UNCOMMITTED = 256

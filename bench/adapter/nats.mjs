@@ -1,6 +1,6 @@
 /** NATS JetStream, used with `@nats-io/jetstream` alone. */
 
-import { built, client, installClients } from '../built.mjs'
+import { built, client, installClients } from '../harness/built.mjs'
 
 const PULLED = 256
 

@@ -1,7 +1,7 @@
 /** PostgreSQL, used with `pg` alone. */
 
 import pg from 'pg'
-import { built } from '../built.mjs'
+import { built } from '../harness/built.mjs'
 
 /** @param {string} address */
 export async function driver(address) {

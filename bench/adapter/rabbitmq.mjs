@@ -1,7 +1,7 @@
 /** RabbitMQ, used with `rabbitmq-client` alone. */
 
 import { Connection } from 'rabbitmq-client'
-import { built } from '../built.mjs'
+import { built } from '../harness/built.mjs'
 
 const PREFETCH = 256
 

@@ -1,7 +1,7 @@
 /** Redis, used with `ioredis` alone: a stream with a consumer group. */
 
 import { Redis } from 'ioredis'
-import { built } from '../built.mjs'
+import { built } from '../harness/built.mjs'
 
 const PREFETCH = 256
 

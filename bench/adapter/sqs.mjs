@@ -1,7 +1,7 @@
 /** SQS, used with `@aws-sdk/client-sqs` alone, in batches of ten. The server is an emulator on loopback. */
 
 import { SQS } from '@aws-sdk/client-sqs'
-import { built } from '../built.mjs'
+import { built } from '../harness/built.mjs'
 
 const MOST_ENTRIES = 10
 const POLLS = 16

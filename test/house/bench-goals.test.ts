@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { goalsOf, judge } from '../../bench/goals.mjs'
+import { goalsOf, judge } from '../../bench/mode/goals.mjs'
 
 function row(system: string, opsPerSecond: number, p99Ms: number) {
   const cell = { system, workload: 'map.set', inflight: 256 }

@@ -1,0 +1,58 @@
+/** Measures BullMQ on one Redis, which syncs its log once a second, as most installations do. */
+
+import { client, find, VALUE_BYTES } from '../harness/built.mjs'
+import { Inbox, repeat } from '../harness/inbox.mjs'
+import { freePorts } from '../harness/site.mjs'
+
+export const name = 'bullmq'
+export const workloads = ['queue.send', 'queue.receive+ack']
+const value = 'x'.repeat(VALUE_BYTES)
+
+export function missing() {
+  return find('redis-server') ? undefined : "'redis-server' is not installed (Debian: apt-get install redis-server)"
+}
+
+/** @param {import('../harness/site.mjs').Site} site */
+export async function serve(site) {
+  const [port = 0] = await freePorts(1)
+  const settings = { bind: '127.0.0.1', port, dir: site.folder('redis'), appendonly: 'yes', appendfsync: 'everysec' }
+  const words = Object.entries(settings).flatMap(([setting, given]) => [`--${setting}`, `${given}`])
+  site.start('bullmq-n0', find('redis-server') ?? 'redis-server', [...words, '--save', ''])
+  return port
+}
+
+/** @param {number} port */
+export async function connect(port) {
+  const { Queue, Worker } = await client('bullmq')
+  const connection = { host: '127.0.0.1', port }
+  const queue = new Queue('bench', { connection, defaultJobOptions: { removeOnComplete: true } })
+  // The client connects again by itself until Redis listens.
+  queue.on('error', () => undefined)
+  const send = () => queue.add('job', value)
+  const receive = (/** @type {number} */ concurrency) => {
+    const inbox = new Inbox()
+    /** @type {Map<string, (completed: unknown) => void>} */
+    const completions = new Map()
+    const handle = (/** @type {{ id: string }} */ { id }) =>
+      new Promise((handled) => {
+        inbox.push(() => new Promise((completed) => handled(void completions.set(id, completed))))
+      })
+    const worker = new Worker('bench', handle, { connection, concurrency })
+    worker.on('completed', (/** @type {{ id: string }} */ { id }) => {
+      completions.get(id)?.(undefined)
+      completions.delete(id)
+    })
+    const end = async () => {
+      await worker.close(true)
+      await queue.obliterate({ force: true })
+    }
+    const fill = (/** @type {number} */ count) => repeat(count, send)
+    return { operation: inbox.operation, fill, end: () => inbox.end(end) }
+  }
+  /** @type {import('../harness/system.d.ts').SystemClient} */
+  const measured = {
+    begin: ({ workload, inflight }) =>
+      workload === 'queue.send' ? { operation: send, end: () => queue.obliterate({ force: true }) } : receive(inflight),
+  }
+  return measured
+}
