@@ -1,6 +1,9 @@
 /**
  * Measures Troupe, and other systems with `--peers`. All systems take turns for each workload, because the speed of a
  * shared machine changes over time.
+ *
+ * `harness/` starts and measures the systems, `system/` has a module for each of them, and `mode/` has the separate
+ * measurements. `adapter/` compares the drivers for other engines with their bare clients.
  */
 
 import { spawnSync } from 'node:child_process'
@@ -25,58 +28,65 @@ import { printScan } from './mode/scan.mjs'
 import { benchTracing } from './mode/tracing.mjs'
 import { printWaiting } from './mode/waiting.mjs'
 
-const USAGE = `npm run bench -- [options]
+const USAGE = `npm run bench -- [mode] [options]
 
-  --json               print each row as a line of JSON
-  --inflight 1,64,256  number of calls in flight
+Without a mode, the bench measures each workload on three nodes. Choose at most one mode.
+
+Modes that compare
+  --against DIR        compares this version with another, built checkout. Both warm up, and then take 50 short turns.
+                       Prints the ratio with its 95 % confidence interval, and whether the versions differ
+  --goals              measures everything for which Troupe has a goal of speed, and prints which goals it meets. Takes
+                       about 20 minutes. First build the current etcd and NATS with \`npm run engines -- --peers\`
+  --embedded           measures one node in the application's process, with the engine in a thread (embedded) and on the
+                       event loop (inline). Compares it with the fastest durable write of the disk (disk) and with
+                       appending to a file (append). Its workloads are queue.send, and queue.sendAll with --inflight
+                       messages at once; default 1,256,1024
+  --actors             compares calls, messages and starts of actors with Erlang/OTP, which needs Elixir. Prints the
+                       processor time of an operation, and the memory of an idle actor; default 3 rounds
+  --entities           compares committed calls of entities, whose state has 256 bytes, with writes of a map. Three
+                       programs run, each with its own node; default 3 rounds
+  --eventual           compares writes of an eventually consistent map with those of a strong one, with 256 in flight;
+                       default 15 rounds
+  --tracing            prints the processor time that it costs to trace 1 % of an application's requests. With
+                       --against, also compares calls with that version; default 5 rounds
+  --engines NAME,…     compares the drivers for other engines with the bare clients of these engines; default 5 rounds
+  --scan 1000000       writes so many keys to a range-sharded map and to etcd, and compares the speed of a full scan
+
+Modes that measure sizes and failures
+  --keys 1000000       writes so many keys to three nodes. Prints the speed of random writes and reads beside that with
+                       10,000 keys, the memory of each node, and how long a killed node takes to start. Then overwrites
+                       as many keys without a pause. The nodes have a memory limit of 950 MB, or TROUPE_MEMORY_MB
+  --waiting 1000000    fills a queue of three nodes with so many messages, and prints the memory of each node. Set
+                       TROUPE_MEMORY_MB to measure messages that exceed the memory limit
+  --idle 1000          starts three nodes with so many groups, and waits two minutes. Then prints the share of a core
+                       that each node uses; default 60 seconds
+  --growth             prints the cost of a call with ten and a hundred times the connections, watchers, queues, bytes
+                       of a message and keys
+  --outage             kills the node that leads a key. Prints how long writes of this key wait in a strong, an
+                       eventually consistent and a Paxos map; default 5 rounds
+
+Options
   --workload NAME,…    map.set, map.set eventual, map.get linearizable, queue.send, queue.receive+ack, queue.roundtrip,
                        topic.publish, topic.consume, lock; default: all but map.set eventual
-  --seconds 5          duration of each measurement
-  --peers              also measure etcd, NATS, RabbitMQ and the baseline of this machine (floor), and print ratios.
+  --inflight 1,64,256  the number of calls in flight
+  --seconds 5          the duration of each measurement
+  --rounds 1           the number of measurements, of which the median counts
+  --peers              also measures etcd, NATS, RabbitMQ and the baseline of this machine (floor), and prints ratios.
                        With --embedded: BullMQ on Redis, and a queue in PostgreSQL (SKIP LOCKED)
-  --goals              measure everything for which Troupe has a goal of speed, and print which goals it meets. Takes about
-                       20 minutes. \`npm run engines -- --peers\` builds the current versions of etcd and NATS before
-  --against DIR        compare with another, built checkout of Troupe: both versions warm up, then take 50 short turns,
-                       or --rounds. Prints the ratio with its 95 % confidence interval, and whether the versions differ
-  --sampled 0.01       with --against: both clients trace their requests of ten calls with OpenTelemetry's SDK, and
-                       record this part of them
-  --exported 0.01      with --against: the nodes of this version collect traces, and export this part of them over OTLP
-  --rounds 1           number of measurements, of which the median counts
-  --system NAME,…      measure only these: troupe, floor, etcd, nats, rabbitmq; embedded, inline, disk, append, bullmq,
+  --system NAME,…      measures only these: troupe, floor, etcd, nats, rabbitmq; embedded, inline, disk, append, bullmq,
                        postgres
-  --cpu                also print the CPU time of a call in microseconds, for all servers and for the client
-  --profile DIR        write V8 CPU profiles of the three nodes and the client, and print where time went; with --against
-                       those of both versions
-  --embedded           measure one node in the application's process, with the engine in a thread (embedded) and on the
-                       event loop (inline). Compare with the fastest durable write of the disk (disk) and with appending
-                       to a file (append). Workloads: queue.send, and queue.sendAll with --inflight messages at once;
-                       default 1,256,1024
-  --actors             measure calls, messages and starts of actors, beside Erlang/OTP (needs Elixir): processor time of
-                       an operation, and memory of an idle actor; default 3 rounds
-  --entities           compare committed calls of entities, with a state of 256 bytes, with writes of a map: three
-                       programs, each with its own node; default 3 rounds
-  --eventual           compare writes of an eventually consistent map with those of a strong one, in turns and with 256
-                       in flight; default 15 rounds
-  --tracing            print what it costs to trace 1 % of an application's requests, in processor time, which depends
-                       little on other load; with --against also how calls compare with that version; default 5 rounds
-  --engines NAME,…     compare the drivers for other engines with the bare clients of these engines, in turns
-  --keys 1000000       write so many keys to three nodes, and print the speed of random writes and reads beside that with
-                       10,000 keys, the memory of each node, and how long one takes to start after it was killed. Then
-                       overwrite as many keys without a pause. The nodes have a memory limit of 950 MB, or
-                       TROUPE_MEMORY_MB
-  --growth             print what a call costs with ten and a hundred times the connections, watchers, queues, bytes of
-                       a message and keys
-  --scan 1000000       write so many keys to a range-sharded map and to etcd, and compare the speed of a scan of all
-  --outage             kill the node that leads a key, and print for how long writes of this key wait in a strong, an
-                       eventually consistent and a Paxos map; default 5 rounds
-  --idle 1000          start three nodes with so many groups, wait two minutes, and print which part of a core each node
-                       uses for --seconds; default 60
-  --waiting 1000000    fill a queue of three nodes with so many messages, and print the memory of each node
+  --sampled 0.01       with --against: both clients trace their requests of ten calls with OpenTelemetry's SDK, and
+                       record this share of them
+  --exported 0.01      with --against: the nodes of this version collect traces, and export this share of them over OTLP
+  --cpu                also prints the processor time of a call in microseconds, for all servers and for the client
+  --profile DIR        writes V8 CPU profiles of the three nodes and the client, and prints where the time went. With
+                       --against, it profiles both versions
+  --json               prints each row as a line of JSON
 
-Each system warms up before a workload. It runs as three processes, stores values of 256 bytes, and is used in its fastest usual way. For a consumer,
-messages in flight are delivered and not yet acknowledged. Messages to consume are stored before the measurement.
-Troupe, etcd and RabbitMQ answer a write once a majority has synced it. NATS answers before it syncs. NATS and RabbitMQ
-do not confirm acknowledgements.`
+Each system warms up before a workload. It runs as three processes, stores values of 256 bytes, and is used in its
+fastest usual way. For a consumer, messages in flight are delivered and not yet acknowledged. Messages to consume are
+stored before the measurement. Troupe, etcd and RabbitMQ answer a write once a majority has synced it. NATS answers
+before it syncs. NATS and RabbitMQ do not confirm acknowledgements.`
 
 const WORKLOADS = [
   'map.set',

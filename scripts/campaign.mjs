@@ -112,12 +112,22 @@ function integer(option, value, least = 1) {
 function list() {
   const groups = Object.entries(GROUPS).map(([heading, campaigns]) => {
     const rows = Object.entries(campaigns).map((/** @type {[string, Campaign]} */ [name, campaign]) => {
-      const size = 'size' in campaign ? `${campaign.size?.default} ${campaign.size?.counts}` : ''
-      return `  ${name.padEnd(19)}${size.padEnd(19)}${campaign.checks}`
+      const size = 'size' in campaign ? campaign.size : undefined
+      return listLine(name, size?.counts ?? '', size?.default ?? '', campaign.checks)
     })
     return [heading, ...rows].join('\n')
   })
-  return [`  ${'NAME'.padEnd(19)}${'DEFAULT --size'.padEnd(19)}WHAT IT CHECKS`, ...groups].join('\n\n')
+  return [listLine('NAME', 'SIZE COUNTS', 'DEFAULT', 'CHECKS'), ...groups].join('\n\n')
+}
+
+/**
+ * @param {string} name
+ * @param {string} counts
+ * @param {string | number} usual
+ * @param {string} checks
+ */
+function listLine(name, counts, usual, checks) {
+  return `  ${name.padEnd(19)}${counts.padEnd(12)}${String(usual).padStart(7)}  ${checks}`
 }
 
 /**

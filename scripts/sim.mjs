@@ -4,15 +4,23 @@
  *   npm run sim -- --seeds 500                           seeds 1 to 500, on all cores
  *   npm run sim -- --workload queue --seed 7 --trace     one seed, with a line for each event
  *
- * The workloads are map, queue, lifetime, topic, lock, share, schedule, transaction, deletion, watch, drain, mixed,
- * entity, deploy, eventual, range, tenant, maps, transfer, backup, space, removal, register (like map, with Paxos
- * registers), differing (a program of the campaign differ) and emptied (on one node, unless --nodes says otherwise). Without
- * --workload, every second seed is one of differing, and the others take the other workloads in turn.
+ *   --seeds N, --from N    the number of seeds (20), and the first one (1)
+ *   --workload NAME        map, queue, lifetime, topic, lock, share, schedule, transaction, deletion, watch, drain, mixed,
+ *                          entity, deploy, eventual, range, tenant, maps, transfer, backup, space, removal, register (like
+ *                          map, with Paxos registers), differing (a program of the campaign differ) or emptied (on one
+ *                          node, unless --nodes says otherwise). Without this option, every second seed is one of
+ *                          differing, and the others take the other workloads in turn
+ *   --nodes N, --shards N, --clients N
+ *                          the size of the cluster
+ *   --seconds N            the virtual time of a seed
+ *   --faults a,b           lets only these faults happen
+ *   --small                sets small limits, so that shards refuse some calls
+ *   --history FILE         writes the calls of the clients; scripts/porcupine/README.md has the format
+ *   --jobs N               the number of threads
+ *   --first-failure        stops at the first failure, and does not report uncalled functions
+ *   --dist FOLDER          runs this build instead of dist
  *
- * More options: --from N (first seed), --nodes N, --shards N, --clients N, --seconds N, --faults a,b, --history FILE
- * (writes what the clients saw), --small (small limits, so that shards refuse some calls), --first-failure (stops at
- * the first failure, and does not report uncalled functions), --dist FOLDER (runs this build instead of dist). The exit
- * code is 1 if a seed failed.
+ * The exit code is 1 if a seed failed.
  */
 
 import { writeFileSync } from 'node:fs'

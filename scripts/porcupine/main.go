@@ -1,5 +1,5 @@
 // Checks histories of registers with Porcupine, a linearizability checker that does not belong to Troupe.
-// CONTRIBUTING.md describes the files. Usage: go run . FILE…
+// README.md describes the files. Usage: go run . FILE…
 package main
 
 import (

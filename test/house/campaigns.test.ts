@@ -77,7 +77,7 @@ test('`--list` prints each campaign with its default size', () => {
   const { status, stdout } = campaign('--list')
   expect(status).toBe(0)
   expect(campaigns.filter(([name]) => !stdout.includes(`\n  ${name} `))).toEqual([])
-  expect(stdout).toMatch(/leader-kills +30 kills +no acknowledged write is lost/)
+  expect(stdout).toMatch(/leader-kills +kills +30 +no acknowledged write is lost/)
 })
 
 test.each([
