@@ -31,7 +31,11 @@ const STEPS = new Map([
 ])
 
 /** These tests compare generated text with committed files: see test/golden/golden.ts. */
-const GOLDEN_TESTS = ['test/golden/', 'test/unit/tool/cli/reference.test.ts', 'test/scenario/raft.test.ts']
+const GOLDEN_TESTS = [
+  'test/golden/',
+  'test/unit/tool/cli/reference.test.ts',
+  'test/unit/native/engine/protocol/raft/scenario/raft.test.ts',
+]
 
 const root = fileURLToPath(new URL('../', import.meta.url))
 const PATH = [join(root, 'node_modules', '.bin'), process.env.PATH].join(delimiter)

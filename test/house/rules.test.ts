@@ -254,7 +254,7 @@ const purity: readonly Violation[] = [
   },
   { file: 'test/unit/sleep.test.ts', content: 'setTimeout(() => {}, 10)', rule: 'no-restricted-globals' },
   {
-    file: 'test/scenario/nap.ts',
+    file: 'test/simulation/nap.ts',
     content: "import { setTimeout as nap } from 'node:timers/promises'\n\nawait nap(1)",
     rule: 'no-restricted-imports',
   },

@@ -9,7 +9,7 @@ import {
 import type { RaftMessage } from '../../../../../../src/native/engine/protocol/raft/message.ts'
 import { Raft } from '../../../../../../src/native/engine/protocol/raft/raft.ts'
 import { PENDING_READS } from '../../../../../../src/native/engine/protocol/raft/read.ts'
-import { RaftCluster } from '../../../../../scenario/raft-cluster.ts'
+import { RaftCluster } from './scenario/raft-cluster.ts'
 
 const [a, b, c] = ['a', 'b', 'c'] as unknown as [NodeId, NodeId, NodeId]
 

@@ -1,8 +1,8 @@
 import { describe, expect } from 'vitest'
 import { SeededRandom } from '../../../../../../src/base/random.ts'
-import { RaftCluster } from '../../../../../scenario/raft-cluster.ts'
-import { RaftHistory } from '../../../../../scenario/raft-history.ts'
 import { testSeeds } from '../../../../../seeds.ts'
+import { RaftCluster } from './scenario/raft-cluster.ts'
+import { RaftHistory } from './scenario/raft-history.ts'
 
 const SEEDS = 150
 const STEPS = 6000

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { SeededRandom } from '../../../../../../src/base/random.ts'
-import { type Envelope, RaftCluster } from '../../../../../scenario/raft-cluster.ts'
+import { type Envelope, RaftCluster } from './scenario/raft-cluster.ts'
 
 const VOTERS = ['a', 'b', 'c', 'd', 'e']
 const SEEDS = 20

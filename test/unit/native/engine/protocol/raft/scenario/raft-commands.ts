@@ -1,9 +1,9 @@
 /** The commands of Raft scenarios. Each acts on a cluster of cores, and prints what it has changed. */
 
-import { assert, required } from '../../src/base/assert.ts'
-import type { NodeId } from '../../src/base/identity.ts'
-import type { LogPosition } from '../../src/native/engine/protocol/core.ts'
-import type { Configuration, RaftOutput } from '../../src/native/engine/protocol/raft/message.ts'
+import { assert, required } from '../../../../../../../src/base/assert.ts'
+import type { NodeId } from '../../../../../../../src/base/identity.ts'
+import type { LogPosition } from '../../../../../../../src/native/engine/protocol/core.ts'
+import type { Configuration, RaftOutput } from '../../../../../../../src/native/engine/protocol/raft/message.ts'
 import { type Envelope, RaftCluster, type Storage } from './raft-cluster.ts'
 
 /** A line of a scenario: `name argument… key=value…`. */

@@ -1,11 +1,11 @@
 /** Records what a cluster of Raft cores has promised, and fails at the first step that breaks a promise. */
 
-import { assert, required } from '../../src/base/assert.ts'
-import type { NodeId } from '../../src/base/identity.ts'
-import type { LogIndex, Term } from '../../src/native/engine/protocol/core.ts'
-import { decodeConfiguration } from '../../src/native/engine/protocol/raft/configuration.ts'
-import type { Configuration, Entry } from '../../src/native/engine/protocol/raft/message.ts'
-import type { RaftReady } from '../../src/native/engine/protocol/raft/ready.ts'
+import { assert, required } from '../../../../../../../src/base/assert.ts'
+import type { NodeId } from '../../../../../../../src/base/identity.ts'
+import type { LogIndex, Term } from '../../../../../../../src/native/engine/protocol/core.ts'
+import { decodeConfiguration } from '../../../../../../../src/native/engine/protocol/raft/configuration.ts'
+import type { Configuration, Entry } from '../../../../../../../src/native/engine/protocol/raft/message.ts'
+import type { RaftReady } from '../../../../../../../src/native/engine/protocol/raft/ready.ts'
 import type { Machine, RaftCluster, Storage } from './raft-cluster.ts'
 
 /**

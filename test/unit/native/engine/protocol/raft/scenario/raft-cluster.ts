@@ -1,11 +1,15 @@
 /** A cluster of Raft cores in one process. Messages, disks and time move only when a test says so. */
 
-import { assert, required } from '../../src/base/assert.ts'
-import type { NodeId } from '../../src/base/identity.ts'
-import { SeededRandom } from '../../src/base/random.ts'
-import type { LogIndex, LogPosition, Term, Written } from '../../src/native/engine/protocol/core.ts'
-import { DEFAULT_LIMITS, DEFAULT_TIMING, type RaftLimits } from '../../src/native/engine/protocol/raft/config.ts'
-import { decodeConfiguration } from '../../src/native/engine/protocol/raft/configuration.ts'
+import { assert, required } from '../../../../../../../src/base/assert.ts'
+import type { NodeId } from '../../../../../../../src/base/identity.ts'
+import { SeededRandom } from '../../../../../../../src/base/random.ts'
+import type { LogIndex, LogPosition, Term, Written } from '../../../../../../../src/native/engine/protocol/core.ts'
+import {
+  DEFAULT_LIMITS,
+  DEFAULT_TIMING,
+  type RaftLimits,
+} from '../../../../../../../src/native/engine/protocol/raft/config.ts'
+import { decodeConfiguration } from '../../../../../../../src/native/engine/protocol/raft/configuration.ts'
 import type {
   Configuration,
   Entry,
@@ -13,9 +17,9 @@ import type {
   RaftOutput,
   RaftRequest,
   RaftWrite,
-} from '../../src/native/engine/protocol/raft/message.ts'
-import { Raft } from '../../src/native/engine/protocol/raft/raft.ts'
-import type { RaftReady } from '../../src/native/engine/protocol/raft/ready.ts'
+} from '../../../../../../../src/native/engine/protocol/raft/message.ts'
+import { Raft } from '../../../../../../../src/native/engine/protocol/raft/raft.ts'
+import type { RaftReady } from '../../../../../../../src/native/engine/protocol/raft/ready.ts'
 
 /** A snapshot on its way. The host sends it outside of Raft. */
 export interface SnapshotTransfer {

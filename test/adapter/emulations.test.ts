@@ -5,8 +5,8 @@ import { kafka } from '../../src/adapter/kafka/kafka.ts'
 import { defineQueue } from '../../src/api/message/queue.ts'
 import { memoryDriver } from '../../src/driver.ts'
 import { open } from '../../src/platform/open.ts'
-import { ENGINES } from '../adapter/engines.ts'
-import { root } from './os-process.ts'
+import { root } from '../process/os-process.ts'
+import { ENGINES } from './engines.ts'
 
 const ADDRESSES: Readonly<Record<string, string>> = {
   etcd: 'http://127.0.0.1:1',

@@ -1,10 +1,10 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
-import { IS_UPDATE } from '../golden/golden.ts'
+import { IS_UPDATE } from '../../../../../../golden/golden.ts'
 import { type Command, RaftScenario } from './raft-commands.ts'
 import { type Block, formatScenario, parseScenario } from './scenario-file.ts'
 
-const FOLDER = new URL('./raft/', import.meta.url)
+const FOLDER = new URL('./files/', import.meta.url)
 
 function parseCommand(line: string): Command {
   const [name = '', ...rest] = line.split(' ').filter((word) => word !== '')
