@@ -85,7 +85,7 @@ export const MAPS = [
   },
   {
     name: 'let a new node answer before it has the eventually consistent maps',
-    file: 'native/engine/cluster/node/leaderless.js',
+    file: 'native/engine/cluster/node/store/leaderless.js',
     find: 'else if (this.#eventual.isLacking) source.reply(request.id, REPLY.refused, LACKING);',
     replace: 'else if (false) source.reply(request.id, REPLY.refused, LACKING);',
     seeds: 8,

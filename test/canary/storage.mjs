@@ -3,7 +3,7 @@
 export const STORAGE = [
   {
     name: 'accept writes until the disk is full',
-    file: 'native/engine/cluster/node/budget/disk-budget.js',
+    file: 'native/engine/cluster/node/store/disk-budget.js',
     find: 'const isFull = spareBytes < 0 || isBlocked;',
     replace: 'const isFull = false;',
     seeds: 40,

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
 import { crdt, defineMap } from '../../src/index.ts'
-import { MemoryBudget } from '../../src/native/engine/cluster/node/budget/memory-budget.ts'
+import { MemoryBudget } from '../../src/native/engine/cluster/node/shared/memory-budget.ts'
 import { backUp, operator, restored, SHARDS } from './backup-scene.ts'
 import { Scene } from './scene.ts'
 

@@ -2,7 +2,7 @@
 
 import type { Millis } from '../../base/time.ts'
 import type { NodeMeters } from '../../native/engine/cluster/group/execution.ts'
-import type { NodeEvent } from '../../native/engine/cluster/node/ports.ts'
+import type { NodeEvent } from '../../native/engine/cluster/node/shared/ports.ts'
 import type { HintEvent } from '../../native/engine/protocol/eventual/hints.ts'
 import type { Family, Meter, Meters } from '../../telemetry/metric/meters.ts'
 

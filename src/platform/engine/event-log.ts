@@ -3,7 +3,7 @@
 import type { RecoveryRecord } from '../../native/engine/cluster/group/meta.ts'
 import type { ClockEvent } from '../../native/engine/cluster/node/contact/clock-rates.ts'
 import type { HealthEvent, Reach } from '../../native/engine/cluster/node/contact/health.ts'
-import type { NodeEvent } from '../../native/engine/cluster/node/ports.ts'
+import type { NodeEvent } from '../../native/engine/cluster/node/shared/ports.ts'
 import type { CopiedEvent } from '../../native/engine/cluster/paxos/registers.ts'
 import type { RaftEvent } from '../../native/engine/protocol/raft/message.ts'
 import type { LogLevel, LogReport } from '../../telemetry/log/event.ts'

@@ -8,7 +8,7 @@ import { performance } from 'node:perf_hooks'
 import process from 'node:process'
 import { clearTimeout, setTimeout } from 'node:timers'
 import type { Millis } from '../../base/time.ts'
-import { MemoryBudget } from '../../native/engine/cluster/node/budget/memory-budget.ts'
+import { MemoryBudget } from '../../native/engine/cluster/node/shared/memory-budget.ts'
 import { garbageCollector } from '../system/garbage.ts'
 
 /** The shortest and the longest time between two measurements. Each takes up to half a millisecond. */

@@ -1,6 +1,6 @@
 /** Recognises the events of a node that only a bug can cause. */
 
-import type { NodeEvent } from '../../../native/engine/cluster/node/ports.ts'
+import type { NodeEvent } from '../../../native/engine/cluster/node/shared/ports.ts'
 
 /**
  * Returns the bug that an event reveals; undefined if there is none.

@@ -1,6 +1,6 @@
 /** Counts the rare events of nodes, so that a run can say which of them it has reached. */
 
-import type { NodeEvent } from '../../../native/engine/cluster/node/ports.ts'
+import type { NodeEvent } from '../../../native/engine/cluster/node/shared/ports.ts'
 import type { Coverage } from '../world/coverage.ts'
 import type { Site } from './site.ts'
 

@@ -1,5 +1,5 @@
 import type { TimePorts } from '../../../base/time.ts'
-import { MemoryBudget } from '../../../native/engine/cluster/node/budget/memory-budget.ts'
+import { MemoryBudget } from '../../../native/engine/cluster/node/shared/memory-budget.ts'
 import type { Computer } from '../world/computer.ts'
 import type { Coverage } from '../world/coverage.ts'
 import { reliefMsOf, type Scenario } from '../world/scenario.ts'

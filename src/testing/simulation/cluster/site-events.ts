@@ -1,6 +1,6 @@
 /** Follows the events of a simulated node, to know whether its data is complete. */
 
-import type { NodeEvent } from '../../../native/engine/cluster/node/ports.ts'
+import type { NodeEvent } from '../../../native/engine/cluster/node/shared/ports.ts'
 import type { Invariants } from '../check/invariants.ts'
 import { bugOf } from '../check/node-events.ts'
 import type { Site } from './site.ts'

@@ -5,7 +5,7 @@
 
 import type { SeededRandom } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
-import type { NodeSettings } from '../../../native/engine/cluster/node/settings.ts'
+import type { NodeSettings } from '../../../native/engine/cluster/node/shared/settings.ts'
 import { MACHINE_LIMITS, type MachineLimits } from '../../../native/engine/machine/table/limits.ts'
 import { DEFAULT_LIMITS } from '../../../native/engine/protocol/raft/config.ts'
 import type { LinkQuality } from './link.ts'

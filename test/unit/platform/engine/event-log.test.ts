@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { TroupeError } from '../../../../src/base/error.ts'
 import type { GroupId, NodeId } from '../../../../src/base/identity.ts'
-import type { NodeEvent } from '../../../../src/native/engine/cluster/node/ports.ts'
+import type { NodeEvent } from '../../../../src/native/engine/cluster/node/shared/ports.ts'
 import { EventLog } from '../../../../src/platform/engine/event-log.ts'
 import { Log } from '../../../../src/telemetry/log/log.ts'
 

@@ -3,7 +3,7 @@ import { required } from '../../../../../src/base/assert.ts'
 import { META_GROUP, type NodeId } from '../../../../../src/base/identity.ts'
 import { appliedMoveRules, appliedShardMap } from '../../../../../src/native/engine/cluster/group/meta.ts'
 import type { ClusterNode } from '../../../../../src/native/engine/cluster/node/node.ts'
-import type { NodeSettings } from '../../../../../src/native/engine/cluster/node/settings.ts'
+import type { NodeSettings } from '../../../../../src/native/engine/cluster/node/shared/settings.ts'
 import { MemorySnapshots } from '../../../../../src/native/engine/host/snapshot/memory-snapshots.ts'
 import { TestCluster } from './cluster.ts'
 

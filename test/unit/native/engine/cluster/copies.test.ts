@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { ClusterNode } from '../../../../../src/native/engine/cluster/node/node.ts'
-import type { NodeSettings } from '../../../../../src/native/engine/cluster/node/settings.ts'
+import type { NodeSettings } from '../../../../../src/native/engine/cluster/node/shared/settings.ts'
 import { MemorySnapshots } from '../../../../../src/native/engine/host/snapshot/memory-snapshots.ts'
 import { TestCluster } from './cluster.ts'
 

@@ -3,7 +3,7 @@ import { required } from '../../../../../src/base/assert.ts'
 import { META_GROUP } from '../../../../../src/base/identity.ts'
 import { appliedShardMap } from '../../../../../src/native/engine/cluster/group/meta.ts'
 import { BALANCE_LIMITS, type BalanceLimits } from '../../../../../src/native/engine/cluster/member/balancer.ts'
-import { MemoryBudget } from '../../../../../src/native/engine/cluster/node/budget/memory-budget.ts'
+import { MemoryBudget } from '../../../../../src/native/engine/cluster/node/shared/memory-budget.ts'
 import { MemorySnapshots } from '../../../../../src/native/engine/host/snapshot/memory-snapshots.ts'
 import { TestCluster } from './cluster.ts'
 

@@ -5,9 +5,9 @@ import type { Holding } from '../../../host/log-device.ts'
 import type { Groups } from '../../group/groups.ts'
 import type { Snapshotter } from '../../snapshot/snapshotter.ts'
 import type { Readiness } from '../contact/readiness.ts'
-import type { NodePorts } from '../ports.ts'
 import type { ReviewTimer } from '../review-timer.ts'
-import { DiskBudget } from './disk-budget.ts'
+import type { NodePorts } from '../shared/ports.ts'
+import { DiskBudget } from '../store/disk-budget.ts'
 
 interface NodeParts extends NodePorts {
   readonly self: NodeId

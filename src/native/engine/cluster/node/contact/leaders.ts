@@ -8,7 +8,7 @@ import type { Term } from '../../../protocol/core.ts'
 import type { PeerProgress } from '../../../protocol/raft/raft.ts'
 import type { Group } from '../../group/group.ts'
 import type { Groups } from '../../group/groups.ts'
-import type { Led } from './announcement.ts'
+import type { Led } from './leadership.ts'
 import type { NodeLiveness } from './liveness.ts'
 import type { Readiness } from './readiness.ts'
 

@@ -8,8 +8,8 @@
 import type { NodeId } from '../../../../../base/identity.ts'
 import type { Clock, Millis, Scheduler, TimePorts, Timer } from '../../../../../base/time.ts'
 import type { Liveness } from '../../../protocol/core.ts'
-import type { NodePorts } from '../ports.ts'
-import type { NodeSettings } from '../settings.ts'
+import type { NodePorts } from '../shared/ports.ts'
+import type { NodeSettings } from '../shared/settings.ts'
 import { ClockRates } from './clock-rates.ts'
 import { Delay } from './delay.ts'
 

@@ -12,7 +12,7 @@ import type { Network } from '../../../host/port.ts'
 import type { RaftMessage } from '../../../protocol/raft/message.ts'
 import { type GroupMessage, readGroupMessage, writeGroupMessage } from '../../../wire/envelope.ts'
 import { type Introduction, readIntroduction, writeIntroduction } from '../../../wire/introduction.ts'
-import type { NodeSettings } from '../settings.ts'
+import type { NodeSettings } from '../shared/settings.ts'
 import type { NodeLiveness } from './liveness.ts'
 import { WINDOW_BYTES, Window } from './window.ts'
 

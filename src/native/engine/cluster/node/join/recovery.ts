@@ -9,7 +9,7 @@ import { isLocal } from '../../../host/local-log.ts'
 import type { Group } from '../../group/group.ts'
 import type { Groups } from '../../group/groups.ts'
 import { appliedRecovery } from '../../group/meta.ts'
-import type { NodeEvent } from '../ports.ts'
+import type { NodeEvent } from '../shared/ports.ts'
 import { withDamaged } from './charter.ts'
 import type { Introductions } from './introductions.ts'
 

@@ -5,7 +5,7 @@ import type { MemberStatus } from '../../../../../contract/model/status.ts'
 import type { Acceptors } from '../../../protocol/paxos/acceptors.ts'
 import type { Groups } from '../../group/groups.ts'
 import type { Leaders } from '../contact/leaders.ts'
-import type { NodeSettings } from '../settings.ts'
+import type { NodeSettings } from '../shared/settings.ts'
 
 export interface NodeView {
   readonly settings: Pick<NodeSettings, 'cluster' | 'node' | 'durability'>

@@ -3,17 +3,17 @@
  * After another deletion, the cluster must keep no more than a new one.
  */
 
-import { defineMap } from '../../../api/data/map/map.ts'
-import { defineQueue } from '../../../api/message/queue.ts'
-import { defineTopic } from '../../../api/message/topic.ts'
-import type { Troupe } from '../../../api/runtime/troupe.ts'
-import { isTroupeError } from '../../../base/error.ts'
-import type { Millis } from '../../../base/time.ts'
-import type { Program } from '../cluster/program.ts'
-import { callAgain } from './call-again.ts'
-import { MAPS } from './mixed/things.ts'
+import { defineMap } from '../../../../api/data/map/map.ts'
+import { defineQueue } from '../../../../api/message/queue.ts'
+import { defineTopic } from '../../../../api/message/topic.ts'
+import type { Troupe } from '../../../../api/runtime/troupe.ts'
+import { isTroupeError } from '../../../../base/error.ts'
+import type { Millis } from '../../../../base/time.ts'
+import type { Program } from '../../cluster/program.ts'
+import { callAgain } from '../call-again.ts'
+import type { Workload, WorkloadPorts } from '../workload.ts'
 import { mixedWorkload } from './mixed.ts'
-import type { Workload, WorkloadPorts } from './workload.ts'
+import { MAPS } from './things.ts'
 
 /** How long the cluster rests at the end: longer than shards keep anything for clients that may return. */
 const REST_MS: Millis = 4_000_000

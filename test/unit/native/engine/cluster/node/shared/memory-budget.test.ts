@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { MemoryBudget } from '../../../../../../../src/native/engine/cluster/node/budget/memory-budget.ts'
+import { MemoryBudget } from '../../../../../../../src/native/engine/cluster/node/shared/memory-budget.ts'
 import { TestCluster } from '../../cluster.ts'
 
 const MB = 2 ** 20

@@ -4,15 +4,15 @@
  * comparison with the memory driver (`run/differing.ts`) checks the answers.
  */
 
-import { type ErrorCode, isTroupeError } from '../../../base/error.ts'
-import type { Millis } from '../../../base/time.ts'
-import type { Program, ProgramContext } from '../cluster/program.ts'
-import { Actor, Consumers, Memories } from './mixed/actor.ts'
-import { Habits } from './mixed/habits.ts'
-import { Marks } from './mixed/marks.ts'
-import { show } from './mixed/show.ts'
-import { act } from './mixed/troupe-calls.ts'
-import type { Workload, WorkloadPorts } from './workload.ts'
+import { type ErrorCode, isTroupeError } from '../../../../base/error.ts'
+import type { Millis } from '../../../../base/time.ts'
+import type { Program, ProgramContext } from '../../cluster/program.ts'
+import type { Workload, WorkloadPorts } from '../workload.ts'
+import { Actor, Consumers, Memories } from './actor.ts'
+import { Habits } from './habits.ts'
+import { Marks } from './marks.ts'
+import { show } from './show.ts'
+import { act } from './troupe-calls.ts'
 
 const PROGRAMS = 4
 /** The longest time that `act` takes to make one call or a few. Calls that wait give up after three seconds. */

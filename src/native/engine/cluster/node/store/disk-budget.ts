@@ -13,7 +13,7 @@ import type { Group } from '../../group/group.ts'
 import { footprintOf } from '../../snapshot/footprint.ts'
 import { type DiskUse, Reclaimer } from '../../snapshot/reclaimer.ts'
 import { diskRefusal, memoryRefusal } from '../../stream/refusal.ts'
-import type { NodePorts } from '../ports.ts'
+import type { NodePorts } from '../shared/ports.ts'
 
 export interface DiskBudgetPorts {
   readonly node: Pick<NodePorts, 'clock' | 'log' | 'snapshots' | 'images' | 'reserve' | 'memory' | 'meters' | 'observe'>
