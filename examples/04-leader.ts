@@ -1,4 +1,7 @@
-/** Serves a route on the elected leader only; the other processes redirect callers to it (docs/guide/data/locks-and-elections.md). */
+/**
+ * Serves a route on the elected leader only; the other processes redirect callers to it
+ * (docs/guide/data/locks-and-elections.md).
+ */
 
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
@@ -44,7 +47,7 @@ async function startReplica(name: string, address: string) {
 }
 
 await using node = await open({ listen: '127.0.0.1:0' })
-const address = (await node.status()).members[0]?.address ?? ''
+const address = (await node.cluster.status()).members[0]?.address ?? ''
 
 const ann = await startReplica('ann', address)
 await ann.elected

@@ -1,4 +1,7 @@
-/** Sets cron schedules that fire once in the whole cluster, whichever processes set them (docs/guide/messages/schedules.md). */
+/**
+ * Sets cron schedules that fire once in the whole cluster, whichever processes set them
+ * (docs/guide/messages/schedules.md).
+ */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { defineQueue, open } from 'troupe'
@@ -17,7 +20,7 @@ for (let process = 1; process <= 3; process++) {
     { value: { kind: 'full' }, missed: 'latest' },
   )
 }
-const schedules = await troupe.schedules()
+const schedules = await troupe.schedules.list()
 console.log(
   'set by three, there once:',
   schedules
@@ -39,6 +42,6 @@ while (firings.length < 3) await sleep(50)
 await worker.drain()
 console.log('three firings, three names:', new Set(firings).size)
 
-console.log('ended:', await troupe.unschedule(reports, 'beat'))
+console.log('ended:', await troupe.schedules.remove(reports, 'beat'))
 
 await troupe.close()

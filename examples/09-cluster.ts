@@ -1,6 +1,7 @@
 /**
- * Runs as a single process, or as one of three nodes, depending on environment variables (docs/guide/start/first-cluster.md).
- * Each tenant has a queue of its own, so that a tenant with a million jobs does not delay the others.
+ * Runs as a single process, or as one of three nodes, depending on environment variables
+ * (docs/guide/start/first-cluster.md). Each tenant has a queue of its own, so that a tenant with a million jobs does
+ * not delay the others.
  *
  *   export TROUPE_JOIN=127.0.0.1:7501,127.0.0.1:7502,127.0.0.1:7503
  *   TROUPE_NODE=n1 TROUPE_LISTEN=127.0.0.1:7501 TROUPE_DATA_DIR=./n1 npx tsx 09-cluster.ts

@@ -1,4 +1,7 @@
-/** A chat room with presence: groups of actors that may run in any process of the cluster (docs/guide/actors/actors.md). */
+/**
+ * A chat room with presence: groups of actors that may run in any process of the cluster
+ * (docs/guide/actors/actors-in-a-cluster.md).
+ */
 
 import { defineActor, open, type Troupe } from 'troupe'
 
@@ -19,12 +22,12 @@ const session = defineActor('session', {
 
 async function enter(troupe: Troupe, name: string) {
   const actor = await troupe.spawn(session, { input: name })
-  await troupe.group('lobby').join(actor, { meta: { name } })
+  await troupe.actors.group('lobby').join(actor, { meta: { name } })
   return actor
 }
 
 const troupe = await open()
-const lobby = troupe.group<Line, { readonly name: string }>('lobby')
+const lobby = troupe.actors.group<Line, { readonly name: string }>('lobby')
 
 // One stream has the members and then each change, so a page that shows who is online never misses anybody.
 const online = new Set<string>()

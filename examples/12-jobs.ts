@@ -58,7 +58,7 @@ console.log('the film is cancelled')
 // next one is skipped.
 const every = { every: '2 weeks', on: 'friday', at: '09:00', timeZone: 'Europe/Berlin', from: '2040-01-06' } as const
 await troupe.schedule(books, 'payroll', every, { value: 'payroll', overlap: 'skip' })
-const [payroll] = await troupe.schedules()
+const [payroll] = await troupe.schedules.list()
 console.log('the next payroll runs at', new Date(payroll?.nextAt ?? 0).toISOString())
 
 await troupe.close()

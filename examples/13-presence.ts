@@ -1,4 +1,6 @@
-/** Keeps who is online, and counts visits, on nodes that go on without each other (docs/guide/data/eventual-maps.md). */
+/**
+ * Keeps who is online, and counts visits, on nodes that go on without each other (docs/guide/data/eventual-maps.md).
+ */
 
 import { crdt, defineMap, open } from 'troupe'
 

@@ -1,4 +1,6 @@
-/** Keeps events in the order of their dates, and a large customer in a shard of its own (docs/guide/data/sharding.md). */
+/**
+ * Keeps events in the order of their dates, and a large customer in a shard of its own (docs/guide/data/sharding.md).
+ */
 
 import { defineMap, open } from 'troupe'
 
@@ -15,7 +17,7 @@ await log.set('2026-07-01', 'ordered')
 await log.set('2026-07-02', 'paid')
 
 // The cluster splits large and busy shards by itself. You can also choose the place.
-await troupe.splitMap(events, '2026-07')
+await troupe.cluster.split(events, '2026-07')
 const [june, july] = [await log.get('2026-06-30'), await log.get('2026-07-01')]
 console.log('June and July share a shard:', june?.receipt.shard === july?.receipt.shard)
 for await (const { key, value } of log.scan({ prefix: '2026-07' })) console.log(key, value)
@@ -23,8 +25,9 @@ for await (const { key, value } of log.scan({ prefix: '2026-07' })) console.log(
 // Directory: each key begins with its tenant. A tenant moves with its keys of all maps, while programs use them.
 await troupe.map(carts).set('acme/cart-1', 120)
 await troupe.map(carts).set('bolt/cart-1', 7)
-await troupe.placeTenant('acme', { on: 'n1' })
-for (const { tenant, node } of await troupe.placements()) console.log(`${tenant} has a shard of its own on ${node}`)
+await troupe.cluster.placeTenant('acme', { on: 'n1' })
+for (const { tenant, node } of await troupe.cluster.placements())
+  console.log(`${tenant} has a shard of its own on ${node}`)
 
 // The keys of a tenant stay together, so one transaction can change any of them.
 await troupe.tenantTransaction('acme', async ({ get, set, delete: remove }) => {

@@ -9,7 +9,7 @@ const [n1, n3] = [await clientOf('n1'), await clientOf('n3')]
 const post = `post-${Date.now()}`
 const counts = () => Promise.all([n1, n3].map(async (side) => (await side.map(likes).get(post))?.value))
 
-while ((await n3.status()).accepts?.strong !== 'none') await sleep(100)
+while ((await n3.cluster.status()).accepts?.strong !== 'none') await sleep(100)
 await n1.map(likes).change(post, (count) => count.add(2))
 await n3.map(likes).change(post, (count) => count.add(1))
 const apart = await counts()
@@ -27,12 +27,12 @@ await Promise.all([n1.close(), n3.close()])
  */
 async function clientOf(node) {
   const any = await open()
-  const { members } = await any.status()
+  const { members } = await any.cluster.status()
   await any.close()
   const connect = members.filter((member) => member.node === node).map(({ address }) => address)
   for (;;) {
     const client = await open({ connect })
-    if ((await client.status()).answeredBy === node) return client
+    if ((await client.cluster.status()).answeredBy === node) return client
     await client.close()
   }
 }

@@ -10,7 +10,7 @@ const troupe = await open()
 const actor = await troupe.spawn(greeter)
 for (;;) {
   try {
-    await troupe.register('reception', actor)
+    await troupe.actors.register('reception', actor)
     break
   } catch (error) {
     if (!isTroupeError(error) || error.code !== 'CONFLICT') throw error

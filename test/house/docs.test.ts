@@ -73,3 +73,29 @@ test('each npm script that a page names exists', () => {
   )
   expect(missing).toEqual([])
 })
+
+const DEPRECATED = Array.from(
+  textOf('src/api/runtime/deprecated.ts').matchAll(/@deprecated .*\n\s*(\w+)/g),
+  ([, name = '']) => name,
+)
+/** Objects of the pages and examples that are no Troupe, and have a method with one of these names. */
+const OTHERS = ['cluster', 'actors', 'schedules', 'crdt', 'painting']
+
+/** Finds the calls of deprecated names on any Troupe, and their mentions as `troupe.NAME`. */
+function deprecatedIn(text: string): readonly string[] {
+  const names = DEPRECATED.join('|')
+  const calls = `\\b(?!(?:${OTHERS.join('|')})\\.)\\w+\\.(?:${names}|actors|schedules)[(<]`
+  return text.match(new RegExp(`${calls}|\`troupe\\.(?:${names})\``, 'g')) ?? []
+}
+
+test('no guide or example uses a deprecated name', () => {
+  const sample = 'n3.status() troupe.actors() `troupe.splitMap` troupe.cluster.status() troupe.actors.list()'
+  expect(deprecatedIn(sample)).toEqual(['n3.status(', 'troupe.actors(', '`troupe.splitMap`'])
+  const files = ['README.md', ...filesBelow('docs/guide'), ...filesBelow('examples')]
+  expect(files.flatMap((file) => deprecatedIn(textOf(file)).map((use) => `${file}: ${use}`))).toEqual([])
+})
+
+test('the upgrade guide lists each deprecated name', () => {
+  const guide = textOf('docs/guide/operate/upgrade.md')
+  expect(DEPRECATED.filter((name) => !guide.includes(`\`${name}\``))).toEqual([])
+})
