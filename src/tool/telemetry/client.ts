@@ -10,7 +10,7 @@ import { processUsage } from '../../platform/otel/thread-meters.ts'
 import type { TelemetryData } from '../../platform/telemetry/message.ts'
 import { type Knock, PortChannel, portEnds } from '../../platform/thread/port-channel.ts'
 import type { SpanRecord } from '../../telemetry/span.ts'
-import { ROOM } from '../server/service/nodes.ts'
+import { ROOM } from '../server/service/peer-servers.ts'
 import type { Connected, ServerPorts } from '../server/service/services.ts'
 
 export interface Client extends Pick<Connected, 'troupe' | 'within' | 'room' | 'isClient'> {

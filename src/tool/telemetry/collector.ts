@@ -1,7 +1,7 @@
 /** Sends telemetry to a collector by HTTP. */
 
 import type { Millis } from '../../base/time.ts'
-import type { Outcome } from '../../telemetry/export/delivery.ts'
+import type { Outcome } from '../../telemetry/export/export-queue.ts'
 
 export interface Collector {
   readonly url: string

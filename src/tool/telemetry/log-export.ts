@@ -1,7 +1,7 @@
 /** Sends the events of the process's log to an OTLP collector. */
 
 import type { Environment } from '../../api/runtime/options.ts'
-import { Delivery, type DeliveryPorts } from '../../telemetry/export/delivery.ts'
+import { Delivery, type DeliveryPorts } from '../../telemetry/export/export-queue.ts'
 import { otlpHeaders } from '../../telemetry/export/headers.ts'
 import type { LogEvent } from '../../telemetry/log/event.ts'
 import { otlpLogs } from '../../telemetry/log/otlp.ts'

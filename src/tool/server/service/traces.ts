@@ -6,7 +6,7 @@ import type { SpanRecord } from '../../../telemetry/span.ts'
 import type { TraceStore } from '../../../telemetry/trace/store.ts'
 import { joinLists, joinTraces, type TraceFilter, type TraceParts } from '../../../telemetry/trace/summary.ts'
 import type { TraceAnswer, TracesAnswer } from '../schema/answer.ts'
-import type { Nodes } from './nodes.ts'
+import type { Nodes } from './peer-servers.ts'
 import type { TracePage } from './trace-pages.ts'
 
 export class Traces {

@@ -15,7 +15,7 @@ import { makeToken } from '../../../../src/tool/server/access/token.ts'
 import type { HttpAnswer, HttpRequest } from '../../../../src/tool/server/http/exchange.ts'
 import type { Answers, HealthAnswer } from '../../../../src/tool/server/schema/answer.ts'
 import { type ApiPorts, answerRequest } from '../../../../src/tool/server/server.ts'
-import { ROOM } from '../../../../src/tool/server/service/nodes.ts'
+import { ROOM } from '../../../../src/tool/server/service/peer-servers.ts'
 import {
   type Connected,
   openServices,

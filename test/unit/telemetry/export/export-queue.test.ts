@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from 'vitest'
 import { SeededRandom } from '../../../../src/base/random.ts'
-import { Delivery, type Outcome } from '../../../../src/telemetry/export/delivery.ts'
+import { Delivery, type Outcome } from '../../../../src/telemetry/export/export-queue.ts'
 import { VirtualTime } from '../../native/client/world.ts'
 
 const DONE: Outcome = { type: 'done', lost: 0 }

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { writeDirectly } from '../../../../src/platform/network/direct-write.ts'
+import { writeDirectly } from '../../../../src/platform/network/direct-socket.ts'
 
 async function connected(): Promise<{ readonly near: Socket; readonly far: Socket }> {
   const server = createServer({ pauseOnConnect: true }).listen({ host: '127.0.0.1', port: 0 })
