@@ -1,30 +1,68 @@
-/** Opens the driver of a client that is not made by `open`. */
+/** Opens the special clients of the command line, which `open` does not make: for backups, and for a single node. */
 
-import { SeededRandom } from '../base/random.ts'
-import type { TimePorts } from '../base/time.ts'
+import { createTroupe } from '../api/runtime/open-troupe.ts'
+import type { Troupe } from '../api/runtime/troupe.ts'
+import type { Random } from '../base/random.ts'
+import type { Millis, TimePorts } from '../base/time.ts'
+import type { NativeBackups } from '../native/client/native.ts'
 import { type NativeDriver, nativeDriver } from '../native/client/native.ts'
 import { CredentialFiles, type CredentialSettings } from './network/credentials.ts'
 import { connectChannel } from './network/tcp-channel.ts'
-import { RealClock, RealScheduler } from './system/clock.ts'
-import { randomSeed } from './system/random.ts'
+import { realPorts } from './system/ports.ts'
 
 export interface ClientSettings extends CredentialSettings {
   readonly connect: readonly string[]
   readonly cluster: string | undefined
 }
 
-export interface ClientDriver extends TimePorts {
+/** A client of a cluster that only backs it up and restores it. */
+export interface BackupClient {
+  readonly backups: NativeBackups
+  close(): Promise<void>
+}
+
+export async function openBackupClient(settings: ClientSettings): Promise<BackupClient> {
+  const { driver, close } = await openClientDriver(settings, true)
+  return { backups: driver.backups, close }
+}
+
+/** A client that uses a single node, on whichever side of a cut network that is. */
+export interface NodeClient {
+  readonly troupe: Pick<Troupe, 'map' | 'cluster'>
+  /**
+   * Cuts the node off from others for `duration`, which may be 0 to end the cut. The node refuses this unless `cluster`
+   * is the name of its cluster.
+   */
+  split(cluster: string, others: readonly string[], duration: Millis): Promise<void>
+  close(): Promise<void>
+}
+
+const PATIENCE_MS: Millis = 5_000
+
+export async function openNodeClient(settings: ClientSettings): Promise<NodeClient> {
+  const { close, ...parts } = await openClientDriver(settings, false)
+  const troupe = createTroupe({ ...parts, close })
+  return {
+    troupe,
+    split: async (cluster, others, duration) => {
+      const question = { type: 'split', cluster, others, duration } as const
+      await parts.driver.nodes.ask('', question, { timeout: PATIENCE_MS })
+    },
+    close: () => troupe.close(),
+  }
+}
+
+interface ClientDriver extends TimePorts {
   readonly driver: NativeDriver
-  readonly random: SeededRandom
+  readonly random: Random
   readonly close: () => Promise<void>
 }
 
 /** @param direct whether the driver also connects to the other nodes of the cluster */
-export async function openClientDriver(settings: ClientSettings, direct: boolean): Promise<ClientDriver> {
+async function openClientDriver(settings: ClientSettings, direct: boolean): Promise<ClientDriver> {
   const credentials = await CredentialFiles.load(settings, { add: () => {} })
   const { connect: seeds, cluster = '' } = settings
-  const clock = new RealClock()
-  const ports = { clock, scheduler: new RealScheduler(clock), random: new SeededRandom(randomSeed()) }
+  const ports = realPorts()
   const connect = async (address: string) => (await connectChannel(address, { credentials, cluster })).channel
   const driver = nativeDriver({ ...ports, connect, seeds, direct })
   const close = async (): Promise<void> => {

@@ -16,19 +16,15 @@ import type { TroupeParts } from '../api/runtime/parts.ts'
 import type { Troupe } from '../api/runtime/troupe.ts'
 import type { TroupeWith } from '../api/runtime/troupe-with.ts'
 import { isTroupeError, TroupeError } from '../base/error.ts'
-import { SeededRandom } from '../base/random.ts'
 import type { Driver, FacetDriver } from '../contract/contract.ts'
 import { type CombinedDriver, combineDrivers, type Drivers } from '../contract/middleware/combined.ts'
 import { nativeDriver } from '../native/client/native.ts'
 import { isDiskFull } from '../native/engine/host/disk-full.ts'
 import type { Channel } from '../native/format/wire/channel.ts'
 import { actorThreads } from './actor/actor-threads.ts'
-import { ASYNC_CONTEXTS } from './actor/async-contexts.ts'
-import { CONTEXT, trackProcesses } from './actor/process-context.ts'
+import { ASYNC_CONTEXTS, CONTEXT, trackProcesses } from './actor/process-context.ts'
 import { importing } from './actor/thread-task.ts'
-
 import { startDeputyThread, ThreadDeputy } from './deputy/thread-deputy.ts'
-
 import { openNoteFile } from './disk/note-file.ts'
 import { exitCodeOf } from './engine/engine.ts'
 import { bugMessage } from './engine/message.ts'
@@ -44,9 +40,9 @@ import { loadOpenTelemetry } from './otel/otel.ts'
 import { type ProgramMeters, processUsage, startCounting } from './otel/thread-meters.ts'
 import { tracingOf } from './otel/tracing.ts'
 import { detach } from './system/async-context.ts'
-import { RealClock, RealScheduler } from './system/clock.ts'
+import { RealScheduler } from './system/clock.ts'
 import { FakeableClock } from './system/fakeable-clock.ts'
-import { randomSeed } from './system/random.ts'
+import { realPorts } from './system/ports.ts'
 import { RUNTIME } from './system/runtime.ts'
 import { startTelemetry } from './telemetry/telemetry.ts'
 import { endWatching, watchEventLoop } from './thread/watchdog.ts'
@@ -323,11 +319,8 @@ type ProgramPorts = Required<
 > & { readonly warn: (message: string) => void }
 
 function programPorts(log: ProcessLog): ProgramPorts {
-  const clock = new RealClock()
   return {
-    clock,
-    scheduler: new RealScheduler(clock),
-    random: new SeededRandom(randomSeed()),
+    ...realPorts(),
     log,
     trackProcesses,
     contexts: ASYNC_CONTEXTS,

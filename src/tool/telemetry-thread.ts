@@ -4,14 +4,12 @@ import { parentPort, workerData } from 'node:worker_threads'
 import { formatAddress } from '../api/runtime/address.ts'
 import { required } from '../base/assert.ts'
 import { isTroupeError, TroupeError } from '../base/error.ts'
-import { SeededRandom } from '../base/random.ts'
 import type { Millis } from '../base/time.ts'
 import { Aborts } from '../call/aborts.ts'
 import { CredentialFiles } from '../platform/network/credentials.ts'
-import { RealClock, RealScheduler } from '../platform/system/clock.ts'
-import { randomSeed } from '../platform/system/random.ts'
+import { realPorts } from '../platform/system/ports.ts'
 import { keyOf } from '../platform/telemetry/http-key.ts'
-import type { FromTelemetry, SpansMessage, TelemetryData, ToTelemetry } from '../platform/telemetry/message.ts'
+import type { FromTelemetry, SpansMessage, TelemetryData, ToTelemetry, Warning } from '../platform/telemetry/message.ts'
 import { allocateMeters } from '../telemetry/metric/memory.ts'
 import { Meters } from '../telemetry/metric/meters.ts'
 import { makeToken, OWNER } from './server/access/token.ts'
@@ -31,19 +29,14 @@ import { TraceExport } from './telemetry/trace-export.ts'
 
 const parent = required(parentPort ?? undefined, 'the thread that started this one')
 const tell = (message: FromTelemetry): void => parent.postMessage(message)
-const warn = (message: string, code: string): void => tell({ type: 'warning', module: 'http', message, code })
+const warn = warnOf('http')
 
 /** How often the application learns that somebody asks for the health of this node. */
 const PROBE_MS: Millis = 10_000
 
 const data = workerData as TelemetryData
-const clock = new RealClock()
-const ports: ServerPorts = {
-  clock,
-  scheduler: new RealScheduler(clock),
-  aborts: new Aborts((told) => told()),
-  random: new SeededRandom(randomSeed()),
-}
+const ports: ServerPorts = { ...realPorts(), aborts: new Aborts((told) => told()) }
+const { clock } = ports
 // Log nothing about these files here, because the engine and the application do so.
 const credentials = await CredentialFiles.load(data, { add: () => {} })
 const files = new ConsoleFiles(import.meta.url)
@@ -51,22 +44,17 @@ const memory = allocateMeters()
 const meters = new Meters(memory)
 const lostSpans = meters.family('troupe_spans_lost_total')
 const lostExports = meters.fixed('troupe_metric_exports_lost_total')
+const lostEvents = meters.fixed('troupe_log_events_lost_total')
+const exporting = { ...ports, environment: process.env }
 const traces = new TraceExport(data, {
-  ...ports,
-  environment: process.env,
-  warn: (message, code) => tell({ type: 'warning', module: 'traces', message, code }),
+  ...exporting,
+  warn: warnOf('traces'),
   lost: (collector, spans) => lostSpans.of(collector).add(spans),
 })
-const lostEvents = meters.fixed('troupe_log_events_lost_total')
 const events =
   data.otlp === undefined
     ? undefined
-    : logExport(data.otlp, {
-        ...ports,
-        environment: process.env,
-        warn: (message, code) => tell({ type: 'warning', module: 'log', message, code }),
-        lose: (count) => lostEvents.add(count),
-      })
+    : logExport(data.otlp, { ...exporting, warn: warnOf('log'), lose: (count) => lostEvents.add(count) })
 const startedAt = clock.wallTime() - process.uptime() * 1000
 let health: HealthAnswer = { state: 'starting' }
 let services: Services | undefined
@@ -127,6 +115,10 @@ parent.on('message', (message: ToTelemetry) => {
   } else void close()
 })
 
+function warnOf(module: Warning['module']): (message: string, code: string) => void {
+  return (message, code) => tell({ type: 'warning', module, message, code })
+}
+
 function receive({ spans, dropped }: SpansMessage): void {
   traces.add(spans)
   traces.lose(dropped)
@@ -148,9 +140,7 @@ async function serve(client: Client): Promise<void> {
   connected = client
   if (data.otlp !== undefined) metricExport = exportMetrics(data.otlp, client.metrics)
   const { series, stop } = recordSeries(client.metrics, ports)
-  const warnOfWorkers = (message: string, code: string): void =>
-    tell({ type: 'warning', module: 'queue', message, code })
-  const stopReviews = watchWorkers(client.troupe, { ...ports, warn: warnOfWorkers })
+  const stopReviews = watchWorkers(client.troupe, { ...ports, warn: warnOf('queue') })
   stopWatching = () => {
     stop()
     stopReviews()
@@ -174,11 +164,10 @@ function presentHealth(): HealthAnswer {
 
 function exportMetrics(otlp: string, metrics: Client['metrics']): MetricExport {
   return new MetricExport(otlp, {
-    ...ports,
+    ...exporting,
     metrics,
     startedAt,
-    environment: process.env,
-    warn: (message, code) => tell({ type: 'warning', module: 'metrics', message, code }),
+    warn: warnOf('metrics'),
     lost: (exports) => lostExports.add(exports),
   })
 }

@@ -3,11 +3,14 @@
  * actor, and not the program, when it rejects. The handlers of entities have the same protection.
  */
 
+import { AsyncResource } from 'node:async_hooks'
 import v8 from 'node:v8'
 import { Process } from '../../api/actor/process/process.ts'
 import type { ProcessContext } from '../../api/actor/process/program.ts'
 import type { Target } from '../../api/actor/process/target.ts'
 import type { Forgotten } from '../../api/entity/run/context.ts'
+import { type AsyncContexts, PRESENT } from '../../api/entity/run/context.ts'
+import { createDetached } from '../system/async-context.ts'
 import { RUNTIME } from '../system/runtime.ts'
 
 const OWNER = Symbol('actor')
@@ -78,4 +81,16 @@ function isTolerant(): boolean {
 function asError(reason: unknown): Error {
   if (reason instanceof Error) return reason
   return new Error(`a promise was rejected, and nobody handled it: ${String(reason)}`, { cause: reason })
+}
+
+const capture = (): AsyncResource => new AsyncResource('Troupe')
+
+/** Runs the handlers of entities in the async context of their own callers, or in an empty one. */
+export const ASYNC_CONTEXTS: AsyncContexts = {
+  capture,
+  run(context, work, forgotten) {
+    if (context === PRESENT) return guarded(work, forgotten)
+    const resource = (context as AsyncResource | undefined) ?? createDetached(capture)
+    return resource.runInAsyncScope(guarded<ReturnType<typeof work>>, undefined, work, forgotten)
+  },
 }

@@ -1,7 +1,6 @@
 /** The deputy's side: connects to the cluster, and carries out the errands that arrive at a port until it closes. */
 
 import type { MessagePort } from 'node:worker_threads'
-import { SeededRandom } from '../../base/random.ts'
 import type { Millis } from '../../base/time.ts'
 import { runErrand } from '../../native/client/lease/delegation.ts'
 import { Router, type RouterOptions } from '../../native/client/route/router.ts'
@@ -10,8 +9,7 @@ import { liveOwner } from '../disk/directory-lock.ts'
 import { CredentialFiles } from '../network/credentials.ts'
 import { passDoor } from '../network/door.ts'
 import { connectChannel } from '../network/tcp-channel.ts'
-import { RealClock, RealScheduler } from '../system/clock.ts'
-import { randomSeed } from '../system/random.ts'
+import { realPorts } from '../system/ports.ts'
 import type { DeputyData, ToDeputy } from './message.ts'
 import { SharedRenewals } from './shared-renewals.ts'
 
@@ -37,10 +35,9 @@ export function serveBeside(port: MessagePort, connect: () => Promise<Channel>):
 }
 
 function serve(port: MessagePort, way: Pick<RouterOptions, 'connect' | 'seeds' | 'direct' | 'isInProcess'>): void {
-  const clock = new RealClock()
-  const random = new SeededRandom(randomSeed())
-  const router = new Router({ ...way, clock, scheduler: new RealScheduler(clock), random })
-  port.on('message', ({ errand, cells }: ToDeputy) => runErrand(router, errand, new SharedRenewals(clock, cells)))
+  const ports = realPorts()
+  const router = new Router({ ...way, ...ports })
+  port.on('message', ({ errand, cells }: ToDeputy) => runErrand(router, errand, new SharedRenewals(ports.clock, cells)))
   port.once('close', () => void router.close())
   const ready = (): void => port.postMessage(null)
   router.whenReady({ timeout: CONNECT_MS }).then(ready, ready)

@@ -1,7 +1,8 @@
 /** Opens everything that a node keeps: its identity, log, snapshots, pieces of large payloads, and charter. */
 
 import { randomBytes } from 'node:crypto'
-import { setImmediate, setTimeout } from 'node:timers'
+import { setImmediate } from 'node:timers'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { crc32 } from 'node:zlib'
 import type { TroupeError } from '../../base/error.ts'
 import type { GroupId, NodeId } from '../../base/identity.ts'
@@ -101,7 +102,7 @@ export function openStorage(settings: StorageSettings): Promise<Storage> {
 async function attemptOpening(settings: StorageSettings, wasSeized: boolean): Promise<Storage> {
   const { dataDir, durability, invitation, ownsProcess = false } = settings
   if (dataDir === undefined || durability === 'memory') return memoryStorage(settings)
-  const abandoned = await watchLock(dataDir, pause, (ms) =>
+  const abandoned = await watchLock(dataDir, sleep, (ms) =>
     settings.notice?.(
       `the data directory ${dataDir} was locked in another container or on another machine. Waiting up to ` +
         `${ms / 1000} s to see whether that process still runs.`,
@@ -254,12 +255,6 @@ async function directoryName(disk: Disk, isClaimed: boolean, report: ReportRepai
 /** Returns a random number that no other start of the node has. */
 function newStart(): number {
   return 1 + randomSeed()
-}
-
-function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => {
-    setTimeout(resolve, ms)
-  })
 }
 
 function randomNodeName(): NodeId {

@@ -1,9 +1,8 @@
 /** Decides in which thread each sync waits: in the calling thread while the disk is fast, otherwise in another one. */
 
-import { fdatasyncSync } from 'node:fs'
+import { fdatasync, fdatasyncSync } from 'node:fs'
 import { performance } from 'node:perf_hooks'
 import type { Done } from '../../native/engine/host/port.ts'
-import { DiskPool } from './disk-pool.ts'
 import { DiskThreads } from './disk-thread.ts'
 
 /** The thread in which syncs wait. `'engine'` means the calling thread. */
@@ -69,5 +68,21 @@ export class Syncs {
       failure = error instanceof Error ? error : new Error(String(error))
     }
     done(failure)
+  }
+}
+
+/** Syncs files on libuv's thread pool. For a process that only runs a node, where no long tasks block the pool. */
+export class DiskPool {
+  #isClosed = false
+
+  sync(descriptor: number, done: Done): void {
+    fdatasync(descriptor, (error) => {
+      if (!this.#isClosed) done(error ?? undefined)
+    })
+  }
+
+  /** Stops syncing files; pending callbacks are never called. */
+  close(): void {
+    this.#isClosed = true
   }
 }

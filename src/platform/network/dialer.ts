@@ -2,6 +2,7 @@
 
 import type { Socket } from 'node:net'
 import { clearTimeout, setTimeout } from 'node:timers'
+import { Backoff, withJitter } from '../../base/backoff.ts'
 import type { TroupeError } from '../../base/error.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { Random } from '../../base/random.ts'
@@ -38,37 +39,39 @@ export class Dialer {
   readonly #ports: DialerPorts
   #dial: ParallelDial | undefined
   #timer: NodeJS.Timeout | undefined
-  #retryMs: Millis
+  readonly #backoff: Backoff
+  /** Whether the node has stopped in order, and connects by itself when it returns. */
+  #awaitsKnock = false
   #stopped = false
 
   constructor(address: string, ports: DialerPorts) {
     this.address = address
     this.#ports = ports
-    this.#retryMs = ports.limits.firstRetryMs
+    const { firstRetryMs, lastRetryMs } = ports.limits
+    this.#backoff = new Backoff({ firstMs: firstRetryMs, longestMs: lastRetryMs }, ports.random)
   }
 
   /** Dials at once, unless an attempt is in progress, and resets the pause to the shortest. */
   dial(): void {
     this.isVacant = this.#stopped
-    this.#retryMs = this.#ports.limits.firstRetryMs
+    this.#awaitsKnock = false
+    this.#backoff.reset()
     if (this.#dial === undefined) this.#attempt()
   }
 
-  /** Dials after the present pause, and doubles the pause for the next time. */
+  /** Dials after a pause that grows with each call. */
   retry(): void {
-    this.#later(this.#retryMs)
-    if (this.#retryMs < STOPPED_MS) this.#retryMs = Math.min(this.#retryMs * 2, this.#ports.limits.lastRetryMs)
+    this.#later(this.#awaitsKnock ? withJitter(STOPPED_MS, this.#ports.random) : this.#backoff.next())
   }
 
   /** Dials after the longest pause, to rest. */
   rest(): void {
-    this.#later(this.#ports.limits.lastRetryMs)
+    this.#later(withJitter(this.#ports.limits.lastRetryMs, this.#ports.random))
   }
 
   /** Dials rarely from now on, because the node has stopped, and knocks when it returns. */
   awaitKnock(): void {
-    this.isVacant = true
-    this.#retryMs = STOPPED_MS
+    this.isVacant = this.#awaitsKnock = true
     this.retry()
   }
 
@@ -99,7 +102,7 @@ export class Dialer {
 
   #later(pauseMs: Millis): void {
     clearTimeout(this.#timer)
-    this.#timer = setTimeout(() => this.#attempt(), pauseMs * (0.5 + this.#ports.random.next() / 2))
+    this.#timer = setTimeout(() => this.#attempt(), pauseMs)
     this.#timer.unref()
   }
 }

@@ -7,6 +7,7 @@ import { lookup } from 'node:dns/promises'
 import { isIP } from 'node:net'
 import { clearTimeout, setTimeout } from 'node:timers'
 import { formatAddress, parseAddress } from '../../api/runtime/address.ts'
+import { Backoff } from '../../base/backoff.ts'
 import type { Millis } from '../../base/time.ts'
 
 type Lookup = (host: string) => Promise<readonly string[]>
@@ -18,12 +19,11 @@ const MOST_PAUSES = 32
 export class NameWatch {
   readonly #dial: (addresses: readonly string[]) => void
   readonly #lookup: Lookup
-  readonly #everyMs: Millis
+  readonly #backoff: Backoff
   /** The addresses behind each name that stands for several. */
   readonly #found = new Map<string, readonly string[]>()
   #addresses: readonly string[] = []
   #timer: NodeJS.Timeout | undefined
-  #pauseMs: Millis
   /** Whether there is a name to look up from time to time. */
   #isReviewing = false
   #isClosed = false
@@ -33,14 +33,13 @@ export class NameWatch {
   constructor(dial: (addresses: readonly string[]) => void, lookup: Lookup = lookupAll, everyMs: Millis = LOOKUP_MS) {
     this.#dial = dial
     this.#lookup = lookup
-    this.#everyMs = everyMs
-    this.#pauseMs = everyMs
+    this.#backoff = new Backoff({ firstMs: everyMs, longestMs: MOST_PAUSES * everyMs }, { next: Math.random })
   }
 
   /** Connects to the nodes at these addresses, and looks their names up from time to time. */
   dial(addresses: readonly string[]): void {
     this.#addresses = addresses
-    this.#pauseMs = this.#everyMs
+    this.#backoff.reset()
     this.#redial()
     if (this.#isReviewing || !addresses.some(hasName)) return
     this.#isReviewing = true
@@ -82,9 +81,7 @@ export class NameWatch {
     if (this.#isClosed) return
     this.#hasLookedUp = true
     if (isNews) this.#redial()
-    this.#timer = setTimeout(() => void this.#review(), this.#pauseMs)
-    this.#pauseMs = Math.min(2 * this.#pauseMs, MOST_PAUSES * this.#everyMs)
-    this.#timer.unref()
+    this.#timer = setTimeout(() => void this.#review(), this.#backoff.next()).unref()
   }
 }
 

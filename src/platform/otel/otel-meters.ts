@@ -2,7 +2,7 @@
 
 import type { Attributes, Histogram } from '@opentelemetry/api'
 import { BUCKET_BOUNDS } from '../../telemetry/metric/buckets.ts'
-import type { MeasuredCall, MeterSink } from '../../telemetry/metric/sink.ts'
+import type { MeasuredCall, MeterSink } from '../../telemetry/metric/meters.ts'
 import type { OpenTelemetry } from './otel.ts'
 
 export class OpenTelemetryMeters implements MeterSink {

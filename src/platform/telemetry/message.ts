@@ -54,9 +54,11 @@ export type FromTelemetry =
   | { readonly type: 'received'; readonly spans: number }
   /** Says that somebody asks for the health of this node again and again, such as a load balancer. */
   | { readonly type: 'probed' }
-  | {
-      readonly type: 'warning'
-      readonly module: 'http' | 'traces' | 'metrics' | 'log' | 'queue'
-      readonly message: string
-      readonly code: string
-    }
+  | Warning
+
+export interface Warning {
+  readonly type: 'warning'
+  readonly module: 'http' | 'traces' | 'metrics' | 'log' | 'queue'
+  readonly message: string
+  readonly code: string
+}

@@ -1,5 +1,6 @@
 /** Sends telemetry to a collector in batches. A collector that is away or slow costs a limited amount of memory. */
 
+import { type Pauses, pauseLength, withJitter } from '../../base/backoff.ts'
 import type { Random } from '../../base/random.ts'
 import type { Millis, TimePorts, Timer } from '../../base/time.ts'
 
@@ -10,7 +11,7 @@ export type Outcome =
   /** The collector does not answer, or has no time: the batch is sent again, after `pauseMs` if that is given. */
   | { readonly type: 'unavailable'; readonly pauseMs?: Millis; readonly reason: string }
 
-export interface DeliveryPorts<Item> extends TimePorts {
+export interface ExportPorts<Item> extends TimePorts {
   readonly random: Random
   /** Sends a batch. It never rejects, and ends soon after the signal has aborted. */
   send(batch: readonly Item[], signal: AbortSignal): Promise<Outcome>
@@ -26,15 +27,14 @@ const MAX_BATCH_BYTES = 1024 * 1024
 const MAX_BATCH_ITEMS = 512
 /** How long the first item waits for others, so that a batch has more than one item. */
 const GATHER_MS: Millis = 1_000
-const FIRST_PAUSE_MS: Millis = 1_000
-const LONGEST_PAUSE_MS: Millis = 60_000
+const PAUSES: Pauses = { firstMs: 1_000, longestMs: 60_000 }
 /** How long the collector may take to answer. */
 const ANSWER_MS: Millis = 10_000
 /** The least time between two warnings about a collector that fails again and again. */
 const WARNING_PAUSE_MS: Millis = 600_000
 
-export class Delivery<Item> {
-  readonly #ports: DeliveryPorts<Item>
+export class ExportQueue<Item> {
+  readonly #ports: ExportPorts<Item>
   /** The oldest first. */
   #waiting: Item[] = []
   #waitingBytes = 0
@@ -45,7 +45,7 @@ export class Delivery<Item> {
   #isClosed = false
   #warnedAt: Millis = Number.NEGATIVE_INFINITY
 
-  constructor(ports: DeliveryPorts<Item>) {
+  constructor(ports: ExportPorts<Item>) {
     this.#ports = ports
   }
 
@@ -112,9 +112,7 @@ export class Delivery<Item> {
     this.#waiting = [...batch, ...this.#waiting]
     for (const item of batch) this.#waitingBytes += this.#ports.bytesOf(item)
     this.#shed()
-    const longest = Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** this.#failures)
-    this.#failures++
-    return Math.max(outcome.pauseMs ?? 0, longest * (0.5 + this.#ports.random.next() / 2))
+    return Math.max(outcome.pauseMs ?? 0, withJitter(pauseLength(PAUSES, this.#failures++), this.#ports.random))
   }
 
   #take(): readonly Item[] {

@@ -7,7 +7,6 @@ import type { Millis } from '../../base/time.ts'
 import { bucketOf } from './buckets.ts'
 import { METRIC_LIST, METRICS, type MetricName } from './catalogue.ts'
 import { MeterMemory, numbersAt, SERIES_LIMIT, SUM_OFFSET } from './memory.ts'
-import type { MeterSink } from './sink.ts'
 
 /**
  * The name of the series that counts everything without a series of its own. No name of a map, queue or topic has
@@ -227,4 +226,22 @@ export class Family {
   labelsOf(name: string): readonly string[] {
     return METRICS[this.metric].labels.map((label) => this.labels[label] ?? name)
   }
+}
+
+export interface MeasuredCall {
+  /** The kind of thing that was called: a map, queue, topic, lock or entity. */
+  readonly kind: string
+  readonly name: string
+  /** The operation of the call, such as `set` or `send`; `process` for a handler. */
+  readonly operation: string
+  readonly duration: Millis
+  /** The code of the error if the call has failed. */
+  readonly error: string | undefined
+}
+
+/** Gets each measurement by itself, for applications that collect metrics on their own. */
+export interface MeterSink {
+  /** Whether anybody collects measurements. Reading this must cost nothing. */
+  readonly isOn: boolean
+  add(call: MeasuredCall): void
 }

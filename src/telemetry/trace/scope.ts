@@ -68,3 +68,12 @@ export interface SdkSpan {
   /** Ends the span, and adds finished spans as its children. */
   end(span: SpanRecord, children?: readonly SpanRecord[]): void
 }
+
+/**
+ * Returns the name and attributes of the span for a call of an actor or entity.
+ *
+ * @param method the actor or the entity, a slash, and its handler
+ */
+export function rpcStart(kind: 'client' | 'server', method: string): SpanStart {
+  return { name: method, kind, attributes: { 'rpc.system.name': 'troupe', 'rpc.method': method } }
+}

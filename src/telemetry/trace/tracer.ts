@@ -8,8 +8,6 @@ import { withCause, withTrace } from './headers.ts'
 import { RootSampler } from './root-sampler.ts'
 import type { Sdk, SdkSpan, SpanStart, TraceScope } from './scope.ts'
 import { Span, type SpanSink } from './span.ts'
-import { stageSpans } from './stage-spans.ts'
-import { TraceSizes } from './trace-sizes.ts'
 
 /** Knows to which trace running code belongs, even after the code has waited for a promise. */
 export interface TraceScopes {
@@ -270,4 +268,49 @@ export class Tracer implements SpanSink {
 /** Writes 32 bits as eight digits. V8 converts each half several times faster than the whole, which is no small integer. */
 function hexOf(word: number): string {
   return (word >>> 16).toString(16).padStart(4, '0') + (word & 0xffff).toString(16).padStart(4, '0')
+}
+
+const MOST_SPANS = 1_000
+const MOST_TRACES = 1_000
+
+/** Counts the spans that this program adds to each trace, because tracing systems refuse very large traces. */
+class TraceSizes {
+  readonly #sizes = new Map<string, number>()
+
+  /** Whether the trace has reached its greatest size. Later calls then belong to other traces. */
+  isFull(traceId: string): boolean {
+    return (this.#sizes.get(traceId) ?? 0) >= MOST_SPANS
+  }
+
+  add(traceId: string): void {
+    const size = this.#sizes.get(traceId) ?? 0
+    // Move the trace to the end, so that the traces that were used least recently come first.
+    this.#sizes.delete(traceId)
+    this.#sizes.set(traceId, size + 1)
+    if (this.#sizes.size <= MOST_TRACES) return
+    const [oldest = ''] = this.#sizes.keys()
+    this.#sizes.delete(oldest)
+  }
+}
+
+/**
+ * Returns a span for each stage of a write. The way to the leader and back is known only as a whole, so each direction
+ * gets half of it.
+ */
+function stageSpans(span: SpanRecord, stages: StageTimes, newId: () => string): readonly SpanRecord[] {
+  const { traceId, spanId: parentId, service, durationUs: totalUs } = span
+  const append = stages.gatherMs * 1000
+  const sync = stages.syncMs * 1000
+  const replicate = stages.replicateMs * 1000
+  const execute = stages.executeMs * 1000
+  const way = Math.max(0, totalUs - append - sync - replicate - execute) / 2
+  const parts = { route: way, append, sync, replicate, execute, reply: way }
+  let at = span.startUs
+  return Object.entries(parts).map(([stage, length]): SpanRecord => {
+    const startUs = Math.round(at)
+    at += length
+    const name = `troupe.${stage}`
+    const durationUs = Math.round(at) - startUs
+    return { traceId, parentId, spanId: newId(), name, kind: 'internal', attributes: {}, service, startUs, durationUs }
+  })
 }

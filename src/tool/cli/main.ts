@@ -4,9 +4,7 @@
 
 import { fileURLToPath } from 'node:url'
 import type { Troupe } from '../../api/runtime/troupe.ts'
-import type { BackupClient } from '../../platform/backup-client.ts'
-import type { ClientSettings } from '../../platform/client-driver.ts'
-import type { NodeClient } from '../../platform/node-client.ts'
+import type { BackupClient, ClientSettings, NodeClient } from '../../platform/client-driver.ts'
 import { VERSION } from '../../platform/system/version.ts'
 import type { TraceReader } from '../telemetry/trace-reader.ts'
 import { secretIn } from './client/client-command.ts'
@@ -70,7 +68,7 @@ async function connect(addresses: readonly string[], options: ClientOptions = {}
 }
 
 async function connectNode(address: string, options: ClientOptions = {}): Promise<NodeClient> {
-  const { openNodeClient } = await import('../../platform/node-client.ts')
+  const { openNodeClient } = await import('../../platform/client-driver.ts')
   return openNodeClient(clientSettings([address], options))
 }
 
@@ -80,7 +78,7 @@ async function openTraces(connect: readonly string[], options: ClientOptions = {
 }
 
 async function openBackups(connect: readonly string[], options: ClientOptions = {}): Promise<BackupClient> {
-  const { openBackupClient } = await import('../../platform/backup-client.ts')
+  const { openBackupClient } = await import('../../platform/client-driver.ts')
   return openBackupClient(clientSettings(connect, options))
 }
 

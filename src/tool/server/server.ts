@@ -29,7 +29,7 @@ export interface ApiPorts {
   services(): Services
   /** A file of the console; undefined if there is none with this path. */
   file(request: HttpRequest): Promise<HttpAnswer | undefined>
-  /** Reports an error of the server that no client can mend. */
+  /** Reports an error of the server that no client can correct. */
   failed(what: string, error: unknown): void
 }
 

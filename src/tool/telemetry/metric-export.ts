@@ -5,7 +5,7 @@ import type { Environment } from '../../api/runtime/options.ts'
 import type { Random } from '../../base/random.ts'
 import type { Millis, TimePorts, Timer, WallMillis } from '../../base/time.ts'
 import { VERSION } from '../../platform/system/version.ts'
-import { Delivery } from '../../telemetry/export/export-queue.ts'
+import { ExportQueue } from '../../telemetry/export/export-queue.ts'
 import { otlpHeaders } from '../../telemetry/export/headers.ts'
 import { otlpMetrics } from '../../telemetry/metric/otlp.ts'
 import { LAST_EXPORT_MS, post } from './collector.ts'
@@ -26,7 +26,7 @@ export interface MetricExportPorts extends TimePorts {
 
 export class MetricExport {
   readonly #ports: MetricExportPorts
-  readonly #delivery: Delivery<string>
+  readonly #delivery: ExportQueue<string>
   #timer: Timer | undefined
   #isClosed = false
 
@@ -38,7 +38,7 @@ export class MetricExport {
   constructor(otlp: string, ports: MetricExportPorts) {
     this.#ports = ports
     const collector = { url: `${otlp}/v1/metrics`, headers: otlpHeaders(ports.environment, 'METRICS') }
-    this.#delivery = new Delivery({
+    this.#delivery = new ExportQueue({
       clock: ports.clock,
       scheduler: ports.scheduler,
       random: ports.random,

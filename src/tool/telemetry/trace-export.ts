@@ -4,7 +4,7 @@ import type { Environment, Settings } from '../../api/runtime/options.ts'
 import type { Random } from '../../base/random.ts'
 import type { TimePorts } from '../../base/time.ts'
 import { VERSION } from '../../platform/system/version.ts'
-import { Delivery } from '../../telemetry/export/export-queue.ts'
+import { ExportQueue } from '../../telemetry/export/export-queue.ts'
 import { otlpHeaders } from '../../telemetry/export/headers.ts'
 import type { SpanRecord } from '../../telemetry/span.ts'
 import { otlpTraces } from '../../telemetry/trace/otlp.ts'
@@ -27,7 +27,7 @@ type Format = (spans: readonly SpanRecord[], version: string) => unknown
 export class TraceExport {
   readonly store: TraceStore
   readonly #ports: TraceExportPorts
-  readonly #deliveries: Delivery<SpanRecord>[] = []
+  readonly #deliveries: ExportQueue<SpanRecord>[] = []
 
   constructor({ otlp, zipkin }: Pick<Settings, 'otlp' | 'zipkin'>, ports: TraceExportPorts) {
     const { environment } = ports
@@ -56,7 +56,7 @@ export class TraceExport {
 
   #deliverTo(name: 'otlp' | 'zipkin', collector: Collector, format: Format): void {
     const ports = this.#ports
-    const delivery = new Delivery<SpanRecord>({
+    const delivery = new ExportQueue<SpanRecord>({
       ...ports,
       send: (spans, signal) => post(collector, JSON.stringify(format(spans, VERSION)), spans.length, signal),
       bytesOf: spanBytes,

@@ -1,14 +1,12 @@
 /** Reads the traces that the HTTP servers of a cluster keep, for a process without an HTTP server of its own. */
 
 import { TroupeError } from '../../base/error.ts'
-import { SeededRandom } from '../../base/random.ts'
 import { Aborts } from '../../call/aborts.ts'
 import { CredentialFiles, type CredentialSettings } from '../../platform/network/credentials.ts'
-import { RealClock, RealScheduler } from '../../platform/system/clock.ts'
-import { randomSeed } from '../../platform/system/random.ts'
+import { realPorts } from '../../platform/system/ports.ts'
 import type { TelemetryData } from '../../platform/telemetry/message.ts'
 import { TraceStore } from '../../telemetry/trace/store.ts'
-import { Nodes } from '../server/service/peer-servers.ts'
+import { PeerServers } from '../server/service/peer-servers.ts'
 import type { ServerPorts } from '../server/service/services.ts'
 import { traceAnswers } from '../server/service/trace-pages.ts'
 import { Traces } from '../server/service/traces.ts'
@@ -22,24 +20,14 @@ export async function openTraceReader(
   options: Pick<TelemetryData, 'connect' | 'cluster' | keyof CredentialSettings>,
 ): Promise<TraceReader> {
   const credentials = await CredentialFiles.load(options, { add: () => {} })
-  const clock = new RealClock()
-  const ports: ServerPorts = {
-    clock,
-    scheduler: new RealScheduler(clock),
-    aborts: new Aborts((told) => told()),
-    random: new SeededRandom(randomSeed()),
-  }
+  const ports: ServerPorts = { ...realPorts(), aborts: new Aborts((told) => told()) }
   const { troupe, room } = connectTo({ ...options, meters: [] }, credentials, ports)
   const store = new TraceStore()
   const refuse = (): never => {
     throw new TroupeError('UNSUPPORTED', 'this server only shows the traces of a file: send the request to a node')
   }
   // No other server asks this process, because it does not join the servers.
-  const nodes = new Nodes('(reader)', room, {
-    settle: refuse,
-    series: refuse,
-    ...traceAnswers(store),
-  })
+  const nodes = new PeerServers('(reader)', room, { settle: refuse, series: refuse, ...traceAnswers(store) })
   const traces = new Traces(store, nodes, troupe)
   return {
     list: (filter, call) => traces.list(filter, call),

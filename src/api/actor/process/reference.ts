@@ -2,7 +2,7 @@ import { badArgument, checkDurationOrInfinity, refuseUnknownOptions } from '../.
 import { DEFAULT_TIMEOUT_MS } from '../../../base/time.ts'
 import { UNSTORABLE } from '../../../base/value/simple-value.ts'
 import { nextStep } from '../../../telemetry/trace/headers.ts'
-import { rpcStart } from '../../../telemetry/trace/rpc.ts'
+import { rpcStart } from '../../../telemetry/trace/scope.ts'
 import { checkSignal } from '../../data/call.ts'
 import type { ActorCallOptions, ActorRef, Calls, Casts, Handlers } from './actor-ref.ts'
 import { Call } from './call.ts'

@@ -1,6 +1,6 @@
 /** Makes the handlers of actors parts of the traces of their callers. */
 
-import { rpcStart } from '../../../telemetry/trace/rpc.ts'
+import { rpcStart } from '../../../telemetry/trace/scope.ts'
 import type { Tracer } from '../../../telemetry/trace/tracer.ts'
 import type { LetterTrace } from '../process/letter.ts'
 

@@ -1,7 +1,7 @@
 /** Makes the calls of entities parts of the traces of their callers. */
 
-import { rpcStart } from '../../../telemetry/trace/rpc.ts'
 import type { SpanStart, TraceScope } from '../../../telemetry/trace/scope.ts'
+import { rpcStart } from '../../../telemetry/trace/scope.ts'
 import type { Span } from '../../../telemetry/trace/span.ts'
 import type { Tracer } from '../../../telemetry/trace/tracer.ts'
 import type { Request } from './request.ts'

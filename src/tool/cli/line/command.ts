@@ -2,8 +2,7 @@
 
 import type { OpenOptions } from '../../../api/runtime/options.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
-import type { BackupClient } from '../../../platform/backup-client.ts'
-import type { NodeClient } from '../../../platform/node-client.ts'
+import type { BackupClient, NodeClient } from '../../../platform/client-driver.ts'
 import type { TraceReader } from '../../telemetry/trace-reader.ts'
 import type { Screen } from '../terminal/screen.ts'
 import type { CommandLine, Syntax } from './command-line.ts'

@@ -2,6 +2,8 @@
 
 import { pause } from '../../../api/data/waiting.ts'
 import type { Millis } from '../../../base/time.ts'
+import { onAbort } from '../../../call/aborts.ts'
+import { Feed } from '../../../call/feed.ts'
 import type { LiveEvent } from '../schema/answer.ts'
 import type { ServerPorts } from '../service/services.ts'
 
@@ -15,14 +17,18 @@ const MOST_LOAD = 0.2
  *
  * @param read reads a route; resolves also for a failed request, with its `Failure`
  */
-export async function* follow(
+export function follow(
   gets: readonly string[],
   read: (get: string) => Promise<unknown>,
   ports: ServerPorts,
   signal: AbortSignal,
-): AsyncGenerator<LiveEvent> {
+): AsyncIterable<LiveEvent> {
   const changed = new Map<string, LiveEvent>()
-  let wake = (): void => {}
+  const take = (): LiveEvent | undefined => {
+    const [oldest] = changed.values()
+    if (oldest !== undefined) changed.delete(oldest.get)
+    return oldest
+  }
   const followOne = async (get: string): Promise<void> => {
     for (let last: string | undefined; !signal.aborted; ) {
       const since = ports.clock.now()
@@ -30,20 +36,15 @@ export async function* follow(
       const text = JSON.stringify(answer)
       if (text !== last) changed.set(get, { get, answer })
       last = text
-      wake()
+      feed.wake()
       await pause(ports, Math.max(PAUSE_MS, (ports.clock.now() - since) / MOST_LOAD), signal)
     }
   }
-  for (const get of new Set(gets)) followOne(get).catch(() => wake())
-  while (!signal.aborted) {
-    for (const [get, event] of changed) {
-      changed.delete(get)
-      yield event
-    }
-    if (changed.size === 0) {
-      await new Promise<void>((resolve) => {
-        wake = resolve
-      })
-    }
+  const begin = (): void => {
+    if (signal.aborted) void feed.return()
+    else onAbort(signal, () => void feed.return())
+    for (const get of new Set(gets)) followOne(get).catch(() => undefined)
   }
+  const feed = new Feed({ begin, take })
+  return { [Symbol.asyncIterator]: () => feed }
 }

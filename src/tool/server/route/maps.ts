@@ -6,8 +6,7 @@ import type { ConflictItem, EntryChange, EntryItem, JsonValue } from '../schema/
 import { type Field, integer, optionalText, text } from '../schema/field.ts'
 import { fromJson, toJson } from '../schema/json-value.ts'
 import { eventualNamed, KIND, MAP, mapNamed, mapOf, notFound, PAYLOADS, refuseShortName } from '../service/dataset.ts'
-import { isListed, listFields, pageOf } from './list.ts'
-import { PageBuilder } from './page-builder.ts'
+import { isListed, listFields, PageBuilder, pageOf } from './list.ts'
 import { type Routes, route } from './route.ts'
 
 const KEY = text('The key.')

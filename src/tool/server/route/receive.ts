@@ -7,7 +7,7 @@ import { integer, optionalText } from '../schema/field.ts'
 import { toJson } from '../schema/json-value.ts'
 import { QUEUE, queueNamed } from '../service/dataset.ts'
 import { nodeOf, placeIn } from '../service/holdings.ts'
-import { type Reception, receiveMessages } from '../service/reception.ts'
+import { type ClientMessage, receiveMessages } from '../service/reception.ts'
 import { members, type Routes, route } from './route.ts'
 
 const CONSUME = { right: 'consume', kind: 'queue', name: 'queue' } as const
@@ -61,7 +61,7 @@ export const RECEIVE_ROUTES: Routes = {
   }),
 }
 
-function receivedItem({ message }: Reception, receipt: string, leasedUntil: number): ReceivedItem {
+function receivedItem({ message }: ClientMessage, receipt: string, leasedUntil: number): ReceivedItem {
   const { id, key, value, headers, attempt, sentAt } = message
   return { id, receipt, key, value: toJson(value), headers, attempt, sentAt, leasedUntil }
 }

@@ -6,8 +6,7 @@ import type { GroupItem, PartitionItem, RecordItem, TopicItem } from '../schema/
 import { flag, integer, text } from '../schema/field.ts'
 import { toJson } from '../schema/json-value.ts'
 import { existingTopic, PAYLOADS, TOPIC } from '../service/dataset.ts'
-import { isListed, listFields, pageOf } from './list.ts'
-import { PageBuilder } from './page-builder.ts'
+import { isListed, listFields, PageBuilder, pageOf } from './list.ts'
 import { type Call, members, type Routes, route } from './route.ts'
 import { sentValue, tracedHeaders } from './sent.ts'
 

@@ -74,7 +74,7 @@ const SERVER = defineActor(ROOM, {
   } satisfies Asking,
 })
 
-export class Nodes {
+export class PeerServers {
   /** The name of this server's node. The server of a program without a node has a name of its own, in brackets. */
   readonly self: string
   readonly #room: Troupe

@@ -16,7 +16,7 @@ interface Kept {
   readonly until: Millis
 }
 
-export class Publisher {
+export class RecordPublisher {
   readonly #troupe: Troupe
   readonly #clock: Clock
   /**

@@ -36,7 +36,7 @@ export interface ReceptionOptions {
 }
 
 /** A message that a client of the HTTP API has received and not settled. */
-export class Reception implements Held {
+export class ClientMessage implements Held {
   readonly place: string
   readonly message: ReceivedMessage<unknown>
   readonly #over: () => void
@@ -93,11 +93,11 @@ export async function receiveMessages(
   { troupe, ports, namespace }: Pick<Services, 'troupe' | 'ports' | 'namespace'>,
   queue: QueueDefinition<unknown>,
   { wait, limit, lease, consumer, signal, lasting }: ReceptionOptions,
-): Promise<readonly Reception[]> {
+): Promise<readonly ClientMessage[]> {
   const draining = new AbortController()
   const source = troupe.queue(queue).receive({ prefetch: limit, consumer, draining: draining.signal })
   const messages = source[Symbol.asyncIterator]()
-  const taken: Reception[] = []
+  const taken: ClientMessage[] = []
   const open = new Set<ReceivedMessage<unknown>>()
   // Leave the loop over the queue open: its end would give back the messages that the client still has.
   const close = (message: ReceivedMessage<unknown>): void => {
@@ -112,7 +112,7 @@ export async function receiveMessages(
       if (result === undefined || result.done === true) break
       const { value } = result
       open.add(value)
-      taken.push(new Reception(placeIn(namespace, 'queue', queue.name), value, () => close(value)))
+      taken.push(new ClientMessage(placeIn(namespace, 'queue', queue.name), value, () => close(value)))
       next = messages.next()
     }
     draining.abort()

@@ -9,9 +9,9 @@ import type { TraceStore } from '../../../telemetry/trace/store.ts'
 import type { HealthAnswer } from '../schema/answer.ts'
 import { Audit } from './audit.ts'
 import { Holdings } from './holdings.ts'
-import { Nodes, type SeriesQuery } from './peer-servers.ts'
 import { Overview } from './overview.ts'
-import { Publisher } from './publisher.ts'
+import { PeerServers, type SeriesQuery } from './peer-servers.ts'
+import { RecordPublisher } from './publisher.ts'
 import { traceAnswers } from './trace-pages.ts'
 import { Traces } from './traces.ts'
 
@@ -29,10 +29,10 @@ export interface Services {
   /** Returns the same services for a token that is bound to this namespace. */
   within(namespace: string): Services
   /** The HTTP servers of the other nodes. */
-  readonly nodes: Nodes
+  readonly nodes: PeerServers
   /** The messages and locks that clients of this HTTP server hold. */
   readonly holdings: Holdings
-  readonly publisher: Publisher
+  readonly publisher: RecordPublisher
   readonly audit: Audit
   readonly overview: Overview
   readonly traces: Traces
@@ -66,7 +66,7 @@ export async function openServices(
     ? `(client ${randomId(random).toString(36)})`
     : ((await retryOutages(ports, {}, () => troupe.cluster.status())).answeredBy ?? '')
   const holdings = new Holdings(self, ports)
-  const nodes = new Nodes(self, room, {
+  const nodes = new PeerServers(self, room, {
     series,
     settle: ({ place, ...body }) => holdings.settle(body, place),
     ...traceAnswers(store),
@@ -74,7 +74,7 @@ export async function openServices(
   nodes.join().catch(() => undefined)
   const overview = new Overview(troupe, clock)
   const traces = new Traces(store, nodes, troupe)
-  const publisher = new Publisher(troupe, clock)
+  const publisher = new RecordPublisher(troupe, clock)
   const known = new Map<string, Services>()
   const services: Services = {
     ports,
@@ -101,5 +101,5 @@ export async function openServices(
 
 function servicesOf(services: Services, troupe: Troupe, namespace: string): Services {
   const { clock } = services
-  return { ...services, troupe, namespace, publisher: new Publisher(troupe, clock) }
+  return { ...services, troupe, namespace, publisher: new RecordPublisher(troupe, clock) }
 }

@@ -6,15 +6,15 @@ import type { SpanRecord } from '../../../telemetry/span.ts'
 import type { TraceStore } from '../../../telemetry/trace/store.ts'
 import { joinLists, joinTraces, type TraceFilter, type TraceParts } from '../../../telemetry/trace/summary.ts'
 import type { TraceAnswer, TracesAnswer } from '../schema/answer.ts'
-import type { Nodes } from './peer-servers.ts'
+import type { PeerServers } from './peer-servers.ts'
 import type { TracePage } from './trace-pages.ts'
 
 export class Traces {
   readonly #store: TraceStore
-  readonly #nodes: Nodes
+  readonly #nodes: PeerServers
   readonly #troupe: Troupe
 
-  constructor(store: TraceStore, nodes: Nodes, troupe: Troupe) {
+  constructor(store: TraceStore, nodes: PeerServers, troupe: Troupe) {
     this.#store = store
     this.#nodes = nodes
     this.#troupe = troupe

@@ -20,8 +20,8 @@ import { crc32 } from '../../../../src/base/binary/crc.ts'
 import { isTroupeError } from '../../../../src/base/error.ts'
 import type { DiskFile } from '../../../../src/native/engine/host/port.ts'
 import { type DirectoryDisk, openDirectory } from '../../../../src/platform/disk/disk.ts'
-import { DiskPool } from '../../../../src/platform/disk/disk-pool.ts'
 import type { SyncPlace } from '../../../../src/platform/disk/syncs.ts'
+import { DiskPool } from '../../../../src/platform/disk/syncs.ts'
 
 let directory: string
 let disk: DirectoryDisk | undefined

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
 import { expect, test } from 'vitest'
-import { emitChunksDirectly } from '../../../../src/platform/network/direct-chunks.ts'
+import { emitChunksDirectly } from '../../../../src/platform/network/direct-socket.ts'
 import { readInTurns } from '../../../../src/platform/network/socket-turns.ts'
 
 test('a large amount of data is read completely and in order, in several turns of the event loop', async () => {

@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from 'vitest'
 import { SeededRandom } from '../../../../src/base/random.ts'
-import { Delivery, type Outcome } from '../../../../src/telemetry/export/export-queue.ts'
+import { ExportQueue, type Outcome } from '../../../../src/telemetry/export/export-queue.ts'
 import { VirtualTime } from '../../native/client/world.ts'
 
 const DONE: Outcome = { type: 'done', lost: 0 }
@@ -16,7 +16,7 @@ class Collector {
   /** How the collector ends each request. If undefined, it accepts connections and never answers. */
   outcome: Outcome | undefined = DONE
   /** Each item is a number, and takes this number of bytes. */
-  readonly delivery = new Delivery<number>({
+  readonly delivery = new ExportQueue<number>({
     clock: this.time,
     scheduler: this.time,
     random: new SeededRandom(1),

@@ -2,7 +2,7 @@
 
 import { type FileHandle, open } from 'node:fs/promises'
 import { type CheckedBackup, checkBackup } from '../../../../native/client/backup/check.ts'
-import type { BackupClient } from '../../../../platform/backup-client.ts'
+import type { BackupClient } from '../../../../platform/client-driver.ts'
 import {
   addressesOf,
   CLIENT_FLAGS,

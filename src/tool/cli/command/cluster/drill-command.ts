@@ -3,7 +3,7 @@
 import { badArgument } from '../../../../base/argument.ts'
 import type { ClusterStatus } from '../../../../contract/contract.ts'
 import { isServing } from '../../../../contract/model/status.ts'
-import type { NodeClient } from '../../../../platform/node-client.ts'
+import type { NodeClient } from '../../../../platform/client-driver.ts'
 import { LONGEST_SPLIT_MS } from '../../../../telemetry/node/question.ts'
 import { addressesOf, CLIENT_FLAGS, CREDENTIAL_FLAGS, clientOptions, withClient } from '../../client/client-command.ts'
 import type { Command, Terminal } from '../../line/command.ts'
