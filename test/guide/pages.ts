@@ -236,9 +236,9 @@ export const PAGES: Readonly<Record<string, Page>> = {
     reader: 'async function report(_: { kind: string }, __: string | undefined) {}',
     end: `console.log((await troupe.schedules.list()).map(({ id }) => id).join(', ')); ${CLOSE}`,
     prints: [
-      expect.stringMatching(/^beat \d+/),
-      expect.stringMatching(/^new-year \d+/),
-      expect.stringMatching(/^nightly \d+/),
+      ...['beat', 'closing', 'new-year', 'nightly', 'payroll', 'quarter'].map((id) =>
+        expect.stringMatching(new RegExp(`^${id} \\d+`)),
+      ),
       'beat, closing, nightly, payroll, quarter, sync',
     ],
   },
