@@ -2,7 +2,7 @@
 
 import { planCron } from '../base/calendar/cron.ts'
 import type { Driver } from '../contract/contract.ts'
-import { type MemoryDriverOptions, memoryDriver as memoryDriverOn } from '../testing/memory/memory.ts'
+import { asFirstContract, type MemoryDriverOptions, memoryDriver as memoryDriverOn } from '../testing/memory/memory.ts'
 import { RealScheduler } from './system/clock.ts'
 import { FakeableClock } from './system/fakeable-clock.ts'
 
@@ -16,5 +16,5 @@ import { FakeableClock } from './system/fakeable-clock.ts'
 export function memoryDriver(options: MemoryDriverOptions = {}): Driver {
   // This clock follows the fake timers of a test, so that they advance the driver's delays, leases and schedules.
   const clock = new FakeableClock(globalThis)
-  return memoryDriverOn(options, { clock, scheduler: new RealScheduler(clock, globalThis), planCron })
+  return asFirstContract(memoryDriverOn(options, { clock, scheduler: new RealScheduler(clock, globalThis), planCron }))
 }

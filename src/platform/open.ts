@@ -16,7 +16,7 @@ import type { TroupeParts } from '../api/runtime/parts.ts'
 import type { Troupe } from '../api/runtime/troupe.ts'
 import type { TroupeWith } from '../api/runtime/troupe-with.ts'
 import { isTroupeError, TroupeError } from '../base/error.ts'
-import type { Driver, FacetDriver } from '../contract/contract.ts'
+import type { FacetDriver } from '../contract/contract.ts'
 import { type CombinedDriver, combineDrivers, type Drivers } from '../contract/middleware/combined.ts'
 import { nativeDriver } from '../native/client/native.ts'
 import { isDiskFull } from '../native/engine/host/disk-full.ts'
@@ -278,11 +278,7 @@ async function openClient(settings: Settings, log: ProcessLog, contact: FirstCon
 }
 
 /** Opens a Troupe with the option `driver`. Its timers follow the fake timers of a test. */
-async function openDriver(
-  driver: Driver | FacetDriver,
-  { entities, namespace }: Settings,
-  log: ProcessLog,
-): Promise<Troupe> {
+async function openDriver(driver: FacetDriver, { entities, namespace }: Settings, log: ProcessLog): Promise<Troupe> {
   await driver.connect?.({}).catch(async (error: unknown) => {
     await driver.close()
     throw error

@@ -1,13 +1,13 @@
 /** Runs the conformance suite of maps and registers under vitest. */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import type { Driver, FacetDriver } from '../../src/contract/contract.ts'
+import type { FacetDriver } from '../../src/contract/contract.ts'
 import { type CompleteDriver, completeDriver } from '../../src/contract/middleware/complete.ts'
 import { REGISTER_CASES } from '../../src/testing/conformance/register-case.ts'
 import { MAP_CASES } from '../../src/testing/conformance/suite.ts'
 
 /** @param open opens another connection to the engine under test, or a new store if the driver has no engine */
-export function conform(name: string, open: () => Promise<Driver | FacetDriver>): void {
+export function conform(name: string, open: () => Promise<FacetDriver>): void {
   const connect = async (): Promise<CompleteDriver> => completeDriver(await open())
   const sleep = async (): Promise<void> => {}
   describe(`the ${name} driver`, () => {

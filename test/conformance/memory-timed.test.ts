@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { planCron } from '../../src/base/calendar/cron.ts'
 import type { Driver } from '../../src/contract/contract.ts'
+import { facetDriver } from '../../src/contract/first-contract.ts'
 import { completeDriver } from '../../src/contract/middleware/complete.ts'
 import { namespacedDriver } from '../../src/contract/middleware/namespaced.ts'
 import type { Case } from '../../src/testing/conformance/case.ts'
@@ -18,13 +19,15 @@ import { QUEUE_CASES } from '../../src/testing/conformance/queue.ts'
 import { MAP_CASES } from '../../src/testing/conformance/suite.ts'
 import { TOPIC_CASES } from '../../src/testing/conformance/topic.ts'
 import { TRANSACTION_CASES } from '../../src/testing/conformance/transaction-case.ts'
-import { memoryDriver } from '../../src/testing/memory/memory.ts'
+import { asFirstContract, memoryDriver } from '../../src/testing/memory/memory.ts'
 import { EventQueue } from '../../src/testing/simulation/world/event-queue.ts'
 
 /** Runs cases on the whole driver, in a namespace if one is given. */
 function whole(cases: readonly Case[], namespace?: string): readonly TimedConformanceCase[] {
   const wrap = (driver: Driver) =>
-    namespace === undefined ? completeDriver(driver) : namespacedDriver(completeDriver(driver), namespace)
+    namespace === undefined
+      ? completeDriver(facetDriver(driver))
+      : namespacedDriver(completeDriver(facetDriver(driver)), namespace)
   return cases.map(({ name, run }) => ({
     name,
     run: ({ driver, connect, ...rest }) =>
@@ -55,7 +58,8 @@ for (const [subject, cases] of Object.entries(suites)) {
 /** Runs a case, and advances the clock when the case waits for time only. Returns the error, if there is one. */
 async function runInVirtualTime(promise: TimedConformanceCase): Promise<unknown> {
   const time = new EventQueue()
-  const connect = async (): Promise<Driver> => memoryDriver({}, { clock: time, scheduler: time, planCron })
+  const connect = async (): Promise<Driver> =>
+    asFirstContract(memoryDriver({}, { clock: time, scheduler: time, planCron }))
   const sleep = (duration: number): Promise<void> =>
     new Promise((resolve) => void time.at(time.now() + duration, resolve))
   const ended = promise.run({ driver: await connect(), name: 'name', connect, sleep }).then(

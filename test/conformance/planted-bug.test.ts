@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest'
 import { TroupeError } from '../../src/base/error.ts'
 import type { Change, Driver, KeyValueFacet, ScannedEntry, StoredValue } from '../../src/contract/contract.ts'
+import { memoryDriver } from '../../src/platform/memory.ts'
 import { keyValueConformance } from '../../src/testing/conformance/first.ts'
-import { memoryDriver } from '../../src/testing/memory/memory.ts'
 
 /** The methods of the facet for maps, as functions that need no `this`. */
 type Calls = { readonly [Name in keyof Known]: (...call: Parameters<Known[Name]>) => ReturnType<Known[Name]> }

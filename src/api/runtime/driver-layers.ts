@@ -1,6 +1,6 @@
 /** Wraps the driver of a Troupe in the layers through which its calls pass. */
 
-import type { Emulation, FacetDriver } from '../../contract/contract.ts'
+import type { Emulation } from '../../contract/contract.ts'
 import { type CompleteDriver, completeDriver } from '../../contract/middleware/complete.ts'
 import { isFeature, lackingDriver, unsupported } from '../../contract/middleware/lacking.ts'
 import { measuredDriver } from '../../contract/middleware/measured.ts'
@@ -32,7 +32,7 @@ export function driverLayers(parts: TroupeParts): DriverLayers {
 
 /** Refuses the features that the driver lacks, and logs what it emulates. */
 function checkedDriver({ driver, log }: TroupeParts): CompleteDriver {
-  const { lacks = [], emulates = [] }: Pick<FacetDriver, 'name' | 'lacks' | 'emulates'> = driver
+  const { lacks = [], emulates = [] } = driver
   const unlogged = new Map(emulates.map(({ name, cost }) => [name, cost]))
   const logOnce = (name: Emulation['name']): void => {
     const cost = unlogged.get(name)

@@ -2,8 +2,8 @@
 
 import type { NodeId } from '../../base/identity.ts'
 import type { Millis } from '../../base/time.ts'
-import type { Driver, FacetDriver } from '../../contract/contract.ts'
-import type { Drivers } from '../../contract/middleware/combined.ts'
+import type { FacetDriver } from '../../contract/contract.ts'
+import type { FacetDrivers } from '../../contract/middleware/combined.ts'
 import type { LevelTable } from '../../telemetry/log/levels.ts'
 import type { Logger } from '../../telemetry/log/logger.ts'
 import type { EntityDefinition } from '../entity/definition/entity.ts'
@@ -82,8 +82,8 @@ export interface OptionValues {
   readonly logErrors: 'hidden' | 'shown'
   readonly logger: Logger
   readonly entities: readonly EntityDefinition[]
-  readonly driver: Driver | FacetDriver
-  readonly drivers: Drivers
+  readonly driver: FacetDriver
+  readonly drivers: FacetDrivers
 }
 
 export type OptionName = keyof OptionValues

@@ -1,12 +1,11 @@
 /** Reads the values of options, and checks them. `name` is the option or variable that an error names. */
 
 import { badArgument, checkChoice, checkInteger, invalidArgument } from '../../base/argument.ts'
-import type { NodeId } from '../../base/identity.ts'
-import { isNodeId } from '../../base/identity.ts'
-import type { Driver, FacetDriver } from '../../contract/contract.ts'
+import { isNodeId, type NodeId } from '../../base/identity.ts'
+import type { FacetDriver } from '../../contract/contract.ts'
 import { isNamespace } from '../../contract/convention/namespace.ts'
-import { checkDrivers, type Drivers } from '../../contract/middleware/combined.ts'
-import { checkFacets } from '../../contract/middleware/complete.ts'
+import { acceptDrivers, type FacetDrivers } from '../../contract/middleware/combined.ts'
+import { acceptDriver } from '../../contract/middleware/complete.ts'
 import { LOG_LEVELS } from '../../telemetry/log/event.ts'
 import { type LevelTable, readLevels } from '../../telemetry/log/levels.ts'
 import type { Logger } from '../../telemetry/log/logger.ts'
@@ -93,19 +92,13 @@ export function integer(least: number, most: number): Reader<number> {
   }
 }
 
-export function driver(raw: unknown, name: string): Driver | FacetDriver {
-  if (typeof raw !== 'object' || raw === null || !('name' in raw && 'close' in raw)) {
-    throw badArgument(name, 'a Driver, such as memoryDriver()', raw)
-  }
-  const given = raw as Driver | FacetDriver
-  checkFacets(name, given)
-  return given
+export function driver(raw: unknown, name: string): FacetDriver {
+  return acceptDriver(name, raw, 'a Driver, such as memoryDriver()')
 }
 
-export function drivers(raw: unknown, name: string): Drivers {
+export function drivers(raw: unknown, name: string): FacetDrivers {
   if (typeof raw !== 'object' || raw === null) throw badArgument(name, 'an object such as { queues: driver }', raw)
-  checkDrivers(name, raw)
-  return raw
+  return acceptDrivers(name, raw)
 }
 
 export function levels(raw: unknown, name: string): LevelTable {

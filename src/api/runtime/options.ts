@@ -6,14 +6,21 @@ import type { NodeId } from '../../base/identity.ts'
 import { MEMBERS_LIMIT } from '../../base/limit.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Driver, FacetDriver } from '../../contract/contract.ts'
-import type { Drivers } from '../../contract/middleware/combined.ts'
+import type { Drivers, FacetDrivers } from '../../contract/middleware/combined.ts'
 import { DEFAULT_LEVELS, type LevelTable } from '../../telemetry/log/levels.ts'
 import type { Logger } from '../../telemetry/log/logger.ts'
 import type { EntityDefinition } from '../entity/definition/entity.ts'
-import type { Address } from './address.ts'
-import { formatAddress, isLoopback, isWildcard, parseAddress } from './address.ts'
-import type { Durability, EngineMode, LogFormat, OptionName, OptionValues, ReadProof, Trigger } from './option-table.ts'
-import { OPTIONS } from './option-table.ts'
+import { type Address, formatAddress, isLoopback, isWildcard, parseAddress } from './address.ts'
+import {
+  type Durability,
+  type EngineMode,
+  type LogFormat,
+  OPTIONS,
+  type OptionName,
+  type OptionValues,
+  type ReadProof,
+  type Trigger,
+} from './option-table.ts'
 
 /**
  * Options of `open`. The reference page `options.md` describes each of them with its environment variable, its limits and
@@ -227,8 +234,8 @@ export interface Settings {
   readonly logErrors: 'hidden' | 'shown'
   readonly logger: Logger | undefined
   readonly entities: readonly EntityDefinition[]
-  readonly driver: Driver | FacetDriver | undefined
-  readonly drivers: Drivers | undefined
+  readonly driver: FacetDriver | undefined
+  readonly drivers: FacetDrivers | undefined
   /** False: the Troupe has only what `driver` or `drivers` name. */
   readonly hasEngine: boolean
 }

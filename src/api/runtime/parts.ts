@@ -1,6 +1,6 @@
 import type { Random } from '../../base/random.ts'
 import type { Millis, TimePorts } from '../../base/time.ts'
-import type { Driver, FacetDriver } from '../../contract/contract.ts'
+import type { FacetDriver } from '../../contract/contract.ts'
 import type { Log } from '../../telemetry/log/log.ts'
 import type { TracerPorts } from '../../telemetry/trace/tracer.ts'
 import type { ActorPorts } from '../actor/actors.ts'
@@ -11,7 +11,7 @@ import type { MetricSource } from './metrics.ts'
 
 /** The parts from which a Troupe is made: its driver, and its access to clock, node and threads. */
 export interface TroupeParts extends TimePorts {
-  readonly driver: Driver | FacetDriver
+  readonly driver: FacetDriver
   readonly random: Random
   /** The namespace of the program; see `namespacedDriver`. Default: none. */
   readonly namespace?: string

@@ -69,12 +69,4 @@ export class Namespace {
     if (this.#prefix === '') return LOCK_OF_NAMESPACE.test(full) ? undefined : full
     return full.startsWith(this.#lockPrefix) ? full.slice(this.#lockPrefix.length) : undefined
   }
-
-  /** Selects the items of a list that belong to this namespace, with the application's names. */
-  ofList<Item extends { readonly name: string }>(items: readonly Item[]): readonly Item[] {
-    return items.flatMap((item) => {
-      const name = this.own(item.name)
-      return name === undefined ? [] : name === item.name ? item : { ...item, name }
-    })
-  }
 }

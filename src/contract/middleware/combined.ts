@@ -4,7 +4,6 @@ import { badArgument, invalidArgument, refuseUnknownOptions } from '../../base/a
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type {
   Connection,
-  Delivery,
   Driver,
   Effect,
   Emulation,
@@ -14,7 +13,9 @@ import type {
   Feature,
   Queues,
 } from '../contract.ts'
-import { checkFacets, facetsOf } from './complete.ts'
+import { FACET_NAMES, FACETS } from '../operations.ts'
+import { acceptDriver, facetsOf } from './complete.ts'
+import { withEffects } from './wrap.ts'
 
 /** The facets of each kind of data that can have an engine of its own. */
 export interface FacetsOfData {
@@ -26,13 +27,10 @@ export interface FacetsOfData {
 
 type Kind = keyof FacetsOfData
 
-const FACETS: { readonly [Name in Kind]: readonly FacetsOfData[Name][] } = {
-  maps: ['maps', 'watches'],
-  queues: ['queues', 'queueAdmin', 'messages', 'flows', 'schedules'],
-  topics: ['topics', 'topicAdmin'],
-  locks: ['locks', 'elections', 'leases'],
-}
-const KINDS = Object.keys(FACETS) as readonly Kind[]
+/** The drivers of {@link Drivers}, after `acceptDrivers`. */
+export type FacetDrivers = { readonly [Name in Kind]?: FacetDriver }
+
+const KINDS: readonly Kind[] = ['maps', 'queues', 'topics', 'locks']
 
 /** The engine for each kind of data. The same driver can be named for several kinds. */
 export interface Drivers {
@@ -69,22 +67,24 @@ export type CombinedDriver<Given extends Drivers> = Omit<Connection, 'lacks'> &
   }
 
 /**
- * Checks that each driver has its kind of data.
+ * Checks that each driver has its kind of data, and returns them with facets.
  *
  * @throws TroupeError `INVALID_ARGUMENT` if a driver is named for a kind of data that it does not support
  */
-export function checkDrivers(name: string, drivers: Drivers): void {
+export function acceptDrivers(name: string, drivers: Drivers): FacetDrivers {
   refuseUnknownOptions(name, drivers, new Set(KINDS))
   const kinds = KINDS.filter((kind) => drivers[kind] !== undefined)
   if (kinds.length === 0) throw badArgument(name, `an object with at least one of ${KINDS.join(', ')}`, drivers)
+  const accepted: { [Name in Kind]?: FacetDriver } = {}
   for (const kind of kinds) {
-    const driver = drivers[kind]
-    if (typeof driver !== 'object' || driver === null || !('name' in driver && 'close' in driver))
-      throw badArgument(`${name}.${kind}`, 'a driver', driver)
-    checkFacets(`${name}.${kind}`, driver)
-    if (facetsOf(driver)[kind] === undefined)
+    // A driver that is named for several kinds must stay one object, which is connected and closed once.
+    const first = kinds.find((other) => drivers[other] === drivers[kind]) ?? kind
+    const driver = accepted[first] ?? acceptDriver(`${name}.${kind}`, drivers[kind])
+    if (driver[kind] === undefined)
       throw invalidArgument(`\`${name}.${kind}\` is '${driver.name}', which has no ${kind}: name another driver`)
+    accepted[kind] = driver
   }
+  return accepted
 }
 
 /**
@@ -92,32 +92,29 @@ export function checkDrivers(name: string, drivers: Drivers): void {
  *
  * @param own the driver of Troupe's own engine, for everything that `drivers` does not name
  */
-export function combineDrivers(drivers: Drivers, own?: Driver | FacetDriver): FacetDriver {
-  const engineOf = (kind: Kind): Driver | FacetDriver | undefined => drivers[kind] ?? own
+export function combineDrivers(drivers: FacetDrivers, own?: FacetDriver): FacetDriver {
+  const engineOf = (kind: Kind): FacetDriver | undefined => drivers[kind] ?? own
   const engines = [...new Set([own, ...KINDS.map((kind) => drivers[kind])])].filter((engine) => engine !== undefined)
-  const facets: Partial<Record<FacetName, unknown>> = own === undefined ? {} : { ...facetsOf(own) }
+  const facets: Partial<Record<FacetName, unknown>> = {}
+  for (const name of FACET_NAMES) {
+    const { data } = FACETS[name]
+    facets[name] = (data === undefined ? own : engineOf(data))?.[name]
+  }
   // Offer entities only if one engine has all their data: an entity commits its state, its messages and its lock's
   // token together.
   if (KINDS.some((kind) => kind !== 'topics' && drivers[kind] !== undefined)) delete facets.transactions
-  for (const kind of KINDS) {
-    if (drivers[kind] === undefined) continue
-    const found: Partial<Facets> = facetsOf(drivers[kind])
-    for (const facet of FACETS[kind]) facets[facet] = found[facet]
-  }
   const queues = facets.queues as Queues | undefined
   const separate = EFFECTS.filter(([, kind]) => engineOf(kind) !== engineOf('queues'))
   if (queues !== undefined && separate.length > 0) facets.queues = queuesApart(queues, new Map(separate))
   return {
     ...connectionOf(engines, own),
-    ...(Object.fromEntries(Object.entries(facets).filter(([, facet]) => facet !== undefined)) as Partial<Facets>),
+    ...facetsOf(facets as Partial<Facets>),
     lacks: KINDS.flatMap((kind) => lackedIn(kind, drivers[kind])),
     emulates: KINDS.flatMap((kind) => emulatedIn(kind, drivers[kind])),
   }
 }
 
-type Engines = readonly (Driver | FacetDriver)[]
-
-function connectionOf(engines: Engines, own: Driver | FacetDriver | undefined): FacetDriver {
+function connectionOf(engines: readonly FacetDriver[], own: FacetDriver | undefined): FacetDriver {
   const status = engines.find((engine) => engine.status !== undefined)
   const measures = own?.measures?.bind(own)
   return {
@@ -129,7 +126,7 @@ function connectionOf(engines: Engines, own: Driver | FacetDriver | undefined): 
       await Promise.all(engines.map(async (engine) => engine.connect?.(options)))
     },
     ping: async (options) => {
-      const ask = async (engine: Engines[number]): Promise<unknown> =>
+      const ask = async (engine: FacetDriver): Promise<unknown> =>
         engine.ping?.(options) ?? (engine === status ? undefined : engine.status?.(options))
       await Promise.all(engines.map(ask))
     },
@@ -156,11 +153,11 @@ function connectionOf(engines: Engines, own: Driver | FacetDriver | undefined): 
   }
 }
 
-function lackedIn(kind: Kind, driver: Driver | FacetDriver | undefined): readonly Feature[] {
+function lackedIn(kind: Kind, driver: FacetDriver | undefined): readonly Feature[] {
   return (driver?.lacks ?? []).filter((feature) => feature.startsWith(`${kind}.`))
 }
 
-function emulatedIn(kind: Kind, driver: Pick<FacetDriver, 'name' | 'emulates'> | undefined): readonly Emulation[] {
+function emulatedIn(kind: Kind, driver: FacetDriver | undefined): readonly Emulation[] {
   return (driver?.emulates ?? []).filter(({ name }) => name.split('.')[0] === kind)
 }
 
@@ -173,35 +170,18 @@ const EFFECTS: readonly (readonly [Effect['type'], Kind])[] = [
 
 /** Refuses effects of handlers on data in other engines: no engine can commit them together with the message. */
 function queuesApart(queues: Queues, separate: ReadonlyMap<Effect['type'], Kind>): Queues {
-  const guard = (delivery: Delivery): Delivery => {
-    const commit = delivery.commit?.bind(delivery)
-    if (commit === undefined) return delivery
-    const guarded: Delivery['commit'] = async (effects, options) => {
-      const effect = effects.find(({ type }) => separate.has(type))
-      if (effect === undefined) return commit(effects, options)
-      const kind = separate.get(effect.type)
-      throw new TroupeError(
-        'UNSUPPORTED',
-        `a handler cannot commit a change of ${kind} together with its message, because \`drivers\` names different engines for ${kind} and queues: call \`troupe\` in the handler instead`,
-        { details: { effect: effect.type } },
-      )
-    }
-    return Object.defineProperty(delivery, 'commit', { value: guarded })
+  const checked = (effects: readonly Effect[]): readonly Effect[] => {
+    const effect = effects.find(({ type }) => separate.has(type))
+    if (effect === undefined) return effects
+    const kind = separate.get(effect.type)
+    throw new TroupeError(
+      'UNSUPPORTED',
+      `a handler cannot commit a change of ${kind} together with its message, because \`drivers\` names different engines for ${kind} and queues: call \`troupe\` in the handler instead`,
+      { details: { effect: effect.type } },
+    )
   }
   return {
     send: (queue, message, options) => queues.send(queue, message, options),
-    // Return an iterator instead of a generator, which could only end when the next message comes.
-    consume: (queue, options) => ({
-      [Symbol.asyncIterator]: () => {
-        const deliveries = queues.consume(queue, options)[Symbol.asyncIterator]()
-        return {
-          next: async () => {
-            const next = await deliveries.next()
-            return next.done === true ? next : { done: false, value: guard(next.value) }
-          },
-          return: async () => (await deliveries.return?.()) ?? { done: true, value: undefined },
-        }
-      },
-    }),
+    consume: (queue, options) => withEffects(queues.consume(queue, options), checked),
   }
 }

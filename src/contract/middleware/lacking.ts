@@ -1,24 +1,13 @@
 /** Refuses calls that need a feature which the driver's engine lacks, before anything is sent. */
 
-import { required } from '../../base/assert.ts'
 import { TroupeError } from '../../base/error.ts'
 import { VALUE_LIMIT_BYTES } from '../../base/limit.ts'
-import type {
-  Fence,
-  Maps,
-  NamedQueue,
-  NamedTopic,
-  OutgoingMessage,
-  QueueRules,
-  Queues,
-  ReadOptions,
-  SubscribeOptions,
-  Topics,
-} from '../contract.ts'
+import type { NamedQueue, QueueRules } from '../contract.ts'
 import type { Feature } from '../facet/feature.ts'
 import { DEFAULT_QUEUE_RULES } from '../model/rules.ts'
+import type { Arguments, Operation } from '../operations.ts'
 import type { CompleteDriver } from './complete.ts'
-import { wrapDriver } from './wrap.ts'
+import { failWith, invoke, wrapDriver } from './wrap.ts'
 
 /** Two texts for each feature: what an engine without it cannot do, and what its user can do instead. */
 const FEATURES: Readonly<Record<Feature, readonly [ability: string, remedy: string]>> = {
@@ -59,43 +48,37 @@ const FEATURES: Readonly<Record<Feature, readonly [ability: string, remedy: stri
   'maps.linearizable': ['promise the latest value', "read with `read: 'local'`"],
 }
 
-interface Fenced {
-  readonly fence?: Fence
-}
+/** The arguments of a call by their roles. */
+type Call = Partial<Arguments>
 
-/** For each feature, a function that says whether a call uses the feature. */
-type Uses<Call extends readonly unknown[]> = { readonly [Name in Feature]?: (...call: Call) => boolean }
+const isFenced = ({ options }: Call): boolean => options?.fence !== undefined
 
-const IN_RULES: Uses<[QueueRules]> = {
-  'queues.limit': ({ limit, overflow }) =>
-    limit !== DEFAULT_QUEUE_RULES.limit || overflow !== DEFAULT_QUEUE_RULES.overflow,
-  'queues.concurrency': ({ concurrency, rate }) => Number.isFinite(concurrency) || Number.isFinite(rate),
-  'queues.perKey': ({ keyConcurrency, keyRate, keyWeights }) =>
-    Number.isFinite(keyConcurrency) || Number.isFinite(keyRate) || Object.keys(keyWeights).length > 0,
-}
-const IN_MESSAGE: Uses<[OutgoingMessage, NamedQueue, Fenced]> = {
-  'queues.order': ({ key }, { rules }) => key !== '' && (rules?.order ?? DEFAULT_QUEUE_RULES.order) === 'key',
-  'queues.delay': ({ delay }) => delay !== 0,
-  'queues.priority': ({ priority }) => priority !== 0,
-  'queues.ttl': ({ ttl }) => ttl !== Number.POSITIVE_INFINITY,
-  'queues.deduplication': ({ deduplication }) => deduplication !== undefined,
-  'queues.fence': (_message, _queue, { fence }) => fence !== undefined,
-  'queues.large': ({ payload }) => payload.length > VALUE_LIMIT_BYTES,
-}
-const IN_RECORD: Uses<[NamedTopic, Fenced]> = {
-  'topics.fence': (_topic, { fence }) => fence !== undefined,
-  'topics.compact': ({ rules }) => rules.compact,
-  'topics.count': ({ rules }) => Number.isFinite(rules.keepCount),
-}
-const IN_SUBSCRIPTION: Uses<[NamedTopic, SubscribeOptions]> = {
-  'topics.groups': (_topic, { group }) => group !== undefined,
-  'topics.patterns': ({ name }) => /[*>]/.test(name),
-  'topics.compact': ({ rules }) => rules.compact,
-  'topics.count': ({ rules }) => Number.isFinite(rules.keepCount),
-}
-const IN_WRITE: Uses<[Fenced]> = { 'maps.fence': ({ fence }) => fence !== undefined }
-const IN_READ: Uses<[ReadOptions]> = {
-  'maps.linearizable': ({ read }) => read === undefined || read === 'linearizable',
+/** Says whether a call uses a feature that its operation may need. Without an entry, each such call uses it. */
+const USES: { readonly [Name in Feature]?: (call: Call) => boolean } = {
+  'queues.limit': ({ queue }) => {
+    const { limit, overflow } = rulesOf(queue)
+    return limit !== DEFAULT_QUEUE_RULES.limit || overflow !== DEFAULT_QUEUE_RULES.overflow
+  },
+  'queues.concurrency': ({ queue }) =>
+    Number.isFinite(rulesOf(queue).concurrency) || Number.isFinite(rulesOf(queue).rate),
+  'queues.perKey': ({ queue }) => {
+    const { keyConcurrency, keyRate, keyWeights } = rulesOf(queue)
+    return Number.isFinite(keyConcurrency) || Number.isFinite(keyRate) || Object.keys(keyWeights).length > 0
+  },
+  'queues.order': ({ queue, message }) => message?.key !== '' && rulesOf(queue).order === 'key',
+  'queues.delay': ({ message }) => message?.delay !== 0,
+  'queues.priority': ({ message }) => message?.priority !== 0,
+  'queues.ttl': ({ message }) => message?.ttl !== Number.POSITIVE_INFINITY,
+  'queues.deduplication': ({ message }) => message?.deduplication !== undefined,
+  'queues.large': ({ message }) => (message?.payload.length ?? 0) > VALUE_LIMIT_BYTES,
+  'queues.fence': isFenced,
+  'topics.fence': isFenced,
+  'topics.compact': ({ topic }) => topic?.rules.compact === true,
+  'topics.count': ({ topic }) => Number.isFinite(topic?.rules.keepCount),
+  'topics.groups': ({ subscription }) => subscription?.group !== undefined,
+  'topics.patterns': ({ topic }) => /[*>]/.test(topic?.name ?? ''),
+  'maps.fence': isFenced,
+  'maps.linearizable': ({ options }) => (options?.read ?? 'linearizable') === 'linearizable',
 }
 
 /**
@@ -109,91 +92,28 @@ export function lackingDriver(
   refuse: (feature: Feature) => void = (feature) => unsupported(driver.name, feature),
 ): CompleteDriver {
   if (lacks.length === 0) return driver
-  const checkFor = <Call extends readonly unknown[]>(uses: Uses<Call>): ((...call: Call) => void) => {
-    const own = lacks.flatMap((feature) => {
-      const isUsed = uses[feature]
-      return isUsed === undefined ? [] : [{ feature, isUsed }]
-    })
-    return (...call) => {
-      for (const { feature, isUsed } of own) if (isUsed(...call)) refuse(feature)
-    }
-  }
-  return wrapDriver(driver, {
-    maps: (maps) => checkedMaps(maps, checkFor(IN_READ), checkFor(IN_WRITE)),
-    queues: (queues) => checkedQueues(queues, checkFor(IN_RULES), checkFor(IN_MESSAGE)),
-    queueAdmin: () => ({
-      ...(lacks.includes('queues.pause') && { pause: async () => refuse('queues.pause') }),
-    }),
-    topics: (topics) => checkedTopics(topics, checkFor(IN_RECORD), checkFor(IN_SUBSCRIPTION)),
-  })
+  const lackedBy = ({ needs = [] }: Operation): readonly Feature[] => lacks.filter((feature) => needs.includes(feature))
+  return wrapDriver(
+    driver,
+    (operation) => lackedBy(operation).length > 0,
+    (operation, facet) => {
+      const features = lackedBy(operation)
+      return (...args) => {
+        const call: Record<string, unknown> = {}
+        for (const [at, role] of operation.args.entries()) call[role] = args[at]
+        try {
+          for (const feature of features) if (USES[feature]?.(call) ?? true) refuse(feature)
+          return invoke(operation, facet, args)
+        } catch (error) {
+          return failWith(operation, error)
+        }
+      }
+    },
+  )
 }
 
-function checkedMaps(
-  maps: Maps,
-  checkRead: (options: ReadOptions) => void,
-  checkWrite: (options: Fenced) => void,
-): Partial<Maps> {
-  return {
-    get: async (map, key, options) => {
-      checkRead(options)
-      return maps.get(map, key, options)
-    },
-    getAs: async (map, key, options, convert) => {
-      checkRead(options)
-      return convert(await maps.get(map, key, options))
-    },
-    set: async (map, key, value, options) => {
-      checkWrite(options)
-      return maps.set(map, key, value, options)
-    },
-    delete: async (map, key, options) => {
-      checkWrite(options)
-      return maps.delete(map, key, options)
-    },
-    writeWithAck: async (map, key, value, options) => {
-      checkWrite(options)
-      return required(maps.writeWithAck?.(map, key, value, options), 'a write with `ack`')
-    },
-    scan: (map, range, options) => {
-      checkRead(options)
-      return maps.scan(map, range, options)
-    },
-  }
-}
-
-function checkedQueues(
-  queues: Queues,
-  checkRules: (rules: QueueRules) => void,
-  checkMessage: (message: OutgoingMessage, queue: NamedQueue, options: Fenced) => void,
-): Partial<Queues> {
-  return {
-    send: async (queue, message, options) => {
-      if (queue.rules !== undefined) checkRules(queue.rules)
-      checkMessage(message, queue, options)
-      return queues.send(queue, message, options)
-    },
-    consume: (queue, options) => {
-      if (queue.rules !== undefined) checkRules(queue.rules)
-      return queues.consume(queue, options)
-    },
-  }
-}
-
-function checkedTopics(
-  topics: Topics,
-  checkRecord: (topic: NamedTopic, options: Fenced) => void,
-  checkSubscription: (topic: NamedTopic, options: SubscribeOptions) => void,
-): Partial<Topics> {
-  return {
-    publish: async (topic, record, options) => {
-      checkRecord(topic, options)
-      return topics.publish(topic, record, options)
-    },
-    subscribe: (topic, options) => {
-      checkSubscription(topic, options)
-      return topics.subscribe(topic, options)
-    },
-  }
+function rulesOf(queue: NamedQueue | undefined): QueueRules {
+  return queue?.rules ?? DEFAULT_QUEUE_RULES
 }
 
 export function isFeature(name: string): name is Feature {

@@ -1,38 +1,124 @@
-/** Replaces methods of a driver, for traces and metrics. */
+/** Replaces the methods of a driver's operations. All wrappers of drivers build on this. */
 
-import type { FacetName, Facets } from '../facet/driver.ts'
-import { type CompleteDriver, methodsOf } from './complete.ts'
+import { required } from '../../base/assert.ts'
+import type { Measured } from '../../telemetry/metric/call-meters.ts'
+import type { Delivery, Effect } from '../contract.ts'
+import { type Arguments, FACET_NAMES, type Operation, operationsOf } from '../operations.ts'
+import type { CompleteDriver } from './complete.ts'
 
-/**
- * A function that returns the new methods of each facet. They can call the methods of the original facet, which is the
- * argument.
- */
-export type Replacements = { readonly [Name in FacetName]?: (facet: Facets[Name]) => Partial<Facets[Name]> }
+/** A method of any facet. Its row in the table of operations tells the types. */
+export type Method = (...args: unknown[]) => unknown
+export type Facet = Readonly<Record<string, Method | undefined>>
 
 /**
  * Wraps a driver. All other members stay as they are, and a method that the driver lacks stays missing. A facet is read
  * when it is first used, because reading a missing one throws.
+ *
+ * @param selects says which operations get a new method
+ * @param replace returns the new method, which can call the original facet
  */
-export function wrapDriver(driver: CompleteDriver, replacements: Replacements): CompleteDriver {
-  const names = Object.keys(replacements) as readonly FacetName[]
-  const properties = names.map((name) => [name, { get: once(() => wrapFacet(driver, name, replacements)) }])
-  return Object.create(driver, Object.fromEntries(properties))
+export function wrapDriver(
+  driver: CompleteDriver,
+  selects: (operation: Operation) => boolean,
+  replace: (operation: Operation, facet: Facet) => Method,
+): CompleteDriver {
+  const wrapped: CompleteDriver = Object.create(driver)
+  for (const name of FACET_NAMES) {
+    const operations = operationsOf(name)
+    if (!operations.some(selects)) continue
+    const wrap = (facet: Facet): Facet => {
+      const present = operations.filter(({ method }) => typeof facet[method] === 'function')
+      return Object.fromEntries(present.map((each) => [each.method, (selects(each) ? replace : methodOf)(each, facet)]))
+    }
+    let made: Facet | undefined
+    const get = (): Facet => {
+      made ??= wrap(driver[name] as object as Facet)
+      return made
+    }
+    Object.defineProperty(wrapped, name, { get })
+  }
+  return wrapped
 }
 
-function wrapFacet<Name extends FacetName>(driver: CompleteDriver, name: Name, replacements: Replacements): object {
-  const facet = driver[name]
-  const replaced = replacements[name]?.(facet)
-  const methods = methodsOf(name).flatMap((method) => {
-    const found: unknown = facet[method]
-    return typeof found === 'function' ? [[method, replaced?.[method] ?? found.bind(facet)]] : []
+/** Returns the method that a facet has now. */
+export function methodOf({ method }: Operation, facet: Facet): Method {
+  return required(facet[method], 'the method of an operation').bind(facet)
+}
+
+/** Calls a method by its name, so that a test can replace the methods of a driver that is in use. */
+export function invoke({ method }: Operation, facet: Facet, args: readonly unknown[]): unknown {
+  return facet[method]?.(...args)
+}
+
+/** Reports an error as the operation itself would: it throws, or returns a rejected promise. */
+export function failWith({ isSync }: Operation, error: unknown): Promise<never> {
+  if (isSync) throw error
+  return Promise.reject(error)
+}
+
+/** Returns a function that finds the labels of a call. Equal labels are one object, because the meters compare them so. */
+export function labelsOf({ label }: Operation): (args: readonly unknown[]) => Measured {
+  const known = new Map<string | undefined, Measured>()
+  return (args) => {
+    const text = typeof label === 'function' ? label(...args) : label
+    let labels = known.get(text)
+    if (labels === undefined) {
+      const [kind, operation] = String(text).split('.') as [Measured['kind'], string]
+      labels = { kind, operation }
+      known.set(text, labels)
+    }
+    return labels
+  }
+}
+
+/** Returns the name of the map, queue, topic or lock that a labelled call concerns. */
+export function subjectOf(args: readonly unknown[]): string {
+  const first = args[0] as Arguments['name' | 'queue' | 'topic' | 'place' | 'flow']
+  if (typeof first === 'string') return first
+  return 'map' in first ? first.map : 'queue' in first ? first.queue.name : first.name
+}
+
+/** Lets `observe` make a call, and applies an argument `convert` only afterwards. Its errors are not the driver's. */
+export function observed(
+  operation: Operation,
+  args: unknown[],
+  observe: (args: unknown[]) => Promise<unknown>,
+): Promise<unknown> {
+  if (operation.args.at(-1) !== 'convert') return observe(args)
+  return observe(args.with(-1, (result: unknown) => result)).then(args.at(-1) as Method)
+}
+
+/**
+ * Passes the effects that each delivery commits through `change`. Replaces the method of the delivery itself, because a
+ * copy would lose the private fields of its class.
+ */
+export function withEffects(
+  deliveries: AsyncIterable<Delivery>,
+  change: (effects: readonly Effect[]) => readonly Effect[],
+): AsyncIterable<Delivery> {
+  return mapped(deliveries, (delivery) => {
+    const original = delivery.commit?.bind(delivery)
+    if (original === undefined) return delivery
+    const commit: Delivery['commit'] = async (effects, options) => original(change(effects), options)
+    return Object.assign(delivery, { commit })
   })
-  return Object.fromEntries(methods)
 }
 
-function once<Value extends object>(make: () => Value): () => Value {
-  let made: Value | undefined
-  return () => {
-    made ??= make()
-    return made
+/**
+ * Translates the items of a sequence. This is no generator function, because the `return` of a generator waits for a
+ * pending `next`.
+ */
+export function mapped<Item>(source: AsyncIterable<Item>, map: (item: Item) => Item): AsyncIterable<Item> {
+  return {
+    [Symbol.asyncIterator]: () => {
+      const items = source[Symbol.asyncIterator]()
+      return {
+        next: async () => {
+          const result = await items.next()
+          return result.done === true ? result : { done: false, value: map(result.value) }
+        },
+        return: async () => (await items.return?.()) ?? { done: true, value: undefined },
+      }
+    },
   }
 }

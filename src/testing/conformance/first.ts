@@ -2,6 +2,7 @@
 
 import type { Millis } from '../../base/time.ts'
 import type { Driver } from '../../contract/contract.ts'
+import { facetDriver } from '../../contract/first-contract.ts'
 import { completeDriver } from '../../contract/middleware/complete.ts'
 import type { Case, CaseContext } from './case.ts'
 import { LOCK_CASES } from './lease.ts'
@@ -81,5 +82,8 @@ function completed({
   driver,
   connect,
 }: Pick<ConformanceContext, 'driver' | 'connect'>): Pick<CaseContext, 'driver' | 'connect'> {
-  return { driver: completeDriver(driver), connect: async () => completeDriver(await connect()) }
+  return {
+    driver: completeDriver(facetDriver(driver)),
+    connect: async () => completeDriver(facetDriver(await connect())),
+  }
 }

@@ -3,6 +3,7 @@
 import { isTroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Driver, FacetDriver, FacetName, Feature } from '../../contract/contract.ts'
+import { facetDriver } from '../../contract/first-contract.ts'
 import { type CompleteDriver, completeDriver } from '../../contract/middleware/complete.ts'
 import { lackingDriver } from '../../contract/middleware/lacking.ts'
 import { CALL_CASES } from './call-case.ts'
@@ -91,9 +92,9 @@ async function runWithFacets(
     missing ??= needed
     throw new ConformanceError(`the driver lacks \`${needed}\``)
   }
-  const checked = (given: Driver | FacetDriver): CompleteDriver =>
+  const checked = (given: FacetContext['driver']): CompleteDriver =>
     lackingDriver(
-      completeDriver(given, (_, facet) => refuse(facet)),
+      completeDriver(facetDriver(given), (_, facet) => refuse(facet)),
       given.lacks ?? [],
       refuse,
     )

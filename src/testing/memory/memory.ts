@@ -1,8 +1,18 @@
 /** The memory driver keeps everything in this process. It is a readable specification of the driver contract. */
 
 import type { TimePorts } from '../../base/time.ts'
-import type { CallOptions, ClusterStatus, Driver, Fence, OperationOutcome } from '../../contract/contract.ts'
+import type {
+  Connection,
+  Driver,
+  Facets,
+  Fence,
+  KeyValueFacet,
+  LeaseFacet,
+  QueueFacet,
+  TopicFacet,
+} from '../../contract/contract.ts'
 import type { PlanCron } from '../../contract/convention/schedule.ts'
+import type { FacetsOfData } from '../../contract/middleware/combined.ts'
 import { MemoryCalls } from './calls.ts'
 import { MemoryEventualMaps } from './eventual.ts'
 import { MemoryKeyValue } from './key-value.ts'
@@ -34,55 +44,87 @@ export interface MemoryPorts extends TimePorts {
   readonly planCron: PlanCron
 }
 
+/** The facets that need a clock and timers. Each of these objects has all facets of its kind of data. */
+type TimedFacets = Record<FacetsOfData['queues'], QueueFacet> &
+  Record<FacetsOfData['topics'], TopicFacet> &
+  Record<FacetsOfData['locks'], LeaseFacet> &
+  Pick<Facets, 'peers' | 'transactions'>
+
+type UntimedDriver = Pick<Driver, keyof Connection> &
+  Record<FacetsOfData['maps'], KeyValueFacet> &
+  Pick<Facets, 'eventualMaps' | 'registers'>
+
+export type MemoryDriver = UntimedDriver & TimedFacets
+
 /**
  * Creates the memory driver. Without ports it has only maps, because queues, topics and leases need a clock and timers.
  */
-export function memoryDriver(options: MemoryDriverOptions = {}, ports?: MemoryPorts): Driver {
+export function memoryDriver(options: MemoryDriverOptions, ports: MemoryPorts): MemoryDriver
+export function memoryDriver(options?: MemoryDriverOptions): UntimedDriver
+export function memoryDriver(options: MemoryDriverOptions = {}, ports?: MemoryPorts): UntimedDriver {
   const calls = new MemoryCalls()
   const places = new MemoryPlaces(options.shards ?? 16)
-  const lease = ports === undefined ? undefined : new MemoryLeases(ports, calls, places)
-  const keyValue = new MemoryKeyValue(options.history ?? 65_536, calls, (fence, map, key) =>
-    lease?.checkFence(fence, places.ofKey(map, key)),
+  const locks = ports && new MemoryLeases(ports, calls, places)
+  const maps = new MemoryKeyValue(options.history ?? 65_536, calls, (fence, map, key) =>
+    locks?.checkFence(fence, places.ofKey(map, key)),
   )
-  lease?.keepKeysIn(keyValue)
+  locks?.keepKeysIn(maps)
   return {
     name: 'memory',
-    keyValue,
+    maps,
+    watches: maps,
     eventualMaps: new MemoryEventualMaps(calls, ports?.clock),
     registers: new MemoryRegisters(calls),
-    ...(ports === undefined || lease === undefined ? {} : timedFacets(ports, calls, { lease, keyValue, places })),
-    outcome: (_operationId: string, call: CallOptions): Promise<OperationOutcome> =>
-      calls.answer(call, () => 'unknown'),
-    status: (call: CallOptions): Promise<ClusterStatus> =>
+    ...(ports && locks && timedFacets(ports, calls, { locks, keyValue: maps, places })),
+    outcome: (_operationId, call) => calls.answer(call, () => 'unknown'),
+    status: (call) =>
       calls.answer(call, () => {
         return { cluster: 'memory', answeredBy: undefined, level: undefined, mendedPieces: 0, members: [], groups: [] }
       }),
-    close: async (): Promise<void> => calls.close(),
+    close: async () => calls.close(),
   }
 }
 
+/**
+ * Returns the driver in the form that programs get. They call and replace the members of the first contract, and facets
+ * beside these members would hide the replacements.
+ */
+export function asFirstContract(driver: MemoryDriver): Driver {
+  const { maps: keyValue, queues: queue, topics: topic, locks: lease, peers, transactions } = driver
+  const { name, eventualMaps, registers, outcome, status, close } = driver
+  return { name, keyValue, eventualMaps, registers, queue, topic, lease, peers, transactions, outcome, status, close }
+}
+
 interface Stores {
-  readonly lease: MemoryLeases
+  readonly locks: MemoryLeases
   readonly keyValue: MemoryKeyValue
   readonly places: MemoryPlaces
 }
 
-function timedFacets(
-  ports: MemoryPorts,
-  calls: MemoryCalls,
-  { lease, keyValue, places }: Stores,
-): Required<Pick<Driver, 'queue' | 'topic' | 'lease' | 'peers' | 'transactions'>> {
-  const checkFence = (fence: Fence, shard: number): void => lease.checkFence(fence, shard)
-  const topic = new MemoryTopics(ports, calls, (fence, name, partition) =>
+function timedFacets(ports: MemoryPorts, calls: MemoryCalls, { locks, keyValue, places }: Stores): TimedFacets {
+  const checkFence = (fence: Fence, shard: number): void => locks.checkFence(fence, shard)
+  const topics = new MemoryTopics(ports, calls, (fence, name, partition) =>
     checkFence(fence, places.ofPartition(name, partition)),
   )
-  const queue = new MemoryQueues(ports, calls, {
+  const queues = new MemoryQueues(ports, calls, {
     keyValue,
-    topic,
+    topic: topics,
     places,
     checkFence,
-    schedules: (queues) => new MemorySchedules(ports, calls, queues),
+    schedules: (scheduled) => new MemorySchedules(ports, calls, scheduled),
   })
-  const transactions = new MemoryTransactions(calls, { keyValue, queue, places, checkFence })
-  return { queue, topic, lease, peers: new MemoryPeers(ports.scheduler, calls), transactions }
+  return {
+    queues,
+    queueAdmin: queues,
+    messages: queues,
+    flows: queues,
+    schedules: queues,
+    topics,
+    topicAdmin: topics,
+    locks,
+    elections: locks,
+    leases: locks,
+    peers: new MemoryPeers(ports.scheduler, calls),
+    transactions: new MemoryTransactions(calls, { keyValue, queue: queues, places, checkFence }),
+  }
 }

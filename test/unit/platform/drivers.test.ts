@@ -4,6 +4,7 @@ import { defineEntity } from '../../../src/api/entity/definition/define.ts'
 import { defineQueue } from '../../../src/api/message/queue.ts'
 import { defineTopic } from '../../../src/api/message/topic.ts'
 import type { FacetDriver } from '../../../src/contract/contract.ts'
+import { facetDriver } from '../../../src/contract/first-contract.ts'
 import { completeDriver } from '../../../src/contract/middleware/complete.ts'
 import { memoryDriver } from '../../../src/platform/memory.ts'
 import { open } from '../../../src/platform/open.ts'
@@ -14,7 +15,7 @@ const events = defineTopic<number>('events')
 
 /** A driver for queues only. */
 function queueDriver() {
-  const { queues, close } = completeDriver(memoryDriver())
+  const { queues, close } = completeDriver(facetDriver(memoryDriver()))
   return { name: 'broker', queues, close } satisfies FacetDriver
 }
 

@@ -10,8 +10,7 @@ import type { NodeId } from '../../../base/identity.ts'
 import { VALUE_LIMIT_BYTES } from '../../../base/limit.ts'
 import { SeededRandom } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
-import type { Driver } from '../../../contract/contract.ts'
-import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
+import type { FacetDriver } from '../../../contract/contract.ts'
 import { MACHINE_LIMITS } from '../../../native/engine/machine/table/limits.ts'
 import { memoryDriver } from '../../memory/memory.ts'
 import { describeFailure } from '../check/ledger.ts'
@@ -290,7 +289,7 @@ interface Ports {
   readonly scheduler: Computer
 }
 
-type DriverOf = (ports: Ports) => Driver | CompleteDriver
+type DriverOf = (ports: Ports) => FacetDriver
 
 /** One of the two drivers with its program, on a computer of its own. */
 class Side {

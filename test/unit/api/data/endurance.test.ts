@@ -4,7 +4,7 @@ import { createTroupe } from '../../../../src/api/runtime/open-troupe.ts'
 import type { Troupe } from '../../../../src/api/runtime/troupe.ts'
 import { TroupeError } from '../../../../src/base/error.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
-import type { Driver, Hold, LeaseFacet } from '../../../../src/contract/contract.ts'
+import type { FacetDriver, Hold, LeaseFacet, Maps } from '../../../../src/contract/contract.ts'
 import { World as Engines } from '../../native/client/world.ts'
 import { openWith } from '../message/open-with.ts'
 import { openWorld, settle } from '../message/world.ts'
@@ -13,10 +13,9 @@ const DAY_MS = 86_400_000
 const never = (): Promise<never> => new Promise(() => undefined)
 
 /** The memory driver with locks that a test can lose, or whose release fails. */
-function withHolds(alter: (hold: Hold, lost: AbortController) => Hold): Driver {
+function withHolds(alter: (hold: Hold, lost: AbortController) => Hold): FacetDriver {
   const { driver } = openWorld()
-  const { lease } = driver
-  if (lease === undefined) throw new Error('the memory driver has leases')
+  const { locks: lease } = driver
   const facet: LeaseFacet = {
     acquire: async (name, options) => {
       const lost = new AbortController()
@@ -27,7 +26,7 @@ function withHolds(alter: (hold: Hold, lost: AbortController) => Hold): Driver {
     lease: lease.lease.bind(lease),
     locks: lease.locks.bind(lease),
   }
-  return { ...driver, lease: facet }
+  return { ...driver, locks: facet, elections: facet }
 }
 
 /** A Troupe whose offices are lost when a test calls `lose`. */
@@ -127,15 +126,15 @@ describe('the task of once', () => {
   test('if storing the result of a `once` task fails for a moment, the result is stored later and the task does not run again', async () => {
     const { driver, time, pass } = openWorld()
     let refusals = 3
-    const set: Driver['keyValue']['set'] = async (...given) => {
+    const set: Maps['set'] = async (...given) => {
       if (refusals-- > 0) throw new TroupeError('OVERLOADED', 'too much')
-      return driver.keyValue.set(...given)
+      return driver.maps.set(...given)
     }
-    const { keyValue } = driver
-    const bound = { get: keyValue.get.bind(keyValue), set, delete: keyValue.delete.bind(keyValue) }
-    const store = { ...bound, scan: keyValue.scan.bind(keyValue), watch: keyValue.watch.bind(keyValue) }
+    const { maps } = driver
+    const bound = { get: maps.get.bind(maps), set, delete: maps.delete.bind(maps) }
+    const store = { ...bound, scan: maps.scan.bind(maps), watch: maps.watch.bind(maps) }
     const parts = { clock: time, scheduler: time, random: new SeededRandom(7) }
-    const troupe = createTroupe({ driver: { ...driver, keyValue: store }, ...parts })
+    const troupe = createTroupe({ driver: { ...driver, maps: store }, ...parts })
     let runs = 0
     const ends = [troupe.once('o', () => ++runs)]
     await pass(5000)

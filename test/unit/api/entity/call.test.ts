@@ -71,8 +71,8 @@ describe('a call of an entity', () => {
   })
 
   test('if the caller of an entity gives up while the entity is loaded, the call never starts', async () => {
-    const world: EntityWorld = openWorld(({ keyValue }) => ({
-      keyValue: replacing(keyValue, { get: (...given) => world.sleep(500).then(() => keyValue.get(...given)) }),
+    const world: EntityWorld = openWorld(({ maps }) => ({
+      maps: replacing(maps, { get: (...given) => world.sleep(500).then(() => maps.get(...given)) }),
     }))
     const counter = defineEntity('counter', {
       state: () => ({ n: 0 }),
@@ -200,11 +200,11 @@ test('during an outage, Troupe tries to load or store an entity for as long as t
     await world.sleep(10_000)
     throw new TroupeError('NO_QUORUM', 'no node leads the shard')
   }
-  const world: EntityWorld = openWorld(({ keyValue, transactions }) => {
+  const world: EntityWorld = openWorld(({ maps, transactions }) => {
     if (transactions === undefined) throw new Error('the memory driver has transactions')
     const commit: typeof transactions.commit = (...given) => refuse().then(() => transactions.commit(...given))
     return {
-      keyValue: replacing(keyValue, { get: (...given) => refuse().then(() => keyValue.get(...given)) }),
+      maps: replacing(maps, { get: (...given) => refuse().then(() => maps.get(...given)) }),
       transactions: replacing(transactions, { commit }),
     }
   })

@@ -31,7 +31,7 @@ test('an entity that another program has deleted leaves nothing stored after an 
   }
   await until(caller.entity(session, 'renewed').pay())
   await pass(HOUR)
-  expect((await driver.keyValue.get(session.map, 'ended', {})).value).toBeUndefined()
+  expect((await driver.maps.get(session.map, 'ended', {})).value).toBeUndefined()
   expect(await until(caller.entities(session).exists('renewed'))).toBe(true)
   expect(await until(caller.queue(session.timers).stats())).toMatchObject({ waiting: 0, delayed: 0, dead: 0 })
 })

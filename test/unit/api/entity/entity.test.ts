@@ -25,7 +25,7 @@ describe('an entity', () => {
     expect(await until(troupe.entity(cart, 'a').add('sku-2'))).toBe(2)
     expect(await until(troupe.entity(cart, 'a').items())).toEqual(['sku-1', 'sku-2'])
     expect(await until(troupe.entity(cart, 'b').items())).toEqual([])
-    expect((await driver.keyValue.get(cart.map, 'a', {})).value).toBeDefined()
+    expect((await driver.maps.get(cart.map, 'a', {})).value).toBeDefined()
   })
 
   test('if the handler of an entity throws, its changes are dropped, and the caller gets the error', async () => {
@@ -43,7 +43,7 @@ describe('an entity', () => {
     for (const id of ['a', 'b']) {
       expect(await until(troupe.entity(cart, id).items())).toEqual([])
       expect(await until(troupe.entity(cart, id).touch())).toBe('touched')
-      expect((await driver.keyValue.get(cart.map, id, {})).value).toBeUndefined()
+      expect((await driver.maps.get(cart.map, id, {})).value).toBeUndefined()
     }
   })
 

@@ -37,9 +37,9 @@ test('if the changes of several entities are committed together and one is refus
   const troupe = world.open(counter)
   const addToAll = () => Promise.allSettled(IDS.map((id) => troupe.entity(counter, id).add()))
   await world.until(addToAll())
-  const { keyValue } = world.driver
-  const stored = await keyValue.get(counter.map, 'id-7', {})
-  await keyValue.set(counter.map, 'id-7', stored?.value ?? new Uint8Array(0), {})
+  const { maps } = world.driver
+  const stored = await maps.get(counter.map, 'id-7', {})
+  await maps.set(counter.map, 'id-7', stored?.value ?? new Uint8Array(0), {})
   const ends = await world.until(addToAll())
   const refused = ends.flatMap(({ status }, at) => (status === 'rejected' ? [IDS[at]] : []))
   expect(refused).toEqual(['id-7'])

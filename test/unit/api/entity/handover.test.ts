@@ -57,11 +57,11 @@ test('after the loss of a program, each of its entities is loaded once, also if 
   tags: 'long',
 }, async () => {
   const loads: string[] = []
-  const { open, until, pass } = openWorld(({ keyValue }) => ({
-    keyValue: replacing(keyValue, {
+  const { open, until, pass } = openWorld(({ maps }) => ({
+    maps: replacing(maps, {
       get: (map, key, options) => {
         loads.push(key)
-        return keyValue.get(map, key, options)
+        return maps.get(map, key, options)
       },
     }),
   }))
@@ -166,9 +166,9 @@ test('while two releases run, each calls the handler that the other one lacks, o
 test('if the engine refuses the locks of entities, callers get its error, and entities run once it gives them', async () => {
   let refusal: TroupeError | undefined = new TroupeError('UNSUPPORTED', 'no locks today')
   const { open, until, pass } = openWorld((driver) => {
-    const lease = required(driver.lease, 'leases')
-    const acquire: typeof lease.acquire = (...given) => (refusal ? Promise.reject(refusal) : lease.acquire(...given))
-    return { lease: replacing(lease, { acquire }) }
+    const { locks } = driver
+    const acquire: typeof locks.acquire = (...given) => (refusal ? Promise.reject(refusal) : locks.acquire(...given))
+    return { locks: replacing(locks, { acquire }) }
   })
   const counter = defineEntity('counter', { state: () => 0, handlers: { add: (self) => ++self.state } })
   const one = open(counter).entity(counter, 'one')

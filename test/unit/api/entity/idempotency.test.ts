@@ -87,5 +87,5 @@ test('an entity that gets calls with idempotency keys does not keep old keys in 
   const late = troupe.entity(account, 'ann').with({ timeout: 10 }).pay(20)
   await expect(world.until(late)).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
   for (let call = 0; call < 50; call++) await world.until(troupe.entity(account, 'ann').pay(0))
-  expect((await world.driver.keyValue.get(account.map, 'ann', {}))?.value?.length).toBeLessThan(200)
+  expect((await world.driver.maps.get(account.map, 'ann', {}))?.value?.length).toBeLessThan(200)
 })

@@ -51,7 +51,7 @@ test('an entity answers 300 calls of another program at once, although their rep
   const { until, driver, one } = await withCaller()
   const replies = await until(Promise.all(Array.from({ length: 300 }, () => one.addWithText())))
   expect(replies.map(Number)).toEqual(replies.map((_, at) => at + 1))
-  expect((await driver.keyValue.get(counter.map, 'one', {})).value?.length).toBeLessThan(100_000)
+  expect((await driver.maps.get(counter.map, 'one', {})).value?.length).toBeLessThan(100_000)
 })
 
 test('an entity stores a limited number of calls, and runs none of them twice when they are sent again', {
@@ -61,7 +61,7 @@ test('an entity stores a limited number of calls, and runs none of them twice wh
   line.isDeaf = true
   const calls = Promise.allSettled(Array.from({ length: 800 }, () => one.add()))
   while ((await until(runner.entity(counter, 'one').get())) < 800) await pass(1)
-  expect((await driver.keyValue.get(counter.map, 'one', {})).value?.length).toBeLessThan(16_000)
+  expect((await driver.maps.get(counter.map, 'one', {})).value?.length).toBeLessThan(16_000)
   await until(runner.close())
   line.isDeaf = false
   open(counter)

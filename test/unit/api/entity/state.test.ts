@@ -4,7 +4,7 @@ import { differences } from '../../../../src/api/entity/state/difference.ts'
 import type { Troupe } from '../../../../src/api/runtime/troupe.ts'
 import { TroupeError } from '../../../../src/base/error.ts'
 import { ValueCodec } from '../../../../src/base/value/codec.ts'
-import type { Driver } from '../../../../src/contract/contract.ts'
+import type { Maps } from '../../../../src/contract/contract.ts'
 import { openWorld, replacing } from './world.ts'
 
 const cartOf = (version: number) =>
@@ -59,16 +59,16 @@ describe('a collection of entities', () => {
 describe('a stored state', () => {
   test('a stored state that cannot be read affects only its own entity, until it is repaired or deleted', async () => {
     let loads = 0
-    const { open, until, pass, driver } = openWorld(({ keyValue }) => ({
-      keyValue: replacing(keyValue, {
-        get: (...given: Parameters<Driver['keyValue']['get']>) => {
+    const { open, until, pass, driver } = openWorld(({ maps }) => ({
+      maps: replacing(maps, {
+        get: (...given: Parameters<Maps['get']>) => {
           if (given[1] === 'bad') loads++
-          return keyValue.get(...given)
+          return maps.get(...given)
         },
       }),
     }))
     const cart = cartOf(1)
-    for (const id of ['bad', 'worse']) await driver.keyValue.set(cart.map, id, Uint8Array.of(99, 1), {})
+    for (const id of ['bad', 'worse']) await driver.maps.set(cart.map, id, Uint8Array.of(99, 1), {})
     const troupe = open(cart)
     const bad = troupe.entity(cart, 'bad')
     const damaged = { code: 'DATA_DAMAGED', details: { entity: 'cart', id: 'bad' } }
@@ -94,9 +94,9 @@ describe('a stored state', () => {
     await until(first.drain())
     const cart = cartOf(2)
     const troupe = open(cart)
-    const before = await driver.keyValue.get(cart.map, 'a', {})
+    const before = await driver.maps.get(cart.map, 'a', {})
     expect(await until(troupe.entity(cart, 'a').items())).toEqual(['sku'])
-    expect(await driver.keyValue.get(cart.map, 'a', {})).toEqual(before)
+    expect(await driver.maps.get(cart.map, 'a', {})).toEqual(before)
     await until(troupe.entity(cart, 'a').add('more'))
     expect(await until(troupe.entities(cart).inspect('a'))).toMatchObject({
       version: 2,

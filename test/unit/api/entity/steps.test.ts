@@ -12,14 +12,13 @@ type Work = (self: EntitySelf<{ runs: number }>, run: number) => Promise<unknown
 /** A teller, whose handler `work` is the given function, and accounts in another program. */
 function bank(workOf: (account: Account, sleep: (duration: number) => Promise<void>) => Work, pause = 1000) {
   const losses: AbortController[] = []
-  const world = openWorld(({ lease }) => {
-    if (lease === undefined) throw new Error('the memory driver has leases')
-    const acquire: typeof lease.acquire = async (name, options) => {
+  const world = openWorld(({ locks }) => {
+    const acquire: typeof locks.acquire = async (name, options) => {
       const loss = new AbortController()
       if (name.includes('teller')) losses.push(loss)
-      return replacing(await lease.acquire(name, options), { lost: loss.signal })
+      return replacing(await locks.acquire(name, options), { lost: loss.signal })
     }
-    return { lease: replacing(lease, { acquire }) }
+    return { locks: replacing(locks, { acquire }) }
   })
   const account = accountOf()
   const work = workOf(account, world.sleep)
@@ -170,7 +169,7 @@ test('a run makes no further calls once its program has lost the entity', async 
 test('an entity forgets the calls of runs that have committed', async () => {
   const world = bank((account) => (self) => self.entity(account, 'ann').deposit(1))
   for (let call = 0; call < 30; call++) await world.until(world.teller.work())
-  expect((await world.driver.keyValue.get(world.account.map, 'ann', {})).value?.length).toBeLessThan(200)
+  expect((await world.driver.maps.get(world.account.map, 'ann', {})).value?.length).toBeLessThan(200)
 })
 
 test('a repeated run learns that the outcome is unknown if the entity had to forget its calls', {

@@ -106,14 +106,13 @@ test('a cron timer goes on although its hook fails', async () => {
 test('a cron timer goes on, and calls its hook, although its program has ended in each attempt', async () => {
   let lost = 0
   // Let the leases of the messages end, as they do when a program is killed.
-  const { open, until, pass } = openWorld(({ queue }) => {
-    if (queue === undefined) throw new Error('the memory driver has queues')
-    const consume = async function* (...given: Parameters<typeof queue.consume>) {
-      for await (const delivery of queue.consume(...given))
+  const { open, until, pass } = openWorld(({ queues }) => {
+    const consume = async function* (...given: Parameters<typeof queues.consume>) {
+      for await (const delivery of queues.consume(...given))
         if (++lost > 2) yield delivery
         else delivery.begin?.(() => {})
     }
-    return { queue: replacing(queue, { consume }) }
+    return { queues: replacing(queues, { consume }) }
   })
   const alarm = alarmWith({})
   const troupe = open(alarm)

@@ -74,7 +74,7 @@ describe('a timer of an entity', () => {
     expect(await world.until(one.clear('tea'))).toBe(true)
     expect(await world.until(one.clear('tea'))).toBe(false)
     await world.until(one.destroy())
-    expect((await world.driver.keyValue.get(alarm.map, 'a', {})).value).toBeUndefined()
+    expect((await world.driver.maps.get(alarm.map, 'a', {})).value).toBeUndefined()
     await world.pass(1)
     const { waiting, delayed } = await troupe.queue(alarm.timers).stats()
     expect(waiting + delayed).toBe(0)

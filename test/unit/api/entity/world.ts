@@ -5,14 +5,13 @@ import { createTroupe } from '../../../../src/api/runtime/open-troupe.ts'
 import type { Troupe } from '../../../../src/api/runtime/troupe.ts'
 import { planCron } from '../../../../src/base/calendar/cron.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
-import type { Driver } from '../../../../src/contract/contract.ts'
 import { TRACE_SCOPES } from '../../../../src/platform/otel/tracing.ts'
 import type { SpanRecord } from '../../../../src/telemetry/span.ts'
-import { memoryDriver } from '../../../../src/testing/memory/memory.ts'
+import { type MemoryDriver, memoryDriver } from '../../../../src/testing/memory/memory.ts'
 import { EventQueue } from '../../../../src/testing/simulation/world/event-queue.ts'
 
 export interface EntityWorld {
-  readonly driver: Driver
+  readonly driver: MemoryDriver
   readonly time: EventQueue
   /** Opens one more program that runs these entities. */
   readonly open: (...entities: readonly EntityDefinition[]) => Troupe
@@ -27,7 +26,7 @@ export interface EntityWorld {
 }
 
 /** @param replace methods of the driver that the programs see */
-export function openWorld(replace: (driver: Driver) => Partial<Driver> = () => ({})): EntityWorld {
+export function openWorld(replace: (driver: MemoryDriver) => Partial<MemoryDriver> = () => ({})): EntityWorld {
   const time = new EventQueue()
   const memory = memoryDriver({}, { clock: time, scheduler: time, planCron })
   const driver = { ...memory, ...replace(memory) }
@@ -79,15 +78,14 @@ export function replacing<Facet extends object>(facet: Facet, methods: Partial<F
 }
 
 /** A connection for one program. Its end releases the locks of this program, and does not affect the others. */
-function connectionTo(driver: Driver): Driver {
-  const { lease, peers } = driver
-  if (lease === undefined || peers === undefined) throw new Error('the memory driver has leases and peers')
+function connectionTo(driver: MemoryDriver): MemoryDriver {
+  const { locks, peers } = driver
   const ends: (() => void)[] = []
   return {
     ...driver,
-    lease: replacing(lease, {
-      acquire: async (...given: Parameters<typeof lease.acquire>) => {
-        const hold = await lease.acquire(...given)
+    locks: replacing(locks, {
+      acquire: async (...given: Parameters<typeof locks.acquire>) => {
+        const hold = await locks.acquire(...given)
         ends.push(() => void hold.release({}))
         return hold
       },

@@ -31,14 +31,13 @@ function openUnlucky({ driver, time }: World, code: 'TIMEOUT' | 'OUTCOME_UNKNOWN
         }
       },
     })
-  const { queue } = driver
-  if (queue === undefined) throw new Error('the memory driver has queues')
+  const { queues: queue } = driver
   const consume: typeof queue.consume = (name, options) => mapStream(() => queue.consume(name, options), unlucky)
   const facet = new Proxy(queue, {
     get: (target, name) => (name === 'consume' ? consume : Reflect.get(target, name, target).bind(target)),
   })
   return createTroupe({
-    driver: { ...driver, queue: facet },
+    driver: { ...driver, queues: facet },
     clock: time,
     scheduler: time,
     random: new SeededRandom(7),
@@ -107,8 +106,7 @@ test('if the answer to an acknowledgement is lost and the lease then ends, the w
 
 test('if a driver cannot commit changes with an acknowledgement, handlers that make changes through their context fail with UNSUPPORTED, and others succeed', async () => {
   const { driver, time, pass } = openWorld()
-  const { queue } = driver
-  if (queue === undefined) throw new Error('the memory driver has queues')
+  const { queues: queue } = driver
   const queues: Queues = {
     send: (name, message, options) => queue.send(name, message, options),
     consume: (name, options) =>

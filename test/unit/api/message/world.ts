@@ -3,15 +3,15 @@
 import { createTroupe } from '../../../../src/api/runtime/open-troupe.ts'
 import type { Troupe } from '../../../../src/api/runtime/troupe.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
-import type { Driver, QueueFacet } from '../../../../src/contract/contract.ts'
+import type { QueueFacet } from '../../../../src/contract/contract.ts'
 import type { LogEvent } from '../../../../src/telemetry/log/event.ts'
 import { Log } from '../../../../src/telemetry/log/log.ts'
-import { memoryDriver } from '../../../../src/testing/memory/memory.ts'
+import { type MemoryDriver, memoryDriver } from '../../../../src/testing/memory/memory.ts'
 import { EventQueue } from '../../../../src/testing/simulation/world/event-queue.ts'
 
 export interface World {
   readonly troupe: Troupe
-  readonly driver: Driver
+  readonly driver: MemoryDriver
   readonly time: EventQueue
   /** The warnings so far. */
   readonly warnings: readonly string[]
@@ -41,15 +41,14 @@ export function openWithQueues(
   replace: (queues: QueueFacet) => Partial<QueueFacet>,
   show?: (event: LogEvent) => void,
 ): Troupe {
-  const { queue } = driver
-  if (queue === undefined) throw new Error('the memory driver has queues')
-  const replaced = replace(queue)
-  const facet = new Proxy(queue, {
+  const { queues } = driver
+  const replaced = replace(queues)
+  const facet = new Proxy(queues, {
     get: (target, name) => Reflect.get(replaced, name) ?? Reflect.get(target, name, target).bind(target),
   })
   const ports = { clock: time, scheduler: time, random: new SeededRandom(7) }
   return createTroupe({
-    driver: { ...driver, queue: facet },
+    driver: { ...driver, queues: facet, queueAdmin: facet, messages: facet, flows: facet, schedules: facet },
     ...ports,
     log: new Log({ wallTime: () => time.wallTime() }, show),
   })

@@ -1,24 +1,25 @@
 import { expect, test } from 'vitest'
 import type { FacetName } from '../../../../src/contract/contract.ts'
-import { completeDriver, methodsOf } from '../../../../src/contract/middleware/complete.ts'
-import { wrapDriver } from '../../../../src/contract/middleware/wrap.ts'
+import { facetDriver } from '../../../../src/contract/first-contract.ts'
+import { type CompleteDriver, completeDriver } from '../../../../src/contract/middleware/complete.ts'
+import { methodOf, wrapDriver } from '../../../../src/contract/middleware/wrap.ts'
+import { operationsOf } from '../../../../src/contract/operations.ts'
 import { memoryDriver } from '../../../../src/platform/memory.ts'
 
 const FACETS: readonly FacetName[] = ['maps', 'queues', 'queueAdmin', 'topics', 'topicAdmin', 'locks']
 
 test('a wrapper around a driver has every method of the driver, also optional ones, and runs its own methods instead of those that it replaces', async () => {
-  const driver = completeDriver(memoryDriver())
-  const wrapped = wrapDriver(driver, {
-    maps: () => ({ get: () => Promise.reject(new Error('replaced')) }),
-    queues: () => ({}),
-    queueAdmin: () => ({}),
-    topics: () => ({}),
-    topicAdmin: () => ({}),
-    locks: () => ({}),
-  })
+  const driver = completeDriver(facetDriver(memoryDriver()))
+  const wrapped = wrapDriver(
+    driver,
+    () => true,
+    (operation, facet) =>
+      operation.method === 'get' ? () => Promise.reject(new Error('replaced')) : methodOf(operation, facet),
+  )
   for (const facet of FACETS) {
-    const missing = methodsOf(facet).filter((method) => typeof wrapped[facet][method] !== typeof driver[facet][method])
-    expect([facet, missing]).toEqual([facet, []])
+    const typesIn = (each: CompleteDriver): readonly string[] =>
+      operationsOf(facet).map(({ method }) => `${method} ${typeof Reflect.get(each[facet], method)}`)
+    expect(typesIn(wrapped)).toEqual(typesIn(driver))
   }
   await wrapped.maps.set('users', 'ann', new Uint8Array(1), {})
   expect(await wrapped.maps.list?.({})).toEqual([{ name: 'users', keys: 1 }])
@@ -26,9 +27,9 @@ test('a wrapper around a driver has every method of the driver, also optional on
 })
 
 test('a wrapper around a driver refuses calls that the driver lacks, even if it would replace their methods', () => {
-  const { maps } = completeDriver(memoryDriver())
+  const { maps } = completeDriver(facetDriver(memoryDriver()))
   const driver = completeDriver({ name: 'small', maps, close: async () => undefined })
-  const wrapped = wrapDriver(driver, { queues: () => ({}) })
+  const wrapped = wrapDriver(driver, () => true, methodOf)
   expect(wrapped.maps).toBeDefined()
   expect(() => wrapped.queues).toThrow('does not support queues')
 })

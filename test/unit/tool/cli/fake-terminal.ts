@@ -4,6 +4,7 @@ import { createTroupe } from '../../../../src/api/runtime/open-troupe.ts'
 import type { TroupeParts } from '../../../../src/api/runtime/parts.ts'
 import type { Troupe } from '../../../../src/api/runtime/troupe.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
+import { facetDriver } from '../../../../src/contract/first-contract.ts'
 import { memoryDriver } from '../../../../src/platform/memory.ts'
 import { RealClock, RealScheduler } from '../../../../src/platform/system/clock.ts'
 import type { Client, ClientOptions, Terminal } from '../../../../src/tool/cli/line/command.ts'
@@ -20,7 +21,7 @@ export class FakeTerminal implements Terminal {
   readonly errors: string[] = []
   readonly #interrupt = new AbortController()
   readonly #parts: TroupeParts = {
-    driver: memoryDriver(),
+    driver: facetDriver(memoryDriver()),
     clock,
     scheduler: new RealScheduler(clock),
     random: new SeededRandom(1),

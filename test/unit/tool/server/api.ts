@@ -7,6 +7,7 @@ import type { Troupe } from '../../../../src/api/runtime/troupe.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
 import type { Clock, Scheduler } from '../../../../src/base/time.ts'
 import { Aborts } from '../../../../src/call/aborts.ts'
+import { facetDriver } from '../../../../src/contract/first-contract.ts'
 import { memoryDriver } from '../../../../src/platform/memory.ts'
 import { RealClock, RealScheduler } from '../../../../src/platform/system/clock.ts'
 import { SeriesStore } from '../../../../src/telemetry/metric/series.ts'
@@ -82,7 +83,7 @@ export class TestApi {
   readonly within: Connected['within']
   #api: ApiPorts | undefined
 
-  constructor(time?: Clock & Scheduler, { driver = memoryDriver(), seed = 1 }: Engine = {}) {
+  constructor(time?: Clock & Scheduler, { driver = facetDriver(memoryDriver()), seed = 1 }: Engine = {}) {
     const clock = time ?? new RealClock()
     this.clock = clock
     const random = new SeededRandom(seed)

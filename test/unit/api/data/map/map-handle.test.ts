@@ -10,7 +10,7 @@ import type { StandardSchema } from '../../../../../src/api/data/schema.ts'
 import { TroupeError } from '../../../../../src/base/error.ts'
 import { ValueCodec } from '../../../../../src/base/value/codec.ts'
 import { Aborts } from '../../../../../src/call/aborts.ts'
-import type { Driver, KeyValueFacet } from '../../../../../src/contract/contract.ts'
+import type { KeyValueFacet } from '../../../../../src/contract/contract.ts'
 import { completeDriver } from '../../../../../src/contract/middleware/complete.ts'
 import { namespacedDriver } from '../../../../../src/contract/middleware/namespaced.ts'
 import { memoryDriver } from '../../../../../src/testing/memory/memory.ts'
@@ -25,20 +25,20 @@ const counted = defineMap<number>('counted')
 
 function handleOf<Value, Input>(
   definition: MapDefinition<Value, Input>,
-  driver: Driver = memoryDriver(),
+  driver = memoryDriver(),
   overrides: Partial<KeyValueFacet> = {},
 ): TroupeMap<Value, Input> {
-  const { keyValue } = driver
+  const { maps } = driver
   const facet: KeyValueFacet = {
-    get: keyValue.get.bind(keyValue),
-    set: keyValue.set.bind(keyValue),
-    delete: keyValue.delete.bind(keyValue),
-    scan: keyValue.scan.bind(keyValue),
-    watch: keyValue.watch.bind(keyValue),
+    get: maps.get.bind(maps),
+    set: maps.set.bind(maps),
+    delete: maps.delete.bind(maps),
+    scan: maps.scan.bind(maps),
+    watch: maps.watch.bind(maps),
     ...overrides,
   }
   return new MapHandle(definition, {
-    driver: completeDriver({ ...driver, keyValue: facet }),
+    driver: completeDriver({ ...driver, maps: facet, watches: facet }),
     codec,
     pool: undefined,
     clock,
@@ -167,7 +167,7 @@ describe('a schema', () => {
 
   test('when a stored value no longer fits the schema, get, scan and watch refuse it and name its key', async () => {
     const driver = memoryDriver()
-    await driver.keyValue.set('users', 'old', codec.encode({ title: 'Dr' }), {})
+    await driver.maps.set('users', 'old', codec.encode({ title: 'Dr' }), {})
     const map = handleOf(users, driver)
     const coded = { code: 'VALIDATION', message: expect.stringContaining("'old'") }
     await expect(map.get('old')).rejects.toMatchObject(coded)
@@ -428,7 +428,7 @@ test('a stored value that cannot be decoded throws an error only when its `value
   const driver = memoryDriver()
   const map = handleOf(counted, driver)
   await map.set('a', 1)
-  await driver.keyValue.set('counted', 'b', Uint8Array.of(77), {})
+  await driver.maps.set('counted', 'b', Uint8Array.of(77), {})
   await map.set('c', 3)
   const read = (entry: { readonly value: number }): unknown => {
     try {

@@ -41,9 +41,8 @@ describe("a message with the application's own id", () => {
     const { troupe, driver } = openWorld()
     const queue = troupe.queue(jobs)
     const first = await queue.send('first', ann)
-    const { queue: facet } = driver
-    const remove = facet?.remove.bind(facet)
-    if (facet === undefined || remove === undefined) throw new Error('the memory driver has queues')
+    const { messages: facet } = driver
+    const remove = facet.remove.bind(facet)
     let next: Promise<{ readonly id: string }> | undefined
     facet.remove = async (name, id, options) => {
       if (id !== first.id) return remove(name, id, options)

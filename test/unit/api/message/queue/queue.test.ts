@@ -5,6 +5,8 @@ import type { TroupeQueue } from '../../../../../src/api/message/queue/troupe-qu
 import { defineQueue } from '../../../../../src/api/message/queue.ts'
 import { fixedDelay } from '../../../../../src/api/message/retry.ts'
 import { defineTopic } from '../../../../../src/api/message/topic.ts'
+import { facetDriver } from '../../../../../src/contract/first-contract.ts'
+import { asFirstContract } from '../../../../../src/testing/memory/memory.ts'
 import { openWith } from '../open-with.ts'
 import { openWorld } from '../world.ts'
 
@@ -42,8 +44,8 @@ describe('sending', () => {
 
   test('sending on a driver without queues fails with UNSUPPORTED', async () => {
     const { driver } = openWorld()
-    const { queue: _queue, ...rest } = driver
-    const send = openWith({ ...rest, name: 'plain' })
+    const { queue: _queue, ...rest } = asFirstContract(driver)
+    const send = openWith(facetDriver({ ...rest, name: 'plain' }))
       .queue(texts)
       .send('a')
     await expect(send).rejects.toMatchObject({ code: 'UNSUPPORTED', details: { driver: 'plain', facet: 'queue' } })
@@ -127,7 +129,7 @@ describe('a worker', () => {
     await pass(9999)
     expect([runs, (await queue.stats()).leased]).toEqual([1, 1])
     await pass(1)
-    expect((await driver.queue?.stats('slow', {}))?.leased).toBe(0)
+    expect((await driver.queueAdmin.stats('slow', {})).leased).toBe(0)
   })
 
   test('when a worker drains, its handlers finish, messages that wait in it go back to the queue, and an abandoned handler counts as a failed attempt', async () => {

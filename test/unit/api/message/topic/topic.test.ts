@@ -3,7 +3,6 @@ import { z } from 'zod'
 import type { StandardSchema } from '../../../../../src/api/data/schema.ts'
 import { mapStream } from '../../../../../src/api/data/stream.ts'
 import { defineTopic } from '../../../../../src/api/message/topic.ts'
-import { required } from '../../../../../src/base/assert.ts'
 import { TroupeError } from '../../../../../src/base/error.ts'
 import { openWorld, settle } from '../world.ts'
 
@@ -136,7 +135,7 @@ test('a reader skips a record whose schema never settles, and continues with the
 test('a subscription with autoCommit ends with its Troupe, even during a commit', async () => {
   const { troupe, driver, pass } = openWorld()
   const topic = troupe.topic(defineTopic<number>('orders', { partitions: 1 }))
-  const facet = required(driver.topic, 'topics')
+  const facet = driver.topics
   const subscribe = facet.subscribe.bind(facet)
   const commit = async (): Promise<void> => {
     void troupe.close()
@@ -161,7 +160,7 @@ test('a subscription with autoCommit ends with its Troupe, even during a commit'
 test('a subscription with autoCommit continues after failed commits', async () => {
   const { troupe, driver, pass } = openWorld()
   const topic = troupe.topic(defineTopic<number>('orders', { partitions: 1 }))
-  const facet = required(driver.topic, 'topics')
+  const facet = driver.topics
   const subscribe = facet.subscribe.bind(facet)
   let outages = 3
   Object.assign(facet, {

@@ -23,7 +23,7 @@ describe('a worker', () => {
       extensions.push(time.now() - from)
     })
     await pass(3000)
-    expect((await driver.queue?.stats('slow', {}))?.leased).toBe(1)
+    expect((await driver.queueAdmin.stats('slow', {})).leased).toBe(1)
     await pass(6000)
     expect([signals.map(({ aborted }) => aborted), extensions]).toEqual([[false], [5000]])
   })
@@ -47,8 +47,7 @@ describe('a worker', () => {
 
   test('a worker keeps its message during an outage that is shorter than the lease', async () => {
     const { troupe, driver, time, pass } = openWorld()
-    const facet = driver.queue
-    if (facet === undefined) throw new Error('the memory driver has queues')
+    const facet = driver.queues
     const consume = facet.consume.bind(facet)
     const outage = { from: 14_000, until: 26_000 }
     /** Repeats the call until its timeout, as the native driver does. */

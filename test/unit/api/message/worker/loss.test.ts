@@ -7,7 +7,6 @@ import { defineQueue } from '../../../../../src/api/message/queue.ts'
 import { defineTopic } from '../../../../../src/api/message/topic.ts'
 import { createTroupe } from '../../../../../src/api/runtime/open-troupe.ts'
 import type { Troupe } from '../../../../../src/api/runtime/troupe.ts'
-import { required } from '../../../../../src/base/assert.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
 import type { SkippedRecords } from '../../../../../src/contract/contract.ts'
 import { Log } from '../../../../../src/telemetry/log/log.ts'
@@ -313,7 +312,7 @@ describe('a burst that brings more messages than the credit', () => {
   function flooded(): { readonly queue: TroupeQueue<unknown>; readonly time: EventQueue } {
     const time = new EventQueue()
     const driver = memoryDriver({}, { clock: time, scheduler: time, planCron })
-    const facet = required(driver.queue, 'the queues')
+    const facet = driver.queues
     const consume = facet.consume.bind(facet)
     facet.consume = (queue, options) => {
       // Pause the queue, so that the surplus is not delivered again.

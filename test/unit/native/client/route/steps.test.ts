@@ -23,8 +23,7 @@ test('if a call fails after one of its shards has executed it, the error has the
 
 test('if one record of `publishAll` fails, the error lists the offsets of the published ones', async () => {
   const { driver } = openWorld()
-  const { topic } = driver
-  if (topic === undefined) throw new Error('the memory driver has topics')
+  const { topics: topic } = driver
   let published = 0
   const publish: typeof topic.publish = async (...given) => {
     if (published++ === 1) throw new TroupeError('OVERLOADED', 'too much')
@@ -33,7 +32,7 @@ test('if one record of `publishAll` fails, the error lists the offsets of the pu
   const facet = new Proxy(topic, {
     get: (target, name) => (name === 'publish' ? publish : Reflect.get(target, name, target).bind(target)),
   })
-  const troupe = openWith({ ...driver, topic: facet })
+  const troupe = openWith({ ...driver, topics: facet })
   const all = troupe.topic(defineTopic<number>('t', { partitions: 1 })).publishAll([1, 2, 3])
   await expect(all).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN', details: { published: [0n, undefined, 1n] } })
 })

@@ -1,0 +1,34 @@
+/** Converts drivers of the first contract where users hand them over. All other code knows only facets. */
+
+import type { Driver, FacetDriver, FacetName } from './contract.ts'
+import { FACET_NAMES, FACETS } from './operations.ts'
+
+/** The member of the first contract that has all facets of a kind of data. */
+const MEMBERS = { maps: 'keyValue', queues: 'queue', topics: 'topic', locks: 'lease' } as const
+const PROPERTIES = ['name', 'lacks', 'emulates', 'borrowsValues', 'spans'] as const
+const METHODS = ['connect', 'outcome', 'ping', 'status', 'measures', 'settled', 'close'] as const
+/** Marks a converted driver whose errors name the members of the first contract. */
+const IS_FIRST = Symbol('first contract')
+
+/** Returns a driver with facets. A driver that has only facets stays the same object. */
+export function facetDriver(given: Driver | FacetDriver): FacetDriver {
+  const members: Partial<Record<FacetName | keyof Driver, unknown>> = given
+  if (Object.values(MEMBERS).every((member) => members[member] === undefined)) return given as FacetDriver
+  const entries = [
+    [IS_FIRST, given.keyValue !== undefined],
+    ...PROPERTIES.map((name) => [name, given[name]]),
+    ...METHODS.map((name) => [name, given[name] && ((...args: []) => (given[name] as () => unknown)(...args))]),
+    ...FACET_NAMES.map((facet) => [facet, members[facet] ?? members[memberOf(facet)]]),
+  ]
+  return Object.fromEntries(entries.filter(([, value]) => value !== undefined))
+}
+
+/** Returns the member that the author of a driver must add to give it this facet. */
+export function memberFor(driver: FacetDriver, facet: FacetName): string {
+  return Reflect.get(driver, IS_FIRST) === true ? memberOf(facet) : facet
+}
+
+function memberOf(facet: FacetName): FacetName | keyof Driver {
+  const { data } = FACETS[facet]
+  return data === undefined ? facet : MEMBERS[data]
+}
