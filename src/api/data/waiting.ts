@@ -1,9 +1,10 @@
 /** Waits on behalf of a call, until it times out or is aborted, and repeats calls during an outage. */
 
 import { isTroupeError, type Outcome, TroupeError } from '../../base/error.ts'
-import { DEFAULT_TIMEOUT_MS, type Millis, type TimePorts } from '../../base/time.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis, type TimePorts, type Timer } from '../../base/time.ts'
 import { type Aborts, JoinedSignal } from '../../call/aborts.ts'
 import { atDeadline, timeLeft } from '../../call/deadlines.ts'
+import { orAborted, pause, pauseUnlessAborted } from '../../call/pause.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 
 export interface WaitingParts extends TimePorts {
@@ -43,28 +44,16 @@ export async function within<Result>(
   { signal, deadline, outcome = 'failed' }: CallEnd,
   parts: WaitingParts,
 ): Promise<Result> {
-  const { aborts } = parts
-  let end = (): void => {}
+  let timer: Timer | undefined
   const over = new Promise<never>((_, reject) => {
-    const late = (): void =>
-      reject(
-        new TroupeError('TIMEOUT', `${what} did not finish within the \`timeout\` of the call: allow more time`, {
-          outcome,
-        }),
-      )
-    const timer = deadline === undefined ? undefined : atDeadline(parts, deadline, late)
-    const aborted = (): void => reject(signal?.reason)
-    if (signal?.aborted === true) aborted()
-    else if (signal !== undefined) aborts.add(aborted, signal)
-    end = () => {
-      timer?.cancel()
-      if (signal !== undefined) aborts.remove(aborted, signal)
-    }
+    const message = `${what} did not finish within the \`timeout\` of the call: allow more time`
+    const late = (): void => reject(new TroupeError('TIMEOUT', message, { outcome }))
+    if (deadline !== undefined) timer = atDeadline(parts, deadline, late)
   })
   try {
-    return await Promise.race([over, promised])
+    return await orAborted(Promise.race([over, promised]), signal)
   } finally {
-    end()
+    timer?.cancel()
   }
 }
 
@@ -106,26 +95,6 @@ export function isTransient(error: unknown): boolean {
   return isTroupeError(error) && (error.retryable || error.outcome === 'unknown')
 }
 
-/** Resolves after `duration`, or rejects with the signal's reason. */
-export async function pause(parts: WaitingParts, duration: Millis, signal?: AbortSignal): Promise<void> {
-  signal?.throwIfAborted()
-  await new Promise<void>((resolve, reject) => {
-    const aborted = (): void => {
-      leave()
-      timer.cancel()
-      reject(signal?.reason)
-    }
-    const leave = (): void => {
-      if (signal !== undefined) parts.aborts.remove(aborted, signal)
-    }
-    const timer = parts.scheduler.at(parts.clock.now() + duration, () => {
-      leave()
-      resolve()
-    })
-    if (signal !== undefined) parts.aborts.add(aborted, signal)
-  })
-}
-
 /** Settles as `promised` does, but resolves with undefined after `duration`, or when `signal` aborts. */
 export async function waitAtMost<Result>(
   parts: WaitingParts,
@@ -134,10 +103,8 @@ export async function waitAtMost<Result>(
   signal?: AbortSignal,
 ): Promise<Result | undefined> {
   const over = new JoinedSignal(parts.aborts, [signal])
-  const nothing = (): undefined => undefined
-  const late = pause(parts, duration, over.signal).then(nothing, nothing)
   try {
-    return await Promise.race([promised, late])
+    return await Promise.race([promised, pauseUnlessAborted(parts, duration, over.signal).then(() => undefined)])
   } finally {
     over.abort(undefined)
     over.release()

@@ -1,6 +1,7 @@
 /** Retry policies decide when a failed message is tried again. */
 
 import { badArgument, checkDuration, LONGEST_MS, refuseUnknownOptions } from '../../base/argument.ts'
+import { pauseLength } from '../../base/backoff.ts'
 import type { Random } from '../../base/random.ts'
 import type { Millis } from '../../base/time.ts'
 import { endOfCall, isPromise, type WaitingParts, within } from '../data/waiting.ts'
@@ -84,7 +85,7 @@ export function exponentialDelay({
   checkDuration('first', first)
   checkDuration('most', most)
   if (!(typeof factor === 'number' && factor >= 1)) throw badArgument('factor', 'a number of at least 1', factor)
-  return policy((attempt) => Math.min(most, first * factor ** (attempt - 1)), options)
+  return policy((attempt) => pauseLength({ firstMs: first, longestMs: most, growth: factor }, attempt - 1), options)
 }
 
 /**
@@ -105,7 +106,7 @@ export async function decide(
   } catch {
     // The code below treats a policy that fails like one with an invalid answer.
   }
-  return Math.min(HOUR_MS, 1000 * 2 ** (attempt - 1))
+  return pauseLength({ firstMs: 1000, longestMs: HOUR_MS }, attempt - 1)
 }
 
 /**

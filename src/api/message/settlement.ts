@@ -6,11 +6,12 @@
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import { DENIAL_MS, Denials, isDenial } from '../../call/denial.ts'
+import { pause } from '../../call/pause.ts'
 import type { CallOptions, Delivery, Effect, TransactionEffect } from '../../contract/contract.ts'
 import type { Span } from '../../telemetry/trace/span.ts'
 import type { Tracer } from '../../telemetry/trace/tracer.ts'
 import { NO_OPTIONS } from '../data/call.ts'
-import { pause } from '../data/waiting.ts'
+import { encodeFailure } from './failure-record.ts'
 import type { MessageParts } from './parts.ts'
 
 const UNANSWERED = ['TIMEOUT', 'OUTCOME_UNKNOWN', 'NO_QUORUM', 'UNREACHABLE', 'OVERLOADED'] as const
@@ -74,6 +75,17 @@ export function acknowledge(delivered: Delivery): Promise<void> {
 export async function commit(delivered: Delivery, effects: readonly Effect[], options: CallOptions): Promise<void> {
   if (delivered.commit === undefined) throw noEffects()
   return delivered.commit(effects, options)
+}
+
+/** Returns the call that ends a failed attempt: with the delay until the next one, or with a dead letter. */
+export function failed(
+  delivered: Delivery,
+  decision: Millis | 'reject',
+  error: unknown,
+): (options?: CallOptions) => Promise<void> {
+  const record = encodeFailure(error)
+  return (options = {}) =>
+    decision === 'reject' ? delivered.reject('rejected', record, options) : delivered.retry(decision, record, options)
 }
 
 /** The refusal of what a handler emits, writes or returns through its context. */

@@ -3,9 +3,10 @@
 import { checkDuration, refuseUnknownOptions } from '../../base/argument.ts'
 import { isTroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
+import { pause } from '../../call/pause.ts'
 import type { CallOptions, ClusterStatus, GroupStatus } from '../../contract/contract.ts'
 import { isServing } from '../../contract/model/status.ts'
-import { pause, type WaitingParts } from '../data/waiting.ts'
+import type { WaitingParts } from '../data/waiting.ts'
 import type { WorkerTroubles } from '../message/worker-troubles.ts'
 
 /** The result of `troupe.health`. */

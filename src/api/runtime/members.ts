@@ -6,13 +6,14 @@ import { isNodeId } from '../../base/identity.ts'
 import { isHashRanged, isRanged } from '../../base/key/ranged-name.ts'
 import { MEMBERS_LIMIT } from '../../base/limit.ts'
 import type { Millis } from '../../base/time.ts'
+import { pause } from '../../call/pause.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import type { LeaderChange, MemberChange } from '../../contract/model/member.ts'
 import { CALL_OPTIONS, checkCall } from '../data/call.ts'
 import { checkKey } from '../data/key.ts'
 import type { MapDefinition } from '../data/map/map.ts'
-import { pause, retryOutages, type WaitingParts } from '../data/waiting.ts'
+import { retryOutages, type WaitingParts } from '../data/waiting.ts'
 
 export interface RemoveNodeOptions extends CallOptions {
   /** Whether the cluster may have fewer than three copies of its data afterwards. Default: false. */

@@ -5,6 +5,7 @@ import { required } from '../../base/assert.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { MEMBERS_LIMIT } from '../../base/limit.ts'
 import type { Millis } from '../../base/time.ts'
+import { pause } from '../../call/pause.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 import {
   LEAST_BYTES_PER_SECOND,
@@ -14,7 +15,7 @@ import {
   type PlannedMove,
 } from '../../contract/model/moves.ts'
 import { CALL_OPTIONS, checkCall } from '../data/call.ts'
-import { pause, retryOutages } from '../data/waiting.ts'
+import { retryOutages } from '../data/waiting.ts'
 import { checkNode, type MemberParts } from './members.ts'
 
 /** Options of `troupe.cluster.moves`. */

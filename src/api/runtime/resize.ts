@@ -3,9 +3,10 @@
 import { badArgument, checkInteger } from '../../base/argument.ts'
 import { SLOTS, startOfSlot } from '../../base/key/hash-range.ts'
 import { isHashRanged } from '../../base/key/ranged-name.ts'
+import { pause } from '../../call/pause.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 import { CALL_OPTIONS, checkCall } from '../data/call.ts'
-import { pause, retryOutages } from '../data/waiting.ts'
+import { retryOutages } from '../data/waiting.ts'
 import { ASK_MS, deadlineOf, type MemberParts, moveKeys, type OrderedMap } from './members.ts'
 
 export async function resizeMap(

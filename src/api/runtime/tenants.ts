@@ -4,10 +4,11 @@ import { refuseUnknownOptions } from '../../base/argument.ts'
 import { TroupeError } from '../../base/error.ts'
 import { compareKeys } from '../../base/key/key-order.ts'
 import { tenantOf } from '../../base/key/tenant.ts'
+import { pause } from '../../call/pause.ts'
 import type { CallOptions, ClusterStatus } from '../../contract/contract.ts'
 import { CALL_OPTIONS, checkCall } from '../data/call.ts'
 import { checkTenant } from '../data/key.ts'
-import { pause, retryOutages } from '../data/waiting.ts'
+import { retryOutages } from '../data/waiting.ts'
 import { ASK_MS, checkNode, type MemberParts } from './members.ts'
 
 /** Options of `troupe.cluster.placeTenant`. */

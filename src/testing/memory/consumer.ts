@@ -16,17 +16,13 @@ export class MemoryConsumer implements AsyncIterator<Delivered, undefined> {
   readonly #owner: ConsumerOwner
   readonly #options: ConsumeOptions
   readonly #feed: Feed<Delivered>
-  readonly #aborted = (): void => this.fail(this.#options.signal?.reason)
   #polledAt: Millis
 
   constructor(owner: ConsumerOwner, options: ConsumeOptions) {
     this.#owner = owner
     this.#options = options
     this.#polledAt = owner.now()
-    this.#feed = new Feed({
-      begin: () => this.#begin(),
-      end: () => this.#end(),
-    })
+    this.#feed = new Feed({ begin: () => owner.register(this), end: () => owner.unregister(this) }, options.signal)
   }
 
   get name(): string {
@@ -69,16 +65,5 @@ export class MemoryConsumer implements AsyncIterator<Delivered, undefined> {
       unsettled: this.deliveries.size,
       oldestUnsettledMs: oldest === undefined ? 0 : now - oldest.startedAt,
     }
-  }
-
-  #begin(): void {
-    this.#options.signal?.throwIfAborted()
-    this.#options.signal?.addEventListener('abort', this.#aborted, { once: true })
-    this.#owner.register(this)
-  }
-
-  #end(): void {
-    this.#options.signal?.removeEventListener('abort', this.#aborted)
-    this.#owner.unregister(this)
   }
 }

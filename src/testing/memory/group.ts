@@ -29,19 +29,11 @@ export class MemoryReader implements AsyncIterator<RecordBatch, undefined> {
   ) {
     this.options = options
     this.#clock = clock
-    const { signal } = options
-    const aborted = (): void => this.fail(signal?.reason)
-    this.#feed = new Feed({
-      begin: () => {
-        owner.begin()
-        signal?.addEventListener('abort', aborted, { once: true })
-      },
-      end: () => {
-        signal?.removeEventListener('abort', aborted)
-        for (const { lost, partition } of this.#places.splice(0)) lost.abort(lostPartition(partition))
-        owner.end()
-      },
-    })
+    const end = (): void => {
+      for (const { lost, partition } of this.#places.splice(0)) lost.abort(lostPartition(partition))
+      owner.end()
+    }
+    this.#feed = new Feed({ begin: owner.begin, asked: () => this.serve(), end }, options.signal)
   }
 
   get partitions(): readonly number[] {
@@ -49,9 +41,7 @@ export class MemoryReader implements AsyncIterator<RecordBatch, undefined> {
   }
 
   next(): Promise<IteratorResult<RecordBatch, undefined>> {
-    const result = this.#feed.next()
-    this.serve()
-    return result
+    return this.#feed.next()
   }
 
   return(): Promise<IteratorResult<RecordBatch, undefined>> {

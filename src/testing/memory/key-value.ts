@@ -2,6 +2,7 @@
 
 import { TroupeError } from '../../base/error.ts'
 import { isInRange, positionOf } from '../../base/key/key-order.ts'
+import { Feed, type FeedSource } from '../../call/feed.ts'
 import type {
   Absent,
   Accepted,
@@ -114,7 +115,8 @@ export class MemoryKeyValue implements KeyValueFacet {
 
   /** Throws `CONFLICT` unless the key has the required revision, if a write requires one. */
   checkRevision(map: string, key: string, ifRevision: Revision | undefined): void {
-    checkCondition(this.#table(map).records.get(key), ifRevision)
+    const revision = this.#table(map).records.get(key)?.revision ?? 0n
+    if (ifRevision !== undefined && ifRevision !== revision) throw wrongRevision(ifRevision, revision)
   }
 
   put(map: string, key: string, value: Uint8Array, trace?: TracedCall): Revision {
@@ -164,7 +166,7 @@ export class MemoryKeyValue implements KeyValueFacet {
 
   watch(map: string, range: KeyRange, options: WatchOptions): AsyncIterable<Change> {
     const from = options.from === undefined ? undefined : revisionOf(options.from)
-    return { [Symbol.asyncIterator]: () => new MemoryWatch(this.#history, { map, ...range }, from, options) }
+    return { [Symbol.asyncIterator]: () => watchOf(this.#history, { map, ...range }, from, options) }
   }
 
   #table(map: string): Table {
@@ -187,11 +189,11 @@ interface Selection extends KeyRange {
 
 /** The newest changes of all maps, the oldest first. Invariant: `changes[i]` has the revision `forgotten + 1 + i`. */
 class History {
+  readonly watches = new Set<Feed<Change>>()
+  isClosed = false
   readonly #changes: { readonly map: string; readonly change: Change }[] = []
   readonly #limit: number
-  readonly #watches = new Set<MemoryWatch>()
   #forgotten: Revision = 0n
-  #closed = false
 
   constructor(limit: number) {
     this.#limit = limit
@@ -201,13 +203,9 @@ class History {
     return this.#forgotten + BigInt(this.#changes.length)
   }
 
-  get closed(): boolean {
-    return this.#closed
-  }
-
   add(map: string, change: Change): void {
     this.#changes.push({ map, change })
-    for (const watch of this.#watches) watch.serve()
+    for (const watch of this.watches) watch.wake()
     // Forgetting many changes at once keeps the cost of each change constant.
     if (this.#changes.length >= this.#limit * 2) {
       this.#forgotten += BigInt(this.#changes.splice(0, this.#changes.length - this.#limit).length)
@@ -224,107 +222,40 @@ class History {
     return revision > this.revision ? revision : this.revision
   }
 
-  register(watch: MemoryWatch): void {
-    if (!this.#closed) this.#watches.add(watch)
-  }
-
-  unregister(watch: MemoryWatch): void {
-    this.#watches.delete(watch)
-  }
-
   close(): void {
-    this.#closed = true
-    for (const watch of this.#watches) watch.serve()
+    this.isClosed = true
+    for (const watch of this.watches) watch.wake()
   }
 }
 
-interface Waiting {
-  readonly resolve: (result: IteratorResult<Change, undefined>) => void
-  readonly reject: (error: unknown) => void
-}
-
-/** The position of one watch in the history. It reads changes on request, so a slow consumer takes no memory. */
-class MemoryWatch implements AsyncIterator<Change, undefined> {
-  readonly #history: History
-  readonly #selection: Selection
-  readonly #signal: AbortSignal | undefined
-  readonly #onStanding: WatchOptions['onStanding']
-  #failure: { readonly error: unknown } | undefined
-  readonly #waiting: Waiting[] = []
-  readonly #aborted = (): void => this.serve()
-  #position: Revision | undefined
-  #state: 'new' | 'open' | 'ended' = 'new'
-
-  constructor(history: History, selection: Selection, from: Revision | undefined, options: WatchOptions) {
-    this.#history = history
-    this.#selection = selection
-    this.#position = from
-    this.#signal = options.signal
-    this.#onStanding = options.onStanding
+/** Starts a watch. It reads the history on request, so a slow consumer takes no memory. */
+function watchOf(
+  history: History,
+  selection: Selection,
+  from: Revision | undefined,
+  options: WatchOptions,
+): Feed<Change> {
+  const { signal, onStanding } = options
+  let position: Revision = 0n
+  const source: FeedSource<Change> = {
+    begin: () => {
+      position = from ?? history.revision
+      history.watches.add(feed)
+      if (onStanding !== undefined)
+        Promise.resolve()
+          .then(onStanding)
+          .catch((error: unknown) => feed.fail(error))
+    },
+    take: () => {
+      if (history.isClosed) throw closed()
+      const found = history.after(position, selection)
+      position = typeof found === 'bigint' ? found : found.revision
+      return typeof found === 'bigint' ? undefined : copyOf(found)
+    },
+    end: () => void history.watches.delete(feed),
   }
-
-  next(): Promise<IteratorResult<Change, undefined>> {
-    if (this.#state === 'new') this.#begin()
-    return new Promise((resolve, reject) => {
-      this.#waiting.push({ resolve, reject })
-      this.serve()
-    })
-  }
-
-  return(): Promise<IteratorResult<Change, undefined>> {
-    this.#end()
-    return Promise.resolve({ done: true, value: undefined })
-  }
-
-  /** Answers the waiting calls of a watch, as long as there are changes. */
-  serve(): void {
-    try {
-      while (this.#waiting.length > 0 && this.#state === 'open') {
-        const change = this.#read()
-        if (change === undefined) return
-        this.#waiting.shift()?.resolve({ done: false, value: copyOf(change) })
-      }
-    } catch (error) {
-      this.#waiting.shift()?.reject(error)
-      this.#end()
-    }
-    if (this.#state === 'ended') this.#end()
-  }
-
-  #begin(): void {
-    this.#state = 'open'
-    this.#position ??= this.#history.revision
-    this.#history.register(this)
-    this.#signal?.addEventListener('abort', this.#aborted, { once: true })
-    if (this.#onStanding === undefined) return
-    Promise.resolve()
-      .then(this.#onStanding)
-      .catch((error: unknown) => {
-        this.#failure = { error }
-        this.serve()
-      })
-  }
-
-  #read(): Change | undefined {
-    this.#signal?.throwIfAborted()
-    if (this.#failure !== undefined) throw this.#failure.error
-    if (this.#history.closed) throw closed()
-    const found = this.#history.after(this.#position ?? 0n, this.#selection)
-    this.#position = typeof found === 'bigint' ? found : found.revision
-    return typeof found === 'bigint' ? undefined : found
-  }
-
-  #end(): void {
-    this.#state = 'ended'
-    this.#history.unregister(this)
-    this.#signal?.removeEventListener('abort', this.#aborted)
-    for (const { resolve } of this.#waiting.splice(0)) resolve({ done: true, value: undefined })
-  }
-}
-
-function checkCondition(stored: Stored | undefined, ifRevision: Revision | undefined): void {
-  const revision = stored?.revision ?? 0n
-  if (ifRevision !== undefined && ifRevision !== revision) throw wrongRevision(ifRevision, revision)
+  const feed = new Feed(source, signal)
+  return feed
 }
 
 function copyOf(change: Change): Change {

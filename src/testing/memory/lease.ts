@@ -93,19 +93,12 @@ export class MemoryLeases implements LeaseFacet {
     return {
       [Symbol.asyncIterator]: () => {
         const lock = this.#lock(name, 1)
-        const aborted = (): void => feed.fail(signal?.reason)
-        const feed = new Feed<LockStatus>({
-          begin: () => {
-            this.#calls.check(signal === undefined ? {} : { signal })
-            signal?.addEventListener('abort', aborted, { once: true })
-            lock.observers.add(feed)
-            feed.push(statusOf(name, lock))
-          },
-          end: () => {
-            signal?.removeEventListener('abort', aborted)
-            lock.observers.delete(feed)
-          },
-        })
+        const begin = (): void => {
+          this.#calls.check({})
+          lock.observers.add(feed)
+          feed.push(statusOf(name, lock))
+        }
+        const feed: Feed<LockStatus> = new Feed({ begin, end: () => void lock.observers.delete(feed) }, signal)
         return feed
       },
     }

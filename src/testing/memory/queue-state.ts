@@ -1,11 +1,12 @@
 /** The state of a queue of the memory driver: waiting messages, deliveries and dead letters. */
 
 import { TroupeError } from '../../base/error.ts'
-import type { Millis, Timer, WallMillis } from '../../base/time.ts'
+import type { Millis, TimePorts, Timer, WallMillis } from '../../base/time.ts'
 import type {
   CallOptions,
   DeathReason,
   Effect,
+  EndOfChild,
   OutgoingMessage,
   QueueRules,
   QueueStats,
@@ -14,15 +15,35 @@ import type {
 } from '../../contract/contract.ts'
 import { lossRecord } from '../../contract/convention/message.ts'
 import { movedBeyondTtl, staleDelivery } from '../../contract/errors.ts'
+import type { MemoryCalls } from './calls.ts'
 import type { ConsumerOwner, MemoryConsumer } from './consumer.ts'
-import { countsOf } from './counts.ts'
 import { type Earlier, MemoryDeduplication } from './deduplication.ts'
 import { type DeliveryOwner, MemoryDelivery } from './delivery.ts'
 import { type ChildNews, MemoryFlows } from './flows.ts'
 import { dueTime, type Incoming, type MemoryFlow, MemoryMessage, parentsOf, sentAs } from './message.ts'
 import { MemoryOrder } from './queue-order.ts'
-import { incomingOf, type QueueParts } from './queue-parts.ts'
-import { Waiters } from './waiters.ts'
+
+/** Executes the effects that are committed with an acknowledgement. */
+export interface EffectPort {
+  check(effects: readonly Effect[], message: MemoryMessage): void
+  apply(effects: readonly Effect[], message: MemoryMessage): void
+  /** Tells a flow how a child has ended. `parent` is written as in `troupe-parent`. */
+  arrive(parent: string, end: EndOfChild): void
+}
+
+export interface QueueParts extends TimePorts {
+  readonly name: string
+  readonly calls: MemoryCalls
+  readonly effects: EffectPort
+  /** The shard of a message. `beside` is the shard of the message or flow that it is sent with, if any. */
+  readonly placeOf: (rules: QueueRules, message: OutgoingMessage, beside?: number) => number
+  /** Whether the later messages of a key wait while this message of the key waits for its retry. */
+  readonly holdsKey: (message: MemoryMessage) => boolean
+  /** Returns the number for a new message. */
+  readonly nextNumber: () => number
+  /** Remembers that a message was removed before it was done. */
+  readonly noteRemoval: (number: number) => void
+}
 
 export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
   /** The messages that are neither settled nor dead, by their numbers. */
@@ -509,5 +530,57 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
     this.#parts.noteRemoval(message.number)
     this.flows.forget(message)
     this.flows.tellRemoved(parentsOf(message))
+  }
+}
+
+/** Gives a message that is being sent its times and its shard. */
+function incomingOf(
+  { clock, placeOf }: QueueParts,
+  rules: QueueRules,
+  message: OutgoingMessage,
+  beside?: number,
+): Incoming {
+  const shard = placeOf(rules, message, beside)
+  return { message, dueAt: dueTime(clock, message.delay), expiresAt: clock.now() + message.ttl, shard }
+}
+
+type Messages = ReadonlyMap<number, MemoryMessage>
+
+function countsOf(
+  { live, dead }: { readonly live: Messages; readonly dead: Messages },
+  now: WallMillis,
+): Omit<QueueStats, 'isPaused' | 'consumers'> {
+  const messages = [...live.values()]
+  const waiting = messages.filter(({ state }) => state === 'waiting')
+  const [oldest] = waiting
+  return {
+    waiting: waiting.length,
+    delayed: messages.filter(({ state }) => state === 'delayed').length,
+    leased: messages.filter(({ state }) => state === 'leased').length,
+    dead: dead.size,
+    oldestWaitingMs: oldest === undefined ? 0 : Math.max(0, now - oldest.sentAt),
+  }
+}
+
+/** Callers that wait for an event, such as room in a queue or the end of a message. */
+class Waiters<What> {
+  readonly #waiting = new Map<What, Set<() => void>>()
+
+  /** Calls `wake` each time the event `what` happens. Returns a function that ends the wait. */
+  add(what: What, wake: () => void): () => void {
+    const others = this.#waiting.get(what) ?? new Set()
+    this.#waiting.set(what, others.add(wake))
+    return () => {
+      others.delete(wake)
+      if (others.size === 0 && this.#waiting.get(what) === others) this.#waiting.delete(what)
+    }
+  }
+
+  wake(what: What): void {
+    for (const wake of this.#waiting.get(what) ?? []) wake()
+  }
+
+  wakeAll(): void {
+    for (const what of this.#waiting.keys()) this.wake(what)
   }
 }

@@ -2,8 +2,8 @@
 
 import { CronTimes } from '../../../base/calendar/cron.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
+import { pause } from '../../../call/pause.ts'
 import { checkKey } from '../../data/key.ts'
-import { pause } from '../../data/waiting.ts'
 import type { MessageParts, Working } from '../../message/parts.ts'
 import type { EntityCollection } from '../definition/collection.ts'
 import type { EntityDefinition } from '../definition/entity.ts'

@@ -5,7 +5,7 @@
 
 import { isTroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
-import { pause } from '../../data/waiting.ts'
+import { pause } from '../../../call/pause.ts'
 import { encodeFailure, type FailureRecord, failureRecord } from '../../message/failure-record.ts'
 import type { MessageParts } from '../../message/parts.ts'
 import { QueueHandle } from '../../message/queue/queue-handle.ts'

@@ -2,9 +2,10 @@
 
 import { isTroupeError } from '../../../base/error.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
+import { pause } from '../../../call/pause.ts'
 import type { Hold, Shards } from '../../../contract/contract.ts'
 import type { Log } from '../../../telemetry/log/log.ts'
-import { isTransient, pause } from '../../data/waiting.ts'
+import { isTransient } from '../../data/waiting.ts'
 import { PAUSE_LIMIT_MS } from '../peer/network.ts'
 import { NearShards } from './near-shards.ts'
 import { planOf } from './plan.ts'

@@ -1,8 +1,8 @@
 /** The entities of one shard, while this program runs them. */
 
 import type { Millis } from '../../../base/time.ts'
+import { pause } from '../../../call/pause.ts'
 import type { Fence, Hold } from '../../../contract/contract.ts'
-import { pause } from '../../data/waiting.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import { GroupCommit } from '../run/group-commit.ts'
 import { type Ground, Instance } from '../run/instance.ts'

@@ -10,10 +10,11 @@ import {
   invalidArgument,
 } from '../../../base/argument.ts'
 import type { WallMillis } from '../../../base/time.ts'
+import { pause } from '../../../call/pause.ts'
 import { inSteps, type Step } from '../../../call/steps.ts'
 import type { CallOptions, DeathReason, InspectedMessage } from '../../../contract/contract.ts'
 import { callOf } from '../../data/call.ts'
-import { isPromise, pause } from '../../data/waiting.ts'
+import { isPromise } from '../../data/waiting.ts'
 import { decodeFailure, type FailureRecord } from '../failure-record.ts'
 import { checkHeaders } from '../outgoing.ts'
 import type { MessageParts } from '../parts.ts'

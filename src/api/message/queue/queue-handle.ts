@@ -36,13 +36,14 @@ import { checkBound } from '../../data/key.ts'
 import { checkDefinition } from '../../data/name.ts'
 import { mapStream, orderlyEnd } from '../../data/stream.ts'
 import { afterwards, endOfCall, isPromise, within } from '../../data/waiting.ts'
-import { decodeFailure, encodeFailure } from '../failure-record.ts'
+import { decodeFailure } from '../failure-record.ts'
 import { ChildList, checkFlowName, checkIfDead, type FlowChildren, type FlowOptions } from '../flow.ts'
 import { checkDeduplicated, checkDueInTime, outgoingMessage, SEND_OPTIONS } from '../outgoing.ts'
 import type { MessageParts } from '../parts.ts'
 import type { QueueDefinition, RateLimit, SendOptions } from '../queue.ts'
 import { decide } from '../retry.ts'
 import { sendAll, type Words } from '../send-all.ts'
+import { failed } from '../settlement.ts'
 import type { BatchHandler, BatchWorkOptions, Handler, Worker, WorkOptions } from '../worker/handler.ts'
 import { MessageReader } from '../worker/message-reader.ts'
 import { PatientConsumer } from '../worker/patient-consumer.ts'
@@ -376,9 +377,7 @@ export class QueueHandle<Value, Input> implements TroupeQueue<Value, Input> {
       return message && receivedMessage(message, delivered, parts)
     } catch (error) {
       const delay = await decide(this.#definition.retry, error, delivered.attempt, this.#parts)
-      const record = encodeFailure(error)
-      const settled = delay === 'reject' ? delivered.reject('rejected', record, {}) : delivered.retry(delay, record, {})
-      await settled.catch(() => undefined)
+      await failed(delivered, delay, error)().catch(() => undefined)
       return undefined
     }
   }

@@ -11,7 +11,7 @@ import { encodeFailure } from '../failure-record.ts'
 import type { MessageParts } from '../parts.ts'
 import type { QueueDefinition, QueueMessage } from '../queue.ts'
 import { decide } from '../retry.ts'
-import { commit, progress, settleReliably } from '../settlement.ts'
+import { commit, failed, progress, settleReliably } from '../settlement.ts'
 import { attemptTimeout, overrunError } from '../worker/attempt-limit.ts'
 import type { ReceivedMessage } from './troupe-queue.ts'
 
@@ -53,7 +53,6 @@ export function receivedMessage<Value>(
     deliveries.delete(delivered)
     return attempt === undefined ? act() : attempt.settle(act)
   }
-  const none: CallOptions = NO_OPTIONS
   const checked = (name: string, options: CallOptions): CallOptions => {
     checkCall(`message.${name}`, options, CALL_OPTIONS)
     return options
@@ -63,43 +62,33 @@ export function receivedMessage<Value>(
     get signal() {
       return attempt?.signal ?? delivered.lost
     },
-    acknowledge: async (options = none) => {
+    acknowledge: async (options = NO_OPTIONS) => {
       checked('acknowledge', options)
       return settle(() => acknowledge(message, delivered, parts, options))
     },
-    retry: async (error: unknown, options: CallOptions & { readonly delay?: Millis } = none) => {
+    retry: async (error: unknown, options: CallOptions & { readonly delay?: Millis } = NO_OPTIONS) => {
       checkCall('message.retry', options, RETRY_OPTIONS)
       if (options.delay !== undefined) checkDuration('delay', options.delay)
-      return settle(async () => (await failing(delivered, error, parts, options.delay))(callOf(options)))
+      return settle(async () => {
+        const decision = options.delay ?? (await decide(parts.definition.retry, error, delivered.attempt, parts))
+        return failed(delivered, decision, error)(callOf(options))
+      })
     },
-    reject: async (error: unknown, options = none) => {
+    reject: async (error: unknown, options = NO_OPTIONS) => {
       checked('reject', options)
       return settle(() => delivered.reject('rejected', encodeFailure(error), options))
     },
-    release: async (options = none) => {
+    release: async (options = NO_OPTIONS) => {
       checked('release', options)
       return settle(() => delivered.release(options))
     },
-    extend: async (lease: Millis, options = none) => {
+    extend: async (lease: Millis, options = NO_OPTIONS) => {
       checkDuration('lease', lease, 1)
       return delivered.extend(lease, checked('extend', options))
     },
-    progress: async (value: unknown, options = none) =>
+    progress: async (value: unknown, options = NO_OPTIONS) =>
       progress(delivered, codec.encode(value, PROGRESS_LIMIT_BYTES), checked('progress', options)),
   }
-}
-
-/** Settles a message whose attempt has failed. Without a delay, the retry policy decides what follows. */
-async function failing(
-  delivered: Delivery,
-  error: unknown,
-  parts: ReceivedParts,
-  delay?: Millis,
-): Promise<(options: CallOptions) => Promise<void>> {
-  const decision = delay ?? (await decide(parts.definition.retry, error, delivered.attempt, parts))
-  const record = encodeFailure(error)
-  return (options) =>
-    decision === 'reject' ? delivered.reject('rejected', record, options) : delivered.retry(decision, record, options)
 }
 
 /** Fails the attempt if the message is not settled in time. */
@@ -151,8 +140,8 @@ class LimitedAttempt {
     this.#overrun = attemptTimeout(this.#parts.definition.name, this.#limit)
     this.#controller.abort(this.#overrun)
     this.#parts.unsettled.deliveries.delete(this.#delivered)
-    const settle = await failing(this.#delivered, this.#overrun, this.#parts)
-    await settleReliably(this.#parts, this.#delivered, () => settle({}))
+    const decision = await decide(this.#parts.definition.retry, this.#overrun, this.#delivered.attempt, this.#parts)
+    await settleReliably(this.#parts, this.#delivered, failed(this.#delivered, decision, this.#overrun))
   }
 }
 

@@ -1,18 +1,19 @@
 /** Decodes and validates the records of a topic, and skips those that cannot be read. */
 
+import { Backoff, type Pauses } from '../../../base/backoff.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { youngCopy } from '../../../base/value/young-copy.ts'
+import { pause } from '../../../call/pause.ts'
 import type { ReadRecord, RecordBatch, SkippedRecords } from '../../../contract/contract.ts'
 import { type StandardSchema, validate } from '../../data/schema.ts'
-import { endOfCall, isPromise, pause, within } from '../../data/waiting.ts'
+import { endOfCall, isPromise, within } from '../../data/waiting.ts'
 import type { MessageParts } from '../parts.ts'
 import type { TopicRecord, TopicSubscribeOptions } from '../topic.ts'
 
 /** How long a schema that throws is tried again, since it may depend on a service that is out of reach. */
 const PATIENCE_MS: Millis = 30_000
-const FIRST_PAUSE_MS: Millis = 100
-const LONGEST_PAUSE_MS: Millis = 5000
+const PAUSES: Pauses = { firstMs: 100, longestMs: 5000 }
 /** The least time between two warnings about skipped records. */
 const WARNING_MS: Millis = 10_000
 
@@ -121,15 +122,16 @@ export class RecordReader<Value> {
   }
 
   async #retry(record: ReadRecord, failure: unknown): Promise<Read<Value>> {
-    const { clock, ending } = this.#parts
+    const { clock, ending, random } = this.#parts
     const { signal } = this.#options
     const until = clock.now() + PATIENCE_MS
     let error = failure
-    for (let wait = FIRST_PAUSE_MS; ; wait = Math.min(2 * wait, LONGEST_PAUSE_MS)) {
+    const backoff = new Backoff(PAUSES, random)
+    for (;;) {
       signal?.throwIfAborted()
       ending.throwIfAborted()
       if (isTroupeError(error, 'VALIDATION', 'DATA_DAMAGED') || clock.now() >= until) break
-      await pause(this.#parts, wait, signal ?? ending)
+      await pause(this.#parts, backoff.next(), signal ?? ending)
       try {
         const value = this.#valueOf(record)
         return recordOf(record, isPromise(value) ? await this.#wait(value) : value)

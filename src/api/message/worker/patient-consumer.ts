@@ -2,9 +2,9 @@
 
 import type { Millis } from '../../../base/time.ts'
 import { Denials, isDenial } from '../../../call/denial.ts'
+import { pause } from '../../../call/pause.ts'
 import type { Delivery } from '../../../contract/contract.ts'
 import type { PolledIterator } from '../../../contract/facet/call.ts'
-import { pause } from '../../data/waiting.ts'
 import type { MessageParts } from '../parts.ts'
 
 const PAUSE_MS: Millis = 1000

@@ -8,19 +8,22 @@ import {
   checkInteger,
   refuseUnknownOptions,
 } from '../../../base/argument.ts'
+import { Backoff, type Pauses } from '../../../base/backoff.ts'
 import { LinkedList } from '../../../base/collection/linked-list.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import { DEFAULT_DRAIN_MS, type Millis, type Timer } from '../../../base/time.ts'
+import { onAbort } from '../../../call/aborts.ts'
+import { pauseUnlessAborted } from '../../../call/pause.ts'
 import type { Delivery } from '../../../contract/contract.ts'
 import type { PolledIterator } from '../../../contract/facet/call.ts'
 import { checkSignal, NO_OPTIONS } from '../../data/call.ts'
 import { checkBound } from '../../data/key.ts'
-import { isTransient, pause, waitAtMost } from '../../data/waiting.ts'
+import { isTransient, waitAtMost } from '../../data/waiting.ts'
 import { encodeFailure, failureRecord } from '../failure-record.ts'
 import type { MessageParts } from '../parts.ts'
 import type { QueueDefinition, QueueMessage } from '../queue.ts'
 import { decide } from '../retry.ts'
-import { postpone, settleReliably } from '../settlement.ts'
+import { failed, postpone, settleReliably } from '../settlement.ts'
 import { withinLimit } from './attempt-limit.ts'
 import type { BatchHandler, BatchWorkOptions, DrainResult, Handler, Worker, WorkOptions } from './handler.ts'
 import { BatchRun, HandlerRun } from './handler-run.ts'
@@ -42,9 +45,8 @@ const MOST_BATCHED = 1000
 const LINGER_MS: Millis = 10
 /** How long messages beyond the worker's `prefetch` wait for a free handler. Then the worker returns them. */
 const SURPLUS_MS: Millis = 100
-/** The shortest and the longest pause before a worker that could not read its queue tries again. */
-const FIRST_PAUSE_MS: Millis = 50
-const LONGEST_PAUSE_MS: Millis = 5000
+/** The pauses before a worker that could not read its queue tries again. */
+const PAUSES: Pauses = { firstMs: 50, longestMs: 5000 }
 /** The pause before a message is delivered again after its handler emitted to a queue that stayed full. */
 const FULL_PAUSE_MS: Millis = 5000
 const DRAIN_OPTIONS: ReadonlySet<string> = new Set(['timeout'])
@@ -133,9 +135,8 @@ export class QueueWorker<Value, Input> implements Worker {
     // The Troupe drains and closes its workers itself. If the worker closed when `troupe.signal` aborts, it would cut
     // off its own drain.
     if (signal !== undefined && signal !== parts.ending) {
-      const close = (): void => void this.close()
-      parts.aborts.add(close, signal)
-      this.#ending.signal.addEventListener('abort', () => parts.aborts.remove(close, signal))
+      const leave = onAbort(signal, () => void this.close())
+      this.#ending.signal.addEventListener('abort', leave)
     }
   }
 
@@ -198,8 +199,9 @@ export class QueueWorker<Value, Input> implements Worker {
 
   /** Reads the queue until the worker ends, also through outages and overload. */
   async #read(): Promise<void> {
-    const { clock } = this.#parts
-    for (let wait = FIRST_PAUSE_MS; ; wait = Math.min(wait * 2, LONGEST_PAUSE_MS)) {
+    const { clock, random } = this.#parts
+    const backoff = new Backoff(PAUSES, random)
+    for (;;) {
       const since = clock.now()
       try {
         await this.#pull()
@@ -209,8 +211,8 @@ export class QueueWorker<Value, Input> implements Worker {
         if (isOrderly) return
         if (!isTransient(error)) throw error
       }
-      if (clock.now() - since > LONGEST_PAUSE_MS) wait = FIRST_PAUSE_MS
-      await pause(this.#parts, wait, this.#ending.signal).catch(() => undefined)
+      if (clock.now() - since > PAUSES.longestMs) backoff.reset()
+      await pauseUnlessAborted(this.#parts, backoff.next(), this.#ending.signal)
       if (this.#ending.signal.aborted) return
       this.#deliveries = this.#consume()
     }
@@ -452,10 +454,7 @@ export class QueueWorker<Value, Input> implements Worker {
     if (isOver()) return
     run.failure = error
     run.retryDelay = decision === 'reject' ? undefined : decision
-    const record = encodeFailure(error)
-    const settle = (): Promise<void> =>
-      decision === 'reject' ? delivered.reject('rejected', record, {}) : delivered.retry(decision, record, {})
-    await settleReliably(this.#parts, delivered, settle).catch(() => undefined)
+    await settleReliably(this.#parts, delivered, failed(delivered, decision, error)).catch(() => undefined)
     this.#reportFailure(error, delivered, run.message?.value as Value | undefined)
   }
 

@@ -1,9 +1,9 @@
 /** Repeats answers of other routes whenever they change, for a page that stays open. */
 
-import { pause } from '../../../api/data/waiting.ts'
 import type { Millis } from '../../../base/time.ts'
 import { onAbort } from '../../../call/aborts.ts'
 import { Feed } from '../../../call/feed.ts'
+import { pause } from '../../../call/pause.ts'
 import type { LiveEvent } from '../schema/answer.ts'
 import type { ServerPorts } from '../service/services.ts'
 
