@@ -12,12 +12,11 @@ import {
   type TimedConformanceCase,
   topicConformance,
 } from '../../src/testing/conformance/first.ts'
-import { LOCK_CASES } from '../../src/testing/conformance/lease.ts'
+import { LOCK_CASES } from '../../src/testing/conformance/lease-case.ts'
 import { NAMESPACE_CASES } from '../../src/testing/conformance/namespace-case.ts'
-import { PEER_CASES } from '../../src/testing/conformance/peer.ts'
-import { QUEUE_CASES } from '../../src/testing/conformance/queue.ts'
-import { MAP_CASES } from '../../src/testing/conformance/suite.ts'
-import { TOPIC_CASES } from '../../src/testing/conformance/topic.ts'
+import { PEER_CASES } from '../../src/testing/conformance/peer-case.ts'
+import { MAP_CASES, QUEUE_CASES } from '../../src/testing/conformance/suite.ts'
+import { TOPIC_CASES } from '../../src/testing/conformance/topic-case.ts'
 import { TRANSACTION_CASES } from '../../src/testing/conformance/transaction-case.ts'
 import { asFirstContract, memoryDriver } from '../../src/testing/memory/memory.ts'
 import { EventQueue } from '../../src/testing/simulation/world/event-queue.ts'

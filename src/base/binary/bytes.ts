@@ -1,7 +1,7 @@
 /** Numbers are little-endian. */
 
 import { TroupeError } from '../error.ts'
-import { copyBytes } from './copy-bytes.ts'
+import { copyBytes } from './shared-memory.ts'
 import { copySpan, type Span } from './span.ts'
 
 const ENCODER = new TextEncoder()
@@ -345,5 +345,23 @@ function decode(bytes: Uint8Array): string {
     return DECODER.decode(bytes)
   } catch {
     throw malformed('a text must be UTF-8')
+  }
+}
+
+/** Gives the parts of one buffer a common `DataView`. Creating a view for each part would cost more than it saves. */
+export class BufferView {
+  #buffer: ArrayBufferLike = new ArrayBuffer(0)
+  #bytes: Uint8Array = new Uint8Array(this.#buffer)
+  /** The bytes of the last reader. */
+  view: DataView = new DataView(this.#buffer)
+
+  /** Returns a reader of a part. Its positions count from the beginning of the buffer. */
+  readerOf({ buffer, byteOffset, length }: Uint8Array): ByteReader {
+    if (buffer !== this.#buffer) {
+      this.#buffer = buffer
+      this.#bytes = new Uint8Array(buffer)
+      this.view = new DataView(buffer)
+    }
+    return new ByteReader(this.#bytes, byteOffset, byteOffset + length)
   }
 }

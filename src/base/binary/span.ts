@@ -1,6 +1,6 @@
 /** A span is a range of bytes in a larger buffer. Callers reuse one span object, to create no garbage. */
 
-import { copyBytes } from './copy-bytes.ts'
+import { copyBytes } from './shared-memory.ts'
 
 export interface Span {
   bytes: Uint8Array

@@ -15,8 +15,7 @@ import {
   take,
   WHOLE,
 } from './case.ts'
-import { eventually, MESSAGE, only, QueueScene, queueCases, texts } from './message-case.ts'
-import { TopicScene, topicCases } from './topic-scene.ts'
+import { eventually, MESSAGE, only, QueueScene, queueCases, TopicScene, texts, topicCases } from './scene.ts'
 
 const HOURLY: ScheduleRule = {
   rule: { every: 3_600_000 },

@@ -5,10 +5,9 @@ import type { Driver } from '../../contract/contract.ts'
 import { facetDriver } from '../../contract/first-contract.ts'
 import { completeDriver } from '../../contract/middleware/complete.ts'
 import type { Case, CaseContext } from './case.ts'
-import { LOCK_CASES } from './lease.ts'
-import { QUEUE_CASES } from './queue.ts'
-import { MAP_CASES } from './suite.ts'
-import { TOPIC_CASES } from './topic.ts'
+import { LOCK_CASES } from './lease-case.ts'
+import { MAP_CASES, QUEUE_CASES } from './suite.ts'
+import { TOPIC_CASES } from './topic-case.ts'
 
 /** The arguments of each case of `keyValueConformance`. */
 export interface ConformanceContext {

@@ -4,8 +4,7 @@ import type { Effect } from '../../contract/contract.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import { namespacedDriver } from '../../contract/middleware/namespaced.ts'
 import { bytes, type Case, type CaseContext, casesOf, check, checkEqual, checkRejects, scanKeys } from './case.ts'
-import { commit, MESSAGE, only, QueueScene, texts } from './message-case.ts'
-import { TopicScene } from './topic-scene.ts'
+import { commit, MESSAGE, only, QueueScene, TopicScene, texts } from './scene.ts'
 
 const MUTEX = { permits: 1, of: 1, ttl: 60_000, lockDelay: 0, wait: false, value: bytes('') }
 const DAILY = {

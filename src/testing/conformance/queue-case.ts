@@ -1,9 +1,10 @@
-/** Conformance cases of queues: delivery, order, leases and retries. */
+/** Conformance cases of queues: delivery, order, leases, retries, duplicates, and payloads that are sent in pieces. */
 
+import { equalBytes } from '../../base/binary/bytes.ts'
 import { isTroupeError } from '../../base/error.ts'
 import type { DeduplicationMode, Delivery, OutgoingMessage } from '../../contract/contract.ts'
 import { bytes, type Case, check, checkEqual, checkRejects, relaxed } from './case.ts'
-import { eventually, gather, LEASE_MS, only, QueueScene, queueCases, texts } from './message-case.ts'
+import { eventually, gather, LEASE_MS, MESSAGE, only, QueueScene, queueCases, texts } from './scene.ts'
 
 export const DELIVERY_CASES: readonly Case[] = queueCases({
   async 'a message is delivered with the key, payload and headers that were sent, its time, and attempt 1'(scene) {
@@ -214,10 +215,6 @@ interface Revocation {
   readonly next: string | undefined
 }
 
-function deduplicated(mode: DeduplicationMode): Partial<OutgoingMessage> {
-  return { key: 'k', deduplication: { id: 'd', mode, window: 60_000 } }
-}
-
 /** The operations that revoke a delivery. Each has the message that is delivered next for the same key. */
 const REVOCATIONS: readonly Revocation[] = [
   { how: 'removed', act: ({ driver, queue }, id) => driver.messages.remove(queue.name, id, {}), next: 'second' },
@@ -228,8 +225,8 @@ const REVOCATIONS: readonly Revocation[] = [
     next: 'first',
   },
   { how: 'expired', act: (scene) => scene.sleep(relaxed(scene, 500)), next: 'second' },
-  { how: 'replaced', act: (scene) => scene.send('new', deduplicated('replace')), next: undefined },
-  { how: 'debounced', act: (scene) => scene.send('new', deduplicated('debounce')), next: undefined },
+  { how: 'replaced', act: (scene) => scene.send('new', { key: 'k', ...deduplicated('replace') }), next: undefined },
+  { how: 'debounced', act: (scene) => scene.send('new', { key: 'k', ...deduplicated('debounce') }), next: undefined },
   { how: 'dropped', act: (scene) => scene.send('third', { key: 'k' }), next: 'second' },
 ]
 
@@ -245,6 +242,7 @@ function revocationCase({ how, act, next }: Revocation): Case {
       const dropping = how === 'dropped' ? { limit: 2, overflow: 'drop-oldest' as const } : {}
       const scene = new QueueScene(context, { leaseMs: 3_600_000, ...dropping })
       const id = await scene.send('first', {
+        key: 'k',
         ...deduplicated('drop'),
         ttl: how === 'expired' ? relaxed(scene, 300) : Number.POSITIVE_INFINITY,
       })
@@ -361,3 +359,175 @@ const LEASES: readonly Case[] = queueCases({
 })
 
 export const LEASE_CASES: readonly Case[] = [...LEASES, ...REVOCATIONS.map(revocationCase)]
+
+const WINDOW_MS = 60_000
+
+function deduplicated(mode: DeduplicationMode, window = WINDOW_MS): Partial<OutgoingMessage> {
+  return { deduplication: { id: 'd', mode, window } }
+}
+
+export const DEDUPLICATION_CASES: readonly Case[] = queueCases({
+  async '`drop` discards a message with a used deduplication id and returns the id of the first, even if that is done'(
+    scene,
+  ) {
+    const first = await scene.send('1', deduplicated('drop'))
+    const again = await scene.driver.queues.send(scene.queue, { ...MESSAGE, ...deduplicated('drop') }, {})
+    checkEqual([again.id, again.isDuplicate], [first, true], 'answer')
+    await scene.checkDrained(['1'], 'messages')
+    await scene.send('3', deduplicated('drop'))
+    await scene.checkDrained([], 'messages in the window')
+  },
+  async 'a deduplication id is free again when its message is gone and its window is over'(scene) {
+    await scene.send('1', deduplicated('drop', 300))
+    await scene.checkDrained(['1'], 'messages')
+    await scene.sleep(500)
+    await scene.send('2', deduplicated('drop', 300))
+    await scene.checkDrained(['2'], 'messages after the window')
+  },
+  async '`replace` puts the new payload into the message that still waits'(scene) {
+    await scene.send('old', deduplicated('replace'))
+    await scene.send('new', deduplicated('replace'))
+    await scene.checkDrained(['new'], 'messages')
+  },
+  async 'a replaced message keeps its id: both sends return it, and the delivery has it'(scene) {
+    const id = await scene.send('old', deduplicated('replace'))
+    checkEqual(await scene.send('new', deduplicated('replace')), id, 'answer')
+    const consumer = scene.consume()
+    const message = only(await scene.take(consumer, 1))
+    checkEqual(message.id, id, 'delivered id')
+    await message.acknowledge({})
+    await consumer.return?.()
+  },
+  async '`debounce` delivers only the last payload, and counts the delay from the last send'(scene) {
+    for (const text of ['1', '2', '3']) {
+      await scene.send(text, { ...deduplicated('debounce'), delay: relaxed(scene, 600) })
+      await scene.sleep(relaxed(scene, 600) / 2)
+    }
+    await scene.checkDrained([], 'before the delay of the last', 100)
+    await scene.checkDrained(['3'], 'messages', 1500)
+  },
+  async '`requeue` sends the message once more after the earlier one is acknowledged'(scene) {
+    await scene.send('1', deduplicated('requeue'))
+    const consumer = scene.consume()
+    const first = only(await scene.take(consumer, 1))
+    await scene.send('2', deduplicated('requeue'))
+    await scene.send('3', deduplicated('requeue'))
+    await first.acknowledge({})
+    await only(await scene.take(consumer, 1)).acknowledge({})
+    await consumer.return?.()
+    await scene.checkDrained([], 'messages after the second')
+  },
+  async '`requeue` also sends the message once more after the earlier one has become a dead letter'(scene) {
+    await scene.send('1', deduplicated('requeue'))
+    const consumer = scene.consume()
+    const first = only(await scene.take(consumer, 1))
+    await scene.send('2', deduplicated('requeue'))
+    await first.reject('rejected', bytes('no'), {})
+    await consumer.return?.()
+    await scene.checkDrained(['2'], 'messages after the death')
+  },
+  async 'an engine that finds messages by their deduplication ids finds a live one, then its dead letter'(scene) {
+    const { messages } = scene.driver
+    if (messages.find === undefined) return
+    const find = (id = 'd'): Promise<unknown> => messages.find?.(scene.name, id, {}) ?? Promise.resolve()
+    checkEqual(await find(), undefined, 'before any message')
+    const id = await scene.send('1', deduplicated('drop', 300))
+    checkEqual([await find(), await find('other')], [id, undefined], 'a waiting message')
+    const consumer = scene.consume()
+    const message = only(await scene.take(consumer, 1))
+    checkEqual(await find(), id, 'a message that a consumer has')
+    await message.reject('rejected', bytes('no'), {})
+    await scene.sleep(500)
+    checkEqual(await find(), id, 'a dead letter')
+    const next = await scene.send('2', { ...deduplicated('drop', 300), delay: 60_000 })
+    checkEqual(await find(), next, 'the next message with the id')
+    await messages.remove(scene.name, next, {})
+    checkEqual(await find(), id, 'the dead letter, once the next message was removed')
+    await messages.remove(scene.name, id, {})
+    checkEqual(await find(), undefined, 'after the removal')
+    await consumer.return?.()
+  },
+  async 'removing a message frees its deduplication id at once'(scene) {
+    const id = await scene.send('1', { ...deduplicated('drop'), delay: 60_000 })
+    checkEqual(await scene.driver.messages.remove(scene.name, id, {}), true, 'removed')
+    await scene.send('2', deduplicated('drop'))
+    await scene.checkDrained(['2'], 'messages')
+  },
+})
+
+const LARGE_BYTES = 1_500_000
+
+/** Makes a payload of pseudo-random bytes, so that no two of its pieces are equal. */
+function payloadOf(seed: number): Uint8Array {
+  const payload = new Uint8Array(LARGE_BYTES)
+  for (let at = 0, value = seed; at < payload.length; at++) {
+    value = (value * 1_103_515_245 + 12_345) & 0x7fffffff
+    payload[at] = value >>> 16
+  }
+  return payload
+}
+
+function largeMessage(seed: number, more: Partial<OutgoingMessage> = {}): OutgoingMessage {
+  return { ...MESSAGE, payload: payloadOf(seed), ...more }
+}
+
+async function contentOf({ large, payload }: Delivery): Promise<Uint8Array> {
+  return large === undefined ? payload : large.fetch()
+}
+
+export const LARGE_CASES: readonly Case[] = queueCases({
+  async 'a payload larger than 1 MiB is delivered unchanged, in its place among the messages of its key'(scene) {
+    await scene.send('before', { key: 'k' })
+    await scene.driver.queues.send(scene.queue, largeMessage(1, { key: 'k', headers: { of: 'mine' } }), {})
+    await scene.send('after', { key: 'k' })
+    const consumer = scene.consume()
+    const contents: Uint8Array[] = []
+    for (let number = 0; number < 3; number++) {
+      const message = only(await scene.take(consumer, 1))
+      contents.push(await contentOf(message))
+      if (number === 1) checkEqual(message.headers.of, 'mine', 'header')
+      await message.acknowledge({})
+    }
+    checkEqual(
+      contents.map(({ length }) => length),
+      [6, LARGE_BYTES, 5],
+      'lengths',
+    )
+    check(equalBytes(contents[1] ?? new Uint8Array(0), payloadOf(1)), 'the payload must be what was sent')
+    await consumer.return?.()
+  },
+  async 'a large payload stays with its message through retries, death and redrive'(context) {
+    const scene = new QueueScene(context, { maxAttempts: 2 })
+    const { id } = await scene.driver.queues.send(scene.queue, largeMessage(2), {})
+    const consumer = scene.consume()
+    for (let attempt = 1; attempt <= 2; attempt++) {
+      const message = only(await scene.take(consumer, 1))
+      check(equalBytes(await contentOf(message), payloadOf(2)), `attempt ${attempt} must have the payload`)
+      await message.retry(0, new Uint8Array(0), {})
+    }
+    const dead = await gather(scene.driver.messages.peek(context.name, 'dead', { limit: 10 }))
+    checkEqual(
+      dead.map((message) => message.id),
+      [id],
+      'dead letters',
+    )
+    checkEqual(await scene.driver.messages.redrive(context.name, { ids: [id] }, {}), 1, 'redriven')
+    const message = only(await scene.take(consumer, 1))
+    check(equalBytes(await contentOf(message), payloadOf(2)), 'the redriven message must have the payload')
+    await message.acknowledge({})
+    await consumer.return?.()
+  },
+  async 'a large message is deduplicated like a small one'(scene) {
+    const deduplication = { id: 'd', mode: 'drop' as const, window: 60_000 }
+    const first = await scene.driver.queues.send(scene.queue, largeMessage(3, { deduplication }), {})
+    const second = await scene.driver.queues.send(scene.queue, largeMessage(4, { deduplication }), {})
+    checkEqual([second.id, second.isDuplicate], [first.id, true], 'second')
+    const replacing = { ...deduplication, mode: 'replace' as const }
+    await scene.driver.queues.send(scene.queue, largeMessage(5, { deduplication: replacing }), {})
+    const consumer = scene.consume()
+    const message = only(await scene.take(consumer, 1))
+    check(equalBytes(await contentOf(message), payloadOf(5)), 'the payload must be the newest')
+    await message.acknowledge({})
+    await consumer.return?.()
+  },
+})

@@ -1,8 +1,8 @@
-/** Conformance cases of queues: limits, operators' calls, commits with effects, and schedules. */
+/** Conformance cases of queues: limits, operators' calls, commits with effects, and dead letters. */
 
 import type { InspectedMessage, PeekRange } from '../../contract/contract.ts'
 import { bytes, type Case, casesOf, check, checkEqual, checkRejects, named, relaxed } from './case.ts'
-import { commit, eventually, gather, MESSAGE, only, QueueScene, queueCases, texts } from './message-case.ts'
+import { commit, eventually, gather, MESSAGE, only, QueueScene, queueCases, texts } from './scene.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
 const NO_TOPIC_LIMITS = { keepMs: NEVER, keepBytes: NEVER, keepCount: NEVER, compact: false }
@@ -364,90 +364,56 @@ export const EFFECT_CASES: readonly Case[] = queueCases({
   },
 })
 
-const RULE = { until: undefined, missed: 'skip', payload: bytes('tick'), headers: {} } as const
+/** Sends messages, turns them into dead letters, and returns these. */
+async function letters(scene: QueueScene, ...contents: readonly string[]): Promise<readonly InspectedMessage[]> {
+  for (const text of contents) await scene.send(text, { key: text })
+  const consumer = scene.consume(contents.length)
+  for (const message of await scene.take(consumer, contents.length))
+    await message.reject('rejected', bytes('{"name":"Error","message":"no"}'), {})
+  await consumer.return?.()
+  return deadOf(scene)
+}
 
-export const SCHEDULE_CASES: readonly Case[] = queueCases({
-  async "a message of a schedule has the schedule's id as its key, and names its firing in a header"(scene) {
-    await scene.driver.schedules.schedule(scene.queue, 'once', { ...RULE, rule: { every: 300 } }, {})
-    const fired = only(await scene.take(scene.consume(), 1))
-    await scene.driver.schedules.unschedule(scene.name, 'once', {})
-    checkEqual([fired.key, texts([fired])], ['once', ['tick']], 'key and payload')
-    check(/^once@\d+$/.test(fired.headers['troupe-firing'] ?? ''), 'the header `troupe-firing` must name the firing')
+function deadOf({ driver, name }: QueueScene): Promise<readonly InspectedMessage[]> {
+  return gather(driver.messages.peek(name, 'dead', { limit: 100 }))
+}
+
+export const DEAD_LETTER_CASES: readonly Case[] = queueCases({
+  async '`forget` deletes the given dead letters, but none that was redriven meanwhile'(scene) {
+    const { messages } = scene.driver
+    if (messages.forget === undefined) return
+    const dead = await letters(scene, 'a', 'b', 'c')
+    const [first, second] = dead
+    checkEqual(await messages.redrive(scene.name, { ids: [first?.id ?? ''] }, {}), 1, 'redriven')
+    checkEqual(await messages.forget(scene.name, dead.slice(0, 2), {}), 1, 'deleted')
+    checkEqual(await messages.inspect(scene.name, second?.id ?? '', {}), undefined, 'the deleted one')
+    checkEqual(texts(await deadOf(scene)), ['c'], 'dead letters')
+    // The message dies again. This is another death than the one that was seen, so the dead letter must stay.
+    const again = scene.consume()
+    for (const message of await scene.take(again, 1)) await message.reject('rejected', bytes('{}'), {})
+    checkEqual(await messages.forget(scene.name, dead.slice(0, 1), {}), 0, 'a message that has died again')
+    checkEqual(texts(await deadOf(scene)), ['a', 'c'], 'dead letters')
+    await again.return?.()
   },
-  async 'setting the same schedule again changes nothing, and the schedule is listed once'(scene) {
-    const rule = { ...RULE, rule: { every: 3_600_000 } }
-    await scene.driver.schedules.schedule(scene.queue, 's', rule, {})
-    const before = (await scene.driver.schedules.schedules({})).filter(({ queue }) => queue === scene.name)
-    await scene.driver.schedules.schedule(scene.queue, 's', rule, {})
-    const after = (await scene.driver.schedules.schedules({})).filter(({ queue }) => queue === scene.name)
-    checkEqual(after, before, 'schedules')
-    checkEqual(after.length, 1, 'how many')
-    checkEqual(await scene.driver.schedules.unschedule(scene.name, 's', {}), true, 'there was one')
-    checkEqual(await scene.driver.schedules.unschedule(scene.name, 's', {}), false, 'there is none')
-  },
-  async 'a paused schedule does not fire, even if it is set again, and `missed` decides about the skipped times'(
-    scene,
-  ) {
-    const every = relaxed(scene, 3000)
-    const [skip, all] = [
-      { ...RULE, rule: { every } },
-      { ...RULE, rule: { every }, missed: 'all', payload: bytes('tock') },
-    ] as const
-    const set = async (): Promise<void> => {
-      await scene.driver.schedules.schedule(scene.queue, 'skip', skip, {})
-      await scene.driver.schedules.schedule(scene.queue, 'all', all, {})
-    }
-    const pause = async (isPaused: boolean): Promise<void> => {
-      for (const id of ['skip', 'all']) {
-        checkEqual(
-          await scene.driver.schedules.pauseSchedule({ queue: scene.name, id }, isPaused, {}),
-          true,
-          'there is one',
-        )
-      }
-    }
-    const state = async (): Promise<unknown> =>
-      (await scene.driver.schedules.schedules({}))
-        .filter(({ queue }) => queue === scene.name)
-        .map(({ isPaused, nextAt }) => [isPaused, nextAt !== undefined])
-    await set()
-    await pause(true)
-    await set()
+  async '`forget` moves dead letters to another queue, each once and in their order'(scene) {
+    const { messages } = scene.driver
+    if (messages.forget === undefined) return
+    const dead = await letters(scene, 'a', 'b', 'c')
+    const to = { ...scene.queue, name: `${scene.name}-parked` }
+    checkEqual(await messages.forget(scene.name, dead, { to }), 3, 'moved')
+    checkEqual(await messages.forget(scene.name, dead, { to }), 0, 'moved again')
+    checkEqual(await deadOf(scene), [], 'dead letters')
+    const parked = (): Promise<readonly InspectedMessage[]> => gather(messages.peek(to.name, 'waiting', { limit: 9 }))
+    await eventually(scene, 'all have arrived', async () => (await parked()).length === 3)
+    const found = (await parked()).map(({ key, attempts }) => [key, attempts])
     checkEqual(
-      await state(),
+      found,
       [
-        [true, false],
-        [true, false],
+        ['a', 0],
+        ['b', 0],
+        ['c', 0],
       ],
-      'while paused',
+      'the other queue',
     )
-    await scene.checkDrained([], 'messages while paused', every + 1300)
-    await pause(false)
-    checkEqual(
-      await state(),
-      [
-        [false, true],
-        [false, true],
-      ],
-      'resumed',
-    )
-    await scene.checkDrained(['tock'], 'what was missed', 600)
-    await pause(true)
-    checkEqual(
-      await scene.driver.schedules.pauseSchedule({ queue: scene.name, id: 'none' }, true, {}),
-      false,
-      'there is none',
-    )
-  },
-  async 'a schedule with an invalid cron expression is refused with INVALID_ARGUMENT'(scene) {
-    const rule = { ...RULE, rule: { cron: 'every now and then', timeZone: 'UTC' } }
-    await checkRejects(scene.driver.schedules.schedule(scene.queue, 's', rule, {}), 'INVALID_ARGUMENT')
-  },
-  async '`unschedule` ends a schedule: it fires no more'(scene) {
-    await scene.driver.schedules.schedule(scene.queue, 's', { ...RULE, rule: { every: 200 } }, {})
-    await eventually(scene, 'the schedule has fired', async () => (await scene.drain(100, 1)).length > 0)
-    await scene.driver.schedules.unschedule(scene.name, 's', {})
-    await scene.drain(relaxed(scene, 100))
-    await scene.checkDrained([], 'messages', 600)
   },
 })

@@ -1,8 +1,8 @@
-/** Conformance cases of schedules: firings that overlap, and calendars. */
+/** Conformance cases of schedules: their times, firings that overlap, and calendars. */
 
 import type { Delivery, ScheduleRule } from '../../contract/contract.ts'
-import { bytes, type Case, check, checkEqual, checkRejects } from './case.ts'
-import { eventually, only, type QueueScene, queueCases } from './message-case.ts'
+import { bytes, type Case, check, checkEqual, checkRejects, relaxed } from './case.ts'
+import { eventually, only, QueueScene, queueCases, texts } from './scene.ts'
 
 const EVERY_MS = 400
 const NO_ERROR = bytes('')
@@ -13,6 +13,92 @@ const RULE: ScheduleRule = {
   payload: bytes('tick'),
   headers: {},
 }
+
+export const SCHEDULE_CASES: readonly Case[] = queueCases({
+  async "a message of a schedule has the schedule's id as its key, and names its firing in a header"(scene) {
+    await scene.driver.schedules.schedule(scene.queue, 'once', { ...RULE, rule: { every: 300 } }, {})
+    const fired = only(await scene.take(scene.consume(), 1))
+    await scene.driver.schedules.unschedule(scene.name, 'once', {})
+    checkEqual([fired.key, texts([fired])], ['once', ['tick']], 'key and payload')
+    check(/^once@\d+$/.test(fired.headers['troupe-firing'] ?? ''), 'the header `troupe-firing` must name the firing')
+  },
+  async 'setting the same schedule again changes nothing, and the schedule is listed once'(scene) {
+    const rule = { ...RULE, rule: { every: 3_600_000 } }
+    await scene.driver.schedules.schedule(scene.queue, 's', rule, {})
+    const before = (await scene.driver.schedules.schedules({})).filter(({ queue }) => queue === scene.name)
+    await scene.driver.schedules.schedule(scene.queue, 's', rule, {})
+    const after = (await scene.driver.schedules.schedules({})).filter(({ queue }) => queue === scene.name)
+    checkEqual(after, before, 'schedules')
+    checkEqual(after.length, 1, 'how many')
+    checkEqual(await scene.driver.schedules.unschedule(scene.name, 's', {}), true, 'there was one')
+    checkEqual(await scene.driver.schedules.unschedule(scene.name, 's', {}), false, 'there is none')
+  },
+  async 'a paused schedule does not fire, even if it is set again, and `missed` decides about the skipped times'(
+    scene,
+  ) {
+    const every = relaxed(scene, 3000)
+    const [skip, all] = [
+      { ...RULE, rule: { every } },
+      { ...RULE, rule: { every }, missed: 'all', payload: bytes('tock') },
+    ] as const
+    const set = async (): Promise<void> => {
+      await scene.driver.schedules.schedule(scene.queue, 'skip', skip, {})
+      await scene.driver.schedules.schedule(scene.queue, 'all', all, {})
+    }
+    const pause = async (isPaused: boolean): Promise<void> => {
+      for (const id of ['skip', 'all']) {
+        checkEqual(
+          await scene.driver.schedules.pauseSchedule({ queue: scene.name, id }, isPaused, {}),
+          true,
+          'there is one',
+        )
+      }
+    }
+    const state = async (): Promise<unknown> =>
+      (await scene.driver.schedules.schedules({}))
+        .filter(({ queue }) => queue === scene.name)
+        .map(({ isPaused, nextAt }) => [isPaused, nextAt !== undefined])
+    await set()
+    await pause(true)
+    await set()
+    checkEqual(
+      await state(),
+      [
+        [true, false],
+        [true, false],
+      ],
+      'while paused',
+    )
+    await scene.checkDrained([], 'messages while paused', every + 1300)
+    await pause(false)
+    checkEqual(
+      await state(),
+      [
+        [false, true],
+        [false, true],
+      ],
+      'resumed',
+    )
+    await scene.checkDrained(['tock'], 'what was missed', 600)
+    await pause(true)
+    checkEqual(
+      await scene.driver.schedules.pauseSchedule({ queue: scene.name, id: 'none' }, true, {}),
+      false,
+      'there is none',
+    )
+  },
+  async 'a schedule with an invalid cron expression is refused with INVALID_ARGUMENT'(scene) {
+    const rule = { ...RULE, rule: { cron: 'every now and then', timeZone: 'UTC' } }
+    await checkRejects(scene.driver.schedules.schedule(scene.queue, 's', rule, {}), 'INVALID_ARGUMENT')
+  },
+  async '`unschedule` ends a schedule: it fires no more'(scene) {
+    await scene.driver.schedules.schedule(scene.queue, 's', { ...RULE, rule: { every: 200 } }, {})
+    await eventually(scene, 'the schedule has fired', async () => (await scene.drain(100, 1)).length > 0)
+    await scene.driver.schedules.unschedule(scene.name, 's', {})
+    await scene.drain(relaxed(scene, 100))
+    await scene.checkDrained([], 'messages', 600)
+  },
+})
 
 /** Sets a schedule that is due again before its first message is done, and takes this message. */
 async function begin(

@@ -1,8 +1,18 @@
 /** Conformance cases of maps: values, revisions and conditions of single keys. */
 
 import type { StoredValue } from '../../contract/contract.ts'
-import type { Case, CaseContext } from './case.ts'
-import { bytes, casesOf, check, checkEqual, checkRejects, patiently } from './case.ts'
+import type { CompleteDriver } from '../../contract/middleware/complete.ts'
+import {
+  bytes,
+  type Case,
+  type CaseContext,
+  casesOf,
+  check,
+  checkEqual,
+  checkRejects,
+  named,
+  patiently,
+} from './case.ts'
 
 const VALUE_BYTES = 1024 * 1024
 const KEY_BYTES = 4096
@@ -123,3 +133,16 @@ async function present({ driver, name: map }: CaseContext, key: string): Promise
   check(found.value !== undefined, 'an acknowledged write must be readable')
   return found
 }
+
+/** Registers keep the promises that single keys of maps keep. */
+export const REGISTER_CASES: readonly Case[] = [...RECORD_CASES, ...CONDITION_CASES]
+  // Values of registers have at most 64 KiB.
+  .filter(({ name }) => !name.includes('1 MiB'))
+  .map(({ name, run }) => ({
+    name: `a register keeps the promise of maps that ${name}`,
+    run: async (context) => {
+      const { registers } = context.driver
+      const driver: CompleteDriver = Object.create(context.driver, { maps: { value: registers } })
+      await run({ ...named(context, context.name), driver })
+    },
+  }))

@@ -8,17 +8,19 @@ import { type CompleteDriver, completeDriver } from '../../contract/middleware/c
 import { lackingDriver } from '../../contract/middleware/lacking.ts'
 import { CALL_CASES } from './call-case.ts'
 import { type Case, ConformanceError } from './case.ts'
-import { MAP_DELETES } from './delete-case.ts'
+import { MAP_DELETES, QUEUE_DELETES } from './delete-case.ts'
 import { EVENTUAL_CASES } from './eventual-case.ts'
-import { LOCK_CASES } from './lease.ts'
+import { LOCK_CASES } from './lease-case.ts'
 import { NAMESPACE_CASES } from './namespace-case.ts'
 import { NODE_CASES } from './node-case.ts'
-import { PEER_CASES } from './peer.ts'
-import { QUEUE_CASES } from './queue.ts'
-import { CONDITION_CASES, RECORD_CASES } from './record-case.ts'
-import { REGISTER_CASES } from './register-case.ts'
+import { PEER_CASES } from './peer-case.ts'
+import { DEDUPLICATION_CASES, DELIVERY_CASES, LARGE_CASES, LEASE_CASES, ORDER_CASES } from './queue-case.ts'
+import { FLOW_CASES, RESULT_CASES } from './queue-flow-case.ts'
+import { DEAD_LETTER_CASES, EFFECT_CASES, LIMIT_CASES, OPERATOR_CASES } from './queue-limit-case.ts'
+import { OVERLAP_CASES, SCHEDULE_CASES } from './queue-schedule-case.ts'
+import { CONDITION_CASES, RECORD_CASES, REGISTER_CASES } from './record-case.ts'
 import { SCAN_CASES } from './scan-case.ts'
-import { TOPIC_CASES } from './topic.ts'
+import { TOPIC_CASES } from './topic-case.ts'
 import { TRANSACTION_CASES } from './transaction-case.ts'
 import { WATCH_CASES } from './watch-case.ts'
 
@@ -59,6 +61,23 @@ export const MAP_CASES: readonly Case[] = [
   ...WATCH_CASES,
   ...MAP_DELETES,
   ...CALL_CASES,
+]
+
+export const QUEUE_CASES: readonly Case[] = [
+  ...DELIVERY_CASES,
+  ...ORDER_CASES,
+  ...LEASE_CASES,
+  ...LIMIT_CASES,
+  ...DEDUPLICATION_CASES,
+  ...OPERATOR_CASES,
+  ...EFFECT_CASES,
+  ...FLOW_CASES,
+  ...RESULT_CASES,
+  ...SCHEDULE_CASES,
+  ...OVERLAP_CASES,
+  ...LARGE_CASES,
+  ...DEAD_LETTER_CASES,
+  ...QUEUE_DELETES,
 ]
 
 /**

@@ -2,7 +2,7 @@
 
 import type { Hold, TransactionEffect, Written } from '../../contract/contract.ts'
 import { bytes, type Case, type CaseContext, casesOf, checkEqual, checkRejects, relaxed, take, WHOLE } from './case.ts'
-import { LEASE_MS, MESSAGE, only, QueueScene, texts } from './message-case.ts'
+import { LEASE_MS, MESSAGE, only, QueueScene, texts } from './scene.ts'
 
 /** A map with the case's name as placement, so that a transaction can change equal keys of several such maps. */
 function mapOf({ name }: CaseContext): string {

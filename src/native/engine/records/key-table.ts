@@ -1,5 +1,5 @@
 import { required } from '../../../base/assert.ts'
-import { longLivedBuffer } from '../../../base/binary/long-lived-buffer.ts'
+import { longLivedBuffer } from '../../../base/binary/shared-memory.ts'
 import type { Key } from './key.ts'
 import { NONE, type RecordNumber } from './record-store.ts'
 

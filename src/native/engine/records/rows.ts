@@ -1,7 +1,7 @@
 /** Rows of numbers in pages. A copy shares the pages, and pages can leave the memory. */
 
 import { required } from '../../../base/assert.ts'
-import { longLivedBuffer } from '../../../base/binary/long-lived-buffer.ts'
+import { longLivedBuffer } from '../../../base/binary/shared-memory.ts'
 import type { BlockId, BlockShape, ColdStore } from './cold-store.ts'
 import { SLAB_BYTES } from './spare-slabs.ts'
 

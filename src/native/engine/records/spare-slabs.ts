@@ -1,4 +1,4 @@
-import { longLivedBuffer } from '../../../base/binary/long-lived-buffer.ts'
+import { longLivedBuffer } from '../../../base/binary/shared-memory.ts'
 
 /** The usual size of a slab: a buffer for many values. */
 export const SLAB_BYTES = 65_536

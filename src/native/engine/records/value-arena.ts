@@ -1,8 +1,7 @@
 /** Keeps many small values in a few large buffers, because allocating a buffer for each costs more than filling it. */
 
 import { assert, required } from '../../../base/assert.ts'
-import { copyBytes } from '../../../base/binary/copy-bytes.ts'
-import { longLivedBuffer } from '../../../base/binary/long-lived-buffer.ts'
+import { copyBytes, longLivedBuffer } from '../../../base/binary/shared-memory.ts'
 import { commonLength, copySpan, type Span } from '../../../base/binary/span.ts'
 import { ColdSlabs } from './cold-slabs.ts'
 import type { BlockShape, ColdStore } from './cold-store.ts'

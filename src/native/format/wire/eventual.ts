@@ -1,5 +1,4 @@
-import type { BufferView } from '../../../base/binary/buffer-view.ts'
-import { type ByteReader, type ByteWriter, malformed } from '../../../base/binary/bytes.ts'
+import { type BufferView, type ByteReader, type ByteWriter, malformed } from '../../../base/binary/bytes.ts'
 import { type Dot, readDot, readDots, writeDot, writeDots } from '../../../base/causality/dot.ts'
 import type { Stamp } from '../../../base/causality/hybrid-clock.ts'
 import { KEY_LIMIT_BYTES } from '../../../base/limit.ts'

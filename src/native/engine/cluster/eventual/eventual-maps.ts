@@ -3,8 +3,7 @@
  * members that it can reach.
  */
 
-import { BufferView } from '../../../../base/binary/buffer-view.ts'
-import { ByteWriter } from '../../../../base/binary/bytes.ts'
+import { BufferView, ByteWriter } from '../../../../base/binary/bytes.ts'
 import { writeDots } from '../../../../base/causality/dot.ts'
 import { type Stamp, stampAt } from '../../../../base/causality/hybrid-clock.ts'
 import { isTroupeError } from '../../../../base/error.ts'

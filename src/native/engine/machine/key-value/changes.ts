@@ -1,7 +1,7 @@
 /** The change log keeps the most recent changes of a shard's maps, for watches. */
 
 import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
-import { longLivedBuffer } from '../../../../base/binary/long-lived-buffer.ts'
+import { longLivedBuffer } from '../../../../base/binary/shared-memory.ts'
 import { compareSpans, type Span, spanOf } from '../../../../base/binary/span.ts'
 import { CHANGE_HEAD_BYTES, encodeChange } from '../../../format/command/change.ts'
 import type { Changes, VisitedChange } from '../machine.ts'

@@ -2,8 +2,8 @@
 
 import { assert, required } from '../../../../base/assert.ts'
 import { ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
-import { copyBytes } from '../../../../base/binary/copy-bytes.ts'
 import { HEADERS_LIMIT_BYTES } from '../../../../base/binary/headers.ts'
+import { copyBytes } from '../../../../base/binary/shared-memory.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import type { RecordStore } from '../../../format/command/topic.ts'

@@ -1,8 +1,7 @@
 /** A segment has consecutive records of a partition, in memory or in the cold store. */
 
 import { required } from '../../../../base/assert.ts'
-import { copyBytes } from '../../../../base/binary/copy-bytes.ts'
-import { longLivedBuffer } from '../../../../base/binary/long-lived-buffer.ts'
+import { copyBytes, longLivedBuffer } from '../../../../base/binary/shared-memory.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import type { BlockId, BlockShape, ColdStore } from '../../records/cold-store.ts'
 

@@ -4,8 +4,7 @@
  */
 
 import { required } from '../../../../base/assert.ts'
-import { BufferView } from '../../../../base/binary/buffer-view.ts'
-import { type ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
+import { BufferView, type ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
 import { compareDots, type Dot } from '../../../../base/causality/dot.ts'
 import { HybridClock, type Stamp } from '../../../../base/causality/hybrid-clock.ts'
 import { VersionVector } from '../../../../base/causality/version-vector.ts'

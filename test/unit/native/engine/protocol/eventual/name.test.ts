@@ -1,7 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { BufferView } from '../../../../../../src/base/binary/buffer-view.ts'
-import { type ByteReader, ByteWriter } from '../../../../../../src/base/binary/bytes.ts'
+import { BufferView, type ByteReader, ByteWriter } from '../../../../../../src/base/binary/bytes.ts'
 import {
   copyName,
   isNameAt,

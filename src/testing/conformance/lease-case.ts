@@ -15,8 +15,7 @@ import {
   relaxed,
 } from './case.ts'
 import { LEASE_DELETES } from './delete-case.ts'
-import { LEASE_MS, MESSAGE, only, QueueScene } from './message-case.ts'
-import { TopicScene } from './topic-scene.ts'
+import { LEASE_MS, MESSAGE, only, QueueScene, TopicScene } from './scene.ts'
 
 const MUTEX: Omit<AcquireOptions, 'ttl'> = { permits: 1, of: 1, lockDelay: 0, wait: true, value: bytes('ann') }
 

@@ -1,8 +1,7 @@
 import type { RecordBatch } from '../../contract/contract.ts'
 import { type Case, casesOf, check, checkEqual, checkRejects, limitOf, named, relaxed } from './case.ts'
 import { GROUP_DELETES, TOPIC_DELETES } from './delete-case.ts'
-import { eventually, texts } from './message-case.ts'
-import { TopicScene, topicCases } from './topic-scene.ts'
+import { eventually, TopicScene, texts, topicCases } from './scene.ts'
 
 const RECORDS: readonly Case[] = topicCases({
   async 'offsets of a partition begin at 0 and grow by one'(scene) {

@@ -1,5 +1,22 @@
-import { expect, test } from 'vitest'
-import { copyBytes } from '../../../../src/base/binary/copy-bytes.ts'
+import { afterEach, describe, expect, test, vi } from 'vitest'
+import { copyBytes, longLivedBuffer } from '../../../../src/base/binary/shared-memory.ts'
+
+afterEach(() => {
+  vi.unstubAllGlobals()
+})
+
+describe('longLivedBuffer', () => {
+  test('a long-lived buffer consists of zeros in shared memory, which V8 does not count when it decides about the next garbage collection', () => {
+    const bytes = longLivedBuffer(5)
+    expect([...bytes]).toEqual([0, 0, 0, 0, 0])
+    expect(bytes.buffer).toBeInstanceOf(SharedArrayBuffer)
+  })
+
+  test('a long-lived buffer is ordinary memory where SharedArrayBuffer does not exist', () => {
+    vi.stubGlobal('SharedArrayBuffer', undefined)
+    expect(longLivedBuffer(5).buffer).toBeInstanceOf(ArrayBuffer)
+  })
+})
 
 const SIZE = 40_000
 const PATTERN = Uint8Array.from({ length: SIZE }, (_, at) => 1 + (at % 251))

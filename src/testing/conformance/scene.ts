@@ -1,7 +1,18 @@
-/** Helpers that the cases of queues, topics and leases share. */
+/** The queue or topic that a conformance case has for itself, and the helpers that such cases share. */
 
 import type { Millis } from '../../base/time.ts'
-import type { Delivery, Effect, NamedQueue, OutgoingMessage, QueueRules } from '../../contract/contract.ts'
+import type {
+  Delivery,
+  Effect,
+  NamedQueue,
+  NamedTopic,
+  OutgoingMessage,
+  Published,
+  QueueRules,
+  RecordBatch,
+  SubscribeOptions,
+  TopicRules,
+} from '../../contract/contract.ts'
 import { DEFAULT_QUEUE_RULES } from '../../contract/model/rules.ts'
 import {
   bytes,
@@ -21,7 +32,7 @@ export const LEASE_MS: Millis = 1000
 
 const NO_LIMIT = Number.POSITIVE_INFINITY
 
-const RULES: QueueRules = { ...DEFAULT_QUEUE_RULES, maxAttempts: 3, deadKeepMs: 86_400_000, single: true }
+const QUEUE_RULES: QueueRules = { ...DEFAULT_QUEUE_RULES, maxAttempts: 3, deadKeepMs: 86_400_000, single: true }
 
 export const MESSAGE: OutgoingMessage = {
   key: '',
@@ -47,7 +58,7 @@ export class QueueScene implements CaseContext {
     this.driver = context.driver
     this.name = context.name
     this.connect = context.connect
-    this.queue = { name: context.name, rules: { ...RULES, ...rules } }
+    this.queue = { name: context.name, rules: { ...QUEUE_RULES, ...rules } }
     this.sleep = context.sleep
     this.slack = context.slack
     this.needs = context.needs
@@ -141,4 +152,67 @@ export async function eventually(
     await context.sleep(50)
   }
   throw new ConformanceError(`not true after ${limit / 1000} s: ${what}`)
+}
+
+const TOPIC_RULES: TopicRules = {
+  partitions: 1,
+  keepMs: NO_LIMIT,
+  keepBytes: NO_LIMIT,
+  keepCount: NO_LIMIT,
+  compact: false,
+}
+
+/** A case's own topic: publishes texts to it and reads them. */
+export class TopicScene implements CaseContext {
+  readonly driver: CaseContext['driver']
+  readonly name: string
+  readonly connect: CaseContext['connect']
+  readonly topic: NamedTopic
+  readonly sleep: CaseContext['sleep']
+  readonly slack: CaseContext['slack']
+  readonly needs: CaseContext['needs']
+
+  constructor(context: CaseContext, rules: Partial<TopicRules> = {}) {
+    this.driver = context.driver
+    this.name = context.name
+    this.connect = context.connect
+    this.topic = { name: context.name, rules: { ...TOPIC_RULES, ...rules } }
+    this.sleep = context.sleep
+    this.slack = context.slack
+    this.needs = context.needs
+  }
+
+  publish(text: string, key = ''): Promise<Published> {
+    return this.driver.topics.publish(this.topic, { key, payload: bytes(text), headers: { h: '1' } }, {})
+  }
+
+  async publishAll(...all: string[]): Promise<void> {
+    for (const text of all) await this.publish(text, 'k')
+  }
+
+  subscribe(options: Partial<SubscribeOptions> = {}): AsyncIterator<RecordBatch> {
+    return this.driver.topics.subscribe(this.topic, { batch: 100, ...options })[Symbol.asyncIterator]()
+  }
+
+  next(batches: AsyncIterator<RecordBatch>): Promise<RecordBatch> {
+    return this.arrival(batches.next())
+  }
+
+  /** Waits for a batch that was requested earlier. The time limit begins now. */
+  async arrival(requested: Promise<IteratorResult<RecordBatch>>): Promise<RecordBatch> {
+    const next = await Promise.race([requested, this.sleep(limitOf(this, 5000))])
+    if (next === undefined || next.done === true) throw new ConformanceError('wanted a batch, found none')
+    return next.value
+  }
+
+  /** Reads batches until at least `count` records have come. Returns their texts. */
+  async read(batches: AsyncIterator<RecordBatch>, count: number): Promise<string[]> {
+    const read: string[] = []
+    while (read.length < count) read.push(...texts((await this.next(batches)).records))
+    return read
+  }
+}
+
+export function topicCases(runs: Runs<TopicScene>): readonly Case[] {
+  return casesIn((context) => new TopicScene(context), runs)
 }
