@@ -6,12 +6,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { crc32 } from 'node:zlib'
 import type { TroupeError } from '../../base/error.ts'
 import type { GroupId, NodeId } from '../../base/identity.ts'
-import {
-  acceptLoss,
-  type CharterStore,
-  decodeCharter,
-  replaceDamagedCharter,
-} from '../../native/engine/cluster/node/join/charter.ts'
+import { acceptLoss, decodeCharter, replaceDamagedCharter } from '../../native/engine/cluster/node/join/charter.ts'
+import type { CharterStore } from '../../native/engine/cluster/node/shared/ports.ts'
 import { catchDiskError } from '../../native/engine/host/catch-disk-error.ts'
 import { ImageFiles, makeRoomAfter } from '../../native/engine/host/cold/image-files.ts'
 import { describeLoss } from '../../native/engine/host/describe-loss.ts'

@@ -7,11 +7,8 @@ import { TroupeError } from '../../../base/error.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import type { SeededRandom } from '../../../base/random.ts'
 import type { Clock, Millis } from '../../../base/time.ts'
-import {
-  acceptLoss,
-  type CharterStore,
-  replaceDamagedCharter,
-} from '../../../native/engine/cluster/node/join/charter.ts'
+import { acceptLoss, replaceDamagedCharter } from '../../../native/engine/cluster/node/join/charter.ts'
+import type { CharterStore } from '../../../native/engine/cluster/node/shared/ports.ts'
 import { COLD_NAME } from '../../../native/engine/host/cold/cold-files.ts'
 import { ImageFiles, makeRoomAfter } from '../../../native/engine/host/cold/image-files.ts'
 import { CharterFile } from '../../../native/engine/host/directory/charter-file.ts'

@@ -24,6 +24,19 @@ import { OVERLOADED_READS, type Read, Reads } from './reads.ts'
 import { ShardReplica } from './shard-replica.ts'
 import { Standstill } from './standstill.ts'
 
+/** The events of a replica, which its node reports. */
+export type GroupEvent =
+  | { readonly type: 'raft'; readonly group: GroupId; readonly event: RaftEvent }
+  /** A damaged piece of a large payload was repaired with the copy of another node. */
+  | { readonly type: 'mended'; readonly group: GroupId; readonly from: NodeId }
+  /** The replica of this group cannot execute its log, and has left its group; the node goes on. */
+  | { readonly type: 'failed'; readonly group: GroupId; readonly error: TroupeError }
+  /**
+   * The disk has damaged data that the replica of this group needs. It stops until another node leads the group, which
+   * never happens if the replica is the only one.
+   */
+  | { readonly type: 'damaged'; readonly group: GroupId; readonly error: TroupeError; readonly isAlone: boolean }
+
 export interface GroupPorts extends TimePorts {
   readonly self: NodeId
   readonly liveness: Liveness
@@ -41,15 +54,9 @@ export interface GroupPorts extends TimePorts {
   snapshot(group: GroupId): StoredSnapshot | undefined
   /** Queries a peer's replica of a shard, however stale it is. The answer is that of a local query. */
   ask(to: NodeId, shard: number, question: Question): void
-  /** Called when a damaged piece of a large payload was replaced with the copy of this peer. */
-  mended(group: Group, from: NodeId): void
   applied(group: Group): void
-  observe(group: Group, event: RaftEvent): void
-  /** Called when this replica cannot execute its log, and leaves its group. The node and its other groups go on. */
-  failed(group: Group, error: TroupeError): void
+  observe(event: GroupEvent): void
   readonly meters?: NodeMeters | undefined
-  /** Called when the disk has damaged data of this replica. Its leader must send everything again. */
-  damaged(group: Group, error: TroupeError): void
   /** Called when an invariant is broken, or the disk failed: the node must stop. */
   fatal(error: unknown): void
 }
@@ -102,7 +109,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
       damaged: (reason) => {
         this.#abandon()
         this.submit({ type: 'damaged' })
-        ports.damaged(this, reason)
+        ports.observe({ type: 'damaged', group: id, error: reason, isAlone: this.isAlone })
       },
       fatal: (error) => ports.fatal(error),
     })
@@ -146,7 +153,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
       term: () => this.core.term,
       peers: () => this.core.configuration.incoming.filter((node) => node !== ports.self && this.#isConnected(node)),
       ask: (to, question) => ports.ask(to, shard, question),
-      mended: (from) => ports.mended(this, from),
+      mended: (from) => ports.observe({ type: 'mended', group: this.id, from }),
       touch: () => this.#touch(),
       filled: (full) => this.#propose(full),
     })
@@ -373,7 +380,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   }
 
   observe(event: RaftEvent): void {
-    this.#ports.observe(this, event)
+    this.#ports.observe({ type: 'raft', group: this.id, event })
   }
 
   persisted(upTo: Written): boolean {
@@ -448,7 +455,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   }
 
   #failed(reason: TroupeError): void {
-    this.#ports.failed(this, reason)
+    this.#ports.observe({ type: 'failed', group: this.id, error: reason })
     this.#abandon()
   }
 

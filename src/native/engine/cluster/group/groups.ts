@@ -37,9 +37,10 @@ import { MovePace } from './pace.ts'
 import { changesAfter, EMPTY, reaches } from './recovered-log.ts'
 import { newRelief, type Relieve } from './relief.ts'
 
-type RaftHost = Host<RaftMessage, RaftRequest, RaftOutput, RaftWrite, RaftEvent>
+export type RaftHost = Host<RaftMessage, RaftRequest, RaftOutput, RaftWrite, RaftEvent>
 
 interface Resources extends Pick<GroupPorts, 'clock' | 'scheduler' | 'liveness' | 'log' | 'images' | 'meters'> {
+  readonly charter: { readonly facts: StoredFacts }
   readonly random: Random
   readonly snapshots: SnapshotStore
   readonly pieces: PieceStores
@@ -48,29 +49,24 @@ interface Resources extends Pick<GroupPorts, 'clock' | 'scheduler' | 'liveness' 
   readonly memory?: { relieve: Relieve | undefined; spare: { readonly size: number } }
 }
 
-interface Handlers
-  extends Pick<
-    GroupPorts,
-    | 'send'
-    | 'sendToLeader'
-    | 'sendSnapshot'
-    | 'leadershipChanged'
-    | 'ask'
-    | 'mended'
-    | 'applied'
-    | 'observe'
-    | 'failed'
-    | 'damaged'
-    | 'fatal'
-  > {
+/** The calls of the replicas to their node. */
+export interface GroupHandlers extends Omit<GroupPorts, keyof Resources | 'self' | 'level' | 'snapshot'> {
   /** Called when the meta group has committed a new shard map, a new level or other members. */
   decided(shardMap: ShardMap | undefined, level: Level, members: MemberList): void
   /** The highest level that all members but a lost one can execute, as far as they have introduced themselves. */
   commonLevel(lost?: NodeId): Level
+}
+
+/** The facts in the node's file `charter` on which its replicas depend. */
+interface StoredFacts {
+  /** The last known level that the members have agreed on. */
+  readonly level: Level
   /** Whether the data directory is an older copy, which lacks entries that this node has confirmed. */
-  isOutdated(): boolean
-  /** The last position that a damaged replica of this node had confirmed; undefined if the replica is whole. */
-  confirmedBefore(group: GroupId): LogPosition | undefined
+  readonly isOutdated: boolean
+  /** Whether replicas of this node may have promised to elect nobody for a while. */
+  readonly mayHavePromised: boolean
+  /** The last position that each damaged replica had confirmed. */
+  readonly damaged: readonly { readonly group: GroupId; readonly confirmed: LogPosition }[]
 }
 
 export interface Foundation {
@@ -101,19 +97,21 @@ interface GroupSettings {
   readonly leaseReads?: boolean | undefined
   /** Whether the level rises after an upgrade only when an operator asks for it. */
   readonly holdsLevel?: boolean | undefined
-  /** Whether replicas of this node may have promised, before it started, to elect nobody for a while. */
-  readonly mayHavePromised: boolean
 }
 
 const NO_SNAPSHOT: SnapshotHeader = { position: ORIGIN, chain: 0, configuration: new Uint8Array(0) }
 
 export class Groups {
   readonly pace: MovePace
+  /** How many damaged pieces of large payloads the replicas have repaired. */
+  mendedPieces = 0
   readonly #host: RaftHost
   readonly #resources: Resources
   readonly #settings: GroupSettings
-  readonly #handlers: Handlers
+  readonly #handlers: GroupHandlers
   readonly #hash: KeyHash
+  /** Whether replicas of this node may have promised, before it started, to elect nobody for a while. */
+  readonly #mayHavePromised: boolean
   readonly #all = new Map<GroupId, Group>()
   readonly #placed = new Map<GroupId, Placed>()
   #founders: readonly NodeId[] = []
@@ -133,22 +131,14 @@ export class Groups {
   #level: Level
   #hasLeft = false
 
-  /**
-   * Starts no replica yet.
-   *
-   * @param settings `agreed` is the last known level that the members have agreed on
-   */
-  constructor(
-    host: RaftHost,
-    resources: Resources,
-    settings: GroupSettings & { readonly agreed: Level },
-    handlers: Handlers,
-  ) {
+  /** Starts no replica yet. */
+  constructor(host: RaftHost, resources: Resources, settings: GroupSettings, handlers: GroupHandlers) {
     this.pace = new MovePace(resources.clock)
     this.#host = host
     this.#resources = resources
     this.#settings = settings
-    this.#level = settings.agreed
+    this.#level = resources.charter.facts.level
+    this.#mayHavePromised = resources.charter.facts.mayHavePromised
     this.#handlers = handlers
     this.#hash = new KeyHash(settings.hashSecret)
     if (resources.memory === undefined || resources.cold === undefined) return
@@ -480,7 +470,8 @@ export class Groups {
     const snapshot = this.#resources.snapshots.newest(id)
     snapshot?.close()
     const { log, random, liveness, clock } = this.#resources
-    const { node, timing, limits, leaseReads = false, mayHavePromised } = this.#settings
+    const { node, timing, limits, leaseReads = false } = this.#settings
+    const { isOutdated, damaged } = this.#resources.charter.facts
     const recovered = this.#emptied.get(id) ?? log.recovered.get(id) ?? EMPTY
     const { position: applied, chain } = snapshot?.header ?? NO_SNAPSHOT
     assert(applied.index >= recovered.start.index, 'a log begins where a snapshot ends')
@@ -504,15 +495,15 @@ export class Groups {
       vote,
       snapshot: isReplaced ? applied : recovered.start,
       log: isReplaced ? [] : recovered.log,
-      isOutdated: this.#handlers.isOutdated(),
+      isOutdated,
       nodes: () => this.members,
       executed: () => this.#all.get(id)?.applied.index ?? 0,
       isNew: !this.#mayVote(id),
       pace: id === META_GROUP ? undefined : this.pace,
-      confirmed: this.#handlers.confirmedBefore(id),
+      confirmed: damaged.find(({ group }) => group === id)?.confirmed,
       usesLeases: leaseReads,
       // A replica that takes the place of an earlier one also keeps its promises.
-      mayHavePromised: mayHavePromised || (leaseReads && this.#emptied.has(id)),
+      mayHavePromised: this.#mayHavePromised || (leaseReads && this.#emptied.has(id)),
       timing,
       limits,
       random,

@@ -9,7 +9,7 @@ interface ActivationPorts {
   readonly groups: Groups
   readonly isAlive: (node: NodeId) => boolean
   /** Whether a member runs another version than this node, or the cluster does not use this version's level yet. */
-  readonly isUpgrading: () => boolean
+  readonly introductions: { readonly isMixed: boolean }
 }
 
 /**
@@ -21,7 +21,7 @@ export function activate(ports: ActivationPorts, without: NodeId | undefined): M
   if (without !== undefined && ports.isAlive(without))
     throw new TroupeError('CONFLICT', `${without} is up, so its version counts: upgrade it, or stop it`)
   if (ports.groups.raiseLevel(without)) return { isDone: false, replicas: 0 }
-  if (!ports.isUpgrading()) return { isDone: true, replicas: 0 }
+  if (!ports.introductions.isMixed) return { isDone: true, replicas: 0 }
   throw obstacle(ports, without, 'CONFLICT', (node) => `or run \`troupe activate --without ${node}\``)
 }
 

@@ -10,7 +10,7 @@ import type { Clock, Millis } from '../../../../base/time.ts'
 import type { Term } from '../../protocol/core.ts'
 import type { Group } from '../group/group.ts'
 import type { Groups } from '../group/groups.ts'
-import type { BridgeRequest } from './request.ts'
+import type { BridgeRequest, MemberRequests } from './request.ts'
 
 /** How long a member is without a leader before it asks, and how long a leader leads before it hands over. */
 const CUT_MS: Millis = 2000
@@ -25,9 +25,8 @@ export interface BridgePorts {
     leadsMeta(peer: NodeId): boolean
     readonly knowsOfRanges: boolean
   }
-  /** Whether this node and another one hear each other. */
-  readonly isInContact: (node: NodeId) => boolean
-  tell(node: NodeId, request: BridgeRequest): void
+  readonly liveness: { isInContact(node: NodeId): boolean }
+  readonly requests: MemberRequests
 }
 
 export class Bridge {
@@ -44,10 +43,10 @@ export class Bridge {
 
   /** Asks the leader, through another voter, to hand over to that voter. Returns whether this node lacks a leader. */
   review({ isLeader, leader, core }: Group): boolean {
-    const { self, clock, groups, readiness, isInContact } = this.#ports
+    const { self, clock, groups, readiness, liveness } = this.#ports
     if (isLeader && this.#led?.term !== core.term) this.#led = { term: core.term, since: clock.now() }
     // A replica that hears nothing from the new leader goes on following the former one.
-    const isLinked = isLeader || (leader !== undefined && isInContact(leader) && readiness.leadsMeta(leader))
+    const isLinked = isLeader || (leader !== undefined && liveness.isInContact(leader) && readiness.leadsMeta(leader))
     // Only range shards hand keys over. Without them, a node with an outdated shard map still finds each key.
     if (isLinked || !readiness.knowsOfRanges) {
       this.#cutSince = undefined
@@ -56,20 +55,20 @@ export class Bridge {
     this.#cutSince ??= clock.now()
     if (clock.now() - this.#cutSince < CUT_MS) return true
     this.#cutSince = clock.now()
-    const voters = core.configuration.incoming.filter((node) => node !== self && isInContact(node))
+    const voters = core.configuration.incoming.filter((node) => node !== self && liveness.isInContact(node))
     const to = voters[this.#turn++ % voters.length]
-    if (to !== undefined) this.#ports.tell(to, { type: 'bridge', node: self, to, digest: digestOf(groups) })
+    if (to !== undefined) this.#ports.requests.tell(to, { type: 'bridge', node: self, to, digest: digestOf(groups) })
     return true
   }
 
   /** Handles such a request on the leader. Its arrival shows that the voter has links to both nodes. */
   handle({ node, to, digest }: BridgeRequest, meta: Group): void {
-    const { self, clock, groups, readiness, isInContact } = this.#ports
+    const { self, clock, groups, readiness, liveness } = this.#ports
     const { term, configuration, isTransferring } = meta.core
     if (isTransferring || this.#led?.term !== term || clock.now() - this.#led.since < CUT_MS) return
     const mayLead = to !== self && configuration.incoming.includes(to) && readiness.isReady(to)
     // If no node reaches all others, some member always asks. Only those that have missed something move the leader.
-    if (mayLead && !isInContact(node) && digest !== digestOf(groups)) meta.submit({ type: 'transfer', to })
+    if (mayLead && !liveness.isInContact(node) && digest !== digestOf(groups)) meta.submit({ type: 'transfer', to })
   }
 }
 

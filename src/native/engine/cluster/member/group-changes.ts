@@ -15,7 +15,7 @@ import { appliedReplicas, proposeReplicas } from '../group/meta.ts'
 import { mayCopyOf } from './moves.ts'
 import { staying } from './plan.ts'
 import { isSettled, nextChange, type WantedMembers } from './replica-change.ts'
-import type { MemberRequest } from './request.ts'
+import type { MemberRequests } from './request.ts'
 
 export interface GroupChangesPorts {
   readonly self: NodeId
@@ -23,10 +23,8 @@ export interface GroupChangesPorts {
   readonly isAlive: (node: NodeId) => boolean
   /** Whether a member is away, and others have taken over its replicas. */
   readonly isAbandoned: (node: NodeId) => boolean
-  /** Sends a request to the leader of the meta group. */
-  tell(leader: NodeId, request: MemberRequest): void
-  /** Deletes this node's replica of a group that other nodes have taken over. */
-  drop(group: Group): void
+  readonly requests: MemberRequests
+  readonly charter: { remember(facts: ReturnType<Groups['retire']>, then: () => void): void }
 }
 
 interface Room {
@@ -64,6 +62,13 @@ export class GroupChanges {
     for (const replica of this.#goals.keys()) if (replica.endsWith(` ${node}`)) this.#goals.delete(replica)
   }
 
+  /** Deletes this node's replica of a group that other nodes have taken over. */
+  #drop(group: Group): void {
+    const { groups, charter } = this.#ports
+    // Note on disk first that the replica is gone: a new one in its place must not vote before it has caught up.
+    charter.remember(groups.retire(group), () => groups.renew(group))
+  }
+
   /** Takes the next step in each group. Returns whether more will follow soon. */
   review(shardMap: ShardMap): boolean {
     const { groups } = this.#ports
@@ -81,7 +86,7 @@ export class GroupChanges {
       if (group?.isLeader === true)
         isChanging = this.#lead(group, shardMap, { receivers, mayCopy: id === META_GROUP || mayCopy(id) }) || isChanging
       else if (group === undefined || this.#isPlacedHere(id)) this.#pending.delete(id)
-      else if (this.#isTakenOver(id, shardMap)) this.#ports.drop(group)
+      else if (this.#isTakenOver(id, shardMap)) this.#drop(group)
     }
     return isChanging
   }
@@ -171,7 +176,7 @@ export class GroupChanges {
     if ((appliedReplicas(meta, group)?.epoch ?? 0) >= epoch) return true
     if (meta.isLeader) proposeReplicas(meta, group, { epoch, nodes })
     else if (meta.leader !== undefined && meta.leader !== self)
-      this.#ports.tell(meta.leader, { type: 'settled', group, epoch, nodes })
+      this.#ports.requests.tell(meta.leader, { type: 'settled', group, epoch, nodes })
     return false
   }
 

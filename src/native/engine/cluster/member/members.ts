@@ -26,18 +26,18 @@ import { RangeChanges, type RangeChangesPorts } from './range-changes.ts'
 import { isRangeReport, type MemberRequest } from './request.ts'
 
 export interface MembersPorts
-  extends Omit<GroupChangesPorts, 'isAbandoned'>,
-    Pick<RangeChangesPorts, 'balance' | 'observe' | 'clock' | 'towardsMeta'>,
-    Pick<BridgePorts, 'isInContact' | 'readiness'> {
+  extends Omit<GroupChangesPorts & RangeChangesPorts & BridgePorts, 'isAbandoned' | 'isAlive' | 'leaderOf'> {
   /** How many replicas of each group this node asks for. */
   readonly copies: number
   /** How long a member may stay away before the others take over its replicas; undefined for any time. */
   readonly takeOverAfterMs?: Millis | undefined
-  readonly isUpgrading: () => boolean
-  readonly leaderOf: (group: GroupId) => NodeId | undefined
-  readonly handOverMeta: () => void
-  /** Whether a peer has eventually consistent maps that it has not handed over. */
-  readonly keepsData: (node: NodeId) => boolean
+  readonly introductions: { readonly isMixed: boolean }
+  readonly liveness: BridgePorts['liveness'] & { hasAnswered(node: NodeId): boolean }
+  readonly readiness: BridgePorts['readiness'] & { keepsData(node: NodeId): boolean }
+  readonly leaders: RangeChangesPorts['leaders'] & {
+    leaderOf(group: GroupId): NodeId | undefined
+    handOverMeta(): void
+  }
 }
 
 /** The facts from which the last plan followed, when it had nothing left to change. */
@@ -54,7 +54,7 @@ interface Leading {
 type Departing = Extract<MemberRequest, { type: 'remove' | 'replace' }>
 
 export class Members {
-  readonly #ports: MembersPorts
+  readonly #ports: MembersPorts & Pick<RangeChangesPorts, 'isAlive' | 'leaderOf'>
   readonly #groupChanges: GroupChanges
   readonly #rangeChanges: RangeChanges
   readonly #bridge: Bridge
@@ -64,18 +64,19 @@ export class Members {
   #planned: Planned | undefined
 
   constructor(ports: MembersPorts) {
-    const isAlive = (node: NodeId): boolean => node === ports.self || (ports.isAlive(node) && !this.#isOutside(node))
-    this.#ports = { ...ports, isAlive }
+    const isAlive = (node: NodeId): boolean =>
+      node === ports.self || (ports.liveness.hasAnswered(node) && !this.#isOutside(node))
+    this.#ports = { ...ports, isAlive, leaderOf: (group) => ports.leaders.leaderOf(group) }
     this.#rangeChanges = new RangeChanges(this.#ports)
     this.#bridge = new Bridge(this.#ports)
     this.#groupChanges = new GroupChanges({ ...this.#ports, isAbandoned: (node) => this.#isAbandoned(node) })
   }
 
-  met(candidate: Member): void {
+  candidate(candidate: Member): void {
     this.#candidates.set(candidate.node as NodeId, candidate)
   }
 
-  lost(node: NodeId): void {
+  disconnected(node: NodeId): void {
     this.#candidates.delete(node)
     this.#groupChanges.lost(node)
   }
@@ -126,7 +127,7 @@ export class Members {
     const { copies, self } = this.#ports
     if (meta.isLeader) this.handle({ type: 'copies', copies })
     else if (meta.leader !== undefined && meta.leader !== self)
-      this.#ports.tell(meta.leader, { type: 'copies', copies })
+      this.#ports.requests.tell(meta.leader, { type: 'copies', copies })
   }
 
   /** Handles a request on the leader of the meta group. Throws if it must be refused. */
@@ -186,7 +187,7 @@ export class Members {
   }
 
   #changeLeaders(change: LeaderChange, { meta, shardMap }: Leading): MemberProgress {
-    const { self, isAlive, leaderOf, handOverMeta } = this.#ports
+    const { self, isAlive, leaderOf, leaders } = this.#ports
     const node = 'node' in change ? change.node : undefined
     for (const name of [node, change.to]) this.#checkMember(name)
     const next = withLeaders(shardMap, change, { isAlive, leaderOf })
@@ -196,7 +197,7 @@ export class Members {
       return group === ownerOf(shardMap, change.shard) && leaderOf(group) !== change.to
     })
     const isMetaLeft = node === self
-    if (next === undefined && left.length === 0 && isMetaLeft) handOverMeta()
+    if (next === undefined && left.length === 0 && isMetaLeft) leaders.handOverMeta()
     return { isDone: next === undefined && left.length === 0 && !isMetaLeft, replicas: left.length }
   }
 
@@ -278,10 +279,10 @@ export class Members {
   }
 
   #abandoned(state: ClusterState): NodeId | undefined {
-    const { takeOverAfterMs: limitMs, isUpgrading, clock } = this.#ports
+    const { takeOverAfterMs: limitMs, introductions, clock } = this.#ports
     if (limitMs === undefined) return
     const silentMs = (node: NodeId): Millis => this.#absences.silentMs(node, clock.now())
-    return abandonedMember(state, { limitMs, silentMs, isUpgrading: isUpgrading() })
+    return abandonedMember(state, { limitMs, silentMs, isUpgrading: introductions.isMixed })
   }
 
   #stateOf(meta: Group, shardMap: ShardMap): ClusterState {
@@ -300,7 +301,7 @@ export class Members {
       },
       holders: (group) => groups.holders(group),
       isAway: (node) => this.#absences.isAway(node),
-      keepsData: (node) => this.#ports.isAlive(node) && this.#ports.keepsData(node),
+      keepsData: (node) => this.#ports.isAlive(node) && this.#ports.readiness.keepsData(node),
       acceptors: appliedAcceptors(meta)?.present.map(({ node }) => node) ?? [],
     }
   }

@@ -29,7 +29,7 @@ import { appliedMoveRules, proposeFinishedMove, proposeMoveRules, proposeShardMa
 import type { ShardReplica } from '../group/shard-replica.ts'
 import { type BalanceLimits, Balancer, type UnsplitEvent } from './balancer.ts'
 import { refusePaused } from './moves.ts'
-import type { MemberRequest, RangeReport } from './request.ts'
+import type { MemberRequests, RangeReport } from './request.ts'
 import { placeTenant } from './tenant-changes.ts'
 
 /** A move of keys from one shard to another has ended, begins again, or is given up for lack of memory. */
@@ -49,9 +49,8 @@ export interface RangeChangesPorts {
   readonly isAlive: (node: NodeId) => boolean
   readonly leaderOf: (group: GroupId) => NodeId | undefined
   /** Chooses the leader of the meta group, or a member that may relay a request to it. */
-  readonly towardsMeta: () => NodeId | undefined
-  /** Sends a request to the leader of the meta group. */
-  tell(leader: NodeId, request: MemberRequest): void
+  readonly leaders: { towardsMeta(): NodeId | undefined }
+  readonly requests: MemberRequests
   readonly observe: (event: MovedEvent | UnsplitEvent) => void
 }
 
@@ -248,8 +247,8 @@ export class RangeChanges {
       this.reported(report, { meta, shardMap })
       return
     }
-    const node = this.#ports.towardsMeta()
-    if (node !== undefined) this.#ports.tell(node, report)
+    const node = this.#ports.leaders.towardsMeta()
+    if (node !== undefined) this.#ports.requests.tell(node, report)
   }
 }
 

@@ -151,3 +151,8 @@ function parse(bytes: Uint8Array): Readonly<Record<string, unknown>> {
 function isNumber(value: unknown): value is number {
   return Number.isSafeInteger(value)
 }
+
+/** Sends requests to the leader of the meta group. The sender repeats each until it has taken effect. */
+export interface MemberRequests {
+  tell(leader: NodeId, request: MemberRequest): void
+}

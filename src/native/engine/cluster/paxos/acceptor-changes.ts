@@ -14,7 +14,7 @@ import { type Acceptors, allAcceptors, firstFloor, hasLife } from '../../protoco
 import type { Groups } from '../group/groups.ts'
 import { appliedAcceptors, proposeAcceptors } from '../group/meta.ts'
 import { staying } from '../member/plan.ts'
-import type { AcceptorReport, MemberRequest } from '../member/request.ts'
+import type { AcceptorReport, MemberRequests } from '../member/request.ts'
 import { nextAcceptors } from './acceptor-plan.ts'
 import type { PaxosRegisters } from './registers.ts'
 
@@ -22,8 +22,7 @@ export interface AcceptorChangesPorts {
   readonly clock: Clock
   readonly groups: Groups
   readonly registers: PaxosRegisters
-  /** Sends a request to the leader of the meta group. */
-  tell(leader: NodeId, request: MemberRequest): void
+  readonly requests: MemberRequests
 }
 
 /** How long a new cluster waits for the reports of all members before it chooses the first acceptors. */
@@ -45,16 +44,6 @@ export class AcceptorChanges {
     this.#reports.set(report.node, report)
   }
 
-  /** The last time at which the meta group certainly had agreed on no acceptors; -Infinity if none is known. */
-  get unusedAt(): Millis {
-    const { groups, clock } = this.#ports
-    const { meta } = groups
-    if (meta === undefined || meta.failure !== undefined) return Number.NEGATIVE_INFINITY
-    meta.execute()
-    const isKnown = Number.isFinite(meta.ageMs) && appliedAcceptors(meta) === undefined
-    return isKnown ? meta.core.currentAt(meta.applied.index, clock.now()) : Number.NEGATIVE_INFINITY
-  }
-
   /** Follows the meta group, and takes the next step for which this node is responsible. Returns whether more follow. */
   review(): boolean {
     const { groups, registers } = this.#ports
@@ -70,7 +59,7 @@ export class AcceptorChanges {
     } else if (report !== undefined && meta.leader !== undefined) {
       const isNews =
         acceptors === undefined ? report.isUsed || meta.core.term !== this.#informedTerm : isWanted(report, acceptors)
-      if (isNews) this.#ports.tell(meta.leader, { type: 'acceptor', ...report })
+      if (isNews) this.#ports.requests.tell(meta.leader, { type: 'acceptor', ...report })
       this.#informedTerm = meta.core.term
     }
     return acceptors === undefined ? report?.isUsed === true : acceptors.next.length > 0
@@ -85,6 +74,14 @@ export class AcceptorChanges {
     const next = nextAcceptors({ acceptors, nodes: staying(memberList), members, reports: this.#reports, isLate })
     return next === undefined || acceptors !== undefined ? next : { ...next, floor: firstFloor(clock.wallTime()) }
   }
+}
+
+/** The last time at which the meta group certainly had agreed on no acceptors; -Infinity if none is known. */
+export function unusedAt({ meta }: Groups, clock: Clock): Millis {
+  if (meta === undefined || meta.failure !== undefined) return Number.NEGATIVE_INFINITY
+  meta.execute()
+  const isKnown = Number.isFinite(meta.ageMs) && appliedAcceptors(meta) === undefined
+  return isKnown ? meta.core.currentAt(meta.applied.index, clock.now()) : Number.NEGATIVE_INFINITY
 }
 
 /** Whether the leader of the meta group may need a report to change the acceptors. */

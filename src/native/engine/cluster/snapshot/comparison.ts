@@ -12,13 +12,14 @@ import { FRAME } from '../../../format/wire/request.ts'
 import type { FrozenState } from '../../machine/machine.ts'
 import type { LogIndex } from '../../protocol/core.ts'
 import type { Group } from '../group/group.ts'
+import type { Groups } from '../group/groups.ts'
 
 export interface ComparisonPorts extends TimePorts {
   readonly self: NodeId
   readonly transport: { sendFrame(to: NodeId, frame: Uint8Array): boolean }
-  readonly groups: { get(id: GroupId): Group | undefined }
+  readonly groups: Pick<Groups, 'all' | 'get'>
   /** Whether the members run different versions, whose states may be encoded differently. */
-  readonly peers: { readonly isMixed: boolean }
+  readonly introductions: { readonly isMixed: boolean }
   /** Called when the replicas differ, and no state has a majority. */
   observe(event: { readonly type: 'undecided'; readonly group: GroupId; readonly index: LogIndex }): void
 }
@@ -45,6 +46,7 @@ interface Comparison {
 }
 
 export class Comparisons {
+  readonly frames: readonly number[] = [FRAME.digest]
   readonly #ports: ComparisonPorts
   readonly #everyMs: Millis
   #dueAt: Millis
@@ -60,15 +62,16 @@ export class Comparisons {
   }
 
   /** Compares the groups that this node leads, one after the other, when that is due. */
-  review(groups: Iterable<Group>): void {
+  review(): boolean {
     const now = this.#ports.clock.now()
     if (this.#present !== undefined && now >= this.#present.until) this.#decide(this.#present)
-    if (this.#present !== undefined || this.#ports.peers.isMixed) return
+    if (this.#present !== undefined || this.#ports.introductions.isMixed) return false
     if (now >= this.#dueAt) {
       this.#dueAt = now + this.#everyMs
-      this.#left = [...groups]
+      this.#left = [...this.#ports.groups.all.values()]
     }
-    for (let next = this.#left.pop(); next !== undefined; next = this.#left.pop()) if (this.#begin(next, now)) return
+    for (let next = this.#left.pop(); next !== undefined; next = this.#left.pop()) if (this.#begin(next, now)) break
+    return false
   }
 
   stop(): void {

@@ -1,6 +1,7 @@
-import { afterEach, expect, test, vi } from 'vitest'
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
 import { required } from '../../../../../src/base/assert.ts'
 import { META_GROUP, type NodeId } from '../../../../../src/base/identity.ts'
+import { Groups } from '../../../../../src/native/engine/cluster/group/groups.ts'
 import { appliedMoveRules, appliedShardMap } from '../../../../../src/native/engine/cluster/group/meta.ts'
 import type { ClusterNode } from '../../../../../src/native/engine/cluster/node/node.ts'
 import type { NodeSettings } from '../../../../../src/native/engine/cluster/node/shared/settings.ts'
@@ -51,7 +52,10 @@ test('the leader of the meta group does not hand over to a voter that is not rea
   const { cluster, nodes } = await begin()
   const [leader, loading, ready, , away] = nodes
   cluster.crash(nameOf(away))
-  vi.spyOn(loading, 'loaded', 'get').mockReturnValue(0.5)
+  const loaded = vi.spyOn(Groups.prototype, 'loaded', 'get').mockImplementation(function (this: Groups) {
+    return this.all === loading.groups ? 0.5 : 1
+  })
+  onTestFinished(() => loaded.mockRestore())
   await cluster.run(2000)
   expect([handsOver(leader, away, loading), handsOver(leader, away, ready)]).toEqual([false, true])
 })

@@ -7,11 +7,13 @@ import type { Millis } from '../../../../../src/base/time.ts'
 import type { CompleteDriver } from '../../../../../src/contract/middleware/complete.ts'
 import { nativeDriver } from '../../../../../src/native/client/native.ts'
 import type { NoteFile } from '../../../../../src/native/client/queue/notes.ts'
-import type { CharterStore } from '../../../../../src/native/engine/cluster/node/join/charter.ts'
 import { ClusterNode } from '../../../../../src/native/engine/cluster/node/node.ts'
-import type { AnswerQuestion } from '../../../../../src/native/engine/cluster/node/serve/inspection.ts'
 import type { MemoryBudget } from '../../../../../src/native/engine/cluster/node/shared/memory-budget.ts'
-import type { NodeEvent } from '../../../../../src/native/engine/cluster/node/shared/ports.ts'
+import type {
+  AnswerQuestion,
+  CharterStore,
+  NodeEvent,
+} from '../../../../../src/native/engine/cluster/node/shared/ports.ts'
 import type { NodeSettings } from '../../../../../src/native/engine/cluster/node/shared/settings.ts'
 import {
   type CompactionLimits,

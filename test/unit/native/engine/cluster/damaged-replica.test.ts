@@ -1,11 +1,8 @@
 import { expect, test } from 'vitest'
 import { required } from '../../../../../src/base/assert.ts'
 import type { GroupId } from '../../../../../src/base/identity.ts'
-import {
-  type CharterStore,
-  type DamagedReplica,
-  decodeCharter,
-} from '../../../../../src/native/engine/cluster/node/join/charter.ts'
+import { type DamagedReplica, decodeCharter } from '../../../../../src/native/engine/cluster/node/join/charter.ts'
+import type { CharterStore } from '../../../../../src/native/engine/cluster/node/shared/ports.ts'
 import { TestCluster } from './cluster.ts'
 
 const GROUP = 1 as GroupId

@@ -1,6 +1,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { TroupeError } from '../../../../../src/base/error.ts'
-import { type CharterStore, replaceDamagedCharter } from '../../../../../src/native/engine/cluster/node/join/charter.ts'
+import { replaceDamagedCharter } from '../../../../../src/native/engine/cluster/node/join/charter.ts'
+import type { CharterStore } from '../../../../../src/native/engine/cluster/node/shared/ports.ts'
 import type { Network } from '../../../../../src/native/engine/host/port.ts'
 import { NameWatch } from '../../../../../src/platform/network/name-watch.ts'
 import { TestCluster } from './cluster.ts'

@@ -2,11 +2,8 @@ import { expect, test } from 'vitest'
 import { ByteReader, ByteWriter } from '../../../../../src/base/binary/bytes.ts'
 import type { NodeId } from '../../../../../src/base/identity.ts'
 import type { MemberRequest } from '../../../../../src/native/engine/cluster/member/request.ts'
-import {
-  type Charter,
-  type CharterStore,
-  decodeCharter,
-} from '../../../../../src/native/engine/cluster/node/join/charter.ts'
+import { type Charter, decodeCharter } from '../../../../../src/native/engine/cluster/node/join/charter.ts'
+import type { CharterStore } from '../../../../../src/native/engine/cluster/node/shared/ports.ts'
 import { MemorySnapshots } from '../../../../../src/native/engine/host/snapshot/memory-snapshots.ts'
 import { readIntroduction, writeIntroduction } from '../../../../../src/native/engine/wire/introduction.ts'
 import { FRAME } from '../../../../../src/native/format/wire/request.ts'

@@ -8,6 +8,7 @@
 import type { NodeId } from '../../../../../base/identity.ts'
 import type { Clock, Millis } from '../../../../../base/time.ts'
 import { MOST_CLOCK_RATIO } from '../../../protocol/raft/lease.ts'
+import type { ClockEvent } from '../shared/ports.ts'
 
 /** How many readings of each peer are kept: those of about three seconds. */
 const READINGS = 16
@@ -15,12 +16,6 @@ const READINGS = 16
 const LEAST_SPAN_MS: Millis = 1000
 /** How long clocks count as agreeing without a newer reading that shows it. */
 const VALID_MS: Millis = 1000
-
-export type ClockEvent =
-  /** The clock of a peer runs at `rate` times the speed of this node's. This node uses no leases for reads. */
-  | { readonly type: 'clock-drift'; readonly node: NodeId; readonly rate: number }
-  /** The clock of a peer that has drifted agrees with this node's again. */
-  | { readonly type: 'clock-back'; readonly node: NodeId }
 
 /** The time of a peer, and this node's times before and after the peer read it. */
 interface Reading {

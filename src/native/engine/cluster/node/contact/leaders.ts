@@ -1,14 +1,14 @@
 /** Knows the groups' leaders, and moves leadership: to the preferred replicas, and away from a node that stops. */
 
 import { type GroupId, META_GROUP, type NodeId } from '../../../../../base/identity.ts'
-import type { Millis, TimePorts } from '../../../../../base/time.ts'
+import type { Millis } from '../../../../../base/time.ts'
 import { CORRECTED_LEVEL } from '../../../../format/command/level.ts'
 import { ownerOf } from '../../../../format/sharding/shard-map.ts'
 import type { Term } from '../../../protocol/core.ts'
 import type { PeerProgress } from '../../../protocol/raft/raft.ts'
 import type { Group } from '../../group/group.ts'
 import type { Groups } from '../../group/groups.ts'
-import type { Led } from './leadership.ts'
+import type { NodeContext } from '../shared/context.ts'
 import type { NodeLiveness } from './liveness.ts'
 import type { Readiness } from './readiness.ts'
 
@@ -27,6 +27,12 @@ const SETTLE_MS: Millis = 1000
 const DRAIN_STEP_MS: Millis = 10
 /** How long a group whose leadership did not move waits before it pauses its deliveries again. */
 const PAUSE_AGAIN_MS: Millis = 10_000
+
+/** A group that a node has announced to lead. */
+export interface Led {
+  readonly group: GroupId
+  readonly term: Term
+}
 
 /** The peers as this node sees them: whether they are alive, and whether they are ready. */
 interface Peers {
@@ -128,6 +134,12 @@ export class Leaders {
     if (leader === '' || !this.#liveness.isInContact(hint)) this.#turn++
   }
 
+  /** Like `hinted`, for the group that owns a shard. */
+  hintedForShard(shard: number, asked: NodeId, leader: string): void {
+    const owner = this.#groups.shardMap && ownerOf(this.#groups.shardMap, shard)
+    if (owner !== undefined) this.hinted(owner, asked, leader)
+  }
+
   /** Notes the groups that a node has announced to lead. Returns whether any of them has changed its leader. */
   announced(node: NodeId, led: readonly Led[]): boolean {
     // The leader of a term can announce itself again: this node may have forgotten it while the connection was cut.
@@ -169,14 +181,14 @@ export class Leaders {
   }
 
   /** Hands over each leadership that another node can take. Calls `done` after that, or after `timeoutMs`. */
-  drain(ports: TimePorts & { isStopped(): boolean }, timeoutMs: Millis, done: () => void): void {
+  drain(context: NodeContext, timeoutMs: Millis, done: () => void): void {
     this.isDraining = true
-    const { clock, scheduler } = ports
+    const { clock, scheduler } = context.ports
     const deadline = clock.now() + timeoutMs
     const settleMs = Math.min(SETTLE_MS, timeoutMs / 2)
     const step = (): void => {
       const now = clock.now()
-      if (ports.isStopped() || now >= deadline || !this.handOver(now, settleMs)) done()
+      if (context.isStopped || now >= deadline || !this.handOver(now, settleMs)) done()
       else scheduler.at(now + DRAIN_STEP_MS, step)
     }
     step()

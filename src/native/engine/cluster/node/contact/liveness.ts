@@ -6,10 +6,9 @@
  */
 
 import type { NodeId } from '../../../../../base/identity.ts'
-import type { Clock, Millis, Scheduler, TimePorts, Timer } from '../../../../../base/time.ts'
+import type { Clock, Millis, Scheduler, Timer } from '../../../../../base/time.ts'
 import type { Liveness } from '../../../protocol/core.ts'
-import type { NodePorts } from '../shared/ports.ts'
-import type { NodeSettings } from '../shared/settings.ts'
+import type { NodeContext, NodePart } from '../shared/context.ts'
 import { ClockRates } from './clock-rates.ts'
 import { Delay } from './delay.ts'
 
@@ -46,16 +45,13 @@ interface Contacts {
   complain(peer: NodeId): void
   /** Asks a peer for its time. Returns false if the peer would not answer. */
   askTime(peer: NodeId, now: Millis): boolean
-  /** Called when data no longer passes in both directions, although the connection is open. */
-  contactLost(peer: NodeId): void
-  /** Called when a peer that was steady has sent nothing for 300 ms. */
-  silent(peer: NodeId): void
 }
 
 export class NodeLiveness implements Liveness {
   readonly #clock: Clock
   readonly #scheduler: Scheduler
-  readonly #contacts: () => Contacts
+  readonly #contacts: Contacts
+  readonly #parts: readonly NodePart[]
   readonly #peers = new Map<NodeId, Peer>()
   /** Undefined unless this node uses leases for reads. */
   readonly #rates: ClockRates | undefined
@@ -67,16 +63,13 @@ export class NodeLiveness implements Liveness {
   /** Whether the last tick was late. */
   #wasLate = false
 
-  constructor(
-    ports: TimePorts & Pick<NodePorts, 'observe'>,
-    contacts: () => Contacts,
-    { leaseReads = false }: Pick<NodeSettings, 'leaseReads'>,
-  ) {
+  constructor({ ports, settings: { leaseReads = false }, parts }: NodeContext, contacts: Contacts) {
     this.#rates = leaseReads ? new ClockRates(ports) : undefined
     this.#beatsPerQuestion = leaseReads ? BEATS_PER_READING : BEATS_PER_ROUND_TRIP
     this.#clock = ports.clock
     this.#scheduler = ports.scheduler
     this.#contacts = contacts
+    this.#parts = parts
   }
 
   lastHeard(node: NodeId): Millis {
@@ -116,7 +109,7 @@ export class NodeLiveness implements Liveness {
     if (peer === undefined) return
     const isNews = !this.#isDeaf(peer)
     peer.unheardAt = this.#clock.now()
-    if (isNews) this.#contacts().contactLost(node)
+    if (isNews) for (const part of this.#parts) part.contactLost?.(node)
   }
 
   /** Notes that something was sent to this peer, which serves as a heartbeat. */
@@ -187,7 +180,7 @@ export class NodeLiveness implements Liveness {
   /** A question takes the place of a heartbeat. */
   #askForTimes(now: Millis): void {
     for (const [node, peer] of Array.from(this.#peers)) {
-      if (!this.#contacts().askTime(node, now)) continue
+      if (!this.#contacts.askTime(node, now)) continue
       peer.delay.asked(now)
       peer.hasSpoken = true
     }
@@ -203,14 +196,13 @@ export class NodeLiveness implements Liveness {
   }
 
   #review(node: NodeId, peer: Peer, silentMs: Millis): void {
-    const contacts = this.#contacts()
     const { isLost, isSteady, hasSpoken } = peer
     peer.hasSpoken = false
     peer.isLost = silentMs > PATIENCE_MS
     peer.isSteady = silentMs <= SILENCE_MS
-    if (peer.isLost) contacts.complain(node)
-    else if (!hasSpoken) contacts.beat(node)
-    if (isSteady && !peer.isSteady) contacts.silent(node)
-    if (peer.isLost && !isLost) contacts.contactLost(node)
+    if (peer.isLost) this.#contacts.complain(node)
+    else if (!hasSpoken) this.#contacts.beat(node)
+    if (isSteady && !peer.isSteady) for (const part of this.#parts) part.silent?.(node)
+    if (peer.isLost && !isLost) for (const part of this.#parts) part.contactLost?.(node)
   }
 }

@@ -1,9 +1,16 @@
 /** The requests that this node sends for itself, such as those of its groups, and the receivers of the replies. */
 
-import { ByteReader } from '../../../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter } from '../../../../../base/binary/bytes.ts'
 import { isTroupeError } from '../../../../../base/error.ts'
-import { REPLY, readReply } from '../../../../format/wire/request.ts'
+import type { NodeId } from '../../../../../base/identity.ts'
+import { NO_SHARD, OPERATION, REPLY, type Request, readReply } from '../../../../format/wire/request.ts'
+import type { Question } from '../../group/piece-repair.ts'
+import type { MemberRequest } from '../../member/request.ts'
+import { Forwards } from '../../stream/forwards.ts'
 import { type ReplyTarget, Source } from '../../stream/source.ts'
+import type { NodeContext } from '../shared/context.ts'
+import type { Leaders } from './leaders.ts'
+import type { Transport } from './transport.ts'
 
 /** A component of this node that waits for a reply. */
 interface Waiter {
@@ -12,15 +19,43 @@ interface Waiter {
 }
 
 const NO_BYTES = new Uint8Array(0)
+const NOBODY: ReplyTarget = { reply: () => undefined }
 
 export class OwnRequests {
-  readonly source: Source
+  /** The sources that have replies to send at the end of the turn of the event loop. The router adds its own. */
+  readonly dirty: Source[] = []
+  readonly source: Source = new Source(false, (view) => this.#receive(view.slice()), this.dirty)
+  /** The requests that wait for other nodes, those of applications included. */
+  readonly forwards: Forwards
+  readonly #context: NodeContext
   readonly #waiters = new Map<number, Waiter>()
   #lastId = 0
 
-  /** @param dirty collects the sources that have replies to send at the end of the turn of the event loop */
-  constructor(dirty: Source[]) {
-    this.source = new Source(false, (view) => this.#receive(view.slice()), dirty)
+  constructor(context: NodeContext, transport: Transport, leaders: Leaders) {
+    this.#context = context
+    this.forwards = new Forwards(
+      (to, frame) => transport.sendForApplications(to, frame),
+      (shard, asked, leader) => leaders.hintedForShard(shard, asked, leader),
+    )
+  }
+
+  /** Sends a request to the leader of the meta group. The sender repeats it until it has taken effect. */
+  tell(leader: NodeId, request: MemberRequest): void {
+    const bytes = new TextEncoder().encode(JSON.stringify(request))
+    this.#send(leader, { operation: OPERATION.members, shard: NO_SHARD, bytes }, NOBODY)
+  }
+
+  /** Queries another node's replica of a shard, however stale it is. */
+  ask(node: NodeId, shard: number, { query, target, id }: Question): void {
+    const writer = new ByteWriter(query.length + 8)
+    writer.f64(Number.POSITIVE_INFINITY)
+    writer.raw(query)
+    this.#send(node, { operation: OPERATION.localQuery, shard, bytes: writer.take() }, target, id)
+  }
+
+  /** Sends a request that any node answers at once. */
+  ping(node: NodeId, target: ReplyTarget): void {
+    this.#send(node, { operation: OPERATION.ping, shard: NO_SHARD, bytes: NO_BYTES }, target)
   }
 
   /** Remembers the receiver of a reply. Returns the id for this node's request. */
@@ -28,6 +63,11 @@ export class OwnRequests {
     this.#lastId = (this.#lastId + 1) >>> 0
     this.#waiters.set(this.#lastId, { target, id })
     return this.#lastId
+  }
+
+  #send(node: NodeId, request: Omit<Request, 'id'>, target: ReplyTarget, id = 0): void {
+    this.forwards.forward(this.source, { ...request, id: this.await(target, id) }, node)
+    this.#context.host.schedule()
   }
 
   #receive(frame: Uint8Array): boolean {

@@ -8,7 +8,10 @@
  */
 
 import type { NodeId } from '../../../../../base/identity.ts'
+import { FRAME } from '../../../../format/wire/request.ts'
 import type { Groups } from '../../group/groups.ts'
+import type { NodePart } from '../shared/context.ts'
+import type { Transport } from './transport.ts'
 
 /** The bits of a report. */
 export const READY = 1
@@ -18,37 +21,40 @@ const LEADS_META = 8
 const HAS_RANGES = 16
 const DISK_FULL = 32
 
-type MetaState = Partial<Pick<Groups, 'meta' | 'shardMap'>>
+/** The facts that a node reports about itself. */
+interface Report extends Partial<Pick<Groups, 'meta' | 'shardMap'>> {
+  readonly isReady: boolean
+  /** Whether each replica has had all writes of its group. The node has caught up from then on. */
+  readonly isCurrent: boolean
+  readonly keepsData?: boolean
+  readonly isDiskFull?: boolean
+}
 
-export class Readiness {
-  /** Whether the next report says that the disk of this node is full. */
-  isDiskFull = false
-  /** The connected peers whose last report said so. */
+export class Readiness implements NodePart {
+  readonly frames: readonly number[] = [FRAME.readiness]
+  /** The connected peers whose last report said that their disk is full. */
   full: readonly NodeId[] = []
-  readonly #tell: (peer: NodeId, report: number) => void
+  readonly #transport: Pick<Transport, 'sendFrame'>
   readonly #peers = new Map<NodeId, number>()
   #report = 0
 
-  constructor(tell: (peer: NodeId, report: number) => void) {
-    this.#tell = tell
+  constructor(transport: Pick<Transport, 'sendFrame'>) {
+    this.#transport = transport
   }
 
-  /**
-   * Tracks the readiness of the nodes.
-   *
-   * @param tells false for an earlier version, which does not report its readiness and counts as ready
-   */
-  met(peer: NodeId, tells: boolean): void {
-    this.#peers.set(peer, tells ? 0 : READY | CAUGHT_UP)
-    this.#tell(peer, this.#report)
+  /** An earlier version does not report its readiness, and counts as ready. */
+  trusted(peer: NodeId, isCurrent: boolean): void {
+    this.#peers.set(peer, isCurrent ? 0 : READY | CAUGHT_UP)
+    this.#tell(peer)
   }
 
-  lost(peer: NodeId): void {
+  disconnected(peer: NodeId): void {
     this.#peers.delete(peer)
     this.full = this.full.filter((node) => node !== peer)
   }
 
-  heard(peer: NodeId, report: number): void {
+  received(peer: NodeId, frame: Uint8Array): void {
+    const report = frame[1] ?? 0
     if (!this.#peers.has(peer)) return
     this.#peers.set(peer, report)
     this.full = [...this.full.filter((node) => node !== peer), ...((report & DISK_FULL) === 0 ? [] : [peer])]
@@ -88,18 +94,17 @@ export class Readiness {
     return [this.#report, ...this.#peers.values()].some((report) => (report & HAS_RANGES) !== 0)
   }
 
-  /**
-   * Sends this node's readiness to all peers, even if it is unchanged, because a peer ignores it until it trusts this
-   * node.
-   *
-   * @param isCurrent says whether each replica has had all writes of its group; not called after it has once said so
-   */
-  review(isReady: boolean, isCurrent: () => boolean, keepsData = false, { meta, shardMap }: MetaState = {}): void {
-    this.#report = (isReady ? READY : 0) | (this.hasCaughtUp() || isCurrent() ? CAUGHT_UP : 0)
-    if (this.isDiskFull) this.#report |= DISK_FULL
+  /** Sends a report to all peers, even if it is unchanged, because a peer ignores it until it trusts this node. */
+  report({ isReady, isCurrent, keepsData = false, isDiskFull = false, meta, shardMap }: Report): void {
+    this.#report = (isReady ? READY : 0) | (this.hasCaughtUp() || isCurrent ? CAUGHT_UP : 0)
+    if (isDiskFull) this.#report |= DISK_FULL
     if (keepsData) this.#report |= KEEPS_DATA
     if (meta?.isLeader === true) this.#report |= LEADS_META
     if (shardMap?.ranges !== undefined) this.#report |= HAS_RANGES
-    for (const peer of this.#peers.keys()) this.#tell(peer, this.#report)
+    for (const peer of this.#peers.keys()) this.#tell(peer)
+  }
+
+  #tell(peer: NodeId): void {
+    this.#transport.sendFrame(peer, Uint8Array.of(FRAME.readiness, this.#report))
   }
 }

@@ -1,34 +1,20 @@
 /**
- * Packs the Raft messages of all groups for one peer in a turn of the event loop into one frame, and unpacks received
- * frames.
+ * The connections to the other nodes. Packs the Raft messages of all groups for one peer in a turn of the event loop into
+ * one frame, and passes received frames to the parts of the node.
  */
 
 import { ByteReader, ByteWriter, malformed } from '../../../../../base/binary/bytes.ts'
-import { isTroupeError, type TroupeError } from '../../../../../base/error.ts'
+import { isTroupeError } from '../../../../../base/error.ts'
 import type { GroupId, NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
 import { FRAME } from '../../../../format/wire/request.ts'
 import type { Network } from '../../../host/port.ts'
 import type { RaftMessage } from '../../../protocol/raft/message.ts'
-import { type GroupMessage, readGroupMessage, writeGroupMessage } from '../../../wire/envelope.ts'
-import { type Introduction, readIntroduction, writeIntroduction } from '../../../wire/introduction.ts'
-import type { NodeSettings } from '../shared/settings.ts'
-import type { NodeLiveness } from './liveness.ts'
+import { writeGroupMessage } from '../../../wire/envelope.ts'
+import { type Introduction, writeIntroduction } from '../../../wire/introduction.ts'
+import type { NodeContext, NodePart } from '../shared/context.ts'
+import { NodeLiveness } from './liveness.ts'
 import { WINDOW_BYTES, Window } from './window.ts'
-
-/** Receives the unpacked frames. */
-export interface TransportHandler {
-  introduced(from: NodeId, introduction: Introduction): void
-  message(from: NodeId, message: GroupMessage): void
-  /** Called with a frame of any other type, its first byte included. */
-  frame(from: NodeId, frame: Uint8Array): void
-  /** Called when a frame was malformed. Its connection was closed. */
-  malformed(from: NodeId, error: TroupeError): void
-  /** Called when data no longer passes in both directions, although the connection is open. */
-  contactLost(node: NodeId): void
-  /** Called when a peer has sent nothing for a moment. */
-  silent(node: NodeId): void
-}
 
 /**
  * The length from which on an envelope is sent before the turn of the event loop ends, so that the peer can start on it
@@ -45,7 +31,7 @@ interface Peer {
   readonly envelope: ByteWriter
   /** Whether this node has accepted the introduction of the peer, and handles its Raft messages and requests. */
   isTrusted: boolean
-  /** Whether the peer has sent Raft messages over this connection, which a node does only if it trusts the receiver. */
+  /** See `isTrustedBy`. */
   hasTrusted: boolean
   /** Flow control of requests and replies; undefined for an earlier version, which confirms none. */
   window: Window | undefined
@@ -56,27 +42,64 @@ interface Peer {
   earlyBytes: number
 }
 
-export class Transport {
+export class Transport implements NodePart {
+  readonly liveness: NodeLiveness
+  /** How many times each node has started, as far as this node knows. */
+  readonly generations: Map<string, number> = new Map()
+  readonly #context: NodeContext
   readonly #network: Network
-  readonly #liveness: NodeLiveness
-  readonly #handler: TransportHandler
   readonly #windowBytes: number
   readonly #peers = new Map<NodeId, Peer>()
   #dirty: Peer[] = []
+  #isSuspended = false
 
-  constructor(
-    network: Network,
-    liveness: NodeLiveness,
-    { windowBytes = WINDOW_BYTES }: Pick<NodeSettings, 'windowBytes'>,
-    handler: TransportHandler,
-  ) {
-    this.#windowBytes = windowBytes
-    this.#network = network
-    this.#liveness = liveness
-    this.#handler = handler
+  constructor(context: NodeContext) {
+    this.liveness = new NodeLiveness(context, this)
+    this.#context = context
+    this.#network = context.ports.network
+    this.#windowBytes = context.settings.windowBytes ?? WINDOW_BYTES
   }
 
-  connected(node: NodeId): void {
+  start(): void {
+    const { ports, settings } = this.#context
+    this.#network.onPeer({
+      connected: (node, generation) => ports.guard(() => this.opened(node, generation)),
+      disconnected: (node) => ports.guard(() => this.closed(node)),
+      isAlive: (node) => this.liveness.hasAnswered(node),
+      frame: (from, frame) => ports.guard(() => this.received(from, frame)),
+    })
+    this.generations.set(settings.node, settings.generation)
+  }
+
+  stop(): void {
+    this.liveness.stop()
+    this.#network.close()
+  }
+
+  /** Ends all connections at once, and refuses new ones until `resume`. Unsent and received data is dropped. */
+  suspend(): void {
+    this.#isSuspended = true
+    for (const node of this.peers) {
+      this.closed(node)
+      this.#network.disconnect(node)
+    }
+  }
+
+  resume(): void {
+    this.#isSuspended = false
+  }
+
+  get isSuspended(): boolean {
+    return this.#isSuspended
+  }
+
+  opened(node: NodeId, generation: number): void {
+    if (this.#isSuspended) {
+      this.#network.disconnect(node)
+      return
+    }
+    this.generations.set(node, generation)
+    this.#context.ports.observe({ type: 'connected', node })
     this.#peers.set(node, {
       node,
       envelope: new ByteWriter(4096),
@@ -87,17 +110,22 @@ export class Transport {
       early: [],
       earlyBytes: 0,
     })
+    this.liveness.connected(node)
+    for (const part of this.#context.parts) part.connected?.(node)
   }
 
-  disconnected(node: NodeId): void {
+  closed(node: NodeId): void {
+    const { ports, parts } = this.#context
     const peer = this.#peers.get(node)
+    if (peer === undefined) return
+    ports.observe({ type: 'disconnected', node })
     // Drop the messages to this peer that were not sent yet: they must not leave on its next connection.
-    if (peer !== undefined) peer.envelope.length = 0
+    peer.envelope.length = 0
     this.#peers.delete(node)
-  }
-
-  isConnected(node: NodeId): boolean {
-    return this.#peers.has(node)
+    // The replicas note when the peer was last heard, so `liveness` forgets the peer after them.
+    for (const part of parts) part.disconnected?.(node)
+    this.liveness.disconnected(node)
+    if (peer.isTrusted) for (const part of parts) part.lost?.(node)
   }
 
   get peers(): Iterable<NodeId> {
@@ -105,20 +133,27 @@ export class Transport {
   }
 
   /**
-   * Begins to exchange messages with a peer.
+   * Begins to exchange messages with a peer, and handles the frames that it has sent before.
    *
-   * @param confirms whether the peer confirms the requests and replies that it has handled
+   * @param isCurrent false for version 0.1.0, which does not confirm the requests and replies that it has handled
    */
-  trust(node: NodeId, confirms: boolean): void {
+  trust(node: NodeId, isCurrent: boolean): void {
     const peer = this.#peers.get(node)
     if (peer === undefined) return
     peer.isTrusted = true
-    if (confirms) peer.window = new Window((frame) => this.sendFrame(node, frame), this.#windowBytes)
+    if (isCurrent) peer.window = new Window((frame) => this.sendFrame(node, frame), this.#windowBytes)
+    for (const part of this.#context.parts) part.trusted?.(node, isCurrent)
+    for (const frame of peer.early.splice(0)) this.received(node, frame)
   }
 
-  /** Handles the frames that a peer has sent before this node trusted it. */
-  handleEarlyFrames(node: NodeId): void {
-    for (const frame of this.#peers.get(node)?.early.splice(0) ?? []) this.received(node, frame)
+  /** Whether a peer is trusted, and answers. One that is connected but was rejected or hangs counts as down. */
+  isUp(node: NodeId): boolean {
+    return this.isTrusted(node) && this.liveness.hasAnswered(node)
+  }
+
+  /** Whether a peer has sent Raft messages over this connection, which it does only if it trusts this node. */
+  isTrustedBy(node: NodeId): boolean {
+    return this.#peers.get(node)?.hasTrusted ?? false
   }
 
   isTrusted(node: NodeId): boolean {
@@ -155,14 +190,6 @@ export class Transport {
     return this.#peers.get(to)?.window !== undefined && this.#network.send(to, timeFrame(FRAME.clock, [now]))
   }
 
-  contactLost(node: NodeId): void {
-    this.#handler.contactLost(node)
-  }
-
-  silent(node: NodeId): void {
-    this.#handler.silent(node)
-  }
-
   introduce(to: NodeId, introduction: Introduction): void {
     const writer = new ByteWriter()
     writer.u8(FRAME.introduction)
@@ -176,7 +203,7 @@ export class Transport {
    */
   sendFrame(to: NodeId, frame: Uint8Array): boolean {
     if (this.#peers.get(to)?.isTrusted !== true) return false
-    this.#liveness.spoke(to)
+    this.liveness.spoke(to)
     return this.#network.send(to, frame)
   }
 
@@ -200,7 +227,7 @@ export class Transport {
     this.#dirty = []
     for (const peer of dirty) {
       if (peer.envelope.length === 0) continue
-      this.#liveness.spoke(peer.node)
+      this.liveness.spoke(peer.node)
       this.#sendEnvelope(peer)
     }
   }
@@ -208,7 +235,7 @@ export class Transport {
   received(from: NodeId, frame: Uint8Array): void {
     const peer = this.#peers.get(from)
     if (peer === undefined) return
-    this.#liveness.heard(from)
+    this.liveness.heard(from)
     try {
       this.#unpack(peer, frame)
       // Each peer sends at least heartbeats. So this also retries what the connection had no room for.
@@ -217,7 +244,7 @@ export class Transport {
     } catch (error) {
       if (!isTroupeError(error, 'DATA_DAMAGED')) throw error
       this.#network.disconnect(from)
-      this.#handler.malformed(from, error)
+      this.#context.ports.observe({ type: 'malformed', node: from, error })
     }
   }
 
@@ -226,30 +253,24 @@ export class Transport {
   }
 
   #unpack(peer: Peer, frame: Uint8Array): void {
-    if (frame[0] === FRAME.introduction) {
-      const introduction = readIntroduction(new ByteReader(frame, 1))
-      if (introduction.past.isReceiverOutdated && peer.hasTrusted)
-        throw malformed(
-          "a peer claims that this node's data directory is outdated, but accepted it earlier on this connection",
-        )
-      this.#handler.introduced(peer.node, introduction)
-    } else if (!peer.isTrusted) {
+    if (!peer.isTrusted && frame[0] !== FRAME.introduction) {
       if (isForApplications(frame)) this.#keepEarly(peer, frame)
     } else if (frame[0] === FRAME.envelope) {
-      const reader = new ByteReader(frame, 1)
-      if (reader.remaining > 0) peer.hasTrusted = true
-      while (reader.remaining > 0) this.#handler.message(peer.node, readGroupMessage(reader))
+      // An envelope without messages is a heartbeat.
+      if (frame.length === 1) return
+      peer.hasTrusted = true
+      this.#context.dispatch(peer.node, frame)
     } else if (frame[0] === FRAME.unheard) {
-      this.#liveness.unheard(peer.node)
+      this.liveness.unheard(peer.node)
     } else if (frame[0] === FRAME.clock) {
-      this.#network.send(peer.node, timeFrame(FRAME.clockReply, [new ByteReader(frame, 1).f64(), this.#liveness.time]))
+      this.#network.send(peer.node, timeFrame(FRAME.clockReply, [new ByteReader(frame, 1).f64(), this.liveness.time]))
     } else if (frame[0] === FRAME.clockReply) {
       const reader = new ByteReader(frame, 1)
-      this.#liveness.toldTime(peer.node, reader.f64(), reader.f64())
+      this.liveness.toldTime(peer.node, reader.f64(), reader.f64())
     } else if (frame[0] === FRAME.handled) {
       peer.window?.confirmed(new ByteReader(frame, 1).u32())
     } else {
-      this.#handler.frame(peer.node, frame)
+      this.#context.dispatch(peer.node, frame)
       if (isForApplications(frame)) peer.handledBytes += frame.length
     }
   }

@@ -23,6 +23,8 @@ import {
   writeMember,
   writeMemberList,
 } from '../../../wire/member.ts'
+import type { PartPorts } from '../shared/context.ts'
+import type { CharterStore } from '../shared/ports.ts'
 import type { Membership } from './founding.ts'
 import type { Incarnation } from './incarnation.ts'
 
@@ -57,10 +59,30 @@ export interface DamagedReplica {
   readonly confirmed: LogPosition
 }
 
-/** Stores the bytes of the file `charter`. `replace` is atomic. */
-export interface CharterStore {
-  read(): Uint8Array | undefined
-  replace(bytes: Uint8Array, done: (error: Error | undefined) => void): void
+/** The charter of a running node. */
+export class StoredCharter {
+  /** The present facts. The disk may not have the last change yet. */
+  facts: Charter
+  readonly #ports: PartPorts
+
+  constructor(ports: PartPorts) {
+    this.#ports = ports
+    this.facts = readCharter(ports.charter, ports.log.recovered)
+  }
+
+  /** Whether the disk has damaged the log of a group, and the other nodes have not repaired it yet. */
+  isDamaged(group: GroupId): boolean {
+    return this.facts.damaged.some((replica) => replica.group === group)
+  }
+
+  /** Changes the facts, and calls `then` once the change is on disk. */
+  remember(change: Partial<Charter>, then: () => void): void {
+    this.facts = { ...this.facts, ...change }
+    this.#ports.charter.replace(encodeCharter(this.facts), (error) => {
+      if (error !== undefined) this.#ports.fatal(error)
+      else this.#ports.guard(then)
+    })
+  }
 }
 
 /**

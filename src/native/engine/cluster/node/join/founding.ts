@@ -94,7 +94,7 @@ export class Founding {
   }
 
   /** Whether any number of nodes may take part in the founding. */
-  get #isOpen(): boolean {
+  get isOpen(): boolean {
     return this.#settings.unanswered !== undefined
   }
 
@@ -202,9 +202,9 @@ export class Founding {
   #choose(): readonly Member[] | undefined {
     const others = this.#founders
     const lists = others.map(({ founders }) => founders).filter(({ length }) => length > 0)
-    if (this.#isOpen && lists.length > 0) return lists.find((list) => this.#isNextIn(list))
+    if (this.isOpen && lists.length > 0) return lists.find((list) => this.#isNextIn(list))
     const all = [this.#self, ...others.map(({ self }) => self)].sort(byNode).slice(0, MEMBERS_LIMIT)
-    return all.length >= this.#expected && (!this.#isOpen || all[0] === this.#self) ? all : undefined
+    return all.length >= this.#expected && (!this.isOpen || all[0] === this.#self) ? all : undefined
   }
 
   /** Whether all members before this node have agreed to a list, and all after it still can. */
@@ -232,7 +232,7 @@ export class Founding {
     const ours = this.#membership
     if (sameMembers(founders, ours.founders)) return false
     if (ours.founded) return !founded
-    if (!this.#isOpen) return false
+    if (!this.isOpen) return false
     if (ours.founders.length === 0) return !founded && !founders.some((member) => sameMember(member, this.#self))
     return founders.length > 0 || !ours.founders.some(({ node }) => node === self.node)
   }

@@ -3,44 +3,29 @@
  * may be a member. The charter keeps the facts that this node needs about them after a restart.
  */
 
-import { malformed } from '../../../../../base/binary/bytes.ts'
+import { ByteReader, malformed } from '../../../../../base/binary/bytes.ts'
 import { hashText } from '../../../../../base/binary/hash.ts'
 import { TroupeError } from '../../../../../base/error.ts'
 import type { NodeId } from '../../../../../base/identity.ts'
 import type { Millis, Timer } from '../../../../../base/time.ts'
 import { CORRECTED_LEVEL, expectLevel, LEVEL, type Level } from '../../../../format/command/level.ts'
-import type { Introduction } from '../../../wire/introduction.ts'
+import type { ShardMap } from '../../../../format/sharding/shard-map.ts'
+import { FRAME } from '../../../../format/wire/request.ts'
+import { type Introduction, readIntroduction } from '../../../wire/introduction.ts'
 import type { Member, MemberList } from '../../../wire/member.ts'
 import type { Groups } from '../../group/groups.ts'
 import { sameMember } from '../../member/list.ts'
 import type { Transport } from '../contact/transport.ts'
-import type { NodePorts } from '../shared/ports.ts'
+import { type NodeContext, type NodePart, type PartPorts, UNSETTLED_MS } from '../shared/context.ts'
 import type { NodeSettings } from '../shared/settings.ts'
-import { type Charter, checkCharter, encodeCharter, hasForgotten, readCharter } from './charter.ts'
+import { checkCharter, hasForgotten, type StoredCharter } from './charter.ts'
 import { Founding, type Verdict } from './founding.ts'
 import { type Incarnation, meetIncarnation } from './incarnation.ts'
 
-export interface IntroductionPorts {
-  readonly node: Pick<NodePorts, 'charter' | 'clock' | 'log' | 'network' | 'observe' | 'scheduler' | 'unanswered'>
+interface IntroductionParts {
+  readonly charter: StoredCharter
   readonly transport: Transport
-  groups(): Groups
-  /** Called when the cluster is founded, with this node as a member. */
-  founded(charter: Charter): void
-  /**
-   * Called when this node begins to exchange messages with a member.
-   *
-   * @param isCurrent whether the member has this version's level, so that it reports its readiness
-   */
-  trusted(node: NodeId, isCurrent: boolean): void
-  /** Called when a node that has no cluster asks this one to take it in. */
-  candidate(node: Member): void
-  /** Called when a peer has sent a newer list of members, which is on this node's disk now. */
-  followed(members: MemberList): void
-  /** Called when a peer has noticed that this node's data directory is an older copy. */
-  outdated(): void
-  /** Stops the node if the task throws. */
-  guard(task: () => void): void
-  fail(error: unknown): void
+  readonly groups: Groups
 }
 
 /** How long a node waits for members that exclude it to learn of newer ones. */
@@ -50,48 +35,53 @@ const PATIENCE_MS: Millis = 15_000
 /** How often a node that may found a cluster checks whether an address is still unanswered. */
 const REVIEW_MS: Millis = 100
 
-export class Introductions {
-  readonly #ports: IntroductionPorts
+export class Introductions implements NodePart {
+  readonly frames: readonly number[] = [FRAME.introduction]
+  readonly #context: NodeContext
+  readonly #ports: PartPorts
+  readonly #charter: StoredCharter
+  readonly #transport: Transport
+  readonly #groups: Groups
   readonly #settings: NodeSettings
   readonly #founding: Founding
   readonly #received = new Map<NodeId, Introduction>()
   /** The highest level that this node can execute. */
-  readonly level: Level
-  charter: Charter
+  readonly #level: Level
   /**
    * The message with which this node introduces itself to its peers. It has only facts that are on this node's disk.
    */
   #own: Introduction
   #isFounded = false
-  /** Whether any number of nodes may take part in the founding, so that `join` need not name exactly the founders. */
-  readonly #isOpen: boolean
   /** The connected peers whose introduction has not arrived yet. */
   readonly #mute = new Set<NodeId>()
   #review: Timer | undefined
   /** Since when the peers have excluded this node; undefined if the latest introduction did not exclude it. */
   #excludedSince: Millis | undefined
 
-  constructor(settings: NodeSettings, ports: IntroductionPorts) {
+  constructor(context: NodeContext, { charter, transport, groups }: IntroductionParts) {
+    const { ports, settings } = context
+    this.#context = context
     this.#ports = ports
     this.#settings = settings
-    this.charter = readCharter(ports.node.charter, ports.node.log.recovered)
-    this.level = settings.level ?? LEVEL
-    expectLevel('this data directory is of a cluster', this.charter.level, this.level)
+    this.#charter = charter
+    this.#transport = transport
+    this.#groups = groups
+    this.#level = settings.level ?? LEVEL
+    expectLevel('this data directory is of a cluster', charter.facts.level, this.#level)
     const { node, directory, address, shards, replacesEmptied, join } = settings
     const named = join.filter((other) => other !== address).length + 1
     const nodes = settings.founders ?? named
-    this.#isOpen = (settings.founders ?? 0) > 0
-    const unanswered = this.#isOpen ? () => this.#unanswered() : undefined
-    const hasMetCluster = this.charter.hasMetCluster && named > 1
+    const unanswered = (settings.founders ?? 0) > 0 ? () => this.#unanswered() : undefined
+    const hasMetCluster = this.#charter.facts.hasMetCluster && named > 1
     const expected = { nodes, shards, replacesEmptied, hasMetCluster, unanswered }
-    const isForgotten = hasForgotten(this.charter)
+    const isForgotten = hasForgotten(this.#charter.facts)
     checkCharter(isForgotten, expected.nodes)
-    const membership = isForgotten ? 'forgotten' : this.charter.membership
+    const membership = isForgotten ? 'forgotten' : this.#charter.facts.membership
     this.#founding = new Founding(
       { node, directory, address },
       expected,
       membership,
-      isForgotten ? undefined : this.charter.members,
+      isForgotten ? undefined : this.#charter.facts.members,
     )
     this.#own = this.#ownNow()
   }
@@ -102,48 +92,48 @@ export class Introductions {
   }
 
   /** Connects to the others, once the disk says that this node makes promises for leases. */
-  begin(): void {
-    const { membership, mayHavePromised } = this.charter
+  start(): void {
+    const { membership, mayHavePromised } = this.#charter.facts
     const isNews = this.#settings.leaseReads === true && !mayHavePromised
-    if (isNews) this.charter = { ...this.charter, mayHavePromised: true }
+    if (isNews) this.#charter.facts = { ...this.#charter.facts, mayHavePromised: true }
     // A new node writes its charter before it has replicas.
-    if (isNews && membership.founded) this.remember({}, () => this.#begin())
+    if (isNews && membership.founded) this.#charter.remember({}, () => this.#begin())
     else this.#begin()
   }
 
   #begin(): void {
     this.#dial()
-    if (this.hasLeft) this.#ports.node.observe({ type: 'removed', node: this.#settings.node })
-    else if (this.charter.membership.founded) this.#found()
+    if (this.#hasLeft) this.#ports.observe({ type: 'removed', node: this.#settings.node })
+    else if (this.#charter.facts.membership.founded) this.#found()
     this.#continueFounding()
-    this.#reviewLater(this.#ports.node.clock.now() + PATIENCE_MS)
+    this.#reviewLater(this.#ports.clock.now() + PATIENCE_MS)
   }
 
   /** Goes on with the founding from time to time, and says from `reportAt` on why this node has no cluster. */
   #reviewLater(reportAt: Millis): void {
-    if (this.charter.membership.founded) return
-    const { clock, scheduler } = this.#ports.node
-    this.#review = scheduler.at(this.#isOpen ? clock.now() + REVIEW_MS : reportAt, () =>
+    if (this.#charter.facts.membership.founded) return
+    const { clock, scheduler } = this.#ports
+    this.#review = scheduler.at(this.#founding.isOpen ? clock.now() + REVIEW_MS : reportAt, () =>
       this.#ports.guard(() => {
         this.#continueFounding()
-        const isDue = clock.now() >= reportAt && !this.charter.membership.founded
-        if (isDue) this.#ports.node.observe({ type: 'unfounded', reason: this.#founding.obstacle })
+        const isDue = clock.now() >= reportAt && !this.#charter.facts.membership.founded
+        if (isDue) this.#ports.observe({ type: 'unfounded', reason: this.#founding.obstacle })
         this.#reviewLater(isDue ? clock.now() + PATIENCE_MS : reportAt)
       }),
     )
   }
 
   #unanswered(): readonly string[] {
-    return [...(this.#ports.node.unanswered?.() ?? []), ...this.#mute]
+    return [...(this.#ports.unanswered?.() ?? []), ...this.#mute]
   }
 
   /** Whether this node was a member of the cluster, and is none any more. */
-  get hasLeft(): boolean {
-    return this.charter.membership.founded && !this.isMember
+  get #hasLeft(): boolean {
+    return this.#charter.facts.membership.founded && !this.#isMember
   }
 
   /** Whether the present list of members has this node. */
-  get isMember(): boolean {
+  get #isMember(): boolean {
     return this.#founding.members.members.some(
       ({ node, directory }) => node === this.#settings.node && directory === this.#settings.directory,
     )
@@ -151,7 +141,7 @@ export class Introductions {
 
   connected(node: NodeId): void {
     this.#mute.add(node)
-    this.#ports.transport.introduce(node, this.#own)
+    this.#transport.introduce(node, this.#own)
   }
 
   disconnected(node: NodeId): void {
@@ -160,13 +150,18 @@ export class Introductions {
     this.#received.delete(node)
   }
 
-  received(from: NodeId, introduction: Introduction): void {
+  received(from: NodeId, frame: Uint8Array): void {
+    const introduction = readIntroduction(new ByteReader(frame, 1))
+    if (introduction.past.isReceiverOutdated && this.#transport.isTrustedBy(from))
+      throw malformed(
+        "a peer claims that this node's data directory is outdated, but accepted it earlier on this connection",
+      )
     if (introduction.self.node !== from) return
     this.#mute.delete(from)
     const verdict = this.#founding.meet(introduction)
     const { hasMetCluster, membership, members } = this.#founding
-    if (hasMetCluster && !this.charter.hasMetCluster)
-      this.remember({ hasMetCluster, membership, members }, () => this.introduceAgain())
+    if (hasMetCluster && !this.#charter.facts.hasMetCluster)
+      this.#charter.remember({ hasMetCluster, membership, members }, () => this.introduceAgain())
     if (verdict.type !== 'excluded') this.#excludedSince = undefined
     if (verdict.type === 'excluded') this.#exclude(introduction.self, verdict.reason)
     else if (verdict.type === 'stranger') this.#reject(from, verdict.reason)
@@ -176,13 +171,13 @@ export class Introductions {
   }
 
   #accept(from: NodeId, introduction: Introduction, verdict: Verdict): void {
-    const groups = this.#ports.groups()
+    const groups = this.#groups
     const { own, agreed } = introduction.levels
     if (agreed > own)
       throw malformed(
         `a node says that its cluster uses commands of level ${agreed}, but the node knows only those up to level ${own}`,
       )
-    expectLevel('the members have agreed on entries', agreed, this.level)
+    expectLevel('the members have agreed on entries', agreed, this.#level)
     if (own < groups.level) {
       this.#reject(
         from,
@@ -191,17 +186,19 @@ export class Introductions {
       return
     }
     if (verdict.type === 'candidate') {
-      this.#ports.candidate(introduction.self)
+      for (const part of this.#context.parts) part.candidate?.(introduction.self)
+      // Let the cluster take in the new node at once, and not only with the next regular review.
+      this.#context.reviewAfter(0)
       return
     }
     const { members } = introduction
     if (members !== undefined && this.#isFounded && members.version > this.#founding.members.version) {
-      this.follow(members)
-      this.#ports.followed(members)
-      if (!this.isMember) return
+      this.#follow(members)
+      this.#updateGroups(members)
+      if (!this.#isMember) return
     }
-    if (introduction.past.isReceiverOutdated) this.#ports.outdated()
-    const incarnations = meetIncarnation(this.charter.incarnations, from, introduction.past)
+    if (introduction.past.isReceiverOutdated) for (const part of this.#context.parts) part.outdated?.()
+    const incarnations = meetIncarnation(this.#charter.facts.incarnations, from, introduction.past)
     if (incarnations === undefined) {
       this.#reportOutdated(from)
       return
@@ -211,13 +208,13 @@ export class Introductions {
     if (verdict.type === 'agreed') this.#agree()
     else if (this.#isInvitedBy(introduction)) this.#dial(this.#invitations.flatMap(({ founders }) => founders))
     // The peer's latest start must be on disk before its messages are handled.
-    if (incarnations === this.charter.incarnations) this.#trust(from)
-    else this.remember({ incarnations }, () => this.#trust(from))
+    if (incarnations === this.#charter.facts.incarnations) this.#trust(from)
+    else this.#charter.remember({ incarnations }, () => this.#trust(from))
   }
 
   /** Whether a peer waits for this node to agree to its founders. This node must meet them, also if `join` lacks some. */
   #isInvitedBy({ founders }: Introduction): boolean {
-    const isFree = this.#isOpen && this.#founding.membership.founders.length === 0
+    const isFree = this.#founding.isOpen && this.#founding.membership.founders.length === 0
     return isFree && founders.some(({ node }) => node === this.#settings.node)
   }
 
@@ -225,54 +222,66 @@ export class Introductions {
     return [...this.#received.values()].filter((other) => this.#isInvitedBy(other))
   }
 
+  /** Stores the decisions of the meta group. */
+  decided(shardMap: ShardMap | undefined, level: Level, members: MemberList): void {
+    // The topology is also sent after each change of leadership, which a node without replicas does not see.
+    this.#context.isTopologyStale = true
+    // Store the new level, so that an earlier version, which cannot execute it, refuses this directory.
+    this.#charter.remember({ shardMap, level }, () => {
+      this.#own = this.#ownNow()
+    })
+    if (members.version > this.#charter.facts.members.version) this.#follow(members)
+    // The review stops a removed node, and elects the leaders of new groups once the others have begun them, too.
+    this.#context.reviewAfter(UNSETTLED_MS)
+  }
+
+  /** Stops the replicas if the cluster has removed this node. */
+  disbandIfRemoved(): void {
+    if (this.#hasLeft && !this.#groups.hasLeft) this.#updateGroups(this.#charter.facts.members)
+  }
+
+  #updateGroups(members: MemberList): void {
+    if (this.#isMember) this.#groups.follow(members)
+    else this.#groups.disband()
+    this.#context.changeTopology()
+  }
+
   /** Follows a new list of members, on which the meta group has agreed. */
-  follow(members: MemberList): void {
+  #follow(members: MemberList): void {
     const before = this.#founding.members
     this.#founding.members = members
     // A new node in the place of a lost one does not know the starts of its predecessor.
     const isKept = ({ node }: Incarnation): boolean =>
       members.members.some((member) => member.node === node && before.members.some((one) => sameMember(one, member)))
-    const incarnations = this.charter.incarnations.filter(isKept)
-    this.remember({ members, incarnations }, () => this.introduceAgain())
+    const incarnations = this.#charter.facts.incarnations.filter(isKept)
+    this.#charter.remember({ members, incarnations }, () => this.introduceAgain())
     this.#dial()
     const { node } = this.#settings
     for (const { node: gone } of before.members) {
       const isPresent = members.members.some((member) => member.node === gone)
-      if (!isPresent && gone !== node) this.#ports.node.observe({ type: 'removed', node: gone as NodeId })
+      if (!isPresent && gone !== node) this.#ports.observe({ type: 'removed', node: gone as NodeId })
     }
-    if (!this.isMember) this.#ports.node.observe({ type: 'removed', node })
-  }
-
-  /** Changes the file `charter`, and calls `then` once the change is on disk. */
-  remember(change: Partial<Charter>, then: () => void): void {
-    this.charter = { ...this.charter, ...change }
-    this.#ports.node.charter.replace(encodeCharter(this.charter), (error) => {
-      if (error !== undefined) this.#ports.fail(error)
-      else this.#ports.guard(then)
-    })
-  }
-
-  /** Updates the message with which this node introduces itself to peers that connect. */
-  renew(): void {
-    this.#own = this.#ownNow()
+    if (!this.#isMember) this.#ports.observe({ type: 'removed', node })
   }
 
   /** Updates the message with which this node introduces itself, and sends it to the connected peers, too. */
   introduceAgain(): void {
-    this.renew()
-    for (const node of this.#ports.transport.peers) this.#ports.transport.introduce(node, this.#own)
+    this.#own = this.#ownNow()
+    for (const node of this.#transport.peers) this.#transport.introduce(node, this.#own)
   }
 
   /** The highest level that all members but a lost one are known to execute. */
   commonLevel(lost?: NodeId): Level {
-    return this.#levelOf(this.#ports.groups().members.filter((node) => node !== lost))
+    return this.#levelOf(this.#groups.members.filter((node) => node !== lost))
   }
 
   /** The highest level that these nodes can execute. A node that is away counts with the level of the founding. */
   #levelOf(nodes: readonly string[]): Level {
     const others = nodes.filter((node) => node !== this.#settings.node)
-    const levels = others.map((node) => this.#received.get(node as NodeId)?.levels.own ?? this.charter.foundingLevel)
-    return Math.min(this.level, ...levels)
+    const levels = others.map(
+      (node) => this.#received.get(node as NodeId)?.levels.own ?? this.#charter.facts.foundingLevel,
+    )
+    return Math.min(this.#level, ...levels)
   }
 
   /**
@@ -281,12 +290,12 @@ export class Introductions {
    */
   get isMixed(): boolean {
     const levels = [...this.#received.values()].map(({ levels }) => levels.own)
-    return this.#ports.groups().level < this.level || levels.some((level) => level !== this.level)
+    return this.#groups.level < this.#level || levels.some((level) => level !== this.#level)
   }
 
   /** Tells clusters of the same name apart: see `Topology.identity`. */
   get identity(): number {
-    const { founders, founded } = this.charter.membership
+    const { founders, founded } = this.#charter.facts.membership
     return founded ? hashText(founders.map(({ node, directory }) => `${node} ${directory}`).join()) >>> 0 || 1 : 0
   }
 
@@ -294,13 +303,13 @@ export class Introductions {
   get addresses(): ReadonlyMap<string, string> {
     // Later entries win: the address that a node has announced replaces the one in the file `charter`.
     const announced = [...this.#received.values()].map(({ self }) => self)
-    const known = [...this.charter.members.members, ...announced, this.#settings]
+    const known = [...this.#charter.facts.members.members, ...announced, this.#settings]
     return new Map(known.map(({ node, address }) => [node, address]))
   }
 
   /** Whether this node or a peer lacks data that it had confirmed, as far as this node knows. */
   isRecovering(node: NodeId): boolean {
-    const { isOutdated, damaged } = this.charter
+    const { isOutdated, damaged } = this.#charter.facts
     if (node === this.#settings.node) return isOutdated || damaged.length > 0
     const received = this.#received.get(node)
     return received?.past.isOutdated === true || (received?.damaged?.length ?? 0) > 0
@@ -310,7 +319,7 @@ export class Introductions {
   #noteForgotten(from: NodeId, { past, damaged = [] }: Introduction): void {
     const before = this.#received.get(from)
     const isNews = past.isOutdated && before?.past.isOutdated !== true
-    for (const group of this.#ports.groups().all.values()) {
+    for (const group of this.#groups.all.values()) {
       const isDamaged = damaged.includes(group.id) && before?.damaged?.includes(group.id) !== true
       if (isNews || isDamaged) group.submit({ type: 'forgotten', node: from })
     }
@@ -324,27 +333,27 @@ export class Introductions {
     const node = self.node as NodeId
     // The peer's own version counts: if it has just joined, it does not know yet which level the cluster has agreed on.
     if (levels.own < CORRECTED_LEVEL) {
-      this.#ports.node.observe({ type: 'waiting', node })
-      this.#ports.node.network.disconnect(node)
+      this.#ports.observe({ type: 'waiting', node })
+      this.#ports.network.disconnect(node)
       return
     }
-    this.#ports.node.observe({ type: 'joining', node })
+    this.#ports.observe({ type: 'joining', node })
     // The peer may have got the first introduction before its cluster was founded.
-    this.#ports.transport.introduce(node, this.#own)
+    this.#transport.introduce(node, this.#own)
     this.#dial(members?.members ?? founders)
   }
 
   #dial(members: readonly Member[] = this.#founding.members.members): void {
     const addresses = new Set([...this.#settings.join, ...members.map(({ address }) => address)])
     for (const unusable of [this.#settings.address, '']) addresses.delete(unusable)
-    this.#ports.node.network.dial([...addresses])
+    this.#ports.network.dial([...addresses])
   }
 
   /** Tells a peer that its directory is an older copy. The peer notes that on disk, and introduces itself again. */
   #reportOutdated(node: NodeId): void {
-    this.#ports.node.observe({ type: 'outdated', node })
+    this.#ports.observe({ type: 'outdated', node })
     const past = { ...this.#own.past, isReceiverOutdated: true }
-    this.#ports.transport.introduce(node, { ...this.#own, past })
+    this.#transport.introduce(node, { ...this.#own, past })
   }
 
   /**
@@ -353,27 +362,23 @@ export class Introductions {
    */
   #exclude({ node, address }: Member, reason: string): void {
     this.#reject(node as NodeId, reason)
-    const now = this.#ports.node.clock.now()
+    const now = this.#ports.clock.now()
     this.#excludedSince ??= now
     if (this.#settings.join.includes(address) && now - this.#excludedSince >= EXCLUSION_MS)
-      this.#ports.fail(new TroupeError('WRONG_CLUSTER', `the cluster refuses this node: ${reason}.`))
+      this.#ports.fatal(new TroupeError('WRONG_CLUSTER', `the cluster refuses this node: ${reason}.`))
   }
 
   #reject(node: NodeId, reason: string): void {
-    this.#ports.node.observe({ type: 'stranger', node, reason })
-    this.#ports.node.network.disconnect(node)
+    this.#ports.observe({ type: 'stranger', node, reason })
+    this.#ports.network.disconnect(node)
   }
 
   /** Starts to exchange messages with a peer that has agreed to the same list of founders. */
   #trust(node: NodeId): void {
-    const { transport } = this.#ports
     const introduction = this.#received.get(node)
-    if (!this.#isFounded || transport.isTrusted(node) || introduction === undefined) return
+    if (!this.#isFounded || this.#transport.isTrusted(node) || introduction === undefined) return
     if (introduction.founders.length === 0) return
-    const isCurrent = introduction.levels.own >= CORRECTED_LEVEL
-    transport.trust(node, isCurrent)
-    this.#ports.trusted(node, isCurrent)
-    transport.handleEarlyFrames(node)
+    this.#transport.trust(node, introduction.levels.own >= CORRECTED_LEVEL)
   }
 
   #continueFounding(): void {
@@ -384,10 +389,10 @@ export class Introductions {
     const { membership, members } = this.#founding
     // A node has met all founders when it first agrees to them. Later, some of them may be down.
     const foundingLevel = membership.founded
-      ? this.charter.foundingLevel
+      ? this.#charter.facts.foundingLevel
       : this.#levelOf(membership.founders.map(({ node }) => node))
     this.#dial()
-    this.remember({ membership, members, foundingLevel }, () => {
+    this.#charter.remember({ membership, members, foundingLevel }, () => {
       if (membership.founded && !this.#isFounded) this.#found()
       this.introduceAgain()
       for (const node of this.#received.keys()) this.#trust(node)
@@ -399,13 +404,23 @@ export class Introductions {
   #found(): void {
     this.#isFounded = true
     this.#review?.cancel()
-    this.#ports.founded(this.charter)
+    const { membership, members, shardMap, left, caughtUp } = this.#charter.facts
+    const founders = membership.founders.map(({ node }) => node as NodeId)
+    this.#ports.observe({ type: 'founded', members: founders })
+    const isFounder = membership.founders.some(({ directory }) => directory === this.#settings.directory)
+    this.#groups.found({ founders, isFounder, members, shardMap, left, caughtUp })
+    this.#context.changeTopology()
   }
 
   #ownNow(): Introduction {
     const { generation, starts = [] } = this.#settings
-    const past = { generation, starts, isOutdated: this.charter.isOutdated, isReceiverOutdated: false }
-    const levels = { own: this.level, agreed: this.charter.level }
-    return { ...this.#founding.introduction, levels, past, damaged: this.charter.damaged.map(({ group }) => group) }
+    const past = { generation, starts, isOutdated: this.#charter.facts.isOutdated, isReceiverOutdated: false }
+    const levels = { own: this.#level, agreed: this.#charter.facts.level }
+    return {
+      ...this.#founding.introduction,
+      levels,
+      past,
+      damaged: this.#charter.facts.damaged.map(({ group }) => group),
+    }
   }
 }

@@ -4,68 +4,59 @@
  * (`native/engine/protocol/raft/recovery.ts`). Also reports the record that `troupe recover` has left in the cluster.
  */
 
-import type { GroupId, NodeId } from '../../../../../base/identity.ts'
+import type { GroupId } from '../../../../../base/identity.ts'
 import { isLocal } from '../../../host/local-log.ts'
 import type { Group } from '../../group/group.ts'
 import type { Groups } from '../../group/groups.ts'
 import { appliedRecovery } from '../../group/meta.ts'
-import type { NodeEvent } from '../shared/ports.ts'
-import { withDamaged } from './charter.ts'
+import type { Transport } from '../contact/transport.ts'
+import type { NodeContext, NodePart, PartPorts } from '../shared/context.ts'
+import { type StoredCharter, withDamaged } from './charter.ts'
 import type { Introductions } from './introductions.ts'
 
-export interface NodeRecoveryPorts {
-  readonly node: NodeId
+interface RecoveryParts {
+  readonly charter: StoredCharter
+  readonly transport: Transport
   readonly groups: Groups
   readonly introductions: Introductions
-  /** Ends all connections at once: nothing more is sent, and received data is dropped. */
-  disconnect(): void
-  /** Deletes the data of this node that is not in the log of any group of replicas. */
-  forget(): void
-  /** Whether the node has got back all data that is not in the log of any group of replicas. */
-  hasRest(): boolean
-  /** Calls `task` once everything that the log has by now is on disk. */
-  whenCommitted(task: () => void): void
-  observe(event: Extract<NodeEvent, { readonly type: 'outdated' | 'recovered' | 'repaired' | 'rescued' }>): void
+  /** The data of this node that is not in the log of any group. */
+  readonly leaderless: { readonly isWhole: boolean; forget(): void }
 }
 
-export class NodeRecovery {
-  readonly #ports: NodeRecoveryPorts
-  /**
-   * Whether the disk has no note yet that this node is outdated. Until then the node has no connections, so it can't
-   * vote.
-   */
-  isNoting = false
+export class NodeRecovery implements NodePart {
+  readonly #ports: PartPorts
+  readonly #parts: RecoveryParts
   /** The time of the last recovery of the cluster that this node has reported. */
   #reportedAt: number | undefined
 
-  constructor(ports: NodeRecoveryPorts) {
+  constructor({ ports }: NodeContext, parts: RecoveryParts) {
     this.#ports = ports
+    this.#parts = parts
   }
 
-  /** Called when the node starts. */
-  begin(): void {
-    const { node, introductions } = this.#ports
-    const { isOutdated, damaged } = introductions.charter
+  start(): void {
+    const { charter, introductions, leaderless } = this.#parts
+    const { isOutdated, damaged } = charter.facts
     if (isOutdated) {
-      this.#ports.observe({ type: 'outdated', node })
-      this.#ports.forget()
+      this.#ports.observe({ type: 'outdated', node: this.#ports.self })
+      leaderless.forget()
     }
     // A damaged store of this node begins empty, so nothing of it is left to repair.
     const replicas = damaged.filter(({ group }) => !isLocal(group))
     if (replicas.length === damaged.length) return
-    this.#ports.whenCommitted(() => introductions.remember({ damaged: replicas }, () => introductions.introduceAgain()))
+    this.#ports.whenCommitted(() => charter.remember({ damaged: replicas }, () => introductions.introduceAgain()))
   }
 
   /** Called when a peer or a group's leader has noticed that this node's directory is an older copy. */
-  start(): void {
-    const { node, groups, introductions } = this.#ports
-    if (introductions.charter.isOutdated || groups.members.length === 1) return
-    this.#ports.observe({ type: 'outdated', node })
-    this.isNoting = true
-    this.#ports.disconnect()
-    introductions.remember({ isOutdated: true }, () => {
-      this.isNoting = false
-      this.#ports.forget()
+  outdated(): void {
+    const { charter, transport, groups, introductions, leaderless } = this.#parts
+    if (charter.facts.isOutdated || groups.members.length === 1) return
+    this.#ports.observe({ type: 'outdated', node: this.#ports.self })
+    // The node must not vote before its disk has the note, so it has no connections until then.
+    transport.suspend()
+    charter.remember({ isOutdated: true }, () => {
+      transport.resume()
+      leaderless.forget()
       for (const group of groups.all.values()) group.submit({ type: 'recover' })
       introductions.introduceAgain()
     })
@@ -76,11 +67,11 @@ export class NodeRecovery {
    * what the old replica had confirmed, and tells the leader to send everything again.
    */
   #renew(group: Group): void {
-    const { groups, introductions } = this.#ports
+    const { charter, groups, introductions } = this.#parts
     const confirmed = group.core.last
     group.stop()
-    const damaged = withDamaged(introductions.charter.damaged, [{ id: group.id, confirmed }])
-    introductions.remember({ damaged }, () => {
+    const damaged = withDamaged(charter.facts.damaged, [{ id: group.id, confirmed }])
+    charter.remember({ damaged }, () => {
       introductions.introduceAgain()
       groups.renew(group)
     })
@@ -88,10 +79,10 @@ export class NodeRecovery {
 
   /** Notes that a replica has received everything that it had lost. */
   arrived(id: GroupId): void {
-    const { groups, introductions } = this.#ports
-    const damaged = introductions.charter.damaged.filter(({ group }) => group !== id)
-    const isRepaired = damaged.length < introductions.charter.damaged.length
-    introductions.remember({ ...groups.arrived(id), damaged }, () => {
+    const { charter, groups, introductions } = this.#parts
+    const damaged = charter.facts.damaged.filter(({ group }) => group !== id)
+    const isRepaired = damaged.length < charter.facts.damaged.length
+    charter.remember({ ...groups.arrived(id), damaged }, () => {
       if (!isRepaired) return
       this.#ports.observe({ type: 'repaired', group: id })
       introductions.introduceAgain()
@@ -105,21 +96,21 @@ export class NodeRecovery {
     this.#ports.observe({ type: 'rescued', record })
   }
 
-  /** @param reviewed the replicas to which something has happened since the last review */
-  review(reviewed: Iterable<Group>): void {
-    const { node, groups, introductions } = this.#ports
+  review(reviewed: readonly Group[]): boolean {
+    const { charter, transport, groups, introductions, leaderless } = this.#parts
     for (const group of reviewed) {
       const { leader } = group.core
       if (group === groups.meta) this.#reportRescue(group)
-      if (group.isDamaged && !group.isStopped && leader !== undefined && leader !== node) this.#renew(group)
+      if (group.isDamaged && !group.isStopped && leader !== undefined && leader !== this.#ports.self) this.#renew(group)
     }
     // While the disk notes that the node is outdated, its replicas do not know it yet, and seem to be whole.
-    if (!introductions.charter.isOutdated || this.isNoting) return
+    if (!charter.facts.isOutdated || transport.isSuspended) return false
     groups.forgetGone()
-    if (!groups.areWhole || !this.#ports.hasRest()) return
-    introductions.remember({ isOutdated: false }, () => {
-      this.#ports.observe({ type: 'recovered', node })
+    if (!groups.areWhole || !leaderless.isWhole) return false
+    charter.remember({ isOutdated: false }, () => {
+      this.#ports.observe({ type: 'recovered', node: this.#ports.self })
       introductions.introduceAgain()
     })
+    return false
   }
 }

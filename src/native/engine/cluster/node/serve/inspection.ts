@@ -3,13 +3,17 @@
 import { ByteReader } from '../../../../../base/binary/bytes.ts'
 import { isTroupeError } from '../../../../../base/error.ts'
 import type { NodeId } from '../../../../../base/identity.ts'
-import type { Millis, TimePorts } from '../../../../../base/time.ts'
+import type { Millis } from '../../../../../base/time.ts'
 import { redactError } from '../../../../../telemetry/log/redact.ts'
-import type { NodeFacts, NodeQuestion } from '../../../../../telemetry/node/facts.ts'
+import type { NodeFacts } from '../../../../../telemetry/node/facts.ts'
 import { readQuestion } from '../../../../../telemetry/node/question.ts'
 import { REPLY, type Request } from '../../../../format/wire/request.ts'
+import type { Groups } from '../../group/groups.ts'
 import { refusal, refusalOf } from '../../stream/refusal.ts'
-import type { ReplyTarget, Source } from '../../stream/source.ts'
+import type { Source } from '../../stream/source.ts'
+import type { OwnRequests } from '../contact/own-requests.ts'
+import type { Transport } from '../contact/transport.ts'
+import type { NodeContext, PartPorts } from '../shared/context.ts'
 import { Activity } from './activity.ts'
 
 /** How long to wait for a peer when round trips are measured. A peer that is slower has no round-trip time. */
@@ -20,35 +24,20 @@ const UNSUPPORTED = refusal('UNSUPPORTED', 'the node gives no information about 
 /** The facts that the node measures by itself; those of its process come from the platform. */
 export type Measured = Pick<NodeFacts, 'roundTrips' | 'busyKeys' | 'shardRates' | 'redrives'>
 
-/**
- * Answers a question about the node on which it runs, with anything that JSON can express. It may throw an error, or
- * pass one to `fail` later: either refuses the question.
- */
-export type AnswerQuestion = (
-  question: NodeQuestion,
-  reply: (answer: unknown) => void,
-  fail: (error: unknown) => void,
-) => void
-
-export interface InspectionPorts extends TimePorts {
-  readonly self: NodeId
-  members(): readonly NodeId[]
-  isReachable(node: NodeId): boolean
-  /** Sends another node a request that any node answers at once. */
-  ping(node: NodeId, target: ReplyTarget): void
-  forward(source: Source, request: Request, node: NodeId): void
-  /** Makes sure that replies are sent at the end of this turn of the event loop. */
-  readonly schedule: () => void
-  /** Answers questions about this node. Undefined where nobody can answer, as in tests. */
-  readonly answer: AnswerQuestion | undefined
+interface InspectionParts {
+  readonly transport: Transport
+  readonly groups: Groups
+  readonly requests: OwnRequests
 }
 
 export class Inspection {
   readonly activity: Activity
-  readonly #ports: InspectionPorts
+  readonly #ports: PartPorts
+  readonly #parts: InspectionParts
 
-  constructor(ports: InspectionPorts) {
+  constructor({ ports }: NodeContext, parts: InspectionParts) {
     this.#ports = ports
+    this.#parts = parts
     this.activity = new Activity(ports.clock)
   }
 
@@ -58,10 +47,11 @@ export class Inspection {
    */
   answer(source: Source, request: Request): void {
     const { self, answer, schedule } = this.#ports
+    const { transport, requests } = this.#parts
     const reader = new ByteReader(request.bytes)
     const node = reader.text() as NodeId
     if (node !== self && node !== '') {
-      if (!source.isPeer && this.#ports.isReachable(node)) this.#ports.forward(source, request, node)
+      if (!source.isPeer && transport.isTrusted(node)) requests.forwards.forward(source, request, node)
       else source.reply(request.id, REPLY.status, NOTHING)
     } else if (answer === undefined) source.reply(request.id, REPLY.refused, UNSUPPORTED)
     else {
@@ -84,10 +74,11 @@ export class Inspection {
   /** Measures round trips to the other nodes, and for `sampleMs` the calls of keys. */
   measure(sampleMs: Millis, done: (measured: Measured) => void): void {
     const { clock, scheduler, self } = this.#ports
+    const { transport, groups, requests } = this.#parts
     const finish = sampleMs > 0 ? this.activity.sample() : () => ({ busyKeys: [] })
     const roundTrips: Record<string, Millis | undefined> = {}
-    const peers = this.#ports.members().filter((node) => node !== self)
-    let missing = peers.filter((node) => this.#ports.isReachable(node)).length
+    const peers = groups.members.filter((node) => node !== self)
+    let missing = peers.filter((node) => transport.isTrusted(node)).length
     let isSampled = false
     let hasEnded = false
     const end = (): void => {
@@ -100,13 +91,13 @@ export class Inspection {
     const timer = scheduler.at(began + Math.max(PATIENCE_MS, sampleMs), end)
     for (const node of peers) {
       roundTrips[node] = undefined
-      if (!this.#ports.isReachable(node)) continue
+      if (!transport.isTrusted(node)) continue
       const reply = (_id: number, status: number): void => {
         missing--
         if (status === REPLY.answered) roundTrips[node] = clock.now() - began
         if (missing === 0 && isSampled) end()
       }
-      this.#ports.ping(node, { reply })
+      requests.ping(node, { reply })
     }
     scheduler.at(began + sampleMs, () => {
       isSampled = true

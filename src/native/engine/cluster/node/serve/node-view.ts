@@ -2,28 +2,28 @@
 
 import type { NodeId } from '../../../../../base/identity.ts'
 import type { MemberStatus } from '../../../../../contract/model/status.ts'
-import type { Acceptors } from '../../../protocol/paxos/acceptors.ts'
 import type { Groups } from '../../group/groups.ts'
 import type { Leaders } from '../contact/leaders.ts'
+import type { Readiness } from '../contact/readiness.ts'
+import type { Transport } from '../contact/transport.ts'
+import type { Introductions } from '../join/introductions.ts'
 import type { NodeSettings } from '../shared/settings.ts'
+import type { DiskBudget } from '../store/disk-budget.ts'
+import type { Leaderless } from '../store/leaderless.ts'
 
 export interface NodeView {
-  readonly settings: Pick<NodeSettings, 'cluster' | 'node' | 'durability'>
-  /** Tells clusters of the same name apart: see `Topology.identity`. */
-  readonly identity: number
-  /** The last known address of each member. */
-  readonly addresses: ReadonlyMap<string, string>
-  /** How many times each member has started, as far as this node knows. */
-  readonly generations: ReadonlyMap<string, number>
-  readonly mended: number
+  readonly settings: NodeSettings
+  readonly transport: Transport
   readonly groups: Groups
+  readonly introductions: Introductions
+  readonly readiness: Readiness
   readonly leaders: Leaders
-  /** The nodes that store Paxos registers; undefined before the first use. */
-  readonly acceptors: Acceptors | undefined
-  /** The state of a member, as this node sees it. */
-  state(node: NodeId): Exclude<MemberStatus['state'], 'starting'>
-  /** Whether a member refuses writes, because its disk is full. */
-  isDiskFull(node: NodeId): boolean
-  /** Whether each replica of a member has had all writes of its group at some time since the member started. */
-  hasCaughtUp(node: NodeId): boolean
+  readonly disk: DiskBudget
+  readonly leaderless: Leaderless
+}
+
+/** The state of a member, as this node sees it. */
+export function memberState(view: NodeView, node: NodeId): Exclude<MemberStatus['state'], 'starting'> {
+  if (node !== view.settings.node && !view.transport.isUp(node)) return 'down'
+  return view.introductions.isRecovering(node) ? 'recovering' : 'up'
 }

@@ -7,7 +7,7 @@ import type { Acceptance } from '../../../../../contract/model/status.ts'
 import { servingGroups } from '../../../../format/sharding/shard-map.ts'
 import { ONLY_WHEN_CUT_OFF } from '../../../../format/wire/request.ts'
 import type { Group } from '../../group/group.ts'
-import type { NodeView } from './node-view.ts'
+import { memberState, type NodeView } from './node-view.ts'
 
 /** The members of a group, or the acceptors of registers. During a change, a majority of both lists must agree. */
 interface Voters {
@@ -18,7 +18,7 @@ interface Voters {
 /** Whether this node reaches enough voters to agree on something, itself included. */
 function hasQuorum(view: NodeView, { incoming, outgoing }: Voters): boolean {
   const isMajority = (nodes: readonly NodeId[]): boolean =>
-    nodes.length === 0 || nodes.filter((node) => view.state(node) === 'up').length * 2 > nodes.length
+    nodes.length === 0 || nodes.filter((node) => memberState(view, node) === 'up').length * 2 > nodes.length
   return isMajority(incoming) && isMajority(outgoing)
 }
 
@@ -44,14 +44,15 @@ export function localQueryOf(
 }
 
 export function acceptanceOf(view: NodeView): Acceptance {
-  const { groups, leaders, acceptors } = view
+  const { groups, leaders } = view
+  const { acceptors } = view.leaderless.registers
   const owners = [...new Set(servingGroups(groups.shardMap))]
   const isLed = (id: GroupId): boolean => {
     const leader = leaders.leaderOf(id)
-    return leader !== undefined && view.state(leader) === 'up' && hasQuorum(view, votersOf(view, id))
+    return leader !== undefined && memberState(view, leader) === 'up' && hasQuorum(view, votersOf(view, id))
   }
   const isReadable = (id: GroupId): boolean =>
-    groups.get(id)?.failure === undefined && replicasOf(view, id).some((node) => view.state(node) === 'up')
+    groups.get(id)?.failure === undefined && replicasOf(view, id).some((node) => memberState(view, node) === 'up')
   const isMember = groups.members.length > 0 && !groups.hasLeft
   const { present = [], next = [] } = acceptors ?? {}
   const registers = { incoming: present.map(({ node }) => node), outgoing: next.map(({ node }) => node) }

@@ -1,38 +1,34 @@
 /** Routes each request to a group of this node, or to the node that leads the group. */
 
-import { ByteReader, ByteWriter } from '../../../../../base/binary/bytes.ts'
+import { ByteReader } from '../../../../../base/binary/bytes.ts'
 import { isTroupeError, TroupeError } from '../../../../../base/error.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../../../../base/identity.ts'
 import { COMMAND_LIMIT_BYTES } from '../../../../../base/limit.ts'
-import type { Millis } from '../../../../../base/time.ts'
 import type { MemberProgress } from '../../../../../contract/model/member.ts'
+import type { ClusterStatus } from '../../../../../contract/model/status.ts'
 import { engineKind } from '../../../../format/command/admission.ts'
 import { ownerOf } from '../../../../format/sharding/shard-map.ts'
 import { type Channel, sendView } from '../../../../format/wire/channel.ts'
 import { commandOf, isCommand } from '../../../../format/wire/delivery.ts'
 import {
   FRAME,
-  NO_SHARD,
   OPERATION,
   REPLY,
   type Request,
   readRequest,
   readWatchRequest,
 } from '../../../../format/wire/request.ts'
-import type { Group } from '../../group/group.ts'
-import type { Groups } from '../../group/groups.ts'
-import type { Question } from '../../group/piece-repair.ts'
 import { READS } from '../../group/reads.ts'
+import type { Members } from '../../member/members.ts'
 import { isRemovalOf, type MemberRequest, readMemberRequest } from '../../member/request.ts'
-import { type ProgramPorts, Programs } from '../../program/programs.ts'
+import { Programs } from '../../program/programs.ts'
 import { Collectors } from '../../stream/collectors.ts'
 import { Forwards } from '../../stream/forwards.ts'
 import { LEFT, LOADING, leaderHint, refusal } from '../../stream/refusal.ts'
 import { type ReplyTarget, Source } from '../../stream/source.ts'
-import type { Leaders } from '../contact/leaders.ts'
 import { OwnRequests } from '../contact/own-requests.ts'
-import type { Transport } from '../contact/transport.ts'
-import { type AnswerQuestion, Inspection, type Measured } from './inspection.ts'
+import type { NodeContext, NodePart, PartPorts } from '../shared/context.ts'
+import { Inspection } from './inspection.ts'
 import { measuresOf, takeTurns } from './measures.ts'
 import type { NodeView } from './node-view.ts'
 import { localQueryOf } from './reach.ts'
@@ -47,33 +43,22 @@ const TOO_LARGE = refusal(
   `a call may send at most ${COMMAND_LIMIT_BYTES} bytes, all its changes together: use several calls`,
 )
 
-export interface RouterPorts extends Omit<ProgramPorts, 'sendFrame'> {
-  readonly groups: Groups
-  readonly leaders: Leaders
-  readonly transport: Transport
-  /** Returns the refusal of a command for which the memory or a disk has no room. */
-  refusalOf(command: Uint8Array, group: Group): Uint8Array | undefined
-  disconnect(node: NodeId): void
-  /** Runs a task unless the node has stopped, and stops the node if the task throws. */
-  guard(task: () => void): void
-  view(): NodeView
-  readonly answer: AnswerQuestion | undefined
-  /** Handles a request on the leader of the meta group. Throws if it must be refused. */
-  changeMembers(request: MemberRequest): MemberProgress
-  /** Answers a request that needs no leader. False if this version does not know its operation. */
-  answerAlone(source: Source, request: Request): boolean
+interface RouterParts extends NodeView {
+  readonly requests: OwnRequests
+  readonly members: Members
+  readonly inspection: Inspection
 }
 
 const NO_BYTES = new Uint8Array(0)
-const NOBODY: ReplyTarget = { reply: () => undefined }
 
-export class Router {
-  readonly #ports: RouterPorts
+export class Router implements NodePart {
+  readonly frames: readonly number[] = [FRAME.requests, FRAME.replies, FRAME.epoch, FRAME.programs]
+  readonly #ports: PartPorts
+  readonly #parts: RouterParts
   readonly #forwards: Forwards
   readonly #programs: Programs
   readonly #collectors = new Collectors(() => this.#sendTopology())
-  readonly #inspection: Inspection
-  readonly #dirty: Source[] = []
+  readonly #dirty: Source[]
   readonly #peers = new Map<NodeId, Source>()
   readonly #channels = new Map<Channel, Source>()
   /** Whether requests wait for room in the connection to another node. */
@@ -82,29 +67,14 @@ export class Router {
   readonly #congested = new Set<Source>()
   /** The connections that get each new topology, with the id of their request. */
   readonly #subscribers = new Map<Source, number>()
-  readonly #own: OwnRequests
 
-  constructor(ports: RouterPorts) {
+  constructor({ ports }: NodeContext, parts: RouterParts) {
     this.#ports = ports
-    const sendFrame = (to: NodeId, frame: Uint8Array): boolean => ports.transport.sendForApplications(to, frame)
-    this.#programs = new Programs({ ...ports, sendFrame })
-    this.#forwards = new Forwards(sendFrame, (shard, asked, leader) => {
-      const owner = ports.groups.shardMap && ownerOf(ports.groups.shardMap, shard)
-      if (owner !== undefined) ports.leaders.hinted(owner, asked, leader)
-    })
-    this.#own = new OwnRequests(this.#dirty)
-    this.#inspection = new Inspection({
-      clock: ports.time.clock,
-      scheduler: ports.time.scheduler,
-      self: ports.view().settings.node,
-      answer: ports.answer,
-      schedule: () => ports.schedule(),
-      members: () => ports.groups.members,
-      isReachable: (node) => ports.transport.isTrusted(node),
-      ping: (node, target) =>
-        this.#request(node, { operation: OPERATION.ping, shard: NO_SHARD, bytes: NO_BYTES }, target),
-      forward: (source, request, node) => this.#forwards.forward(source, request, node),
-    })
+    this.#parts = parts
+    this.#forwards = parts.requests.forwards
+    this.#dirty = parts.requests.dirty
+    const sendFrame = (to: NodeId, frame: Uint8Array): boolean => parts.transport.sendForApplications(to, frame)
+    this.#programs = new Programs({ ...ports, time: ports, sendFrame })
   }
 
   /** Serves an application until its channel closes. */
@@ -120,7 +90,7 @@ export class Router {
    * Handles a frame from another node: requests that it has forwarded, or replies to requests that were forwarded to
    * it.
    */
-  peerFrame(from: NodeId, frame: Uint8Array): void {
+  received(from: NodeId, frame: Uint8Array): void {
     if (frame[0] === FRAME.replies) {
       this.#forwards.received(frame)
       this.#ports.schedule()
@@ -132,18 +102,17 @@ export class Router {
     }
     let source = this.#peers.get(from)
     if (source === undefined) {
-      source = new Source(true, (view) => this.#ports.transport.sendForApplications(from, view), this.#dirty)
+      source = new Source(true, (view) => this.#parts.transport.sendForApplications(from, view), this.#dirty)
       this.#peers.set(from, source)
     }
     this.#serve(source, frame)
   }
 
-  /** Called when another node, whose version can relay messages of programs, is connected. */
-  peerMet(node: NodeId): void {
-    this.#programs.met(node)
+  trusted(node: NodeId, isCurrent: boolean): void {
+    if (isCurrent) this.#programs.met(node)
   }
 
-  peerLost(node: NodeId): void {
+  lost(node: NodeId): void {
     this.#programs.lost(node)
     const source = this.#peers.get(node)
     if (source !== undefined) this.#close(source)
@@ -152,7 +121,6 @@ export class Router {
     this.#ports.schedule()
   }
 
-  /** Called when another node does not answer, or does not hear this node, although its connection is open. */
   contactLost(node: NodeId): void {
     this.#forwards.abandon(node)
     this.#ports.schedule()
@@ -160,48 +128,32 @@ export class Router {
 
   /** Sends a command of this node to the leader of a shard. */
   sendToLeader(shard: number, command: Uint8Array, target: ReplyTarget, id: number): void {
-    this.#toLeader(this.#own.source, {
-      id: this.#own.await(target, id),
-      operation: OPERATION.command,
-      shard,
-      bytes: command,
-    })
+    const { requests } = this.#parts
+    const request = { id: requests.await(target, id), operation: OPERATION.command, shard, bytes: command }
+    this.#toLeader(requests.source, request)
     this.#ports.schedule()
   }
 
-  /** Queries another node's replica of a shard, however stale it is. */
-  ask(node: NodeId, shard: number, { query, target, id }: Question): void {
-    const writer = new ByteWriter(query.length + 8)
-    writer.f64(Number.POSITIVE_INFINITY)
-    writer.raw(query)
-    this.#request(node, { operation: OPERATION.localQuery, shard, bytes: writer.take() }, target, id)
+  status(): ClusterStatus {
+    return statusOf(this.#parts)
   }
 
-  /** Counts the calls at this node for `sampleMs`, and measures how far away the other nodes are. */
-  measure(sampleMs: Millis, done: (measured: Measured) => void): void {
-    this.#inspection.measure(sampleMs, done)
-  }
-
-  /** Sends a request to the leader of the meta group. The sender repeats it until it has taken effect. */
-  tellMembers(leader: NodeId, request: MemberRequest): void {
-    this.#request(leader, { operation: OPERATION.members, shard: NO_SHARD, bytes: json(request) })
-  }
-
-  /** Sends a request of this node to another one. */
-  #request(node: NodeId, request: Omit<Request, 'id'>, target: ReplyTarget = NOBODY, id = 0): void {
-    this.#forwards.forward(this.#own.source, { ...request, id: this.#own.await(target, id) }, node)
-    this.#ports.schedule()
+  /** Handles a request to change the members. Throws if it must be refused, or if this node does not lead the meta group. */
+  changeMembers(request: MemberRequest): MemberProgress {
+    if (request.type !== 'acceptor') return this.#parts.members.handle(request)
+    this.#parts.leaderless.reported(request)
+    return { isDone: true, replicas: 0 }
   }
 
   /** Sends the topology to all connections that have asked for it, and gives up requests that wait for old leaders. */
   topologyChanged(): void {
     this.#sendTopology()
-    this.#forwards.follow((shard) => this.#ports.leaders.leaderOfShard(shard))
+    this.#forwards.follow((shard) => this.#parts.leaders.leaderOfShard(shard))
   }
 
   #sendTopology(): void {
     if (this.#subscribers.size === 0) return
-    const topology = topologyOf(this.#ports.view(), this.#collectors.isWaiting)
+    const topology = topologyOf(this.#parts, this.#collectors.isWaiting)
     for (const [source, id] of this.#subscribers) source.reply(id, REPLY.topology, topology)
     this.#ports.schedule()
   }
@@ -246,7 +198,7 @@ export class Router {
     this.#ports.schedule()
   }
 
-  close(): void {
+  stop(): void {
     for (const channel of this.#channels.keys()) channel.close()
     this.#channels.clear()
   }
@@ -291,7 +243,7 @@ export class Router {
 
   /** Checks a request of an application. Requests that other nodes forward were checked there. */
   #admit(source: Source, request: Request): void {
-    this.#inspection.activity.note(request)
+    this.#parts.inspection.activity.note(request)
     const command = commandOf(request)
     if (command !== undefined && command.length > COMMAND_LIMIT_BYTES) {
       source.reply(request.id, REPLY.refused, TOO_LARGE)
@@ -358,16 +310,16 @@ export class Router {
         break
       case OPERATION.topology:
         this.#subscribers.set(source, request.id)
-        source.reply(request.id, REPLY.topology, topologyOf(this.#ports.view(), this.#collectors.isWaiting))
+        source.reply(request.id, REPLY.topology, topologyOf(this.#parts, this.#collectors.isWaiting))
         break
       case OPERATION.ping:
         source.reply(request.id, REPLY.answered, NO_BYTES)
         break
       case OPERATION.inspect:
-        this.#inspection.answer(source, request)
+        this.#parts.inspection.answer(source, request)
         break
       case OPERATION.status:
-        source.reply(request.id, REPLY.status, json(statusOf(this.#ports.view())))
+        source.reply(request.id, REPLY.status, json(this.status()))
         break
       case OPERATION.members:
         this.#changeMembers(source, request)
@@ -376,7 +328,7 @@ export class Router {
         this.#measure(source, request)
         break
       default:
-        if (this.#ports.answerAlone(source, request)) break
+        if (this.#parts.leaderless.answer(source, request)) break
         source.reply(
           request.id,
           REPLY.refused,
@@ -389,15 +341,15 @@ export class Router {
   }
 
   #changeMembers(source: Source, request: Request): void {
-    const { groups, leaders } = this.#ports
-    if (groups.hasLeft && isRemovalOf(this.#ports.view().settings.node, request.bytes)) {
+    const { groups, leaders } = this.#parts
+    if (groups.hasLeft && isRemovalOf(this.#ports.self, request.bytes)) {
       source.reply(request.id, REPLY.status, json({ isDone: true, replicas: 0 }))
       return
     }
     if (groups.meta?.isLeader === true) {
       try {
         const change = readMemberRequest(request.bytes, source.isPeer)
-        source.reply(request.id, REPLY.status, json(this.#ports.changeMembers(change)))
+        source.reply(request.id, REPLY.status, json(this.changeMembers(change)))
       } catch (error) {
         if (!(error instanceof TroupeError)) throw error
         source.reply(request.id, REPLY.refused, refusal(error.code, error.message))
@@ -411,11 +363,9 @@ export class Router {
   }
 
   #measure(source: Source, { id }: Request): void {
-    const ports = this.#ports
-    const turns = { clock: ports.time.clock, later: (task: () => void) => ports.later(task) }
-    takeTurns(measuresOf(ports.view()), turns, (measures) => {
+    takeTurns(measuresOf(this.#parts), this.#ports, (measures) => {
       source.reply(id, REPLY.status, json(measures))
-      ports.schedule()
+      this.#ports.schedule()
     })
   }
 
@@ -424,7 +374,7 @@ export class Router {
    * this node does not know the shard, or has an older shard map than the client.
    */
   #ownerFor(source: Source, { id, shard }: Request): GroupId | undefined {
-    const { shardMap: map, hasLeft } = this.#ports.groups
+    const { shardMap: map, hasLeft } = this.#parts.groups
     const owner = map === undefined || source.epoch > map.epoch ? undefined : ownerOf(map, shard)
     if (owner !== undefined) return owner
     if (hasLeft) source.reply(id, REPLY.refused, LEFT)
@@ -435,11 +385,11 @@ export class Router {
   #toLeader(source: Source, request: Request): void {
     const owner = this.#ownerFor(source, request)
     if (owner === undefined) return
-    const group = this.#ports.groups.get(owner)
+    const group = this.#parts.groups.get(owner)
     const shard = group?.isLeader === true ? group.shard(request.shard) : undefined
     if (group === undefined || shard === undefined) this.#forward(source, request, owner)
     else if (isCommand(request.operation)) {
-      const refused = this.#ports.refusalOf(request.bytes, group)
+      const refused = this.#parts.disk.refusalOf(request.bytes, group)
       if (refused !== undefined) source.reply(request.id, REPLY.refused, refused)
       else group.command(shard, source, request)
     } else if (READS.has(request.operation)) group.read(source, request)
@@ -452,32 +402,32 @@ export class Router {
   #toReplica(source: Source, request: Request): void {
     const owner = this.#ownerFor(source, request)
     if (owner === undefined) return
-    const group = this.#ports.groups.get(owner)
+    const group = this.#parts.groups.get(owner)
     // A replica that is new, or has lost data, would take keys for absent.
     if (group === undefined || group.failure !== undefined || group.core.isNew || group.core.isRecovering) {
       this.#forward(source, request, owner)
       return
     }
-    const query = localQueryOf(this.#ports.view(), group, request.bytes)
+    const query = localQueryOf(this.#parts, group, request.bytes)
     if (query !== undefined) group.localQuery(source, { id: request.id, shard: request.shard, ...query })
-    else source.reply(request.id, REPLY.notLeader, leaderHint(this.#ports.leaders.leaderOf(owner)))
+    else source.reply(request.id, REPLY.notLeader, leaderHint(this.#parts.leaders.leaderOf(owner)))
   }
 
   /**
    * Forwards a request towards the group's leader. If no node can be asked, the client learns the last known leader.
    */
   #forward(source: Source, request: Request, group: GroupId): void {
-    const own = this.#ports.groups.get(group)
+    const own = this.#parts.groups.get(group)
     if (own?.hasGivenUp === true && own.failure !== undefined) {
       const { code, message } = own.failure
       const why = `this shard has stopped, because its leader has failed: ${message}. This is a bug in Troupe: report it, and upgrade`
       source.reply(request.id, REPLY.refused, refusal(code, own.isDamaged ? message : why))
       return
     }
-    const node = source.isPeer ? this.#ports.leaders.relayFor(group) : this.#ports.leaders.nodeFor(group)
-    if (node !== undefined) this.#forwards.forward(source, request, node, this.#ports.leaders.leaderOf(group))
+    const node = source.isPeer ? this.#parts.leaders.relayFor(group) : this.#parts.leaders.nodeFor(group)
+    if (node !== undefined) this.#forwards.forward(source, request, node, this.#parts.leaders.leaderOf(group))
     else if (this.#isLoadingAlone(group)) source.reply(request.id, REPLY.refused, LOADING)
-    else source.reply(request.id, REPLY.notLeader, leaderHint(this.#ports.leaders.leaderOf(group)))
+    else source.reply(request.id, REPLY.notLeader, leaderHint(this.#parts.leaders.leaderOf(group)))
   }
 
   /**
@@ -485,14 +435,14 @@ export class Router {
    * answer.
    */
   #isLoadingAlone(id: GroupId): boolean {
-    const group = this.#ports.groups.get(id)
+    const group = this.#parts.groups.get(id)
     return group !== undefined && !group.isLoaded && group.isAlone
   }
 
   /** Closes the connection of a source that does not take its replies, which cannot be kept for ever. */
   #cutOff(source: Source): void {
     for (const [channel, candidate] of this.#channels) if (candidate === source) this.#drop(channel, source)
-    for (const [node, candidate] of this.#peers) if (candidate === source) this.#ports.disconnect(node)
+    for (const [node, candidate] of this.#peers) if (candidate === source) this.#ports.network.disconnect(node)
   }
 
   #close(source: Source): void {

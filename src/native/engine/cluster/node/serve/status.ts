@@ -9,24 +9,25 @@ import { type RangeOwner, type ShardOwner, writeTopology } from '../../../../for
 import type { Configuration } from '../../../protocol/raft/message.ts'
 import type { Groups } from '../../group/groups.ts'
 import { isSettled } from '../../member/replica-change.ts'
-import type { NodeView } from './node-view.ts'
+import { memberState, type NodeView } from './node-view.ts'
 import { acceptanceOf, hasQuorums } from './reach.ts'
 
 export function statusOf(view: NodeView): ClusterStatus {
   const { settings, groups } = view
+  const { addresses } = view.introductions
   const members = groups.memberList.members.map(({ node, departure }) => ({
     node,
-    address: view.addresses.get(node) ?? '',
+    address: addresses.get(node) ?? '',
     state: stateOf(view, node as NodeId),
-    generation: view.generations.get(node) ?? 0,
+    generation: view.transport.generations.get(node) ?? 0,
     ...(departure === undefined ? {} : { isLeaving: true }),
-    ...(view.isDiskFull(node as NodeId) ? { isDiskFull: true } : {}),
+    ...(view.disk.isFullAt(node as NodeId) ? { isDiskFull: true } : {}),
   }))
   return {
     cluster: settings.cluster,
     answeredBy: settings.node,
     level: groups.level,
-    mendedPieces: view.mended,
+    mendedPieces: groups.mendedPieces,
     members,
     membersVersion: groups.memberList.version,
     groups: groupIds(groups).flatMap((id) => groupStatus(view, id)),
@@ -39,8 +40,9 @@ export function statusOf(view: NodeView): ClusterStatus {
  * While a group has no majority, no leader can do that, and the status says which nodes are down.
  */
 function stateOf(view: NodeView, node: NodeId): MemberStatus['state'] {
-  const state = view.state(node)
-  const isUnchecked = (view.generations.get(node) ?? 0) > 1 && !view.hasCaughtUp(node)
+  const state = memberState(view, node)
+  const hasCaughtUp = view.readiness.hasCaughtUp(node === view.settings.node ? undefined : node)
+  const isUnchecked = (view.transport.generations.get(node) ?? 0) > 1 && !hasCaughtUp
   if (state !== 'up' || !isUnchecked || view.groups.members.length <= 1) return state
   return hasQuorums(view, groupIds(view.groups)) ? 'starting' : state
 }
@@ -48,6 +50,7 @@ function stateOf(view: NodeView, node: NodeId): MemberStatus['state'] {
 /** Encodes the topology, the answer with the status `REPLY.topology`. */
 export function topologyOf(view: NodeView, collectsSpans: boolean): Uint8Array {
   const { settings, groups } = view
+  const { addresses, identity } = view.introductions
   const { shards, spares } = groups.shardMap?.ranges ?? NO_RANGES
   const rangeOwner = ({ shard, from, group }: RangeShard): RangeOwner => ({ ...ownerOf(view, group), shard, from })
   const writer = new ByteWriter(1024)
@@ -55,12 +58,12 @@ export function topologyOf(view: NodeView, collectsSpans: boolean): Uint8Array {
     cluster: settings.cluster,
     epoch: groups.shardMap?.epoch ?? 0,
     self: settings.node,
-    nodes: groups.members.map((node) => ({ node, address: view.addresses.get(node) ?? '' })),
+    nodes: groups.members.map((node) => ({ node, address: addresses.get(node) ?? '' })),
     shards: (groups.shardMap?.shards ?? []).map((id) => ownerOf(view, id)),
     durability: settings.durability,
     level: groups.level,
     collectsSpans,
-    identity: view.identity,
+    identity: identity,
     ranges: shards.map(rangeOwner),
     spares: spares.map(rangeOwner),
   })

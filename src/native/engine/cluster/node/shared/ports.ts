@@ -4,23 +4,20 @@ import type { TroupeError } from '../../../../../base/error.ts'
 import type { GroupId, NodeId } from '../../../../../base/identity.ts'
 import type { Random } from '../../../../../base/random.ts'
 import type { TimePorts } from '../../../../../base/time.ts'
+import type { NodeQuestion } from '../../../../../telemetry/node/facts.ts'
 import type { ImageFiles } from '../../../host/cold/image-files.ts'
 import type { LogDevice, SnapshotStore } from '../../../host/log-device.ts'
 import type { PieceStores } from '../../../host/piece-files.ts'
 import type { Network } from '../../../host/port.ts'
 import type { Reserve } from '../../../host/reserve.ts'
 import type { LogIndex } from '../../../protocol/core.ts'
-import type { RaftEvent } from '../../../protocol/raft/message.ts'
 import type { ColdStore } from '../../../records/cold-store.ts'
 import type { NodeMeters } from '../../group/execution.ts'
+import type { GroupEvent } from '../../group/group.ts'
 import type { RecoveryRecord } from '../../group/meta.ts'
 import type { UnsplitEvent } from '../../member/balancer.ts'
 import type { MovedEvent } from '../../member/range-changes.ts'
 import type { CopiedEvent } from '../../paxos/registers.ts'
-import type { ClockEvent } from '../contact/clock-rates.ts'
-import type { HealthEvent } from '../contact/health.ts'
-import type { CharterStore } from '../join/charter.ts'
-import type { AnswerQuestion } from '../serve/inspection.ts'
 import type { MemoryBudget } from './memory-budget.ts'
 
 export interface NodePorts extends TimePorts {
@@ -49,6 +46,22 @@ export interface NodePorts extends TimePorts {
   observe(event: NodeEvent): void
 }
 
+/** Stores the bytes of the file `charter`. `replace` is atomic. */
+export interface CharterStore {
+  read(): Uint8Array | undefined
+  replace(bytes: Uint8Array, done: (error: Error | undefined) => void): void
+}
+
+/**
+ * Answers a question about the node on which it runs, with anything that JSON can express. It may throw an error, or
+ * pass one to `fail` later: either refuses the question.
+ */
+export type AnswerQuestion = (
+  question: NodeQuestion,
+  reply: (answer: unknown) => void,
+  fail: (error: unknown) => void,
+) => void
+
 /** The events of a node, as facts for programs. `platform/engine/event-log.ts` turns them into lines for people. */
 export type NodeEvent =
   | HealthEvent
@@ -56,7 +69,7 @@ export type NodeEvent =
   | CopiedEvent
   | MovedEvent
   | UnsplitEvent
-  | { readonly type: 'raft'; readonly group: GroupId; readonly event: RaftEvent }
+  | GroupEvent
   | { readonly type: 'connected' | 'disconnected'; readonly node: NodeId }
   /** This node refuses writes that add data, until its disk has so many more free bytes. */
   | { readonly type: 'disk-full'; readonly lackingBytes: number }
@@ -70,17 +83,8 @@ export type NodeEvent =
   | { readonly type: 'waiting'; readonly node: NodeId }
   /** A node was removed from the cluster. */
   | { readonly type: 'removed'; readonly node: NodeId }
-  /** A damaged piece of a large payload was repaired with the copy of another node. */
-  | { readonly type: 'mended'; readonly group: GroupId; readonly from: NodeId }
-  /** The replica of this group cannot execute its log, and has left its group; the node goes on. */
-  | { readonly type: 'failed'; readonly group: GroupId; readonly error: TroupeError }
   /** The disk has damaged a snapshot of this node, which is written anew from memory. */
   | { readonly type: 'renewed'; readonly group: GroupId; readonly error: TroupeError }
-  /**
-   * The disk has damaged data that the replica of this group needs. It stops until another node leads the group, which
-   * never happens if the replica is the only one.
-   */
-  | { readonly type: 'damaged'; readonly group: GroupId; readonly error: TroupeError; readonly isAlone: boolean }
   /** The replicas of this group have different states at an entry of the log, and no state has a majority. */
   | { readonly type: 'undecided'; readonly group: GroupId; readonly index: LogIndex }
   /** The other members have sent everything that the disk had damaged in the replica of this group. */
@@ -95,3 +99,24 @@ export type NodeEvent =
   | { readonly type: 'rescued'; readonly record: RecoveryRecord }
   /** A peer has sent a malformed frame. Its connection was closed. */
   | { readonly type: 'malformed'; readonly node: NodeId; readonly error: TroupeError }
+
+export type HealthEvent =
+  | ({ readonly type: 'node-lost' | 'node-back'; readonly node: NodeId } & Reach)
+  | ({ readonly type: 'majority-lost' | 'majority-back' } & Reach)
+  | { readonly type: 'leader-lost'; readonly shards: number }
+  /** Every shard of the cluster has a leader again. */
+  | { readonly type: 'leader-back' }
+  /** The cluster has had exactly two members for a while. */
+  | { readonly type: 'two-members' }
+
+export interface Reach {
+  /** The number of members that this node reaches, itself included. */
+  readonly reached: number
+  readonly members: number
+}
+
+export type ClockEvent =
+  /** The clock of a peer runs at `rate` times the speed of this node's. This node uses no leases for reads. */
+  | { readonly type: 'clock-drift'; readonly node: NodeId; readonly rate: number }
+  /** The clock of a peer that has drifted agrees with this node's again. */
+  | { readonly type: 'clock-back'; readonly node: NodeId }

@@ -1,3 +1,5 @@
+/** The settings of a node. */
+
 import type { NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
 import type { Level } from '../../../../format/command/level.ts'

@@ -10,19 +10,22 @@ import type { Holding, LogRoom } from '../../../host/log-device.ts'
 import type { Reserve } from '../../../host/reserve.ts'
 import type { RaftMessage } from '../../../protocol/raft/message.ts'
 import type { Group } from '../../group/group.ts'
+import type { Groups } from '../../group/groups.ts'
 import { footprintOf } from '../../snapshot/footprint.ts'
 import { type DiskUse, Reclaimer } from '../../snapshot/reclaimer.ts'
+import type { Snapshotter } from '../../snapshot/snapshotter.ts'
 import { diskRefusal, memoryRefusal } from '../../stream/refusal.ts'
-import type { NodePorts } from '../shared/ports.ts'
+import type { Readiness } from '../contact/readiness.ts'
+import type { Transport } from '../contact/transport.ts'
+import type { NodeContext } from '../shared/context.ts'
 
-export interface DiskBudgetPorts {
-  readonly node: Pick<NodePorts, 'clock' | 'log' | 'snapshots' | 'images' | 'reserve' | 'memory' | 'meters' | 'observe'>
-  readonly self: NodeId
-  holdings(): readonly Holding[]
-  /** The other nodes that answer, and have reported a full disk. */
-  fullPeers(): readonly NodeId[]
-  /** Asks for a review of the node at once, in which it tells its peers whether it is full. */
-  hurry(isFull: boolean): void
+interface DiskParts {
+  readonly transport: Transport
+  readonly groups: Groups
+  readonly readiness: Readiness
+  readonly snapshotter: Snapshotter
+  /** The stores of the node that belong to no group. */
+  readonly stores: readonly Holding[]
 }
 
 /** The room for writes that are under way when the disk becomes full, as a part of the reserve's base. */
@@ -42,8 +45,8 @@ const SMALL_BYTES = 4096
 
 /** A node without a reserve has no disk that could fill. It still refuses writes for its peers. */
 export class DiskBudget {
-  isFull = false
-  readonly #ports: DiskBudgetPorts
+  readonly #context: NodeContext
+  readonly #parts: DiskParts
   readonly #own: { readonly reserve: Reserve; readonly log: LogRoom; readonly reclaimer: Reclaimer } | undefined
   readonly #bornAt: Millis
   #spareBytes = Number.POSITIVE_INFINITY
@@ -54,25 +57,26 @@ export class DiskBudget {
   #measuredUntil = Number.POSITIVE_INFINITY
   #peak = { bytes: 0, at: 0 }
 
-  constructor(ports: DiskBudgetPorts) {
-    const { clock, reserve, log, images } = ports.node
-    this.#ports = ports
+  constructor(context: NodeContext, parts: DiskParts) {
+    const { clock, reserve, log, images } = context.ports
+    this.#context = context
+    this.#parts = parts
     this.#bornAt = clock.now()
     if (reserve === undefined || log.room === undefined) return
     this.#own = { reserve, log: log.room, reclaimer: new Reclaimer(clock, log.room, reserve.baseBytes, images) }
   }
 
   isFullAt(node: NodeId): boolean {
-    return node === this.#ports.self ? this.isFull : this.#ports.fullPeers().includes(node)
+    return node === this.#context.ports.self ? this.#context.isDiskFull : this.#fullPeers().includes(node)
   }
 
   /** Returns the refusal of a command that a voter of this group has no room for, or this node no memory. */
   refusalOf(command: Uint8Array, { core }: Group): Uint8Array | undefined {
-    const { self, node } = this.#ports
-    if (node.memory?.refuses(command) === true) return memoryRefusal(command)
+    const { self, memory } = this.#context.ports
+    if (memory?.refuses(command) === true) return memoryRefusal(command)
     if (!this.#admits(command.length) && (this.#own?.log.isBlocked === true || needsMemory(command)))
       return diskRefusal(self, command)
-    const peers = this.#ports.fullPeers()
+    const peers = this.#fullPeers()
     if (peers.length === 0 || !needsMemory(command)) return
     const { incoming, outgoing } = core.configuration
     const full = peers.find((peer) => incoming.includes(peer) || outgoing.includes(peer))
@@ -81,7 +85,7 @@ export class DiskBudget {
 
   /** Returns the refusal of a write that adds so many bytes on all members. */
   refusalForAll(bytes: number): Uint8Array | undefined {
-    const full = this.#admits(bytes) ? this.#ports.fullPeers()[0] : this.#ports.self
+    const full = this.#admits(bytes) ? this.#fullPeers()[0] : this.#context.ports.self
     return full && diskRefusal(full)
   }
 
@@ -90,7 +94,7 @@ export class DiskBudget {
    * committed them without this node, and the leader sends them or a snapshot again.
    */
   declines(message: RaftMessage): boolean {
-    if (!this.isFull || message.type !== 'append') return false
+    if (!this.#context.isDiskFull || message.type !== 'append') return false
     const missed = message.entries.filter(({ index }) => index <= message.commit)
     const bytes = missed.reduce((sum, { payload }) => sum + payload.length, 0)
     if (bytes > SMALL_BYTES && this.#roomBytes - bytes < this.#baseBytes / 2) return true
@@ -110,11 +114,27 @@ export class DiskBudget {
 
   /** Adapts the reserve, and frees the space of deleted data. Call this about once a second. */
   review(): void {
-    const holdings = this.#own === undefined ? [] : this.#ports.holdings()
+    const holdings = this.#own === undefined ? [] : this.#holdings()
     const use = this.#measure(holdings)
     if (use === undefined) return
     this.#hold(use.neededBytes)
     this.#own?.reclaimer.review(holdings, use)
+  }
+
+  #holdings(): readonly Holding[] {
+    const { groups, snapshotter, stores } = this.#parts
+    return [...Array.from(groups.all.values(), (group) => snapshotter.holdingOf(group)), ...stores]
+  }
+
+  /** The other members that answer, and have reported a full disk. */
+  #fullPeers(): readonly NodeId[] {
+    const { full } = this.#parts.readiness
+    return full.length === 0 ? full : this.#answering(full)
+  }
+
+  #answering(nodes: readonly NodeId[]): readonly NodeId[] {
+    const { transport, groups } = this.#parts
+    return nodes.filter((node) => transport.isUp(node) && groups.members.includes(node))
   }
 
   get #baseBytes(): number {
@@ -122,24 +142,24 @@ export class DiskBudget {
   }
 
   #admits(bytes: number): boolean {
-    if (this.isFull) return false
+    if (this.#context.isDiskFull) return false
     this.#allowance -= bytes
     if (this.#allowance >= 0) return true
     this.#measureEarly()
     this.#allowance -= bytes
-    return !this.isFull && 2 * bytes <= this.#spareBytes + MARGIN * this.#baseBytes
+    return !this.#context.isDiskFull && 2 * bytes <= this.#spareBytes + MARGIN * this.#baseBytes
   }
 
   #measureEarly(): void {
     const use = this.#measure()
-    if (use !== undefined && this.#own?.reclaimer.isUrgent(use) === true) this.#ports.hurry(this.isFull)
+    if (use !== undefined && this.#own?.reclaimer.isUrgent(use) === true) this.#context.reviewAfter(0)
   }
 
   #measure(holdings?: readonly Holding[]): DiskUse | undefined {
     if (this.#own === undefined) return
     const { reserve, log } = this.#own
-    const { snapshots, meters } = this.#ports.node
-    const footprint = footprintOf(holdings ?? this.#ports.holdings())
+    const { snapshots, meters } = this.#context.ports
+    const footprint = footprintOf(holdings ?? this.#holdings())
     const neededBytes = Math.max(0, footprint.neededBytes - (snapshots.unfinishedBytes ?? 0))
     const room = reserve.freeBytes + reserve.bytes - log.stagedBytes
     const spareBytes = room - neededBytes - (1 + MARGIN) * reserve.baseBytes
@@ -148,26 +168,27 @@ export class DiskBudget {
     this.#allowance = Math.max(spareBytes / COST_OF_BYTE, reserve.baseBytes / 32)
     this.#measuredUntil = log.loggedBytes + this.#allowance
     reserve.leave(spareBytes)
-    this.#judge(spareBytes - (this.isFull ? RELIEF * reserve.baseBytes : 0), log.isBlocked)
-    meters?.diskMeasured(Math.max(0, spareBytes), this.isFull)
+    this.#judge(spareBytes - (this.#context.isDiskFull ? RELIEF * reserve.baseBytes : 0), log.isBlocked)
+    meters?.diskMeasured(Math.max(0, spareBytes), this.#context.isDiskFull)
     return { ...footprint, neededBytes, roomBytes: this.#roomBytes, spareBytes }
   }
 
   #judge(spareBytes: number, isBlocked: boolean): void {
     const isFull = spareBytes < 0 || isBlocked
-    if (isFull === this.isFull) return
-    const { clock, images, observe } = this.#ports.node
+    if (isFull === this.#context.isDiskFull) return
+    const { clock, images, observe } = this.#context.ports
     // A node that has just started may not have loaded its data yet.
     if (!isFull && clock.now() - this.#bornAt < YOUTH_MS) return
-    this.isFull = isFull
+    this.#context.isDiskFull = isFull
     if (isFull) images?.clear()
     const lackingBytes = RELIEF * this.#baseBytes + Math.max(0, -spareBytes)
     observe(isFull ? { type: 'disk-full', lackingBytes } : { type: 'disk-back' })
-    this.#ports.hurry(isFull)
+    // The review tells the peers.
+    this.#context.reviewAfter(0)
   }
 
   #hold(neededBytes: number): void {
-    const at = this.#ports.node.clock.now()
+    const at = this.#context.ports.clock.now()
     const base = this.#baseBytes
     if (at - this.#bornAt < YOUTH_MS && neededBytes < base / 32) return
     const bytes = base + Math.min(neededBytes, MOST_HELD * base)

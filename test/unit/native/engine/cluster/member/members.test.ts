@@ -33,9 +33,8 @@ test('a new replica that has restarted gets a vote only once it has all entries 
     clock: { now: () => 0 },
     groups,
     readiness: { knowsOfRanges: false },
-    isAlive: () => true,
-    tell: () => undefined,
-    drop: () => undefined,
+    liveness: { hasAnswered: () => true },
+    requests: { tell: () => undefined },
   }
   const members = new Members(ports as never)
   const reach = (commit: number): number => {
@@ -44,7 +43,7 @@ test('a new replica that has restarted gets a vote only once it has all entries 
     return requests.length
   }
   expect(reach(5)).toBe(0)
-  members.lost(NEW)
+  members.disconnected(NEW)
   core.commit = 100
   expect(reach(0)).toBe(0)
   expect(reach(50)).toBe(0)

@@ -1,6 +1,9 @@
 import { expect, test } from 'vitest'
-import { type GroupId, META_GROUP, type NodeId } from '../../../../../../../src/base/identity.ts'
-import { Health, type HealthEvent } from '../../../../../../../src/native/engine/cluster/node/contact/health.ts'
+import { META_GROUP, type NodeId } from '../../../../../../../src/base/identity.ts'
+import type { Groups } from '../../../../../../../src/native/engine/cluster/group/groups.ts'
+import { Health } from '../../../../../../../src/native/engine/cluster/node/contact/health.ts'
+import type { NodeContext } from '../../../../../../../src/native/engine/cluster/node/shared/context.ts'
+import type { HealthEvent } from '../../../../../../../src/native/engine/cluster/node/shared/ports.ts'
 import { Computer } from '../../../../../../../src/testing/simulation/world/computer.ts'
 import { EventQueue } from '../../../../../../../src/testing/simulation/world/event-queue.ts'
 
@@ -15,24 +18,24 @@ class Scene {
 
   constructor() {
     const computer = new Computer(this.queue, 'a')
-    this.health = new Health({
+    const ports = {
       clock: computer,
       scheduler: computer,
       self: a,
-      members: () => [a, b, c],
-      isConnected: (node) => this.connected.has(node),
-      groups: () => [
-        { id: META_GROUP, leader: this.leader, shards: 0 },
-        { id: 1 as GroupId, leader: this.leader, shards: 3 },
-      ],
-      report: (event) => this.events.push(event),
+      observe: (event: HealthEvent) => this.events.push(event),
+    }
+    const all = new Map([META_GROUP, 1].map((id) => [id, { id, core: this }]))
+    this.health = new Health({ ports } as unknown as NodeContext, {
+      transport: { isTrusted: (node) => this.connected.has(node) },
+      groups: { members: [a, b, c], all, shardsOf: () => [0, 1, 2] } as unknown as Groups,
+      leaders: { isDraining: false },
     })
-    this.health.review()
+    this.health.topologyChanged()
   }
 
   /** The events that are reported within this many milliseconds. */
   told(ms: number): string[] {
-    this.health.review()
+    this.health.topologyChanged()
     const until = this.queue.now() + ms
     while (this.queue.step(until));
     return this.events.splice(0).map(({ type }) => type)
@@ -73,7 +76,7 @@ test('when a leader is lost, the report says how many shards have no leader, and
   scene.leader = b
   scene.told(1000)
   scene.leader = undefined
-  scene.health.review()
+  scene.health.topologyChanged()
   const until = scene.queue.now() + 1000
   while (scene.queue.step(until));
   expect(scene.events).toContainEqual({ type: 'leader-lost', shards: 3 })

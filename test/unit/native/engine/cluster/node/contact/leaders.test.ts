@@ -4,6 +4,7 @@ import type { Groups } from '../../../../../../../src/native/engine/cluster/grou
 import { Leaders } from '../../../../../../../src/native/engine/cluster/node/contact/leaders.ts'
 import type { NodeLiveness } from '../../../../../../../src/native/engine/cluster/node/contact/liveness.ts'
 import { READY, Readiness } from '../../../../../../../src/native/engine/cluster/node/contact/readiness.ts'
+import { FRAME } from '../../../../../../../src/native/format/wire/request.ts'
 
 const [SELF, PREFERRED, THIRD] = ['n1', 'n2', 'n3'] as NodeId[] as [NodeId, NodeId, NodeId]
 
@@ -29,8 +30,8 @@ function groupWith(voters: readonly NodeId[]) {
   const placed = { leader: PREFERRED, replicas: [SELF, PREFERRED] }
   const groups = { all: new Map([[1, group]]), get: () => group, placed: () => placed } as unknown as Groups
   const liveness = { isConnected: () => true, isInContact: () => true } as unknown as NodeLiveness
-  const readiness = new Readiness(() => {})
-  readiness.met(PREFERRED, true)
+  const readiness = new Readiness({ sendFrame: () => true })
+  readiness.trusted(PREFERRED, true)
   const leaders = new Leaders(groups, { liveness, readiness }, SELF)
   const passMinute = (from: number): void => {
     for (let now = from; now < from + 60_000; now += 1000) leaders.review(now, true)
@@ -42,14 +43,14 @@ test('a preferred leader gets the leadership of its group back only after it has
   const { requests, readiness, passMinute } = groupWith([SELF, PREFERRED])
   passMinute(0)
   expect(requests).toEqual([])
-  readiness.heard(PREFERRED, READY)
+  readiness.received(PREFERRED, Uint8Array.of(FRAME.readiness, READY))
   passMinute(60_000)
   expect(requests).toEqual([{ type: 'transfer', to: PREFERRED }])
 })
 
 test('a leader does not hand its group over to a replica without a vote', () => {
   const { requests, readiness, leaders, passMinute } = groupWith([SELF])
-  readiness.heard(PREFERRED, READY)
+  readiness.received(PREFERRED, Uint8Array.of(FRAME.readiness, READY))
   passMinute(0)
   expect(leaders.handOver(60_000, 0)).toBe(false)
   expect(requests).toEqual([])
@@ -58,7 +59,7 @@ test('a leader does not hand its group over to a replica without a vote', () => 
 test('after its connection to the leader of a group was cut for a while, a node knows the leader again', () => {
   const groups = { get: () => undefined } as unknown as Groups
   const liveness = { isInContact: () => false } as unknown as NodeLiveness
-  const leaders = new Leaders(groups, { liveness, readiness: new Readiness(() => {}) }, SELF)
+  const leaders = new Leaders(groups, { liveness, readiness: new Readiness({ sendFrame: () => true }) }, SELF)
   const [group, led] = [7 as GroupId, [{ group: 7 as GroupId, term: 3 }]]
   expect(leaders.announced(PREFERRED, led)).toBe(true)
   expect(leaders.announced(PREFERRED, led)).toBe(false)
@@ -72,7 +73,7 @@ test('after its connection to the leader of a group was cut for a while, a node 
 test('if a late answer of another replica names no leader, a node does not forget the leader that has announced itself', () => {
   const groups = { get: () => undefined } as unknown as Groups
   const liveness = { isInContact: () => true } as unknown as NodeLiveness
-  const leaders = new Leaders(groups, { liveness, readiness: new Readiness(() => {}) }, SELF)
+  const leaders = new Leaders(groups, { liveness, readiness: new Readiness({ sendFrame: () => true }) }, SELF)
   const group = 7 as GroupId
   leaders.announced(PREFERRED, [{ group, term: 3 }])
   leaders.hinted(group, THIRD, '')

@@ -3,13 +3,10 @@ import { defineQueue } from '../../../../../../../src/api/message/queue.ts'
 import { defineTopic } from '../../../../../../../src/api/message/topic.ts'
 import { createTroupe } from '../../../../../../../src/api/runtime/open-troupe.ts'
 import type { GroupId, NodeId } from '../../../../../../../src/base/identity.ts'
-import type { NodeLiveness } from '../../../../../../../src/native/engine/cluster/node/contact/liveness.ts'
-import {
-  Transport,
-  type TransportHandler,
-} from '../../../../../../../src/native/engine/cluster/node/contact/transport.ts'
-import type { Network } from '../../../../../../../src/native/engine/host/port.ts'
+import { Transport } from '../../../../../../../src/native/engine/cluster/node/contact/transport.ts'
+import type { NodeContext } from '../../../../../../../src/native/engine/cluster/node/shared/context.ts'
 import { FRAME } from '../../../../../../../src/native/format/wire/request.ts'
+import { EventQueue } from '../../../../../../../src/testing/simulation/world/event-queue.ts'
 import { TestCluster } from '../../cluster.ts'
 import { SlowIntroductions } from '../../slow-introductions.ts'
 
@@ -28,12 +25,15 @@ class End {
   constructor() {
     const network = {
       send: (_: NodeId, frame: Uint8Array) => this.hasRoom && this.sent.push(frame.slice()) > 0,
-      disconnect: (node: NodeId) => this.transport.disconnected(node),
+      disconnect: (node: NodeId) => this.transport.closed(node),
     }
-    const liveness = { spoke() {}, heard() {} } as unknown as NodeLiveness
-    const handler = { frame: () => void this.handled++ } as unknown as TransportHandler
-    this.transport = new Transport(network as unknown as Network, liveness, { windowBytes: WINDOW_BYTES }, handler)
-    this.transport.connected(PEER)
+    const time = new EventQueue()
+    const ports = { network, clock: time, scheduler: time, observe() {} }
+    const context = { ports, settings: { windowBytes: WINDOW_BYTES }, parts: [], dispatch: () => void this.handled++ }
+    this.transport = new Transport(context as unknown as NodeContext)
+    this.transport.opened(PEER, 1)
+    // Drop the first heartbeat.
+    this.sent.length = 0
   }
 
   deliver(to: End): void {
@@ -56,7 +56,6 @@ test('a node handles the requests that came before it trusted their sender, and 
   sender.deliver(receiver)
   expect(receiver.handled).toBe(0)
   receiver.transport.trust(PEER, true)
-  receiver.transport.handleEarlyFrames(PEER)
   sender.transport.sendForApplications(PEER, REQUEST)
   settle(sender, receiver)
   expect(receiver.handled).toBe(2)
@@ -66,7 +65,7 @@ test('a node disconnects a peer that it does not trust yet and that sends more t
   const receiver = new End()
   const connected = [1, 2, 3].map(() => {
     receiver.transport.received(PEER, new Uint8Array(2 ** 20).fill(FRAME.requests))
-    return receiver.transport.isConnected(PEER)
+    return [...receiver.transport.peers].includes(PEER)
   })
   expect(connected).toEqual([true, true, false])
 })

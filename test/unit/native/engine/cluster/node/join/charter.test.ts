@@ -3,12 +3,12 @@ import { TroupeError } from '../../../../../../../src/base/error.ts'
 import type { GroupId } from '../../../../../../../src/base/identity.ts'
 import {
   acceptLoss,
-  type CharterStore,
   checkCharter,
   decodeCharter,
   encodeCharter,
   replaceDamagedCharter,
 } from '../../../../../../../src/native/engine/cluster/node/join/charter.ts'
+import type { CharterStore } from '../../../../../../../src/native/engine/cluster/node/shared/ports.ts'
 import { LOCAL_GROUP } from '../../../../../../../src/native/engine/host/local-log.ts'
 import { listOf } from '../../../../../../../src/native/engine/wire/member.ts'
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { NodeId } from '../../../../../../../src/base/identity.ts'
 import type { ClusterNode } from '../../../../../../../src/native/engine/cluster/node/node.ts'
-import type { AnswerQuestion } from '../../../../../../../src/native/engine/cluster/node/serve/inspection.ts'
+import type { AnswerQuestion } from '../../../../../../../src/native/engine/cluster/node/shared/ports.ts'
 import type { LogEvent } from '../../../../../../../src/telemetry/log/event.ts'
 import type { NodeQuestion } from '../../../../../../../src/telemetry/node/facts.ts'
 import { TestCluster } from '../../cluster.ts'

@@ -1,0 +1,119 @@
+/** Manages a node's disk: its snapshots, their exchange with other nodes, the local logs, and the room for all of them. */
+
+import type { TroupeError } from '../../../../../base/error.ts'
+import { type GroupId, META_GROUP, type NodeId } from '../../../../../base/identity.ts'
+import { FRAME } from '../../../../format/wire/request.ts'
+import { LOCAL_GROUP, LocalLog } from '../../../host/local-log.ts'
+import type { Piece } from '../../../machine/table/pieces.ts'
+import type { Group } from '../../group/group.ts'
+import type { Groups } from '../../group/groups.ts'
+import type { MovePace } from '../../group/pace.ts'
+import { SnapshotExchange, type SnapshotPace } from '../../snapshot/exchange.ts'
+import { DEFAULT_COMPACTION, Snapshotter } from '../../snapshot/snapshotter.ts'
+import type { Readiness } from '../contact/readiness.ts'
+import type { Transport } from '../contact/transport.ts'
+import type { StoredCharter } from '../join/charter.ts'
+import type { NodeContext, NodePart } from '../shared/context.ts'
+import { DiskBudget } from './disk-budget.ts'
+
+interface StorageParts {
+  readonly charter: StoredCharter
+  readonly transport: Transport
+  readonly groups: Groups
+  readonly readiness: Readiness
+}
+
+export class NodeStorage implements NodePart {
+  readonly frames: readonly number[] = [FRAME.snapshot, FRAME.snapshotReply]
+  readonly eventualLog: LocalLog
+  readonly registerLog: LocalLog
+  readonly snapshotter: Snapshotter
+  readonly disk: DiskBudget
+  readonly exchange: SnapshotExchange
+  readonly #context: NodeContext
+  readonly #groups: Groups
+
+  constructor(context: NodeContext, parts: StorageParts) {
+    const { ports, settings } = context
+    const { charter, transport, groups, readiness } = parts
+    const { compaction = DEFAULT_COMPACTION } = settings
+    this.#context = context
+    this.#groups = groups
+    const isVolatile = settings.durability === 'memory'
+    const newLog = (group: GroupId, bytesBetween: number): LocalLog =>
+      new LocalLog(ports, { group, isVolatile, isDamaged: charter.isDamaged(group), bytesBetween })
+    // Eventually consistent maps get as much log as all shards together, and registers an eighth of that.
+    this.eventualLog = newLog(LOCAL_GROUP.eventual, compaction.bytesBetween)
+    this.registerLog = newLog(LOCAL_GROUP.paxos, compaction.bytesBetween / 8)
+    const damaged = (group: GroupId, error: TroupeError): void => this.#replaceSnapshot(group, error)
+    const isComplete = (): boolean => readiness.areReady(groups.members, ports.self)
+    const shortened = (): void => this.reviewLocalLogs()
+    this.snapshotter = new Snapshotter({ ...ports, damaged, isComplete, shortened }, compaction)
+    const stores = [this.eventualLog, this.registerLog]
+    this.disk = new DiskBudget(context, { ...parts, snapshotter: this.snapshotter, stores })
+    this.exchange = new SnapshotExchange({
+      guard: ports.guard,
+      damaged,
+      store: ports.snapshots,
+      fits: (bytes) => this.disk.fits(bytes),
+      sendFrame: (to, frame) => transport.sendFrame(to, frame),
+      machine: (group, index) => groups.machineAt(group, index),
+      mayLead: (group, node, term) => groups.get(group)?.core.mayLead(node, term) ?? false,
+      paceOf: (group, to) => snapshotPace(groups.pace, groups.get(group), to),
+      submit: (group, request) => groups.get(group)?.submit(request),
+      mend: (group, piece, done) => mend(groups.get(group), piece, done),
+    })
+  }
+
+  received(from: NodeId, frame: Uint8Array): void {
+    this.exchange.frame(from, frame)
+  }
+
+  lost(node: NodeId): void {
+    this.exchange.peerLost(node)
+  }
+
+  review(reviewed: readonly Group[]): boolean {
+    const { log, clock, schedule } = this.#context.ports
+    this.disk.review()
+    this.snapshotter.review(this.#groups.all, reviewed)
+    if (log.room !== undefined && log.isDirty) schedule()
+    this.exchange.review(clock.now())
+    return false
+  }
+
+  /** Shortens the local logs that are long, or that keep old segments. */
+  reviewLocalLogs(): void {
+    this.eventualLog.review()
+    this.registerLog.review()
+  }
+
+  stop(): void {
+    this.snapshotter.stop()
+    this.eventualLog.stop()
+    this.registerLog.stop()
+    this.exchange.close()
+  }
+
+  /** Replaces a snapshot that the disk has damaged, from the state in memory. */
+  #replaceSnapshot(id: GroupId, error: TroupeError): void {
+    const group = this.#groups.get(id)
+    if (group === undefined || !this.snapshotter.renew(group)) return
+    this.#context.ports.observe({ type: 'renewed', group: id, error })
+    this.snapshotter.review(this.#groups.all)
+  }
+}
+
+/** Limits how fast a new replica gets its snapshot. Returns undefined unless it goes to a learner of a shard's group. */
+function snapshotPace(pace: MovePace, group: Group | undefined, to: NodeId): SnapshotPace | undefined {
+  if (group === undefined || group.id === META_GROUP || !group.core.configuration.learners.includes(to)) return
+  const { core } = group
+  const begun = core.last.index
+  return { pace, owed: () => (pace.rules.isPaused ? 0 : 2 * core.bytes(begun, core.last.index)) }
+}
+
+function mend(group: Group | undefined, piece: Piece, done: () => void): void {
+  for (const shard of group?.machine.shards.keys() ?? []) if (group?.shard(shard)?.answers.mend(piece, done)) return
+  // No shard has the piece, so an entry after the snapshot has deleted it.
+  done()
+}
