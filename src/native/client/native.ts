@@ -51,16 +51,16 @@ export interface NativeDriver extends CompleteDriver {
  */
 export function nativeDriver(options: NativeDriverOptions): NativeDriver {
   const router = new Router(options)
-  const maps = new NativeMaps(router, options)
-  if (router.invariants !== undefined) new SpotCheck(router, options, router.invariants)
-  const topics = new NativeTopics(router, options)
+  const maps = new NativeMaps(router)
+  if (router.invariants !== undefined) new SpotCheck(router, router.invariants)
+  const topics = new NativeTopics(router)
   const queues = new NativeQueues(router, options, (name, call) => topics.prepare(name, call))
   const leaderless = {
-    eventualMaps: new NativeEventualMaps(router, options.clock),
+    eventualMaps: new NativeEventualMaps(router),
     registers: new NativeRegisters(router),
   }
-  const locks = new NativeLeases(router, options)
-  const backup = new Backup(router, { ...options, ...leaderless })
+  const locks = new NativeLeases(router)
+  const backup = new Backup(router, leaderless)
   const restoration = new Restoration(router, { ...leaderless, maps })
   const measures = (call: CallOptions): Promise<Measures> =>
     askMeasures(router, (topic, group) => topics.lagOf(topic, group, call), call)
@@ -74,15 +74,15 @@ export function nativeDriver(options: NativeDriverOptions): NativeDriver {
     queueAdmin: queues,
     messages: queues,
     flows: queues,
-    schedules: queues,
+    schedules: queues.schedules,
     topics,
     topicAdmin: topics,
     locks,
     elections: locks,
     leases: locks,
-    peers: new NativePeers(router, options),
+    peers: new NativePeers(router),
     transactions: queues.transactions,
-    spans: options.spans ?? new NativeSpans(router, options),
+    spans: options.spans ?? new NativeSpans(router),
     nodes: new NativeNodes(router),
     backups: {
       blocks: backup.blocks.bind(backup),

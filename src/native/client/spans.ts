@@ -5,17 +5,14 @@ import type { SpanRecord } from '../../telemetry/span.ts'
 import { readSpans } from '../../telemetry/trace/read-spans.ts'
 import { NO_SHARD, OPERATION } from '../format/wire/request.ts'
 import { REPORT_LIMIT_BYTES } from '../format/wire/trace.ts'
-import type { BackoffPorts } from './route/retry-timer.ts'
 import type { Router } from './route/router.ts'
 import { ShardStream } from './stream/shard-stream.ts'
 
 export class NativeSpans implements SpanExchange {
   readonly #router: Router
-  readonly #ports: BackoffPorts
 
-  constructor(router: Router, ports: BackoffPorts) {
+  constructor(router: Router) {
     this.#router = router
-    this.#ports = ports
   }
 
   get isWanted(): boolean | undefined {
@@ -39,12 +36,7 @@ export class NativeSpans implements SpanExchange {
   collect(receive: (spans: readonly SpanRecord[]) => void): () => void {
     const event = (bytes: Uint8Array): void => receive(readSpans(new TextDecoder().decode(bytes)))
     const handler = { encode: () => {}, event, lost: () => {} }
-    const stream = new ShardStream(
-      { operation: OPERATION.collect, shard: NO_SHARD },
-      this.#router,
-      this.#ports,
-      handler,
-    )
+    const stream = new ShardStream({ operation: OPERATION.collect, shard: NO_SHARD }, this.#router, handler)
     stream.begin()
     return () => stream.end()
   }

@@ -1,28 +1,25 @@
 /** Backs up a cluster: copies all shards as they are at one moment, and reads the copies. */
 
+import { Backoff, type Pauses } from '../../../base/backoff.ts'
 import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
 import { dateAt } from '../../../base/calendar/date.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { comparePoints, FIRST_POINT, readIntervals } from '../../../base/key/key-interval.ts'
-import { type Random, randomId } from '../../../base/random.ts'
-import type { Millis, TimePorts } from '../../../base/time.ts'
+import { randomId } from '../../../base/random.ts'
+import type { Millis } from '../../../base/time.ts'
+import { pause } from '../../../call/pause.ts'
 import type { CallOptions, EventualOptions } from '../../../contract/contract.ts'
 import { COPY_ANSWER, type CopyRequest, writeCopyRequest } from '../../format/wire/copy.ts'
 import { OPERATION } from '../../format/wire/request.ts'
-import { Bodies, leaderVerb } from '../route/body.ts'
+import { requestVerb } from '../route/body.ts'
 import { Operation } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import { EntryBlocks, type LeaderlessMaps, leaderlessBlocks } from './entries.ts'
 import { type BackupBlock, type BackupHeader, type CopiedRange, FORMAT } from './format.ts'
 
-export interface BackupPorts extends TimePorts {
-  readonly random: Random
-}
-
 /** How often all shards are copied again, after one of them has not stood still or has lost its leader. */
 const ATTEMPTS = 20
-/** The pause before the second attempt. It grows by as much each time. */
-const PAUSE_MS: Millis = 100
+const COPY_PAUSES: Pauses = { firstMs: 100, longestMs: 2000, growth: 1.5 }
 
 /** How often the next part of each waiting shard is read, because a leader drops a copy that nobody reads. */
 const RENEW_MS: Millis = 120_000
@@ -32,7 +29,7 @@ interface CopyAnswer {
   readonly part: Uint8Array
 }
 
-const COPY = leaderVerb<CopyAnswer>(OPERATION.copy, (bytes) => {
+const COPY = requestVerb<CopyAnswer>(OPERATION.copy, (bytes) => {
   const reader = new ByteReader(bytes)
   return { state: reader.u8(), part: reader.raw(reader.remaining) }
 })
@@ -51,12 +48,11 @@ export interface BackupPosition {
 
 export class Backup {
   readonly #router: Router
-  readonly #ports: BackupPorts & LeaderlessMaps
-  readonly #bodies = new Bodies()
+  readonly #maps: LeaderlessMaps
 
-  constructor(router: Router, ports: BackupPorts & LeaderlessMaps) {
+  constructor(router: Router, maps: LeaderlessMaps) {
     this.#router = router
-    this.#ports = ports
+    this.#maps = maps
   }
 
   /**
@@ -65,7 +61,7 @@ export class Backup {
    * @param from where an earlier backup has stopped; it begins again if the cluster does not have its copies any more
    */
   async *blocks({ without = [], ...options }: BackupOptions = {}, from?: BackupPosition): AsyncGenerator<BackupBlock> {
-    const after = await this.#ports.eventualMaps.allChanges(without, options)
+    const after = await this.#maps.eventualMaps.allChanges(without, options)
     let position = from
     for (let attempt = 1; ; attempt++) {
       if (position === undefined) {
@@ -93,13 +89,13 @@ export class Backup {
     const counts = [...parts]
     const entries = new EntryBlocks()
     const waiting = shardsOf(header)
-    let renewedAt = this.#ports.clock.now()
+    let renewedAt = this.#router.clock.now()
     for (let shard = waiting.shift(); shard !== undefined; shard = waiting.shift()) {
       const isRange = shard >= header.shards
       let part = counts[shard] ?? 0
       for (; ; part++) {
-        if (this.#ports.clock.now() - renewedAt >= RENEW_MS) {
-          renewedAt = this.#ports.clock.now()
+        if (this.#router.clock.now() - renewedAt >= RENEW_MS) {
+          renewedAt = this.#router.clock.now()
           for (const other of waiting)
             await this.#ask(other, { step: 'read', backup, part: counts[other] ?? 0 }, options)
         }
@@ -112,13 +108,14 @@ export class Backup {
       }
       if (!isRange) counts[shard] = part
     }
-    yield* leaderlessBlocks(this.#ports, entries, options)
+    yield* leaderlessBlocks(this.#maps, entries, options)
     return counts
   }
 
   /** Copies all shards at one moment. Each leader confirms that its log has stood still until all had their copies. */
   async #copy(options: CallOptions): Promise<BackupHeader> {
-    const { clock, scheduler, random } = this.#ports
+    const { clock, random } = this.#router
+    const backoff = new Backoff(COPY_PAUSES, random)
     for (let attempt = 1; attempt <= ATTEMPTS; attempt++) {
       const backup = randomId(random)
       const { length: shards } = await this.#router.whenReady(options)
@@ -136,7 +133,7 @@ export class Backup {
         return { format: FORMAT, backup, cluster, savedAt, shards, level: sessions.level, ranges }
       }
       await this.#inAll(all, { step: 'end', backup, part: 0 }, options)
-      await new Promise<void>((resolve) => void scheduler.at(clock.now() + attempt * PAUSE_MS, resolve))
+      await pause(this.#router, backoff.next())
     }
     throw unsettled()
   }
@@ -146,7 +143,7 @@ export class Backup {
   }
 
   #ask(shard: number, request: CopyRequest, options: CallOptions): Promise<CopyAnswer> {
-    const value = this.#bodies.write((writer: ByteWriter) => writeCopyRequest(writer, request))
+    const value = this.#router.bodies.write((writer: ByteWriter) => writeCopyRequest(writer, request))
     return this.#router.submit(new Operation(COPY, { shard, value }), options)
   }
 }

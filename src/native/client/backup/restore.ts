@@ -7,7 +7,6 @@ import { ANONYMOUS, COMMAND, type CommandReply, decodeCommandReply, encodeHead }
 import { encodeRestore, type RestoreStep } from '../../format/command/restore.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { listRangedMaps } from '../map/list.ts'
-import { Bodies } from '../route/body.ts'
 import { refusal } from '../route/failure.ts'
 import { Operation, SendAgain, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
@@ -53,7 +52,6 @@ export interface Cancellation {
 export class Restoration {
   readonly #router: Router
   readonly #maps: RestoredMaps
-  readonly #bodies = new Bodies()
 
   constructor(router: Router, maps: RestoredMaps) {
     this.#router = router
@@ -159,7 +157,7 @@ export class Restoration {
   }
 
   #step(shard: number, step: RestoreStep, options: CallOptions): Promise<CommandReply> {
-    const value = this.#bodies.write((writer) => encodeRestore(writer, step))
+    const value = this.#router.bodies.write((writer) => encodeRestore(writer, step))
     return this.#router.submit(new Operation(RESTORE, { shard, value }), options)
   }
 }

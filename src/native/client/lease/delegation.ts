@@ -3,24 +3,24 @@
 import { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
 import { encodeLease } from '../../format/command/lease.ts'
 import { OPERATION } from '../../format/wire/request.ts'
-import { leaderVerb } from '../route/body.ts'
+import { anyNodeVerb, requestVerb } from '../route/body.ts'
 import type { Errand, Renewals, Renewed } from '../route/deputy.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 
 /** Extends a lease. The answer lists the lease if it does not exist any more. */
 export const KEEP_ALIVE: Verb<boolean> = {
-  ...leaderVerb(OPERATION.keepAlive, (bytes): boolean => new ByteReader(bytes).remaining === 0),
+  ...requestVerb(OPERATION.keepAlive, (bytes): boolean => new ByteReader(bytes).remaining === 0),
   isRenewal: true,
 }
-const VOUCH: Verb<boolean> = { ...leaderVerb(OPERATION.vouch, () => true), isForAnyNode: true }
+const VOUCH: Verb<boolean> = anyNodeVerb(OPERATION.vouch, () => true)
 
 /** The part of the ttl after which a renewal is late. The program itself renews after a third at the latest. */
 const LATE = 0.4
 
 /** Renews whenever the program is late, until the errand ends. */
 export function runErrand(router: Router, { renewed, ttl, pauseLimit }: Errand, renewals: Renewals): void {
-  const { clock, scheduler } = router.options
+  const { clock, scheduler } = router
   const renew = async (now: number): Promise<void> => {
     const exists = await router.submit(renewalOf(renewed), { timeout: ttl })
     if (exists) renewals.deputyAt = Math.max(renewals.deputyAt, now)

@@ -6,6 +6,8 @@ import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type Scheduler } from '../../../base/time.ts'
 import { JoinedSignal } from '../../../call/aborts.ts'
 import { atDeadline, timeLeft } from '../../../call/deadlines.ts'
+import { EndableIterator } from '../../../call/endable-iterator.ts'
+import { pause } from '../../../call/pause.ts'
 import { standing } from '../../../call/standing.ts'
 import type {
   AcquireOptions,
@@ -18,7 +20,7 @@ import type {
 } from '../../../contract/contract.ts'
 import { otherPermits } from '../../../contract/errors.ts'
 import type { Measured } from '../../../telemetry/metric/call-meters.ts'
-import { ANSWER_HEAD_BYTES, COMMAND, decodeCommandReply } from '../../format/command/command.ts'
+import { ANSWER_HEAD_BYTES, decodeCommandReply } from '../../format/command/command.ts'
 import {
   type AcquireCommand,
   attachPart,
@@ -36,19 +38,17 @@ import {
   placeOfLock,
 } from '../../format/command/lease.ts'
 import { CORRECTED_LEVEL } from '../../format/command/level.ts'
-import { ASK, Bodies, commandVerb } from '../route/body.ts'
+import { ASK, commandVerb, TRANSACTION } from '../route/body.ts'
+import { readPages } from '../route/lists.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import { changePart, tokenNumber } from '../route/parts.ts'
-import type { BackoffPorts } from '../route/retry-timer.ts'
-import type { Router, Subscriber } from '../route/router.ts'
+import { ENDLESS, type Router, type Subscriber } from '../route/router.ts'
 import { watch } from '../stream/watch.ts'
-import { type LeaseParts, SessionLease } from './session-lease.ts'
+import { SessionLease } from './session-lease.ts'
 
 const ACQUIRE = commandVerb(LEASE_COMMAND.acquire)
 const ACQUIRED: Measured = { kind: 'lock', operation: 'acquire' }
 const LET_GO = commandVerb(LEASE_COMMAND.letGo)
-const TRANSACTION = commandVerb(COMMAND.transaction)
-const PAGE_LIMIT = 1000
 const KNOWN_LIMIT = 1000
 const LEAST_TTL_MS: Millis = 1000
 /** Pause before a place in a lock's queue is asked for again, after an outage or overload. */
@@ -59,17 +59,17 @@ const PLACE_LOST = ['LEASE_LOST', 'FENCED', 'OUTCOME_UNKNOWN'] as const
 const TRANSIENT = [...PLACE_LOST, 'NO_QUORUM', 'UNREACHABLE', 'OVERLOADED', 'TIMEOUT'] as const
 
 export class NativeLeases implements LeaseFacet {
-  readonly #parts: LeaseParts
+  readonly #router: Router
   readonly #known = new Map<string, KnownLock>()
   readonly #turnstile: Turnstile
 
-  constructor(router: Router, ports: BackoffPorts) {
-    this.#parts = { router, ports, bodies: new Bodies() }
-    this.#turnstile = new Turnstile(ports.scheduler)
+  constructor(router: Router) {
+    this.#router = router
+    this.#turnstile = new Turnstile(router.scheduler)
   }
 
   acquire(name: string, options: AcquireOptions): Promise<Hold> {
-    const { meters } = this.#parts.router
+    const { meters } = this.#router
     const acquire = (): Promise<Hold> => this.#acquire(name, options)
     return meters === undefined ? acquire() : meters.measure(ACQUIRED, name, acquire)
   }
@@ -79,7 +79,7 @@ export class NativeLeases implements LeaseFacet {
     const before = known.token
     const hold = await this.#acquireInTime(name, options, known)
     if (hold.token <= before)
-      this.#parts.router.invariants?.violated('one-owner', `lock '${name}' gave out a token that is not new`)
+      this.#router.invariants?.violated('one-owner', `lock '${name}' gave out a token that is not new`)
     if (hold.token > known.token) known.token = hold.token
     return hold
   }
@@ -95,7 +95,7 @@ export class NativeLeases implements LeaseFacet {
   }
 
   async #acquireInTime(name: string, options: AcquireOptions, known: KnownLock): Promise<Hold> {
-    const { clock } = this.#parts.ports
+    const { clock } = this.#router
     checkTtl(options.ttl)
     const deadline = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
     for (;;) {
@@ -107,25 +107,20 @@ export class NativeLeases implements LeaseFacet {
         const isLate = clock.now() + AGAIN_MS >= deadline
         if (isLate && isTroupeError(error, ...PLACE_LOST)) throw timeoutOf(name)
         if (isLate || !isTroupeError(error, ...TRANSIENT)) throw error
-        await this.#pause()
+        await pause(this.#router, AGAIN_MS)
       }
     }
-  }
-
-  #pause(): Promise<void> {
-    const { clock, scheduler } = this.#parts.ports
-    return new Promise((resolve) => void scheduler.at(clock.now() + AGAIN_MS, resolve))
   }
 
   async #acquireOnce(name: string, options: AcquireOptions, known: KnownLock): Promise<Hold> {
     await new Promise<void>((resolve) => this.#turnstile.pass(resolve))
     const call = callOf(options)
-    await this.#parts.router.whenReady(call)
+    await this.#router.whenReady(call)
     const { permits, of, wait, value, lockDelay, ttl, pauseLimit } = options
-    if (pauseLimit !== undefined) await this.#parts.router.options.deputy?.ready()
-    const { clock } = this.#parts.ports
+    if (pauseLimit !== undefined) await this.#router.options.deputy?.ready()
+    const { clock } = this.#router
     const begun = clock.now()
-    const { lease, granted } = SessionLease.begin(this.#parts, this.#shardOf(name), known.ttlFor(ttl), call)
+    const { lease, granted } = SessionLease.begin(this.#router, this.#shardOf(name), known.ttlFor(ttl), call)
     granted.then(
       () => known.granted(clock.now() - begun),
       () => {},
@@ -145,64 +140,31 @@ export class NativeLeases implements LeaseFacet {
   }
 
   observe(name: string, { signal }: { readonly signal?: AbortSignal }): AsyncIterable<LockStatus> {
-    return { [Symbol.asyncIterator]: () => this.#observed(name, signal) }
-  }
-
-  /**
-   * Yields the states of a lock. Returns an iterator that can be left while it waits for the next change, which a
-   * generator cannot.
-   */
-  #observed(name: string, signal: AbortSignal | undefined): AsyncIterator<LockStatus, undefined> {
-    const leaving = new JoinedSignal(this.#parts.router.aborts, [signal])
-    const states = this.#states(name, { signal: leaving.signal, timeout: Number.POSITIVE_INFINITY })
-    let hasLeft = false
-    const end = { done: true, value: undefined } as const
-    return {
-      async next() {
-        try {
-          const { done, value } = await states.next()
-          return done === true ? end : { done: false, value: statusOf(name, value) }
-        } catch (error) {
-          leaving.release()
-          if (hasLeft) return end
-          throw error
-        }
-      },
-      async return() {
-        hasLeft = true
-        leaving.release()
-        leaving.abort(undefined)
-        await states.return(undefined)
-        return end
-      },
-    }
+    const follow = (source: AbortSignal | undefined): JoinedSignal => new JoinedSignal(this.#router.aborts, [source])
+    const states = (end: AbortSignal): AsyncGenerator<LockStatus> => this.#states(name, { ...ENDLESS, signal: end })
+    return { [Symbol.asyncIterator]: () => new EndableIterator({ follow }, signal, states) }
   }
 
   async verify(name: string, token: bigint, options: CallOptions): Promise<boolean> {
-    const value = this.#parts.bodies.write((writer) => encodeVerify(writer, name, tokenNumber(token)))
-    const answer = await this.#parts.router.submit(onLock(ASK, name, value), options)
+    const value = this.#router.bodies.write((writer) => encodeVerify(writer, name, tokenNumber(token)))
+    const answer = await this.#router.submit(onLock(ASK, name, value), options)
     return decodeCommandReply(answer).status === 'ok'
   }
 
   async lease({ ttl, ...options }: CallOptions & { readonly ttl: Millis }): Promise<LeaseHold> {
     checkTtl(ttl)
-    await this.#parts.router.whenReady(options)
-    if (this.#parts.router.isClosed) throw this.#parts.router.closedError
-    return new NativeLeaseHold(this.#parts, ttl)
+    await this.#router.whenReady(options)
+    if (this.#router.isClosed) throw this.#router.closedError
+    return new NativeLeaseHold(this.#router, ttl)
   }
 
   async locks(options: CallOptions): Promise<readonly LockStatus[]> {
-    const groups = await this.#parts.router.whenReady(options)
     const found: LockStatus[] = []
-    for (let shard = 0; shard < groups.length; shard++) {
-      for (let after: string | undefined = ''; after !== undefined; ) {
-        const from: string = after
-        const value = this.#parts.bodies.write((writer) => encodeLocks(writer, from, PAGE_LIMIT))
-        const page = decodeLocks(await this.#parts.router.submit(new Operation(ASK, { shard, value }), options))
-        for (const { name, state } of page.locks) found.push(statusOf(name, state))
-        after = page.hasMore ? page.locks.at(-1)?.name : undefined
-      }
-    }
+    await readPages(this.#router, { encode: encodeLocks }, options, (answer) => {
+      const { locks, hasMore } = decodeLocks(answer)
+      for (const { name, state } of locks) found.push(statusOf(name, state))
+      return hasMore ? locks.at(-1)?.name : undefined
+    })
     return found.sort((a, b) => (a.name < b.name ? -1 : 1))
   }
 
@@ -228,24 +190,24 @@ export class NativeLeases implements LeaseFacet {
     // place remains until the old lease has ended.
     const next = state?.waiters.findLast(({ value }) => equalBytes(value, to))?.lease ?? 0
     const command = { lock: name, lease: lease.id, to: next }
-    const value = this.#parts.bodies.write((writer) => encodeLetGo(writer, command))
-    await this.#parts.router.submit(onLock(LET_GO, name, value), options)
+    const value = this.#router.bodies.write((writer) => encodeLetGo(writer, command))
+    await this.#router.submit(onLock(LET_GO, name, value), options)
   }
 
   /** Asks for the lock, and waits in its queue. Returns the token. */
   async #waitForToken(asked: AcquireCommand, lease: SessionLease, options: CallOptions): Promise<bigint> {
     const first = await this.#claim(asked, options)
     if (first !== undefined) return first
-    const { clock } = this.#parts.ports
+    const { clock } = this.#router
     const deadline = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
-    const end = new JoinedSignal(this.#parts.router.aborts, [lease.lost, options.signal])
+    const end = new JoinedSignal(this.#router.aborts, [lease.lost, options.signal])
     const giveUp = (): void => end.abort(timeoutOf(asked.lock))
-    const timing = atDeadline(this.#parts.ports, deadline, () => this.#turnstile.pass(giveUp))
+    const timing = atDeadline(this.#router, deadline, () => this.#turnstile.pass(giveUp))
     try {
       const call = { signal: end.signal, timeout: Number.POSITIVE_INFINITY }
       // Until all members have level 3, a waiting client gets no notice of its own, so it watches every change of the
       // lock.
-      const isTold = this.#parts.router.sessions.level >= CORRECTED_LEVEL
+      const isTold = this.#router.sessions.level >= CORRECTED_LEVEL
       const news = isTold ? { map: GRANT_MAP, key: `${lease.id}` } : { map: LOCK_MAP, key: asked.lock }
       // The leader ends the lease of a waiting client that has no watch open, and cannot tell it. So ask again.
       const onResumed = (): void =>
@@ -263,10 +225,9 @@ export class NativeLeases implements LeaseFacet {
 
   /** Sends the request for a lock. Returns the token, or undefined if the client has to wait. */
   async #claim(asked: AcquireCommand, options: CallOptions): Promise<bigint | undefined> {
-    const { bodies, router } = this.#parts
-    const value = bodies.write((writer) => encodeAcquire(writer, asked))
+    const value = this.#router.bodies.write((writer) => encodeAcquire(writer, asked))
     try {
-      const done = await router.submit(onLock(ACQUIRE, asked.lock, value), options)
+      const done = await this.#router.submit(onLock(ACQUIRE, asked.lock, value), options)
       return done.status === 'waiting' ? undefined : BigInt(done.revision)
     } catch (error) {
       if (!isTroupeError(error, 'CONFLICT')) throw error
@@ -280,10 +241,10 @@ export class NativeLeases implements LeaseFacet {
   }
 
   /** Yields the state of a lock now and after each change. */
-  async *#states(name: string, options: CallOptions): AsyncGenerator<LockState | undefined> {
+  async *#states(name: string, options: CallOptions): AsyncGenerator<LockStatus> {
     for await (const change of this.#changes(name, { map: LOCK_MAP, key: name, isObserver: true }, options)) {
-      if (change === undefined) yield await this.#ask(name, options)
-      else yield change.type === 'set' ? decodeLockState(change.value) : undefined
+      if (change === undefined) yield statusOf(name, await this.#ask(name, options))
+      else yield statusOf(name, change.type === 'set' ? decodeLockState(change.value) : undefined)
     }
   }
 
@@ -294,14 +255,13 @@ export class NativeLeases implements LeaseFacet {
     options: CallOptions,
     onResumed?: () => void,
   ): AsyncGenerator<Change | undefined> {
-    const { router, ports } = this.#parts
-    await router.whenReady(options)
+    await this.#router.whenReady(options)
     const range = { ...watched, from: key, until: `${key}\0`, shard: this.#shardOf(name) }
     for (;;) {
       const signal = options.signal === undefined ? {} : { signal: options.signal }
       // The watch begins before the state is read, so that no change is missed in between.
       const { changes, first } = await standing((onStanding) =>
-        watch(router, ports, range, { ...signal, onStanding, onResumed }),
+        watch(this.#router, range, { ...signal, onStanding, onResumed }),
       )
       let change = first
       try {
@@ -323,13 +283,12 @@ export class NativeLeases implements LeaseFacet {
   /** Returns the shard of a lock. The driver must know the shards already. */
   #shardOf(name: string): number {
     const { map, key } = placeOfLock(name)
-    return this.#parts.router.shardOf(map, key)
+    return this.#router.shardOf(map, key)
   }
 
   async #ask(name: string, options: CallOptions): Promise<LockState | undefined> {
-    const { bodies, router } = this.#parts
-    const value = bodies.write((writer) => encodeLockQuery(writer, name))
-    const answer = await router.submit(onLock(ASK, name, value), options)
+    const value = this.#router.bodies.write((writer) => encodeLockQuery(writer, name))
+    const answer = await this.#router.submit(onLock(ASK, name, value), options)
     return decodeCommandReply(answer).status === 'ok' ? decodeLockState(answer.subarray(ANSWER_HEAD_BYTES)) : undefined
   }
 }
@@ -416,17 +375,17 @@ class NativeHold implements Hold {
 
 /** The keys of a lease lie in several shards, and each shard has a session lease of its own. */
 class NativeLeaseHold implements LeaseHold, Subscriber {
-  readonly #parts: LeaseParts
+  readonly #router: Router
   readonly #ttl: Millis
   readonly #controller = new AbortController()
   readonly #leases = new Map<number, Promise<SessionLease>>()
   readonly #granted: SessionLease[] = []
   #isOver = false
 
-  constructor(parts: LeaseParts, ttl: Millis) {
-    this.#parts = parts
+  constructor(router: Router, ttl: Millis) {
+    this.#router = router
     this.#ttl = ttl
-    parts.router.subscribers.add(this)
+    router.subscribers.add(this)
   }
 
   /** Ends the lease, even if it has no key and so no session lease yet. */
@@ -445,13 +404,15 @@ class NativeLeaseHold implements LeaseHold, Subscriber {
   async set(map: string, key: string, value: Uint8Array, options: CallOptions): Promise<void> {
     this.lost.throwIfAborted()
     if (this.#isOver) throw new TroupeError('FENCED', 'the lease has ended: create a new one with `troupe.lease`')
-    const { router, bodies } = this.#parts
-    const shard = router.shardOf(map, key)
+    const shard = this.#router.shardOf(map, key)
     const lease = await this.#leaseOf(shard, options)
     lease.lost.throwIfAborted()
-    const body = bodies.transaction([changePart({ type: 'set', map, key, value }), attachPart(map, key, lease.id)])
+    const body = this.#router.bodies.transaction([
+      changePart({ type: 'set', map, key, value }),
+      attachPart(map, key, lease.id),
+    ])
     try {
-      await router.submit(new Operation(TRANSACTION, { shard, value: body }), options)
+      await this.#router.submit(new Operation(TRANSACTION, { shard, value: body }), options)
     } catch (error) {
       if (!isTroupeError(error, 'FENCED')) throw error
       lease.ended()
@@ -462,7 +423,7 @@ class NativeLeaseHold implements LeaseHold, Subscriber {
 
   async end(options: CallOptions): Promise<void> {
     this.#isOver = true
-    this.#parts.router.subscribers.delete(this)
+    this.#router.subscribers.delete(this)
     // A shard that has refused to grant its lease has none to end.
     const leases = await Promise.allSettled(this.#leases.values())
     const granted = leases.flatMap((lease) => (lease.status === 'fulfilled' ? [lease.value] : []))
@@ -472,7 +433,7 @@ class NativeLeaseHold implements LeaseHold, Subscriber {
   #leaseOf(shard: number, options: CallOptions): Promise<SessionLease> {
     const known = this.#leases.get(shard)
     if (known !== undefined) return known
-    const granted = SessionLease.grant(this.#parts, shard, this.#ttl, options)
+    const granted = SessionLease.grant(this.#router, shard, this.#ttl, options)
     this.#leases.set(shard, granted)
     granted.then(
       (lease) => {

@@ -5,10 +5,9 @@ import { randomId } from '../../../base/random.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { encodeGrant, encodeLease, LEASE_COMMAND } from '../../format/command/lease.ts'
-import { type Bodies, commandVerb, type Done } from '../route/body.ts'
+import { commandVerb, type Done } from '../route/body.ts'
 import type { Renewals } from '../route/deputy.ts'
 import { Operation, type Verb } from '../route/operation.ts'
-import type { BackoffPorts } from '../route/retry-timer.ts'
 import type { Router, Subscriber } from '../route/router.ts'
 import { KEEP_ALIVE } from './delegation.ts'
 
@@ -23,12 +22,6 @@ const MARGIN = 1 / 16
 /** Pause before a lease is revoked again after a failure. */
 const AGAIN_MS: Millis = 1000
 
-export interface LeaseParts {
-  readonly router: Router
-  readonly bodies: Bodies
-  readonly ports: BackoffPorts
-}
-
 /**
  * Keeps a lease of this process alive. The owner trusts the lease by its own clock, from the moment when it sent the
  * last answered keep-alive. The cluster counts from the arrival of this keep-alive, which is later.
@@ -37,7 +30,7 @@ export class SessionLease implements Subscriber {
   readonly id: number
   readonly shard: number
   readonly ttl: Millis
-  readonly #parts: LeaseParts
+  readonly #router: Router
   readonly #controller = new AbortController()
   /** When the last answered keep-alive was sent, by this thread or by the deputy. */
   #renewedAt: Millis
@@ -49,12 +42,12 @@ export class SessionLease implements Subscriber {
   /** Whether the lease is being revoked in the background, because the cluster could not be reached. */
   #isRevoking = false
 
-  private constructor(parts: LeaseParts, id: number, shard: number, ttl: Millis) {
-    this.#parts = parts
+  private constructor(router: Router, id: number, shard: number, ttl: Millis) {
+    this.#router = router
     this.id = id
     this.shard = shard
     this.ttl = ttl
-    this.#renewedAt = parts.ports.clock.now()
+    this.#renewedAt = router.clock.now()
   }
 
   /**
@@ -62,7 +55,7 @@ export class SessionLease implements Subscriber {
    * right even before a timer has run.
    */
   get lost(): AbortSignal {
-    if (this.#hasRunOut(this.#parts.ports.clock.now())) this.#lose('was not kept alive in time')
+    if (this.#hasRunOut(this.#router.clock.now())) this.#lose('was not kept alive in time')
     return this.#controller.signal
   }
 
@@ -70,8 +63,8 @@ export class SessionLease implements Subscriber {
     return this.#isEnded
   }
 
-  static async grant(parts: LeaseParts, shard: number, ttl: Millis, options: CallOptions): Promise<SessionLease> {
-    const { lease, granted } = SessionLease.begin(parts, shard, ttl, options)
+  static async grant(router: Router, shard: number, ttl: Millis, options: CallOptions): Promise<SessionLease> {
+    const { lease, granted } = SessionLease.begin(router, shard, ttl, options)
     await granted
     return lease
   }
@@ -81,17 +74,17 @@ export class SessionLease implements Subscriber {
    * one.
    */
   static begin(
-    parts: LeaseParts,
+    router: Router,
     shard: number,
     ttl: Millis,
     options: CallOptions,
   ): { readonly lease: SessionLease; readonly granted: Promise<void> } {
-    const begun = parts.ports.clock.now()
-    const lease = new SessionLease(parts, randomId(parts.ports.random), shard, Math.ceil(ttl))
-    const value = parts.bodies.write((writer) => encodeGrant(writer, lease.id, lease.ttl))
-    const granted = parts.router.submit(new Operation(GRANT, { shard, value }), options).then(() => {
+    const begun = router.clock.now()
+    const lease = new SessionLease(router, randomId(router.random), shard, Math.ceil(ttl))
+    const value = router.bodies.write((writer) => encodeGrant(writer, lease.id, lease.ttl))
+    const granted = router.submit(new Operation(GRANT, { shard, value }), options).then(() => {
       if (lease.#isEnded) return
-      parts.router.subscribers.add(lease)
+      router.subscribers.add(lease)
       // The lease lasts from the moment when it was asked for.
       lease.#keepFrom(begun)
     })
@@ -101,7 +94,7 @@ export class SessionLease implements Subscriber {
   /** Lets the deputy renew the lease while the event loop is blocked, for at most `pauseLimit`. */
   delegate(pauseLimit: Millis): void {
     const errand = { renewed: { shard: this.shard, lease: this.id }, ttl: this.ttl, pauseLimit }
-    this.#renewals = this.#parts.router.options.deputy?.take(errand, this.#renewedAt)
+    this.#renewals = this.#router.options.deputy?.take(errand, this.#renewedAt)
   }
 
   /** Ends the lease at once, so that others need not wait until it runs out. */
@@ -147,23 +140,23 @@ export class SessionLease implements Subscriber {
   #keepRevoking(): void {
     if (this.#isRevoking || this.#isGone) return
     this.#isRevoking = true
-    const { clock, scheduler } = this.#parts.ports
+    const { clock, scheduler } = this.#router
     const end = clock.now() + 2 * this.ttl
     const again = (): void => {
       const left = end - clock.now()
-      if (left <= 0 || this.#isGone || this.#parts.router.isClosed) return
+      if (left <= 0 || this.#isGone || this.#router.isClosed) return
       this.#revoke({ timeout: left }).catch(() => void scheduler.at(clock.now() + AGAIN_MS, again))
     }
     again()
   }
 
   async #revoke(options: CallOptions): Promise<void> {
-    await this.#parts.router.submit(new Operation(REVOKE, { shard: this.shard, value: this.#body() }), options)
+    await this.#router.submit(new Operation(REVOKE, { shard: this.shard, value: this.#body() }), options)
     this.#isGone = true
   }
 
   #body(): Uint8Array {
-    return this.#parts.bodies.write((writer) => encodeLease(writer, this.id))
+    return this.#router.bodies.write((writer) => encodeLease(writer, this.id))
   }
 
   get #validUntil(): Millis {
@@ -180,18 +173,18 @@ export class SessionLease implements Subscriber {
     this.#renewedAt = Math.max(this.#renewedAt, sentAt)
     if (this.#renewals === undefined) return
     this.#renewals.sentAt = sentAt
-    this.#renewals.answeredAt = this.#parts.ports.clock.now()
+    this.#renewals.answeredAt = this.#router.clock.now()
   }
 
   #keepFrom(last: Millis): void {
     const at = Math.min(last + this.ttl / 3, this.#validUntil)
-    this.#timer = this.#parts.ports.scheduler.at(at, () => this.#keep())
+    this.#timer = this.#router.scheduler.at(at, () => this.#keep())
   }
 
   /** Extends the lease three times in each ttl. An answer counts if it arrives before the lease ends. */
   #keep(): void {
     if (this.#isEnded) return
-    const { clock } = this.#parts.ports
+    const { clock } = this.#router
     const now = clock.now()
     if (this.#hasRunOut(now)) {
       this.#lose('was not kept alive in time')
@@ -199,16 +192,14 @@ export class SessionLease implements Subscriber {
     }
     this.#keepFrom(now)
     const asked = new Operation(KEEP_ALIVE, { shard: this.shard, value: this.#body() })
-    this.#parts.router
-      .submit(asked, { timeout: this.#renewals === undefined ? this.#validUntil - now : this.ttl })
-      .then(
-        (exists) => {
-          if (exists) this.#renewed(now)
-          else this.ended()
-        },
-        // A failed keep-alive needs no handling, because the next one follows in time.
-        () => {},
-      )
+    this.#router.submit(asked, { timeout: this.#renewals === undefined ? this.#validUntil - now : this.ttl }).then(
+      (exists) => {
+        if (exists) this.#renewed(now)
+        else this.ended()
+      },
+      // A failed keep-alive needs no handling, because the next one follows in time.
+      () => {},
+    )
   }
 
   #lose(why: string, cause?: unknown): void {
@@ -221,7 +212,7 @@ export class SessionLease implements Subscriber {
 
   #stop(): void {
     this.#isEnded = true
-    this.#parts.router.subscribers.delete(this)
+    this.#router.subscribers.delete(this)
     this.#timer?.cancel()
     if (this.#renewals !== undefined) this.#renewals.isEnded = true
   }

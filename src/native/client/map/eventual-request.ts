@@ -1,5 +1,6 @@
 /** The request of a write of an eventually consistent map. It is encoded straight into its frame. */
 
+import { type Pauses, pauseLength } from '../../../base/backoff.ts'
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import type { Dot } from '../../../base/causality/dot.ts'
 import { type Stamp, stampAt } from '../../../base/causality/hybrid-clock.ts'
@@ -19,7 +20,7 @@ const NO_DOTS: readonly Dot[] = Object.freeze([])
  * How long a write may be under way, at least. A node that gets it later does not execute it, and the write is sent again
  * with twice the time.
  */
-const FRESH_MS: Millis = 500
+const FRESH: Pauses = { firstMs: 500, longestMs: Number.POSITIVE_INFINITY }
 /** How long after the first write of a wave others may join it. They have that much less time. */
 const JOIN_MS: Millis = 100
 
@@ -51,7 +52,7 @@ export class NodeTimes {
 
   /** The latest time at which a node executes a write; 0 for no limit. */
   until(sentAt: Millis, repeats: number): Stamp {
-    const freshMs = Math.max(FRESH_MS * 2 ** repeats, 2 * this.#lastMs)
+    const freshMs = Math.max(pauseLength(FRESH, repeats), 2 * this.#lastMs)
     return this.#time === 0 ? 0 : this.#time + stampAt(sentAt - this.#at + freshMs)
   }
 }

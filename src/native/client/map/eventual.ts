@@ -3,7 +3,6 @@
 import { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
 import { type Dot, readDots } from '../../../base/causality/dot.ts'
 import { isTroupeError } from '../../../base/error.ts'
-import type { Clock } from '../../../base/time.ts'
 import type {
   CallOptions,
   EventualEntry,
@@ -29,19 +28,14 @@ import {
   writeEventualRequest,
 } from '../../format/wire/eventual.ts'
 import { NO_SHARD, OPERATION } from '../../format/wire/request.ts'
+import { encodeValue } from '../route/body.ts'
 import { type Asked, Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import { conditionOf, NodeTimes, WriteRequest } from './eventual-request.ts'
 
 type Place = Pick<Asked, 'map' | 'key'>
 
-const COMMON = {
-  operation: OPERATION.eventual,
-  isForAnyNode: true,
-  encode(writer: ByteWriter, { value }: { readonly value: Uint8Array }): void {
-    writer.raw(value)
-  },
-} as const
+const COMMON = { operation: OPERATION.eventual, isForAnyNode: true, encode: encodeValue } as const
 
 const READ: Verb<Pick<EventualFound, 'items' | 'seen'> & Pick<Receipt, 'ageMs'>> = {
   ...COMMON,
@@ -88,9 +82,9 @@ export class NativeEventualMaps implements EventualMaps {
   readonly #writer = new ByteWriter()
   #receipt: Receipt = { guarantee: 'eventual', shard: NO_SHARD, ageMs: 0, durability: 'memory', copies: 1 }
 
-  constructor(router: Router, clock: Clock) {
+  constructor(router: Router) {
     this.#router = router
-    this.#times = new NodeTimes(clock)
+    this.#times = new NodeTimes(router.clock)
   }
 
   async read(map: string, key: string, options: EventualReadOptions): Promise<EventualFound> {

@@ -22,9 +22,7 @@ export async function listRangedMaps(router: Router, options: CallOptions): Prom
     const encode: typeof MAPS.encode = (writer, after, limit) => encodeMaps(writer, after, limit, intervals)
     return readList(router, { ...MAPS, encode }, options, [shard])
   }
-  return summed(
-    (await despiteMoves(router.options, options, () => Promise.all(lanes.rangeShards.map(readShard)))).flat(),
-  )
+  return summed((await despiteMoves(router, options, () => Promise.all(lanes.rangeShards.map(readShard)))).flat())
 }
 
 function summed(parts: readonly MapSize[]): readonly MapSize[] {

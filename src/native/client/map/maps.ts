@@ -22,10 +22,9 @@ import type {
   Written,
 } from '../../../contract/contract.ts'
 import { COMMAND } from '../../format/command/command.ts'
-import { Bodies, commandVerb } from '../route/body.ts'
+import { commandVerb } from '../route/body.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import { type ChangeEffect, changePart, fenceOf, revisionNumber } from '../route/parts.ts'
-import type { BackoffPorts } from '../route/retry-timer.ts'
 import { ENDLESS, Router } from '../route/router.ts'
 import { orderedKey } from '../route/write-order.ts'
 import type { WatchedPlace } from '../stream/layout.ts'
@@ -38,13 +37,10 @@ import { PagedScan, scan } from './scan.ts'
 
 export class NativeMaps implements Maps, Watches {
   readonly #router: Router
-  readonly #ports: BackoffPorts
-  readonly #bodies = new Bodies()
   readonly #ranged: RangedMaps
 
-  constructor(router: Router, ports: BackoffPorts) {
+  constructor(router: Router) {
     this.#router = router
-    this.#ports = ports
     this.#ranged = new RangedMaps(router)
   }
 
@@ -133,7 +129,7 @@ export class NativeMaps implements Maps, Watches {
     const { fence } = options
     const shard = this.#router.shardOf(change.map, change.key)
     const guard = fence === undefined ? [] : [fenceOf(this.#router, fence, shard)]
-    const value = this.#bodies.transaction([...guard, changePart(change)])
+    const value = this.#router.bodies.transaction([...guard, changePart(change)])
     const done = await this.#router.submit(
       new Operation(verbs[change.type], { map: change.map, key: change.key, shard, value }),
       options,
@@ -142,8 +138,8 @@ export class NativeMaps implements Maps, Watches {
   }
 
   clear(map: string, options: CallOptions): Promise<number> {
-    if (isRanged(map)) return this.#ranged.clear(this.#bodies, map, options)
-    return clearMap(this.#router, this.#bodies, map, options)
+    if (isRanged(map)) return this.#ranged.clear(map, options)
+    return clearMap(this.#router, map, options)
   }
 
   list(options: CallOptions): Promise<readonly MapSize[]> {
@@ -154,7 +150,7 @@ export class NativeMaps implements Maps, Watches {
     const ready = (): Promise<void> => this.#ranged.whenReady(ENDLESS)
     const revisionOf = (part: WatchedPlace): Promise<number | undefined> => this.#ranged.revisionOf(part)
     const watchStored = (stored: KeyRange): AsyncIterable<Change> =>
-      watch(this.#router, { ...this.#ports, ready, revisionOf }, { map, ...stored }, options)
+      watch(this.#router, { map, ...stored }, { ...options, ready, revisionOf })
     return isHashRanged(map) ? watchSlots(watchStored, range) : watchStored(range)
   }
 }
@@ -187,9 +183,9 @@ function conditionOf({ ifRevision }: WriteOptions): { readonly ifRevision?: bigi
 const CLEAR = commandVerb(COMMAND.clear)
 
 /** Deletes all keys of a map, and resolves with the number of deleted keys. */
-async function clearMap(router: Router, bodies: Bodies, map: string, options: CallOptions): Promise<number> {
+async function clearMap(router: Router, map: string, options: CallOptions): Promise<number> {
   const shards = await router.whenReady(options)
-  const value = bodies.write((writer) => writer.text(map))
+  const value = router.bodies.write((writer) => writer.text(map))
   const cleared = await inSteps((step) =>
     allEnded(shards.map((_, shard) => step(router.submit(new Operation(CLEAR, { shard, value }), options)))),
   )

@@ -1,17 +1,19 @@
 /** Reads, deletes and finds the keys of maps that are sharded by ranges. */
 
+import { Backoff, withJitter } from '../../../base/backoff.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { boundsOf } from '../../../base/key/key-interval.ts'
 import { compareKeys } from '../../../base/key/key-order.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../../base/time.ts'
+import { pause } from '../../../call/pause.ts'
 import { allEnded, inSteps, type Step } from '../../../call/steps.ts'
 import type { CallOptions, KeyRange, ScanOptions } from '../../../contract/contract.ts'
 import { COMMAND, type Page, type ScanQuery } from '../../format/command/command.ts'
 import { partsOf } from '../../format/sharding/ranges.ts'
-import { type Bodies, commandVerb } from '../route/body.ts'
+import { commandVerb } from '../route/body.ts'
 import { askForChange } from '../route/nodes.ts'
 import { Moved, Operation, RANGES_READY, READY } from '../route/operation.ts'
-import { Backoff, type BackoffPorts } from '../route/retry-timer.ts'
+import { PAUSES, type RetryPorts } from '../route/retry-timer.ts'
 import { ENDLESS, type Router } from '../route/router.ts'
 import type { WatchedPlace } from '../stream/layout.ts'
 import { DELETE } from './record.ts'
@@ -73,10 +75,10 @@ export class RangedMaps {
   }
 
   /** Deletes all keys of a map, and resolves with their number. Each shard is cleared once, so later writes stay. */
-  async clear(bodies: Bodies, map: string, options: CallOptions): Promise<number> {
+  async clear(map: string, options: CallOptions): Promise<number> {
     await this.#afterWrites(map, options)
     await this.whenReady(options)
-    const parts = await despiteMoves(this.#router.options, options, () =>
+    const parts = await despiteMoves(this.#router, options, () =>
       Promise.all(
         partsOf(this.#router.lanes.ranges, { map, ...ALL }).map(async (part) => {
           const place = { map, ...boundsOf(map, part), shard: part.shard }
@@ -84,7 +86,7 @@ export class RangedMaps {
         }),
       ),
     )
-    const value = bodies.write((writer) => writer.text(map))
+    const value = this.#router.bodies.write((writer) => writer.text(map))
     const clear = async (shard: number): Promise<number> =>
       (await this.#router.submit(new Operation(CLEAR, { shard, value }), options).catch(ignoreMoved))?.revision ?? 0
     return inSteps(async (step) => {
@@ -161,7 +163,7 @@ export class RangedMaps {
       return { entries, rest: restOf(next, query, whole) }
     }
     try {
-      return await despiteMoves(this.#router.options, options, read)
+      return await despiteMoves(this.#router, options, read)
     } catch (error) {
       if (asked === undefined) throw error
       return { entries: [], rest: asked.rest, missing: missingOf(asked.shard, error, options) }
@@ -222,7 +224,7 @@ class FirstRange {
     this.#isAsking = true
     while (this.#isNeeded) {
       await this.#ask()
-      if (this.#isNeeded) await new Promise<void>((resolve) => new Backoff(this.#router.options).retry(resolve))
+      if (this.#isNeeded) await pause(this.#router, withJitter(PAUSES.firstMs, this.#router.random))
     }
     this.#isAsking = false
   }
@@ -244,19 +246,19 @@ class FirstRange {
 
 /** Calls `read` until no shard says that another one has its keys. Throws `TIMEOUT`. */
 export async function despiteMoves<Result>(
-  ports: BackoffPorts,
+  ports: RetryPorts,
   { timeout = DEFAULT_TIMEOUT_MS }: CallOptions,
   read: () => Promise<Result>,
 ): Promise<Result> {
   const deadline = ports.clock.now() + timeout
-  const backoff = new Backoff(ports)
+  const backoff = new Backoff(PAUSES, ports.random)
   do {
     try {
       return await read()
     } catch (error) {
       if (!(error instanceof Moved)) throw error
     }
-    await new Promise<void>((resolve) => backoff.retry(resolve))
+    await pause(ports, backoff.next())
   } while (ports.clock.now() < deadline)
   throw new TroupeError(
     'TIMEOUT',

@@ -3,7 +3,7 @@
  * nothing reads nothing.
  */
 
-import type { Millis, TimePorts } from '../../../base/time.ts'
+import type { Millis } from '../../../base/time.ts'
 import type { Written } from '../../../contract/contract.ts'
 import type { Invariants } from '../../../telemetry/metric/invariants.ts'
 import { decodeGetReply, encodeGet } from '../../format/command/command.ts'
@@ -29,19 +29,17 @@ const REVISION: Verb<{ readonly revision: number; readonly isThere: boolean }> =
 
 export class SpotCheck {
   readonly #router: Router
-  readonly #ports: TimePorts
   readonly #invariants: Invariants
 
-  constructor(router: Router, ports: TimePorts, invariants: Invariants) {
+  constructor(router: Router, invariants: Invariants) {
     this.#router = router
-    this.#ports = ports
     this.#invariants = invariants
     this.#takeNext()
   }
 
   #takeNext(): void {
     this.#router.meters?.sampleWrite((operation, answer) => {
-      const { clock, scheduler } = this.#ports
+      const { clock, scheduler } = this.#router
       const { map, key } = operation
       const revision = Number((answer as Written).revision)
       const { identity } = this.#router

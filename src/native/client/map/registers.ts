@@ -29,6 +29,7 @@ import {
   writeRegisterListCall,
 } from '../../format/wire/register.ts'
 import { NO_SHARD, OPERATION } from '../../format/wire/request.ts'
+import { anyNodeVerb, encodeValue } from '../route/body.ts'
 import { unknownOutcome } from '../route/failure.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import { revisionNumber } from '../route/parts.ts'
@@ -39,9 +40,7 @@ function verbOf(measured: Measured): Verb<RegisterAnswer> {
     operation: OPERATION.register,
     isForAnyNode: true,
     ...(measured.operation === 'get' ? { isWrite: false } : { isWrite: true, isSentOnce: true }),
-    encode(writer: ByteWriter, { value }: Operation<RegisterAnswer>): void {
-      writer.raw(value)
-    },
+    encode: encodeValue,
     decode(bytes, operation): RegisterAnswer {
       const answer = readRegisterAnswer(new ByteReader(bytes))
       if (answer.status !== 'unknown') return answer
@@ -57,13 +56,7 @@ const VERBS = {
   delete: verbOf({ kind: 'map', operation: 'delete' }),
 }
 
-const LIST: Verb<RegisterPage> = {
-  operation: OPERATION.register,
-  isForAnyNode: true,
-  isWrite: false,
-  encode: (writer, { value }) => writer.raw(value),
-  decode: (bytes) => readRegisterPage(new ByteReader(bytes)),
-}
+const LIST = anyNodeVerb(OPERATION.register, (bytes) => readRegisterPage(new ByteReader(bytes)))
 
 /** More registers than any page has. */
 const PAGE_LIMIT = 65_536

@@ -8,6 +8,7 @@ import type { PolledIterator } from '../../../contract/facet/call.ts'
 import type { MissingShard } from '../../../contract/facet/map.ts'
 import { decodePage, encodeScan, type Page, type PageEntry, type ScanQuery } from '../../format/command/command.ts'
 import { OPERATION } from '../../format/wire/request.ts'
+import { encodeValue } from '../route/body.ts'
 import { refusal } from '../route/failure.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
@@ -38,9 +39,7 @@ export type PageReader = (range: KeyRange) => Promise<RangePage>
 const PAGE: Verb<Page> = {
   operation: OPERATION.query,
   isWrite: false,
-  encode(writer: ByteWriter, { value }: Operation<Page>): void {
-    writer.raw(value)
-  },
+  encode: encodeValue,
   decode(bytes: Uint8Array): Page {
     const page = decodePage(bytes)
     if (page.status !== 'ok') throw refusal(page.status, page.revision)

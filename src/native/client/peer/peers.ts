@@ -20,7 +20,6 @@ import {
 } from '../../format/wire/program.ts'
 import { NO_SHARD, OPERATION } from '../../format/wire/request.ts'
 import type { Renewals } from '../route/deputy.ts'
-import type { BackoffPorts } from '../route/retry-timer.ts'
 import type { Router, Subscriber } from '../route/router.ts'
 import { ShardStream, type StreamHandler } from '../stream/shard-stream.ts'
 import { NativePeer } from './peer.ts'
@@ -34,16 +33,14 @@ const REQUEST_BYTES = 512 * 1024
 
 export class NativePeers implements Peers {
   readonly #router: Router
-  readonly #ports: BackoffPorts
 
-  constructor(router: Router, ports: BackoffPorts) {
+  constructor(router: Router) {
     this.#router = router
-    this.#ports = ports
   }
 
   join(name: string, info: Uint8Array, handler: PeerHandler): Membership {
     if (this.#router.isClosed) throw this.#router.closedError
-    return new NativeMembership({ name, info: info.slice(), handler }, this.#router, this.#ports)
+    return new NativeMembership({ name, info: info.slice(), handler }, this.#router)
   }
 }
 
@@ -58,7 +55,6 @@ class NativeMembership implements Membership, StreamHandler, Subscriber {
   readonly ready: Promise<void>
   readonly #joining: Joining
   readonly #router: Router
-  readonly #ports: BackoffPorts
   readonly #stream: ShardStream
   /** The other programs by their ids, and those with a route by the numbers that the node has given them. */
   readonly #peers = new Map<string, NativePeer>()
@@ -79,13 +75,12 @@ class NativeMembership implements Membership, StreamHandler, Subscriber {
   #hasLeft: (error: unknown) => void = () => {}
   #isOver = false
 
-  constructor(joining: Joining, router: Router, ports: BackoffPorts) {
-    this.id = randomId(ports.random).toString(36)
+  constructor(joining: Joining, router: Router) {
+    this.id = randomId(router.random).toString(36)
     this.#joining = joining
     this.#router = router
-    this.#ports = ports
     this.#canMove = router.options.direct
-    this.#stream = new ShardStream({ operation: OPERATION.join, shard: NO_SHARD }, router, ports, this)
+    this.#stream = new ShardStream({ operation: OPERATION.join, shard: NO_SHARD }, router, this)
     this.ready = new Promise((resolve, reject) => {
       this.#isReady = resolve
       this.#hasLeft = reject
@@ -94,7 +89,7 @@ class NativeMembership implements Membership, StreamHandler, Subscriber {
     const { pauseLimit } = joining.handler
     if (pauseLimit !== undefined) {
       const errand = { renewed: { program: this.id }, ttl: SILENCE_MS, pauseLimit }
-      this.#renewals = router.options.deputy?.take(errand, ports.clock.now())
+      this.#renewals = router.options.deputy?.take(errand, router.clock.now())
     }
     router.subscribers.add(this)
     this.#stream.begin()
@@ -177,7 +172,7 @@ class NativeMembership implements Membership, StreamHandler, Subscriber {
   #await(peer: NativePeer): void {
     this.#routes.delete(peer.route ?? 0)
     peer.route = undefined
-    peer.patience = atDeadline(this.#ports, this.#ports.clock.now() + SILENCE_MS, () => this.#drop(peer))
+    peer.patience = atDeadline(this.#router, this.#router.clock.now() + SILENCE_MS, () => this.#drop(peer))
   }
 
   #drop(peer: NativePeer): void {
@@ -195,9 +190,9 @@ class NativeMembership implements Membership, StreamHandler, Subscriber {
     writer.u32(content.length + ITEM_HEAD_BYTES)
     writeHead(writer, type, to)
     writer.raw(content)
-    const isSingle = this.#pace.isSingle(this.#ports.clock.now()) && isFirst
+    const isSingle = this.#pace.isSingle(this.#router.clock.now()) && isFirst
     if (isSingle || writer.length > REQUEST_BYTES) this.#flush()
-    else if (isFirst) this.#ports.scheduler.defer(this.#leave)
+    else if (isFirst) this.#router.scheduler.defer(this.#leave)
   }
 
   #flush(): void {
@@ -214,7 +209,7 @@ class NativeMembership implements Membership, StreamHandler, Subscriber {
   }
 
   #beat(): void {
-    const { clock, scheduler } = this.#ports
+    const { clock, scheduler } = this.#router
     this.#heartbeat = scheduler.at(clock.now() + HEARTBEAT_MS, () => {
       if (this.#renewals !== undefined) {
         this.#renewals.sentAt = clock.now()

@@ -1,10 +1,11 @@
 /** Consumes a queue from all shards, and moves credit to the nodes that have messages. */
 
 import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
-import { DeadlineQueue } from '../../../base/collection/deadline-queue.ts'
 import { LinkedList } from '../../../base/collection/linked-list.ts'
 import { randomId } from '../../../base/random.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
+import { Deadlines } from '../../../call/deadlines.ts'
+import type { Feed, FeedSource } from '../../../call/feed.ts'
 import type { ConsumeOptions, Delivered } from '../../../contract/contract.ts'
 import {
   RELEASE_ALL,
@@ -15,13 +16,11 @@ import {
   writeExtendRequest,
 } from '../../format/wire/delivery.ts'
 import { OPERATION } from '../../format/wire/request.ts'
-import type { Bodies } from '../route/body.ts'
-import type { BackoffPorts } from '../route/retry-timer.ts'
 import type { Router } from '../route/router.ts'
-import { Feed, type FeedSource } from '../stream/feed.ts'
+import { feedOf } from '../stream/feed.ts'
 import { ShardStream, type StreamHandler } from '../stream/shard-stream.ts'
 import { Allowance, type Member } from './allowance.ts'
-import { DeliveredMessage, type Holder } from './delivered.ts'
+import { DeliveredMessage, type Holder, type LeaseEnd } from './delivered.ts'
 import type { EffectParts } from './effects.ts'
 import type { LargePayloads } from './large.ts'
 import type { BeginningReporter, Beginnings } from './start-reports.ts'
@@ -56,14 +55,12 @@ const BUSY_PART = 4
  * leader, or if their streams reach it through different nodes. So a shard that still asks for credit after a moment gets
  * the idle credit of the other shards in its allowance.
  */
-export class Consumption implements FeedSource {
+export class Consumption implements FeedSource<Delivered> {
   readonly feed: Feed<Delivered>
   readonly #queue: string
   readonly #options: ConsumeOptions
   readonly #parts: ConsumptionParts
-  readonly #deadlines = new DeadlineQueue<DeliveredMessage>()
-  #timer: Timer | undefined
-  #firesAt: Millis = Number.POSITIVE_INFINITY
+  readonly #deadlines: Deadlines<LeaseEnd>
   readonly id: number
   #shards: ShardConsumer[] = []
   /** The credit that each node has, with the shards that the node leads. */
@@ -90,8 +87,9 @@ export class Consumption implements FeedSource {
     this.#queue = queue
     this.#options = options
     this.#parts = parts
-    this.feed = new Feed(parts.router, options.signal, this)
-    this.id = randomId(parts.ports.random)
+    this.feed = feedOf<Delivered>(parts.router, this, options.signal)
+    this.#deadlines = new Deadlines(parts.router, ({ message }) => this.#expel(message), { isExact: true })
+    this.id = randomId(parts.router.random)
   }
 
   begin(): void {
@@ -105,10 +103,10 @@ export class Consumption implements FeedSource {
   end(): Promise<void> {
     this.#isEnded = true
     this.#options.draining?.removeEventListener('abort', this.#drain)
-    this.#timer?.cancel()
+    this.#deadlines.stop()
     this.#patience?.cancel()
     return new Promise((resolve) => {
-      const { clock, scheduler } = this.#parts.ports
+      const { clock, scheduler } = this.#parts.router
       let left = this.#shards.length
       let timer: Timer | undefined
       const ended = (): void => {
@@ -123,15 +121,13 @@ export class Consumption implements FeedSource {
   }
 
   delivered(message: DeliveredMessage, now: Millis): void {
-    this.prolong(message, now + message.leaseMs)
+    this.prolong(message, message.leaseMs, now)
     this.feed.push(message)
   }
 
   /** Sets the local deadline of a lease. The cluster's own deadline is a little earlier, and decides. */
-  prolong(message: DeliveredMessage, until: Millis): void {
-    this.#deadlines.remove(message.deadline)
-    message.deadline = this.#deadlines.add(message, until)
-    this.#arm(until)
+  prolong(message: DeliveredMessage, lease: Millis, from: Millis): void {
+    this.#deadlines.add(message.leaseEnd, lease, from)
   }
 
   /** Handles a lease that the leader has ended early. */
@@ -146,7 +142,7 @@ export class Consumption implements FeedSource {
    */
   revoking(shard: ShardConsumer): void {
     this.#unanswered.add(shard)
-    if (this.feed.isAwaited) this.asked()
+    if (this.feed.isWaiting) this.asked()
   }
 
   asked(): void {
@@ -156,8 +152,7 @@ export class Consumption implements FeedSource {
   }
 
   forget(message: DeliveredMessage): void {
-    this.#deadlines.remove(message.deadline)
-    message.deadline = undefined
+    this.#deadlines.remove(message.leaseEnd)
   }
 
   /** Returns the credit at the node that a stream of this shard will probably use. */
@@ -165,7 +160,7 @@ export class Consumption implements FeedSource {
     const node = this.#parts.router.leaderOf(shard)
     const known = this.#allowances.get(node)
     if (known !== undefined) return known
-    const allowance = new Allowance(this.#parts.ports.clock.now())
+    const allowance = new Allowance(this.#parts.router.clock.now())
     this.#allowances.set(node, allowance)
     return allowance
   }
@@ -207,7 +202,7 @@ export class Consumption implements FeedSource {
     if (least === undefined) return
     const excess = allowance.credit - least.credit
     if (excess < (least.credit === 0 ? 1 : 2)) return
-    if (allowance.grantedAt + TURN_MS > this.#parts.ports.clock.now()) return
+    if (allowance.grantedAt + TURN_MS > this.#parts.router.clock.now()) return
     this.#owed += allowance.owe(Math.ceil(excess / 2))
   }
 
@@ -274,7 +269,7 @@ export class Consumption implements FeedSource {
       if (least === undefined) return
       const found = this.#spare > 0 ? this.#takeSpare() : this.#takeIdle()
       if (found === 0) break
-      least.grantedAt = this.#parts.ports.clock.now()
+      least.grantedAt = this.#parts.router.clock.now()
       const shard = this.#needing.get(least)
       if (shard !== undefined) this.#answered(shard)
       shard?.grant(found)
@@ -308,7 +303,7 @@ export class Consumption implements FeedSource {
   #shareSoon(): void {
     if (this.#isSharing) return
     this.#isSharing = true
-    this.#parts.ports.scheduler.defer(() => {
+    this.#parts.router.scheduler.defer(() => {
       this.#isSharing = false
       this.#share()
     })
@@ -333,7 +328,7 @@ export class Consumption implements FeedSource {
 
   /** Takes idle credit from the nodes that need no more. */
   #takeIdle(): number {
-    const since = this.#parts.ports.clock.now() - ON_ITS_WAY_MS
+    const since = this.#parts.router.clock.now() - ON_ITS_WAY_MS
     let found = 0
     let credit = 0
     for (const allowance of this.#allowances.values()) credit += allowance.credit
@@ -350,7 +345,7 @@ export class Consumption implements FeedSource {
   /** Distributes credit again later, even if the node has not confirmed its new credit by then: it may hang. */
   #askAgain(): void {
     if (this.#isEnded || this.#isDraining) return
-    const { clock, scheduler } = this.#parts.ports
+    const { clock, scheduler } = this.#parts.router
     this.#patience ??= scheduler.at(clock.now() + ON_ITS_WAY_MS, () => {
       this.#patience = undefined
       this.#shareWithin()
@@ -362,29 +357,10 @@ export class Consumption implements FeedSource {
     this.feed.drop((other) => other === message)
     message.expire()
   }
-
-  #arm(at: Millis): void {
-    if (at >= this.#firesAt || this.#isEnded) return
-    this.#timer?.cancel()
-    this.#firesAt = at
-    this.#timer = this.#parts.ports.scheduler.at(at, () => this.#expire())
-  }
-
-  #expire(): void {
-    const now = this.#parts.ports.clock.now()
-    this.#firesAt = Number.POSITIVE_INFINITY
-    for (let due = this.#deadlines.takeDue(now); due !== undefined; due = this.#deadlines.takeDue(now)) {
-      due.deadline = undefined
-      this.#expel(due)
-    }
-    this.#arm(this.#deadlines.earliest)
-  }
 }
 
 interface ConsumptionParts {
   readonly router: Router
-  readonly ports: BackoffPorts
-  readonly bodies: Bodies
   readonly effects: EffectParts
   readonly large: LargePayloads
   readonly beginnings: Beginnings
@@ -404,7 +380,6 @@ interface ConsumerPlace {
 /** Consumes the messages that a queue has in one shard. */
 class ShardConsumer implements StreamHandler, Holder, Member, BeginningReporter {
   readonly router: Router
-  readonly bodies: Bodies
   readonly effects: EffectParts
   readonly large: LargePayloads
   readonly beginnings: Beginnings
@@ -412,7 +387,6 @@ class ShardConsumer implements StreamHandler, Holder, Member, BeginningReporter 
   readonly consumer: string
   readonly shard: number
   readonly #place: ConsumerPlace
-  readonly #parts: ConsumptionParts
   readonly #consumption: Consumption
   readonly #stream: ShardStream
   readonly #messages = new LinkedList<DeliveredMessage>()
@@ -434,7 +408,6 @@ class ShardConsumer implements StreamHandler, Holder, Member, BeginningReporter 
 
   constructor(place: ConsumerPlace, parts: ConsumptionParts, consumption: Consumption) {
     this.router = parts.router
-    this.bodies = parts.bodies
     this.effects = parts.effects
     this.large = parts.large
     this.beginnings = parts.beginnings
@@ -443,10 +416,9 @@ class ShardConsumer implements StreamHandler, Holder, Member, BeginningReporter 
     this.shard = place.shard
     this.credit = place.credit
     this.#place = place
-    this.#parts = parts
     this.#consumption = consumption
     const at = { operation: OPERATION.consume, shard: place.shard }
-    this.#stream = new ShardStream(at, parts.router, parts.ports, this)
+    this.#stream = new ShardStream(at, parts.router, this)
     this.allowance = consumption.allowanceOf(place.shard)
     this.allowance.join(this)
   }
@@ -482,7 +454,7 @@ class ShardConsumer implements StreamHandler, Holder, Member, BeginningReporter 
     this.#follow()
     this.#expect(1)
     const { queue, consumer } = this.#place
-    const now = this.now()
+    const now = this.router.clock.now()
     const claimed = Array.from(this.#messages, ({ token, number: id, attempt, begunAt = now }) => {
       return { token, id, attempt, begunMs: Math.round(now - begunAt) }
     })
@@ -515,7 +487,7 @@ class ShardConsumer implements StreamHandler, Holder, Member, BeginningReporter 
 
   #take(bytes: Uint8Array): void {
     const reader = new ByteReader(bytes)
-    const now = this.now()
+    const now = this.router.clock.now()
     let isRevoked = false
     while (reader.remaining > 0) {
       const revoked = readRevocation(reader)
@@ -577,10 +549,6 @@ class ShardConsumer implements StreamHandler, Holder, Member, BeginningReporter 
     this.#lose((message) => !message.isBegun)
   }
 
-  now(): Millis {
-    return this.#parts.ports.clock.now()
-  }
-
   settling(): void {
     this.#consumption.settling(this)
   }
@@ -592,8 +560,8 @@ class ShardConsumer implements StreamHandler, Holder, Member, BeginningReporter 
     this.#consumption.settled(this)
   }
 
-  prolonged(message: DeliveredMessage, until: Millis): void {
-    this.#consumption.prolong(message, until)
+  prolonged(message: DeliveredMessage, lease: Millis, from: Millis): void {
+    this.#consumption.prolong(message, lease, from)
   }
 
   /** Moves the credit to the node that the stream will use. */

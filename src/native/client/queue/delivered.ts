@@ -2,10 +2,10 @@
 
 import { badArgument } from '../../../base/argument.ts'
 import { decodeHeaders, type Headers } from '../../../base/binary/headers.ts'
-import type { Deadline } from '../../../base/collection/deadline-queue.ts'
 import type { Place } from '../../../base/collection/linked-list.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
+import type { DeadlineList, Expiring } from '../../../call/deadlines.ts'
 import type { CallOptions, DeathReason, Delivered, Effect, LargePayload } from '../../../contract/contract.ts'
 import { messageId } from '../../../contract/convention/message.ts'
 import type { Measured } from '../../../telemetry/metric/call-meters.ts'
@@ -19,7 +19,7 @@ import {
 } from '../../format/command/queue.ts'
 import { type Delivery, writeExtendRequest } from '../../format/wire/delivery.ts'
 import { OPERATION } from '../../format/wire/request.ts'
-import { type Bodies, type Done, leaderVerb, settleVerb } from '../route/body.ts'
+import { type Done, requestVerb, settleVerb } from '../route/body.ts'
 import { type Bundling, bundleVerb } from '../route/bundle.ts'
 import { refusal } from '../route/failure.ts'
 import { Caller, Operation, type Verb } from '../route/operation.ts'
@@ -43,7 +43,7 @@ const REJECT = settleVerb(QUEUE_COMMAND.reject, { kind: 'queue', operation: 'rej
 const RELEASE = settleVerb(QUEUE_COMMAND.release)
 const PROGRESS = settleVerb(QUEUE_COMMAND.progress)
 const COMMIT = settleVerb(COMMAND.transaction, ACKNOWLEDGED)
-const EXTEND = leaderVerb(OPERATION.extend, (bytes) => {
+const EXTEND = requestVerb(OPERATION.extend, (bytes) => {
   const { status, revision } = decodeCommandReply(bytes)
   if (status !== 'ok') throw refusal(status, revision)
 })
@@ -54,23 +54,34 @@ const FRESH_PART = 0.9
 /** The consumer of one shard, which holds the message. */
 export interface Holder {
   readonly router: Router
-  readonly bodies: Bodies
   readonly effects: EffectParts
   readonly large: LargePayloads
   readonly queue: string
   readonly consumer: string
   readonly shard: number
-  now(): Millis
   /** Called when the message is about to be settled. */
   settling(message: DeliveredMessage): void
   /** Called when the message is settled, or its lease is over. */
   settled(message: DeliveredMessage): void
-  prolonged(message: DeliveredMessage, until: Millis): void
+  prolonged(message: DeliveredMessage, lease: Millis, from: Millis): void
   /** Tells the leader that the message's handler begins, and calls `begun` after that. */
   announce(message: DeliveredMessage, begun: () => void): void
   /** Called when the message's handler begins, and its lease may have to be extended. */
   noteBeginning(message: DeliveredMessage, isRenewed: boolean): void
   reportBeginnings(): void
+}
+
+/** The end of a message's lease by this process's clock. */
+export class LeaseEnd implements Expiring {
+  readonly message: DeliveredMessage
+  deadline: Millis = 0
+  deadlineList: DeadlineList | undefined
+  earlier: Expiring | undefined
+  later: Expiring | undefined
+
+  constructor(message: DeliveredMessage) {
+    this.message = message
+  }
 }
 
 export class DeliveredMessage implements Delivered, Beginning, Begun {
@@ -86,8 +97,8 @@ export class DeliveredMessage implements Delivered, Beginning, Begun {
   readonly #headers: Uint8Array
   #decoded: Headers | undefined
   readonly #time: number
-  /** The end of the lease by this process's clock. */
-  deadline: Deadline<DeliveredMessage> | undefined
+  /** Private, so that a logger that prints one message does not follow the links to all others. */
+  readonly #leaseEnd = new LeaseEnd(this)
   /** The message's places among the holder's messages, and in the notes. */
   held: Place<DeliveredMessage> | undefined
   noted: Place<Begun> | undefined
@@ -112,6 +123,10 @@ export class DeliveredMessage implements Delivered, Beginning, Begun {
     this.#sentId = delivery.sentId
     this.#headers = delivery.headers
     this.#time = delivery.time
+  }
+
+  get leaseEnd(): LeaseEnd {
+    return this.#leaseEnd
   }
 
   get queue(): string {
@@ -165,14 +180,14 @@ export class DeliveredMessage implements Delivered, Beginning, Begun {
   /** Notes that the handler begins. A process that was suspended notices here that its leases are over. */
   noteBeginning(dirty: Set<BeginningReporter>, now: Millis): void {
     if (this.#state !== 'open') return
-    const left = (this.deadline?.at ?? 0) - now
+    const left = this.#leaseEnd.deadline - now
     if (left <= 0) {
       this.expire()
       return
     }
     this.begunAt = now
     const isRenewed = left < this.leaseMs * FRESH_PART
-    if (isRenewed) this.#holder.prolonged(this, now + this.leaseMs)
+    if (isRenewed) this.#holder.prolonged(this, this.leaseMs, now)
     this.#holder.noteBeginning(this, isRenewed)
     dirty.add(this.#holder)
   }
@@ -188,17 +203,17 @@ export class DeliveredMessage implements Delivered, Beginning, Begun {
 
   retry(delay: Millis, error: Uint8Array, options: CallOptions): Promise<void> {
     if (!(delay >= 0)) return Promise.reject(badArgument('delay', 'a number of milliseconds of at least 0', delay))
-    const body = this.#holder.bodies.write((writer) => encodeRetry(writer, this.#name, Math.ceil(delay), error))
+    const body = this.#holder.router.bodies.write((writer) => encodeRetry(writer, this.#name, Math.ceil(delay), error))
     return this.#settle(RETRY, body, options)
   }
 
   reject(reason: DeathReason, error: Uint8Array, options: CallOptions): Promise<void> {
-    const body = this.#holder.bodies.write((writer) => encodeReject(writer, this.#name, reason, error))
+    const body = this.#holder.router.bodies.write((writer) => encodeReject(writer, this.#name, reason, error))
     return this.#settle(REJECT, body, options)
   }
 
   postpone(delay: Millis, error: Uint8Array, options: CallOptions): Promise<void> {
-    const body = this.#holder.bodies.write((writer) => encodeRetry(writer, this.#name, Math.ceil(delay), error))
+    const body = this.#holder.router.bodies.write((writer) => encodeRetry(writer, this.#name, Math.ceil(delay), error))
     return this.#settle(POSTPONE, body, options)
   }
 
@@ -209,23 +224,23 @@ export class DeliveredMessage implements Delivered, Beginning, Begun {
   async extend(lease: Millis, options: CallOptions): Promise<void> {
     if (!(lease > 0)) throw badArgument('lease', 'a number of milliseconds above 0', lease)
     this.#checkHeld()
-    const { bodies, router, shard } = this.#holder
-    const value = bodies.write((writer) =>
+    const { router, shard } = this.#holder
+    const value = router.bodies.write((writer) =>
       writeExtendRequest(writer, { tokens: [this.token], leaseMs: Math.ceil(lease) }),
     )
-    const sentAt = this.#holder.now()
+    const sentAt = this.#holder.router.clock.now()
     try {
       await router.submit(new Operation(EXTEND, { shard, value }), options)
     } catch (error) {
       throw this.#declined(error)
     }
-    if (this.#state === 'open') this.#holder.prolonged(this, sentAt + lease)
+    if (this.#state === 'open') this.#holder.prolonged(this, lease, sentAt)
   }
 
   async progress(value: Uint8Array, options: CallOptions): Promise<void> {
     this.#checkHeld()
-    const { bodies, router, shard } = this.#holder
-    const body = bodies.write((writer) => encodeProgress(writer, this.#name, value))
+    const { router, shard } = this.#holder
+    const body = router.bodies.write((writer) => encodeProgress(writer, this.#name, value))
     try {
       await router.submit(new Operation(PROGRESS, { shard, value: body, token: this.token }), options)
     } catch (error) {
@@ -238,7 +253,7 @@ export class DeliveredMessage implements Delivered, Beginning, Begun {
     // queues and topics.
     this.#checkHeld()
     const parts = await this.#holder.effects.partsOf(effects, this.#name, this.#holder.shard, options)
-    return this.#settle(COMMIT, this.#holder.bodies.transaction(parts), options)
+    return this.#settle(COMMIT, this.#holder.router.bodies.transaction(parts), options)
   }
 
   lose(): void {
@@ -262,11 +277,11 @@ export class DeliveredMessage implements Delivered, Beginning, Begun {
    */
   async #fetch(name: LargeName): Promise<Uint8Array> {
     const { large, queue, shard } = this.#holder
-    let keepAt = this.#holder.now() + this.leaseMs / 2
+    let keepAt = this.#holder.router.clock.now() + this.leaseMs / 2
     const keep = async (): Promise<void> => {
       this.#checkHeld()
-      if (this.#holder.now() < keepAt) return
-      keepAt = this.#holder.now() + this.leaseMs / 2
+      if (this.#holder.router.clock.now() < keepAt) return
+      keepAt = this.#holder.router.clock.now() + this.leaseMs / 2
       await this.extend(this.leaseMs, {})
     }
     try {
@@ -282,9 +297,9 @@ export class DeliveredMessage implements Delivered, Beginning, Begun {
   }
 
   #ownBody(): Uint8Array {
-    const { bodies, queue } = this.#holder
-    encodeMessageId(bodies.begin(), queue, this.number)
-    return bodies.end()
+    const { router, queue } = this.#holder
+    encodeMessageId(router.bodies.begin(), queue, this.number)
+    return router.bodies.end()
   }
 
   #settle(verb: Verb<Done>, value: Uint8Array, options: CallOptions): Promise<void> {
@@ -326,7 +341,7 @@ export class DeliveredMessage implements Delivered, Beginning, Begun {
     } else if (this.#state === 'settling') {
       this.#state = 'open'
       // The lease has run out while the answer was awaited.
-      if (this.deadline === undefined) this.expire()
+      if (this.#leaseEnd.deadlineList === undefined) this.expire()
     }
     return error
   }

@@ -5,12 +5,12 @@ import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import { encodeHeaders, HEADERS_LIMIT_BYTES, type Headers, PARENT_HEADER } from '../../../base/binary/headers.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { CHILDREN_LIMIT } from '../../../base/limit.ts'
-import { type Random, randomId } from '../../../base/random.ts'
+import { randomId } from '../../../base/random.ts'
 import type { CallOptions, EndOfChild, OutgoingFlow, OutgoingMessage } from '../../../contract/contract.ts'
 import { headerOf } from '../../../contract/convention/flow.ts'
 import { messageId } from '../../../contract/convention/message.ts'
 import { decodeOutcomes, type EncodedOutcome, encodeOutcomesQuery } from '../../format/command/child-loss.ts'
-import { COMMAND, decodeCommandReply } from '../../format/command/command.ts'
+import { decodeCommandReply } from '../../format/command/command.ts'
 import {
   decodeChildren,
   encodeChildrenQuery,
@@ -19,14 +19,13 @@ import {
   type MessageName,
   QUEUE_COMMAND,
 } from '../../format/command/queue.ts'
-import { ASK, type Bodies, commandVerb, type Done } from '../route/body.ts'
+import { ASK, type Done, TRANSACTION } from '../route/body.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import type { EffectParts } from './effects.ts'
 import type { QueueRuleBook, RuledQueue } from './rules.ts'
 import { sendCommand } from './sending.ts'
 
-const TRANSACTION = commandVerb(COMMAND.transaction)
 /** Sends a flow in a transaction. A conflict is no error: the flow exists already, and nothing of this one was sent. */
 const START: Verb<Done> = {
   ...TRANSACTION,
@@ -52,10 +51,8 @@ interface Way {
 
 export interface FlowPorts {
   readonly router: Router
-  readonly bodies: Bodies
   readonly rules: QueueRuleBook
   readonly effects: EffectParts
-  readonly random: Random
 }
 
 export class Flows {
@@ -73,7 +70,7 @@ export class Flows {
     const queue = await this.#ports.rules.current(flow.queue, options)
     const shard = router.shardOf(queue.name, queue.rules.single ? '' : message.key === '' ? flow.name : message.key)
     const place = { queue, shard }
-    const instance = randomId(this.#ports.random)
+    const instance = randomId(router.random)
     // A random part tells this flow's children from those of an earlier flow of this name.
     const name = `${flow.name}\0${instance}`
     const start = { verb: START, kind: QUEUE_COMMAND.startFlow, name, ids: `${instance}`, window: 0 }
@@ -93,7 +90,7 @@ export class Flows {
     { verb, kind, name, ids, window }: Way,
     options: CallOptions,
   ): Promise<Done> {
-    const { router, bodies, effects } = this.#ports
+    const { router, effects } = this.#ports
     const parts = await Promise.all(
       flow.children.map((child, at) => {
         const header = headerOf({ shard, queue: queue.name, flow: name, child: at, ifDead: child.ifDead })
@@ -106,7 +103,7 @@ export class Flows {
       encodeFlowHead(writer, queue.name, name, flow.children.length)
       encodeContent(writer, sendCommand(queue, flow.message))
     }
-    const value = bodies.transaction([...parts, { kind, encode }])
+    const value = router.bodies.transaction([...parts, { kind, encode }])
     return router.submit(new Operation(verb, { shard, value }), options)
   }
 
@@ -138,10 +135,10 @@ export class Flows {
     options: CallOptions,
     { encode, decode }: ChildQuery<Item>,
   ): Promise<readonly Item[]> {
-    const { router, bodies } = this.#ports
+    const { router } = this.#ports
     const all: Item[] = []
     for (;;) {
-      const value = bodies.write((writer) => encode(writer, name, all.length))
+      const value = router.bodies.write((writer) => encode(writer, name, all.length))
       const page = decode(await router.submit(new Operation(ASK, { shard, value }), options))
       all.push(...(page?.items ?? []))
       if (all.length >= (page?.count ?? 0)) return all

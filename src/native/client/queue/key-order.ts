@@ -5,7 +5,7 @@
 
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
-import type { Aborts } from '../../../call/aborts.ts'
+import { onAbort } from '../../../call/aborts.ts'
 import { atDeadline, timeLeft } from '../../../call/deadlines.ts'
 import type { CallOptions, Fence, Sent } from '../../../contract/contract.ts'
 import { overloadedError } from '../route/failure.ts'
@@ -26,22 +26,18 @@ interface Waiting {
   readonly begin: () => Promise<Sent>
 }
 
-interface KeyOrderPorts extends TimePorts {
-  readonly aborts: Aborts<() => void>
-}
-
 /** How many messages may wait behind slow ones. The same limit applies to the calls that are under way. */
 const WAITING_LIMIT = 65_536
 /** The longest wait of a message without a timeout: enough to upload 256 MiB over a slow connection. */
 const LONGEST_WAIT_MS: Millis = 600_000
 
 export class KeyOrder {
-  readonly #ports: KeyOrderPorts
+  readonly #ports: TimePorts
   /** The keys of which a slow message is being sent, each with its later messages in their order. */
   readonly #busy = new Map<string, Set<Waiting>>()
   #count = 0
 
-  constructor(ports: KeyOrderPorts) {
+  constructor(ports: TimePorts) {
     this.#ports = ports
   }
 
@@ -63,15 +59,15 @@ export class KeyOrder {
   }
 
   #hold(later: Set<Waiting>, { isSlow, send }: Sending, options: FencedOptions): Promise<Sent> {
-    const { clock, scheduler, aborts } = this.#ports
+    const { clock } = this.#ports
     const { signal, timeout } = options
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted()
       if (this.#count >= WAITING_LIMIT) throw overloadedError(`${WAITING_LIMIT} messages behind others of their key`)
       const deadline = clock.now() + (timeout ?? LONGEST_WAIT_MS)
       const leave = (): void => {
-        timer?.cancel()
-        if (signal !== undefined) aborts.remove(aborted, signal)
+        timer.cancel()
+        leaveSignal?.()
         later.delete(waiting)
         this.#count--
       }
@@ -79,17 +75,14 @@ export class KeyOrder {
         leave()
         reject(error)
       }
-      const aborted = (): void => fail(signal?.reason)
       const begin = (): Promise<Sent> => {
         leave()
         const sent = send(timeout === undefined ? options : { ...options, timeout: timeLeft(deadline, clock.now()) })
         resolve(sent)
         return sent
       }
-      const timer = Number.isFinite(deadline)
-        ? atDeadline({ clock, scheduler }, deadline, () => fail(lateError()))
-        : undefined
-      if (signal !== undefined) aborts.add(aborted, signal)
+      const timer = atDeadline(this.#ports, deadline, () => fail(lateError()))
+      const leaveSignal = signal && onAbort(signal, () => fail(signal.reason))
       const waiting = { isSlow, begin }
       later.add(waiting)
       this.#count++

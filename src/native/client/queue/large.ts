@@ -4,14 +4,13 @@ import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import { encodeHeaders, HEADERS_LIMIT_BYTES, type Headers, LARGE_HEADER } from '../../../base/binary/headers.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { PAYLOAD_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../base/limit.ts'
-import { type Random, randomId } from '../../../base/random.ts'
-import type { Clock } from '../../../base/time.ts'
+import { randomId } from '../../../base/random.ts'
 import type { CallOptions, OutgoingMessage, Sent } from '../../../contract/contract.ts'
 import { checkLargePayload } from '../../../contract/errors.ts'
 import { ANONYMOUS, ANSWER_HEAD_BYTES, decodeCommandReply, encodeHead } from '../../format/command/command.ts'
 import { encodePieceName, QUEUE_COMMAND, QUEUE_QUERY } from '../../format/command/queue.ts'
 import { OPERATION } from '../../format/wire/request.ts'
-import { ASK, type Bodies } from '../route/body.ts'
+import { ASK } from '../route/body.ts'
 import { refusal } from '../route/failure.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
@@ -48,23 +47,13 @@ export interface Destination {
   readonly shard: number
 }
 
-export interface LargePorts {
-  readonly clock: Clock
-  readonly random: Random
-  readonly sizes?: PieceSizes | undefined
-}
-
 export class LargePayloads {
   readonly #router: Router
-  readonly #bodies: Bodies
-  readonly #ports: LargePorts
   readonly #sizes: PieceSizes
 
-  constructor(router: Router, bodies: Bodies, ports: LargePorts) {
+  constructor(router: Router, sizes: PieceSizes = SIZES) {
     this.#router = router
-    this.#bodies = bodies
-    this.#ports = ports
-    this.#sizes = ports.sizes ?? SIZES
+    this.#sizes = sizes
   }
 
   isLarge(message: OutgoingMessage): boolean {
@@ -86,7 +75,7 @@ export class LargePayloads {
     const { payload, ...message } = whole
     const remaining = this.#remaining(options)
     for (;;) {
-      const large = { upload: randomId(this.#ports.random), bytes: payload.length }
+      const large = { upload: randomId(this.#router.random), bytes: payload.length }
       const headers = headersOf(message, large)
       try {
         await this.#upload(payload, large.upload, to, remaining)
@@ -110,7 +99,7 @@ export class LargePayloads {
     payload.set(first)
     // All pieces but the last have the same length.
     const offsets = offsetsOf(bytes, first.length).slice(1)
-    await inLanes(offsets, MOST_FETCHED, async (offset) => {
+    await inParallel(offsets, MOST_FETCHED, async (offset) => {
       await between()
       payload.set(await this.#fetchPiece(upload, offset, from), offset)
     })
@@ -118,7 +107,7 @@ export class LargePayloads {
   }
 
   async #upload(payload: Uint8Array, upload: number, to: Destination, remaining: () => CallOptions): Promise<void> {
-    await inLanes(offsetsOf(payload.length, this.#sizes.piece), MOST_SENT, async (offset) => {
+    await inParallel(offsetsOf(payload.length, this.#sizes.piece), MOST_SENT, async (offset) => {
       const value = payload.subarray(offset, offset + this.#sizes.piece)
       await this.#router.submit(
         new Operation(uploadVerb(to.queue, upload, offset), { shard: to.shard, value }),
@@ -134,7 +123,7 @@ export class LargePayloads {
   }
 
   async #fetchPiece(upload: number, offset: number, { queue, shard }: Destination): Promise<Uint8Array> {
-    const value = this.#bodies.write((writer) => {
+    const value = this.#router.bodies.write((writer) => {
       writer.u8(QUEUE_QUERY.piece)
       encodePieceName(writer, queue, upload, offset)
     })
@@ -145,7 +134,7 @@ export class LargePayloads {
   }
 
   #remaining({ signal, timeout }: CallOptions): () => CallOptions {
-    const { clock } = this.#ports
+    const { clock } = this.#router
     const deadline = clock.now() + (timeout ?? 0)
     const signalled = signal === undefined ? {} : { signal }
     if (timeout === undefined) return () => signalled
@@ -226,10 +215,10 @@ function offsetsOf(bytes: number, step: number): number[] {
   return Array.from({ length: Math.ceil(bytes / step) }, (_, at) => at * step)
 }
 
-/** Calls `task` for each offset, with `lanes` calls at a time. After a rejection no other call begins. */
-async function inLanes(offsets: number[], lanes: number, task: (offset: number) => Promise<void>): Promise<void> {
+/** Calls `task` for each offset, with `most` calls at a time. After a rejection no other call begins. */
+async function inParallel(offsets: number[], most: number, task: (offset: number) => Promise<void>): Promise<void> {
   const waiting = offsets.reverse()
-  const lane = async (): Promise<void> => {
+  const run = async (): Promise<void> => {
     for (let offset = waiting.pop(); offset !== undefined; offset = waiting.pop()) {
       try {
         await task(offset)
@@ -239,5 +228,5 @@ async function inLanes(offsets: number[], lanes: number, task: (offset: number) 
       }
     }
   }
-  await Promise.all(Array.from({ length: lanes }, lane))
+  await Promise.all(Array.from({ length: most }, run))
 }

@@ -1,31 +1,26 @@
 /** Reports deliveries whose handlers ran when the previous process was killed: each has failed an attempt. */
 
+import { Backoff, type Pauses } from '../../../base/backoff.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
+import { pause } from '../../../call/pause.ts'
 import { writeConsumeRequest } from '../../format/wire/delivery.ts'
 import { OPERATION } from '../../format/wire/request.ts'
-import { type Bodies, leaderVerb } from '../route/body.ts'
+import { requestVerb } from '../route/body.ts'
 import { Operation } from '../route/operation.ts'
-import type { BackoffPorts } from '../route/retry-timer.ts'
 import type { Router } from '../route/router.ts'
 import type { Begun, Notes } from './notes.ts'
 
-const LOST = leaderVerb(OPERATION.lost, (bytes) => bytes.slice())
+const LOST = requestVerb(OPERATION.lost, (bytes) => bytes.slice())
 const ATTEMPT_MS: Millis = 3000
-const FIRST_PAUSE_MS: Millis = 100
-const LONGEST_PAUSE_MS: Millis = 5000
+const REPORT_PAUSES: Pauses = { firstMs: 100, longestMs: 5000 }
 const TRANSIENT = ['TIMEOUT', 'OUTCOME_UNKNOWN', 'NO_QUORUM', 'UNREACHABLE', 'OVERLOADED'] as const
-
-interface Ports extends BackoffPorts {
-  readonly router: Router
-  readonly bodies: Bodies
-}
 
 /**
  * Tells the leaders which deliveries were lost. Each loss is forgotten once its shard has counted the attempt, or the
  * message was settled meanwhile. Settles once every leader that can be reached was told.
  */
-export async function reportLosses(notes: Notes, ports: Ports): Promise<void> {
+export async function reportLosses(notes: Notes, router: Router): Promise<void> {
   const groups = new Map<string, Begun[]>()
   for (const lost of notes.earlier) {
     const name = `${lost.shard}\0${lost.queue}\0${lost.consumer}`
@@ -35,33 +30,33 @@ export async function reportLosses(notes: Notes, ports: Ports): Promise<void> {
   }
   await Promise.all(
     Array.from(groups.values(), async (group) => {
-      const left = await tell(group, notes, ports)
-      void tellAgain(left, notes, ports)
+      const left = await tell(group, notes, router)
+      void tellAgain(left, notes, router)
     }),
   )
 }
 
 /** Repeats the reports: an attempt is not counted while another worker has the message. */
-async function tellAgain(lost: readonly Begun[], notes: Notes, ports: Ports): Promise<void> {
-  let left = lost
-  for (let pause = FIRST_PAUSE_MS; left.length > 0; pause = Math.min(pause * 2, LONGEST_PAUSE_MS)) {
-    await new Promise<void>((resolve) => ports.scheduler.at(ports.clock.now() + pause, resolve))
-    left = await tell(left, notes, ports)
+async function tellAgain(lost: readonly Begun[], notes: Notes, router: Router): Promise<void> {
+  const backoff = new Backoff(REPORT_PAUSES, router.random)
+  for (let left = lost; left.length > 0; ) {
+    await pause(router, backoff.next())
+    left = await tell(left, notes, router)
   }
 }
 
 /** Reports losses, and returns those that must be reported again. */
-async function tell(lost: readonly Begun[], notes: Notes, ports: Ports): Promise<readonly Begun[]> {
+async function tell(lost: readonly Begun[], notes: Notes, router: Router): Promise<readonly Begun[]> {
   const [first] = lost
   if (first === undefined) return lost
   const { queue, consumer, shard } = first
   const claims = lost.map(({ token, number, attempt }) => ({ token, id: number, attempt }))
-  const value = ports.bodies.write((writer) =>
+  const value = router.bodies.write((writer) =>
     writeConsumeRequest(writer, { queue, consumer, consumption: 0, credit: 0, claims }),
   )
   let isOver: (at: number) => boolean
   try {
-    const answer = await ports.router.submit(new Operation(LOST, { shard, value }), { timeout: ATTEMPT_MS })
+    const answer = await router.submit(new Operation(LOST, { shard, value }), { timeout: ATTEMPT_MS })
     isOver = (at) => answer[at] === 1
   } catch (error) {
     // Any other error than an outage is final, such as that of an earlier version, which cannot count the attempts.

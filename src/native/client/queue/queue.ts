@@ -2,7 +2,6 @@
 
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import { decodeHeaders, LARGE_HEADER } from '../../../base/binary/headers.ts'
-import { CronTimes } from '../../../base/calendar/cron.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import { allEnded, inSteps } from '../../../call/steps.ts'
 import type {
@@ -11,22 +10,23 @@ import type {
   ConsumerStatus,
   Delivered,
   EndOfChild,
+  Flows as FlowFacet,
   InspectedMessage,
+  Messages,
   NamedQueue,
   NamedQueueStats,
   OutgoingFlow,
   OutgoingMessage,
   PeekRange,
-  QueueFacet,
+  QueueAdmin,
   QueueStats,
+  Queues,
   RedriveFilter,
-  ScheduleRule,
-  ScheduleStatus,
   Sent,
 } from '../../../contract/contract.ts'
 import { mergeConsumers, messageId, movedMessage, readMessageId } from '../../../contract/convention/message.ts'
 import { checkUnused, movedBeyondTtl, removedMessage } from '../../../contract/errors.ts'
-import { COMMAND, decodeCommandReply } from '../../format/command/command.ts'
+import { decodeCommandReply } from '../../format/command/command.ts'
 import {
   decodeInspect,
   decodePeek,
@@ -50,17 +50,15 @@ import {
 } from '../../format/command/queue.ts'
 import { type ConsumersRequest, writeConsumersRequest } from '../../format/wire/delivery.ts'
 import { OPERATION } from '../../format/wire/request.ts'
-import { ASK, Bodies, commandVerb, type Done, leaderVerb } from '../route/body.ts'
-import { type ListQuery, readList } from '../route/lists.ts'
+import { ASK, commandVerb, type Done, requestVerb, TRANSACTION } from '../route/body.ts'
+import { type ListQuery, PAGE_LIMIT, readList } from '../route/lists.ts'
 import { Operation, type Verb } from '../route/operation.ts'
-import type { BackoffPorts } from '../route/retry-timer.ts'
 import { ENDLESS, type Router } from '../route/router.ts'
-import type { RulePorts } from '../route/rule-book.ts'
 import { Consumption } from './consumption.ts'
 import { EffectParts, type EffectPorts } from './effects.ts'
 import { Flows } from './flows.ts'
 import type { FencedOptions } from './key-order.ts'
-import { LargePayloads, type LargePorts } from './large.ts'
+import { LargePayloads, type PieceSizes } from './large.ts'
 import { reportLosses } from './losses.ts'
 import { type NoteFile, Notes, type SharedNotes } from './notes.ts'
 import { Results } from './results.ts'
@@ -68,7 +66,7 @@ import { QueueRuleBook } from './rules.ts'
 import { NativeSchedules } from './schedule.ts'
 import { Sender, sentOf } from './sending.ts'
 import { Beginnings } from './start-reports.ts'
-import { askHeld, askHolder, consumersOfAll, type HeldPorts, readConsumers, readOverview, sumOf } from './status.ts'
+import { askHeld, askHolder, readConsumers, readOverview, sumOf } from './status.ts'
 import { NativeTransactions } from './transactions.ts'
 
 const PAUSE = commandVerb(QUEUE_COMMAND.pause)
@@ -78,9 +76,9 @@ const REDRIVE = commandVerb(QUEUE_COMMAND.redrive)
 const REVIVE = commandVerb(QUEUE_COMMAND.revive)
 const MOVE = commandVerb(QUEUE_COMMAND.move)
 const REMOVE = commandVerb(QUEUE_COMMAND.remove)
-const CONSUMERS = leaderVerb(OPERATION.consumers, readConsumers)
+const FORGET = commandVerb(QUEUE_COMMAND.forget)
+const CONSUMERS = requestVerb(OPERATION.consumers, readConsumers)
 
-const PAGE_LIMIT = 1000
 const QUEUES: ListQuery<string> = { encode: encodeQueues, decode: decodeQueues, nameOf: (name) => name }
 /** How many messages one command purges or redrives at most. */
 const SLICE = 5000
@@ -98,26 +96,23 @@ interface Slices {
   readonly encode: (writer: ByteWriter, most: number) => void
 }
 
-interface QueuePorts extends RulePorts, LargePorts {
+interface QueuePorts {
+  readonly sizes?: PieceSizes | undefined
   /** A file whose content survives when this process is killed together with its node. */
   readonly notes?: NoteFile | undefined
   readonly sharedNotes?: SharedNotes | undefined
 }
 
-export class NativeQueues implements QueueFacet {
+export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
   readonly #router: Router
-  readonly #ports: BackoffPorts
-  readonly #bodies: Bodies
   readonly #rules: QueueRuleBook
   readonly #sender: Sender
   readonly #effects: EffectParts
   readonly transactions: NativeTransactions
   readonly #flows: Flows
   readonly #results: Results
-  readonly #schedules: NativeSchedules
+  readonly schedules: NativeSchedules
   readonly #large: LargePayloads
-  readonly #heldPorts: HeldPorts
-  readonly #cronTimes: CronTimes = new CronTimes()
   readonly #beginnings: Beginnings
   /**
    * Settles when the losses of the previous process were reported. Consumers wait for this, so that messages that
@@ -129,28 +124,24 @@ export class NativeQueues implements QueueFacet {
   readonly keepNotes: (file: NoteFile) => void
 
   constructor(router: Router, ports: QueuePorts, prepareTopic: EffectPorts['prepareTopic']) {
-    const bodies = new Bodies()
-    this.#schedules = new NativeSchedules(router, bodies)
     this.#router = router
-    this.#ports = ports
-    this.#bodies = bodies
-    this.#heldPorts = { router, bodies, wallTime: () => ports.clock.wallTime() }
     const { sharedNotes = {} } = ports
-    this.#beginnings = new Beginnings({ ...ports, flush: () => router.flush() }, sharedNotes)
+    this.#beginnings = new Beginnings(router, sharedNotes)
     this.keepNotes = (file) => {
-      this.#ownNotes = new Notes(file, ports)
+      this.#ownNotes = new Notes(file, router)
       sharedNotes.notes = this.#ownNotes
-      this.#lossesReported = reportLosses(this.#ownNotes, { ...ports, router, bodies })
+      this.#lossesReported = reportLosses(this.#ownNotes, router)
     }
     if (ports.notes !== undefined) this.keepNotes(ports.notes)
-    this.#rules = new QueueRuleBook(router, ports, bodies)
+    this.#rules = new QueueRuleBook(router)
     const rules = this.#rules
-    this.#large = new LargePayloads(router, bodies, ports)
-    this.#sender = new Sender({ ...ports, router, bodies, rules, large: this.#large })
+    this.#large = new LargePayloads(router, ports.sizes)
+    this.#sender = new Sender({ router, rules, large: this.#large })
     this.#effects = new EffectParts({ router, rules, sender: this.#sender, prepareTopic })
-    this.transactions = new NativeTransactions(router, bodies, this.#effects)
-    this.#results = new Results(router, ports)
-    this.#flows = new Flows({ router, bodies, rules, effects: this.#effects, random: ports.random })
+    this.transactions = new NativeTransactions(router, this.#effects)
+    this.schedules = new NativeSchedules(router, rules)
+    this.#results = new Results(router)
+    this.#flows = new Flows({ router, rules, effects: this.#effects })
   }
 
   /** Closes the notes: the application closes the driver, so the running handlers have not killed the process. */
@@ -188,8 +179,6 @@ export class NativeQueues implements QueueFacet {
   consume(queue: NamedQueue, options: ConsumeOptions): AsyncIterable<Delivered> {
     const parts = {
       router: this.#router,
-      ports: this.#ports,
-      bodies: this.#bodies,
       effects: this.#effects,
       large: this.#large,
       beginnings: this.#beginnings,
@@ -204,18 +193,19 @@ export class NativeQueues implements QueueFacet {
   }
 
   async stats(queue: string, options: CallOptions): Promise<QueueStats> {
-    const query = this.#bodies.write((writer) => encodeQueueQuery(writer, QUEUE_QUERY.stats, queue))
+    const query = this.#router.bodies.write((writer) => encodeQueueQuery(writer, QUEUE_QUERY.stats, queue))
     const [answers, consumers] = await Promise.all([
       this.#everywhere(ASK, query, options),
       this.#consumers({ queue }, options),
     ])
     const all = answers.map(decodeStats)
-    return sumOf(all, consumers, this.#ports.clock.wallTime())
+    return sumOf(all, consumers, this.#router.clock.wallTime())
   }
 
   async overview(options: CallOptions): Promise<readonly NamedQueueStats[]> {
-    const consumers = await this.#everywhere(CONSUMERS, consumersOfAll(this.#bodies), options)
-    return readOverview(this.#router, consumers.flat(), this.#ports.clock.wallTime(), options)
+    const request = this.#router.bodies.write((writer) => writeConsumersRequest(writer, { queue: '' }))
+    const consumers = await this.#everywhere(CONSUMERS, request, options)
+    return readOverview(this.#router, consumers.flat(), options)
   }
 
   async *peek(
@@ -229,7 +219,7 @@ export class NativeQueues implements QueueFacet {
     for (let { shard } = begin; shard < groups.length; shard++) {
       for (let after = shard === begin.shard ? begin.number : 0; left > 0; ) {
         const page = { after, limit: Math.min(left, PAGE_LIMIT) }
-        const value = this.#bodies.write((writer) => encodePeek(writer, queue, state, page))
+        const value = this.#router.bodies.write((writer) => encodePeek(writer, queue, state, page))
         const messages = decodePeek(await this.#router.submit(new Operation(ASK, { shard, value }), options))
         for (const message of messages) yield present(message, shard)
         left -= messages.length
@@ -247,7 +237,7 @@ export class NativeQueues implements QueueFacet {
     for (let { shard } = begin; shard < groups.length; shard++) {
       for (let last = shard === begin.shard ? begin.number : 0; left > 0; ) {
         const range = { after: last, limit: Math.min(left, PAGE_LIMIT) }
-        const page = await askHeld(this.#heldPorts, { queue, shard }, range, options)
+        const page = await askHeld(this.#router, { queue, shard }, range, options)
         const found = await allEnded(page.map(({ number }) => this.#read(queue, { shard, number }, options)))
         for (const [at, message] of found.entries()) {
           // Skip a message that was settled meanwhile.
@@ -263,7 +253,7 @@ export class NativeQueues implements QueueFacet {
   }
 
   async find(queue: string, deduplicationId: string, options: CallOptions): Promise<string | undefined> {
-    const value = this.#bodies.write((writer) => encodeFind(writer, queue, deduplicationId)).slice()
+    const value = this.#router.bodies.write((writer) => encodeFind(writer, queue, deduplicationId)).slice()
     const numbers = (await this.#everywhere(ASK, value, options)).map((answer) => decodeCommandReply(answer).revision)
     // If messages in several shards have the id, the newest counts.
     const newest = Math.max(...numbers)
@@ -274,14 +264,14 @@ export class NativeQueues implements QueueFacet {
     const place = await this.#place(id, options)
     const found = await this.#read(queue, place, options)
     if (found?.state !== 'leased') return found
-    const holder = await askHolder(this.#heldPorts, { ...place, queue }, options)
+    const holder = await askHolder(this.#router, { ...place, queue }, options)
     return holder === undefined ? found : { ...found, holder }
   }
 
   async move(queue: string, id: string, { dueAt }: { readonly dueAt: number }, options: CallOptions): Promise<boolean> {
     const { shard, number } = await this.#place(id, options)
     const due = Math.max(0, Math.round(dueAt * 1000))
-    const value = this.#bodies.write((writer) => encodeMove(writer, { queue, id: number }, '', due))
+    const value = this.#router.bodies.write((writer) => encodeMove(writer, { queue, id: number }, '', due))
     try {
       return (await this.#router.submit(new Operation(MOVE, { shard, value }), options)).status === 'ok'
     } catch (error) {
@@ -294,7 +284,7 @@ export class NativeQueues implements QueueFacet {
   }
 
   async pause(queue: string, isPaused: boolean, options: CallOptions): Promise<void> {
-    const value = this.#bodies.write((writer) => encodePause(writer, queue, isPaused))
+    const value = this.#router.bodies.write((writer) => encodePause(writer, queue, isPaused))
     const shards = await this.#router.whenReady(options)
     await inSteps((step) =>
       allEnded(shards.map((_, shard) => step(this.#router.submit(new Operation(PAUSE, { shard, value }), options)))),
@@ -302,7 +292,7 @@ export class NativeQueues implements QueueFacet {
   }
 
   async purge(queue: string, what: 'waiting' | 'dead' | 'all', options: CallOptions): Promise<number> {
-    const query = this.#bodies.write((writer) => encodeQueueQuery(writer, QUEUE_QUERY.stats, queue))
+    const query = this.#router.bodies.write((writer) => encodeQueueQuery(writer, QUEUE_QUERY.stats, queue))
     const answers = await this.#everywhere(ASK, query, options)
     const slices = answers.map((answer, shard) => {
       const { waiting, delayed, leased, dead } = decodeStats(answer)
@@ -315,7 +305,7 @@ export class NativeQueues implements QueueFacet {
 
   async delete(queue: string, options: CallOptions): Promise<number> {
     const consumers = await this.#consumers({ queue, isPatient: true }, options)
-    const schedules = await this.#schedules.count(queue, options)
+    const schedules = await this.schedules.count(queue, options)
     checkUnused(`queue '${queue}'`, { consumers: consumers.length, schedules })
     const shards = await this.#router.whenReady(options)
     const encode = (writer: ByteWriter, most: number): void => encodeDelete(writer, queue, most)
@@ -342,38 +332,51 @@ export class NativeQueues implements QueueFacet {
     })
   }
 
-  forget(
+  async forget(
     queue: string,
     letters: readonly InspectedMessage[],
     options: CallOptions & { readonly to?: NamedQueue },
   ): Promise<number> {
-    return forgetAll({ router: this.#router, bodies: this.#bodies, effects: this.#effects }, queue, letters, options)
+    await this.#router.whenReady(options)
+    const ends = await inSteps((step) => allEnded(letters.map((letter) => step(this.#forget(queue, letter, options)))))
+    return ends.filter((isDone) => isDone).length
+  }
+
+  /** Deletes or moves a dead letter. Returns whether it still was one. */
+  async #forget(
+    queue: string,
+    letter: InspectedMessage,
+    { to, ...options }: CallOptions & { readonly to?: NamedQueue },
+  ): Promise<boolean> {
+    const router = this.#router
+    const { shard, number } = readMessageId(letter.id, router.shards.length)
+    const encode = (writer: ByteWriter): void => {
+      encodeMessageId(writer, queue, number)
+      writer.u53(Math.round((letter.diedAt ?? 0) * 1000))
+    }
+    if (to === undefined) {
+      const { status } = await router.submit(
+        new Operation(FORGET, { shard, value: router.bodies.write(encode) }),
+        options,
+      )
+      return status === 'ok'
+    }
+    // A payload that is stored in pieces belongs to its shard, so its message cannot be moved.
+    if (letter.headers[LARGE_HEADER] !== undefined) return false
+    const send = await this.#effects.sendPart(to, movedMessage(letter), shard, options)
+    const value = router.bodies.transaction([{ kind: QUEUE_COMMAND.forget, encode }, send])
+    try {
+      await router.submit(new Operation(TRANSACTION, { shard, value }), options)
+      return true
+    } catch (error) {
+      if (isTroupeError(error, 'FENCED')) return false
+      throw error
+    }
   }
 
   async queues(options: CallOptions): Promise<readonly NamedQueue[]> {
     const names = new Set(await readList(this.#router, QUEUES, options))
     return [...names].sort().map((name) => ({ name }))
-  }
-
-  async schedule(queue: NamedQueue, id: string, rule: ScheduleRule, options: CallOptions): Promise<void> {
-    if ('cron' in rule.rule) this.#cronTimes.check(rule.rule.cron, rule.rule.timeZone)
-    await this.#schedules.set(await this.#rules.current(queue, options), id, rule, options)
-  }
-
-  unschedule(queue: string, id: string, options: CallOptions): Promise<boolean> {
-    return this.#schedules.remove(queue, id, options)
-  }
-
-  pauseSchedule(
-    name: { readonly queue: string; readonly id: string },
-    isPaused: boolean,
-    options: CallOptions,
-  ): Promise<boolean> {
-    return this.#schedules.pause(name, isPaused, options)
-  }
-
-  schedules(options: CallOptions): Promise<readonly ScheduleStatus[]> {
-    return this.#schedules.all(options)
   }
 
   async #revive(queue: string, ids: readonly string[], options: CallOptions): Promise<number> {
@@ -383,7 +386,7 @@ export class NativeQueues implements QueueFacet {
 
   async #onMessage(verb: Verb<Done>, queue: string, id: string, options: CallOptions): Promise<boolean> {
     const { shard, number } = await this.#place(id, options)
-    const value = this.#bodies.write((writer) => encodeMessageId(writer, queue, number))
+    const value = this.#router.bodies.write((writer) => encodeMessageId(writer, queue, number))
     const { status } = await this.#router.submit(new Operation(verb, { shard, value }), options)
     return status === 'ok'
   }
@@ -394,7 +397,7 @@ export class NativeQueues implements QueueFacet {
   }
 
   #askInspect(queue: string, { shard, number }: Place, options: CallOptions): Promise<Uint8Array> {
-    const value = this.#bodies.write((writer) => encodeInspect(writer, queue, number))
+    const value = this.#router.bodies.write((writer) => encodeInspect(writer, queue, number))
     return this.#router.submit(new Operation(ASK, { shard, value }), options)
   }
 
@@ -415,7 +418,7 @@ export class NativeQueues implements QueueFacet {
     let total = 0
     while (total < count) {
       const most = Math.min(count - total, SLICE)
-      const value = this.#bodies.write((writer) => encode(writer, most))
+      const value = this.#router.bodies.write((writer) => encode(writer, most))
       const { revision } = await submit(new Operation(verb, { shard, value }))
       total += revision
       if (revision < most) break
@@ -424,7 +427,7 @@ export class NativeQueues implements QueueFacet {
   }
 
   async #consumers(request: ConsumersRequest, options: CallOptions): Promise<readonly ConsumerStatus[]> {
-    const value = this.#bodies.write((writer) => writeConsumersRequest(writer, request))
+    const value = this.#router.bodies.write((writer) => writeConsumersRequest(writer, request))
     return mergeConsumers((await this.#everywhere(CONSUMERS, value, options)).flat())
   }
 
@@ -447,54 +450,5 @@ function present({ id, time, due, died, headers, ...message }: PeekedMessage, sh
     sentAt: time / 1000,
     dueAt: due / 1000,
     ...(died === 0 ? {} : { diedAt: died / 1000 }),
-  }
-}
-
-const FORGET = commandVerb(QUEUE_COMMAND.forget)
-const TRANSACTION = commandVerb(COMMAND.transaction)
-
-interface DeadLetterPorts {
-  readonly router: Router
-  readonly bodies: Bodies
-  readonly effects: EffectParts
-}
-
-/** Deletes or moves the given dead letters. Returns how many of them were still dead letters. See `Messages.forget`. */
-async function forgetAll(
-  ports: DeadLetterPorts,
-  queue: string,
-  letters: readonly InspectedMessage[],
-  options: CallOptions & { readonly to?: NamedQueue },
-): Promise<number> {
-  await ports.router.whenReady(options)
-  const ends = await inSteps((step) => allEnded(letters.map((letter) => step(forget(ports, queue, letter, options)))))
-  return ends.filter((isDone) => isDone).length
-}
-
-async function forget(
-  { router, bodies, effects }: DeadLetterPorts,
-  queue: string,
-  letter: InspectedMessage,
-  { to, ...options }: CallOptions & { readonly to?: NamedQueue },
-): Promise<boolean> {
-  const { shard, number } = readMessageId(letter.id, router.shards.length)
-  const encode = (writer: ByteWriter): void => {
-    encodeMessageId(writer, queue, number)
-    writer.u53(Math.round((letter.diedAt ?? 0) * 1000))
-  }
-  if (to === undefined) {
-    const { status } = await router.submit(new Operation(FORGET, { shard, value: bodies.write(encode) }), options)
-    return status === 'ok'
-  }
-  // A payload that is stored in pieces belongs to its shard, so its message cannot be moved.
-  if (letter.headers[LARGE_HEADER] !== undefined) return false
-  const send = await effects.sendPart(to, movedMessage(letter), shard, options)
-  const value = bodies.transaction([{ kind: QUEUE_COMMAND.forget, encode }, send])
-  try {
-    await router.submit(new Operation(TRANSACTION, { shard, value }), options)
-    return true
-  } catch (error) {
-    if (isTroupeError(error, 'FENCED')) return false
-    throw error
   }
 }

@@ -6,10 +6,10 @@
 import { TroupeError } from '../../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type Timer } from '../../../base/time.ts'
 import { atDeadline, timeLeft } from '../../../call/deadlines.ts'
+import { orAborted } from '../../../call/pause.ts'
 import type { CallOptions, InspectedMessage } from '../../../contract/contract.ts'
 import { deadLetter } from '../../../contract/errors.ts'
 import { RESULT_MAP, resultKey } from '../../format/command/queue.ts'
-import type { BackoffPorts } from '../route/retry-timer.ts'
 import type { Router } from '../route/router.ts'
 import { watch } from '../stream/watch.ts'
 
@@ -29,20 +29,18 @@ export interface Awaited {
 
 export class Results {
   readonly #router: Router
-  readonly #ports: BackoffPorts
   readonly #watches = new Map<string, ResultWatch>()
 
-  constructor(router: Router, ports: BackoffPorts) {
+  constructor(router: Router) {
     this.#router = router
-    this.#ports = ports
   }
 
   async wait(awaited: Awaited, options: CallOptions): Promise<Uint8Array | undefined> {
-    const { clock } = this.#ports
+    const { clock } = this.#router
     const { queue, shard, number, id } = awaited
     const deadline = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
     const name = `${shard} ${queue}`
-    const results = this.#watches.get(name) ?? new ResultWatch(this.#router, this.#ports, { queue, shard })
+    const results = this.#watches.get(name) ?? new ResultWatch(this.#router, { queue, shard })
     this.#watches.set(name, results)
     const waiter = results.join(resultKey(queue, number))
     try {
@@ -54,7 +52,7 @@ export class Results {
         if (found === undefined || found.state === 'done') return found?.result
         if (found.state === 'dead') throw deadLetter(queue, found)
         if (now >= deadline) break
-        await this.#sleep(waiter, deadline, options.signal)
+        await this.#woken(waiter, deadline, options.signal)
       } while (waiter.isWoken)
       throw new TroupeError(
         'TIMEOUT',
@@ -65,22 +63,15 @@ export class Results {
     }
   }
 
-  #sleep(waiter: Waiter, deadline: Millis, signal: AbortSignal | undefined): Promise<void> {
-    if (waiter.isWoken) return Promise.resolve()
-    const { aborts } = this.#router
-    return new Promise((resolve, reject) => {
-      const end = (settle: () => void): void => {
-        timer.cancel()
-        if (signal !== undefined) aborts.remove(aborted, signal)
-        waiter.wake = undefined
-        settle()
-      }
-      const aborted = (): void => end(() => reject(signal?.reason))
-      const wake = (): void => end(resolve)
-      const timer = atDeadline(this.#ports, deadline, wake)
-      waiter.wake = wake
-      if (signal !== undefined) aborts.add(aborted, signal)
-    })
+  /** Resolves when the waiter is woken, or at the deadline. */
+  async #woken(waiter: Waiter, deadline: Millis, signal: AbortSignal | undefined): Promise<void> {
+    if (waiter.isWoken) return
+    const timer = atDeadline(this.#router, deadline, () => waiter.wake?.())
+    try {
+      await orAborted(new Promise<void>((resolve) => (waiter.wake = resolve)), signal)
+    } finally {
+      timer.cancel()
+    }
   }
 }
 
@@ -92,21 +83,17 @@ interface Waiter {
 }
 
 class ResultWatch {
-  readonly #ports: BackoffPorts
+  readonly #router: Router
   readonly #changes: AsyncIterable<{ readonly key: string }>
   readonly #waiters = new Map<string, Set<Waiter>>()
   readonly #end = new AbortController()
   #look: Timer | undefined
   #isFollowing = false
 
-  constructor(
-    router: Router,
-    ports: BackoffPorts,
-    { queue, shard }: { readonly queue: string; readonly shard: number },
-  ) {
-    this.#ports = ports
+  constructor(router: Router, { queue, shard }: { readonly queue: string; readonly shard: number }) {
+    this.#router = router
     const range = { map: RESULT_MAP, from: `${queue}\0`, until: `${queue}\x01`, shard }
-    this.#changes = watch(router, ports, range, { signal: this.#end.signal })
+    this.#changes = watch(router, range, { signal: this.#end.signal })
     void this.#follow()
     this.#lookLater()
   }
@@ -146,7 +133,7 @@ class ResultWatch {
   }
 
   #lookLater(): void {
-    const { clock, scheduler } = this.#ports
+    const { clock, scheduler } = this.#router
     this.#look = scheduler.at(clock.now() + LOOK_MS, () => {
       void this.#follow()
       this.#wakeAll()

@@ -13,11 +13,10 @@ import {
   QUEUE_QUERY,
   QUEUE_SETTINGS,
 } from '../../format/command/queue.ts'
-import { ASK, type Bodies, commandVerb } from '../route/body.ts'
+import { ASK, commandVerb } from '../route/body.ts'
 import { Operation } from '../route/operation.ts'
-import type { BackoffPorts } from '../route/retry-timer.ts'
 import { ENDLESS, type Router } from '../route/router.ts'
-import { ATTEMPT_MS, RuleBook, type RuleKind, type RulePorts, TRANSIENT, waitFor } from '../route/rule-book.ts'
+import { ATTEMPT_MS, RuleBook, type RuleKind, TRANSIENT, waitFor } from '../route/rule-book.ts'
 
 /** A queue whose rules all shards have. */
 export interface RuledQueue extends NamedQueue {
@@ -56,8 +55,6 @@ function hasRules(queue: NamedQueue): queue is RuledQueue {
 
 export class QueueRuleBook {
   readonly #router: Router
-  readonly #ports: BackoffPorts
-  readonly #bodies: Bodies
   readonly #book: RuleBook
   readonly #learnt = new Map<string, Learnt>()
   /** The rules of a definition without those that members below level 3 do not know. */
@@ -65,11 +62,9 @@ export class QueueRuleBook {
   /** The queues that are limited to one shard, with the time at which that was read. */
   readonly #singles = new Map<string, Millis>()
 
-  constructor(router: Router, ports: RulePorts, bodies: Bodies) {
+  constructor(router: Router) {
     this.#router = router
-    this.#ports = ports
-    this.#bodies = bodies
-    this.#book = new RuleBook(router, ports, bodies, KIND)
+    this.#book = new RuleBook(router, KIND)
   }
 
   /** Returns the queue with its rules, if a call can rely on them at once. */
@@ -93,13 +88,13 @@ export class QueueRuleBook {
     if (this.#singles.size === 0) return false
     const since = this.#singles.get(name)
     if (since === undefined) return false
-    if (this.#ports.clock.now() - since >= LEARNT_MS) this.markSingle(name)
+    if (this.#router.clock.now() - since >= LEARNT_MS) this.markSingle(name)
     return true
   }
 
   /** Notes that the queue is limited to one shard, as a shard has said. This holds until the cluster says otherwise. */
   markSingle(name: string): void {
-    this.#singles.set(name, this.#ports.clock.now())
+    this.#singles.set(name, this.#router.clock.now())
     this.#learn(name, {}).catch(() => undefined)
   }
 
@@ -157,10 +152,10 @@ export class QueueRuleBook {
     if (learnt.queue !== undefined && learnt.waiting === 0) return learnt.queue
     learnt.waiting++
     try {
-      await waitFor(learnt, { ...this.#ports, aborts: this.#router.aborts }, options)
+      await waitFor(learnt, this.#router, options)
     } finally {
       // Count this call as waiting until it was sent, so that no later call overtakes it.
-      this.#ports.scheduler.defer(() => {
+      this.#router.scheduler.defer(() => {
         learnt.waiting--
       })
     }
@@ -168,7 +163,7 @@ export class QueueRuleBook {
   }
 
   #isFresh({ at }: Learnt): boolean {
-    return this.#ports.clock.now() - at < LEARNT_MS
+    return this.#router.clock.now() - at < LEARNT_MS
   }
 
   #ask(name: string): Learnt {
@@ -192,7 +187,7 @@ export class QueueRuleBook {
     const shard = this.#router.shardOf(name, '')
     while (learnt.queue === undefined) {
       try {
-        const value = this.#bodies.write((writer) => encodeQueueQuery(writer, QUEUE_QUERY.settings, name))
+        const value = this.#router.bodies.write((writer) => encodeQueueQuery(writer, QUEUE_QUERY.settings, name))
         const answer = await this.#router.submit(new Operation(ASK, { shard, value }), { timeout: ATTEMPT_MS })
         learnt.queue = { name, rules: decodeSettingsAnswer(answer) }
       } catch (error) {
@@ -200,7 +195,7 @@ export class QueueRuleBook {
         learnt.failure = error
       }
     }
-    learnt.at = this.#ports.clock.now()
+    learnt.at = this.#router.clock.now()
     if (learnt.queue.rules.single) this.#singles.set(name, learnt.at)
     else this.#singles.delete(name)
   }

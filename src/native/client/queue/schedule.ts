@@ -3,8 +3,9 @@
 import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
 import { decodeHeaders, encodeHeaders } from '../../../base/binary/headers.ts'
 import { isCalendar } from '../../../base/calendar/calendar.ts'
+import { CronTimes } from '../../../base/calendar/cron.ts'
 import { allEnded, inSteps } from '../../../call/steps.ts'
-import type { CallOptions, ScheduleRule, ScheduleStatus } from '../../../contract/contract.ts'
+import type { CallOptions, NamedQueue, ScheduleRule, ScheduleStatus, Schedules } from '../../../contract/contract.ts'
 import { ANSWER_HEAD_BYTES } from '../../format/command/command.ts'
 import {
   decodeScheduleStatuses,
@@ -20,38 +21,35 @@ import {
   scheduleKey,
 } from '../../format/command/schedule.ts'
 import { encodePage } from '../../format/command/topic.ts'
-import { ASK, type Bodies, commandVerb, type Done } from '../route/body.ts'
+import { ASK, commandVerb, type Done } from '../route/body.ts'
+import { readPages } from '../route/lists.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
-import type { RuledQueue } from './rules.ts'
+import type { QueueRuleBook } from './rules.ts'
 
 const SET = commandVerb(SCHEDULE_COMMAND.scheduleSet)
 const PUT = commandVerb(SCHEDULE_COMMAND.schedulePut)
 const REMOVE = commandVerb(SCHEDULE_COMMAND.scheduleRemove)
 const PAUSE = commandVerb(SCHEDULE_COMMAND.schedulePause)
-const PAGE_LIMIT = 1000
-
-interface SchedulePage {
-  readonly hasMore: boolean
-  readonly schedules: readonly StoredSchedule[]
-}
 
 interface ScheduleName {
   readonly queue: string
   readonly id: string
 }
 
-export class NativeSchedules {
+export class NativeSchedules implements Schedules {
   readonly #router: Router
-  readonly #bodies: Bodies
+  readonly #rules: QueueRuleBook
+  readonly #cronTimes = new CronTimes()
 
-  constructor(router: Router, bodies: Bodies) {
+  constructor(router: Router, rules: QueueRuleBook) {
     this.#router = router
-    this.#bodies = bodies
+    this.#rules = rules
   }
 
-  /** Sets a schedule. The cluster must know the rules of its queue already. */
-  async set({ name, rules }: RuledQueue, id: string, rule: ScheduleRule, options: CallOptions): Promise<void> {
+  async schedule(queue: NamedQueue, id: string, rule: ScheduleRule, options: CallOptions): Promise<void> {
+    if ('cron' in rule.rule) this.#cronTimes.check(rule.rule.cron, rule.rule.timeZone)
+    const { name, rules } = await this.#rules.current(queue, options)
     await this.#router.whenReady(options)
     const definition = definitionOf(rule)
     const schedule = { queue: name, id }
@@ -61,7 +59,7 @@ export class NativeSchedules {
     // Nodes of version 0.1.0 know neither `overlap` nor calendars, and must refuse them.
     const isExtended = definition.overlap !== 'queue' || isCalendar(definition.spec)
     const encode = isExtended ? encodeSchedulePut : encodeScheduleSet
-    const value = this.#bodies.write((writer) => encode(writer, schedule, definition))
+    const value = this.#router.bodies.write((writer) => encode(writer, schedule, definition))
     const set = this.#router.submit(new Operation(isExtended ? PUT : SET, { shard, value }), options)
     if (before === undefined) {
       await set
@@ -75,47 +73,33 @@ export class NativeSchedules {
     })
   }
 
-  remove(queue: string, id: string, options: CallOptions): Promise<boolean> {
+  unschedule(queue: string, id: string, options: CallOptions): Promise<boolean> {
     return this.#find({ queue, id }, { verb: REMOVE, encode: naming({ queue, id }) }, options)
   }
 
-  pause(name: ScheduleName, isPaused: boolean, options: CallOptions): Promise<boolean> {
+  pauseSchedule(name: ScheduleName, isPaused: boolean, options: CallOptions): Promise<boolean> {
     return this.#find(name, { verb: PAUSE, encode: pausing(name, isPaused) }, options)
   }
 
   /** Counts the schedules of a queue. Reads all schedules only if the queue has any. */
   async count(queue: string, options: CallOptions): Promise<number> {
-    const groups = await this.#router.whenReady(options)
-    const pages = groups.map((_, shard) => this.#page(shard, scheduleKey(queue, ''), 1, options))
-    const first = (await Promise.all(pages)).flatMap(({ schedules }) => schedules)
+    const shards = await this.#router.whenReady(options)
+    const value = this.#router.bodies.write((writer) => encodeQuery(writer, scheduleKey(queue, ''), 1))
+    const answers = shards.map((shard) => this.#router.submit(new Operation(ASK, { shard, value }), options))
+    const first = (await Promise.all(answers)).flatMap((answer) => decodePage(answer).schedules)
     if (!first.some((schedule) => schedule.queue === queue)) return 0
-    return (await this.all(options)).filter((schedule) => schedule.queue === queue).length
+    return (await this.schedules(options)).filter((schedule) => schedule.queue === queue).length
   }
 
-  async all(options: CallOptions): Promise<readonly ScheduleStatus[]> {
-    const groups = await this.#router.whenReady(options)
-    const found: StoredSchedule[] = []
-    for (let shard = 0; shard < groups.length; shard++) {
-      for (let after: string | undefined = ''; after !== undefined; ) {
-        const page: SchedulePage = await this.#page(shard, after, PAGE_LIMIT, options)
-        const { hasMore, schedules } = page
-        found.push(...schedules)
-        const last = schedules.at(-1)
-        after = hasMore && last !== undefined ? scheduleKey(last.queue, last.id) : undefined
-      }
-    }
-    return found.map(present)
-  }
-
-  async #page(shard: number, after: string, limit: number, options: CallOptions): Promise<SchedulePage> {
-    const value = this.#bodies.write((writer) => {
-      writer.u8(SCHEDULE_QUERY.schedules)
-      encodePage(writer, after, limit)
+  async schedules(options: CallOptions): Promise<readonly ScheduleStatus[]> {
+    const found: ScheduleStatus[] = []
+    await readPages(this.#router, { encode: encodeQuery }, options, (answer) => {
+      const { hasMore, schedules } = decodePage(answer)
+      found.push(...schedules.map(present))
+      const last = schedules.at(-1)
+      return hasMore && last !== undefined ? scheduleKey(last.queue, last.id) : undefined
     })
-    const answer = await this.#router.submit(new Operation(ASK, { shard, value }), options)
-    const reader = new ByteReader(answer, ANSWER_HEAD_BYTES)
-    const hasMore = reader.u8() === 1
-    return { hasMore, schedules: decodeScheduleStatuses(reader, reader.u32()) }
+    return found
   }
 
   /**
@@ -136,7 +120,7 @@ export class NativeSchedules {
   }
 
   async #look(name: ScheduleName, shard: number, options: CallOptions): Promise<StoredSchedule | undefined> {
-    const value = this.#bodies.write((writer) => {
+    const value = this.#router.bodies.write((writer) => {
       writer.u8(SCHEDULE_QUERY.schedule)
       encodeScheduleName(writer, name.queue, name.id)
     })
@@ -146,8 +130,19 @@ export class NativeSchedules {
   }
 
   #submit(verb: Verb<Done>, encode: Encode, shard: number, options: CallOptions): Promise<Done> {
-    return this.#router.submit(new Operation(verb, { shard, value: this.#bodies.write(encode) }), options)
+    return this.#router.submit(new Operation(verb, { shard, value: this.#router.bodies.write(encode) }), options)
   }
+}
+
+function encodeQuery(writer: ByteWriter, after: string, limit: number): void {
+  writer.u8(SCHEDULE_QUERY.schedules)
+  encodePage(writer, after, limit)
+}
+
+function decodePage(answer: Uint8Array): { readonly hasMore: boolean; readonly schedules: readonly StoredSchedule[] } {
+  const reader = new ByteReader(answer, ANSWER_HEAD_BYTES)
+  const hasMore = reader.u8() === 1
+  return { hasMore, schedules: decodeScheduleStatuses(reader, reader.u32()) }
 }
 
 type Encode = (writer: ByteWriter) => void

@@ -1,8 +1,10 @@
 /** Sends messages: chooses their shards, encodes them, and waits for room in a full queue. */
 
+import { Backoff, type Pauses } from '../../../base/backoff.ts'
 import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
-import { DEFAULT_TIMEOUT_MS, type TimePorts } from '../../../base/time.ts'
+import { DEFAULT_TIMEOUT_MS } from '../../../base/time.ts'
+import { pause } from '../../../call/pause.ts'
 import type { CallOptions, Fence, NamedQueue, OutgoingMessage, Sent } from '../../../contract/contract.ts'
 import { messageId } from '../../../contract/convention/message.ts'
 import { Spread } from '../../../contract/convention/spread.ts'
@@ -20,7 +22,7 @@ import {
   SPREAD,
 } from '../../format/command/queue.ts'
 import type { Part } from '../../format/command/transaction.ts'
-import { answeringVerb, type Bodies, commandVerb, type Done, ruledVerb } from '../route/body.ts'
+import { answeringVerb, commandVerb, type Done, ruledVerb } from '../route/body.ts'
 import { BUNDLED_BYTES, type BundleName, type Bundling, bundleVerb } from '../route/bundle.ts'
 import { Caller, Operation, type Verb } from '../route/operation.ts'
 import { fenceOf } from '../route/parts.ts'
@@ -29,17 +31,15 @@ import { type FencedOptions, KeyOrder, type Sending } from './key-order.ts'
 import type { LargeName, LargePayloads } from './large.ts'
 import type { QueueRuleBook, RuledQueue } from './rules.ts'
 
-interface SenderPorts extends TimePorts {
+interface SenderPorts {
   readonly router: Router
-  readonly bodies: Bodies
   readonly rules: QueueRuleBook
   readonly large: LargePayloads
 }
 
 /** How many messages without a key go to one shard in a row, unless that is a large part of the queue's limit. */
 const MOST_ALONE = 64
-const FIRST_PAUSE_MS = 5
-const LONGEST_PAUSE_MS = 500
+const ROOM_PAUSES: Pauses = { firstMs: 5, longestMs: 500 }
 /** How long before its timeout a sender that waits for room tries a last time. */
 const LAST_TRY_MS = 50
 const SEND: Measured = { kind: 'queue', operation: 'send' }
@@ -57,8 +57,8 @@ export class Sender {
 
   constructor(ports: SenderPorts) {
     this.#ports = ports
-    this.#spread = new Spread(ports.scheduler)
-    this.#keyOrder = new KeyOrder({ ...ports, aborts: ports.router.aborts })
+    this.#spread = new Spread(ports.router.scheduler)
+    this.#keyOrder = new KeyOrder(ports.router)
     const unruled = (name: string): void => ports.rules.renew(name)
     this.#sendVerb = spreadingVerb(answeringVerb(ruledVerb(QUEUE_COMMAND.send, SEND, unruled), sentOf), ports)
     this.#sendLargeVerb = answeringVerb(ruledVerb(QUEUE_COMMAND.sendLarge, SEND, unruled), sentOf)
@@ -105,7 +105,7 @@ export class Sender {
 
   /** Sends a message. If the queue is full, the message waits for room, and later ones of its key wait behind it. */
   async #sendOrWait(queue: RuledQueue, message: OutgoingMessage, options: FencedOptions): Promise<Sent> {
-    const { clock } = this.#ports
+    const { clock } = this.#ports.router
     const deadline = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
     try {
       return await this.#submit(queue, message, options)
@@ -157,9 +157,11 @@ export class Sender {
     options: FencedOptions,
     payload?: StoredPayload,
   ): Promise<Sent> {
-    const { clock, scheduler } = this.#ports
+    const { router } = this.#ports
+    const { clock } = router
+    const backoff = new Backoff(ROOM_PAUSES, router.random)
     const deadline = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
-    for (let pause = FIRST_PAUSE_MS; ; pause = Math.min(pause * 2, LONGEST_PAUSE_MS)) {
+    for (;;) {
       try {
         const left = { ...options, timeout: Math.max(0, deadline - clock.now()) }
         return await this.#submit(queue, message, left, payload)
@@ -167,14 +169,13 @@ export class Sender {
         if (!isTroupeError(error, 'FULL')) throw error
         if (clock.now() + LAST_TRY_MS >= deadline) throw noRoomError(queue.name, error)
       }
-      const again = Math.min(clock.now() + pause, deadline - LAST_TRY_MS)
-      await new Promise<void>((resolve) => scheduler.at(again, resolve))
-      options.signal?.throwIfAborted()
+      await pause(router, Math.min(backoff.next(), deadline - LAST_TRY_MS - clock.now()), options.signal)
     }
   }
 
   #submit(queue: RuledQueue, message: OutgoingMessage, options: FencedOptions, payload?: StoredPayload): Promise<Sent> {
-    const { bodies, router } = this.#ports
+    const { router } = this.#ports
+    const { bodies } = router
     if (options.fence !== undefined) return this.#submitFenced(queue, { message, payload }, options.fence, options)
     if (payload !== undefined) {
       const value = bodies.write((writer) => encodeLarge(writer, queue, message, payload))
@@ -203,14 +204,14 @@ export class Sender {
     fence: Fence,
     options: CallOptions,
   ): Promise<Sent> {
-    const { bodies, router, rules } = this.#ports
+    const { router, rules } = this.#ports
     const queue = payload === undefined ? await rules.placed(ruled, options) : ruled
     const shard = payload?.shard ?? this.shardOf(queue, message)
     const part: Part =
       payload === undefined
         ? { kind: QUEUE_COMMAND.send, encode: (writer) => encodeSend(writer, sendCommand(queue, message)) }
         : { kind: QUEUE_COMMAND.sendLarge, encode: (writer) => encodeLarge(writer, queue, message, payload) }
-    const value = bodies.transaction([fenceOf(router, fence, shard), part])
+    const value = router.bodies.transaction([fenceOf(router, fence, shard), part])
     const done = await router.submit(new Operation(FENCED, { map: queue.name, shard, value }), options)
     if (done.status === 'unruled') rules.renew(queue.name)
     return sentOf(done)
@@ -246,14 +247,14 @@ function sendAgain(
   verb: Verb<Sent>,
   { value, shard, deadline, signal }: Operation<Sent>,
   isElsewhere: boolean,
-  { clock, router, rules }: SenderPorts,
+  { router, rules }: SenderPorts,
 ): Promise<Sent> | undefined {
   const body = unspread(value)
   if (body === undefined) return undefined
   const name = new ByteReader(body).text()
   if (isElsewhere) rules.markSingle(name)
   const place = isElsewhere ? router.shardOf(name, '') : shard
-  const options = { timeout: Math.max(0, deadline - clock.now()), ...(signal && { signal }) }
+  const options = { timeout: Math.max(0, deadline - router.clock.now()), ...(signal && { signal }) }
   return router.submit(new Operation(verb, { map: name, shard: place, value: body }), options)
 }
 

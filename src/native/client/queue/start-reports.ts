@@ -1,6 +1,7 @@
 /** Tells leaders which handlers begin, before they begin: a handler may end this process at once. */
 
-import type { Clock, Millis, Scheduler } from '../../../base/time.ts'
+import type { Millis } from '../../../base/time.ts'
+import type { Router } from '../route/router.ts'
 import type { Notes, SharedNotes } from './notes.ts'
 
 /** A message whose handler is about to begin. */
@@ -15,25 +16,18 @@ export interface BeginningReporter {
   reportBeginnings(): void
 }
 
-interface BeginningPorts {
-  readonly clock: Clock
-  readonly scheduler: Pick<Scheduler, 'defer'>
-  /** Sends all requests that wait for the end of the turn. */
-  flush(): void
-}
-
 /**
  * Reports to all leaders which handlers begin: for each turn of the event loop, with one frame to each node and one
  * write of notes.
  */
 export class Beginnings {
-  readonly #ports: BeginningPorts
+  readonly #router: Router
   #messages: Beginning[] = []
   #begun: (() => void)[] = []
   readonly #shared: SharedNotes
 
-  constructor(ports: BeginningPorts, shared: SharedNotes) {
-    this.#ports = ports
+  constructor(router: Router, shared: SharedNotes) {
+    this.#router = router
     this.#shared = shared
   }
 
@@ -49,7 +43,7 @@ export class Beginnings {
    */
   add(message: Beginning, begun: () => void): void {
     // Report this at the end of the turn of the event loop, because an event that came meanwhile may end the lease.
-    if (this.#messages.length === 0) this.#ports.scheduler.defer(() => this.#tell())
+    if (this.#messages.length === 0) this.#router.scheduler.defer(() => this.#tell())
     this.#messages.push(message)
     this.#begun.push(begun)
   }
@@ -58,12 +52,12 @@ export class Beginnings {
     const [messages, begun] = [this.#messages, this.#begun]
     this.#messages = []
     this.#begun = []
-    const now = this.#ports.clock.now()
+    const now = this.#router.clock.now()
     const dirty = new Set<BeginningReporter>()
     for (const message of messages) message.noteBeginning(dirty, now)
     for (const reporter of dirty) reporter.reportBeginnings()
     // A handler may end this process, so the acknowledgements of earlier handlers must leave too, for all shards.
-    this.#ports.flush()
+    this.#router.flush()
     this.notes?.write()
     for (const begin of begun) begin()
   }

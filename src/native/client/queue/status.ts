@@ -13,7 +13,7 @@ import { mergeConsumers } from '../../../contract/convention/message.ts'
 import { decodeOverview, encodeOverview, type OverviewAnswer, type StatsAnswer } from '../../format/command/queue.ts'
 import { type HeldFacts, type HeldPage, writeConsumersRequest } from '../../format/wire/delivery.ts'
 import { OPERATION } from '../../format/wire/request.ts'
-import { type Bodies, leaderVerb, readJson } from '../route/body.ts'
+import { readJson, requestVerb } from '../route/body.ts'
 import { type ListQuery, readList } from '../route/lists.ts'
 import { Operation } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
@@ -29,10 +29,6 @@ interface Found {
   readonly consumers: ConsumerStatus[]
 }
 
-export function consumersOfAll(bodies: Bodies): Uint8Array {
-  return bodies.write((writer) => writeConsumersRequest(writer, { queue: '' }))
-}
-
 /**
  * Reads the state of all queues.
  *
@@ -41,7 +37,6 @@ export function consumersOfAll(bodies: Bodies): Uint8Array {
 export async function readOverview(
   router: Router,
   consumers: readonly (ConsumerStatus & { readonly queue?: string })[],
-  now: number,
   options: CallOptions,
 ): Promise<readonly NamedQueueStats[]> {
   const queues = new Map<string, Found>()
@@ -51,6 +46,7 @@ export async function readOverview(
     else found.stats.push(stats)
   }
   for (const { queue = '', ...consumer } of consumers) queues.get(queue)?.consumers.push(consumer)
+  const now = router.clock.wallTime()
   const all = Array.from(queues, ([name, found]) => ({
     name,
     ...sumOf(found.stats, mergeConsumers(found.consumers), now),
@@ -89,13 +85,7 @@ function isConsumer(facts: unknown): facts is ConsumerStatus {
   return typeof facts === 'object' && facts !== null && 'consumer' in facts
 }
 
-const HELD = leaderVerb(OPERATION.consumers, readHeld)
-
-export interface HeldPorts {
-  readonly router: Router
-  readonly bodies: Bodies
-  readonly wallTime: () => number
-}
+const HELD = requestVerb(OPERATION.consumers, readHeld)
 
 /** A message that a consumer holds, with its number in the shard. */
 interface Held {
@@ -104,14 +94,14 @@ interface Held {
 }
 
 export async function askHeld(
-  { router, bodies, wallTime }: HeldPorts,
+  router: Router,
   { queue, shard }: { readonly queue: string; readonly shard: number },
   held: HeldPage,
   options: CallOptions,
 ): Promise<readonly Held[]> {
-  const value = bodies.write((writer) => writeConsumersRequest(writer, { queue, held }))
+  const value = router.bodies.write((writer) => writeConsumersRequest(writer, { queue, held }))
   const found = await router.submit(new Operation(HELD, { shard, value }), options)
-  const now = wallTime()
+  const now = router.clock.wallTime()
   return found.map(({ id, attempt, consumer, begunMs }) => ({
     number: id,
     holder: { consumer, attempt, startedAt: begunMs === undefined ? undefined : now - begunMs },
@@ -120,12 +110,12 @@ export async function askHeld(
 
 /** Finds the holder of one message. Undefined if nobody holds it, or if a leader of version 0.1.0 cannot tell. */
 export async function askHolder(
-  ports: HeldPorts,
+  router: Router,
   { queue, shard, number }: { readonly queue: string; readonly shard: number; readonly number: number },
   options: CallOptions,
 ): Promise<MessageHolder | undefined> {
   try {
-    const [held] = await askHeld(ports, { queue, shard }, { after: number - 1, limit: 1 }, options)
+    const [held] = await askHeld(router, { queue, shard }, { after: number - 1, limit: 1 }, options)
     return held?.number === number ? held.holder : undefined
   } catch (error) {
     if (isTroupeError(error, 'UNSUPPORTED')) return undefined

@@ -23,32 +23,29 @@ import { CORRECTED_LEVEL } from '../../format/command/level.ts'
 import { encodeSplice } from '../../format/command/splice.ts'
 import { beginPart, endPart, PARTS_LIMIT, type Part } from '../../format/command/transaction.ts'
 import { RangedMaps } from '../map/ranged.ts'
-import { answeringVerb, type Bodies, commandVerb } from '../route/body.ts'
+import { answeringVerb, TRANSACTION } from '../route/body.ts'
 import { Operation } from '../route/operation.ts'
 import { changePart, expectPart, fenceOf, revisionNumber, splicePart, tokenNumber } from '../route/parts.ts'
 import type { Router } from '../route/router.ts'
 import { orderedKey } from '../route/write-order.ts'
 import type { EffectParts } from './effects.ts'
+import type { FencedOptions } from './key-order.ts'
 
-type FencedOptions = CallOptions & { readonly fence?: Fence }
 type SetEffect = Extract<TransactionEffect, { type: 'set' }>
 
-const TRANSACTION = commandVerb(COMMAND.transaction)
 const WRITE = answeringVerb(TRANSACTION, ({ revision, receipt }): Written => ({ revision: BigInt(revision), receipt }))
 
 export class NativeTransactions implements Transactions {
   readonly #router: Router
-  readonly #bodies: Bodies
   readonly #effects: EffectParts
   readonly #ranged: RangedMaps
   /** The shards of the locks that are the fences of transactions. */
   readonly #homes = new WeakMap<Fence, number>()
   #count = 0
 
-  constructor(router: Router, bodies: Bodies, effects: EffectParts) {
+  constructor(router: Router, effects: EffectParts) {
     this.#ranged = new RangedMaps(router)
     this.#router = router
-    this.#bodies = bodies
     this.#effects = effects
   }
 
@@ -86,7 +83,7 @@ export class NativeTransactions implements Transactions {
       written.add(orderedKey(map, key))
       return changePart(effect)
     })
-    const operation = new Operation(WRITE, { ...place, value: this.#bodies.transaction(parts) })
+    const operation = new Operation(WRITE, { ...place, value: this.#router.bodies.transaction(parts) })
     return await this.#ranged.submit(operation, options, [...written])
   }
 
@@ -103,7 +100,7 @@ export class NativeTransactions implements Transactions {
     // The transaction returns the number of its last part: the revision of the last change.
     for (const effect of effects)
       if (effect.type === 'set' || effect.type === 'delete') parts.push(this.#changePart(effect, place, shard))
-    const value = this.#bodies.transaction(parts)
+    const value = this.#router.bodies.transaction(parts)
     return this.#router.submit(new Operation(WRITE, { shard, value }), options)
   }
 
@@ -111,7 +108,7 @@ export class NativeTransactions implements Transactions {
    * Encodes a transaction that only sets keys. Most transactions are like this, so they need no object for each part.
    */
   #encodeSets(changes: readonly SetEffect[], fence: Fence | undefined, shard: number): Uint8Array {
-    const writer = this.#bodies.begin()
+    const writer = this.#router.bodies.begin()
     writer.u16(changes.length + (fence === undefined ? 0 : 1))
     if (fence !== undefined) {
       const start = beginPart(writer, LEASE_COMMAND.fence)
@@ -119,7 +116,7 @@ export class NativeTransactions implements Transactions {
       endPart(writer, start)
     }
     for (const change of changes) this.#encodeSet(writer, change)
-    return this.#bodies.end()
+    return this.#router.bodies.end()
   }
 
   #encodeSet(writer: ByteWriter, change: SetEffect): void {

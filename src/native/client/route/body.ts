@@ -9,6 +9,7 @@ import { COMMAND_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { Receipt } from '../../../contract/contract.ts'
 import type { Measured } from '../../../telemetry/metric/call-meters.ts'
 import {
+  COMMAND,
   COMMAND_HEAD_BYTES,
   type CommandReply,
   decodeCommandReply,
@@ -93,6 +94,8 @@ export function commandVerb(kind: number, measured?: Measured): Verb<Done> {
   }
 }
 
+export const TRANSACTION: Verb<Done> = commandVerb(COMMAND.transaction)
+
 /**
  * Like `commandVerb`, for messages, whose body begins with the name of the queue. Calls `unruled` with the name if the
  * shard has no rules for it.
@@ -157,9 +160,7 @@ function decodeDone(bytes: Uint8Array, { shard, receipt }: Operation<Done>): Don
 export const ASK: Verb<Uint8Array> = {
   operation: OPERATION.query,
   isWrite: false,
-  encode(writer: ByteWriter, operation: Operation<Uint8Array>): void {
-    writer.raw(operation.value)
-  },
+  encode: encodeValue,
   decode(bytes: Uint8Array): Uint8Array {
     const { status, revision } = decodeCommandReply(bytes)
     if (status !== 'ok' && status !== 'absent' && status !== 'fenced') throw refusal(status, revision)
@@ -167,16 +168,18 @@ export const ASK: Verb<Uint8Array> = {
   },
 }
 
-/** A request that the leader answers itself, without its state machine. */
-export function leaderVerb<Answer>(operation: number, decode: (bytes: Uint8Array) => Answer): Verb<Answer> {
-  return {
-    operation,
-    isWrite: false,
-    encode(writer: ByteWriter, asked: Operation<Answer>): void {
-      writer.raw(asked.value)
-    },
-    decode,
-  }
+/** A request that a node answers itself, without a state machine. Its body is the operation's value. */
+export function requestVerb<Answer>(operation: number, decode: (bytes: Uint8Array) => Answer): Verb<Answer> {
+  return { operation, isWrite: false, encode: encodeValue, decode }
+}
+
+/** Like {@link requestVerb}, for a request that belongs to no shard. */
+export function anyNodeVerb<Answer>(operation: number, decode: (bytes: Uint8Array) => Answer): Verb<Answer> {
+  return { ...requestVerb(operation, decode), isForAnyNode: true }
+}
+
+export function encodeValue(writer: ByteWriter, { value }: Pick<Operation<unknown>, 'value'>): void {
+  writer.raw(value)
 }
 
 /** Reads a JSON text in which an engine reports status for people and tools. */

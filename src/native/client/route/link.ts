@@ -118,7 +118,7 @@ export class Link implements Carrier {
   readonly #leave = (): void => {
     this.#ports.handler.leaving()
     this.#isLeaving = false
-    this.#flush()
+    this.flush()
   }
   /** The frames for which the channel had no room, oldest first. */
   #unsent: Uint8Array[] = []
@@ -226,25 +226,20 @@ export class Link implements Carrier {
    * event loop.
    */
   tellNow(request: StreamRequest): void {
-    this.#flush()
+    this.flush()
     this.#writer.u8(FRAME.requests)
     this.tell(request)
-    this.#flush()
+    this.flush()
   }
 
   /** Tells the node the epoch of the shard map by which the next requests are routed. */
   announce(epoch: number): void {
     if (epoch === this.#epoch) return
     this.#epoch = epoch
-    this.#flush()
+    this.flush()
     this.#writer.u8(FRAME.epoch)
     this.#writer.u53(epoch)
-    this.#flush()
-  }
-
-  /** Sends at once what was written, and not at the end of the turn of the event loop. */
-  flush(): void {
-    this.#flush()
+    this.flush()
   }
 
   /** Sends at the end of the turn of the event loop what is written until then. */
@@ -284,7 +279,7 @@ export class Link implements Carrier {
 
   /** Sends what was written, then closes the channel. */
   close(): void {
-    this.#flush()
+    this.flush()
     this.#channel.close()
     this.#closed()
   }
@@ -316,7 +311,7 @@ export class Link implements Carrier {
     const { length } = this.#writer
     this.#framed += calls
     const isHalf = 2 * this.#framed >= this.#concurrency
-    if (length > (isHalf ? HALF_FRAME_BYTES : FRAME_BYTES) || (isHalf && this.#hasManyRequests())) this.#flush()
+    if (length > (isHalf ? HALF_FRAME_BYTES : FRAME_BYTES) || (isHalf && this.#hasManyRequests())) this.flush()
   }
 
   /** In a sudden burst, each frame must have as many requests as all earlier ones, so that the frames stay few. */
@@ -329,7 +324,8 @@ export class Link implements Carrier {
     this.#writer.patchU32(start, this.#writer.length - start - REQUEST_OVERHEAD_BYTES)
   }
 
-  #flush(): void {
+  /** Sends at once what was written, and not at the end of the turn of the event loop. */
+  flush(): void {
     if (!this.#isOpen || this.#writer.length === 0) return
     const frame = this.#writer.lend()
     this.#framed = 0

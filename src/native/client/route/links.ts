@@ -1,14 +1,15 @@
 /** The links of a driver: channels to the nodes that it needs, opened again when they are lost. */
 
+import type { Pauses } from '../../../base/backoff.ts'
 import { isTroupeError, type TroupeError } from '../../../base/error.ts'
 import type { Random } from '../../../base/random.ts'
-import { detached, type Millis, type Timer } from '../../../base/time.ts'
+import { detached, type Millis } from '../../../base/time.ts'
 import type { Channel } from '../../format/wire/channel.ts'
 import type { Topology } from '../../format/wire/topology.ts'
 import { Link, type LinkPorts } from './link.ts'
+import { RetryTimer } from './retry-timer.ts'
 
-const FIRST_PAUSE_MS: Millis = 20
-const LONGEST_PAUSE_MS: Millis = 1000
+const DIAL_PAUSES: Pauses = { firstMs: 20, longestMs: 1000 }
 /** How long a replaced link is remembered. Another silence in this time means that the network may only be slow. */
 const REMEMBERED_MS: Millis = 300_000
 /** For how many checks of a link a ping may stay without an answer, at most. That is 16 seconds. */
@@ -18,9 +19,8 @@ const MOST_PATIENCE = 32
 export type Connect = (address: string) => Promise<Channel>
 
 interface Dial {
-  failures: number
-  /** The timer of the pause before the next attempt to connect. */
-  pause: Timer | undefined
+  /** The pause before the next attempt to connect. */
+  readonly pause: RetryTimer
   isDialling: boolean
   link: Link | undefined
   /** Whether another connection is being opened, because the link is silent. */
@@ -166,14 +166,14 @@ export class Links {
 
   close(): void {
     this.#isClosed = true
-    for (const dial of this.#dials.values()) dial.pause?.cancel()
+    for (const dial of this.#dials.values()) dial.pause.cancel()
     for (const link of this.#open) link.close()
   }
 
   #dial(address: string): void {
-    const dial = this.#dials.get(address) ?? newDial()
+    const dial = this.#dials.get(address) ?? newDial(new RetryTimer(this.#ports, DIAL_PAUSES))
     this.#dials.set(address, dial)
-    if (this.#isClosed || dial.isDialling || dial.link !== undefined || dial.pause !== undefined) return
+    if (this.#isClosed || dial.isDialling || dial.link !== undefined || dial.pause.isPausing) return
     dial.isDialling = true
     this.#connect(address).then(
       (channel) => this.#connected(address, dial, channel),
@@ -196,7 +196,7 @@ export class Links {
       channel.close()
       return
     }
-    dial.failures = 0
+    dial.pause.reset()
     const patience = (): number => this.#recentPatience(dial) || 1
     dial.link = new Link(address, channel, { ...this.#ports, others: () => this.#open, patience })
     this.#open = [...this.#open, dial.link]
@@ -208,19 +208,15 @@ export class Links {
   }
 
   #pause(address: string, dial: Dial): void {
-    if (this.#isClosed || dial.pause !== undefined) return
-    const { clock, scheduler, random } = this.#ports
-    const longest = Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** dial.failures)
-    dial.failures = Math.min(dial.failures + 1, 10)
-    dial.pause = scheduler.at(clock.now() + longest * (0.5 + random.next() / 2), () => {
-      dial.pause = undefined
+    if (this.#isClosed) return
+    dial.pause.retry(() => {
       if (this.#wanted.has(address)) this.#dial(address)
     })
   }
 }
 
-function newDial(): Dial {
-  return { failures: 0, pause: undefined, isDialling: false, link: undefined, isRenewing: false, renewal: undefined }
+function newDial(pause: RetryTimer): Dial {
+  return { pause, isDialling: false, link: undefined, isRenewing: false, renewal: undefined }
 }
 
 function isBetter(link: Link, other: Link): boolean {

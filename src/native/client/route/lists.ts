@@ -2,11 +2,12 @@
 
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { ASK, Bodies } from './body.ts'
+import { ASK } from './body.ts'
 import { Operation } from './operation.ts'
 import type { Router } from './router.ts'
 
-const PAGE_LIMIT = 1000
+/** The most items in a page. */
+export const PAGE_LIMIT = 1000
 
 /** A query whose answer has at most `limit` items whose names come after `after`, in their order. */
 export interface ListQuery<Item> {
@@ -26,13 +27,12 @@ export async function readList<Item>(
   options: CallOptions,
   chosen?: readonly number[],
 ): Promise<readonly Item[]> {
-  const bodies = new Bodies()
   const readShard = async (shard: number): Promise<readonly Item[]> => {
     const items: Item[] = []
     for (;;) {
       const last = items.at(-1)
       const after = last === undefined ? '' : nameOf(last)
-      const value = bodies.write((writer) => encode(writer, after, PAGE_LIMIT))
+      const value = router.bodies.write((writer) => encode(writer, after, PAGE_LIMIT))
       const page = decode(await router.submit(new Operation(ASK, { shard, value }), options))
       for (const item of page) items.push(item)
       if (page.length < PAGE_LIMIT) return items
@@ -40,4 +40,19 @@ export async function readList<Item>(
   }
   const shards = chosen ?? (await router.whenReady(options))
   return (await Promise.all(shards.map(readShard))).flat()
+}
+
+/** Reads the shards one after the other, from `first` on. `read` returns the key after which the next page begins. */
+export async function readPages(
+  router: Router,
+  { encode, first = '' }: Pick<ListQuery<unknown>, 'encode'> & { readonly first?: string },
+  options: CallOptions,
+  read: (answer: Uint8Array) => string | undefined,
+): Promise<void> {
+  for (const shard of await router.whenReady(options)) {
+    for (let after: string | undefined = first; after !== undefined; ) {
+      encode(router.bodies.begin(), after, PAGE_LIMIT)
+      after = read(await router.submit(new Operation(ASK, { shard, value: router.bodies.end() }), options))
+    }
+  }
 }

@@ -7,7 +7,7 @@ import type { NodeMeasures } from '../../../contract/model/measures.ts'
 import type { MemberChange, MemberProgress } from '../../../contract/model/member.ts'
 import type { NodeAnswers, NodeQuestion } from '../../../telemetry/node/facts.ts'
 import { OPERATION } from '../../format/wire/request.ts'
-import { readJson } from './body.ts'
+import { anyNodeVerb, readJson } from './body.ts'
 import { Operation, type Verb } from './operation.ts'
 import type { Router } from './router.ts'
 
@@ -22,18 +22,10 @@ const INSPECT: Verb<unknown> = {
   decode: (bytes) => readJson(bytes, 'the answer of a node'),
 }
 
-const CHANGE: Verb<MemberProgress> = {
-  operation: OPERATION.members,
-  isWrite: false,
-  isForAnyNode: true,
-  encode(writer: ByteWriter, { value }: Operation<MemberProgress>): void {
-    writer.raw(value)
-  },
-  decode(bytes): MemberProgress {
-    const answer = readJson(bytes, 'the progress of a change of members') as Partial<MemberProgress>
-    return { ...answer, isDone: answer.isDone === true, replicas: Number(answer.replicas) }
-  },
-}
+const CHANGE = anyNodeVerb(OPERATION.members, (bytes): MemberProgress => {
+  const answer = readJson(bytes, 'the progress of a change of members') as Partial<MemberProgress>
+  return { ...answer, isDone: answer.isDone === true, replicas: Number(answer.replicas) }
+})
 
 export function askForChange(router: Router, change: MemberChange, options: CallOptions): Promise<MemberProgress> {
   // JSON writes a limit of Infinity as null.
@@ -69,17 +61,11 @@ export class NativeNodes implements Nodes {
   }
 }
 
-const STATUS: Verb<ClusterStatus> = {
-  operation: OPERATION.status,
-  isWrite: false,
-  isForAnyNode: true,
-  encode(): void {},
-  decode(bytes: Uint8Array): ClusterStatus {
-    const status = readJson(bytes, 'a status')
-    if (!isStatus(status)) throw malformed('the status of a cluster must have lists of its members and groups')
-    return status
-  },
-}
+const STATUS = anyNodeVerb(OPERATION.status, (bytes): ClusterStatus => {
+  const status = readJson(bytes, 'a status')
+  if (!isStatus(status)) throw malformed('the status of a cluster must have lists of its members and groups')
+  return status
+})
 
 export function askStatus(router: Router, options: CallOptions): Promise<ClusterStatus> {
   return router.submit(new Operation(STATUS, {}), options)
@@ -91,18 +77,12 @@ function isStatus(status: unknown): status is ClusterStatus {
   return 'members' in status && Array.isArray(status.members) && 'groups' in status && Array.isArray(status.groups)
 }
 
-const MEASURES: Verb<NodeMeasures> = {
-  operation: OPERATION.measures,
-  isWrite: false,
-  isForAnyNode: true,
-  encode(): void {},
-  decode(bytes: Uint8Array): NodeMeasures {
-    const measures = readJson(bytes, 'the measures of a node')
-    if (typeof measures !== 'object' || measures === null || !('queues' in measures))
-      throw malformed('the measurements of a node must contain its queues')
-    return measures as NodeMeasures
-  },
-}
+const MEASURES = anyNodeVerb(OPERATION.measures, (bytes): NodeMeasures => {
+  const measures = readJson(bytes, 'the measures of a node')
+  if (typeof measures !== 'object' || measures === null || !('queues' in measures))
+    throw malformed('the measurements of a node must contain its queues')
+  return measures as NodeMeasures
+})
 
 /**
  * Asks the node of this process for the figures of its shards.

@@ -1,10 +1,11 @@
 /** Sends each operation to a node that can answer it, and to another one if that node cannot. */
 
 import { badArgument } from '../../../base/argument.ts'
+import type { Pauses } from '../../../base/backoff.ts'
 import { ByteReader } from '../../../base/binary/bytes.ts'
 import { isTroupeError, type TroupeError } from '../../../base/error.ts'
 import type { Random } from '../../../base/random.ts'
-import type { Millis, TimePorts } from '../../../base/time.ts'
+import type { Clock, Millis, Scheduler, TimePorts } from '../../../base/time.ts'
 import { Aborts } from '../../../call/aborts.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import type { Log } from '../../../telemetry/log/log.ts'
@@ -14,6 +15,7 @@ import { CORRECTED_LEVEL } from '../../format/command/level.ts'
 import { NO_SHARD, REPLY, type Reply } from '../../format/wire/request.ts'
 import { isOtherCluster, type ShardOwner, type Topology } from '../../format/wire/topology.ts'
 import { Admission } from './admission.ts'
+import { Bodies } from './body.ts'
 import { Bundler } from './bundle.ts'
 import type { Deputy } from './deputy.ts'
 import { closedError, closeError, readRefusal, replacedCluster, timeoutError, unknownOutcome } from './failure.ts'
@@ -21,7 +23,7 @@ import type { Link, LinkHandler } from './link.ts'
 import { type Connect, Links } from './links.ts'
 import { detach, inOrder, Operation, RANGES_READY, READY, SendAgain, takeAll, wait } from './operation.ts'
 import { OperationMeters } from './operation-meters.ts'
-import { Backoff, MOVE_GROWTH } from './retry-timer.ts'
+import { PAUSES, type RetryPorts, RetryTimer } from './retry-timer.ts'
 import { Sessions } from './sessions.ts'
 import { type Lane, Lanes } from './shard-route.ts'
 import { Waves } from './waves.ts'
@@ -31,6 +33,8 @@ import { WriteOrder } from './write-order.ts'
 export const ENDLESS: CallOptions = { timeout: Number.POSITIVE_INFINITY }
 /** How often in a row a node may name another one as the leader before the operation pauses. */
 const HOPS_LIMIT = 3
+/** Nobody tells a program that a shard has reopened its keys, so the pauses during a move grow slowly. */
+const MOVE_PAUSES: Pauses = { ...PAUSES, growth: 1.2 }
 /** How long a closing driver waits until the cluster has confirmed the end of its leases. */
 const CLOSE_TIMEOUT_MS: Millis = 1000
 
@@ -62,7 +66,11 @@ export interface Subscriber {
   driverClosed(error: TroupeError): void
 }
 
-export class Router implements LinkHandler {
+export class Router implements LinkHandler, RetryPorts {
+  readonly clock: Clock
+  readonly scheduler: Scheduler
+  readonly random: Random
+  readonly bodies: Bodies = new Bodies()
   readonly subscribers: Set<Subscriber> = new Set()
   /** Abort listeners of calls that wait for something other than an operation. */
   readonly aborts: Aborts<() => void> = new Aborts((aborted) => aborted())
@@ -83,7 +91,7 @@ export class Router implements LinkHandler {
   /** Operations that wait for the topology. */
   readonly #waiting = new Set<Operation<unknown>>()
   /** The pause before operations whose shard is unknown are placed again. A move's new epoch resets it. */
-  readonly #replacing: Backoff
+  readonly #replacing: RetryTimer
   #topology: Topology | undefined
   /** A closing driver takes only operations that release something, and a shut one sends nothing. */
   #state: 'open' | 'closing' | 'shut' = 'open'
@@ -93,6 +101,9 @@ export class Router implements LinkHandler {
 
   constructor(options: RouterOptions) {
     this.options = options
+    this.clock = options.clock
+    this.scheduler = options.scheduler
+    this.random = options.random
     this.sessions = new Sessions(options)
     this.meters = options.meters && new OperationMeters(options.meters, options.clock)
     this.invariants = options.meters && new Invariants(options.meters, options.log)
@@ -111,7 +122,7 @@ export class Router implements LinkHandler {
       operations: () => this.#admission.operations(),
       linkTo: (shard) => this.lanes.at(shard)?.openLink ?? this.#links.any(),
     })
-    this.#replacing = new Backoff(options, MOVE_GROWTH)
+    this.#replacing = new RetryTimer(options, MOVE_PAUSES)
     this.#links = new Links({ ...options, handler: this })
     this.#admission = new Admission({
       ...options,
@@ -432,8 +443,7 @@ export class Router implements LinkHandler {
     operation.verb = operation.verb.fresh ?? operation.verb
     wait(operation, lane.parked)
     if (lane.pause !== undefined || this.#links.open.length === 0) return
-    const { clock, scheduler, random } = this.options
-    lane.pause = scheduler.at(clock.now() + lane.nextPause(random), () => this.#unpark(lane))
+    lane.pause = this.scheduler.at(this.clock.now() + lane.nextPause(this.random), () => this.#unpark(lane))
   }
 
   #unpark(lane: Lane): void {
@@ -441,7 +451,7 @@ export class Router implements LinkHandler {
     lane.pause = undefined
     for (const operation of takeAll(lane.parked)) {
       operation.hops = 0
-      if (lane.isTooLate(operation, this.options.clock.now())) wait(operation, lane.parked)
+      if (lane.isTooLate(operation, this.clock.now())) wait(operation, lane.parked)
       else this.#dispatch(operation, lane)
     }
     for (const operation of lane.parked) if (operation.members !== undefined) this.#park(operation, lane)

@@ -1,7 +1,8 @@
 /** Tells every shard the rules of a queue or topic before anything is sent that relies on them. */
 
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
-import { DEFAULT_TIMEOUT_MS, type Millis } from '../../../base/time.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis, type TimePorts, type Timer } from '../../../base/time.ts'
+import { onAbort } from '../../../call/aborts.ts'
 import { atDeadline } from '../../../call/deadlines.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { replacedRules } from '../../../contract/errors.ts'
@@ -10,7 +11,6 @@ import { TOPIC_IDLE_MICROS } from '../../format/command/topic.ts'
 import type { Bodies, Done } from './body.ts'
 import { overloadedError } from './failure.ts'
 import { Operation, type Verb } from './operation.ts'
-import type { BackoffPorts } from './retry-timer.ts'
 import { ENDLESS, type Router } from './router.ts'
 
 interface Known {
@@ -60,10 +60,6 @@ export interface RuleKind {
   /** Sets the rules only where a shard has none. */
   readonly confirm: Verb<Done>
   readonly fields: readonly string[]
-}
-
-export interface RulePorts extends BackoffPorts {
-  readonly warn?: ((message: string) => void) | undefined
   /** The shard that gets the rules first, if the first definition fixes some of them for good. */
   readonly home?: (name: string) => number
   /** Rejects if the rules conflict with those of the shard. All shards are asked before one of them gets the rules. */
@@ -72,24 +68,20 @@ export interface RulePorts extends BackoffPorts {
 
 export class RuleBook {
   readonly #router: Router
-  readonly #bodies: Bodies
   readonly #kind: RuleKind
-  readonly #ports: RulePorts
   readonly #known = new Map<string, Known>()
   /** The number of calls that wait to be sent, with their bodies in memory. */
   #waiting = 0
 
-  constructor(router: Router, ports: RulePorts, bodies: Bodies, kind: RuleKind) {
+  constructor(router: Router, kind: RuleKind) {
     this.#router = router
-    this.#ports = ports
-    this.#bodies = bodies
     this.#kind = kind
   }
 
   /** Whether all shards have these rules, as far as this driver knows. */
   has(name: string, rules: object): boolean {
     const known = this.#known.get(name)
-    return known?.rules === rules && known.isDone && known.waiting === 0 && this.#ports.clock.now() < known.staleAt
+    return known?.rules === rules && known.isDone && known.waiting === 0 && this.#router.clock.now() < known.staleAt
   }
 
   /** Forgets the rules, which were deleted in the cluster: the next call sends them again. */
@@ -109,13 +101,13 @@ export class RuleBook {
    */
   remind(name: string): void {
     const known = this.#known.get(name)
-    const now = this.#ports.clock.now()
+    const now = this.#router.clock.now()
     if (known === undefined || now < known.remindsAt) return
     known.remindsAt = now + REMINDER_MS
     const tell = (shard: number): Promise<Done> =>
       this.#router.submit(new Operation(this.#kind.confirm, { shard, value: known.body }), ATTEMPT)
     const tellAll = (): Promise<unknown> => Promise.all([...this.#router.shards.keys()].map(tell))
-    const home = this.#ports.home?.(name)
+    const home = this.#kind.home?.(name)
     const told = home === undefined ? tellAll() : tell(home).then(tellAll)
     told.catch(() => undefined)
   }
@@ -135,31 +127,27 @@ export class RuleBook {
     if (this.#waiting >= WAITING_LIMIT)
       throw overloadedError(`${WAITING_LIMIT} calls that wait for the options of their queue`)
     const entry = this.#entryOf(name, rules, encode)
-    const { clock } = this.#ports
+    const { clock } = this.#router
     const deadline = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
     this.#waiting++
     entry.waiting++
     try {
       await this.#router.whenReady(options)
-      await waitFor(
-        entry,
-        { ...this.#ports, aborts: this.#router.aborts },
-        { ...options, timeout: Math.max(0, deadline - clock.now()) },
-      )
+      await waitFor(entry, this.#router, { ...options, timeout: Math.max(0, deadline - clock.now()) })
     } finally {
       this.#waiting--
       // Count this call as waiting until it was sent, which happens only after this function has returned.
-      this.#ports.scheduler.defer(() => {
+      this.#router.scheduler.defer(() => {
         entry.waiting--
       })
     }
   }
 
   #entryOf(name: string, rules: object, encode: Parameters<Bodies['write']>[0]): Known {
-    if (this.#ports.clock.now() >= (this.#known.get(name)?.staleAt ?? Number.POSITIVE_INFINITY)) this.renew(name)
+    if (this.#router.clock.now() >= (this.#known.get(name)?.staleAt ?? Number.POSITIVE_INFINITY)) this.renew(name)
     const known = this.#known.get(name)
     if (known?.rules === rules) return known
-    const body = this.#bodies.write(encode).slice()
+    const body = this.#router.bodies.write(encode).slice()
     const signature = body.join()
     const isSaid = known?.signature === signature || known?.earlier.has(signature) === true
     const given = { rules, body, signature, earlier: earlierOf(known) }
@@ -188,8 +176,8 @@ export class RuleBook {
     entry.done.then(
       () => {
         entry.isDone = true
-        entry.staleAt = this.#ports.clock.now() + FRESH_MS
-        entry.remindsAt = this.#ports.clock.now() + REMINDER_MS
+        entry.staleAt = this.#router.clock.now() + FRESH_MS
+        entry.remindsAt = this.#router.clock.now() + REMINDER_MS
       },
       () => {
         if (this.#known.get(name) === entry) this.#known.delete(name)
@@ -201,7 +189,7 @@ export class RuleBook {
   async #publish(name: string, entry: Known, verb: Verb<Done>): Promise<void> {
     const groups = await this.#router.whenReady(ENDLESS)
     await this.#check(groups, entry)
-    const home = this.#ports.home?.(name)
+    const home = this.#kind.home?.(name)
     const atHome = home === undefined ? 0 : await this.#tell(home, entry, verb)
     const others = [...groups.keys()].filter((shard) => shard !== home)
     const answers = await Promise.all(others.map((shard) => this.#tell(shard, entry, verb)))
@@ -212,7 +200,7 @@ export class RuleBook {
 
   /** Asks all shards whether they would accept the rules. After a refusal, shards that are down are not asked again. */
   async #check(shards: readonly number[], entry: Known): Promise<void> {
-    const { check } = this.#ports
+    const { check } = this.#kind
     if (check === undefined) return
     let isOver = false
     const ask = async (shard: number): Promise<void> => (isOver ? undefined : check(shard, entry.body, ATTEMPT))
@@ -234,7 +222,7 @@ export class RuleBook {
 
   #warn(name: string, rules: object, replaced: number): void {
     const { noun, fields } = this.#kind
-    this.#ports.warn?.(replacedRules(`${noun} '${name}'`, rules, fieldsOf(replaced, fields)))
+    this.#router.options.warn?.(replacedRules(`${noun} '${name}'`, rules, fieldsOf(replaced, fields)))
   }
 
   /** Sends the rules to one shard. Repeating this is harmless. Returns which of them were different. */
@@ -269,7 +257,7 @@ function earlierOf(known: Known | undefined): ReadonlySet<string> {
 /** Waits for the rules, but no longer than the options allow. */
 export async function waitFor(
   entry: Pick<Known, 'done' | 'failure'>,
-  { clock, scheduler, aborts }: BackoffPorts & Pick<Router, 'aborts'>,
+  ports: TimePorts,
   { signal, timeout = DEFAULT_TIMEOUT_MS }: CallOptions,
 ): Promise<void> {
   signal?.throwIfAborted()
@@ -284,21 +272,17 @@ export async function waitFor(
             cause: entry.failure,
           },
         )
-  let end = (): void => {}
-  const ended = new Promise<void>((_, reject) => {
-    const timer = Number.isFinite(timeout)
-      ? atDeadline({ clock, scheduler }, clock.now() + timeout, () => reject(late()))
-      : undefined
-    const aborted = (): void => reject(signal?.reason)
-    if (signal !== undefined) aborts.add(aborted, signal)
-    end = () => {
-      timer?.cancel()
-      if (signal !== undefined) aborts.remove(aborted, signal)
-    }
-  })
+  let timer: Timer | undefined
+  let leaveSignal: (() => void) | undefined
   try {
-    await Promise.race([entry.done, ended])
+    // All calls take the same steps, with a signal or without, so that they go on in their order.
+    await new Promise<void>((resolve, reject) => {
+      timer = atDeadline(ports, ports.clock.now() + timeout, () => reject(late()))
+      leaveSignal = signal && onAbort(signal, () => reject(signal.reason))
+      entry.done.then(resolve, reject)
+    })
   } finally {
-    end()
+    timer?.cancel()
+    leaveSignal?.()
   }
 }

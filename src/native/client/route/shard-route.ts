@@ -1,5 +1,6 @@
 /** The route to one shard: it knows where the shard's leader is, and holds the operations that wait for a leader. */
 
+import { pauseLength, withJitter } from '../../../base/backoff.ts'
 import { indexOfPoint, pointOf } from '../../../base/key/key-interval.ts'
 import { isRanged } from '../../../base/key/ranged-name.ts'
 import type { Random } from '../../../base/random.ts'
@@ -11,10 +12,8 @@ import type { RangeOwner, ShardOwner, Topology } from '../../format/wire/topolog
 import type { Link } from './link.ts'
 import type { Links } from './links.ts'
 import { NO_RECEIPT, type Operation } from './operation.ts'
+import { PAUSES } from './retry-timer.ts'
 import type { Session } from './session.ts'
-
-const FIRST_PAUSE_MS: Millis = 10
-const LONGEST_PAUSE_MS: Millis = 200
 
 const UNOWNED: ShardOwner = { group: 0, replicas: [], leader: '', term: 0, copies: 0 }
 
@@ -101,16 +100,11 @@ export class Lane {
     return this.link?.isOpen === true && !this.link.isSilent ? this.link : undefined
   }
 
-  /**
-   * Returns how long to wait before the next attempt. The pause doubles each time, and is random, so that clients
-   * spread.
-   */
+  /** Returns how long to wait before the next attempt. */
   nextPause(random: Random): Millis {
     // The node that was asked knows no leader, but another node may.
     this.#detour = undefined
-    const longest = Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** this.#pauses)
-    this.#pauses = Math.min(this.#pauses + 1, 10)
-    return longest * (0.5 + random.next() / 2)
+    return withJitter(pauseLength(PAUSES, this.#pauses++), random)
   }
 
   answered(): void {
@@ -133,7 +127,7 @@ export class Lane {
   isTooLate(operation: Operation<unknown>, now: Millis): boolean {
     if (this.owner.leader !== '' || operation.isExposed) return false
     const { members = [operation] } = operation
-    return [...members].some(({ verb, deadline }) => verb.isWrite && deadline - now < LONGEST_PAUSE_MS)
+    return [...members].some(({ verb, deadline }) => verb.isWrite && deadline - now < PAUSES.longestMs)
   }
 
   /** Gives a write its session and sequence, in a new session if needed. */

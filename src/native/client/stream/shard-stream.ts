@@ -6,7 +6,7 @@
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import { isTroupeError, type TroupeError } from '../../../base/error.ts'
 import type { Link, StreamSink } from '../route/link.ts'
-import { Backoff, type BackoffPorts } from '../route/retry-timer.ts'
+import { RetryTimer } from '../route/retry-timer.ts'
 import type { Router } from '../route/router.ts'
 
 export interface StreamHandler {
@@ -21,22 +21,17 @@ export class ShardStream implements StreamSink {
   readonly shard: number
   readonly #operation: number
   readonly #router: Router
-  readonly #backoff: Backoff
+  readonly #backoff: RetryTimer
   readonly #handler: StreamHandler
   #link: Link | undefined
   #id = 0
   #isEnded = false
 
-  constructor(
-    place: { readonly operation: number; readonly shard: number },
-    router: Router,
-    ports: BackoffPorts,
-    handler: StreamHandler,
-  ) {
+  constructor(place: { readonly operation: number; readonly shard: number }, router: Router, handler: StreamHandler) {
     this.shard = place.shard
     this.#operation = place.operation
     this.#router = router
-    this.#backoff = new Backoff(ports)
+    this.#backoff = new RetryTimer(router)
     this.#handler = handler
   }
 

@@ -4,7 +4,6 @@ import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
 import { isTroupeError, type TroupeError } from '../../../base/error.ts'
 import { decodeChanges, type MapChange } from '../../format/command/change.ts'
 import { OPERATION, readWatchEvent, writeWatchRequest } from '../../format/wire/request.ts'
-import type { BackoffPorts } from '../route/retry-timer.ts'
 import type { Router } from '../route/router.ts'
 import type { WatchPart } from './layout.ts'
 import { ShardStream, type StreamHandler } from './shard-stream.ts'
@@ -48,15 +47,10 @@ export class ShardWatch implements StreamHandler {
   #untaken = 0
   #wasOpen = false
 
-  constructor(
-    part: WatchPart,
-    roomBytes: number,
-    router: Router,
-    { ports, handler }: { readonly ports: BackoffPorts; readonly handler: ShardWatchHandler },
-  ) {
+  constructor(part: WatchPart, roomBytes: number, router: Router, handler: ShardWatchHandler) {
     this.part = part
     this.#roomBytes = roomBytes
-    this.#stream = new ShardStream({ operation: OPERATION.watch, shard: part.shard }, router, ports, this)
+    this.#stream = new ShardStream({ operation: OPERATION.watch, shard: part.shard }, router, this)
     this.#handler = handler
     this.#through = part.after
   }

@@ -3,11 +3,12 @@
 import { decodeHeaders } from '../../../base/binary/headers.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { isRanged } from '../../../base/key/ranged-name.ts'
+import type { Feed, FeedSource } from '../../../call/feed.ts'
 import type { Change, WatchOptions } from '../../../contract/contract.ts'
 import type { MapChange } from '../../format/command/change.ts'
 import type { RangeOwner } from '../../format/wire/topology.ts'
-import type { BackoffPorts } from '../route/retry-timer.ts'
-import type { Router, Subscriber } from '../route/router.ts'
+import type { Router } from '../route/router.ts'
+import { feedOf } from './feed.ts'
 import { HashSpread, type Spread, type WatchedPlace, type WatchedRange, type WatchPart } from './layout.ts'
 import { RangeSpread } from './range-layout.ts'
 import { type Chunk, ShardWatch, type ShardWatchHandler } from './shard-watch.ts'
@@ -19,39 +20,24 @@ import { type Chunk, ShardWatch, type ShardWatchHandler } from './shard-watch.ts
 const ROOM_BYTES = 1024 * 1024
 const LEAST_ROOM_BYTES = 16 * 1024
 
-export function watch(
-  router: Router,
-  ports: WatchPorts,
-  selection: WatchedRange,
-  options: ResumingOptions,
-): AsyncIterable<Change> {
-  return { [Symbol.asyncIterator]: () => new Watch(router, ports, selection, options) }
+export function watch(router: Router, selection: WatchedRange, options: NativeWatchOptions): AsyncIterable<Change> {
+  return { [Symbol.asyncIterator]: () => new Watch(router, selection, options).feed }
 }
 
-interface ResumingOptions extends WatchOptions {
+interface NativeWatchOptions extends WatchOptions {
   /** Called when the watch of a shard is open again after it was lost. */
   readonly onResumed?: (() => void) | undefined
-}
-
-interface WatchPorts extends BackoffPorts {
   /** Resolves once the cluster has shards for range-sharded maps. */
   readonly ready?: () => Promise<void>
   /** Resolves with the present revision of a range shard; with undefined if the shard does not answer. */
   readonly revisionOf?: (place: WatchedPlace) => Promise<number | undefined>
 }
 
-interface Waiting {
-  readonly resolve: (result: IteratorResult<Change, undefined>) => void
-  readonly reject: (error: unknown) => void
-}
-
-class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subscriber {
+class Watch implements FeedSource<Change>, ShardWatchHandler {
+  readonly feed: Feed<Change>
   readonly #router: Router
-  readonly #ports: WatchPorts
   readonly #selection: WatchedRange
-  readonly #options: ResumingOptions
-  readonly #aborted = (): void => this.#fail(this.#options.signal?.reason)
-  readonly #waiting: Waiting[] = []
+  readonly #options: NativeWatchOptions
   /** The watches of the parts, in the order of `Spread.parts`. */
   #shards: readonly ShardWatch[] = []
   /** The parts of the watch that were not open yet, and the other keys whose revisions the cursor still lacks. */
@@ -64,28 +50,14 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
   #chunks: Chunk[] = []
   /** How many changes of the first chunk the consumer has taken. */
   #taken = 0
-  #state: 'new' | 'open' | 'ended' = 'new'
   /** The error that is thrown once the consumer has taken all earlier changes. */
-  #failure: { readonly error: unknown } | undefined
+  #failure: TroupeError | undefined
 
-  constructor(router: Router, ports: WatchPorts, selection: WatchedRange, options: ResumingOptions) {
+  constructor(router: Router, selection: WatchedRange, options: NativeWatchOptions) {
     this.#router = router
-    this.#ports = ports
     this.#selection = selection
     this.#options = options
-  }
-
-  next(): Promise<IteratorResult<Change, undefined>> {
-    if (this.#state === 'new') this.#begin()
-    return new Promise((resolve, reject) => {
-      this.#waiting.push({ resolve, reject })
-      this.#serve()
-    })
-  }
-
-  return(): Promise<IteratorResult<Change, undefined>> {
-    this.#end()
-    return Promise.resolve({ done: true, value: undefined })
+    this.feed = feedOf<Change>(router, this, options.signal)
   }
 
   opened(from: ShardWatch): void {
@@ -100,7 +72,7 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
   changed(chunk: Chunk): void {
     this.#chunks.push(chunk)
     align(this.#shards, chunk.from)
-    this.#serve()
+    this.feed.wake()
   }
 
   progressed(from: ShardWatch): void {
@@ -113,16 +85,14 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
 
   compacted(from: ShardWatch): void {
     const details = { shard: from.part.shard, revision: BigInt(from.through) }
-    this.#failure ??= {
-      error: new TroupeError(
-        'COMPACTED',
-        `changes after revision ${from.through} are no longer kept: start a new watch without \`from\`, then read the map`,
-        { details },
-      ),
-    }
+    this.#failure ??= new TroupeError(
+      'COMPACTED',
+      `changes after revision ${from.through} are no longer kept: start a new watch without \`from\`, then read the map`,
+      { details },
+    )
     this.#missing.clear()
     for (const shardWatch of this.#shards) shardWatch.end()
-    this.#serve()
+    this.feed.wake()
   }
 
   moved(from: ShardWatch): boolean {
@@ -134,42 +104,24 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
 
   /** Ends a watch that is still beginning. One that has begun waits until the shard accepts its part. */
   refused(from: ShardWatch, refusal: TroupeError): void {
-    if (this.#missing.has(from)) this.#fail(refusal)
-  }
-
-  driverClosed(error: TroupeError): void {
-    this.#fail(error)
-  }
-
-  #begin(): void {
-    const { signal } = this.#options
-    this.#state = 'open'
-    try {
-      signal?.throwIfAborted()
-      if (this.#router.isClosed) throw this.#router.closedError
-      this.#router.subscribers.add(this)
-      if (signal !== undefined) this.#router.aborts.add(this.#aborted, signal)
-      this.#beginShards()
-    } catch (error) {
-      this.#fail(error)
-    }
+    if (this.#missing.has(from)) this.feed.fail(refusal)
   }
 
   /**
    * Begins the watch in each shard. If the shards are known, this happens in this turn of the event loop, before any
    * later write.
    */
-  #beginShards(): void {
-    const fail = (error: unknown): void => this.#fail(error)
+  begin(): void {
+    const fail = (error: unknown): void => this.feed.fail(error)
     const begin = (shards: readonly number[]): void => {
       try {
-        if (this.#state === 'open') this.#beginParts(shards)
+        if (!this.feed.isEnded) this.#beginParts(shards)
       } catch (error) {
         fail(error)
       }
     }
     const needsRanges = isRanged(this.#selection.map) && this.#router.lanes.ranges.length === 0
-    if (needsRanges && this.#ports.ready !== undefined) this.#ports.ready().then(() => begin([]), fail)
+    if (needsRanges && this.#options.ready !== undefined) this.#options.ready().then(() => begin([]), fail)
     else this.#router.onReady(begin, fail)
   }
 
@@ -188,8 +140,8 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
 
   async #locate(place: WatchedPlace): Promise<void> {
     this.#missing.add(place)
-    const revision = await this.#ports.revisionOf?.(place)
-    if (!this.#missing.delete(place) || this.#state !== 'open') return
+    const revision = await this.#options.revisionOf?.(place)
+    if (!this.#missing.delete(place) || this.feed.isEnded) return
     if (revision !== undefined) this.#spread?.pass?.(place.shard, revision)
     this.#stand()
   }
@@ -197,7 +149,7 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
   #watchOf(part: WatchPart): ShardWatch {
     const shards = isRanged(part.map) ? this.#router.lanes.ranges : this.#hashShards
     const roomBytes = Math.max(LEAST_ROOM_BYTES, Math.floor(ROOM_BYTES / shards.length))
-    return new ShardWatch(part, roomBytes, this.#router, { ports: this.#ports, handler: this })
+    return new ShardWatch(part, roomBytes, this.#router, this)
   }
 
   /** Handles a part that is open for the first time. */
@@ -212,9 +164,9 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
     if (this.#missing.size === 0 && onStanding !== undefined) {
       Promise.resolve()
         .then(onStanding)
-        .catch((error: unknown) => this.#fail(error))
+        .catch((error: unknown) => this.feed.fail(error))
     }
-    this.#serve()
+    this.feed.wake()
   }
 
   /** Lets the cursor reach a part's position once the consumer has taken the part's changes. */
@@ -237,17 +189,10 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
     for (const shardWatch of next) shardWatch.begin()
   }
 
-  /** Resolves waiting calls, as far as there are changes. */
-  #serve(): void {
-    while (this.#waiting.length > 0 && this.#state !== 'ended') {
-      const change = this.#missing.size === 0 ? this.#take() : undefined
-      if (change === undefined) break
-      this.#waiting.shift()?.resolve({ done: false, value: change })
-    }
-    if (this.#state === 'ended') this.#end()
-    if (this.#failure === undefined || this.#waiting.length === 0 || this.#chunks.length > 0) return
-    this.#waiting.shift()?.reject(this.#failure.error)
-    this.#end()
+  take(): Change | undefined {
+    const change = this.#missing.size === 0 ? this.#take() : undefined
+    if (change === undefined && this.#failure !== undefined) throw this.#failure
+    return change
   }
 
   #take(): Change | undefined {
@@ -277,22 +222,9 @@ class Watch implements AsyncIterator<Change, undefined>, ShardWatchHandler, Subs
     return { type, key, value, revision: BigInt(revision), cursor }
   }
 
-  /** Ends the watch with an error, and drops the changes that were not taken. */
-  #fail(error: unknown): void {
-    this.#failure = { error }
+  end(): void {
     this.#chunks = []
     for (const shardWatch of this.#shards) shardWatch.end()
-    this.#serve()
-  }
-
-  #end(): void {
-    this.#state = 'ended'
-    this.#chunks = []
-    this.#router.subscribers.delete(this)
-    const { signal } = this.#options
-    if (signal !== undefined) this.#router.aborts.remove(this.#aborted, signal)
-    for (const shardWatch of this.#shards) shardWatch.end()
-    for (const { resolve } of this.#waiting.splice(0)) resolve({ done: true, value: undefined })
   }
 }
 

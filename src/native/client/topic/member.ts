@@ -4,6 +4,8 @@ import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
 import { JoinedSignal } from '../../../call/aborts.ts'
+import type { Feed, FeedSource } from '../../../call/feed.ts'
+import { pause } from '../../../call/pause.ts'
 import { standing } from '../../../call/standing.ts'
 import type { CallOptions, Change, RecordBatch, SubscribeOptions } from '../../../contract/contract.ts'
 import { batchLost, groupDeleted } from '../../../contract/errors.ts'
@@ -23,10 +25,10 @@ import { SessionLease } from '../lease/session-lease.ts'
 import { commandVerb, type Done } from '../route/body.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import { ENDLESS } from '../route/router.ts'
-import { Feed, type FeedSource } from '../stream/feed.ts'
+import { feedOf } from '../stream/feed.ts'
 import { watch } from '../stream/watch.ts'
 import { Batch, type BatchHandler, type Beginning, FIRST, PartitionReader } from './partition.ts'
-import { pause, type SubscriptionParts, TRANSIENT } from './subscription.ts'
+import { AGAIN_MS, type SubscriptionParts, TRANSIENT } from './subscription.ts'
 
 const JOIN = commandVerb(TOPIC_COMMAND.join)
 const YIELD = commandVerb(TOPIC_COMMAND.yield)
@@ -54,7 +56,7 @@ interface Owned {
   open: Batch | undefined
 }
 
-export class Member implements FeedSource, BatchHandler {
+export class Member implements FeedSource<RecordBatch>, BatchHandler {
   readonly feed: Feed<RecordBatch>
   readonly #topic: string
   readonly #group: string
@@ -85,7 +87,7 @@ export class Member implements FeedSource, BatchHandler {
     this.#partitions = name.partitions
     this.#parts = parts
     this.#options = options
-    this.feed = new Feed(parts.router, options.signal, this)
+    this.feed = feedOf<RecordBatch>(parts.router, this, options.signal)
   }
 
   begin(): void {
@@ -153,7 +155,9 @@ export class Member implements FeedSource, BatchHandler {
     place: { readonly partition: number; readonly offset: number; readonly generation: number },
     options: CallOptions,
   ): Promise<void> {
-    const value = this.#parts.bodies.write((writer) => encodeCommit(writer, { ...this.#identity(lease), ...place }))
+    const value = this.#parts.router.bodies.write((writer) =>
+      encodeCommit(writer, { ...this.#identity(lease), ...place }),
+    )
     await this.#parts.router.submit(new Operation(COMMIT, { map: this.#topic, shard: lease.shard, value }), options)
   }
 
@@ -169,16 +173,16 @@ export class Member implements FeedSource, BatchHandler {
       this.#loseAll()
       // Leave the group, or the old membership would keep its partitions until its lease has run out.
       await this.#leave(MEMBER_TTL_MS)
-      await pause(this.#parts.ports)
+      await pause(this.#parts.router, AGAIN_MS)
     }
   }
 
   async #follow(): Promise<void> {
-    const { router, ports, bodies } = this.#parts
+    const { router } = this.#parts
     const key = `${this.#topic}/${this.#group}`
     await router.whenReady(ENDLESS)
     const shard = router.shardOf(GROUP_MAP, key)
-    const lease = await SessionLease.grant(this.#parts, shard, MEMBER_TTL_MS, { timeout: MEMBER_TTL_MS })
+    const lease = await SessionLease.grant(router, shard, MEMBER_TTL_MS, { timeout: MEMBER_TTL_MS })
     this.#lease = lease
     const ending = new JoinedSignal(router.aborts, [this.#over.signal, lease.lost])
     const { signal } = ending
@@ -186,10 +190,10 @@ export class Member implements FeedSource, BatchHandler {
     try {
       // The watch begins before the join, so that no generation is missed.
       const stood = await standing((onStanding) =>
-        watch(router, ports, { map: GROUP_MAP, from: key, until: `${key}\0`, shard }, { signal, onStanding }),
+        watch(router, { map: GROUP_MAP, from: key, until: `${key}\0`, shard }, { signal, onStanding }),
       )
       changes = stood.changes
-      const value = bodies.write((writer) => encodeJoin(writer, this.#identity(lease), this.#partitions))
+      const value = router.bodies.write((writer) => encodeJoin(writer, this.#identity(lease), this.#partitions))
       await router.submit(new Operation(JOIN, { shard, value }), { signal, timeout: MEMBER_TTL_MS })
       await this.#keep(lease)
       let isMember = false
@@ -217,7 +221,7 @@ export class Member implements FeedSource, BatchHandler {
     const { expires } = this.#options
     if (expires === undefined) return
     const keepMs = Math.min(Math.ceil(expires), Number.MAX_SAFE_INTEGER)
-    const value = this.#parts.bodies.write((writer) => encodeGroupKeep(writer, this.#identity(lease), keepMs))
+    const value = this.#parts.router.bodies.write((writer) => encodeGroupKeep(writer, this.#identity(lease), keepMs))
     try {
       await this.#parts.router.submit(new Operation(KEEP, { shard: lease.shard, value }), { timeout: MEMBER_TTL_MS })
     } catch (error) {
@@ -259,7 +263,7 @@ export class Member implements FeedSource, BatchHandler {
    */
   #isToYield(partition: number): void {
     if (this.#yields.has(partition)) return
-    this.#yields.set(partition, { generation: this.#generation, until: this.#parts.ports.clock.now() + GRACE_MS })
+    this.#yields.set(partition, { generation: this.#generation, until: this.#parts.router.clock.now() + GRACE_MS })
     this.#owned.get(partition)?.reader.stop()
   }
 
@@ -278,14 +282,14 @@ export class Member implements FeedSource, BatchHandler {
     const shard = this.#parts.shardOf(this.#topic, partition)
     const { batch, onSkipped } = this.#options
     const place = { topic: this.#topic, partition, shard, from, partitions: this.#partitions, batch, onSkipped }
-    const reader = new PartitionReader(place, this.#parts.router, this.#parts.ports, this)
+    const reader = new PartitionReader(place, this.#parts.router, this)
     this.#owned.set(partition, { reader, generation: this.#generation, open: undefined })
     reader.begin()
   }
 
   /** Gives up the partitions of a generation together, once their batches are handled or their time is over. */
   #yieldWhatIsDone(): void {
-    const { clock, scheduler } = this.#parts.ports
+    const { clock, scheduler } = this.#parts.router
     const lease = this.#lease
     this.#grace?.cancel()
     if (lease === undefined) return
@@ -311,14 +315,14 @@ export class Member implements FeedSource, BatchHandler {
   /** Sends a command to the group until that succeeds, or the lease is over and with it the membership. */
   async #insist(verb: Verb<Done>, lease: SessionLease, encode: (writer: ByteWriter) => void): Promise<void> {
     while (!lease.isOver) {
-      const value = this.#parts.bodies.write(encode)
+      const value = this.#parts.router.bodies.write(encode)
       try {
         await this.#parts.router.submit(new Operation(verb, { shard: lease.shard, value }), { timeout: GRACE_MS })
         return
       } catch (error) {
         if (!isTroupeError(error, ...TRANSIENT)) throw error
       }
-      await pause(this.#parts.ports)
+      await pause(this.#parts.router, AGAIN_MS)
     }
   }
 

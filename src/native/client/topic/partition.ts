@@ -7,7 +7,6 @@ import type { CallOptions, ReadRecord, RecordBatch, SubscribeOptions } from '../
 import { decodeRecords } from '../../format/command/topic.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { readSubscriptionEvent, skippedIn, writeSubscribeRequest } from '../../format/wire/subscription.ts'
-import type { BackoffPorts } from '../route/retry-timer.ts'
 import type { Router } from '../route/router.ts'
 import { ShardStream, type StreamHandler } from '../stream/shard-stream.ts'
 import { PresentRecord } from './read.ts'
@@ -104,7 +103,6 @@ export class PartitionReader implements StreamHandler {
   readonly topic: string
   readonly partition: number
   readonly #place: PartitionPlace
-  readonly #ports: BackoffPorts
   readonly #handler: BatchHandler
   readonly #router: Router
   readonly #controller = new AbortController()
@@ -118,14 +116,13 @@ export class PartitionReader implements StreamHandler {
   /** The newest batch until it is taken. It grows, so that a slow consumer gets large batches. */
   #newest: Batch | undefined
 
-  constructor(place: PartitionPlace, router: Router, ports: BackoffPorts, handler: BatchHandler) {
+  constructor(place: PartitionPlace, router: Router, handler: BatchHandler) {
     this.topic = place.topic
     this.partition = place.partition
     this.#place = place
     this.#next = place.from.offset
     this.#seen = place.from.newest
-    this.#ports = ports
-    this.heardAt = ports.clock.now()
+    this.heardAt = router.clock.now()
     this.#handler = handler
     this.#router = router
   }
@@ -138,7 +135,7 @@ export class PartitionReader implements StreamHandler {
   /** Begins, or continues after `stop` with the next record. */
   begin(): void {
     const place = { operation: OPERATION.subscribe, shard: this.#place.shard }
-    this.#stream = new ShardStream(place, this.#router, this.#ports, this)
+    this.#stream = new ShardStream(place, this.#router, this)
     this.#stream.begin()
   }
 
@@ -162,7 +159,7 @@ export class PartitionReader implements StreamHandler {
       this.#handler.deleted(this)
       return
     }
-    this.heardAt = this.#ports.clock.now()
+    this.heardAt = this.#router.clock.now()
     const count = skippedIn(event)
     if (count > 0) this.#place.onSkipped?.({ topic: this.topic, partition: this.partition, count, next: BigInt(next) })
     const all = count > 0 ? [] : decodeRecords(records)
@@ -186,7 +183,7 @@ export class PartitionReader implements StreamHandler {
       const behind = end - next + all.length - from
       // The time of the following records is unknown, but later than that of the last one here.
       const { time } = following ?? last
-      const ms = behind === 0 ? 0 : Math.max(0, this.#ports.clock.wallTime() - time / 1000)
+      const ms = behind === 0 ? 0 : Math.max(0, this.#router.clock.wallTime() - time / 1000)
       const present = part.map((record) => new PresentRecord(record, this.topic, this.partition))
       const batchEnd = {
         next: through,

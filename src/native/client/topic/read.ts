@@ -7,7 +7,7 @@ import type { WallMillis } from '../../../base/time.ts'
 import type { CallOptions, ReadRecord, RecordRange } from '../../../contract/contract.ts'
 import { ANSWER_HEAD_BYTES } from '../../format/command/command.ts'
 import { decodeRecords, encodeFetch, TOPIC_QUERY, type TopicRecord } from '../../format/command/topic.ts'
-import { ASK, Bodies } from '../route/body.ts'
+import { ASK } from '../route/body.ts'
 import { Operation } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 
@@ -19,21 +19,29 @@ export async function readRecords(
   { partition, from, limit }: RecordRange,
   options: CallOptions,
 ): Promise<readonly ReadRecord[]> {
-  const bodies = new Bodies()
   const found: ReadRecord[] = []
   for (let offset = Number(from); found.length < limit; ) {
-    const value = bodies.write((writer) => {
-      writer.u8(TOPIC_QUERY.fetch)
-      encodeFetch(writer, { topic, partition, offset, limitBytes: PAGE_BYTES })
-    })
-    const answer = await router.submit(new Operation(ASK, { map: topic, key: String(partition), value }), options)
-    const reader = new ByteReader(answer, ANSWER_HEAD_BYTES)
-    if (reader.u32() === 0) break
-    const records = decodeRecords(reader.raw(reader.remaining))
+    const records = await fetchRecords(router, { topic, partition, offset, limitBytes: PAGE_BYTES }, options)
+    if (records.length === 0) break
     for (const record of records) found.push(new PresentRecord(record, topic, partition))
     offset = (records.at(-1)?.offset ?? offset) + 1
   }
   return found.slice(0, limit)
+}
+
+/** Reads the next records from an offset on: at least one, unless there is none. */
+export async function fetchRecords(
+  router: Router,
+  query: Parameters<typeof encodeFetch>[1],
+  options: CallOptions,
+): Promise<readonly TopicRecord[]> {
+  const value = router.bodies.write((writer) => {
+    writer.u8(TOPIC_QUERY.fetch)
+    encodeFetch(writer, query)
+  })
+  const asked = new Operation(ASK, { map: query.topic, key: String(query.partition), value })
+  const reader = new ByteReader(await router.submit(asked, options), ANSWER_HEAD_BYTES)
+  return reader.u32() === 0 ? [] : decodeRecords(reader.raw(reader.remaining))
 }
 
 /** Counts the records of a partition from an offset on. Returns undefined if the leader has version 0.2.0 or an earlier one. */
@@ -42,7 +50,7 @@ export async function countRecords(
   { topic, partition, offset }: { readonly topic: string; readonly partition: number; readonly offset: number },
   options: CallOptions,
 ): Promise<number | undefined> {
-  const value = new Bodies().write((writer) => {
+  const value = router.bodies.write((writer) => {
     writer.u8(TOPIC_QUERY.count)
     writer.text(topic)
     writer.u32(partition)

@@ -3,15 +3,18 @@
 import { ByteReader } from '../../../base/binary/bytes.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
+import type { Feed, FeedSource } from '../../../call/feed.ts'
+import { pause } from '../../../call/pause.ts'
 import { standing } from '../../../call/standing.ts'
 import type { NamedTopic, RecordBatch, SubscribeOptions } from '../../../contract/contract.ts'
 import { decodeTopicSettings, TOPIC_MAP } from '../../format/command/topic.ts'
-import type { LeaseParts } from '../lease/session-lease.ts'
-import { Feed, type FeedSource } from '../stream/feed.ts'
+import type { Router } from '../route/router.ts'
+import { feedOf } from '../stream/feed.ts'
 import { watch } from '../stream/watch.ts'
 import { Batch, type BatchHandler, type Beginning, FIRST, type PartitionPlace, PartitionReader } from './partition.ts'
 
-const AGAIN_MS = 200
+/** The pause before another try. */
+export const AGAIN_MS: Millis = 200
 /** How often a subscription by a pattern checks for topics that the cluster has dropped. */
 const LOOK_MS = 3_600_000
 /** Errors after which the subscription tries again, and a member joins again. */
@@ -26,7 +29,8 @@ export const TRANSIENT = [
   'UNREACHABLE',
 ] as const
 
-export interface SubscriptionParts extends LeaseParts {
+export interface SubscriptionParts {
+  readonly router: Router
   /** Waits until the topic's rules are known, or for a pattern the shards. Rejects if an offset in `from` is invalid. */
   readonly prepare: () => Promise<unknown>
   /** Returns where to begin in a partition without a committed offset. */
@@ -54,7 +58,7 @@ export function batches(
   }
 }
 
-export class GrouplessSubscription implements FeedSource, BatchHandler {
+export class GrouplessSubscription implements FeedSource<RecordBatch>, BatchHandler {
   readonly feed: Feed<RecordBatch>
   readonly #parts: SubscriptionParts
   readonly #options: SubscribeOptions
@@ -65,11 +69,11 @@ export class GrouplessSubscription implements FeedSource, BatchHandler {
   #looksAt: Millis
 
   constructor(options: SubscribeOptions, parts: SubscriptionParts) {
-    this.#looksAt = parts.ports.clock.now() + LOOK_MS
+    this.#looksAt = parts.router.clock.now() + LOOK_MS
     this.#parts = parts
     this.#from = parts.beginning
     this.#options = options
-    this.feed = new Feed(parts.router, options.signal, this)
+    this.feed = feedOf<RecordBatch>(parts.router, this, options.signal)
   }
 
   begin(): void {
@@ -112,7 +116,7 @@ export class GrouplessSubscription implements FeedSource, BatchHandler {
 
   /** Starts the readers of partitions, and tries again after an outage. Once started, they survive outages. */
   async #run(): Promise<void> {
-    const { prepare, isPattern, topics, ports } = this.#parts
+    const { prepare, isPattern, topics, router } = this.#parts
     while (!this.#over.signal.aborted) {
       try {
         await prepare()
@@ -123,16 +127,16 @@ export class GrouplessSubscription implements FeedSource, BatchHandler {
         if (this.#over.signal.aborted) return
         if (!isTroupeError(error, ...TRANSIENT)) throw error
       }
-      await pause(ports)
+      await pause(router, AGAIN_MS)
     }
   }
 
   async #followAll(): Promise<void> {
-    const { router, ports, topics, isMeant } = this.#parts
+    const { router, topics, isMeant } = this.#parts
     const { signal } = this.#over
     // Every shard gets the rules of a topic before the first record, so one shard is enough.
     const { changes, first } = await standing((onStanding) =>
-      watch(router, ports, { map: TOPIC_MAP, from: '', until: '', shard: 0 }, { signal, onStanding }),
+      watch(router, { map: TOPIC_MAP, from: '', until: '', shard: 0 }, { signal, onStanding }),
     )
     try {
       await this.#follow(await topics(), this.#from)
@@ -155,7 +159,7 @@ export class GrouplessSubscription implements FeedSource, BatchHandler {
    * topics with generated names would accumulate.
    */
   async #leaveForgotten(): Promise<void> {
-    const now = this.#parts.ports.clock.now()
+    const now = this.#parts.router.clock.now()
     if (now < this.#looksAt) return
     this.#looksAt = now + LOOK_MS
     const listed = new Set((await this.#parts.topics()).map(({ name }) => name))
@@ -201,14 +205,9 @@ export class GrouplessSubscription implements FeedSource, BatchHandler {
   }
 
   #readerOf(place: Omit<PartitionPlace, 'shard' | 'batch'>): PartitionReader {
-    const { router, ports, shardOf } = this.#parts
+    const { router, shardOf } = this.#parts
     const shard = shardOf(place.topic, place.partition)
     const { batch, onSkipped } = this.#options
-    return new PartitionReader({ ...place, shard, batch, onSkipped }, router, ports, this)
+    return new PartitionReader({ ...place, shard, batch, onSkipped }, router, this)
   }
-}
-
-/** Waits for a moment before another try. */
-export function pause({ clock, scheduler }: SubscriptionParts['ports']): Promise<void> {
-  return new Promise((resolve) => scheduler.at(clock.now() + AGAIN_MS, resolve))
 }

@@ -27,10 +27,8 @@ import { ANSWER_HEAD_BYTES, COMMAND, decodeCommandReply } from '../../format/com
 import {
   decodeGroupState,
   decodePartitionOffsets,
-  decodeRecords,
   decodeTopicSettings,
   encodeCommit,
-  encodeFetch,
   encodeGroup,
   encodeGroupDelete,
   encodeOffsets,
@@ -46,16 +44,16 @@ import {
   TOPIC_QUERY,
   TOPIC_SETTINGS,
 } from '../../format/command/topic.ts'
-import { ASK, answeringVerb, Bodies, commandVerb, type Done } from '../route/body.ts'
+import { ASK, answeringVerb, commandVerb, type Done } from '../route/body.ts'
 import { refusal } from '../route/failure.ts'
+import { readPages } from '../route/lists.ts'
 import { Operation } from '../route/operation.ts'
 import { fenceOf } from '../route/parts.ts'
-import type { BackoffPorts } from '../route/retry-timer.ts'
 import { ENDLESS, type Router } from '../route/router.ts'
-import { RuleBook, type RuleKind, type RulePorts } from '../route/rule-book.ts'
+import { RuleBook, type RuleKind } from '../route/rule-book.ts'
 import { Member } from './member.ts'
 import type { Beginning } from './partition.ts'
-import { countRecords, readRecords } from './read.ts'
+import { countRecords, fetchRecords, readRecords } from './read.ts'
 import { batches, GrouplessSubscription, type SubscriptionParts } from './subscription.ts'
 
 const DELETE = commandVerb(TOPIC_COMMAND.topicDelete)
@@ -70,12 +68,9 @@ const KIND: RuleKind = {
   confirm: commandVerb(TOPIC_COMMAND.topicConfirm),
   fields: TOPIC_SETTINGS,
 }
-const PAGE_LIMIT = 1000
 
 export class NativeTopics implements TopicFacet {
   readonly #router: Router
-  readonly #ports: BackoffPorts
-  readonly #bodies = new Bodies()
   readonly #rules: RuleBook
   /** Chooses the partitions of records without a key. */
   readonly #spread: Spread
@@ -84,13 +79,12 @@ export class NativeTopics implements TopicFacet {
     this.#published(done, map, Number(key)),
   )
 
-  constructor(router: Router, ports: RulePorts) {
+  constructor(router: Router) {
     this.#router = router
-    this.#ports = ports
-    this.#spread = new Spread(ports.scheduler)
+    this.#spread = new Spread(router.scheduler)
     const home = (name: string): number => router.shardOf(name, '')
     const check = checkPartitions.bind(undefined, router)
-    this.#rules = new RuleBook(router, { ...ports, home, check }, this.#bodies, KIND)
+    this.#rules = new RuleBook(router, { ...KIND, home, check })
   }
 
   publish(
@@ -108,8 +102,6 @@ export class NativeTopics implements TopicFacet {
     const offsets = typeof from === 'object' && 'offsets' in from ? [...from.offsets.keys()] : []
     const parts: SubscriptionParts = {
       router: this.#router,
-      ports: this.#ports,
-      bodies: this.#bodies,
       isPattern,
       prepare: async () => {
         // Send the rules again: a process that only reads would not notice that the topic was deleted meanwhile.
@@ -157,7 +149,7 @@ export class NativeTopics implements TopicFacet {
     const resolved = partitions.map((partition) => this.#resolve(topic.name, partition, to, options))
     for (const [partition, { offset }] of (await Promise.all(resolved)).entries()) {
       const command = { topic: topic.name, group, partition, offset, lease: 0, generation: state?.generation ?? 0 }
-      const value = this.#bodies.write((writer) => encodeCommit(writer, command))
+      const value = this.#router.bodies.write((writer) => encodeCommit(writer, command))
       const asked = { map: GROUP_MAP, key: `${topic.name}/${group}`, value }
       await this.#router.submit(new Operation(COMMIT, asked), options)
     }
@@ -194,7 +186,7 @@ export class NativeTopics implements TopicFacet {
     const groups = await this.groups(topic, options)
     checkUnused(`topic '${topic}'`, { members: groups.reduce((total, { members }) => total + members.length, 0) })
     const shards = await this.#router.whenReady(options)
-    const value = this.#bodies.write((writer) => writer.text(topic))
+    const value = this.#router.bodies.write((writer) => writer.text(topic))
     await inSteps(async (step) => {
       await allEnded(
         shards.map((_, shard) => step(this.#router.submit(new Operation(DELETE, { shard, value }), options))),
@@ -238,15 +230,15 @@ export class NativeTopics implements TopicFacet {
     const partition = key === '' ? this.#spread.among(rules.partitions) : partitionOf(key, rules.partitions)
     const command = { topic: name, partition, key, headers, payload }
     if (options.fence !== undefined) return this.#publishFenced(command, options.fence, options)
-    encodePublish(this.#bodies.begin(payload.length), command)
-    const asked = { map: name, key: String(partition), value: this.#bodies.end() }
+    encodePublish(this.#router.bodies.begin(payload.length), command)
+    const asked = { map: name, key: String(partition), value: this.#router.bodies.end() }
     return this.#router.submit(new Operation(this.#publishVerb, asked), options)
   }
 
   async #publishFenced(command: PublishCommand, fence: Fence, options: CallOptions): Promise<Published> {
     const { topic, partition } = command
     const shard = this.#router.shardOf(topic, String(partition))
-    const value = this.#bodies.transaction([
+    const value = this.#router.bodies.transaction([
       fenceOf(this.#router, fence, shard),
       { kind: TOPIC_COMMAND.publish, encode: (writer) => encodePublish(writer, command) },
     ])
@@ -274,7 +266,7 @@ export class NativeTopics implements TopicFacet {
     partition: number,
     { time, options }: { readonly time: number; readonly options: CallOptions },
   ): Promise<PartitionOffsets> {
-    const value = this.#bodies.write((writer) => {
+    const value = this.#router.bodies.write((writer) => {
       writer.u8(TOPIC_QUERY.offsets)
       encodeOffsets(writer, topic, partition, time)
     })
@@ -282,24 +274,8 @@ export class NativeTopics implements TopicFacet {
     return decodePartitionOffsets(new ByteReader(await this.#router.submit(asked, options), 1))
   }
 
-  /** Reads the time on the leader's clock of the first record at this offset or later. */
-  async #timeAt(
-    place: { readonly topic: string; readonly partition: number; readonly offset: number },
-    options: CallOptions,
-  ): Promise<number | undefined> {
-    const value = this.#bodies.write((writer) => {
-      writer.u8(TOPIC_QUERY.fetch)
-      encodeFetch(writer, { ...place, limitBytes: 1 })
-    })
-    const asked = new Operation(ASK, { map: place.topic, key: String(place.partition), value })
-    const reader = new ByteReader(await this.#router.submit(asked, options), ANSWER_HEAD_BYTES)
-    if (reader.u32() === 0) return undefined
-    const [record] = decodeRecords(reader.raw(reader.remaining))
-    return record?.time
-  }
-
   async #groupState(topic: string, group: string, options: CallOptions): Promise<GroupState | undefined> {
-    const value = this.#bodies.write((writer) => {
+    const value = this.#router.bodies.write((writer) => {
       writer.u8(TOPIC_QUERY.group)
       encodeGroup(writer, topic, group)
     })
@@ -325,7 +301,7 @@ export class NativeTopics implements TopicFacet {
     members: number,
     options: CallOptions,
   ): Promise<boolean> {
-    const value = this.#bodies.write((writer) => encodeGroupDelete(writer, name, members))
+    const value = this.#router.bodies.write((writer) => encodeGroupDelete(writer, name, members))
     const shard = this.#router.shardOf(GROUP_MAP, `${name.topic}/${name.group}`)
     return (await this.#router.submit(new Operation(DELETE_GROUP, { shard, value }), options)).status === 'ok'
   }
@@ -358,12 +334,13 @@ export class NativeTopics implements TopicFacet {
     const { first, next, count } = await this.#offsets(topic, partition, { time: 0, options })
     const committed = given ?? first
     const place = { topic, partition, offset: Math.max(committed, first) }
-    const since = place.offset >= next ? undefined : await this.#timeAt(place, options)
+    const unread = place.offset >= next ? [] : await fetchRecords(this.#router, { ...place, limitBytes: 1 }, options)
+    const since = unread[0]?.time
     const end = BigInt(next)
     // After the last record there may be a gap, because a restored topic leaves out the offsets since its backup.
     if (since === undefined)
       return { partition, committed: BigInt(Math.max(committed, next)), end, lagMs: 0, lagRecords: 0 }
-    const lagMs = Math.max(0, this.#ports.clock.wallTime() - since / 1000)
+    const lagMs = Math.max(0, this.#router.clock.wallTime() - since / 1000)
     const counted = count === next - first ? undefined : await countRecords(this.#router, place, options)
     const lagRecords = counted ?? Math.min(count, next - place.offset)
     return { partition, committed: BigInt(committed), end, lagMs, lagRecords }
@@ -375,22 +352,16 @@ export class NativeTopics implements TopicFacet {
     options: CallOptions,
     read: (reader: ByteReader) => string,
   ): Promise<void> {
-    const groups = await this.#router.whenReady(options)
-    for (let shard = 0; shard < groups.length; shard++) {
-      for (let after: string | undefined = prefix; after !== undefined; ) {
-        const from: string = after
-        const value = this.#bodies.write((writer) => {
-          writer.u8(kind)
-          encodePage(writer, from, PAGE_LIMIT)
-        })
-        const answer = await this.#router.submit(new Operation(ASK, { shard, value }), options)
-        const reader = new ByteReader(answer, ANSWER_HEAD_BYTES)
-        const hasMore = reader.u8() === 1
-        const keys: string[] = []
-        for (let left = reader.u32(); left > 0; left--) keys.push(read(reader))
-        after = hasMore && keys.every((key) => key.startsWith(prefix)) ? keys.at(-1) : undefined
-      }
+    const encode = (writer: ByteWriter, after: string, limit: number): void => {
+      writer.u8(kind)
+      encodePage(writer, after, limit)
     }
+    await readPages(this.#router, { encode, first: prefix }, options, (answer) => {
+      const reader = new ByteReader(answer, ANSWER_HEAD_BYTES)
+      const hasMore = reader.u8() === 1
+      const keys = Array.from({ length: reader.u32() }, () => read(reader))
+      return hasMore && keys.every((key) => key.startsWith(prefix)) ? keys.at(-1) : undefined
+    })
   }
 }
 

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest'
 import { ByteWriter } from '../../../../src/base/binary/bytes.ts'
-import { SeededRandom } from '../../../../src/base/random.ts'
 import type { Router } from '../../../../src/native/client/route/router.ts'
 import { FIRST, PartitionReader } from '../../../../src/native/client/topic/partition.ts'
 import { SHARD_LIMITS, Shard } from '../../../../src/native/engine/machine/shard/shard.ts'
@@ -107,11 +106,10 @@ test('a partition that delivers a record a second time is counted as a violation
   const time = new VirtualTime()
   const events: string[] = []
   const log = new Log({ wallTime: () => 0 }, ({ code, message }) => events.push(`${code} ${message}`))
-  const router = { invariants: new Invariants(new Meters(memory), log) } as Router
-  const ports = { clock: time, scheduler: time, random: new SeededRandom(1) }
+  const router = { clock: time, invariants: new Invariants(new Meters(memory), log) } as unknown as Router
   const place = { topic: 't', partition: 0, shard: 0, from: FIRST, partitions: 1, batch: 10 }
   const handler = { received: () => {}, deleted: () => {}, commit: async () => {}, look: () => {} }
-  const reader = new PartitionReader(place, router, ports, handler)
+  const reader = new PartitionReader(place, router, handler)
   for (const [offset, next] of [
     [0, 1],
     [1, 2],

@@ -4,28 +4,28 @@ import { SeededRandom } from '../../../../../src/base/random.ts'
 import type { Millis } from '../../../../../src/base/time.ts'
 import type { CallOptions } from '../../../../../src/contract/contract.ts'
 import { NativeLeases } from '../../../../../src/native/client/lease/lease.ts'
-import { type LeaseParts, SessionLease } from '../../../../../src/native/client/lease/session-lease.ts'
+import { SessionLease } from '../../../../../src/native/client/lease/session-lease.ts'
 import { Bodies } from '../../../../../src/native/client/route/body.ts'
 import type { Operation } from '../../../../../src/native/client/route/operation.ts'
 import type { Router } from '../../../../../src/native/client/route/router.ts'
 import { VirtualTime } from '../world.ts'
 
 /** A router whose shard answers each call after `delay`, if that is within the call's timeout, with `exists`. */
-function partsOf(time: VirtualTime, delay: Millis, exists = true): LeaseParts {
+function routerOf(time: VirtualTime, delay: Millis, exists = true): Router {
   const submit = (_: unknown, { timeout = Number.POSITIVE_INFINITY }: { timeout?: Millis }): Promise<unknown> =>
     new Promise((resolve, reject) => {
       if (delay <= timeout) time.at(time.now() + delay, () => resolve(exists))
       else time.at(time.now() + timeout, () => reject(new Error('too late')))
     })
-  const router = { submit, subscribers: new Set(), whenReady: async () => {}, shardOf: () => 0 } as unknown as Router
-  return { router, bodies: new Bodies(), ports: { clock: time, scheduler: time, random: new SeededRandom(1) } }
+  const ports = { bodies: new Bodies(), clock: time, scheduler: time, random: new SeededRandom(1) }
+  return { ...ports, submit, subscribers: new Set(), whenReady: async () => {}, shardOf: () => 0 } as unknown as Router
 }
 
 describe('a session lease', () => {
   for (const delay of [1, 200, 400, 450]) {
     test(`a process keeps a lease of 1,000 ms if the leader replies after ${delay} ms`, async () => {
       const time = new VirtualTime()
-      const { lease } = SessionLease.begin(partsOf(time, delay), 0, 1000, {})
+      const { lease } = SessionLease.begin(routerOf(time, delay), 0, 1000, {})
       await time.advance(60_000)
       expect(lease.lost.aborted).toBe(false)
     })
@@ -33,7 +33,7 @@ describe('a session lease', () => {
 
   test('a process that gets no replies considers its lease lost before the cluster gives the lock to others', async () => {
     const time = new VirtualTime()
-    const { lease } = SessionLease.begin(partsOf(time, 1100), 0, 1000, {})
+    const { lease } = SessionLease.begin(routerOf(time, 1100), 0, 1000, {})
     await time.advance(936)
     expect(lease.lost.aborted).toBe(false)
     await time.advance(2)
@@ -42,12 +42,12 @@ describe('a session lease', () => {
 
   test('when a process ends a lease that it considers lost, it still tells the cluster to end it', async () => {
     const time = new VirtualTime()
-    const parts = partsOf(time, 1)
-    const { lease } = SessionLease.begin(parts, 0, 1000, {})
+    const router = routerOf(time, 1)
+    const { lease } = SessionLease.begin(router, 0, 1000, {})
     await time.advance(10)
     time.sleep(1000)
     expect(lease.lost.aborted).toBe(true)
-    const submit = vi.spyOn(parts.router, 'submit')
+    const submit = vi.spyOn(router, 'submit')
     await time.until(lease.end({}))
     expect(submit).toHaveBeenCalledTimes(1)
     await time.until(lease.end({}))
@@ -56,11 +56,11 @@ describe('a session lease', () => {
 
   test('when a process ends a lease that the cluster has already ended, it does not send another request', async () => {
     const time = new VirtualTime()
-    const parts = partsOf(time, 1, false)
-    const { lease } = SessionLease.begin(parts, 0, 1000, {})
+    const router = routerOf(time, 1, false)
+    const { lease } = SessionLease.begin(router, 0, 1000, {})
     await time.advance(500)
     expect(lease.lost.aborted).toBe(true)
-    const submit = vi.spyOn(parts.router, 'submit')
+    const submit = vi.spyOn(router, 'submit')
     await time.until(lease.end({}))
     expect(submit).not.toHaveBeenCalled()
   })
@@ -69,8 +69,8 @@ describe('a session lease', () => {
 describe('a lease with keys', () => {
   test('setting a key fails with `LEASE_LOST` if granting the lease took longer than its time to live', async () => {
     const time = new VirtualTime()
-    const { router, ports } = partsOf(time, 1100)
-    const hold = await new NativeLeases(router, ports).lease({ ttl: 1000 })
+    const router = routerOf(time, 1100)
+    const hold = await new NativeLeases(router).lease({ ttl: 1000 })
     const lost = { code: 'LEASE_LOST' }
     await expect(time.until(hold.set('m', 'k', new Uint8Array(1), {}))).rejects.toMatchObject(lost)
     expect(hold.lost.reason).toMatchObject(lost)
@@ -78,8 +78,8 @@ describe('a lease with keys', () => {
 
   test('setting a key fails with `LEASE_LOST` if the lease has ended in the cluster unnoticed', async () => {
     const time = new VirtualTime()
-    const { router, ports } = partsOf(time, 1)
-    const hold = await new NativeLeases(router, ports).lease({ ttl: 1000 })
+    const router = routerOf(time, 1)
+    const hold = await new NativeLeases(router).lease({ ttl: 1000 })
     await time.until(hold.set('m', 'k', new Uint8Array(1), {}))
     Object.assign(router, { submit: () => Promise.reject(new TroupeError('FENCED', 'there is no such lease')) })
     const lost = { code: 'LEASE_LOST' }
@@ -89,7 +89,7 @@ describe('a lease with keys', () => {
 
   test('a lease ends in each shard that has granted it, even if another shard refused it', async () => {
     const time = new VirtualTime()
-    const { router, ports } = partsOf(time, 1)
+    const router = routerOf(time, 1)
     const submit = router.submit.bind(router)
     const refusal = new TroupeError('NO_QUORUM', 'nobody leads')
     const revoked: number[] = []
@@ -101,7 +101,7 @@ describe('a lease with keys', () => {
         if (operation.shard === 1) throw refusal
       },
     })
-    const hold = await new NativeLeases(router, ports).lease({ ttl: 1000 })
+    const hold = await new NativeLeases(router).lease({ ttl: 1000 })
     await time.until(hold.set('m', '0', new Uint8Array(1), {}))
     const refused = hold.set('m', '1', new Uint8Array(1), {}).catch((error: unknown) => error)
     await time.until(hold.end({}))
@@ -111,8 +111,8 @@ describe('a lease with keys', () => {
 
   test('if a process pauses for longer than the `ttl` of its lease, the lease counts as lost as soon as the process runs again', async () => {
     const time = new VirtualTime()
-    const { router, ports } = partsOf(time, 1)
-    const hold = await new NativeLeases(router, ports).lease({ ttl: 1000 })
+    const router = routerOf(time, 1)
+    const hold = await new NativeLeases(router).lease({ ttl: 1000 })
     await time.until(hold.set('m', 'k', new Uint8Array(1), {}))
     time.sleep(4000)
     expect(hold.lost.reason).toMatchObject({ code: 'LEASE_LOST' })

@@ -8,8 +8,8 @@ test('a message that is being acknowledged does not count as lost if an earlier 
   const submit = (): Promise<unknown> => new Promise((resolve, reject) => calls.push({ resolve, reject }))
   const admit = (operation: (typeof calls)[number]): number => calls.push(operation)
   const ignore = (): void => {}
-  const router = { submit, admit, bundler: { takes: () => false } }
-  const holder = { router, bodies: new Bodies(), queue: 'q', consumer: 'w', shard: 0, now: () => 0 }
+  const router = { submit, admit, bodies: new Bodies(), clock: { now: () => 0 }, bundler: { takes: () => false } }
+  const holder = { router, queue: 'q', consumer: 'w', shard: 0 }
   const nothing = new Uint8Array(0)
   const delivery = { token: 1, id: 1, sentId: 1, attempt: 1, leaseMs: 1000, time: 0, key: '', headers: nothing }
   const message = new DeliveredMessage(

@@ -2,7 +2,6 @@ import { expect, test } from 'vitest'
 import { ByteWriter } from '../../../../../src/base/binary/bytes.ts'
 import { TroupeError } from '../../../../../src/base/error.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
-import { Aborts } from '../../../../../src/call/aborts.ts'
 import { Results } from '../../../../../src/native/client/queue/results.ts'
 import type { StreamSink } from '../../../../../src/native/client/route/link.ts'
 import type { Router } from '../../../../../src/native/client/route/router.ts'
@@ -25,12 +24,14 @@ test.each(ENDS)(
     const sinks: StreamSink[] = []
     const link = { stream: (_request: unknown, sink: StreamSink) => sinks.push(sink), end: () => {} }
     const router = {
-      aborts: new Aborts<() => void>((aborted) => aborted()),
+      clock: time,
+      scheduler: time,
+      random: new SeededRandom(1),
       subscribers: new Set(),
       onReady: (ready: (shards: readonly number[]) => void) => ready([0]),
       linkTo: () => link,
     } as unknown as Router
-    const results = new Results(router, { clock: time, scheduler: time, random: new SeededRandom(1) })
+    const results = new Results(router)
     const inspect = async () => ({ state: 'waiting' }) as never
     const waiting = results.wait({ queue: 'q', shard: 0, number: 1, id: '0.1', inspect }, { timeout: 5000 })
     waiting.catch(() => {})

@@ -19,8 +19,7 @@ test('a subscription to a pattern reads a new topic once, even if two other topi
     begun++
   }
   const parts = {
-    router: { linkTo, subscribers: new Set() },
-    ports: { clock: time, scheduler: time, random: new SeededRandom(1) },
+    router: { linkTo, subscribers: new Set(), clock: time, scheduler: time, random: new SeededRandom(1) },
     prepare: async () => {},
     beginning: async () => FIRST,
     shardOf: () => 0,
