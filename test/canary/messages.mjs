@@ -341,8 +341,8 @@ export const MESSAGES = [
   {
     name: 'consume by rules that another client has sent before',
     file: 'native/client/queue/queue.js',
-    find: 'return this.#rules.prepare(queue, { timeout: Number.POSITIVE_INFINITY });',
-    replace: 'return this.#router.whenReady({ timeout: Number.POSITIVE_INFINITY });',
+    find: 'return this.#rules.prepare(queue, ENDLESS);',
+    replace: 'return this.#router.whenReady(ENDLESS);',
     seeds: 30,
     options: ['--workload', 'deletion'],
   },
@@ -364,7 +364,7 @@ export const MESSAGES = [
   },
   {
     name: 'keep what a worker that ends has not settled',
-    file: 'native/client/queue/shard-consumer.js',
+    file: 'native/client/queue/consumption.js',
     find: 'this.#stream.end(); ended();',
     replace: 'ended();',
     seeds: 20,

@@ -45,7 +45,7 @@ export const STORAGE = [
   {
     name: 'back up only the eventually consistent writes that one node has',
     file: 'native/client/backup/backup.js',
-    find: 'await this.#ports.eventualMaps.allChanges(without, options)',
+    find: 'await this.#maps.eventualMaps.allChanges(without, options)',
     replace: '[]',
     seeds: 30,
     options: ['--workload', 'backup', '--nodes', '3', '--faults', 'partition', '--seconds', '8'],

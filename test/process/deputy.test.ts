@@ -22,11 +22,11 @@ test('the deputy of a program with a node, of a guest and of a client renews whi
   await Promise.all(deputies.map((deputy) => deputy.ready()))
 
   const began = performance.now()
-  const errand = { renewed: { program: 'blocked' }, ttl: 1000, pauseLimit: 120_000 }
-  const renewals = deputies.map((deputy) => deputy.take(errand, began))
+  const delegation = { renewed: { program: 'blocked' }, ttl: 1000, pauseLimit: 120_000 }
+  const renewals = deputies.map((deputy) => deputy.take(delegation, began))
   const cell = new Int32Array(new SharedArrayBuffer(4))
   const renewed = () => renewals.map(({ deputyAt }) => deputyAt > began && deputyAt < performance.now())
-  while (renewed().includes(false) && performance.now() < began + errand.pauseLimit) Atomics.wait(cell, 0, 0, 20)
+  while (renewed().includes(false) && performance.now() < began + delegation.pauseLimit) Atomics.wait(cell, 0, 0, 20)
   expect(renewed()).toEqual([true, true, true])
 
   for (const troupe of troupes.reverse()) await troupe.close()

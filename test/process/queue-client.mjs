@@ -152,7 +152,7 @@ async function consume() {
 async function handle(message) {
   const { key, serial } = /** @type {{ key: number, serial: number }} */ (codec.decode(message.payload))
   const { attempt, token } = message
-  const until = now() + (message.deadline?.at ?? clock.now()) - clock.now() - lateMs
+  const until = now() + message.leaseEnd.deadline - clock.now() - lateMs
   const subject = { key, serial, id: numberOf(message.id), delivery: ++deliveries, attempt, token, until }
   ledger.note('delivered', subject)
   if ((serial + key) % SLOW === 0) await sleep(SLOW_MS)

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { defineQueue, type ReceivedMessage, type TroupeError } from '../../src/index.ts'
-import { Beginnings } from '../../src/native/client/queue/start-reports.ts'
+import { StartReports } from '../../src/native/client/queue/start-reports.ts'
 import { Scene } from './scene.ts'
 
 /** Sends so many messages to a cluster of three nodes, and receives all of them. */
@@ -69,8 +69,10 @@ test.each([1, 3])(
     await scene.settled(sender.send('good', { key: 'a' }))
     await scene.pass(200)
     // The first handler ends in the turn in which the second message arrives.
-    const { add } = Beginnings.prototype as { add: (this: Beginnings, ...call: Parameters<Beginnings['add']>) => void }
-    const spy = vi.spyOn(Beginnings.prototype, 'add').mockImplementation(function (this: Beginnings, ...call) {
+    const { add } = StartReports.prototype as {
+      add: (this: StartReports, ...call: Parameters<StartReports['add']>) => void
+    }
+    const spy = vi.spyOn(StartReports.prototype, 'add').mockImplementation(function (this: StartReports, ...call) {
       finish()
       add.apply(this, call)
     })

@@ -2,7 +2,7 @@ import { afterEach, expect, test, vi } from 'vitest'
 import { required } from '../../src/base/assert.ts'
 import type { NodeId } from '../../src/base/identity.ts'
 import { defineMap, type MapDefinition, type Troupe } from '../../src/index.ts'
-import { Backoff } from '../../src/native/client/route/retry-timer.ts'
+import { RetryTimer } from '../../src/native/client/route/retry-timer.ts'
 import { ClientConnections } from '../../src/testing/simulation/cluster/client-connections.ts'
 import type { Computer } from '../../src/testing/simulation/world/computer.ts'
 import { Scene } from './scene.ts'
@@ -207,7 +207,7 @@ test('a write that ends while it waits for an earlier one has no effect, and hol
 
 test('after many moves, a refused write is sent again as soon as after the first one', async () => {
   await begin()
-  const retry = vi.spyOn(Backoff.prototype, 'retry')
+  const retry = vi.spyOn(RetryTimer.prototype, 'retry')
   const timers = vi.spyOn(computer, 'at')
   const firstPauses: number[] = []
   for (let round = 0; round < 6; round++) {

@@ -8,7 +8,7 @@ import { Restoration } from './backup/restore.ts'
 import { NativeLeases } from './lease/lease.ts'
 import { NativeEventualMaps } from './map/eventual.ts'
 import { NativeMaps } from './map/maps.ts'
-import { SpotCheck } from './map/read-back.ts'
+import { ReadBackCheck } from './map/read-back.ts'
 import { NativeRegisters } from './map/registers.ts'
 import { askOutcome } from './outcome.ts'
 import { NativePeers } from './peer/peers.ts'
@@ -52,7 +52,7 @@ export interface NativeDriver extends CompleteDriver {
 export function nativeDriver(options: NativeDriverOptions): NativeDriver {
   const router = new Router(options)
   const maps = new NativeMaps(router)
-  if (router.invariants !== undefined) new SpotCheck(router, router.invariants)
+  if (router.invariants !== undefined) new ReadBackCheck(router, router.invariants)
   const topics = new NativeTopics(router)
   const queues = new NativeQueues(router, options, (name, call) => topics.prepare(name, call))
   const leaderless = {

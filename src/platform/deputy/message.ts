@@ -1,7 +1,7 @@
 /** The messages from a program's thread to its deputy. The deputy sends only one: that it is ready. */
 
 import type { MessagePort } from 'node:worker_threads'
-import type { Errand } from '../../native/client/route/deputy.ts'
+import type { Delegation } from '../../native/client/route/deputy.ts'
 import type { CredentialSettings } from '../network/credentials.ts'
 
 /** How a deputy in a thread of its own reaches the cluster: as a client, or through the door of a data directory. */
@@ -16,7 +16,7 @@ export interface DeputyData {
 }
 
 export interface ToDeputy {
-  readonly errand: Errand
+  readonly delegation: Delegation
   /** See `SharedRenewals`. */
   readonly cells: BigInt64Array
 }

@@ -1,8 +1,8 @@
-/** The deputy's side: connects to the cluster, and carries out the errands that arrive at a port until it closes. */
+/** The deputy's side: connects to the cluster, and carries out the delegations that arrive at a port until it closes. */
 
 import type { MessagePort } from 'node:worker_threads'
 import type { Millis } from '../../base/time.ts'
-import { runErrand } from '../../native/client/lease/delegation.ts'
+import { runDelegation } from '../../native/client/lease/delegation.ts'
 import { Router, type RouterOptions } from '../../native/client/route/router.ts'
 import type { Channel } from '../../native/format/wire/channel.ts'
 import { liveOwner } from '../disk/directory-lock.ts'
@@ -37,7 +37,9 @@ export function serveBeside(port: MessagePort, connect: () => Promise<Channel>):
 function serve(port: MessagePort, way: Pick<RouterOptions, 'connect' | 'seeds' | 'direct' | 'isInProcess'>): void {
   const ports = realPorts()
   const router = new Router({ ...way, ...ports })
-  port.on('message', ({ errand, cells }: ToDeputy) => runErrand(router, errand, new SharedRenewals(ports.clock, cells)))
+  port.on('message', ({ delegation, cells }: ToDeputy) =>
+    runDelegation(router, delegation, new SharedRenewals(ports.clock, cells)),
+  )
   port.once('close', () => void router.close())
   const ready = (): void => port.postMessage(null)
   router.whenReady({ timeout: CONNECT_MS }).then(ready, ready)

@@ -1,4 +1,4 @@
-/** The renewals of an errand, in memory that a program's thread shares with its deputy. */
+/** The renewals of a delegation, in memory that a program's thread shares with its deputy. */
 
 import { hrtime } from 'node:process'
 import type { Clock, Millis } from '../../base/time.ts'

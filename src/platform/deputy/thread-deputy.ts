@@ -2,7 +2,7 @@
 
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import type { Millis } from '../../base/time.ts'
-import type { Deputy, Errand, Renewals } from '../../native/client/route/deputy.ts'
+import type { Delegation, Deputy, Renewals } from '../../native/client/route/deputy.ts'
 import type { Log } from '../../telemetry/log/log.ts'
 import { RealClock } from '../system/clock.ts'
 import { engineEntry, startOwnThread } from '../thread/thread-file.ts'
@@ -28,11 +28,11 @@ export class ThreadDeputy implements Deputy {
     await this.#running()?.ready
   }
 
-  take(errand: Errand, sentAt: Millis): Renewals {
+  take(delegation: Delegation, sentAt: Millis): Renewals {
     const renewals = new SharedRenewals(this.#clock)
     renewals.sentAt = sentAt
     renewals.answeredAt = this.#clock.now()
-    this.#running()?.port.postMessage({ errand, cells: renewals.cells } satisfies ToDeputy)
+    this.#running()?.port.postMessage({ delegation, cells: renewals.cells } satisfies ToDeputy)
     return renewals
   }
 

@@ -80,7 +80,9 @@ export class Backup {
     }
   }
 
-  /** Yields the missing parts of all shards, and all entries. Returns the numbers of parts; undefined if a copy is gone. */
+  /**
+   * Yields the missing parts of all shards, and all entries. Returns the numbers of parts; undefined if a copy is gone.
+   */
   async *#content(
     { header, parts }: BackupPosition,
     options: EventualOptions,
@@ -119,7 +121,7 @@ export class Backup {
     for (let attempt = 1; attempt <= ATTEMPTS; attempt++) {
       const backup = randomId(random)
       const { length: shards } = await this.#router.whenReady(options)
-      const ranged = this.#router.lanes.rangeShards
+      const ranged = this.#router.routes.rangeShards
       const all = [...this.#router.shards, ...ranged]
       const begun = await this.#inAll(all, { step: 'begin', backup, part: 0 }, options)
       const savedAt = dateAt(clock.wallTime()).toISOString()
@@ -127,7 +129,7 @@ export class Backup {
       const ranges = begun
         .slice(shards)
         .map(({ part }, at) => ({ shard: ranged[at] ?? 0, owned: readIntervals(new ByteReader(part)) }))
-      const hasNewRanges = ranged.length === 0 && this.#router.lanes.ranges.length > 0
+      const hasNewRanges = ranged.length === 0 && this.#router.routes.ranges.length > 0
       if (confirmed.every(({ state }) => state === COPY_ANSWER.done) && areComplete(ranges) && !hasNewRanges) {
         const { cluster, sessions } = this.#router
         return { format: FORMAT, backup, cluster, savedAt, shards, level: sessions.level, ranges }
@@ -171,7 +173,9 @@ function areComplete(ranges: readonly CopiedRange[]): boolean {
   return ranges.length === 0 || (all.length > 0 && isJoined && all.at(-1)?.until === undefined)
 }
 
-/** Adds the records in a part of a range shard's copy to the blocks; see `writeRecord`. A restoration divides them anew. */
+/**
+ * Adds the records in a part of a range shard's copy to the blocks; see `writeRecord`. A restoration divides them anew.
+ */
 function addRecords(part: Uint8Array, blocks: EntryBlocks): void {
   for (const reader = new ByteReader(part); reader.remaining > 0; ) {
     const name = { map: reader.text(), key: reader.text() }

@@ -49,7 +49,9 @@ export class EntryBlocks {
   }
 }
 
-/** Yields the entries of the maps without a leader, each as it is when it is read. Any node that answers has `after`. */
+/**
+ * Yields the entries of the maps without a leader, each as it is when it is read. Any node that answers has `after`.
+ */
 export async function* leaderlessBlocks(
   maps: LeaderlessMaps,
   blocks: EntryBlocks,

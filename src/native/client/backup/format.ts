@@ -1,6 +1,6 @@
 /**
- * The format of a backup: a line of text, then blocks. The checksum of a block also covers all blocks before it, so that
- * a missing one is noticed.
+ * The format of a backup: a line of text, then blocks. The checksum of a block also covers all blocks before it, so
+ * that a missing one is noticed.
  */
 
 import { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'

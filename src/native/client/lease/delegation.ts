@@ -1,10 +1,10 @@
-/** Carries out an errand, in the deputy's thread and over its own connections. */
+/** Carries out a delegation, in the deputy's thread and over its own connections. */
 
 import { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
 import { encodeLease } from '../../format/command/lease.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { anyNodeVerb, requestVerb } from '../route/body.ts'
-import type { Errand, Renewals, Renewed } from '../route/deputy.ts'
+import type { Delegation, Renewals, Renewed } from '../route/deputy.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 
@@ -18,8 +18,8 @@ const VOUCH: Verb<boolean> = anyNodeVerb(OPERATION.vouch, () => true)
 /** The part of the ttl after which a renewal is late. The program itself renews after a third at the latest. */
 const LATE = 0.4
 
-/** Renews whenever the program is late, until the errand ends. */
-export function runErrand(router: Router, { renewed, ttl, pauseLimit }: Errand, renewals: Renewals): void {
+/** Renews whenever the program is late, until the delegation ends. */
+export function runDelegation(router: Router, { renewed, ttl, pauseLimit }: Delegation, renewals: Renewals): void {
   const { clock, scheduler } = router
   const renew = async (now: number): Promise<void> => {
     const exists = await router.submit(renewalOf(renewed), { timeout: ttl })

@@ -61,11 +61,11 @@ const TRANSIENT = [...PLACE_LOST, 'NO_QUORUM', 'UNREACHABLE', 'OVERLOADED', 'TIM
 export class NativeLeases implements LeaseFacet {
   readonly #router: Router
   readonly #known = new Map<string, KnownLock>()
-  readonly #turnstile: Turnstile
+  readonly #throttle: Throttle
 
   constructor(router: Router) {
     this.#router = router
-    this.#turnstile = new Turnstile(router.scheduler)
+    this.#throttle = new Throttle(router.scheduler)
   }
 
   acquire(name: string, options: AcquireOptions): Promise<Hold> {
@@ -113,7 +113,7 @@ export class NativeLeases implements LeaseFacet {
   }
 
   async #acquireOnce(name: string, options: AcquireOptions, known: KnownLock): Promise<Hold> {
-    await new Promise<void>((resolve) => this.#turnstile.pass(resolve))
+    await new Promise<void>((resolve) => this.#throttle.pass(resolve))
     const call = callOf(options)
     await this.#router.whenReady(call)
     const { permits, of, wait, value, lockDelay, ttl, pauseLimit } = options
@@ -202,7 +202,7 @@ export class NativeLeases implements LeaseFacet {
     const deadline = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
     const end = new JoinedSignal(this.#router.aborts, [lease.lost, options.signal])
     const giveUp = (): void => end.abort(timeoutOf(asked.lock))
-    const timing = atDeadline(this.#router, deadline, () => this.#turnstile.pass(giveUp))
+    const timing = atDeadline(this.#router, deadline, () => this.#throttle.pass(giveUp))
     try {
       const call = { signal: end.signal, timeout: Number.POSITIVE_INFINITY }
       // Until all members have level 3, a waiting client gets no notice of its own, so it watches every change of the
@@ -326,7 +326,7 @@ class KnownLock {
 const TASKS_A_TURN = 32
 
 /** Spreads a burst of work on locks over turns of the event loop, so that the held locks are renewed in between. */
-class Turnstile {
+class Throttle {
   readonly #scheduler: Scheduler
   readonly #waiting: (() => void)[] = []
   #passed = 0

@@ -93,8 +93,8 @@ export class SessionLease implements Subscriber {
 
   /** Lets the deputy renew the lease while the event loop is blocked, for at most `pauseLimit`. */
   delegate(pauseLimit: Millis): void {
-    const errand = { renewed: { shard: this.shard, lease: this.id }, ttl: this.ttl, pauseLimit }
-    this.#renewals = this.#router.options.deputy?.take(errand, this.#renewedAt)
+    const delegation = { renewed: { shard: this.shard, lease: this.id }, ttl: this.ttl, pauseLimit }
+    this.#renewals = this.#router.options.deputy?.take(delegation, this.#renewedAt)
   }
 
   /** Ends the lease at once, so that others need not wait until it runs out. */

@@ -17,8 +17,8 @@ const PART_BYTES = 16
 const NO_DOTS: readonly Dot[] = Object.freeze([])
 
 /**
- * How long a write may be under way, at least. A node that gets it later does not execute it, and the write is sent again
- * with twice the time.
+ * How long a write may be under way, at least. A node that gets it later does not execute it, and the write is sent
+ * again with twice the time.
  */
 const FRESH: Pauses = { firstMs: 500, longestMs: Number.POSITIVE_INFINITY }
 /** How long after the first write of a wave others may join it. They have that much less time. */
@@ -28,8 +28,8 @@ const JOIN_MS: Millis = 100
 export class NodeTimes {
   readonly clock: Clock
   /**
-   * The highest stamp that a node has given this program. Sent with each write, it lets the next write win, also through
-   * another node.
+   * The highest stamp that a node has given this program. Sent with each write, it lets the next write win, also
+   * through another node.
    */
   shown: Stamp = 0
   /** The last time that a node has told, and when it came; 0 before the first. They tell the nodes' later times. */
@@ -58,7 +58,9 @@ export class NodeTimes {
 }
 
 export class WriteRequest implements LazyRequest {
-  /** The writes of a wave have the same limit. So after a late write, all later ones are late too, and keep their order. */
+  /**
+   * The writes of a wave have the same limit. So after a late write, all later ones are late too, and keep their order.
+   */
   until: Stamp = 0
   #sentAt: Millis = 0
   #repeats = 0

@@ -36,7 +36,9 @@ export async function* scanSlots(
   )
 }
 
-/** Watches one key in its slot. For other ranges, it watches the whole map, and leaves out the changes of other keys. */
+/**
+ * Watches one key in its slot. For other ranges, it watches the whole map, and leaves out the changes of other keys.
+ */
 export function watchSlots(
   watch: (stored: KeyRange) => AsyncIterable<Change>,
   { from, until }: KeyRange,

@@ -16,13 +16,13 @@ export async function listMaps(router: Router, options: CallOptions): Promise<re
 /** Lists the maps with keys in range shards, and asks no other shard. */
 export async function listRangedMaps(router: Router, options: CallOptions): Promise<readonly MapSize[]> {
   await router.whenReady(options)
-  const { lanes } = router
+  const { routes } = router
   const readShard = (shard: number): Promise<readonly MapSize[]> => {
-    const intervals = intervalsOf(lanes.ranges, shard)
+    const intervals = intervalsOf(routes.ranges, shard)
     const encode: typeof MAPS.encode = (writer, after, limit) => encodeMaps(writer, after, limit, intervals)
     return readList(router, { ...MAPS, encode }, options, [shard])
   }
-  return summed((await despiteMoves(router, options, () => Promise.all(lanes.rangeShards.map(readShard)))).flat())
+  return summed((await despiteMoves(router, options, () => Promise.all(routes.rangeShards.map(readShard)))).flat())
 }
 
 function summed(parts: readonly MapSize[]): readonly MapSize[] {

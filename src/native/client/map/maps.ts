@@ -52,7 +52,7 @@ export class NativeMaps implements Maps, Watches {
   }
 
   #isReadyFor(map: string): boolean {
-    return this.#router.lanes.ranges.length > 0 || !isRanged(map)
+    return this.#router.routes.ranges.length > 0 || !isRanged(map)
   }
 
   get(map: string, key: string, options: KeyReadOptions): Promise<StoredValue | Absent> {

@@ -50,7 +50,7 @@ export class RangedMaps {
     operation.ordered = written
     const answer = this.#router.submit(operation, options)
     const isAdmitted = operation.number > 0
-    if (isAdmitted && this.#router.lanes.ranges.length === 0) this.#firstRange.askFor(operation, answer)
+    if (isAdmitted && this.#router.routes.ranges.length === 0) this.#firstRange.askFor(operation, answer)
     return answer
   }
 
@@ -80,7 +80,7 @@ export class RangedMaps {
     await this.whenReady(options)
     const parts = await despiteMoves(this.#router, options, () =>
       Promise.all(
-        partsOf(this.#router.lanes.ranges, { map, ...ALL }).map(async (part) => {
+        partsOf(this.#router.routes.ranges, { map, ...ALL }).map(async (part) => {
           const place = { map, ...boundsOf(map, part), shard: part.shard }
           return { ...place, revision: await this.#revision(place, options) }
         }),
@@ -140,7 +140,9 @@ export class RangedMaps {
     return (await readPage(this.#router, shard, query, options)).revision
   }
 
-  /** Reads the next entries of a range from the first of its shards, which may have none; undefined for an empty range. */
+  /**
+   * Reads the next entries of a range from the first of its shards, which may have none; undefined for an empty range.
+   */
   async page(
     map: string,
     range: KeyRange,
@@ -152,7 +154,7 @@ export class RangedMaps {
     /** The page that is being read, for the case that its shard does not answer. */
     let asked: { readonly shard: number; readonly rest: KeyRange | undefined } | undefined
     const read = async (): Promise<RangePage | undefined> => {
-      const parts = partsOf(this.#router.lanes.ranges, { map, ...range })
+      const parts = partsOf(this.#router.routes.ranges, { map, ...range })
       const part = parts.at(reverse ? -1 : 0)
       if (part === undefined) return undefined
       const bounds = boundsOf(map, part)
@@ -217,7 +219,7 @@ class FirstRange {
   }
 
   get #isNeeded(): boolean {
-    return this.#waiting.size > 0 && this.#router.lanes.ranges.length === 0
+    return this.#waiting.size > 0 && this.#router.routes.ranges.length === 0
   }
 
   async #keepAsking(): Promise<void> {
@@ -233,7 +235,7 @@ class FirstRange {
     const router = this.#router
     try {
       // The waiting operations have timeouts of their own.
-      if (!router.lanes.isKnown) await router.whenReady(ENDLESS)
+      if (!router.routes.isKnown) await router.whenReady(ENDLESS)
       if (this.#isNeeded) await askForChange(router, { type: 'ranges' }, ENDLESS)
     } catch (error) {
       // The waiting operations may have taken all admission slots.

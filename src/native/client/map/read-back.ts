@@ -27,7 +27,7 @@ const REVISION: Verb<{ readonly revision: number; readonly isThere: boolean }> =
   },
 }
 
-export class SpotCheck {
+export class ReadBackCheck {
   readonly #router: Router
   readonly #invariants: Invariants
 

@@ -93,7 +93,9 @@ export class NativePeer implements Peer {
     return true
   }
 
-  /** Forgets the messages that the peer has confirmed. Returns true if it has room again after a message was refused. */
+  /**
+   * Forgets the messages that the peer has confirmed. Returns true if it has room again after a message was refused.
+   */
   confirmed({ more, total = this.#confirmed + more }: Receipt): boolean {
     const kept = this.#unconfirmed
     const bytes = Math.min(total - this.#confirmed, kept.length)

@@ -88,8 +88,8 @@ class NativeMembership implements Membership, StreamHandler, Subscriber {
     this.ready.catch(() => {})
     const { pauseLimit } = joining.handler
     if (pauseLimit !== undefined) {
-      const errand = { renewed: { program: this.id }, ttl: SILENCE_MS, pauseLimit }
-      this.#renewals = router.options.deputy?.take(errand, router.clock.now())
+      const delegation = { renewed: { program: this.id }, ttl: SILENCE_MS, pauseLimit }
+      this.#renewals = router.options.deputy?.take(delegation, router.clock.now())
     }
     router.subscribers.add(this)
     this.#stream.begin()

@@ -3,7 +3,7 @@
 import type { Millis } from '../../../base/time.ts'
 
 /** The consumer of one shard, which has a part of the credit. */
-export interface Member {
+export interface CreditHolder {
   readonly credit: number
   readonly unsettled: number
   /** Adds credit to the shard's part, or takes it back if the number is negative. */
@@ -11,7 +11,7 @@ export interface Member {
 }
 
 export class Allowance {
-  readonly #members = new Set<Member>()
+  readonly #members = new Set<CreditHolder>()
   credit = 0
   unsettled = 0
   /** When the node last got credit. */
@@ -25,13 +25,13 @@ export class Allowance {
     this.grantedAt = now
   }
 
-  join(member: Member): void {
+  join(member: CreditHolder): void {
     this.#members.add(member)
     this.credit += member.credit
     this.unsettled += member.unsettled
   }
 
-  leave(member: Member): void {
+  leave(member: CreditHolder): void {
     this.#members.delete(member)
     this.credit -= member.credit
     this.unsettled -= member.unsettled
@@ -43,12 +43,12 @@ export class Allowance {
   }
 
   /** Whether some credit is idle, and another member has credit. */
-  hasIdleBeside(member: Member): boolean {
+  hasIdleBeside(member: CreditHolder): boolean {
     return this.idle > 0 && this.credit > member.credit
   }
 
   /** Gives up all or half of the idle credit, and returns how much. The member `spared` keeps its credit. */
-  giveIdle(part: 'all' | 'half', spared?: Member): number {
+  giveIdle(part: 'all' | 'half', spared?: CreditHolder): number {
     return this.#give(part === 'all' ? this.idle : Math.ceil(this.idle / 2), spared)
   }
 
@@ -71,7 +71,7 @@ export class Allowance {
     return this.#owes > this.unsettled
   }
 
-  #give(credit: number, spared?: Member): number {
+  #give(credit: number, spared?: CreditHolder): number {
     if (credit <= 0) return 0
     let left = credit
     for (const member of this.#members) {

@@ -19,11 +19,11 @@ import { OPERATION } from '../../format/wire/request.ts'
 import type { Router } from '../route/router.ts'
 import { feedOf } from '../stream/feed.ts'
 import { ShardStream, type StreamHandler } from '../stream/shard-stream.ts'
-import { Allowance, type Member } from './allowance.ts'
+import { Allowance, type CreditHolder } from './allowance.ts'
 import { DeliveredMessage, type Holder, type LeaseEnd } from './delivered.ts'
 import type { EffectParts } from './effects.ts'
 import type { LargePayloads } from './large.ts'
-import type { BeginningReporter, Beginnings } from './start-reports.ts'
+import type { StartReporter, StartReports } from './start-reports.ts'
 
 /** How long new credit counts as used at most. It counts as used until the node says that its messages have arrived. */
 const ON_ITS_WAY_MS: Millis = 100
@@ -52,8 +52,8 @@ const BUSY_PART = 4
  * Credit is stored for each shard, because a stream keeps its credit when its shard changes the leader.
  *
  * The client assumes that the shards of one leader share their credit. They do not if the client has guessed the wrong
- * leader, or if their streams reach it through different nodes. So a shard that still asks for credit after a moment gets
- * the idle credit of the other shards in its allowance.
+ * leader, or if their streams reach it through different nodes. So a shard that still asks for credit after a moment
+ * gets the idle credit of the other shards in its allowance.
  */
 export class Consumption implements FeedSource<Delivered> {
   readonly feed: Feed<Delivered>
@@ -363,7 +363,7 @@ interface ConsumptionParts {
   readonly router: Router
   readonly effects: EffectParts
   readonly large: LargePayloads
-  readonly beginnings: Beginnings
+  readonly startReports: StartReports
   /** Makes sure that the cluster knows the queue's rules. */
   prepare(): Promise<unknown>
 }
@@ -378,11 +378,11 @@ interface ConsumerPlace {
 }
 
 /** Consumes the messages that a queue has in one shard. */
-class ShardConsumer implements StreamHandler, Holder, Member, BeginningReporter {
+class ShardConsumer implements StreamHandler, Holder, CreditHolder, StartReporter {
   readonly router: Router
   readonly effects: EffectParts
   readonly large: LargePayloads
-  readonly beginnings: Beginnings
+  readonly startReports: StartReports
   readonly queue: string
   readonly consumer: string
   readonly shard: number
@@ -400,7 +400,7 @@ class ShardConsumer implements StreamHandler, Holder, Member, BeginningReporter 
   /** Whether messages were claimed, and the leader has not said yet that it checks claims. */
   #isClaiming = false
   /** Tokens of the messages whose handlers begin in this turn of the event loop. */
-  #beginnings: number[] = []
+  #startedTokens: number[] = []
   /**
    * The longest lease that must be extended because a handler begins in this turn of the event loop; 0 if none must.
    */
@@ -410,7 +410,7 @@ class ShardConsumer implements StreamHandler, Holder, Member, BeginningReporter 
     this.router = parts.router
     this.effects = parts.effects
     this.large = parts.large
-    this.beginnings = parts.beginnings
+    this.startReports = parts.startReports
     this.queue = place.queue
     this.consumer = place.consumer
     this.shard = place.shard
@@ -514,21 +514,21 @@ class ShardConsumer implements StreamHandler, Holder, Member, BeginningReporter 
   }
 
   announce(message: DeliveredMessage, begun: () => void): void {
-    this.beginnings.add(message, begun)
+    this.startReports.add(message, begun)
     // The link then sends right after the handlers have begun, so that a quick one is acknowledged in the same turn.
     this.#stream.flushSoon()
   }
 
-  noteBeginning(message: DeliveredMessage, isRenewed: boolean): void {
-    this.#beginnings.push(message.token)
+  noteStart(message: DeliveredMessage, isRenewed: boolean): void {
+    this.#startedTokens.push(message.token)
     if (isRenewed) this.#renewed = Math.max(this.#renewed, message.leaseMs)
-    this.beginnings.notes?.add(message)
+    this.startReports.notes?.add(message)
   }
 
-  reportBeginnings(): void {
-    const tokens = this.#beginnings
+  reportStarts(): void {
+    const tokens = this.#startedTokens
     const leaseMs = this.#renewed
-    this.#beginnings = []
+    this.#startedTokens = []
     this.#renewed = 0
     const isBeginning = this.#isHeard
     if (!isBeginning && leaseMs === 0) return
@@ -555,7 +555,7 @@ class ShardConsumer implements StreamHandler, Holder, Member, BeginningReporter 
 
   settled(message: DeliveredMessage): void {
     this.#consumption.forget(message)
-    this.beginnings.notes?.forget(message)
+    this.startReports.notes?.forget(message)
     if (this.#messages.remove(message.held)) this.allowance.unsettled--
     this.#consumption.settled(this)
   }
@@ -583,7 +583,7 @@ class ShardConsumer implements StreamHandler, Holder, Member, BeginningReporter 
     const lost = new Set([...this.#messages].filter(isMeant))
     for (const message of lost) {
       this.#messages.remove(message.held)
-      this.beginnings.notes?.forget(message)
+      this.startReports.notes?.forget(message)
     }
     this.allowance.unsettled -= lost.size
     this.#consumption.lost(this, lost)

@@ -27,7 +27,7 @@ import type { Router } from '../route/router.ts'
 import type { EffectParts } from './effects.ts'
 import { type LargeName, type LargePayloads, largeOf, PieceMissing } from './large.ts'
 import type { Begun } from './notes.ts'
-import type { Beginning, BeginningReporter } from './start-reports.ts'
+import type { Starting, StartReporter } from './start-reports.ts'
 
 const ACKNOWLEDGED: Measured = { kind: 'queue', operation: 'acknowledge' }
 const ACKNOWLEDGE = settleVerb(QUEUE_COMMAND.acknowledge, ACKNOWLEDGED)
@@ -67,8 +67,8 @@ export interface Holder {
   /** Tells the leader that the message's handler begins, and calls `begun` after that. */
   announce(message: DeliveredMessage, begun: () => void): void
   /** Called when the message's handler begins, and its lease may have to be extended. */
-  noteBeginning(message: DeliveredMessage, isRenewed: boolean): void
-  reportBeginnings(): void
+  noteStart(message: DeliveredMessage, isRenewed: boolean): void
+  reportStarts(): void
 }
 
 /** The end of a message's lease by this process's clock. */
@@ -84,7 +84,7 @@ export class LeaseEnd implements Expiring {
   }
 }
 
-export class DeliveredMessage implements Delivered, Beginning, Begun {
+export class DeliveredMessage implements Delivered, Starting, Begun {
   readonly key: string
   readonly payload: Uint8Array
   readonly attempt: number
@@ -178,7 +178,7 @@ export class DeliveredMessage implements Delivered, Beginning, Begun {
   }
 
   /** Notes that the handler begins. A process that was suspended notices here that its leases are over. */
-  noteBeginning(dirty: Set<BeginningReporter>, now: Millis): void {
+  noteStart(dirty: Set<StartReporter>, now: Millis): void {
     if (this.#state !== 'open') return
     const left = this.#leaseEnd.deadline - now
     if (left <= 0) {
@@ -188,7 +188,7 @@ export class DeliveredMessage implements Delivered, Beginning, Begun {
     this.begunAt = now
     const isRenewed = left < this.leaseMs * FRESH_PART
     if (isRenewed) this.#holder.prolonged(this, this.leaseMs, now)
-    this.#holder.noteBeginning(this, isRenewed)
+    this.#holder.noteStart(this, isRenewed)
     dirty.add(this.#holder)
   }
 

@@ -25,7 +25,9 @@ export interface EffectPorts {
   readonly router: Router
   readonly rules: QueueRuleBook
   readonly sender: Sender
-  /** Waits until the topic's rules are known, or for a pattern the shards. Rejects if an offset in `from` is invalid. */
+  /**
+   * Waits until the topic's rules are known, or for a pattern the shards. Rejects if an offset in `from` is invalid.
+   */
   prepareTopic(topic: NamedTopic, options: CallOptions): Promise<void>
 }
 

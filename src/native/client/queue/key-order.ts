@@ -1,6 +1,6 @@
 /**
- * Keeps the order of keys while large messages are uploaded, or wait for room in a full queue: later messages of the same
- * key wait until the slow one is in the queue, or has failed.
+ * Keeps the order of keys while large messages are uploaded, or wait for room in a full queue: later messages of the
+ * same key wait until the slow one is in the queue, or has failed.
  */
 
 import { TroupeError } from '../../../base/error.ts'

@@ -32,7 +32,9 @@ export interface Begun {
   noted?: Place<Begun> | undefined
 }
 
-/** The notes of a process. The driver whose program runs the node sets them, and all drivers of the process write them. */
+/**
+ * The notes of a process. The driver whose program runs the node sets them, and all drivers of the process write them.
+ */
 export interface SharedNotes {
   notes?: Notes | undefined
 }

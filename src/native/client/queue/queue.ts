@@ -61,11 +61,11 @@ import type { FencedOptions } from './key-order.ts'
 import { LargePayloads, type PieceSizes } from './large.ts'
 import { reportLosses } from './losses.ts'
 import { type NoteFile, Notes, type SharedNotes } from './notes.ts'
-import { Results } from './results.ts'
+import { ResultWaits } from './results.ts'
 import { QueueRuleBook } from './rules.ts'
 import { NativeSchedules } from './schedule.ts'
 import { Sender, sentOf } from './sending.ts'
-import { Beginnings } from './start-reports.ts'
+import { StartReports } from './start-reports.ts'
 import { askHeld, askHolder, readConsumers, readOverview, sumOf } from './status.ts'
 import { NativeTransactions } from './transactions.ts'
 
@@ -110,10 +110,10 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
   readonly #effects: EffectParts
   readonly transactions: NativeTransactions
   readonly #flows: Flows
-  readonly #results: Results
+  readonly #results: ResultWaits
   readonly schedules: NativeSchedules
   readonly #large: LargePayloads
-  readonly #beginnings: Beginnings
+  readonly #startReports: StartReports
   /**
    * Settles when the losses of the previous process were reported. Consumers wait for this, so that messages that
    * killed that process have a counted attempt.
@@ -126,7 +126,7 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
   constructor(router: Router, ports: QueuePorts, prepareTopic: EffectPorts['prepareTopic']) {
     this.#router = router
     const { sharedNotes = {} } = ports
-    this.#beginnings = new Beginnings(router, sharedNotes)
+    this.#startReports = new StartReports(router, sharedNotes)
     this.keepNotes = (file) => {
       this.#ownNotes = new Notes(file, router)
       sharedNotes.notes = this.#ownNotes
@@ -140,7 +140,7 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
     this.#effects = new EffectParts({ router, rules, sender: this.#sender, prepareTopic })
     this.transactions = new NativeTransactions(router, this.#effects)
     this.schedules = new NativeSchedules(router, rules)
-    this.#results = new Results(router)
+    this.#results = new ResultWaits(router)
     this.#flows = new Flows({ router, rules, effects: this.#effects })
   }
 
@@ -181,7 +181,7 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
       router: this.#router,
       effects: this.#effects,
       large: this.#large,
-      beginnings: this.#beginnings,
+      startReports: this.#startReports,
       // Sends the queue's rules again: a process that only consumes does not notice that the queue was deleted.
       prepare: async () => {
         await this.#lossesReported

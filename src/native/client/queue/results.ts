@@ -27,7 +27,7 @@ export interface Awaited {
   readonly inspect: (options: CallOptions) => Promise<InspectedMessage | undefined>
 }
 
-export class Results {
+export class ResultWaits {
   readonly #router: Router
   readonly #watches = new Map<string, ResultWatch>()
 

@@ -131,8 +131,8 @@ export class QueueRuleBook {
   }
 
   /**
-   * The rules as the cluster can read them. A cluster that is being upgraded gets no time limit of attempts yet. Once it
-   * is upgraded, the next call sends the whole rules.
+   * The rules as the cluster can read them. A cluster that is being upgraded gets no time limit of attempts yet. Once
+   * it is upgraded, the next call sends the whole rules.
    */
   #knownTo(rules: QueueRules): QueueRules {
     if (rules.attemptMs === undefined || this.#router.sessions.level >= CORRECTED_LEVEL) return rules

@@ -5,24 +5,24 @@ import type { Router } from '../route/router.ts'
 import type { Notes, SharedNotes } from './notes.ts'
 
 /** A message whose handler is about to begin. */
-export interface Beginning {
+export interface Starting {
   /** Adds the message to the report for its leader, and the reporter to `dirty`. */
-  noteBeginning(dirty: Set<BeginningReporter>, now: Millis): void
+  noteStart(dirty: Set<StartReporter>, now: Millis): void
 }
 
 /** Reports to one leader which handlers begin. */
-export interface BeginningReporter {
+export interface StartReporter {
   /** Writes the report to the link of the shard's leader. */
-  reportBeginnings(): void
+  reportStarts(): void
 }
 
 /**
  * Reports to all leaders which handlers begin: for each turn of the event loop, with one frame to each node and one
  * write of notes.
  */
-export class Beginnings {
+export class StartReports {
   readonly #router: Router
-  #messages: Beginning[] = []
+  #messages: Starting[] = []
   #begun: (() => void)[] = []
   readonly #shared: SharedNotes
 
@@ -41,7 +41,7 @@ export class Beginnings {
    *
    * @param begun called once the report was sent
    */
-  add(message: Beginning, begun: () => void): void {
+  add(message: Starting, begun: () => void): void {
     // Report this at the end of the turn of the event loop, because an event that came meanwhile may end the lease.
     if (this.#messages.length === 0) this.#router.scheduler.defer(() => this.#tell())
     this.#messages.push(message)
@@ -53,9 +53,9 @@ export class Beginnings {
     this.#messages = []
     this.#begun = []
     const now = this.#router.clock.now()
-    const dirty = new Set<BeginningReporter>()
-    for (const message of messages) message.noteBeginning(dirty, now)
-    for (const reporter of dirty) reporter.reportBeginnings()
+    const dirty = new Set<StartReporter>()
+    for (const message of messages) message.noteStart(dirty, now)
+    for (const reporter of dirty) reporter.reportStarts()
     // A handler may end this process, so the acknowledgements of earlier handlers must leave too, for all shards.
     this.#router.flush()
     this.notes?.write()

@@ -75,8 +75,8 @@ export class Admission {
   }
 
   /**
-   * Resolves once the writes that are under way now have ended, with whatever outcome. If they include a bundle, it also
-   * waits for the writes that are under way then.
+   * Resolves once the writes that are under way now have ended, with whatever outcome. If they include a bundle, it
+   * also waits for the writes that are under way then.
    */
   async settled(): Promise<void> {
     const writes = this.#writes()

@@ -8,7 +8,7 @@ import type { Millis } from '../../../base/time.ts'
 /** A lease of a shard, or the id with which a program has joined its peers. */
 export type Renewed = { readonly shard: number; readonly lease: number } | { readonly program: string }
 
-export interface Errand {
+export interface Delegation {
   readonly renewed: Renewed
   /** How long one renewal lasts. */
   readonly ttl: Millis
@@ -16,7 +16,7 @@ export interface Errand {
   readonly pauseLimit: Millis
 }
 
-/** The facts about an errand that both threads share. Each thread sees the times on its own clock. */
+/** The facts about a delegation that both threads share. Each thread sees the times on its own clock. */
 export interface Renewals {
   /** When the program sent the last of its own renewals that succeeded. */
   sentAt: Millis
@@ -30,7 +30,7 @@ export interface Renewals {
 export interface Deputy {
   /** Starts the deputy unless it runs. Resolves when it can renew, or has failed to start. */
   ready(): Promise<void>
-  /** Gives the deputy an errand, which lasts until `isEnded` is set. */
-  take(errand: Errand, sentAt: Millis): Renewals
+  /** Gives the deputy a delegation, which lasts until `isEnded` is set. */
+  take(delegation: Delegation, sentAt: Millis): Renewals
   close(): void
 }

@@ -21,11 +21,13 @@ export interface Verb<Answer> {
   readonly isWrite: boolean
   /** Whether a write must not be sent again, because no node would notice the second copy. */
   readonly isSentOnce?: true
-  /** Whether the write is a `set` of the operation's value, which can be a part of a `Batch`. */
+  /** Whether the write is a `set` of the operation's value, which can be a part of a `WriteBatch`. */
   readonly isSet?: true
   /** Whether the operation releases something, such as a lease: it is then sent even while the driver closes. */
   readonly isRelease?: true
-  /** Whether the operation keeps a lease alive. It passes the limits of the driver, which other calls may have reached. */
+  /**
+   * Whether the operation keeps a lease alive. It passes the limits of the driver, which other calls may have reached.
+   */
   readonly isRenewal?: true
   /** Whether any node can answer the operation, which then belongs to no shard. */
   readonly isForAnyNode?: true
@@ -165,7 +167,7 @@ export class Operation<Answer> implements Expiring {
   isBound: boolean
   /** The keys whose earlier writes must end before the operation is sent, each once; see `WriteOrder`. */
   ordered: readonly string[] | undefined
-  /** The transaction that is sent in the place of this write; see `Batch`. */
+  /** The transaction that is sent in the place of this write; see `WriteBatch`. */
   batch: Operation<unknown> | undefined
   /** For such a transaction, the writes whose callers wait for it. They have the timeouts. */
   members: ReadonlySet<Operation<unknown>> | undefined

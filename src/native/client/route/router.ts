@@ -25,7 +25,7 @@ import { detach, inOrder, Operation, RANGES_READY, READY, SendAgain, takeAll, wa
 import { OperationMeters } from './operation-meters.ts'
 import { PAUSES, type RetryPorts, RetryTimer } from './retry-timer.ts'
 import { Sessions } from './sessions.ts'
-import { type Lane, Lanes } from './shard-route.ts'
+import { type ShardRoute, ShardRoutes } from './shard-route.ts'
 import { Waves } from './waves.ts'
 import type { BatchPorts } from './write-batch.ts'
 import { WriteOrder } from './write-order.ts'
@@ -87,7 +87,7 @@ export class Router implements LinkHandler, RetryPorts {
   readonly #admission: Admission
   readonly #links: Links
   readonly #waves: Waves
-  readonly lanes: Lanes = new Lanes()
+  readonly routes: ShardRoutes = new ShardRoutes()
   /** Operations that wait for the topology. */
   readonly #waiting = new Set<Operation<unknown>>()
   /** The pause before operations whose shard is unknown are placed again. A move's new epoch resets it. */
@@ -120,7 +120,7 @@ export class Router implements LinkHandler, RetryPorts {
       isOn: () => this.sessions.level >= CORRECTED_LEVEL && !this.isClosed,
       admit: (operation, call) => this.admit(operation, call),
       operations: () => this.#admission.operations(),
-      linkTo: (shard) => this.lanes.at(shard)?.openLink ?? this.#links.any(),
+      linkTo: (shard) => this.routes.at(shard)?.openLink ?? this.#links.any(),
     })
     this.#replacing = new RetryTimer(options, MOVE_PAUSES)
     this.#links = new Links({ ...options, handler: this })
@@ -136,11 +136,11 @@ export class Router implements LinkHandler, RetryPorts {
   }
 
   get shards(): readonly number[] {
-    return this.lanes.shards
+    return this.routes.shards
   }
 
   shardOf(map: string, key: string): number {
-    return this.lanes.shardOf(map, key)
+    return this.routes.shardOf(map, key)
   }
 
   /** The name of the cluster; `''` until it is known. */
@@ -212,7 +212,7 @@ export class Router implements LinkHandler, RetryPorts {
 
   /** The node that leads the shard, as far as is known; `''` for none. */
   leaderOf(shard: number): string {
-    return this.lanes.at(shard)?.owner.leader ?? ''
+    return this.routes.at(shard)?.owner.leader ?? ''
   }
 
   /**
@@ -227,7 +227,7 @@ export class Router implements LinkHandler, RetryPorts {
 
   /** A link to the shard's leader, or else to a node that may know it. */
   linkTo(shard: number): Link | undefined {
-    const link = this.lanes.at(shard)?.openLink
+    const link = this.routes.at(shard)?.openLink
     if (link === undefined) this.#links.tryAnother()
     return link ?? this.#links.any()
   }
@@ -272,9 +272,9 @@ export class Router implements LinkHandler, RetryPorts {
       for (const operation of this.#admission.operations()) abandon(operation)
       this.#admission.stop()
       this.#replacing.cancel()
-      for (const lane of this.lanes.all) {
-        lane.pause?.cancel()
-        this.sessions.end(lane, lane.openLink ?? this.#links.any())
+      for (const route of this.routes.all) {
+        route.pause?.cancel()
+        this.sessions.end(route, route.openLink ?? this.#links.any())
       }
       this.#links.close()
       closed()
@@ -299,7 +299,7 @@ export class Router implements LinkHandler, RetryPorts {
       return
     }
     operation.source?.answered()
-    this.lanes.of(operation).answered()
+    this.routes.of(operation).answered()
     if (operation.verb.isSentOnce === true) this.#waves.answered(operation)
     this.#settle(operation, answer)
   }
@@ -318,7 +318,7 @@ export class Router implements LinkHandler, RetryPorts {
     operation.delay = refusal?.message
     const isFinal = refusal !== undefined && !operation.mayHaveHappened && operation.verb.fresh === undefined
     if (isFinal && !this.#links.concernsOneNode(refusal)) this.reject(operation, refusal)
-    else this.#park(operation, this.lanes.of(operation))
+    else this.#park(operation, this.routes.of(operation))
   }
 
   topology(link: Link, topology: Topology): void {
@@ -349,7 +349,7 @@ export class Router implements LinkHandler, RetryPorts {
   /** Rejects writes that the old cluster may have executed: the new cluster may have them from a backup. */
   #leaveCluster(): void {
     this.#topology = undefined
-    for (const lane of this.lanes.toShards) lane.reset()
+    for (const route of this.routes.toShards) route.reset()
     for (const operation of this.#admission.operations()) {
       if (operation.verb.isWrite && operation.isExposed) this.reject(operation, replacedCluster(operation))
     }
@@ -365,7 +365,7 @@ export class Router implements LinkHandler, RetryPorts {
       if (operation.verb.isSentOnce === true) continue
       operation.isExposed = true
       detach(operation)
-      this.#dispatch(operation, this.lanes.of(operation))
+      this.#dispatch(operation, this.routes.of(operation))
     }
   }
 
@@ -373,9 +373,9 @@ export class Router implements LinkHandler, RetryPorts {
     this.#links.closed(link)
     this.collector = this.#links.findCollector()
     if (this.#state === 'shut') return
-    for (const lane of this.lanes.all) if (lane.link === link) lane.link = undefined
+    for (const route of this.routes.all) if (route.link === link) route.link = undefined
     for (const operation of operations) {
-      if (operation.verb.isSentOnce !== true) this.#park(operation, this.lanes.of(operation))
+      if (operation.verb.isSentOnce !== true) this.#park(operation, this.routes.of(operation))
       else this.reject(operation, unknownOutcome(operation, 'the connection was lost', undefined))
     }
     this.#dial()
@@ -396,70 +396,70 @@ export class Router implements LinkHandler, RetryPorts {
 
   /** Finds the shard of a new operation, and sends it there. */
   #place(operation: Operation<unknown>): void {
-    if (operation.verb.isForAnyNode === true) this.#follow(operation, this.lanes.anywhere)
-    else if (!this.lanes.isKnown) {
+    if (operation.verb.isForAnyNode === true) this.#follow(operation, this.routes.anywhere)
+    else if (!this.routes.isKnown) {
       operation.isLeaderless = this.#links.open.some(({ node }) => node !== '')
       wait(operation, this.#waiting)
     } else if (operation.verb === READY || operation.verb === RANGES_READY) {
-      if (operation.verb === READY || this.lanes.ranges.length > 0) this.#settle(operation, this.shards)
+      if (operation.verb === READY || this.routes.ranges.length > 0) this.#settle(operation, this.shards)
       else wait(operation, this.#waiting)
     } else this.#toShard(operation)
   }
 
   #toShard(operation: Operation<unknown>): void {
     if (!operation.isBound) operation.shard = this.shardOf(operation.map, operation.key)
-    const lane = this.lanes.at(operation.shard)
-    if (lane !== undefined) {
-      operation.receipt = lane.receipt
-      this.#follow(operation, lane)
+    const route = this.routes.at(operation.shard)
+    if (route !== undefined) {
+      operation.receipt = route.receipt
+      this.#follow(operation, route)
     } else if (operation.shard === NO_SHARD) wait(operation, this.#waiting)
     else this.reject(operation, badArgument('the shard', 'a shard of this cluster', operation.shard))
   }
 
   /** A write must not overtake earlier ones that wait for a connection or a leader. */
-  #follow(operation: Operation<unknown>, lane: Lane): void {
-    if (operation.verb.isWrite && lane.parked.size > 0) this.#park(operation, lane)
-    else this.#dispatch(operation, lane)
+  #follow(operation: Operation<unknown>, route: ShardRoute): void {
+    if (operation.verb.isWrite && route.parked.size > 0) this.#park(operation, route)
+    else this.#dispatch(operation, route)
   }
 
-  #dispatch(operation: Operation<unknown>, lane: Lane): void {
-    if (lane.pause !== undefined) operation.verb = operation.verb.stale ?? operation.verb
+  #dispatch(operation: Operation<unknown>, route: ShardRoute): void {
+    if (route.pause !== undefined) operation.verb = operation.verb.stale ?? operation.verb
     const isLocal = operation.maxAge >= 0 || operation.verb.fresh !== undefined
-    const link = isLocal ? this.#links.anyOf(lane.owner.replicas) : lane.linkFor(operation, this.#links)
-    if (link === undefined || link.isCongested || (lane.pause !== undefined && !isLocal)) {
-      this.#park(operation, lane)
+    const link = isLocal ? this.#links.anyOf(route.owner.replicas) : route.linkFor(operation, this.#links)
+    if (link === undefined || link.isCongested || (route.pause !== undefined && !isLocal)) {
+      this.#park(operation, route)
       return
     }
     if (operation.verb.isSentOnce === true && this.#waves.holds(operation, link)) return
     const needsSession = operation.verb.isWrite && operation.verb.isSentOnce !== true
-    if (needsSession && operation.source === undefined) lane.assignSession(operation, this.sessions)
+    if (needsSession && operation.source === undefined) route.assignSession(operation, this.sessions)
     if (operation.source !== undefined) operation.acknowledged = operation.source.acknowledged
     link.send(operation)
-    if (!isLocal) lane.sent(operation, link)
+    if (!isLocal) route.sent(operation, link)
   }
 
-  /** Lets the operation wait for the end of the lane's pause, or for a link or a leader if one comes sooner. */
-  #park(operation: Operation<unknown>, lane: Lane): void {
+  /** Lets the operation wait for the end of the route's pause, or for a link or a leader if one comes sooner. */
+  #park(operation: Operation<unknown>, route: ShardRoute): void {
     operation.verb = operation.verb.fresh ?? operation.verb
-    wait(operation, lane.parked)
-    if (lane.pause !== undefined || this.#links.open.length === 0) return
-    lane.pause = this.scheduler.at(this.clock.now() + lane.nextPause(this.random), () => this.#unpark(lane))
+    wait(operation, route.parked)
+    if (route.pause !== undefined || this.#links.open.length === 0) return
+    route.pause = this.scheduler.at(this.clock.now() + route.nextPause(this.random), () => this.#unpark(route))
   }
 
-  #unpark(lane: Lane): void {
-    lane.pause?.cancel()
-    lane.pause = undefined
-    for (const operation of takeAll(lane.parked)) {
+  #unpark(route: ShardRoute): void {
+    route.pause?.cancel()
+    route.pause = undefined
+    for (const operation of takeAll(route.parked)) {
       operation.hops = 0
-      if (lane.isTooLate(operation, this.clock.now())) wait(operation, lane.parked)
-      else this.#dispatch(operation, lane)
+      if (route.isTooLate(operation, this.clock.now())) wait(operation, route.parked)
+      else this.#dispatch(operation, route)
     }
-    for (const operation of lane.parked) if (operation.members !== undefined) this.#park(operation, lane)
+    for (const operation of route.parked) if (operation.members !== undefined) this.#park(operation, route)
   }
 
   /** Handles the reply of a node that does not lead the shard, and may name the leader. */
   #redirect(link: Link, operation: Operation<unknown>, leader: string): void {
-    const lane = this.lanes.of(operation)
+    const route = this.routes.of(operation)
     this.meters?.redirected(operation)
     // A program that uses only its own node cannot ask the named leader itself.
     operation.isLeaderless ||= leader === '' || !this.options.direct
@@ -467,21 +467,21 @@ export class Router implements LinkHandler, RetryPorts {
       operation.delay = undefined
       this.#links.tryAnother()
     }
-    if (lane.link === link) lane.link = undefined
+    if (route.link === link) route.link = undefined
     const { stale } = operation.verb
     if (leader === '' && stale !== undefined) {
       operation.verb = stale
-      this.#dispatch(operation, lane)
+      this.#dispatch(operation, route)
       return
     }
     const next = this.options.direct && leader !== link.node ? this.#links.byNode(leader) : undefined
     if (next === undefined || operation.hops >= HOPS_LIMIT || operation.verb.fresh !== undefined) {
-      this.#park(operation, lane)
+      this.#park(operation, route)
       return
     }
     operation.hops++
-    lane.link = next
-    this.#dispatch(operation, lane)
+    route.link = next
+    this.#dispatch(operation, route)
   }
 
   /** Handles an answer that is malformed, or says that the operation was not executed. */
@@ -495,21 +495,21 @@ export class Router implements LinkHandler, RetryPorts {
       return
     }
     detach(operation)
-    const lane = this.lanes.of(operation)
+    const route = this.routes.of(operation)
     if (!error.isExpired) {
       if (error.isMoved) this.#replace(operation, error)
-      else if (!this.#waves.takeBack(operation)) this.#park(operation, lane)
+      else if (!this.#waves.takeBack(operation)) this.#park(operation, route)
       return
     }
     if (operation.source !== undefined) operation.source.isRetired = true
-    this.sessions.forgotten(lane, error.restart)
+    this.sessions.forgotten(route, error.restart)
     if (operation.isExposed) {
       const why = 'the connection was lost for long'
       this.reject(operation, unknownOutcome(operation, why, undefined, 'read the data to find out'))
       return
     }
     operation.source = undefined
-    this.#dispatch(operation, lane)
+    this.#dispatch(operation, route)
   }
 
   /**
@@ -558,17 +558,17 @@ export class Router implements LinkHandler, RetryPorts {
     if (topology.epoch !== this.#topology?.epoch) this.#replacing.reset()
     this.#topology = topology
     this.sessions.level = topology.level
-    const owners = this.lanes.adopt(topology)
-    const renewed = this.lanes.toShards.filter((lane) => this.#learn(lane, owners.get(lane.shard), topology.self))
+    const owners = this.routes.adopt(topology)
+    const renewed = this.routes.toShards.filter((route) => this.#learn(route, owners.get(route.shard), topology.self))
     if (renewed.length > 0) this.#resend(new Set(renewed.map(({ shard }) => shard)))
   }
 
   /** Stores what a node says about the leader of a shard. Returns whether there is a new leader. */
-  #learn(lane: Lane, owner: ShardOwner | undefined, from: string): boolean {
-    if (owner === undefined || !lane.believes(owner, from)) return false
-    const isNew = lane.follow(owner)
-    lane.link = this.options.direct ? this.#links.byNode(owner.leader) : undefined
-    if (owner.leader !== '' && lane.pause !== undefined) this.#unpark(lane)
+  #learn(route: ShardRoute, owner: ShardOwner | undefined, from: string): boolean {
+    if (owner === undefined || !route.believes(owner, from)) return false
+    const isNew = route.follow(owner)
+    route.link = this.options.direct ? this.#links.byNode(owner.leader) : undefined
+    if (owner.leader !== '' && route.pause !== undefined) this.#unpark(route)
     return isNew
   }
 
@@ -576,24 +576,24 @@ export class Router implements LinkHandler, RetryPorts {
   #resend(renewed: ReadonlySet<number>): void {
     for (const link of this.#links.open) link.move(renewed)
     for (const operation of inOrder(this.#links.open.flatMap((link) => link.operations()))) {
-      const lane = this.lanes.of(operation)
+      const route = this.routes.of(operation)
       if (operation.maxAge >= 0 || !renewed.has(operation.shard)) continue
       operation.isExposed = true
       detach(operation)
-      this.#dispatch(operation, lane)
+      this.#dispatch(operation, route)
     }
   }
 
   /** Sends the operations that waited for the topology or for a link. */
   #resume(): void {
     for (const operation of takeAll(this.#waiting)) this.#place(operation)
-    for (const lane of this.lanes.all) {
-      lane.link ??= this.options.direct ? this.#links.byNode(lane.owner.leader) : undefined
-      if (lane.pause === undefined && lane.parked.size > 0) this.#unpark(lane)
+    for (const route of this.routes.all) {
+      route.link ??= this.options.direct ? this.#links.byNode(route.owner.leader) : undefined
+      if (route.pause === undefined && route.parked.size > 0) this.#unpark(route)
     }
   }
 
   #dial(): void {
-    this.#links.dial(this.#topology?.nodes, new Set(this.lanes.toShards.map(({ owner }) => owner.leader)))
+    this.#links.dial(this.#topology?.nodes, new Set(this.routes.toShards.map(({ owner }) => owner.leader)))
   }
 }

@@ -96,8 +96,8 @@ export class RuleBook {
   }
 
   /**
-   * Like `renew`, for the effects of a transaction, whose answer does not tell that the rules are missing. No call waits
-   * for the reminder, and it is not repeated.
+   * Like `renew`, for the effects of a transaction, whose answer does not tell that the rules are missing. No call
+   * waits for the reminder, and it is not repeated.
    */
   remind(name: string): void {
     const known = this.#known.get(name)

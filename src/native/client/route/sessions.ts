@@ -11,7 +11,7 @@ import { OPERATION } from '../../format/wire/request.ts'
 import type { Link } from './link.ts'
 import { Operation, type Verb } from './operation.ts'
 import { Session } from './session.ts'
-import type { Lane } from './shard-route.ts'
+import type { ShardRoute } from './shard-route.ts'
 
 /** Ends the session that the operation carries. */
 const END_SESSION: Verb<undefined> = {
@@ -35,17 +35,17 @@ export class Sessions {
     this.#random = random
   }
 
-  begin(lane: Lane): Session {
-    return new Session(this.#random, this.level >= CORRECTED_LEVEL ? this.#sequence() + lane.lead : 1)
+  begin(route: ShardRoute): Session {
+    return new Session(this.#random, this.level >= CORRECTED_LEVEL ? this.#sequence() + route.lead : 1)
   }
 
   /** Notes that the shard has dropped a session. The next one may count from `restart`, unless that is 0. */
-  forgotten(lane: Lane, restart: number): void {
-    if (restart > 0) lane.lead = restart - this.#sequence()
+  forgotten(route: ShardRoute, restart: number): void {
+    if (restart > 0) route.lead = restart - this.#sequence()
   }
 
   /** Ends a session without waiting for an answer: a shard drops unused sessions by itself after an hour. */
-  end({ session, shard }: Lane, link: Link | undefined): void {
+  end({ session, shard }: ShardRoute, link: Link | undefined): void {
     if (session?.isOver !== true) return
     const operation = new Operation(END_SESSION, { shard })
     operation.session = session.id

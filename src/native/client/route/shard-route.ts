@@ -17,7 +17,7 @@ import type { Session } from './session.ts'
 
 const UNOWNED: ShardOwner = { group: 0, replicas: [], leader: '', term: 0, copies: 0 }
 
-export class Lane {
+export class ShardRoute {
   readonly shard: number
   /** The receipt of linearizable answers, shared by all of them until the number of copies changes. */
   receipt: Receipt
@@ -47,8 +47,8 @@ export class Lane {
   }
 
   /**
-   * Chooses the link for an operation: to the leader, or while that cannot be reached, to one other node. Undefined if a
-   * write must wait for an earlier one that is under way over another link, because it could overtake that one.
+   * Chooses the link for an operation: to the leader, or while that cannot be reached, to one other node. Undefined if
+   * a write must wait for an earlier one that is under way over another link, because it could overtake that one.
    */
   linkFor({ verb, number }: Operation<unknown>, links: Pick<Links, 'any'>): Link | undefined {
     const link = this.openLink ?? this.#wayAround(links)
@@ -131,7 +131,7 @@ export class Lane {
   }
 
   /** Gives a write its session and sequence, in a new session if needed. */
-  assignSession(operation: Operation<unknown>, sessions: { begin(lane: Lane): Session }): void {
+  assignSession(operation: Operation<unknown>, sessions: { begin(route: ShardRoute): Session }): void {
     let { session } = this
     if (session === undefined || session.isRetired || session.isFull) {
       session = sessions.begin(this)
@@ -144,15 +144,15 @@ export class Lane {
 }
 
 /** The routes to all shards, and the shard of each key. */
-export class Lanes {
+export class ShardRoutes {
   /** The route of operations that any node can answer. */
-  readonly anywhere: Lane = new Lane(NO_SHARD, NO_RECEIPT)
+  readonly anywhere: ShardRoute = new ShardRoute(NO_SHARD, NO_RECEIPT)
   /** The shards of hashed keys, in order; empty until the topology is known. */
   shards: readonly number[] = []
   /** The shards of the maps that are sharded by ranges, in the order of their intervals. */
   ranges: readonly RangeOwner[] = []
   /** By the shard's number. */
-  readonly #lanes: Lane[] = []
+  readonly #routes: ShardRoute[] = []
   #sharding: HashSharding | undefined
 
   get isKnown(): boolean {
@@ -160,8 +160,8 @@ export class Lanes {
   }
 
   /** The routes to all shards that were ever known. */
-  get toShards(): readonly Lane[] {
-    return this.#lanes
+  get toShards(): readonly ShardRoute[] {
+    return this.#routes
   }
 
   /** The shards that own intervals of keys. */
@@ -169,8 +169,8 @@ export class Lanes {
     return [...new Set(this.ranges.map(({ shard }) => shard))]
   }
 
-  get all(): readonly Lane[] {
-    return [this.anywhere, ...this.#lanes]
+  get all(): readonly ShardRoute[] {
+    return [this.anywhere, ...this.#routes]
   }
 
   /** The shard of a key; {@link NO_SHARD} until it is known. */
@@ -179,13 +179,13 @@ export class Lanes {
     return this.#sharding?.shardOf(map, key) ?? NO_SHARD
   }
 
-  at(shard: number): Lane | undefined {
-    return this.#lanes[shard]
+  at(shard: number): ShardRoute | undefined {
+    return this.#routes[shard]
   }
 
   /** Returns the route of an operation that has already been sent. */
-  of({ shard }: Operation<unknown>): Lane {
-    return this.#lanes[shard] ?? this.anywhere
+  of({ shard }: Operation<unknown>): ShardRoute {
+    return this.#routes[shard] ?? this.anywhere
   }
 
   /** Adds routes to new shards. Returns the owner of each shard. */
@@ -198,8 +198,8 @@ export class Lanes {
       ...[...ranges, ...spares].map((range) => [range.shard, range] as const),
     ])
     const count = Math.max(...owners.keys()) + 1
-    for (let shard = this.#lanes.length; shard < count; shard++)
-      this.#lanes.push(new Lane(shard, { guarantee: 'linearizable', shard, ageMs: 0, durability }))
+    for (let shard = this.#routes.length; shard < count; shard++)
+      this.#routes.push(new ShardRoute(shard, { guarantee: 'linearizable', shard, ageMs: 0, durability }))
     return owners
   }
 }

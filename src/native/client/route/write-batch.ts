@@ -20,7 +20,7 @@ export interface BatchPorts {
 class Voided {}
 
 /** The members keep their own timeouts and signals. The batch goes on until the last member has ended. */
-export class Batch {
+export class WriteBatch {
   readonly #ports: BatchPorts
   readonly #first: Operation<unknown>
   readonly #ended: () => void

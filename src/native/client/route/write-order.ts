@@ -8,7 +8,7 @@ import { VALUE_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import { PARTS_LIMIT } from '../../format/command/transaction.ts'
 import { type Operation, takeAll, wait } from './operation.ts'
-import { Batch, type BatchPorts } from './write-batch.ts'
+import { type BatchPorts, WriteBatch } from './write-batch.ts'
 
 /** A held write is sent only with a quarter of its timeout left, or with this much time. */
 const ENOUGH_TIME_MS: Millis = 1000
@@ -23,7 +23,7 @@ export class WriteOrder {
   readonly #time: TimePorts
   readonly #ports: BatchPorts
   /** The keys that have a write under way, each with its later writes in the order of their calls. */
-  readonly #busy = new Map<string, Line<Operation<unknown>> | undefined>()
+  readonly #busy = new Map<string, RemovableQueue<Operation<unknown>> | undefined>()
   /** For how many of its keys each held write still waits. */
   readonly #held = new Map<Operation<unknown>, number>()
   /** The writes that are sent at the end of this turn. */
@@ -49,7 +49,7 @@ export class WriteOrder {
     let awaited = 0
     for (const key of keys) {
       if (this.#busy.has(key)) {
-        this.#busy.set(key, (this.#busy.get(key) ?? new Line<Operation<unknown>>()).add(operation))
+        this.#busy.set(key, (this.#busy.get(key) ?? new RemovableQueue<Operation<unknown>>()).add(operation))
         awaited++
       } else this.#busy.set(key, undefined)
     }
@@ -100,10 +100,12 @@ export class WriteOrder {
     }
     // The batch holds the key from now on, even if its first member ends early.
     operation.ordered = undefined
-    new Batch(this.#ports, [operation, ...followers], () => this.ended(operation, keys)).send()
+    new WriteBatch(this.#ports, [operation, ...followers], () => this.ended(operation, keys)).send()
   }
 
-  /** Removes and returns the writes that can be sent together with a `set`. A batch is no larger than one value may be. */
+  /**
+   * Removes and returns the writes that can be sent together with a `set`. A batch is no larger than one value may be.
+   */
   #takeFollowers({ map, key, verb, bytes }: Operation<unknown>, now: Millis): Operation<unknown>[] {
     const later = this.#busy.get(orderedKey(map, key))
     const followers: Operation<unknown>[] = []
@@ -135,7 +137,7 @@ function isTooLate({ verb, deadline, timeout }: Operation<unknown>, now: Millis)
 }
 
 /** A first-in, first-out queue from which any item can leave in constant time. */
-class Line<Item> {
+class RemovableQueue<Item> {
   readonly #items = new Set<Item>()
   /** One iterator for all items, because a new one would first skip the places of all deleted items. */
   readonly #cursor = this.#items.values()
@@ -152,7 +154,7 @@ class Line<Item> {
     return this
   }
 
-  /** Returns whether the item was in the line. */
+  /** Returns whether the item was in the queue. */
   delete(item: Item): boolean {
     if (item === this.#first) this.#first = undefined
     return this.#items.delete(item)

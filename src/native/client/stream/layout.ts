@@ -15,14 +15,16 @@ export interface WatchPart extends WatchedPlace {
 }
 
 /** How far the consumer of a watch has come. */
-export interface Spread {
+export interface WatchLayout {
   /** The parts with which the watch begins. Those of a range-sharded map are in the order of their keys. */
   readonly parts: readonly WatchPart[]
   /** Notes that the consumer has taken all changes of a part up to a revision. */
   advance(part: WatchPart, revision: number): void
   /** The keys of the map in other shards than those of the parts, if the cursor still needs their revisions. */
   readonly unknown?: readonly WatchedPlace[]
-  /** Lets the cursor reach a revision for the keys of a shard that are not watched: a watch of them may resume from it. */
+  /**
+   * Lets the cursor reach a revision for the keys of a shard that are not watched: a watch of them may resume from it.
+   */
   pass?(shard: number, revision: number): void
   /** Returns the parts that follow one whose shard has given away some of its keys; undefined if it goes on. */
   divide(part: WatchPart, through: number | undefined): readonly WatchPart[] | undefined
@@ -38,7 +40,7 @@ export interface WatchedRange extends Selection {
 }
 
 /** A watch of hashed keys has a part in each shard. */
-export class HashSpread implements Spread {
+export class HashLayout implements WatchLayout {
   readonly parts: readonly WatchPart[]
   readonly #cursor: Cursor
 

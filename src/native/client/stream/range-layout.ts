@@ -6,7 +6,7 @@ import { invalidCursor } from '../../../contract/errors.ts'
 import type { Selection } from '../../format/command/change.ts'
 import { partsOf } from '../../format/sharding/ranges.ts'
 import type { RangeOwner } from '../../format/wire/topology.ts'
-import type { Spread, WatchedPlace, WatchPart } from './layout.ts'
+import type { WatchedPlace, WatchLayout, WatchPart } from './layout.ts'
 
 /** How far the consumer has come with the keys from `key` on, up to the next mark. */
 interface Mark {
@@ -16,7 +16,10 @@ interface Mark {
   readonly text: string
 }
 
-/** The revision of keys whose shard has not answered. It is older than any shard, so a watch from it ends with `COMPACTED`. */
+/**
+ * The revision of keys whose shard has not answered. It is older than any shard, so a watch from it ends with
+ * `COMPACTED`.
+ */
 const UNKNOWN = 2
 
 const PATTERN = /^w2(?:\.[^.:]*:[0-9a-z]{1,11})+$/
@@ -25,7 +28,7 @@ const PATTERN = /^w2(?:\.[^.:]*:[0-9a-z]{1,11})+$/
  * The cursor has a revision for each interval of keys, not for each shard. So it stays valid when shards change:
  * `w2`, then the first key and the revision (in base 36) of each interval.
  */
-export class RangeSpread implements Spread {
+export class RangeLayout implements WatchLayout {
   readonly parts: readonly WatchPart[]
   readonly #ranges: () => readonly RangeOwner[]
   readonly #marks: Mark[]

@@ -30,7 +30,9 @@ export interface ShardWatchHandler {
   progressed(from: ShardWatch): void
   /** Called when the watch has ended, because the cluster has dropped its next changes. */
   compacted(from: ShardWatch): void
-  /** Called when the shard has given away some of the keys. Returns whether other watches take the place of this one. */
+  /**
+   * Called when the shard has given away some of the keys. Returns whether other watches take the place of this one.
+   */
   moved(from: ShardWatch): boolean
   /** Called when the shard has too many watches. The watch tries again, unless this function ends it. */
   refused(from: ShardWatch, refusal: TroupeError): void

@@ -9,8 +9,8 @@ import type { MapChange } from '../../format/command/change.ts'
 import type { RangeOwner } from '../../format/wire/topology.ts'
 import type { Router } from '../route/router.ts'
 import { feedOf } from './feed.ts'
-import { HashSpread, type Spread, type WatchedPlace, type WatchedRange, type WatchPart } from './layout.ts'
-import { RangeSpread } from './range-layout.ts'
+import { HashLayout, type WatchedPlace, type WatchedRange, type WatchLayout, type WatchPart } from './layout.ts'
+import { RangeLayout } from './range-layout.ts'
 import { type Chunk, ShardWatch, type ShardWatchHandler } from './shard-watch.ts'
 
 /**
@@ -38,13 +38,13 @@ class Watch implements FeedSource<Change>, ShardWatchHandler {
   readonly #router: Router
   readonly #selection: WatchedRange
   readonly #options: NativeWatchOptions
-  /** The watches of the parts, in the order of `Spread.parts`. */
+  /** The watches of the parts, in the order of `WatchLayout.parts`. */
   #shards: readonly ShardWatch[] = []
   /** The parts of the watch that were not open yet, and the other keys whose revisions the cursor still lacks. */
   readonly #missing = new Set<ShardWatch | WatchedPlace>()
   /** The parts that have taken the place of others, and were not open yet. */
   readonly #moved = new WeakSet<ShardWatch>()
-  #spread: Spread | undefined
+  #layout: WatchLayout | undefined
   /** The shards of hashed keys. */
   #hashShards: readonly number[] = []
   #chunks: Chunk[] = []
@@ -96,7 +96,7 @@ class Watch implements FeedSource<Change>, ShardWatchHandler {
   }
 
   moved(from: ShardWatch): boolean {
-    const parts = this.#spread?.divide(from.part, from.position)
+    const parts = this.#layout?.divide(from.part, from.position)
     if (parts === undefined) return false
     this.#replace([from], parts)
     return true
@@ -120,21 +120,21 @@ class Watch implements FeedSource<Change>, ShardWatchHandler {
         fail(error)
       }
     }
-    const needsRanges = isRanged(this.#selection.map) && this.#router.lanes.ranges.length === 0
+    const needsRanges = isRanged(this.#selection.map) && this.#router.routes.ranges.length === 0
     if (needsRanges && this.#options.ready !== undefined) this.#options.ready().then(() => begin([]), fail)
     else this.#router.onReady(begin, fail)
   }
 
   #beginParts(shards: readonly number[]): void {
     const { from } = this.#options
-    const ranges = (): readonly RangeOwner[] => this.#router.lanes.ranges
-    this.#spread = isRanged(this.#selection.map)
-      ? new RangeSpread(ranges, this.#selection, from)
-      : new HashSpread(shards, this.#selection, from)
+    const ranges = (): readonly RangeOwner[] => this.#router.routes.ranges
+    this.#layout = isRanged(this.#selection.map)
+      ? new RangeLayout(ranges, this.#selection, from)
+      : new HashLayout(shards, this.#selection, from)
     this.#hashShards = shards
-    this.#shards = this.#spread.parts.map((part) => this.#watchOf(part))
+    this.#shards = this.#layout.parts.map((part) => this.#watchOf(part))
     for (const shardWatch of this.#shards) this.#missing.add(shardWatch)
-    for (const place of this.#spread.unknown ?? []) void this.#locate(place)
+    for (const place of this.#layout.unknown ?? []) void this.#locate(place)
     for (const shardWatch of this.#shards) shardWatch.begin()
   }
 
@@ -142,20 +142,20 @@ class Watch implements FeedSource<Change>, ShardWatchHandler {
     this.#missing.add(place)
     const revision = await this.#options.revisionOf?.(place)
     if (!this.#missing.delete(place) || this.feed.isEnded) return
-    if (revision !== undefined) this.#spread?.pass?.(place.shard, revision)
+    if (revision !== undefined) this.#layout?.pass?.(place.shard, revision)
     this.#stand()
   }
 
   #watchOf(part: WatchPart): ShardWatch {
-    const shards = isRanged(part.map) ? this.#router.lanes.ranges : this.#hashShards
+    const shards = isRanged(part.map) ? this.#router.routes.ranges : this.#hashShards
     const roomBytes = Math.max(LEAST_ROOM_BYTES, Math.floor(ROOM_BYTES / shards.length))
     return new ShardWatch(part, roomBytes, this.#router, this)
   }
 
   /** Handles a part that is open for the first time. */
   #stood(from: ShardWatch): void {
-    this.#spread?.advance(from.part, from.through)
-    if (this.#options.from === undefined) this.#spread?.pass?.(from.part.shard, from.through)
+    this.#layout?.advance(from.part, from.through)
+    if (this.#options.from === undefined) this.#layout?.pass?.(from.part.shard, from.through)
     this.#stand()
   }
 
@@ -198,15 +198,15 @@ class Watch implements FeedSource<Change>, ShardWatchHandler {
   #take(): Change | undefined {
     let chunk = this.#chunks[0]
     for (; chunk?.through !== undefined; chunk = this.#chunks[0]) {
-      this.#spread?.advance(chunk.from.part, chunk.through)
+      this.#layout?.advance(chunk.from.part, chunk.through)
       this.#chunks.shift()
     }
     const change = chunk?.changes[this.#taken]
     if (chunk === undefined || change === undefined) return undefined
     this.#taken++
     // The cursor is that of the change, not of the watch: a watch of other keys may resume from it.
-    this.#spread?.advance(chunk.from.part, change.revision)
-    this.#spread?.pass?.(chunk.from.part.shard, change.revision)
+    this.#layout?.advance(chunk.from.part, change.revision)
+    this.#layout?.pass?.(chunk.from.part.shard, change.revision)
     if (this.#taken === chunk.changes.length) {
       this.#chunks.shift()
       this.#taken = 0
@@ -217,7 +217,7 @@ class Watch implements FeedSource<Change>, ShardWatchHandler {
 
   #present({ type, key, value, revision, trace }: MapChange): Change {
     if (trace !== undefined) return { ...this.#present({ type, key, value, revision }), headers: decodeHeaders(trace) }
-    const cursor = this.#spread?.cursor ?? ''
+    const cursor = this.#layout?.cursor ?? ''
     if (type === 'delete') return { type, key, revision: BigInt(revision), cursor }
     return { type, key, value, revision: BigInt(revision), cursor }
   }

@@ -27,7 +27,7 @@ import { Operation, type Verb } from '../route/operation.ts'
 import { ENDLESS } from '../route/router.ts'
 import { feedOf } from '../stream/feed.ts'
 import { watch } from '../stream/watch.ts'
-import { Batch, type BatchHandler, type Beginning, FIRST, PartitionReader } from './partition.ts'
+import { type BatchHandler, FIRST, PartitionBatch, PartitionReader, type StartOffset } from './partition.ts'
 import { AGAIN_MS, type SubscriptionParts, TRANSIENT } from './subscription.ts'
 
 const JOIN = commandVerb(TOPIC_COMMAND.join)
@@ -53,10 +53,10 @@ interface Owned {
   /** The generation in which this member last got the partition. */
   generation: number
   /** A batch that the consumer has taken and not committed. */
-  open: Batch | undefined
+  open: PartitionBatch | undefined
 }
 
-export class Member implements FeedSource<RecordBatch>, BatchHandler {
+export class GroupMember implements FeedSource<RecordBatch>, BatchHandler {
   readonly feed: Feed<RecordBatch>
   readonly #topic: string
   readonly #group: string
@@ -101,7 +101,7 @@ export class Member implements FeedSource<RecordBatch>, BatchHandler {
     return this.#leave(LEAVE_TIMEOUT_MS)
   }
 
-  received(batch: Batch): void {
+  received(batch: PartitionBatch): void {
     this.look()
     const owned = this.#owned.get(batch.partition)
     if (owned?.reader !== batch.reader) return
@@ -132,7 +132,7 @@ export class Member implements FeedSource<RecordBatch>, BatchHandler {
     })
   }
 
-  async commit(batch: Batch, options: CallOptions): Promise<void> {
+  async commit(batch: PartitionBatch, options: CallOptions): Promise<void> {
     const owned = this.#owned.get(batch.partition)
     const lease = this.#lease
     if (owned?.reader !== batch.reader || lease === undefined || lease.isOver) throw batchLost(batch)
@@ -269,7 +269,7 @@ export class Member implements FeedSource<RecordBatch>, BatchHandler {
 
   /** Starts to read a partition. A new group commits its first offset at once, to continue there after a pause. */
   async #take(partition: number, committed: number | undefined, lease: SessionLease): Promise<void> {
-    const beginning = (): Promise<Beginning> | Beginning =>
+    const beginning = (): Promise<StartOffset> | StartOffset =>
       this.#isAnew ? FIRST : this.#parts.beginning(this.#topic, partition)
     const from = committed === undefined ? await beginning() : { offset: committed, newest: 0 }
     if (committed === undefined) {
@@ -278,7 +278,7 @@ export class Member implements FeedSource<RecordBatch>, BatchHandler {
     if (!this.#over.signal.aborted) this.#read(partition, from)
   }
 
-  #read(partition: number, from: Beginning): void {
+  #read(partition: number, from: StartOffset): void {
     const shard = this.#parts.shardOf(this.#topic, partition)
     const { batch, onSkipped } = this.#options
     const place = { topic: this.#topic, partition, shard, from, partitions: this.#partitions, batch, onSkipped }
@@ -331,7 +331,7 @@ export class Member implements FeedSource<RecordBatch>, BatchHandler {
     if (owned === undefined) return
     this.#owned.delete(partition)
     owned.reader.lose()
-    this.feed.drop((batch) => batch instanceof Batch && batch.reader === owned.reader)
+    this.feed.drop((batch) => batch instanceof PartitionBatch && batch.reader === owned.reader)
   }
 
   /**

@@ -16,19 +16,19 @@ const ROOM_BYTES = 8 * 1024 * 1024
 const MOST_ROOM_BYTES = 256 * 1024
 
 /** Where the reader of a partition begins. */
-export interface Beginning {
+export interface StartOffset {
   readonly offset: number
   /** The time on the leader's clock of the partition's newest record; 0 if unknown or if there was none. */
   readonly newest: number
 }
 
-export const FIRST: Beginning = { offset: 0, newest: 0 }
+export const FIRST: StartOffset = { offset: 0, newest: 0 }
 
 export interface PartitionPlace {
   readonly topic: string
   readonly partition: number
   readonly shard: number
-  readonly from: Beginning
+  readonly from: StartOffset
   /** The number of partitions that the subscription reads. */
   readonly partitions: number
   /** The most records in one batch. */
@@ -37,10 +37,10 @@ export interface PartitionPlace {
 }
 
 export interface BatchHandler {
-  received(batch: Batch): void
+  received(batch: PartitionBatch): void
   /** Called when the topic was deleted, and the reader has ended. */
   deleted(reader: PartitionReader): void
-  commit(batch: Batch, options: CallOptions): Promise<void>
+  commit(batch: PartitionBatch, options: CallOptions): Promise<void>
   /** Called before `lost` of a batch is read: the member's lease may be over although its timer has not run yet. */
   look(): void
 }
@@ -53,7 +53,7 @@ interface BatchEnd {
   readonly lag: RecordBatch['lag']
 }
 
-export class Batch implements RecordBatch {
+export class PartitionBatch implements RecordBatch {
   readonly topic: string
   readonly partition: number
   readonly reader: PartitionReader
@@ -114,7 +114,7 @@ export class PartitionReader implements StreamHandler {
   /** When the last records arrived, or the reader began. */
   heardAt: Millis
   /** The newest batch until it is taken. It grows, so that a slow consumer gets large batches. */
-  #newest: Batch | undefined
+  #newest: PartitionBatch | undefined
 
   constructor(place: PartitionPlace, router: Router, handler: BatchHandler) {
     this.topic = place.topic
@@ -191,11 +191,11 @@ export class PartitionReader implements StreamHandler {
         lag: { records: behind, ms },
       }
       if (room > 0 && this.#newest !== undefined) this.#newest.extend(present, batchEnd)
-      else this.#hand(new Batch(this, present, batchEnd))
+      else this.#hand(new PartitionBatch(this, present, batchEnd))
     }
   }
 
-  #hand(batch: Batch): void {
+  #hand(batch: PartitionBatch): void {
     this.#newest = batch
     this.#handler.received(batch)
   }
@@ -206,13 +206,13 @@ export class PartitionReader implements StreamHandler {
    */
   lost(): void {}
 
-  taken(batch: Batch): void {
+  taken(batch: PartitionBatch): void {
     if (this.#newest === batch) this.#newest = undefined
     this.#untaken -= batch.bytes
     this.#stream?.credit(batch.bytes)
   }
 
-  commit(batch: Batch, options: CallOptions): Promise<void> {
+  commit(batch: PartitionBatch, options: CallOptions): Promise<void> {
     return this.#handler.commit(batch, options)
   }
 

@@ -44,7 +44,10 @@ export async function fetchRecords(
   return reader.u32() === 0 ? [] : decodeRecords(reader.raw(reader.remaining))
 }
 
-/** Counts the records of a partition from an offset on. Returns undefined if the leader has version 0.2.0 or an earlier one. */
+/**
+ * Counts the records of a partition from an offset on. Returns undefined if the leader has version 0.2.0 or an earlier
+ * one.
+ */
 export async function countRecords(
   router: Router,
   { topic, partition, offset }: { readonly topic: string; readonly partition: number; readonly offset: number },

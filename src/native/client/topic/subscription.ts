@@ -11,7 +11,14 @@ import { decodeTopicSettings, TOPIC_MAP } from '../../format/command/topic.ts'
 import type { Router } from '../route/router.ts'
 import { feedOf } from '../stream/feed.ts'
 import { watch } from '../stream/watch.ts'
-import { Batch, type BatchHandler, type Beginning, FIRST, type PartitionPlace, PartitionReader } from './partition.ts'
+import {
+  type BatchHandler,
+  FIRST,
+  PartitionBatch,
+  type PartitionPlace,
+  PartitionReader,
+  type StartOffset,
+} from './partition.ts'
 
 /** The pause before another try. */
 export const AGAIN_MS: Millis = 200
@@ -31,10 +38,12 @@ export const TRANSIENT = [
 
 export interface SubscriptionParts {
   readonly router: Router
-  /** Waits until the topic's rules are known, or for a pattern the shards. Rejects if an offset in `from` is invalid. */
+  /**
+   * Waits until the topic's rules are known, or for a pattern the shards. Rejects if an offset in `from` is invalid.
+   */
   readonly prepare: () => Promise<unknown>
   /** Returns where to begin in a partition without a committed offset. */
-  readonly beginning: (topic: string, partition: number) => Promise<Beginning>
+  readonly beginning: (topic: string, partition: number) => Promise<StartOffset>
   readonly shardOf: (topic: string, partition: number) => number
   /** The topics of the subscription. A pattern may match more of them later. */
   readonly topics: () => Promise<readonly NamedTopic[]>
@@ -51,7 +60,7 @@ export function batches(
     async next() {
       source.look()
       const result = await source.feed.next()
-      if (result.done !== true && result.value instanceof Batch) result.value.reader.taken(result.value)
+      if (result.done !== true && result.value instanceof PartitionBatch) result.value.reader.taken(result.value)
       return result
     },
     return: () => source.feed.return(),
@@ -85,7 +94,7 @@ export class GrouplessSubscription implements FeedSource<RecordBatch>, BatchHand
     for (const readers of this.#readers.values()) for (const reader of readers) reader.stop()
   }
 
-  received(batch: Batch): void {
+  received(batch: PartitionBatch): void {
     this.feed.push(batch)
   }
 

@@ -51,8 +51,8 @@ import { Operation } from '../route/operation.ts'
 import { fenceOf } from '../route/parts.ts'
 import { ENDLESS, type Router } from '../route/router.ts'
 import { RuleBook, type RuleKind } from '../route/rule-book.ts'
-import { Member } from './member.ts'
-import type { Beginning } from './partition.ts'
+import { GroupMember } from './member.ts'
+import type { StartOffset } from './partition.ts'
 import { countRecords, fetchRecords, readRecords } from './read.ts'
 import { batches, GrouplessSubscription, type SubscriptionParts } from './subscription.ts'
 
@@ -123,7 +123,7 @@ export class NativeTopics implements TopicFacet {
         batches(
           group === undefined
             ? new GrouplessSubscription(options, parts)
-            : new Member({ ...name, group }, options, parts),
+            : new GroupMember({ ...name, group }, options, parts),
         ),
     }
   }
@@ -251,11 +251,11 @@ export class NativeTopics implements TopicFacet {
     return { partition, offset: BigInt(revision), receipt }
   }
 
-  async #resolve(topic: string, partition: number, position: Position, options: CallOptions): Promise<Beginning> {
+  async #resolve(topic: string, partition: number, position: Position, options: CallOptions): Promise<StartOffset> {
     const given = typeof position === 'object' && 'offsets' in position ? position.offsets.get(partition) : undefined
     const time = typeof position === 'object' && 'time' in position ? Math.max(0, Math.round(position.time * 1000)) : 0
     const { first, next, at, lastTime } = await this.#offsets(topic, partition, { time, options })
-    const beginning = (offset: number): Beginning => ({ offset, newest: lastTime })
+    const beginning = (offset: number): StartOffset => ({ offset, newest: lastTime })
     if (given !== undefined) return beginning(Number(checkOffset(given, { topic, partition, end: BigInt(next) })))
     if (position === 'latest') return beginning(next)
     return beginning(time > 0 ? at : first)

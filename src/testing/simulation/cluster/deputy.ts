@@ -1,8 +1,8 @@
 /** The deputy of a simulated program: another thread of its computer, which starts when it is first needed. */
 
 import type { Millis } from '../../../base/time.ts'
-import { runErrand } from '../../../native/client/lease/delegation.ts'
-import type { Deputy, Errand, Renewals } from '../../../native/client/route/deputy.ts'
+import { runDelegation } from '../../../native/client/lease/delegation.ts'
+import type { Delegation, Deputy, Renewals } from '../../../native/client/route/deputy.ts'
 import { Router, type RouterOptions } from '../../../native/client/route/router.ts'
 import type { Computer } from '../world/computer.ts'
 
@@ -20,9 +20,9 @@ export class SimulatedDeputy implements Deputy {
     this.#started()
   }
 
-  take(errand: Errand, sentAt: Millis): Renewals {
+  take(delegation: Delegation, sentAt: Millis): Renewals {
     const renewals = { sentAt, answeredAt: this.#computer.now(), deputyAt: Number.NEGATIVE_INFINITY, isEnded: false }
-    runErrand(this.#started(), errand, renewals)
+    runDelegation(this.#started(), delegation, renewals)
     return renewals
   }
 

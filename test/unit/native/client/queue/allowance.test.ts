@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { Allowance, type Member } from '../../../../../src/native/client/queue/allowance.ts'
+import { Allowance, type CreditHolder } from '../../../../../src/native/client/queue/allowance.ts'
 
-class Shard implements Member {
+class Shard implements CreditHolder {
   credit: number
   unsettled: number
   readonly #allowance: Allowance

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { ByteWriter } from '../../../../../src/base/binary/bytes.ts'
 import { TroupeError } from '../../../../../src/base/error.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
-import { Results } from '../../../../../src/native/client/queue/results.ts'
+import { ResultWaits } from '../../../../../src/native/client/queue/results.ts'
 import type { StreamSink } from '../../../../../src/native/client/route/link.ts'
 import type { Router } from '../../../../../src/native/client/route/router.ts'
 import { writeWatchEvent } from '../../../../../src/native/format/wire/request.ts'
@@ -31,7 +31,7 @@ test.each(ENDS)(
       onReady: (ready: (shards: readonly number[]) => void) => ready([0]),
       linkTo: () => link,
     } as unknown as Router
-    const results = new Results(router)
+    const results = new ResultWaits(router)
     const inspect = async () => ({ state: 'waiting' }) as never
     const waiting = results.wait({ queue: 'q', shard: 0, number: 1, id: '0.1', inspect }, { timeout: 5000 })
     waiting.catch(() => {})

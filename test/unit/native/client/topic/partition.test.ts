@@ -2,14 +2,14 @@ import { describe, expect, test } from 'vitest'
 import { ByteReader, ByteWriter } from '../../../../../src/base/binary/bytes.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
 import type { Router } from '../../../../../src/native/client/route/router.ts'
-import { type Batch, FIRST, PartitionReader } from '../../../../../src/native/client/topic/partition.ts'
+import { FIRST, type PartitionBatch, PartitionReader } from '../../../../../src/native/client/topic/partition.ts'
 import { readSubscribeRequest, writeSubscriptionEvent } from '../../../../../src/native/format/wire/subscription.ts'
 import { VirtualTime } from '../world.ts'
 
 /** A reader whose records come from the test. */
 class Scene {
   readonly reader: PartitionReader
-  readonly batches: Batch[] = []
+  readonly batches: PartitionBatch[] = []
   readonly #time = new VirtualTime()
   #next = 0
 
@@ -37,7 +37,7 @@ class Scene {
     this.reader.event(event.take())
   }
 
-  take(): Batch {
+  take(): PartitionBatch {
     const batch = this.batches.shift()
     if (batch === undefined) throw new Error('there is no batch')
     this.reader.taken(batch)
