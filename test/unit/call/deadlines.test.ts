@@ -75,8 +75,9 @@ test('items with many timeouts, earlier starts and renewals each expire once, on
   for (let now = 0; now < 500; now++) {
     for (const each of items.filter(() => draw(20) === 0)) {
       const [timeout, from] = [10 + draw(40), now - draw(9)]
+      expect(each.deadlineList !== undefined).toBe(due.delete(each))
       if (draw(4) === 0) {
-        expect(deadlines.remove(each)).toBe(due.delete(each))
+        deadlines.remove(each)
         continue
       }
       deadlines.add(each, timeout, from)

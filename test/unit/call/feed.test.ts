@@ -5,7 +5,7 @@ import { Feed } from '../../../src/call/feed.ts'
 const END = { done: true, value: undefined }
 
 test('the source begins with the first read, and items arrive in order', async () => {
-  const source = { begin: vi.fn(), asked: vi.fn() }
+  const source = { begin: vi.fn<() => void>(), asked: vi.fn<() => void>() }
   const feed = new Feed<number>(source)
   expect(source.begin).not.toHaveBeenCalled()
   const reads = [feed.next(), feed.next()]
@@ -17,7 +17,7 @@ test('the source begins with the first read, and items arrive in order', async (
 })
 
 test('a failure drops the items, reaches one read, and ends the source once', async () => {
-  const end = vi.fn()
+  const end = vi.fn<() => void>()
   const feed = new Feed<number>({ end })
   feed.push(1)
   feed.fail('first')
@@ -32,7 +32,7 @@ test('return ends waiting reads at once, and waits for the source', async () => 
   let finish = (): void => {}
   const feed = new Feed<number>({ end: () => new Promise((resolve) => (finish = resolve)) })
   const read = feed.next()
-  const returned = vi.fn()
+  const returned = vi.fn<() => void>()
   const returning = feed.return().then(returned)
   expect(await read).toEqual(END)
   await new Promise((resolve) => setImmediate(resolve))
@@ -58,7 +58,7 @@ test('a source with take serves the oldest read first, and its error ends the fe
 
 test('a signal fails the feed, and a feed with an aborted signal never begins', async () => {
   const controller = new AbortController()
-  const begin = vi.fn()
+  const begin = vi.fn<() => void>()
   const read = new Feed({ begin }, controller.signal).next()
   controller.abort('stop')
   await expect(read).rejects.toBe('stop')

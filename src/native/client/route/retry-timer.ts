@@ -1,15 +1,11 @@
 /** Runs the next attempt of a task after a pause that grows with each failure. */
 
 import { Backoff, type Pauses } from '../../../base/backoff.ts'
-import type { Random } from '../../../base/random.ts'
 import type { TimePorts, Timer } from '../../../base/time.ts'
+import type { RetryPorts } from '../../../call/retry.ts'
 
 /** The pauses before a shard is asked again. */
 export const PAUSES: Pauses = { firstMs: 10, longestMs: 200 }
-
-export interface RetryPorts extends TimePorts {
-  readonly random: Random
-}
 
 export class RetryTimer extends Backoff {
   readonly #ports: TimePorts

@@ -1,3 +1,5 @@
+/** Encodes batches: the commands of one log entry. */
+
 import { ByteReader, ByteWriter, putWord } from '../../../base/binary/bytes.ts'
 import { FIRST_LEVEL, type Level } from './level.ts'
 

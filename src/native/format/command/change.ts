@@ -1,3 +1,5 @@
+/** Encodes the changes of maps that watches report. */
+
 import { ByteReader, ByteWriter, malformed } from '../../../base/binary/bytes.ts'
 import { COMMAND } from './command.ts'
 

@@ -1,3 +1,5 @@
+/** Builds the error of a flow whose child has died. */
+
 const TEXT_LIMIT = 256
 
 export interface DeadChild {

@@ -1,3 +1,5 @@
+/** The head of all commands, their statuses, and the commands and queries of maps. */
+
 import { ByteReader, ByteWriter, malformed } from '../../../base/binary/bytes.ts'
 import type { SessionId } from '../../../base/identity.ts'
 import { type KeyInterval, writeInterval } from '../../../base/key/key-interval.ts'

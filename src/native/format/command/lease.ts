@@ -1,3 +1,5 @@
+/** The commands and queries of leases and locks, and their encodings. */
+
 import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
 import { ANSWER_HEAD_BYTES } from './command.ts'
 import type { Part } from './transaction.ts'

@@ -137,7 +137,7 @@ export const DEDUPLICATION_MODES = ['drop', 'replace', 'debounce', 'requeue'] as
  * The reactions of a full queue to a new message. Each is encoded as its position in this list. The machine answers a
  * `'block'` message with `full`, and the driver sends it again.
  */
-export const OVERFLOWS = ['reject', 'drop-oldest', 'block'] as const
+const OVERFLOWS = ['reject', 'drop-oldest', 'block'] as const
 
 /**
  * The reserved map on which the results of messages are announced, by {@link resultKey}. `inspect` returns their
@@ -178,8 +178,8 @@ export const QUEUE_SETTINGS: readonly (keyof QueueRules)[] = [
 ]
 
 /** The maximum number of keys with weights, and the highest weight. */
-export const KEY_WEIGHTS_LIMIT = 1000
-export const KEY_WEIGHT_LIMIT = 1000
+const KEY_WEIGHTS_LIMIT = 1000
+const KEY_WEIGHT_LIMIT = 1000
 
 /** The number in the answer `absent` to `inspect` if the message was removed before it was done. */
 export const WAS_REMOVED = 1

@@ -1,3 +1,5 @@
+/** Encodes the steps that restore a shard from a backup. */
+
 import type { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
 
 /**

@@ -1,3 +1,5 @@
+/** The commands and queries of schedules, and their encodings. */
+
 import { type ByteReader, type ByteWriter, malformed } from '../../../base/binary/bytes.ts'
 import { decodeHeaders, HEADERS_LIMIT_BYTES } from '../../../base/binary/headers.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../base/limit.ts'

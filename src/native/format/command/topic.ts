@@ -1,3 +1,5 @@
+/** The commands and queries of topics and their groups, and their encodings. */
+
 import { ByteReader, type ByteWriter, malformed } from '../../../base/binary/bytes.ts'
 import { HEADERS_LIMIT_BYTES, type Headers, writeHeaders } from '../../../base/binary/headers.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../base/limit.ts'

@@ -238,7 +238,7 @@ export function readSettleRequest(reader: ByteReader): SettleRequest {
 }
 
 /** The command of a settle request: a view, empty when the request has none. Skips the tokens without reading them. */
-export function settledCommand(request: Uint8Array): Uint8Array {
+function settledCommand(request: Uint8Array): Uint8Array {
   return request.subarray(2 + ((request[0] ?? 0) | ((request[1] ?? 0) << 8)) * 8)
 }
 

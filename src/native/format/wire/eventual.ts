@@ -1,3 +1,5 @@
+/** Encodes the requests for eventually consistent maps, and their answers. */
+
 import { type BufferView, type ByteReader, type ByteWriter, malformed } from '../../../base/binary/bytes.ts'
 import { type Dot, readDot, readDots, writeDot, writeDots } from '../../../base/causality/dot.ts'
 import type { Stamp } from '../../../base/causality/hybrid-clock.ts'
