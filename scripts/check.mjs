@@ -44,7 +44,9 @@ const unknown = positionals.find((name) => !STEPS.has(name))
 if (unknown !== undefined) refuse(`A step must be one of ${[...STEPS.keys()].join(', ')}, got '${unknown}'`)
 if (values.update && positionals.length > 0) refuse('--update rewrites all generated files: name no step with it')
 
-const chosen = [...STEPS].filter(([name]) => positionals.length === 0 || positionals.includes(name))
+/** @type {Set<string>} */
+const named = new Set(positionals)
+const chosen = [...STEPS].filter(([name]) => named.size === 0 || named.has(name))
 const verdicts = values.update ? update() : await Promise.all(chosen.map(([name, command]) => runStep(name, command)))
 process.exitCode = verdicts.every(Boolean) ? 0 : 1
 

@@ -54,7 +54,7 @@ async function runOnce(file, settings, isolation) {
   const report = join(scratch, 'report.json')
   const log = join(scratch, 'output.txt')
   const output = openSync(log, 'w')
-  const [command = '', ...words] = [...isolation, process.execPath, TEST, file]
+  const [command, ...words] = [...isolation, process.execPath, TEST, file]
   const env = { ...process.env, CAMPAIGN: JSON.stringify({ ...settings, report, isIsolated: isolation.length > 0 }) }
   const began = performance.now()
   const [code] = await once(spawn(command, words, { env, stdio: ['ignore', output, output] }), 'close')

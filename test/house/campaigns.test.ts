@@ -89,3 +89,16 @@ test.each([
 ])('the command refuses `$words`, and says what it needs', ({ words, says }) => {
   expect(campaign(...words.split(' '))).toMatchObject({ status: 2, stderr: expect.stringContaining(says) })
 })
+
+test('the docs name only scripts and campaigns that exist', () => {
+  const { scripts } = JSON.parse(read('package.json'))
+  const pages = readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' })
+    .filter((page) => page.endsWith('.md'))
+    .map((page) => `docs/${page}`)
+  const unknown = [...pages, 'README.md', 'ARCHITECTURE.md', 'CONTRIBUTING.md', 'examples/README.md'].flatMap((page) =>
+    [...read(page).matchAll(/npm run (?:campaign -- ([a-z][a-z-]*)|([a-z:]+))/g)]
+      .filter(([, name, script = '']) => (name === undefined ? !(script in scripts) : !(name in CAMPAIGNS)))
+      .map(([command]) => `${page}: ${command}`),
+  )
+  expect(unknown).toEqual([])
+})
