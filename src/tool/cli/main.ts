@@ -4,10 +4,10 @@
 
 import { fileURLToPath } from 'node:url'
 import type { Troupe } from '../../api/runtime/troupe.ts'
-import type { BackupClient, ClientSettings, NodeClient } from '../../platform/client-driver.ts'
 import { VERSION } from '../../platform/system/version.ts'
 import type { TraceReader } from '../telemetry/trace-reader.ts'
 import { secretIn } from './client/client-command.ts'
+import type { BackupClient, ClientSettings, NodeClient } from './line/clients.ts'
 import type { ClientOptions, Terminal } from './line/command.ts'
 import { run } from './run.ts'
 import { ignoreStreamErrors, print, printError, write } from './terminal/output.ts'
@@ -68,7 +68,7 @@ async function connect(addresses: readonly string[], options: ClientOptions = {}
 }
 
 async function connectNode(address: string, options: ClientOptions = {}): Promise<NodeClient> {
-  const { openNodeClient } = await import('../../platform/client-driver.ts')
+  const { openNodeClient } = await import('./line/clients.ts')
   return openNodeClient(clientSettings([address], options))
 }
 
@@ -78,7 +78,7 @@ async function openTraces(connect: readonly string[], options: ClientOptions = {
 }
 
 async function openBackups(connect: readonly string[], options: ClientOptions = {}): Promise<BackupClient> {
-  const { openBackupClient } = await import('../../platform/client-driver.ts')
+  const { openBackupClient } = await import('./line/clients.ts')
   return openBackupClient(clientSettings(connect, options))
 }
 

@@ -2,9 +2,9 @@
 
 import type { OpenOptions } from '../../../api/runtime/options.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
-import type { BackupClient, NodeClient } from '../../../platform/client-driver.ts'
 import type { TraceReader } from '../../telemetry/trace-reader.ts'
 import type { Screen } from '../terminal/screen.ts'
+import type { BackupClient, NodeClient } from './clients.ts'
 import type { CommandLine, Syntax } from './command-line.ts'
 
 export interface Command extends Syntax {

@@ -2,7 +2,6 @@
 
 import { type FileHandle, open } from 'node:fs/promises'
 import { type CheckedBackup, checkBackup } from '../../../../native/client/backup/check.ts'
-import type { BackupClient } from '../../../../platform/client-driver.ts'
 import {
   addressesOf,
   CLIENT_FLAGS,
@@ -11,6 +10,7 @@ import {
   clientOptions,
   withClient,
 } from '../../client/client-command.ts'
+import type { BackupClient } from '../../line/clients.ts'
 import type { Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
 import { EXIT } from '../../line/failure.ts'

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { defineMap } from '../../../../api/data/map/map.ts'
 import { isTroupeError } from '../../../../base/error.ts'
 import type { Millis } from '../../../../base/time.ts'
-import type { NodeClient } from '../../../../platform/client-driver.ts'
+import type { NodeClient } from '../../line/clients.ts'
 
 export interface DrillNode {
   readonly name: string

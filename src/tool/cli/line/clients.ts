@@ -1,14 +1,14 @@
 /** Opens the special clients of the command line, which `open` does not make: for backups, and for a single node. */
 
-import { createTroupe } from '../api/runtime/open-troupe.ts'
-import type { Troupe } from '../api/runtime/troupe.ts'
-import type { Random } from '../base/random.ts'
-import type { Millis, TimePorts } from '../base/time.ts'
-import type { NativeBackups } from '../native/client/native.ts'
-import { type NativeDriver, nativeDriver } from '../native/client/native.ts'
-import { CredentialFiles, type CredentialSettings } from './network/credentials.ts'
-import { connectChannel } from './network/tcp-channel.ts'
-import { realPorts } from './system/ports.ts'
+import { createTroupe } from '../../../api/runtime/open-troupe.ts'
+import type { Troupe } from '../../../api/runtime/troupe.ts'
+import type { Random } from '../../../base/random.ts'
+import type { Millis, TimePorts } from '../../../base/time.ts'
+import type { NativeBackups } from '../../../native/client/native.ts'
+import { type NativeDriver, nativeDriver } from '../../../native/client/native.ts'
+import { CredentialFiles, type CredentialSettings } from '../../../platform/network/credentials.ts'
+import { connectChannel } from '../../../platform/network/tcp-channel.ts'
+import { realPorts } from '../../../platform/system/ports.ts'
 
 export interface ClientSettings extends CredentialSettings {
   readonly connect: readonly string[]

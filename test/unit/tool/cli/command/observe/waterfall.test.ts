@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import type { SpanRecord } from '../../../../src/telemetry/span.ts'
-import { waterfall } from '../../../../src/telemetry/trace/waterfall.ts'
+import type { SpanRecord } from '../../../../../../src/telemetry/span.ts'
+import { waterfall } from '../../../../../../src/tool/cli/command/observe/waterfall.ts'
 
 const traceId = 'ab'.repeat(16)
 

@@ -1,13 +1,13 @@
 /** `troupe trace` and `traces`: show the steps of a request in all programs and nodes. */
 
 import { TroupeError } from '../../../../base/error.ts'
-import { waterfall } from '../../../../telemetry/trace/waterfall.ts'
 import type { TraceReader } from '../../../telemetry/trace-reader.ts'
 import { addressesOf, CLIENT_FLAGS, callOptions, clientOptions } from '../../client/client-command.ts'
 import type { Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
 import { EXIT } from '../../line/failure.ts'
 import { elapsed, fittedColumns, json, visible } from '../../terminal/text.ts'
+import { waterfall } from './waterfall.ts'
 
 const KEEPS = `Nodes with the option http keep the traces of the last minutes; those of 'troupe dev' have it.`
 

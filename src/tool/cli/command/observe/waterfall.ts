@@ -1,7 +1,7 @@
 /** Draws a trace as lines of text: a tree of its spans, with a bar for the time of each. */
 
-import type { SpanRecord } from '../span.ts'
-import type { TraceParts } from './summary.ts'
+import type { SpanRecord } from '../../../../telemetry/span.ts'
+import type { TraceParts } from '../../../../telemetry/trace/summary.ts'
 
 /** The least width of the bars. Narrower bars would say nothing. */
 const LEAST_BAR = 10
