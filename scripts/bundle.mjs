@@ -25,7 +25,15 @@ const PROGRAMS = {
 }
 const LIBRARIES = Object.fromEntries(libraries.map((name) => [name, name]))
 const ENGINE_SOURCE = 'platform/thread/engine-source'
-const INCLUDED = ['croner', 'msgpackr']
+/** The licence of each package that the bundle includes. The last three are dependencies of `string-width`. */
+const INCLUDED = {
+  croner: 'LICENSE',
+  msgpackr: 'LICENSE',
+  'string-width': 'license',
+  'get-east-asian-width': 'license',
+  'strip-ansi': 'license',
+  'ansi-regex': 'license',
+}
 
 /**
  * Takes msgpackr without its native addon, whose install script package managers refuse or warn of.
@@ -71,7 +79,8 @@ await Promise.all([
   writeEngineSource(),
 ])
 writeTypes()
-write('bundle/licenses.md', INCLUDED.map((name) => `# ${name}\n\n${read(`node_modules/${name}/LICENSE`)}`).join('\n'))
+const licences = Object.entries(INCLUDED).map(([name, file]) => `# ${name}\n\n${read(`node_modules/${name}/${file}`)}`)
+write('bundle/licenses.md', licences.join('\n'))
 // npx makes this file executable only once. A build after that creates it anew, without the permission.
 chmodSync(join(root, 'bundle/cli/main.js'), 0o755)
 // Deployments and bundler settings also name them in `dist`.

@@ -48,6 +48,16 @@ export function onAbort(signal: AbortSignal, listener: () => void): () => void {
   return () => LISTENERS.remove(listener, signal)
 }
 
+/** Resolves when one of the signals has aborted. */
+export function aborted(...signals: readonly AbortSignal[]): Promise<void> {
+  return new Promise((resolve) => {
+    for (const signal of signals) {
+      if (signal.aborted) resolve()
+      else onAbort(signal, resolve)
+    }
+  })
+}
+
 /**
  * An `AbortSignal` that aborts as soon as one of several sources does. `AbortSignal.any` leaves a reference on each
  * source, which Node 20 never removes: a source that lives as long as its process would leak memory.

@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -18,4 +18,13 @@ test('the package returns every text unchanged, although it decodes without the 
   })
   await fc.assert(isKept, { seed: 1, examples: [['\ufeff'], [`\ufeff${'long'.repeat(100)}`]] })
   await troupe.close()
+})
+
+test('the command `troupe` loads the tables of `string-width` only on demand', () => {
+  const shared = new URL('../../bundle/platform/shared/', import.meta.url)
+  const read = (file: string): string => readFileSync(new URL(file, shared), 'utf8')
+  const [chunk, ...others] = readdirSync(shared).filter((file) => read(file).includes('RGI_Emoji'))
+  expect(others).toEqual([])
+  const uses = read('../../cli/main.js').match(new RegExp(`.*/${chunk}.*`, 'g'))
+  expect(uses).toEqual([expect.stringContaining('await import(')])
 })

@@ -10,7 +10,6 @@ import { LOCK_COMMANDS } from './command/data/lock-commands.ts'
 import { MAP_COMMANDS } from './command/data/map-commands.ts'
 import { MESSAGE_COMMANDS } from './command/message/message-commands.ts'
 import { QUEUE_COMMANDS } from './command/message/queue-commands.ts'
-import { REDRIVE_COMMAND } from './command/message/redrive-command.ts'
 import { SCHEDULE_COMMANDS } from './command/message/schedule-commands.ts'
 import { TOPIC_COMMANDS } from './command/message/topic-commands.ts'
 import { WORK_COMMAND } from './command/message/work-command.ts'
@@ -31,6 +30,7 @@ import { parseCommandLine, UsageError } from './line/command-line.ts'
 import { describeFailure, EXIT } from './line/failure.ts'
 import { findCommand } from './line/find-command.ts'
 import { commandHelp, overview } from './line/help.ts'
+import { eachResult, printResult } from './line/result.ts'
 
 export const COMMANDS: readonly Command[] = [
   DEV_COMMAND,
@@ -49,7 +49,6 @@ export const COMMANDS: readonly Command[] = [
   ...MESSAGE_COMMANDS,
   WORK_COMMAND,
   ...QUEUE_COMMANDS,
-  REDRIVE_COMMAND,
   ...SCHEDULE_COMMANDS,
   ...TOPIC_COMMANDS,
   ...LOCK_COMMANDS,
@@ -76,10 +75,16 @@ export async function run(words: readonly string[], terminal: Terminal, version:
   }
 }
 
-function runCommand(words: readonly string[], terminal: Terminal): Promise<number> {
+async function runCommand(words: readonly string[], terminal: Terminal): Promise<number> {
   refuseLostBytes(words)
   const { command, rest } = findCommand(COMMANDS, words)
-  return command.run(parseCommandLine(command, rest), terminal)
+  const line = parseCommandLine(command, rest)
+  let exitCode: number = EXIT.done
+  for await (const result of eachResult(command.run(line, terminal))) {
+    await printResult(result, line, terminal)
+    exitCode = result.exitCode ?? EXIT.done
+  }
+  return exitCode
 }
 
 /** Refuses arguments with bytes that are not UTF-8, because Node has replaced these bytes. */

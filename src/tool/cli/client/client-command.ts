@@ -2,10 +2,11 @@
 
 import { OPTIONS, type OptionName } from '../../../api/runtime/option-table.ts'
 import type { Settings } from '../../../api/runtime/options.ts'
-import type { Client, ClientOptions, Terminal } from '../line/command.ts'
+import type { Client, ClientOptions, Command, Terminal } from '../line/command.ts'
 import type { CommandLine, Flags } from '../line/command-line.ts'
-import { splitList } from '../line/command-line.ts'
+import { defined, splitList } from '../line/command-line.ts'
 import { flagName, flagOf } from '../line/option-flag.ts'
+import { closing, type Result, type Results } from '../line/result.ts'
 
 type FlagsNamed<Name extends string> = Readonly<Record<Name, Flags[string]>>
 
@@ -35,18 +36,31 @@ export const CLIENT_FLAGS: FlagsNamed<'connect' | 'namespace' | 'timeout' | 'jso
   ...HELP_FLAG,
 }
 
-/** Opens a client for `use`, and closes it afterwards. */
-export async function withClient<Result>(
+/** The options of a client whose command has no limit of time. */
+export const UNTIMED_FLAGS: Flags = {
+  connect: CLIENT_FLAGS.connect,
+  ...CREDENTIAL_FLAGS,
+  namespace: CLIENT_FLAGS.namespace,
+  json: CLIENT_FLAGS.json,
+  ...HELP_FLAG,
+}
+
+/** Runs a command with a client. */
+export function onCluster(use: (client: Client, line: CommandLine, terminal: Terminal) => Results): Command['run'] {
+  return (line, terminal) => withClient(line, terminal, (client) => use(client, line, terminal))
+}
+
+/** Opens a client for `use`, and closes it afterwards. It suits a command that checks its options before it connects. */
+export function withClient(
   line: CommandLine,
   terminal: Terminal,
-  use: (client: Client) => Promise<Result>,
-): Promise<Result> {
-  const client = await terminal.connect(addressesOf(line, terminal), clientOptions(line, terminal))
-  try {
-    return await use(client)
-  } finally {
-    await client.close()
-  }
+  use: (client: Client) => Results,
+): AsyncIterable<Result> {
+  return closing(() => connect(line, terminal), use)
+}
+
+export function connect(line: CommandLine, terminal: Terminal): Promise<Client> {
+  return terminal.connect(addressesOf(line, terminal), clientOptions(line, terminal))
 }
 
 export function addressesOf(line: CommandLine, terminal: Terminal): readonly string[] {
@@ -56,12 +70,11 @@ export function addressesOf(line: CommandLine, terminal: Terminal): readonly str
 
 export function clientOptions(line: CommandLine, terminal: Terminal): ClientOptions {
   const namespace = line.text('namespace') ?? (terminal.environment.TROUPE_NAMESPACE || undefined)
-  return { ...(namespace === undefined ? {} : { namespace }), ...credentialsOf(line) }
+  return { ...defined({ namespace }), ...credentialsOf(line) }
 }
 
 function credentialsOf(line: CommandLine): ClientOptions {
-  const given = CREDENTIALS.map((name) => [name, line.text(flagName(name))] as const)
-  return Object.fromEntries(given.filter(([, file]) => file !== undefined))
+  return defined(Object.fromEntries(CREDENTIALS.map((name) => [name, line.text(flagName(name))])))
 }
 
 /** Returns the settings of the environment for the cluster's secret. */
@@ -71,12 +84,9 @@ export function secretIn(environment: Terminal['environment']): Pick<Settings, '
 
 /** The environment for a program that a command runs. If that program calls `troupe`, it uses the same cluster. */
 export function childEnvironment(line: CommandLine, terminal: Terminal): Readonly<Record<string, string | undefined>> {
-  const connect = line.text('connect')
-  const namespace = line.text('namespace')
   return {
     ...terminal.environment,
-    ...(connect === undefined ? {} : { TROUPE_CONNECT: connect }),
-    ...(namespace === undefined ? {} : { TROUPE_NAMESPACE: namespace }),
+    ...defined({ TROUPE_CONNECT: line.text('connect'), TROUPE_NAMESPACE: line.text('namespace') }),
     ...Object.fromEntries(
       Object.entries(credentialsOf(line)).map(([name, file]) => [OPTIONS[name as OptionName].variable, file]),
     ),
@@ -85,6 +95,5 @@ export function childEnvironment(line: CommandLine, terminal: Terminal): Readonl
 
 /** Returns the value of `--timeout` as an option of a call. */
 export function callOptions(line: CommandLine): { readonly timeout?: number } {
-  const timeout = line.milliseconds('timeout')
-  return timeout === undefined ? {} : { timeout }
+  return defined({ timeout: line.milliseconds('timeout') })
 }

@@ -230,6 +230,13 @@ function checkParameters(command: Syntax, given: readonly string[]): void {
   }
 }
 
+/** Leaves out the options that the command line does not have. */
+export function defined<Options extends object>(options: Options): Defined<Options> {
+  return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)) as Defined<Options>
+}
+
+type Defined<Options> = { [Name in keyof Options]?: Exclude<Options[Name], undefined> }
+
 export function splitList(text: string): string[] {
   return text
     .split(',')

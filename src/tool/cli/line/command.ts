@@ -6,6 +6,7 @@ import type { TraceReader } from '../../telemetry/trace-reader.ts'
 import type { Screen } from '../terminal/screen.ts'
 import type { BackupClient, NodeClient } from './clients.ts'
 import type { CommandLine, Syntax } from './command-line.ts'
+import type { Printer, Results } from './result.ts'
 
 export interface Command extends Syntax {
   readonly summary: string
@@ -13,8 +14,7 @@ export interface Command extends Syntax {
   readonly examples: readonly (readonly [line: string, meaning: string])[]
   /** The paragraphs of the help page that follow the examples. */
   readonly notes: readonly string[]
-  /** Runs the command, and resolves with its exit code. */
-  run(line: CommandLine, terminal: Terminal): Promise<number>
+  run(line: CommandLine, terminal: Terminal): Results
 }
 
 /** The part of `Troupe` that commands use. */
@@ -37,16 +37,12 @@ export type Client = Pick<
 export type ClientOptions = Pick<OpenOptions, 'namespace' | 'secretFile' | 'tlsCertificate' | 'tlsKey' | 'tlsAuthority'>
 
 /** The terminal and process in which a command runs. */
-export interface Terminal {
+export interface Terminal extends Printer {
   /** The path of the file that Node runs for the command `troupe`. */
   readonly program: string
   readonly environment: Readonly<Record<string, string | undefined>>
-  /** Writes a line to standard output, and resolves when the line is written. */
-  print(line: string): Promise<void>
   /** Writes bytes to standard output, and resolves when they are written. */
   write(bytes: Uint8Array): Promise<void>
-  /** Writes a line to standard error. */
-  printError(line: string): void
   /** Yields the bytes of standard input as they arrive. */
   input(): AsyncIterable<Uint8Array>
   /**
@@ -62,7 +58,7 @@ export interface Terminal {
   openTraces(addresses: readonly string[], options?: ClientOptions): Promise<TraceReader>
   /** Opens a client that can back up and restore the cluster at these addresses. */
   openBackups(addresses: readonly string[], options?: ClientOptions): Promise<BackupClient>
-  /** The number of columns of standard output; 80 if it is no terminal. */
+  /** The number of columns of standard output; 120 if it is no terminal. */
   readonly width: number
   /** The screen of the terminal; undefined if standard output is no terminal. */
   readonly screen: Screen | undefined

@@ -1,10 +1,12 @@
 /** Renders the help pages: examples first, then notes and options. */
 
-import { columns, wrap } from '../terminal/text.ts'
+import { Layout } from '../terminal/layout.ts'
 import type { Command } from './command.ts'
 import type { Flags } from './command-line.ts'
 
 const WIDTH = 120
+const WRAPPED = new Layout(WIDTH)
+const UNWRAPPED = new Layout(Number.POSITIVE_INFINITY)
 
 const INTRODUCTION = `troupe runs and talks to a cluster of Troupe nodes.
 
@@ -36,7 +38,7 @@ Errors are printed to standard error with their code, the reason and a remedy.`
 /** Renders the help page of `troupe --help`, or of a group such as `troupe map --help`. */
 export function overview(commands: readonly Command[], group?: string): string {
   const listed = commands.filter((command) => group === undefined || command.name.startsWith(`${group} `))
-  const list = columns(listed.map((command) => [`  ${synopsis(command)}`, command.summary]))
+  const list = UNWRAPPED.columns(listed.map((command) => [`  ${synopsis(command)}`, command.summary]))
   return group === undefined ? `${INTRODUCTION}\n\nCommands:\n${list}\n\n${ENDING}` : `Commands:\n${list}`
 }
 
@@ -44,8 +46,8 @@ export function commandHelp(command: Command): string {
   const parts = [
     `troupe ${synopsis(command)}: ${command.summary}`,
     `Examples:\n${examples(command)}`,
-    ...command.notes.map((note) => wrap(note.replaceAll('\n', ' '), WIDTH).join('\n')),
-    `Options:\n${columns(flagRows(command.flags), WIDTH)}`,
+    ...command.notes.map((note) => WRAPPED.wrap(note.replaceAll('\n', ' ')).join('\n')),
+    `Options:\n${WRAPPED.columns(flagRows(command.flags))}`,
   ]
   return parts.join('\n\n')
 }
@@ -54,7 +56,7 @@ export function commandHelp(command: Command): string {
 function examples(command: Command): string {
   const isLong = command.examples.some(([line]) => line.length > WIDTH / 2)
   if (isLong) return command.examples.map(([line, meaning]) => `  # ${meaning}\n  ${line}`).join('\n')
-  return columns(command.examples.map(([line, meaning]) => [`  ${line}`, meaning]))
+  return UNWRAPPED.columns(command.examples.map(([line, meaning]) => [`  ${line}`, meaning]))
 }
 
 function synopsis(command: Command): string {

@@ -22,6 +22,9 @@ export interface ChildEnding {
   readonly errorOutput: string
 }
 
+/** The exit code that shells report for a command that is not found. */
+export const NOT_FOUND = 127
+
 /** The error for a program that cannot be started, because it does not exist or is not executable. */
 export class CommandNotRunnable extends Error {
   override readonly name = 'CommandNotRunnable'

@@ -1,4 +1,4 @@
-/** Formats values and tables for people, and values as JSON for programs. */
+/** Formats values for people, and as JSON for programs. */
 
 import { inspect } from 'node:util'
 
@@ -35,55 +35,11 @@ export function row(...cells: readonly string[]): string {
   return cells.map(visible).join('\t')
 }
 
-/** Aligns the columns of rows, and wraps the last column to keep lines within `width`. */
-export function columns(given: readonly (readonly string[])[], width: number = Number.POSITIVE_INFINITY): string {
-  const rows = given.map((cells) => cells.map(visible))
-  const widths: number[] = []
-  for (const row of rows) {
-    for (const [at, cell] of row.slice(0, -1).entries()) widths[at] = Math.max(widths[at] ?? 0, cell.length)
-  }
-  const indent = widths.reduce((sum, each) => sum + each + 2, 0)
-  return rows.map((row) => rowText(row, widths, wrap(row.at(-1) ?? '', width - indent))).join('\n')
-}
-
-/**
- * Aligns rows like `columns`, but leaves out the last columns until every line fits, and cuts a single column that is
- * too wide.
- */
-export function fittedColumns(rows: readonly (readonly string[])[], width: number): readonly string[] {
-  const count = rows[0]?.length ?? 0
-  for (let kept = count; ; kept--) {
-    const lines = columns(rows.map((row) => row.slice(0, kept))).split('\n')
-    if (kept <= 1 || lines.every((line) => line.length <= width)) return lines.map((line) => cut(line, width))
-  }
-}
-
-export function cut(text: string, width: number): string {
-  return text.length <= width ? text : `${text.slice(0, Math.max(0, width - 1))}…`
-}
-
 /** Writes a size in bytes for people, such as `1.5 GB`. */
 export function size(bytes: number): string {
   const unit = Math.min(4, Math.floor(Math.log10(Math.max(1, bytes)) / 3))
   const value = bytes / 1000 ** unit
   return `${value < 10 && unit > 0 ? value.toFixed(1) : Math.round(value)} ${['B', 'kB', 'MB', 'GB', 'TB'][unit]}`
-}
-
-function rowText(row: readonly string[], widths: readonly number[], last: readonly string[]): string {
-  const heads = row.slice(0, -1).map((cell, at) => `${cell.padEnd(widths[at] ?? 0)}  `)
-  const blank = ' '.repeat(heads.join('').length)
-  return last.map((text, at) => `${at === 0 ? heads.join('') : blank}${text}`.trimEnd()).join('\n')
-}
-
-/** Breaks a text between words into lines of at most `width`. */
-export function wrap(text: string, width: number): readonly string[] {
-  const lines: string[] = []
-  for (const word of text.split(' ')) {
-    const last = lines.at(-1)
-    if (last !== undefined && last.length + 1 + word.length <= width) lines[lines.length - 1] = `${last} ${word}`
-    else lines.push(word)
-  }
-  return lines
 }
 
 const UNITS: readonly (readonly [ms: number, unit: string])[] = [

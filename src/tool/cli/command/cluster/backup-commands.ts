@@ -8,13 +8,15 @@ import {
   CREDENTIAL_FLAGS,
   callOptions,
   clientOptions,
-  withClient,
+  connect,
+  HELP_FLAG,
 } from '../../client/client-command.ts'
 import type { BackupClient } from '../../line/clients.ts'
 import type { Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
-import { EXIT } from '../../line/failure.ts'
-import { columns, json, size } from '../../terminal/text.ts'
+import { closing, type Result, type Results } from '../../line/result.ts'
+import { columns } from '../../terminal/layout.ts'
+import { size } from '../../terminal/text.ts'
 import { openBackupFile, outputTarget, readChunks } from './backup-file.ts'
 
 const REPORT_MS = 2000
@@ -25,7 +27,8 @@ const NEVER_SAVED = [
   "the members, the places of replicas, and the limits and the pause of 'troupe plan'",
   "the results of 'troupe split', 'resize' and 'place'; the keys of these maps are saved",
 ]
-const { connect, timeout, json: asJson, help } = CLIENT_FLAGS
+
+type Backups = BackupClient['backups']
 
 const backup: Command = {
   name: 'backup',
@@ -33,11 +36,11 @@ const backup: Command = {
   parameters: ['FILE'],
   flags: {
     without: { value: 'NODES', help: 'do not wait for these members; leave out the writes that only they have' },
-    connect,
-    timeout,
-    json: asJson,
+    connect: CLIENT_FLAGS.connect,
+    timeout: CLIENT_FLAGS.timeout,
+    json: CLIENT_FLAGS.json,
     ...CREDENTIAL_FLAGS,
-    help,
+    ...HELP_FLAG,
   },
   examples: [
     ['troupe backup monday.backup', 'while the cluster works'],
@@ -52,7 +55,7 @@ unless --without names it.`,
 continues if it runs again within ten minutes, with the state of its first run; otherwise it begins anew. A second
 command for the same FILE fails while the first one runs.`,
   ],
-  run: save,
+  run: (line, terminal) => withBackups(line, terminal, (backups) => save(backups, line, terminal)),
 }
 
 const restore: Command = {
@@ -81,39 +84,34 @@ where they were. Schedules do not fire for the time since the backup, except onc
     if (line.has('cancel') === line.parameters(0).length > 0) {
       throw line.wrong(`'restore' needs either FILE or --cancel`)
     }
-    return line.has('cancel') ? cancelRestoration(line, terminal) : restoreFile(line, terminal)
+    if (!line.has('cancel')) return restoreFile(line, terminal)
+    return withBackups(line, terminal, (backups) => cancelRestoration(backups, line))
   },
 }
 
 export const BACKUP_COMMANDS: readonly Command[] = [backup, restore]
 
-async function save(line: CommandLine, terminal: Terminal): Promise<number> {
+async function save(backups: Backups, line: CommandLine, terminal: Terminal): Promise<Result> {
   const name = line.parameter(0)
   const without = (line.text('without') ?? '').split(',').filter((node) => node !== '')
-  const saved = await withBackups(line, terminal, async (backups) => {
-    const target = name === '-' ? outputTarget((part) => terminal.write(part)) : await openBackupFile(name)
-    const report = reporter(terminal, 'saved')
-    let header = target.from?.header
-    try {
-      for await (const block of backups.blocks({ ...callOptions(line), without }, target.from)) {
-        if (block.type === 'header') header = block
-        await target.write(block)
-        report(target.bytes)
-      }
-      await target.finish()
-    } finally {
-      await target.close()
+  const target = name === '-' ? outputTarget((part) => terminal.write(part)) : await openBackupFile(name)
+  const report = reporter(terminal, 'saved')
+  let header = target.from?.header
+  try {
+    for await (const block of backups.blocks({ ...callOptions(line), without }, target.from)) {
+      if (block.type === 'header') header = block
+      await target.write(block)
+      report(target.bytes)
     }
-    const savedAt = header?.savedAt ?? ''
-    const later = header === target.from?.header ? [`writes after ${savedAt}, when the interrupted backup began`] : []
-    return { file: name, bytes: target.bytes, savedAt, leftOut: [...later, ...leftOutOf(without)] }
-  })
-  const text = line.has('json')
-    ? json(saved)
-    : withLeftOut(`${name}: ${size(saved.bytes)}, as of ${saved.savedAt}`, saved.leftOut)
-  if (name === '-') terminal.printError(text)
-  else await terminal.print(text)
-  return EXIT.done
+    await target.finish()
+  } finally {
+    await target.close()
+  }
+  const savedAt = header?.savedAt ?? ''
+  const later = header === target.from?.header ? [`writes after ${savedAt}, when the interrupted backup began`] : []
+  const leftOut = [...later, ...leftOutOf(without)]
+  const text = withLeftOut(`${name}: ${size(target.bytes)}, as of ${savedAt}`, leftOut)
+  return { json: { file: name, bytes: target.bytes, savedAt, leftOut }, text, isAside: name === '-' }
 }
 
 /** Lists what a backup lacks that was made without these members. */
@@ -126,65 +124,56 @@ function withLeftOut(summary: string, leftOut: readonly string[]): string {
   return [summary, ...leftOut.map((part) => `left out: ${part}`)].join('\n')
 }
 
-async function restoreFile(line: CommandLine, terminal: Terminal): Promise<number> {
+async function* restoreFile(line: CommandLine, terminal: Terminal): AsyncGenerator<Result> {
   const name = line.parameter(0)
   const file = await open(name).catch((error: NodeJS.ErrnoException) => {
     throw line.wrong(`${name} cannot be read (${error.code ?? error.message})`)
   })
   try {
-    if (!line.has('dry-run')) return await load(file, line, terminal)
-    await print(await checkBackup(() => readChunks(file)), line, terminal)
-    return EXIT.done
+    if (line.has('dry-run')) yield describe(await checkBackup(() => readChunks(file)))
+    else yield* load(file, line, terminal)
   } finally {
     await file.close()
   }
 }
 
-async function load(file: FileHandle, line: CommandLine, terminal: Terminal): Promise<number> {
+async function* load(file: FileHandle, line: CommandLine, terminal: Terminal): AsyncGenerator<Result> {
   const pausesQueues = line.has('paused')
-  await withBackups(line, terminal, async (backups) => {
-    const onProgress = reporter(terminal, 'restored')
-    const options = { ...callOptions(line), pausesQueues, onProgress }
+  yield* withBackups(line, terminal, async (backups) => {
+    const options = { ...callOptions(line), pausesQueues, onProgress: reporter(terminal, 'restored') }
     const { isRepeated, ...restored } = await backups.restore(() => readChunks(file), options)
     if (isRepeated) terminal.printError('troupe: this backup was restored before: nothing was changed')
-    await print(restored, line, terminal)
+    return describe(restored)
   })
-  if (line.has('json')) return EXIT.done
-  const queues = await withClient(line, terminal, (own) => own.cluster.queueStats(callOptions(line)))
-  if (queues.length === 0) return EXIT.done
-  const rows = queues.map((queue) => [queue.name, ...[queue.waiting, queue.delayed, queue.dead].map(String)])
-  await terminal.print(columns([['QUEUE', 'WAITING', 'DELAYED', 'DEAD'], ...rows]))
-  if (pausesQueues) await terminal.print("all queues are paused: 'troupe queue resume QUEUE' starts one")
-  return EXIT.done
+  const text = async (): Promise<readonly string[]> => {
+    const client = await connect(line, terminal)
+    const queues = await client.cluster.queueStats(callOptions(line)).finally(() => client.close())
+    if (queues.length === 0) return []
+    const rows = queues.map((queue) => [queue.name, ...[queue.waiting, queue.delayed, queue.dead].map(String)])
+    const paused = pausesQueues ? ["all queues are paused: 'troupe queue resume QUEUE' starts one"] : []
+    return [await columns([['QUEUE', 'WAITING', 'DELAYED', 'DEAD'], ...rows]), ...paused]
+  }
+  yield { jsonLines: [], text }
 }
 
-async function cancelRestoration(line: CommandLine, terminal: Terminal): Promise<number> {
-  const { isCancelled, hasKeysLeft } = await withBackups(line, terminal, (backups) => backups.cancel(callOptions(line)))
-  if (line.has('json')) await terminal.print(json({ isCancelled, hasKeysLeft }))
-  else if (!isCancelled) await terminal.print('no restoration is under way')
-  else await terminal.print(hasKeysLeft ? KEYS_LEFT : 'cancelled: the restored data is deleted')
-  return EXIT.done
+async function cancelRestoration(backups: Backups, line: CommandLine): Promise<Result> {
+  const { isCancelled, hasKeysLeft } = await backups.cancel(callOptions(line))
+  const cancelled = hasKeysLeft ? KEYS_LEFT : 'cancelled: the restored data is deleted'
+  return { json: { isCancelled, hasKeysLeft }, text: isCancelled ? cancelled : 'no restoration is under way' }
 }
 
 /** Opens a client for backups, and closes it after `use`. */
-async function withBackups<Result>(
-  line: CommandLine,
-  terminal: Terminal,
-  use: (backups: BackupClient['backups']) => Promise<Result>,
-): Promise<Result> {
-  const client = await terminal.openBackups(addressesOf(line, terminal), clientOptions(line, terminal))
-  try {
-    return await use(client.backups)
-  } finally {
-    await client.close()
-  }
+function withBackups(line: CommandLine, terminal: Terminal, use: (backups: Backups) => Results): AsyncIterable<Result> {
+  const open = (): Promise<BackupClient> =>
+    terminal.openBackups(addressesOf(line, terminal), clientOptions(line, terminal))
+  return closing(open, ({ backups }) => use(backups))
 }
 
-async function print({ header, bytes, without }: CheckedBackup, line: CommandLine, terminal: Terminal): Promise<void> {
+function describe({ header, bytes, without }: CheckedBackup): Result {
   const { cluster, savedAt, shards } = header
   const leftOut = leftOutOf(without)
-  if (line.has('json')) await terminal.print(json({ cluster, savedAt, shards, bytes, leftOut }))
-  else await terminal.print(withLeftOut(`${size(bytes)} in ${shards} shards, as of ${savedAt}`, leftOut))
+  const text = withLeftOut(`${size(bytes)} in ${shards} shards, as of ${savedAt}`, leftOut)
+  return { json: { cluster, savedAt, shards, bytes, leftOut }, text }
 }
 
 /** Reports progress on standard error from time to time. */

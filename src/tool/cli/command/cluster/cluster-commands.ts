@@ -6,15 +6,16 @@ import { isDirectory, isHashRanged, isRanged } from '../../../../base/key/ranged
 import { tenantOf } from '../../../../base/key/tenant.ts'
 import type { ClusterStatus, GroupStatus } from '../../../../contract/contract.ts'
 import { HashSharding } from '../../../../native/format/sharding/hash.ts'
-import { CLIENT_FLAGS, callOptions, clientOptions, withClient } from '../../client/client-command.ts'
+import { CLIENT_FLAGS, callOptions, clientOptions, onCluster, withClient } from '../../client/client-command.ts'
 import { fullMapName, storedMapName } from '../../client/map-name.ts'
 import type { Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
-import { EXIT } from '../../line/failure.ts'
-import { columns, json } from '../../terminal/text.ts'
+import { defined } from '../../line/command-line.ts'
+import type { Result } from '../../line/result.ts'
+import { columns } from '../../terminal/layout.ts'
 import { PLAN_COMMAND } from './plan-command.ts'
 import { RANGE_COMMANDS } from './range-commands.ts'
-import { sidesOf, sidesTable } from './sides.ts'
+import { type Side, sidesOf, sidesTable } from './sides.ts'
 
 const status: Command = {
   name: 'status',
@@ -32,7 +33,11 @@ configuration of the cluster.`,
     `While the network is cut, the status says what each side accepts, as far as this command reaches its nodes.`,
     'The level is the newest set of features that all nodes support. It rises when the last node has been upgraded.',
   ],
-  run: (line, terminal) => withStatus(line, terminal, (found) => printStatus(found, line, terminal)),
+  run: onCluster(async (client, line, terminal) => {
+    const found = await client.cluster.status(callOptions(line))
+    const sides = await sidesOf(found, terminal, clientOptions(line, terminal))
+    return { json: sides.length === 0 ? found : { ...found, sides }, text: () => statusText(found, sides) }
+  }),
 }
 
 const members: Command = {
@@ -54,7 +59,11 @@ const members: Command = {
     'STATE is up, down, starting (after a restart, until the node has caught up) or recovering (it has lost data).',
     'GENERATION counts the starts of a node.',
   ],
-  run: (line, terminal) => withStatus(line, terminal, (found) => printMembers(found, line, terminal)),
+  run: onCluster(async (client, line) => {
+    const found = await client.cluster.status(callOptions(line))
+    if (line.has('agreed')) return agreedMembers(found)
+    return { json: { cluster: found.cluster, members: found.members }, text: () => memberTable(found) }
+  }),
 }
 
 const leave: Command = {
@@ -75,13 +84,11 @@ const leave: Command = {
     `The node may be lost already. It does not join again by itself: see 'troupe replace'. If the command is interrupted,
 the change goes on; the same command waits for it again.`,
   ],
-  run: (line, terminal) =>
-    withClient(line, terminal, async (client) => {
-      const nodes = line.parameters(0)
-      await client.cluster.removeNode(nodes, { ...callOptions(line), fewerCopies: line.has('fewer-copies') })
-      for (const node of nodes) await terminal.print(`${node} is no longer a member: you can stop it`)
-      return EXIT.done
-    }),
+  run: onCluster(async (client, line) => {
+    const nodes = line.parameters(0)
+    await client.cluster.removeNode(nodes, { ...callOptions(line), fewerCopies: line.has('fewer-copies') })
+    return { text: nodes.map((node) => `${node} is no longer a member: you can stop it`) }
+  }),
 }
 
 const replace: Command = {
@@ -94,13 +101,11 @@ const replace: Command = {
   },
   examples: [['troupe replace n3', 'then start n3 with an empty data directory']],
   notes: ['The old data directory of the node is never accepted again.'],
-  run: (line, terminal) =>
-    withClient(line, terminal, async (client) => {
-      const node = line.parameter(0)
-      await client.cluster.replaceNode(node, callOptions(line))
-      await terminal.print(`a node with the name ${node} can join now: start it with an empty data directory`)
-      return EXIT.done
-    }),
+  run: onCluster(async (client, line) => {
+    const node = line.parameter(0)
+    await client.cluster.replaceNode(node, callOptions(line))
+    return { text: `a node with the name ${node} can join now: start it with an empty data directory` }
+  }),
 }
 
 const activate: Command = {
@@ -113,13 +118,10 @@ const activate: Command = {
   },
   examples: [['troupe activate', 'after the last node has been upgraded']],
   notes: ['Only nodes that were started with --activation manual wait for this command.'],
-  run: (line, terminal) =>
-    withClient(line, terminal, async (client) => {
-      const without = line.text('without')
-      await client.cluster.activateVersion({ ...callOptions(line), ...(without === undefined ? {} : { without }) })
-      await terminal.print('the cluster uses the version that its nodes run')
-      return EXIT.done
-    }),
+  run: onCluster(async (client, line) => {
+    await client.cluster.activateVersion({ ...callOptions(line), ...defined({ without: line.text('without') }) })
+    return { text: 'the cluster uses the version that its nodes run' }
+  }),
 }
 
 const transfer: Command = {
@@ -136,22 +138,17 @@ const transfer: Command = {
     ['troupe transfer --shard 7 --to n1', 'n1 leads shard 7'],
   ],
   notes: ['The new leaders stay until a node joins, leaves or is replaced.'],
-  run: (line, terminal) =>
-    withClient(line, terminal, async (client) => {
-      const node = line.parameter(0)
-      const shard = line.count('shard')
-      const to = line.text('to')
-      if (shard === undefined) {
-        if (node === '') throw line.wrong("'transfer' needs the name of a node, or --shard N and --to NODE")
-        await client.cluster.transferLeadership({ node, ...(to === undefined ? {} : { to }) }, callOptions(line))
-        await terminal.print(`${node} leads no shard any more`)
-      } else {
-        if (node !== '' || to === undefined) throw line.wrong('--shard needs --to NODE, and no other node')
-        await client.cluster.transferLeadership({ shard, to }, callOptions(line))
-        await terminal.print(`${to} leads shard ${shard}`)
-      }
-      return EXIT.done
-    }),
+  run: onCluster(async (client, line) => {
+    const [node, shard, to] = [line.parameter(0), line.count('shard'), line.text('to')]
+    if (shard === undefined) {
+      if (node === '') throw line.wrong("'transfer' needs the name of a node, or --shard N and --to NODE")
+      await client.cluster.transferLeadership({ node, ...defined({ to }) }, callOptions(line))
+      return { text: `${node} leads no shard any more` }
+    }
+    if (node !== '' || to === undefined) throw line.wrong('--shard needs --to NODE, and no other node')
+    await client.cluster.transferLeadership({ shard, to }, callOptions(line))
+    return { text: `${to} leads shard ${shard}` }
+  }),
 }
 
 const where: Command = {
@@ -175,7 +172,7 @@ const where: Command = {
     if (name === undefined) throw line.wrong("'where' needs --map MAP: the shard of a key depends on its map")
     return withClient(line, terminal, async (client) => {
       const map = await fullMapName(client, line, terminal, { name, isChanged: false })
-      return printPlace(await client.cluster.status(callOptions(line)), map, line, terminal)
+      return placeOfKey(await client.cluster.status(callOptions(line)), map, line, terminal)
     })
   },
 }
@@ -192,53 +189,28 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
   PLAN_COMMAND,
 ]
 
-function withStatus(
-  line: CommandLine,
-  terminal: Terminal,
-  use: (found: ClusterStatus) => Promise<number>,
-): Promise<number> {
-  return withClient(line, terminal, async (client) => use(await client.cluster.status(callOptions(line))))
-}
-
-async function printStatus(found: ClusterStatus, line: CommandLine, terminal: Terminal): Promise<number> {
-  const sides = await sidesOf(found, terminal, clientOptions(line, terminal))
-  if (line.has('json')) {
-    await terminal.print(json(sides.length === 0 ? found : { ...found, sides }))
-    return EXIT.done
-  }
+async function statusText(found: ClusterStatus, sides: readonly Side[]): Promise<readonly string[]> {
   const up = found.members.filter((member) => member.state === 'up').length
   const level = found.level === undefined ? '' : `, level ${found.level}`
   const node = found.answeredBy ?? 'the driver'
-  await terminal.print(`cluster ${found.cluster}: ${up} of ${found.members.length} nodes up${level} (seen by ${node})`)
-  if (found.mendedPieces > 0) {
-    const pieces = `${found.mendedPieces} damaged pieces of large payloads were replaced by copies from other nodes`
-    await terminal.print(`${pieces}: check the disk of ${node}`)
-  }
-  for (const { shard, failure } of found.groups) {
-    if (failure !== undefined) await terminal.print(`shard ${shard} has stopped on ${node}: ${failure}`)
-  }
-  const tables = [memberTable(found), sidesTable(sides), groupTable(found.groups)]
-  await terminal.print(`\n${tables.filter((table) => table !== '').join('\n\n')}`)
-  return EXIT.done
+  const pieces = `${found.mendedPieces} damaged pieces of large payloads were replaced by copies from other nodes`
+  const stopped = found.groups.filter(({ failure }) => failure !== undefined)
+  const tables = await Promise.all([memberTable(found), sidesTable(sides), groupTable(found.groups)])
+  return [
+    `cluster ${found.cluster}: ${up} of ${found.members.length} nodes up${level} (seen by ${node})`,
+    ...(found.mendedPieces > 0 ? [`${pieces}: check the disk of ${node}`] : []),
+    ...stopped.map(({ shard, failure }) => `shard ${shard} has stopped on ${node}: ${failure}`),
+    `\n${tables.filter((table) => table !== '').join('\n\n')}`,
+  ]
 }
 
-async function printMembers(found: ClusterStatus, line: CommandLine, terminal: Terminal): Promise<number> {
-  if (line.has('agreed')) await terminal.print(agreedMembers(found, line.has('json')))
-  else
-    await terminal.print(
-      line.has('json') ? json({ cluster: found.cluster, members: found.members }) : memberTable(found),
-    )
-  return EXIT.done
-}
-
-function agreedMembers({ cluster, membersVersion: version = 0, members: all }: ClusterStatus, isJson: boolean): string {
+function agreedMembers({ cluster, membersVersion: version = 0, members: all }: ClusterStatus): Result {
   const listed = all.map(({ node, isLeaving = false }) => ({ node, isLeaving }))
-  if (isJson) return json({ cluster, version, members: listed })
   const names = listed.map(({ node, isLeaving }) => (isLeaving ? `${node} (leaving)` : node))
-  return `version ${version} of the members: ${names.join(', ')}`
+  return { json: { cluster, version, members: listed }, text: `version ${version} of the members: ${names.join(', ')}` }
 }
 
-function memberTable({ members: all, groups }: ClusterStatus): string {
+function memberTable({ members: all, groups }: ClusterStatus): Promise<string> {
   const rows = all.map(({ node, address, state, generation, isLeaving, isDiskFull }) => {
     const leads = groups.filter((group) => group.leader === node).length
     const states = [state, ...(isLeaving ? ['leaving'] : []), ...(isDiskFull ? ['disk full'] : [])]
@@ -247,7 +219,7 @@ function memberTable({ members: all, groups }: ClusterStatus): string {
   return columns([['NODE', 'ADDRESS', 'STATE', 'GENERATION', 'LEADS'], ...rows])
 }
 
-function groupTable(groups: readonly GroupStatus[]): string {
+function groupTable(groups: readonly GroupStatus[]): Promise<string> {
   const rows = groups.map((group) => [
     String(group.group),
     String(group.shard),
@@ -259,7 +231,7 @@ function groupTable(groups: readonly GroupStatus[]): string {
   return columns([['GROUP', 'SHARD', 'LEADER', 'TERM', 'APPLIED/COMMITTED/LAST', 'REPLICAS'], ...rows])
 }
 
-async function printPlace(found: ClusterStatus, map: string, line: CommandLine, terminal: Terminal): Promise<number> {
+function placeOfKey(found: ClusterStatus, map: string, line: CommandLine, terminal: Terminal): Result {
   const key = line.parameter(0)
   const full = storedMapName(map, line, terminal)
   const group = isRanged(map)
@@ -275,27 +247,18 @@ async function printPlace(found: ClusterStatus, map: string, line: CommandLine, 
     leader: group?.leader,
     address: leader?.address,
     replicas: group?.replicas ?? [],
-    ...(group?.from === undefined ? {} : { from: group.from }),
-    ...(group?.home === undefined ? {} : { home: group.home }),
+    ...defined({ from: group?.from, home: group?.home }),
   }
-  if (line.has('json')) await terminal.print(json(place))
-  else {
-    const led =
-      leader === undefined
-        ? '(none: an election is under way, or a majority is down)'
-        : `${leader.node} at ${leader.address}`
-    await terminal.print(
-      columns([
-        ['key', `${key} in ${map}`],
-        ['shard', String(shard)],
-        ['group', String(group?.group ?? '(unknown)')],
-        ['leader', led],
-        ['replicas', place.replicas.join(', ')],
-        ['why', reasonOf({ map, key }, group)],
-      ]),
-    )
-  }
-  return EXIT.done
+  const led = leader && `${leader.node} at ${leader.address}`
+  const rows = [
+    ['key', `${key} in ${map}`],
+    ['shard', String(shard)],
+    ['group', String(group?.group ?? '(unknown)')],
+    ['leader', led ?? '(none: an election is under way, or a majority is down)'],
+    ['replicas', place.replicas.join(', ')],
+    ['why', reasonOf({ map, key }, group)],
+  ]
+  return { json: place, text: () => columns(rows) }
 }
 
 function hashedPlace({ groups }: ClusterStatus, map: string, key: string): GroupStatus | undefined {

@@ -4,12 +4,14 @@ import { badArgument } from '../../../../base/argument.ts'
 import type { ClusterStatus } from '../../../../contract/contract.ts'
 import { isServing } from '../../../../contract/model/status.ts'
 import { LONGEST_SPLIT_MS } from '../../../../telemetry/node/question.ts'
-import { addressesOf, CLIENT_FLAGS, CREDENTIAL_FLAGS, clientOptions, withClient } from '../../client/client-command.ts'
+import { addressesOf, CLIENT_FLAGS, CREDENTIAL_FLAGS, clientOptions, connect } from '../../client/client-command.ts'
 import type { NodeClient } from '../../line/clients.ts'
 import type { Command, Terminal } from '../../line/command.ts'
 import { type CommandLine, splitList } from '../../line/command-line.ts'
 import { EXIT } from '../../line/failure.ts'
-import { columns, elapsed, json } from '../../terminal/text.ts'
+import { forPeople, type Result } from '../../line/result.ts'
+import { columns } from '../../terminal/layout.ts'
+import { elapsed } from '../../terminal/text.ts'
 import { CALLS, type Call, type DrillNode, DrillRun, type Outcome, type Tally } from './drill-run.ts'
 
 /** The name of the cluster that `troupe dev` runs. */
@@ -42,11 +44,12 @@ all named 'troupe-drill', and are emptied at the end.`,
   run: drill,
 }
 
-async function drill(line: CommandLine, terminal: Terminal): Promise<number> {
+async function* drill(line: CommandLine, terminal: Terminal): AsyncGenerator<Result> {
   const seconds = line.count('seconds', LEAST_SECONDS) ?? 30
   if (seconds * 1000 > LONGEST_SPLIT_MS)
     throw line.wrong(`--seconds must be at most ${LONGEST_SPLIT_MS / 1000}, got ${seconds}`)
-  const status = await withClient(line, terminal, (client) => client.cluster.status())
+  const first = await connect(line, terminal)
+  const status = await first.cluster.status().finally(() => first.close())
   const cluster = line.text('cluster') ?? DEV_CLUSTER
   checkCluster(status, cluster)
   const apart = apartOf(status, splitList(line.parameter(0)))
@@ -62,12 +65,11 @@ async function drill(line: CommandLine, terminal: Terminal): Promise<number> {
     await run.prepare()
     const sides = [nodes.filter(({ isApart }) => !isApart), nodes.filter(({ isApart }) => isApart)]
     const [majority = '', minority = ''] = sides.map((side) => side.map(({ name }) => name).join(', '))
-    const text = `${minority} cannot reach ${majority} for ${seconds} s. The nodes end this by themselves.`
-    if (!line.has('json')) await terminal.print(text)
+    yield forPeople(`${minority} cannot reach ${majority} for ${seconds} s. The nodes end this by themselves.`)
     await run.split(seconds * 1000)
     const report = { cluster, seconds, sides: sides.map((side) => run.tally(side)), ...(await run.recovery()) }
-    await terminal.print(line.has('json') ? json(report) : reportText([majority, minority], report))
-    return report.recoveredMs === undefined ? EXIT.failed : EXIT.done
+    const exitCode = report.recoveredMs === undefined ? EXIT.failed : EXIT.done
+    yield { json: report, text: () => reportText([majority, minority], report), exitCode }
   } finally {
     await run.end()
   }
@@ -95,13 +97,14 @@ interface Report extends Awaited<ReturnType<DrillRun['recovery']>> {
   readonly sides: readonly Tally[]
 }
 
-function reportText(names: readonly string[], { sides, conflicts, recoveredMs, convergedMs }: Report): string {
+async function reportText(names: readonly string[], report: Report): Promise<string> {
+  const { sides, conflicts, recoveredMs, convergedMs } = report
   const rows = CALLS.map((call) => [TITLES[call], ...sides.map((tally) => outcomeText(tally[call]))])
   const back =
     recoveredMs === undefined ? 'Calls still fail on some nodes' : `All calls succeed again ${after(recoveredMs)}`
   const equal = convergedMs === undefined ? 'still differs' : `is equal on all nodes ${after(convergedMs)}`
   const keys = conflicts.length === 1 ? '1 key' : `${conflicts.length} keys`
-  return `\n${columns([['', ...names], ...rows])}\n
+  return `\n${await columns([['', ...names], ...rows])}\n
 ${back} the end of the cut. The eventually consistent map ${equal}.
 ${keys} of it had conflicting writes${conflicts.length === 0 ? '' : `: ${conflicts.join(', ')}`}.`
 }

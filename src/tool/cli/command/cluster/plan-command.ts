@@ -10,8 +10,9 @@ import {
 import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
 import type { Command } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
-import { EXIT } from '../../line/failure.ts'
-import { columns, elapsed, json, size } from '../../terminal/text.ts'
+import { defined } from '../../line/command-line.ts'
+import { columns } from '../../terminal/layout.ts'
+import { elapsed, size } from '../../terminal/text.ts'
 
 /** How many of the finished moves the text shows. */
 const MOST_FINISHED = 5
@@ -52,8 +53,7 @@ the whole cluster, also after restarts. While moves are paused, no node takes ov
     return withClient(line, terminal, async (client) => {
       if (change !== undefined) await client.cluster.changeMoves({ ...change, ...callOptions(line) })
       const plan = await client.cluster.moves({ adding, removing, ...callOptions(line) })
-      await terminal.print(line.has('json') ? json(plan) : describe(plan))
-      return EXIT.done
+      return { json: plan, text: () => describe(plan) }
     })
   },
 }
@@ -65,11 +65,7 @@ function changeOf(line: CommandLine): MoveChange | undefined {
   const bytesPerSecond = isNone('rate') ? Number.POSITIVE_INFINITY : rateOf(line)
   const concurrency = isNone('concurrency') ? Number.POSITIVE_INFINITY : line.count('concurrency', 1)
   if ((action ?? bytesPerSecond ?? concurrency) === undefined) return undefined
-  return {
-    ...(action === undefined ? {} : { action }),
-    ...(bytesPerSecond === undefined ? {} : { bytesPerSecond }),
-    ...(concurrency === undefined ? {} : { concurrency }),
-  }
+  return defined({ action, bytesPerSecond, concurrency })
 }
 
 function rateOf(line: CommandLine): number | undefined {
@@ -85,7 +81,7 @@ function rateOf(line: CommandLine): number | undefined {
   throw line.wrong(`--rate must be a size with a unit, such as 500kB or 20MB, or none, got '${given}'`)
 }
 
-function describe(plan: MovePlan): string {
+async function describe(plan: MovePlan): Promise<string> {
   const { moves, finished } = plan
   const rows = moves.map((move) => [
     String(move.shard),
@@ -97,8 +93,10 @@ function describe(plan: MovePlan): string {
   })
   return [
     summaryOf(plan),
-    ...(rows.length === 0 ? [] : [columns([['SHARD', 'MOVE', 'AT MOST'], ...rows])]),
-    ...(finished.length === 0 ? [] : [columns([['FINISHED', 'FROM SHARD', 'TO', 'KEYS', 'DIGEST'], ...certificates])]),
+    ...(rows.length === 0 ? [] : [await columns([['SHARD', 'MOVE', 'AT MOST'], ...rows])]),
+    ...(finished.length === 0
+      ? []
+      : [await columns([['FINISHED', 'FROM SHARD', 'TO', 'KEYS', 'DIGEST'], ...certificates])]),
   ].join('\n\n')
 }
 

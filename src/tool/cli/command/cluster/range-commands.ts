@@ -11,8 +11,7 @@ import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-comma
 import { storedMapName } from '../../client/map-name.ts'
 import type { Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
-import { EXIT } from '../../line/failure.ts'
-import { json } from '../../terminal/text.ts'
+import type { Results } from '../../line/result.ts'
 
 const MOVE_FLAGS = {
   ...CLIENT_FLAGS,
@@ -61,9 +60,7 @@ const resize: Command = {
     return withClient(line, terminal, async (client) => {
       const map = await findMap(client, { given, sharding: 'hash-range' }, line, terminal)
       await client.cluster.resize(map, shards, callOptions(line))
-      const text = `${map.name} has ${shards} ${shards === 1 ? 'shard' : 'shards'}`
-      await terminal.print(line.has('json') ? json({ map: map.name, shards }) : text)
-      return EXIT.done
+      return { json: { map: map.name, shards }, text: `${map.name} has ${shards} ${shards === 1 ? 'shard' : 'shards'}` }
     })
   },
 }
@@ -79,7 +76,7 @@ interface Border {
   readonly isChanged: boolean
 }
 
-function changeBorder(command: 'split' | 'merge', line: CommandLine, terminal: Terminal): Promise<number> {
+function changeBorder(command: 'split' | 'merge', line: CommandLine, terminal: Terminal): Results {
   const [given, key] = [line.text('map'), line.parameter(0)]
   if (given === undefined) throw line.wrong(`'${command}' needs --map MAP: a shard can have keys of several maps`)
   checkName('the name of a map', placeOf(given).name)
@@ -91,8 +88,7 @@ function changeBorder(command: 'split' | 'merge', line: CommandLine, terminal: T
     const hadBorder = hasBorder(await client.cluster.status(callOptions(line)), point)
     await client.cluster[command](map, key, callOptions(line))
     const border = { map: map.name, key: point.key, isChanged: hadBorder === (command === 'merge') }
-    await terminal.print(line.has('json') ? json(border) : borderText(command, border))
-    return EXIT.done
+    return { json: border, text: borderText(command, border) }
   })
 }
 

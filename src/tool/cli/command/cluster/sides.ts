@@ -4,7 +4,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Acceptance, ClusterStatus } from '../../../../contract/contract.ts'
 import { isServing } from '../../../../contract/model/status.ts'
 import type { ClientOptions, Terminal } from '../../line/command.ts'
-import { columns, elapsed } from '../../terminal/text.ts'
+import { columns } from '../../terminal/layout.ts'
+import { elapsed } from '../../terminal/text.ts'
 
 /** Nodes that reach each other. */
 export interface Side {
@@ -49,7 +50,7 @@ async function askAlone(
 }
 
 /** A table of what each side accepts; `''` if nodes of an earlier version do not tell. */
-export function sidesTable(sides: readonly Side[]): string {
+export async function sidesTable(sides: readonly Side[]): Promise<string> {
   const rows = sides.map(({ nodes, accepts }) => [nodes.join(' '), ...cells(accepts)])
   if (rows.length === 0) return ''
   return columns([['THESE NODES ACCEPT', 'STRONG MAPS', 'STALE READS', 'EVENTUAL MAPS', 'PAXOS MAPS'], ...rows])

@@ -1,9 +1,9 @@
 /** `troupe place` and `placements`: the nodes on which tenants are. */
 
-import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
+import { CLIENT_FLAGS, callOptions, onCluster } from '../../client/client-command.ts'
 import type { Command } from '../../line/command.ts'
-import { EXIT } from '../../line/failure.ts'
-import { columns, json } from '../../terminal/text.ts'
+import { defined } from '../../line/command-line.ts'
+import { columns } from '../../terminal/layout.ts'
 
 const place: Command = {
   name: 'place',
@@ -24,16 +24,13 @@ const place: Command = {
     `Other nodes have copies of the data too, and one of them leads while NODE is down. If NODE leaves the cluster, the
 tenant returns when a node of this name joins.`,
   ],
-  run: (line, terminal) =>
-    withClient(line, terminal, async (client) => {
-      const tenant = line.parameter(0)
-      const on = line.text('on')
-      if ((on === undefined) !== line.has('anywhere')) throw line.wrong("'place' needs either --on NODE or --anywhere")
-      await client.cluster.placeTenant(tenant, { ...callOptions(line), ...(on === undefined ? {} : { on }) })
-      const text = on === undefined ? `${tenant} can be on any node` : `${on} leads ${tenant}`
-      await terminal.print(line.has('json') ? json({ tenant, node: on ?? null }) : text)
-      return EXIT.done
-    }),
+  run: onCluster(async (client, line) => {
+    const [tenant, on] = [line.parameter(0), line.text('on')]
+    if ((on === undefined) !== line.has('anywhere')) throw line.wrong("'place' needs either --on NODE or --anywhere")
+    await client.cluster.placeTenant(tenant, { ...callOptions(line), ...defined({ on }) })
+    const text = on === undefined ? `${tenant} can be on any node` : `${on} leads ${tenant}`
+    return { json: { tenant, node: on ?? null }, text }
+  }),
 }
 
 const placements: Command = {
@@ -46,20 +43,17 @@ const placements: Command = {
     ['troupe placements --json', 'for programs'],
   ],
   notes: ["All other tenants share shards: 'troupe where' tells the shard of a key."],
-  run: (line, terminal) =>
-    withClient(line, terminal, async (client) => {
-      const placed = await client.cluster.placements(callOptions(line))
-      const rows = placed.map(({ tenant, node, shard, leader, replicas }) => [
-        tenant,
-        node,
-        String(shard),
-        leader ?? '(none)',
-        replicas.join(' '),
-      ])
-      const table = columns([['TENANT', 'ON', 'SHARD', 'LEADER', 'REPLICAS'], ...rows])
-      await terminal.print(line.has('json') ? json(placed) : table)
-      return EXIT.done
-    }),
+  run: onCluster(async (client, line) => {
+    const placed = await client.cluster.placements(callOptions(line))
+    const rows = placed.map(({ tenant, node, shard, leader, replicas }) => [
+      tenant,
+      node,
+      String(shard),
+      leader ?? '(none)',
+      replicas.join(' '),
+    ])
+    return { json: placed, text: () => columns([['TENANT', 'ON', 'SHARD', 'LEADER', 'REPLICAS'], ...rows]) }
+  }),
 }
 
 export const TENANT_COMMANDS: readonly Command[] = [place, placements]

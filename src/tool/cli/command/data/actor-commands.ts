@@ -3,12 +3,13 @@
 import type { ActorInfo, ProgramActors } from '../../../../api/actor/inspect/census.ts'
 import type { ActorRef } from '../../../../api/actor/process/actor-ref.ts'
 import { TroupeError } from '../../../../base/error.ts'
-import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
-import type { Client, Command, Terminal } from '../../line/command.ts'
+import { CLIENT_FLAGS, callOptions, onCluster } from '../../client/client-command.ts'
+import type { Client, Command } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
-import { EXIT } from '../../line/failure.ts'
+import type { Results } from '../../line/result.ts'
 import { JSON_VALUE_FLAG, parseValue } from '../../line/value.ts'
-import { columns, elapsed, json, show } from '../../terminal/text.ts'
+import { columns, inTree } from '../../terminal/layout.ts'
+import { elapsed, show } from '../../terminal/text.ts'
 
 const HEADS = ['ACTOR', 'NAME', 'ID', 'STATE', 'WAITING', 'OLDEST', 'HANDLED', 'RESTARTS']
 
@@ -27,14 +28,12 @@ actor wait in its thread, and are not counted. Of more than 1,000 actors of a pr
 are shown.`,
     'Actors belong to programs that use the cluster, not to its nodes. A program is shown from its first actor on.',
   ],
-  run: (line, terminal) =>
-    withClient(line, terminal, async (client) => {
-      const programs = await client.actors.list(callOptions(line))
-      const shown = programs.filter(({ isSilent, count, lost }) => isSilent || count + lost > 0)
-      for (const program of shown) await terminal.print(line.has('json') ? json(program) : programText(program))
-      if (shown.length === 0 && !line.has('json')) await terminal.print('no program has actors')
-      return EXIT.done
-    }),
+  run: onCluster(async (client, line) => {
+    const programs = await client.actors.list(callOptions(line))
+    const shown = programs.filter(({ isSilent, count, lost }) => isSilent || count + lost > 0)
+    const text = shown.length === 0 ? 'no program has actors' : () => Promise.all(shown.map(programText))
+    return { jsonLines: shown, text }
+  }),
 }
 
 const call: Command = {
@@ -47,13 +46,13 @@ const call: Command = {
     ['troupe call p4k2/7 add 5 --json-value', 'by its id, with the number 5'],
   ],
   notes: ['If the handler throws, the actor ends, as after any other call.'],
-  run: withActor(async (actor, line, terminal) => {
+  run: withActor(async (actor, line) => {
     const name = line.parameter(1)
     const given = line.parameters(2).map((text) => parseValue(line, text)) as never[]
     const handlers = actor.with(callOptions(line)).call
     if (handlers[name] === undefined) throw line.wrong(`${String(actor)} has no handler '${name}'`)
     const reply = await handlers[name](...given)
-    await terminal.print(line.has('json') ? json(reply) : show(reply))
+    return { jsonLines: [reply], text: () => show(reply) }
   }),
 }
 
@@ -64,12 +63,12 @@ const send: Command = {
   flags: { ...JSON_VALUE_FLAG, ...CLIENT_FLAGS },
   examples: [['troupe send printer "hello"', `to the actor's \`message\`, or to the mailbox of a process`]],
   notes: ['The command ends when the message is in the mailbox.'],
-  run: withActor(async (actor, line, terminal, client) => {
+  run: withActor(async (actor, line, client) => {
     actor.send(parseValue(line, line.parameter(1)))
     // Ask the actor's program something: signals to one program arrive in order, so the message is there when this
     // question is answered.
     await client.actors.find(actor.id, callOptions(line))
-    await terminal.print(line.has('json') ? json({ actor: actor.id }) : 'sent')
+    return { json: { actor: actor.id }, text: 'sent' }
   }),
 }
 
@@ -83,70 +82,39 @@ const stop: Command = {
     ['troupe stop visits --kill', 'even if it hangs'],
   ],
   notes: ['A supervisor may start the actor again.'],
-  run: withActor(async (actor, line, terminal) => {
+  run: withActor(async (actor, line) => {
     if (line.has('kill')) {
       actor.exit('kill')
       await actor.ended(callOptions(line))
     } else await actor.stop('normal', callOptions(line))
-    await terminal.print(line.has('json') ? json({ actor: actor.id }) : 'stopped')
+    return { json: { actor: actor.id }, text: 'stopped' }
   }),
 }
 
 export const ACTOR_COMMANDS: readonly Command[] = [list, call, send, stop]
 
-type Use = (actor: ActorRef, line: CommandLine, terminal: Terminal, client: Client) => Promise<void>
-
 /** Runs a command on the only actor with the given name or id. */
-function withActor(use: Use): Command['run'] {
-  return (line, terminal) =>
-    withClient(line, terminal, async (client) => {
-      const name = line.parameter(0)
-      const [actor, ...others] = await client.actors.find(name, callOptions(line))
-      if (actor === undefined)
-        throw new TroupeError(
-          'ACTOR_ENDED',
-          `no actor has the name or id '${name}': choose one that 'troupe actors' lists`,
-          {
-            details: { reason: 'noproc' },
-          },
-        )
-      if (others.length > 0) {
-        const ids = [actor, ...others].map(({ id }) => id)
-        throw new TroupeError('CONFLICT', `${ids.length} actors have the name '${name}': pass ${ids.join(' or ')}`, {
-          details: { actors: ids },
-        })
-      }
-      await use(actor, line, terminal, client)
-      return EXIT.done
-    })
+function withActor(use: (actor: ActorRef, line: CommandLine, client: Client) => Results): Command['run'] {
+  return onCluster(async (client, line) => {
+    const name = line.parameter(0)
+    const [actor, ...others] = await client.actors.find(name, callOptions(line))
+    if (actor === undefined) {
+      const message = `no actor has the name or id '${name}': choose one that 'troupe actors' lists`
+      throw new TroupeError('ACTOR_ENDED', message, { details: { reason: 'noproc' } })
+    }
+    if (others.length === 0) return use(actor, line, client)
+    const ids = [actor, ...others].map(({ id }) => id)
+    const message = `${ids.length} actors have the name '${name}': pass ${ids.join(' or ')}`
+    throw new TroupeError('CONFLICT', message, { details: { actors: ids } })
+  })
 }
 
-function programText({ program, isSilent, count, lost, actors }: ProgramActors): string {
+async function programText({ program, isSilent, count, lost, actors }: ProgramActors): Promise<string> {
   if (isSilent) return `PROGRAM ${program} does not answer: its event loop may be blocked`
   const head = `PROGRAM ${program}: ${count} actors, ${lost} lost messages`
   const more = count - actors.length
-  const rows = [HEADS, ...treeOf(actors).map(([actor, depth]) => rowOf(actor, depth))]
-  return [head, columns(rows), ...(more > 0 ? [`… and ${more} more`] : [])].join('\n')
-}
-
-/** Lists each actor below the actor that started it, with its depth in the tree. */
-function treeOf(actors: readonly ActorInfo[]): readonly (readonly [ActorInfo, number])[] {
-  const known = new Set(actors.map(({ id }) => id))
-  const children = new Map<string | undefined, ActorInfo[]>()
-  for (const actor of actors) {
-    const parent = actor.parent !== undefined && known.has(actor.parent) ? actor.parent : undefined
-    const siblings = children.get(parent)
-    if (siblings === undefined) children.set(parent, [actor])
-    else siblings.push(actor)
-  }
-  const listed: [ActorInfo, number][] = []
-  const open = (children.get(undefined) ?? []).map((actor): [ActorInfo, number] => [actor, 0]).reverse()
-  for (let next = open.pop(); next !== undefined; next = open.pop()) {
-    const [actor, depth] = next
-    listed.push(next)
-    for (const child of (children.get(actor.id) ?? []).toReversed()) open.push([child, depth + 1])
-  }
-  return listed
+  const rows = [HEADS, ...inTree(actors, (actor) => actor).map(([actor, depth]) => rowOf(actor, depth))]
+  return [head, await columns(rows), ...(more > 0 ? [`… and ${more} more`] : [])].join('\n')
 }
 
 function rowOf(actor: ActorInfo, depth: number): readonly string[] {

@@ -2,12 +2,13 @@
 
 import type { ConflictingValue, MapConflict } from '../../../../api/data/map/eventual-map.ts'
 import { eventualMap, settleConflict } from '../../../../api/data/map/map-kind.ts'
-import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
+import { CLIENT_FLAGS, callOptions, onCluster } from '../../client/client-command.ts'
 import { openerOf } from '../../client/dataset.ts'
 import type { Command } from '../../line/command.ts'
-import { EXIT } from '../../line/failure.ts'
+import { defined } from '../../line/command-line.ts'
+import { failed, forPeople } from '../../line/result.ts'
 import { givenValue, VALUE_FLAGS } from '../../line/value.ts'
-import { json, row, show } from '../../terminal/text.ts'
+import { row, show } from '../../terminal/text.ts'
 
 const list: Command = {
   name: 'conflicts',
@@ -26,20 +27,16 @@ const list: Command = {
     'A map that keeps the newest value shows the lost ones for a day.',
     'In a `crdt` value, each line ends with the path of its register.',
   ],
-  run: (line, terminal) =>
-    withClient(line, terminal, async (client) => {
-      const map = eventualMap(openerOf(client), { name: line.parameter(0) })
-      const prefix = line.text('prefix')
-      const limit = line.count('limit')
-      const options = { ...(prefix === undefined ? {} : { prefix }), ...(limit === undefined ? {} : { limit }) }
-      let keys = 0
-      for await (const conflict of map.conflicts({ ...callOptions(line), ...options })) {
-        keys++
-        await terminal.print(line.has('json') ? json(conflict) : conflictText(conflict))
-      }
-      if (!line.has('json')) await terminal.print(keys === 1 ? '1 key in conflict' : `${keys} keys in conflict`)
-      return EXIT.done
-    }),
+  run: onCluster(async function* (client, line) {
+    const map = eventualMap(openerOf(client), { name: line.parameter(0) })
+    const options = defined({ prefix: line.text('prefix'), limit: line.count('limit') })
+    let keys = 0
+    for await (const conflict of map.conflicts({ ...callOptions(line), ...options })) {
+      keys++
+      yield { json: conflict, text: () => conflictText(conflict) }
+    }
+    yield forPeople(keys === 1 ? '1 key in conflict' : `${keys} keys in conflict`)
+  }),
 }
 
 const settle: Command = {
@@ -56,18 +53,13 @@ const settle: Command = {
     ['troupe settle posts post-1 News --path /title', 'the other fields stay as they are'],
   ],
   notes: ['A value that somebody writes at the same time through another node stays, and is a new conflict.'],
-  run: (line, terminal) =>
-    withClient(line, terminal, async (client) => {
-      const [map, key] = [line.parameter(0), line.parameter(1)]
-      const resolution = { map, key, path: line.text('path'), value: await givenValue(line, 2, terminal) }
-      const replaced = await settleConflict(openerOf(client), resolution, callOptions(line))
-      if (replaced === 0) {
-        terminal.printError(`'${key}' has no conflict in ${map}`)
-        return EXIT.failed
-      }
-      await terminal.print(line.has('json') ? json({ map, key, replaced }) : `replaced ${replaced} values`)
-      return EXIT.done
-    }),
+  run: onCluster(async (client, line, terminal) => {
+    const [map, key] = [line.parameter(0), line.parameter(1)]
+    const resolution = { map, key, path: line.text('path'), value: await givenValue(line, 2, terminal) }
+    const replaced = await settleConflict(openerOf(client), resolution, callOptions(line))
+    if (replaced === 0) return failed(`'${key}' has no conflict in ${map}`)
+    return { json: { map, key, replaced }, text: `replaced ${replaced} values` }
+  }),
 }
 
 export const CONFLICT_COMMANDS: readonly Command[] = [list, settle]

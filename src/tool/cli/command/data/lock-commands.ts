@@ -2,21 +2,20 @@
 
 import { hostname } from 'node:os'
 import type { Lock, LockState, ReadWriteLockOptions } from '../../../../api/data/lock/lock.ts'
+import { aborted } from '../../../../call/aborts.ts'
 import {
   CLIENT_FLAGS,
   CREDENTIAL_FLAGS,
   callOptions,
   childEnvironment,
-  withClient,
+  onCluster,
 } from '../../client/client-command.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
-import { EXIT } from '../../line/failure.ts'
-import { CommandNotRunnable, runChild } from '../../terminal/child-process.ts'
-import { columns, json, row, show } from '../../terminal/text.ts'
-
-/** The exit code that shells report for a command that is not found. */
-const NOT_FOUND = 127
+import { defined } from '../../line/command-line.ts'
+import { failed, listing, type Result } from '../../line/result.ts'
+import { CommandNotRunnable, NOT_FOUND, runChild } from '../../terminal/child-process.ts'
+import { row, show } from '../../terminal/text.ts'
 
 const lock: Command = {
   name: 'lock',
@@ -48,7 +47,7 @@ the command's writes refuse lower tokens, because a suspended holder may write a
 If the lock is lost, because no node could be reached for its ttl, the command gets SIGTERM, after 5 s SIGKILL, and
 the exit code is 1.`,
   ],
-  run: (line, terminal) => withClient(line, terminal, (client) => holdLock(client, line, terminal)),
+  run: onCluster(holdLock),
 }
 
 const locks: Command = {
@@ -64,25 +63,25 @@ const locks: Command = {
     `The list includes semaphores and the offices of elections and singletons. VALUE is what the holder gave as its
 description.`,
   ],
-  run: (line, terminal) =>
-    withClient(line, terminal, (client) =>
-      line.has('watch') ? watchLock(client, line, terminal) : listLocks(client, line, terminal),
-    ),
+  run: onCluster((client, line, terminal) =>
+    line.has('watch') ? watchLock(client, line, terminal) : listLocks(client, line),
+  ),
 }
 
 export const LOCK_COMMANDS: readonly Command[] = [lock, locks]
 
-async function holdLock(client: Client, line: CommandLine, terminal: Terminal): Promise<number> {
+async function* holdLock(client: Client, line: CommandLine, terminal: Terminal): AsyncGenerator<Result> {
   const stop = terminal.interruption()
   const held = await acquired(client, line, stop)
-  if (held === undefined) return EXIT.done
+  if (held === undefined) return
   try {
-    const code =
-      line.command.length === 0
-        ? await holdUntilInterrupted(held, line, terminal, stop)
-        : await runWhileHolding(held, line, terminal, stop)
+    if (line.command.length > 0) yield await runWhileHolding(held, line, terminal, stop)
+    else {
+      const { name, token } = held
+      yield { json: { name, token }, text: `holding ${name} with token ${token} until Ctrl-C` }
+      await aborted(stop, held.signal)
+    }
     held.signal.throwIfAborted()
-    return code
   } finally {
     await held.release().catch(() => undefined)
   }
@@ -90,16 +89,13 @@ async function holdLock(client: Client, line: CommandLine, terminal: Terminal): 
 
 /** Acquires the lock. Undefined when the user has interrupted the wait. */
 async function acquired(client: Client, line: CommandLine, signal: AbortSignal): Promise<Lock | undefined> {
-  const ttl = line.milliseconds('ttl')
-  const lockDelay = line.milliseconds('lock-delay', 0)
   const options: ReadWriteLockOptions = {
     signal,
     timeout: line.milliseconds('timeout') ?? Number.POSITIVE_INFINITY,
     wait: !line.has('no-wait'),
     shared: line.has('shared'),
     value: `${hostname()} pid ${process.pid}`,
-    ...(ttl === undefined ? {} : { ttl }),
-    ...(lockDelay === undefined ? {} : { lockDelay }),
+    ...defined({ ttl: line.milliseconds('ttl'), lockDelay: line.milliseconds('lock-delay', 0) }),
   }
   try {
     return await client.lock(line.parameter(0), options)
@@ -109,20 +105,7 @@ async function acquired(client: Client, line: CommandLine, signal: AbortSignal):
   }
 }
 
-async function holdUntilInterrupted(
-  held: Lock,
-  line: CommandLine,
-  terminal: Terminal,
-  stop: AbortSignal,
-): Promise<number> {
-  const { name, token } = held
-  await terminal.print(line.has('json') ? json({ name, token }) : `holding ${name} with token ${token} until Ctrl-C`)
-  const end = AbortSignal.any([stop, held.signal])
-  if (!end.aborted) await new Promise((resolve) => end.addEventListener('abort', resolve, { once: true }))
-  return EXIT.done
-}
-
-async function runWhileHolding(held: Lock, line: CommandLine, terminal: Terminal, stop: AbortSignal): Promise<number> {
+async function runWhileHolding(held: Lock, line: CommandLine, terminal: Terminal, stop: AbortSignal): Promise<Result> {
   const isForeground = process.stdin.isTTY === true
   const asked = new AbortController()
   stop.addEventListener('abort', () => {
@@ -137,36 +120,30 @@ async function runWhileHolding(held: Lock, line: CommandLine, terminal: Terminal
       signal: AbortSignal.any([held.signal, asked.signal]),
       isForeground,
     })
-    return ended.exitCode
+    return { exitCode: ended.exitCode }
   } catch (error) {
     if (!(error instanceof CommandNotRunnable)) throw error
-    terminal.printError(`troupe: ${error.message}`)
-    return NOT_FOUND
+    return failed(`troupe: ${error.message}`, NOT_FOUND)
   }
 }
 
-async function listLocks(client: Client, line: CommandLine, terminal: Terminal): Promise<number> {
+async function listLocks(client: Client, line: CommandLine): Promise<Result> {
   const name = line.parameter(0)
   const all = await client.cluster.locks(callOptions(line))
   const found = all.filter((state) => name === '' || state.name === name)
-  if (line.has('json')) for (const state of found) await terminal.print(json(state))
-  else if (found.length === 0) await terminal.print(name === '' ? 'nothing is held' : `nobody holds ${name}`)
-  else await terminal.print(columns([['LOCK', 'TOKEN', 'WAITING', 'VALUE'], ...found.flatMap(lockRows)]))
-  return EXIT.done
+  const none = name === '' ? 'nothing is held' : `nobody holds ${name}`
+  return listing(found, none, [['LOCK', 'TOKEN', 'WAITING', 'VALUE'], ...found.flatMap(lockRows)])
 }
 
-async function watchLock(client: Client, line: CommandLine, terminal: Terminal): Promise<number> {
+async function* watchLock(client: Client, line: CommandLine, terminal: Terminal): AsyncGenerator<Result> {
   const name = line.parameter(0)
   if (name === '') throw line.wrong('--watch needs NAME, the lock to watch')
   const signal = terminal.interruption()
   try {
-    for await (const state of client.observe(name, { signal })) {
-      await terminal.print(line.has('json') ? json(state) : stateText(state))
-    }
+    for await (const state of client.observe(name, { signal })) yield { json: state, text: () => stateText(state) }
   } catch (error) {
     if (!signal.aborted) throw error
   }
-  return EXIT.done
 }
 
 function lockRows({ name, holders, waiting }: LockState): readonly string[][] {

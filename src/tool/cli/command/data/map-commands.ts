@@ -4,15 +4,16 @@ import type { MapChange, TroupeMap, Versioned } from '../../../../api/data/map/m
 import { defineMap } from '../../../../api/data/map/map.ts'
 import { hasCrdtValue, type KindEntry } from '../../../../api/data/map/map-kind.ts'
 import { checkName, placeOf } from '../../../../api/data/name.ts'
-import type { Written } from '../../../../contract/contract.ts'
-import { CLIENT_FLAGS, CREDENTIAL_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
+import { CLIENT_FLAGS, callOptions, onCluster, UNTIMED_FLAGS, withClient } from '../../client/client-command.ts'
 import { KIND_FLAG, mapNamed } from '../../client/dataset.ts'
 import { fullMapName } from '../../client/map-name.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
 import type { CommandLine, Flags } from '../../line/command-line.ts'
+import { defined } from '../../line/command-line.ts'
 import { EXIT } from '../../line/failure.ts'
+import { listing, type Result, type Results } from '../../line/result.ts'
 import { givenValue, VALUE_FLAGS } from '../../line/value.ts'
-import { columns, json, row, show } from '../../terminal/text.ts'
+import { row, show } from '../../terminal/text.ts'
 
 const READ_FLAG: Flags = {
   read: { value: 'LEVEL', help: 'linearizable (default), local, or the greatest age allowed, such as 500ms' },
@@ -45,18 +46,12 @@ that only read also accept the short name events, unless a map with keys has tha
 refuse a short name, and all refuse the name of an eventual or Paxos map without --kind. To reach an empty map that is
 sharded by hash beside these, call it events@+hash.`,
   ],
-  run: (line, terminal) =>
-    withClient(line, terminal, async (client) => {
-      const found = await client.cluster.maps(callOptions(line))
-      const shown = found.filter(({ name }) => line.has('own') || !name.startsWith('troupe/'))
-      if (line.has('json')) for (const map of shown) await terminal.print(json(map))
-      else if (shown.length === 0) await terminal.print('there are no maps')
-      else
-        await terminal.print(
-          columns([['MAP', 'KEYS', 'KIND'], ...shown.map(({ name, keys, kind }) => [name, String(keys), kind])]),
-        )
-      return EXIT.done
-    }),
+  run: onCluster(async (client, line) => {
+    const found = await client.cluster.maps(callOptions(line))
+    const shown = found.filter(({ name }) => line.has('own') || !name.startsWith('troupe/'))
+    const rows = shown.map(({ name, keys, kind }) => [name, String(keys), kind])
+    return listing(shown, 'there are no maps', [['MAP', 'KEYS', 'KIND'], ...rows])
+  }),
 }
 
 const get: Command = {
@@ -114,11 +109,10 @@ const clear: Command = {
   flags: { yes: { help: 'confirm the deletion (required)' }, ...CLIENT_FLAGS },
   examples: [['troupe map clear users --yes', 'however many keys it has']],
   notes: ['Prints the number of deleted keys. Keys that are written at the same time may stay.'],
-  run: withMap('change', async (map, line, terminal) => {
+  run: withMap('change', async (map, line) => {
     if (!line.has('yes')) throw line.wrong(`'map clear' cannot be undone: confirm it with --yes`)
     const keys = await map.clear(callOptions(line))
-    await terminal.print(line.has('json') ? json({ map: map.name, keys }) : `deleted ${keys} keys`)
-    return EXIT.done
+    return { json: { map: map.name, keys }, text: `deleted ${keys} keys` }
   }),
 }
 
@@ -154,11 +148,7 @@ const watch: Command = {
     ...PREFIX_FLAG,
     from: { value: 'POSITION', help: 'begin after this revision or cursor; default: now' },
     limit: { value: 'N', help: 'end after N changes' },
-    connect: CLIENT_FLAGS.connect,
-    ...CREDENTIAL_FLAGS,
-    namespace: CLIENT_FLAGS.namespace,
-    json: CLIENT_FLAGS.json,
-    help: CLIENT_FLAGS.help,
+    ...UNTIMED_FLAGS,
   },
   examples: [
     ['troupe map watch users', 'from now on'],
@@ -176,7 +166,7 @@ type AnyMap = TroupeMap<unknown>
 /** Runs a command on the map that its first parameter names. */
 function withMap(
   access: 'read' | 'change',
-  use: (map: AnyMap, line: CommandLine, terminal: Terminal) => Promise<number>,
+  use: (map: AnyMap, line: CommandLine, terminal: Terminal) => Results,
 ): Command['run'] {
   return (line, terminal) => {
     const given = { name: line.parameter(0), isChanged: access === 'change' }
@@ -191,110 +181,68 @@ function withMap(
   }
 }
 
-async function getValue(map: AnyMap, line: CommandLine, terminal: Terminal): Promise<number> {
+async function getValue(map: AnyMap, line: CommandLine): Promise<Result> {
   const key = line.parameter(1)
-  const found: (Versioned<unknown> & Pick<KindEntry, 'others'>) | undefined = await map.get(key, {
-    ...callOptions(line),
-    ...readOption(line),
-  })
-  if (line.has('json')) {
-    const { value, revision, receipt } = found ?? { value: null, revision: 0n, receipt: undefined }
-    await terminal.print(json({ map: map.name, key, value, others: found?.others, revision, receipt }))
-  } else if (found !== undefined) {
-    await terminal.print(show(found.value))
-    noteOthers({ key, ...found }, terminal)
-  } else terminal.printError(`'${key}' has no value in ${map.name}`)
-  return found === undefined ? EXIT.failed : EXIT.done
+  const options = { ...callOptions(line), ...defined({ read: line.readLevel('read') }) }
+  const found: (Versioned<unknown> & Pick<KindEntry, 'others'>) | undefined = await map.get(key, options)
+  const { value, revision, receipt } = found ?? { value: null, revision: 0n, receipt: undefined }
+  const json = { map: map.name, key, value, others: found?.others, revision, receipt }
+  if (found === undefined) return { json, note: `'${key}' has no value in ${map.name}`, exitCode: EXIT.failed }
+  return { json, text: () => show(value), note: conflictNote({ key, ...found }) }
 }
 
-async function setValue(map: AnyMap, line: CommandLine, terminal: Terminal): Promise<number> {
+async function setValue(map: AnyMap, line: CommandLine, terminal: Terminal): Promise<Result> {
   const key = line.parameter(1)
-  const value = await givenValue(line, 2, terminal)
-  const written = await map.set(key, value, { ...callOptions(line), ...ifRevisionOption(line) })
-  await terminal.print(
-    line.has('json')
-      ? json({ map: map.name, key, ...plain(written) })
-      : written.revision === 0n
-        ? 'written'
-        : `revision ${written.revision}`,
-  )
-  return EXIT.done
+  const { revision, receipt } = await map.set(key, await givenValue(line, 2, terminal), writeOptions(line))
+  return { json: { map: map.name, key, revision, receipt }, text: revision === 0n ? 'written' : `revision ${revision}` }
 }
 
-async function deleteKey(map: AnyMap, line: CommandLine, terminal: Terminal): Promise<number> {
+async function deleteKey(map: AnyMap, line: CommandLine): Promise<Result> {
   const key = line.parameter(1)
-  const { existed, ...written } = await map.delete(key, { ...callOptions(line), ...ifRevisionOption(line) })
-  const at = written.revision === 0n ? '' : ` at revision ${written.revision}`
-  if (line.has('json')) await terminal.print(json({ map: map.name, key, existed, ...plain(written) }))
-  else await terminal.print(existed ? `deleted${at}` : `'${key}' had no value in ${map.name}`)
-  return EXIT.done
+  const { existed, revision, receipt } = await map.delete(key, writeOptions(line))
+  const at = revision === 0n ? '' : ` at revision ${revision}`
+  const text = existed ? `deleted${at}` : `'${key}' had no value in ${map.name}`
+  return { json: { map: map.name, key, existed, revision, receipt }, text }
 }
 
-async function scanMap(map: AnyMap, line: CommandLine, terminal: Terminal): Promise<number> {
-  const prefix = line.text('prefix')
-  const from = line.text('from')
-  const until = line.text('until')
-  const limit = line.count('limit')
+async function* scanMap(map: AnyMap, line: CommandLine): AsyncGenerator<Result> {
   const entries = map.scan({
     ...callOptions(line),
-    ...readOption(line),
-    ...(prefix === undefined ? {} : { prefix }),
-    ...(from === undefined ? {} : { from }),
-    ...(until === undefined ? {} : { until }),
-    ...(limit === undefined ? {} : { limit }),
-    ...(line.has('reverse') ? { reverse: true } : {}),
+    ...defined({ prefix: line.text('prefix'), from: line.text('from'), until: line.text('until') }),
+    ...defined({ limit: line.count('limit'), read: line.readLevel('read'), reverse: line.has('reverse') || undefined }),
   })
   for await (const entry of entries) {
     const { key } = entry
-    if (hasCrdtValue(entry)) await terminal.print(line.has('json') ? json({ key }) : row(key, '(crdt value)'))
-    else await terminal.print(line.has('json') ? json(entry) : row(key, show(entry.value)))
-    if (!line.has('json')) noteOthers(entry, terminal)
+    if (hasCrdtValue(entry)) yield { json: { key }, text: row(key, '(crdt value)'), note: conflictNote(entry) }
+    else yield { json: entry, text: () => row(key, show(entry.value)), note: conflictNote(entry) }
   }
-  return EXIT.done
 }
 
-function noteOthers({ key, others }: KindEntry, terminal: Terminal): void {
-  if (others !== undefined)
-    terminal.printError(`troupe: '${key}' has ${others.length + 1} values in conflict: --json prints all of them`)
+function conflictNote({ key, others }: KindEntry): string | undefined {
+  return others && `troupe: '${key}' has ${others.length + 1} values in conflict: --json prints all of them`
 }
 
-async function watchMap(map: AnyMap, line: CommandLine, terminal: Terminal): Promise<number> {
+async function* watchMap(map: AnyMap, line: CommandLine, terminal: Terminal): AsyncGenerator<Result> {
   const signal = terminal.interruption()
-  const prefix = line.text('prefix')
   const position = line.text('from')
   const from = position !== undefined && /^\d+$/.test(position) ? BigInt(position) : position
   const limit = line.count('limit', 1) ?? Number.POSITIVE_INFINITY
-  const changes = map.watch({
-    signal,
-    ...(prefix === undefined ? {} : { prefix }),
-    ...(from === undefined ? {} : { from }),
-  })
+  const changes = map.watch({ signal, ...defined({ prefix: line.text('prefix'), from }) })
   let seen = 0
   try {
     for await (const change of changes) {
-      await terminal.print(line.has('json') ? json(change) : changeText(change))
+      yield { json: change, text: () => changeText(change) }
       if (++seen >= limit) break
     }
   } catch (error) {
     if (!signal.aborted) throw error
   }
-  return EXIT.done
 }
 
 function changeText(change: MapChange<unknown>): string {
   return change.type === 'set' ? row('set', change.key, show(change.value)) : row('delete', change.key)
 }
 
-function plain({ revision, receipt }: Written): Written {
-  return { revision, receipt }
-}
-
-function readOption(line: CommandLine): { readonly read?: NonNullable<ReturnType<CommandLine['readLevel']>> } {
-  const read = line.readLevel('read')
-  return read === undefined ? {} : { read }
-}
-
-function ifRevisionOption(line: CommandLine): { readonly ifRevision?: bigint } {
-  const ifRevision = line.revision('if-revision')
-  return ifRevision === undefined ? {} : { ifRevision }
+function writeOptions(line: CommandLine): { readonly timeout?: number; readonly ifRevision?: bigint } {
+  return { ...callOptions(line), ...defined({ ifRevision: line.revision('if-revision') }) }
 }

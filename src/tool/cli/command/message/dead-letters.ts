@@ -4,9 +4,10 @@ import { type DeadLetterOptions, type DeadLetterProgress, REASONS } from '../../
 import { callOptions } from '../../client/client-command.ts'
 import type { Terminal } from '../../line/command.ts'
 import type { CommandLine, Flags } from '../../line/command-line.ts'
+import { defined } from '../../line/command-line.ts'
 import { EXIT } from '../../line/failure.ts'
+import type { Result } from '../../line/result.ts'
 import { headersOf } from '../../line/value.ts'
-import { json } from '../../terminal/text.ts'
 
 const REPORT_MS = 1000
 
@@ -24,13 +25,13 @@ export const DEAD_LETTER_FLAGS: Flags = {
 export const DEAD_LETTER_NOTE = `Progress is on standard error. Ctrl-C stops the command. Each dead letter is then
 either done or unchanged, and the same command continues with the rest.`
 
-/** Runs `work` on dead letters, and prints its progress and the number of dead letters that it has changed. */
+/** Runs `work` on dead letters, prints its progress, and returns the number of dead letters that it has changed. */
 export async function workThrough(
   line: CommandLine,
   terminal: Terminal,
   done: 'redriven' | 'moved' | 'removed',
   work: (options: DeadLetterOptions) => Promise<number>,
-): Promise<number> {
+): Promise<Result> {
   const signal = terminal.interruption()
   let reportAt = Date.now() + REPORT_MS
   let last: DeadLetterProgress | undefined
@@ -43,30 +44,23 @@ export async function workThrough(
   try {
     const count = await work({ ...selectionOf(line), signal, onProgress })
     const word = line.has('dry-run') ? 'matched' : done
-    await terminal.print(line.has('json') ? json({ [word]: count }) : `${count} ${word}`)
-    return EXIT.done
+    return { json: { [word]: count }, text: `${count} ${word}` }
   } catch (error) {
     if (!signal.aborted || error !== signal.reason) throw error
     const count = last?.changed ?? 0
-    await terminal.print(line.has('json') ? json({ [done]: count, isStopped: true }) : `stopped: ${count} ${done}`)
-    return EXIT.failed
+    return { json: { [done]: count, isStopped: true }, text: `stopped: ${count} ${done}`, exitCode: EXIT.failed }
   }
 }
 
 function selectionOf(line: CommandLine): DeadLetterOptions {
-  const reason = line.choice('reason', REASONS)
-  const [error, key] = [line.text('error'), line.text('key')]
-  const [diedAfter, diedBefore] = [line.time('died-after'), line.time('died-before')]
-  const limit = line.count('limit')
-  return {
-    ...callOptions(line),
-    ...headersOf(line),
-    ...(reason === undefined ? {} : { reason }),
-    ...(error === undefined ? {} : { error }),
-    ...(key === undefined ? {} : { key }),
-    ...(diedAfter === undefined ? {} : { diedAfter }),
-    ...(diedBefore === undefined ? {} : { diedBefore }),
-    ...(limit === undefined ? {} : { limit }),
-    ...(line.has('dry-run') ? { dryRun: true } : {}),
-  }
+  const selection = defined({
+    reason: line.choice('reason', REASONS),
+    error: line.text('error'),
+    key: line.text('key'),
+    diedAfter: line.time('died-after'),
+    diedBefore: line.time('died-before'),
+    limit: line.count('limit'),
+    dryRun: line.has('dry-run') || undefined,
+  })
+  return { ...callOptions(line), ...headersOf(line), ...selection }
 }

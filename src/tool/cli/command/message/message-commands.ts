@@ -7,11 +7,13 @@ import { LATEST_MS } from '../../../../base/argument.ts'
 import type { MessageHolder } from '../../../../contract/contract.ts'
 import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
 import { existingQueue } from '../../client/dataset.ts'
-import type { Command, Terminal } from '../../line/command.ts'
+import type { Command } from '../../line/command.ts'
 import type { CommandLine, Flags } from '../../line/command-line.ts'
-import { EXIT } from '../../line/failure.ts'
+import { defined } from '../../line/command-line.ts'
+import { failed, type Result } from '../../line/result.ts'
 import { givenValue, HEADER_FLAGS, headersOf, parseValue, VALUE_FLAGS } from '../../line/value.ts'
-import { columns, elapsed, json, row, show } from '../../terminal/text.ts'
+import { columns } from '../../terminal/layout.ts'
+import { elapsed, row, show } from '../../terminal/text.ts'
 import { withQueue } from './queue-commands.ts'
 import { sendLines } from './send-lines.ts'
 
@@ -60,13 +62,15 @@ names it, and says from which line on nothing was sent.`,
     const options = sendOptions(line)
     return withClient(line, terminal, async (client) => {
       const queue = client.queue(existingQueue(line.parameter(0)))
-      if (!line.has('lines')) return sendOne(queue, options, line, terminal)
+      if (!line.has('lines')) {
+        const sent = await queue.send(await givenValue(line, 1, terminal), options)
+        return { json: { queue: queue.name, ...sent }, text: sent.isDuplicate ? `${sent.id} (sent before)` : sent.id }
+      }
       const sent = await sendLines(line, terminal, {
         parse: (text, what) => parseValue(line, text, what),
         send: (values) => queue.sendAll(values, options),
       })
-      await terminal.print(line.has('json') ? json({ queue: queue.name, sent }) : `${sent} sent`)
-      return EXIT.done
+      return { json: { queue: queue.name, sent }, text: `${sent} sent` }
     })
   },
 }
@@ -90,7 +94,7 @@ const peek: Command = {
 and a message that a worker has ('leased') has the worker's name, the attempt, and how long that has taken so far.
 Messages that are not due yet come last, with the time of their next attempt.`,
   ],
-  run: withQueue(async (queue, line, terminal) => {
+  run: withQueue(async function* (queue, line, terminal) {
     const wanted = line.choice('state', STATES)
     const limit = line.count('limit') ?? PEEK_LIMIT
     // Read one more message, to learn whether the list is whole.
@@ -99,7 +103,7 @@ Messages that are not due yet come last, with the time of their next attempt.`,
       if (left === 0) break
       for await (const message of queue.peek({ ...callOptions(line), state, limit: left })) {
         left -= 1
-        if (left > 0) await terminal.print(line.has('json') ? json(message) : messageText(message))
+        if (left > 0) yield { json: message, text: () => messageText(message) }
       }
     }
     if (left === 0 && !line.has('limit'))
@@ -107,7 +111,6 @@ Messages that are not due yet come last, with the time of their next attempt.`,
     const { dead } = wanted === undefined ? await queue.stats(callOptions(line)) : { dead: 0 }
     if (dead > 0)
       terminal.printError(`troupe: dead letters: ${dead}. See 'troupe queue peek ${queue.name} --state dead'`)
-    return EXIT.done
   }),
 }
 
@@ -118,11 +121,10 @@ const inspect: Command = {
   flags: { ...NAME_FLAGS, ...CLIENT_FLAGS },
   examples: [['troupe queue inspect emails 3.1700000000000000', 'all that is known about the message']],
   notes: ['If there is no such message, the exit code is 1.'],
-  run: withQueue(async (queue, line, terminal) => {
+  run: withQueue(async (queue, line) => {
     const found = await queue.inspect(nameOf(line), callOptions(line))
-    if (found === undefined) return reportMissing(queue, line, terminal)
-    await terminal.print(line.has('json') ? json(found) : columns(factsOf(found)))
-    return EXIT.done
+    if (found === undefined) return missing(queue, line)
+    return { json: found, text: () => columns(factsOf(found)) }
   }),
 }
 
@@ -141,17 +143,16 @@ const move: Command = {
     ['troupe queue move emails 3.1700000000000000 --at 2031-12-24T18:00Z', 'deliver later'],
   ],
   notes: ['If there is no such message, or it is a dead letter, the exit code is 1.'],
-  run: withQueue(async (queue, line, terminal) => {
+  run: withQueue(async (queue, line) => {
     const delay = line.milliseconds('delay', 0)
     const at = line.time('at') ?? (delay === undefined ? undefined : Date.now() + delay)
     if (at === undefined || (delay !== undefined && line.has('at'))) {
       throw line.wrong(`'queue move' needs either --at or --delay`)
     }
     const name = nameOf(line)
-    if (!(await queue.move(name, { at }, callOptions(line)))) return reportMissing(queue, line, terminal)
+    if (!(await queue.move(name, { at }, callOptions(line)))) return missing(queue, line)
     const facts = { ...(typeof name === 'string' ? { id: name } : name), dueAt: at }
-    await terminal.print(line.has('json') ? json(facts) : `due at ${new Date(at).toISOString()}`)
-    return EXIT.done
+    return { json: facts, text: `due at ${new Date(at).toISOString()}` }
   }),
 }
 
@@ -165,10 +166,9 @@ const remove: Command = {
     ['troupe queue remove emails --deduplicate welcome-ann', 'by the id that its sender chose'],
   ],
   notes: ['If there is no such message, the exit code is 1.'],
-  run: withQueue(async (queue, line, terminal) => {
-    if (!(await queue.remove(nameOf(line), callOptions(line)))) return reportMissing(queue, line, terminal)
-    await terminal.print(line.has('json') ? json({ removed: 1 }) : '1 removed')
-    return EXIT.done
+  run: withQueue(async (queue, line) => {
+    if (!(await queue.remove(nameOf(line), callOptions(line)))) return missing(queue, line)
+    return { json: { removed: 1 }, text: '1 removed' }
   }),
 }
 
@@ -180,23 +180,9 @@ function nameOf(line: CommandLine): MessageName {
   return deduplicate === undefined ? id : { deduplicate }
 }
 
-function reportMissing(queue: TroupeQueue<unknown>, line: CommandLine, terminal: Terminal): number {
-  terminal.printError(
-    `there is no message '${line.text('deduplicate') ?? line.parameter(1)}' in ${queue.name}: it is done, was removed, or never existed`,
-  )
-  return EXIT.failed
-}
-
-async function sendOne(
-  queue: TroupeQueue<unknown>,
-  options: SendOptions,
-  line: CommandLine,
-  terminal: Terminal,
-): Promise<number> {
-  const sent = await queue.send(await givenValue(line, 1, terminal), options)
-  if (line.has('json')) await terminal.print(json({ queue: queue.name, ...sent }))
-  else await terminal.print(sent.isDuplicate ? `${sent.id} (sent before)` : sent.id)
-  return EXIT.done
+function missing(queue: TroupeQueue<unknown>, line: CommandLine): Result {
+  const name = line.text('deduplicate') ?? line.parameter(1)
+  return failed(`there is no message '${name}' in ${queue.name}: it is done, was removed, or never existed`)
 }
 
 function sendOptions(line: CommandLine): SendOptions {
@@ -208,8 +194,7 @@ function sendOptions(line: CommandLine): SendOptions {
     priority: line.count('priority'),
     deduplicate: line.text('deduplicate'),
   }
-  const set = Object.entries(given).filter(([, value]) => value !== undefined)
-  return { ...callOptions(line), ...headersOf(line), ...Object.fromEntries(set) }
+  return { ...callOptions(line), ...headersOf(line), ...defined(given) }
 }
 
 function messageText(message: InspectedQueueMessage): string {

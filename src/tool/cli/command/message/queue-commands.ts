@@ -1,16 +1,17 @@
-/** `troupe queues`, and the commands on whole queues: `stats`, `pause`, `resume`, `purge` and `delete`. */
+/** `troupe queues`, and the commands on whole queues: `stats`, `pause`, `resume`, `purge`, `delete` and `redrive`. */
 
 import type { TroupeQueue } from '../../../../api/message/queue/troupe-queue.ts'
 import type { NamedQueueStats, QueueStats } from '../../../../contract/contract.ts'
-import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
+import { CLIENT_FLAGS, callOptions, onCluster, withClient } from '../../client/client-command.ts'
 import { checkQueue, existingQueue } from '../../client/dataset.ts'
 import type { Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
-import { EXIT } from '../../line/failure.ts'
-import { columns, elapsed, json, row } from '../../terminal/text.ts'
+import { defined } from '../../line/command-line.ts'
+import { listing, type Results } from '../../line/result.ts'
+import { elapsed, row } from '../../terminal/text.ts'
 import { DEAD_LETTER_FLAGS, DEAD_LETTER_NOTE, workThrough } from './dead-letters.ts'
 
-type Use = (queue: TroupeQueue<unknown>, line: CommandLine, terminal: Terminal) => Promise<number>
+type Use = (queue: TroupeQueue<unknown>, line: CommandLine, terminal: Terminal) => Results
 
 const WHAT = ['waiting', 'dead', 'all'] as const
 
@@ -26,15 +27,11 @@ if no worker runs, and 'troupe doctor' finds other causes. DELAYED counts messag
 their next attempt.`,
     'A queue exists after the first message was sent to it, or the first worker has started.',
   ],
-  run: (line, terminal) =>
-    withClient(line, terminal, async (client) => {
-      const found = await client.cluster.queueStats(callOptions(line))
-      const heads = ['QUEUE', 'WAITING', 'DELAYED', 'UNDER WAY', 'DEAD', 'OLDEST', 'WORKERS', 'STATE']
-      if (line.has('json')) for (const queue of found) await terminal.print(json(queue))
-      else if (found.length === 0) await terminal.print('there are no queues')
-      else await terminal.print(columns([heads, ...found.map(rowOf)]))
-      return EXIT.done
-    }),
+  run: onCluster(async (client, line) => {
+    const found = await client.cluster.queueStats(callOptions(line))
+    const heads = ['QUEUE', 'WAITING', 'DELAYED', 'UNDER WAY', 'DEAD', 'OLDEST', 'WORKERS', 'STATE']
+    return listing(found, 'there are no queues', [heads, ...found.map(rowOf)])
+  }),
 }
 
 const stats: Command = {
@@ -44,11 +41,9 @@ const stats: Command = {
   flags: CLIENT_FLAGS,
   examples: [['troupe queue stats emails', 'counts and workers']],
   notes: ['A worker that hangs has a last poll that is long ago.'],
-  run: withQueue(async (queue, line, terminal) => {
+  run: withQueue(async (queue, line) => {
     const found = await queue.stats(callOptions(line))
-    if (line.has('json')) await terminal.print(json(found))
-    else for (const text of statsText(found)) await terminal.print(text)
-    return EXIT.done
+    return { json: found, text: statsText(found) }
   }),
 }
 
@@ -59,10 +54,9 @@ const pause: Command = {
   flags: CLIENT_FLAGS,
   examples: [['troupe queue pause emails', 'messages can still be sent']],
   notes: ['Handlers that run may finish.'],
-  run: withQueue(async (queue, line, terminal) => {
+  run: withQueue(async (queue, line) => {
     await queue.pause(callOptions(line))
-    await terminal.print(line.has('json') ? json({ queue: queue.name, isPaused: true }) : 'paused')
-    return EXIT.done
+    return { json: { queue: queue.name, isPaused: true }, text: 'paused' }
   }),
 }
 
@@ -73,10 +67,9 @@ const resume: Command = {
   flags: CLIENT_FLAGS,
   examples: [['troupe queue resume emails', 'after a pause']],
   notes: [],
-  run: withQueue(async (queue, line, terminal) => {
+  run: withQueue(async (queue, line) => {
     await queue.resume(callOptions(line))
-    await terminal.print(line.has('json') ? json({ queue: queue.name, isPaused: false }) : 'resumed')
-    return EXIT.done
+    return { json: { queue: queue.name, isPaused: false }, text: 'resumed' }
   }),
 }
 
@@ -100,8 +93,7 @@ const purge: Command = {
     const other = Object.keys(DEAD_LETTER_FLAGS).find((flag) => line.has(flag))
     if (other !== undefined) throw line.wrong(`--${other} needs --what dead`)
     const count = await queue.purge(what, callOptions(line))
-    await terminal.print(line.has('json') ? json({ removed: count }) : `${count} removed`)
-    return EXIT.done
+    return { json: { removed: count }, text: `${count} removed` }
   }),
 }
 
@@ -115,15 +107,47 @@ const remove: Command = {
     `Fails with CONFLICT while the queue has workers or schedules: end them first. Prints the number of removed
 messages.`,
   ],
-  run: withQueue(async (queue, line, terminal) => {
+  run: withQueue(async (queue, line) => {
     if (!line.has('yes')) throw line.wrong(`'queue delete' cannot be undone: confirm it with --yes`)
     const count = await queue.delete(callOptions(line))
-    await terminal.print(line.has('json') ? json({ queue: queue.name, removed: count }) : `deleted, ${count} removed`)
-    return EXIT.done
+    return { json: { queue: queue.name, removed: count }, text: `deleted, ${count} removed` }
   }),
 }
 
-export const QUEUE_COMMANDS: readonly Command[] = [list, stats, pause, resume, purge, remove]
+const redrive: Command = {
+  name: 'queue redrive',
+  summary: 'send dead letters back to the queue, or to another one',
+  parameters: ['QUEUE'],
+  flags: {
+    ...DEAD_LETTER_FLAGS,
+    to: { value: 'QUEUE', help: 'move them to the end of this queue, which must exist' },
+    rate: { value: 'N', help: 'send at most N per second' },
+    ...CLIENT_FLAGS,
+  },
+  examples: [
+    ['troupe queue redrive emails --reason attempts --rate 100', '100 per second'],
+    ['troupe queue redrive emails --error ECONNREFUSED --dry-run', 'how many have this error'],
+    [`troupe queue redrive emails --error 'no such user' --to bounced`, 'to another queue'],
+  ],
+  notes: ['The oldest come first, and their attempts start at 0 again. Prints their number.', DEAD_LETTER_NOTE],
+  run: (line, terminal) => {
+    const definition = existingQueue(line.parameter(0))
+    const target = line.text('to')
+    const to = target === undefined ? undefined : existingQueue(target)
+    return withClient(line, terminal, async (client) => {
+      for (const { name } of to === undefined ? [definition] : [definition, to])
+        await checkQueue(client, name, callOptions(line))
+      const messages = line.count('rate', 1)
+      const more = defined({ rate: messages === undefined ? undefined : { messages, per: 1000 }, to })
+      const queue = client.queue(definition)
+      return workThrough(line, terminal, to === undefined ? 'redriven' : 'moved', (options) =>
+        queue.redrive({ ...options, ...more }),
+      )
+    })
+  },
+}
+
+export const QUEUE_COMMANDS: readonly Command[] = [list, stats, pause, resume, purge, remove, redrive]
 
 /** Runs a command on a queue that must exist. */
 export function withQueue(use: Use): Command['run'] {

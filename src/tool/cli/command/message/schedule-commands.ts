@@ -2,13 +2,13 @@
 
 import { MISSED, OVERLAPS, type ScheduleState } from '../../../../api/message/schedule/schedule.ts'
 import { nextFirings } from '../../../../platform/next-firings.ts'
-import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
+import { CLIENT_FLAGS, callOptions, onCluster, withClient } from '../../client/client-command.ts'
 import { existingQueue } from '../../client/dataset.ts'
-import type { Client, Command } from '../../line/command.ts'
-import type { CommandLine } from '../../line/command-line.ts'
-import { EXIT } from '../../line/failure.ts'
+import type { Command } from '../../line/command.ts'
+import { defined } from '../../line/command-line.ts'
+import { failed, listing, type Result } from '../../line/result.ts'
 import { givenValue, HEADER_FLAGS, headersOf, VALUE_FLAGS } from '../../line/value.ts'
-import { columns, elapsed, json, show } from '../../terminal/text.ts'
+import { elapsed, show } from '../../terminal/text.ts'
 import { hasTime, TIME_FLAGS, timeOf, timeText } from './schedule-time.ts'
 
 const list: Command = {
@@ -21,17 +21,11 @@ const list: Command = {
     `MISSED counts the times that passed without a message, because no leader ran or the schedule was paused. SKIPPED counts
 those at which the last message was not done.`,
   ],
-  run: (line, terminal) =>
-    withClient(line, terminal, async (client) => {
-      const found = await client.schedules.list(callOptions(line))
-      if (line.has('json')) for (const schedule of found) await terminal.print(json(schedule))
-      else if (found.length === 0) await terminal.print('there are no schedules')
-      else {
-        const heads = ['QUEUE', 'ID', 'WHEN', 'NEXT', 'LAST FIRING', 'MISSED', 'SKIPPED', 'VALUE']
-        await terminal.print(columns([heads, ...found.map((each) => [...rowOf(each), show(each.value)])]))
-      }
-      return EXIT.done
-    }),
+  run: onCluster(async (client, line) => {
+    const found = await client.schedules.list(callOptions(line))
+    const heads = ['QUEUE', 'ID', 'WHEN', 'NEXT', 'LAST FIRING', 'MISSED', 'SKIPPED', 'VALUE']
+    return listing(found, 'there are no schedules', [heads, ...found.map((each) => [...rowOf(each), show(each.value)])])
+  }),
 }
 
 const set: Command = {
@@ -75,14 +69,11 @@ is paused or no leader runs.`,
         ...callOptions(line),
         ...headersOf(line),
         value: await givenValue(line, 2, terminal),
-        ...(missed === undefined ? {} : { missed }),
-        ...(overlap === undefined ? {} : { overlap }),
-        ...(until === undefined ? {} : { until }),
+        ...defined({ missed, overlap, until }),
       })
       const all = await client.schedules.list(callOptions(line))
       const nextAt = all.find((each) => each.queue === queue.name && each.id === id)?.nextAt
-      await terminal.print(line.has('json') ? json({ queue: queue.name, id, nextAt }) : `next at ${timeText(nextAt)}`)
-      return EXIT.done
+      return { json: { queue: queue.name, id, nextAt }, text: `next at ${timeText(nextAt)}` }
     })
   },
 }
@@ -99,24 +90,21 @@ const next: Command = {
   notes: [
     'With QUEUE and ID, --time-zone is the zone in which the times are shown. Without them, no cluster is needed.',
   ],
-  run: async (line, terminal) => {
+  run: (line, terminal) => {
     const [queue, id] = [line.parameter(0), line.parameter(1)]
     if (queue !== '' && (id === '' || hasTime(line)))
       throw line.wrong('give QUEUE and ID, or only the options for times')
     const count = line.count('count', 1) ?? 5
     const zone = line.text('time-zone')
-    const print = async (times: readonly number[]): Promise<number> => {
-      if (line.has('json')) await terminal.print(json({ next: times }))
-      else if (times.length === 0) await terminal.print('the schedule does not fire: it is paused or has ended')
-      else for (const time of times) await terminal.print(zone === undefined ? timeText(time) : timeIn(time, zone))
-      return EXIT.done
-    }
-    if (queue === '') return print(nextFirings(timeOf(line), { count }))
+    const textOf = (time: number): string => (zone === undefined ? timeText(time) : timeIn(time, zone))
+    const resultOf = (times: readonly number[]): Result => ({
+      json: { next: times },
+      text: times.length === 0 ? 'the schedule does not fire: it is paused or has ended' : () => times.map(textOf),
+    })
+    if (queue === '') return resultOf(nextFirings(timeOf(line), { count }))
     return withClient(line, terminal, async (client) => {
       const times = await client.schedules.nextFirings(existingQueue(queue), id, { ...callOptions(line), count })
-      if (times !== undefined) return print(times)
-      terminal.printError(absent(queue, id))
-      return EXIT.failed
+      return times === undefined ? absent(queue, id) : resultOf(times)
     })
   },
 }
@@ -137,10 +125,7 @@ const pause: Command = {
   flags: CLIENT_FLAGS,
   examples: [['troupe schedule pause reports nightly', 'messages that were sent stay in the queue']],
   notes: [`Setting the schedule again does not resume it. ${ABSENT}`],
-  run: withSchedule(async (client, { queue, id }, line) => ({
-    isThere: await client.schedules.pause(queue, id, callOptions(line)),
-    said: { text: 'paused', json: { queue: queue.name, id, isPaused: true } },
-  })),
+  run: changeSchedule('pause', (name) => ({ json: { ...name, isPaused: true }, text: 'paused' })),
 }
 
 const resume: Command = {
@@ -150,10 +135,7 @@ const resume: Command = {
   flags: CLIENT_FLAGS,
   examples: [['troupe schedule resume reports nightly', 'after a pause']],
   notes: [`Times that passed meanwhile are missed: the option --missed of 'schedule set' applies. ${ABSENT}`],
-  run: withSchedule(async (client, { queue, id }, line) => ({
-    isThere: await client.schedules.resume(queue, id, callOptions(line)),
-    said: { text: 'resumed', json: { queue: queue.name, id, isPaused: false } },
-  })),
+  run: changeSchedule('resume', (name) => ({ json: { ...name, isPaused: false }, text: 'resumed' })),
 }
 
 const remove: Command = {
@@ -163,34 +145,25 @@ const remove: Command = {
   flags: CLIENT_FLAGS,
   examples: [['troupe schedule remove reports nightly', 'messages that were sent stay in the queue']],
   notes: [ABSENT],
-  run: withSchedule(async (client, { queue, id }, line) => ({
-    isThere: await client.schedules.remove(queue, id, callOptions(line)),
-    said: { text: '1 removed', json: { removed: 1 } },
-  })),
+  run: changeSchedule('remove', () => ({ json: { removed: 1 }, text: '1 removed' })),
 }
 
 export const SCHEDULE_COMMANDS: readonly Command[] = [list, set, next, pause, resume, remove]
 
-/** Applies `use` to the schedule that the parameters name, and prints the result. */
-function withSchedule(
-  use: (
-    client: Client,
-    name: { readonly queue: { readonly name: string }; readonly id: string },
-    line: CommandLine,
-  ) => Promise<{ readonly isThere: boolean; readonly said: { readonly text: string; readonly json: object } }>,
+/** Runs a command that changes the schedule which its parameters name. */
+function changeSchedule(
+  change: 'pause' | 'resume' | 'remove',
+  resultOf: (name: { readonly queue: string; readonly id: string }) => Result,
 ): Command['run'] {
-  return (line, terminal) =>
-    withClient(line, terminal, async (client) => {
-      const [queue, id] = [existingQueue(line.parameter(0)), line.parameter(1)]
-      const { isThere, said } = await use(client, { queue, id }, line)
-      if (isThere) await terminal.print(line.has('json') ? json(said.json) : said.text)
-      else terminal.printError(absent(queue.name, id))
-      return isThere ? EXIT.done : EXIT.failed
-    })
+  return onCluster(async (client, line) => {
+    const [queue, id] = [existingQueue(line.parameter(0)), line.parameter(1)]
+    const isThere = await client.schedules[change](queue, id, callOptions(line))
+    return isThere ? resultOf({ queue: queue.name, id }) : absent(queue.name, id)
+  })
 }
 
-function absent(queue: string, id: string): string {
-  return `there is no schedule '${id}' for ${queue}; run 'troupe schedules' to list them`
+function absent(queue: string, id: string): Result {
+  return failed(`there is no schedule '${id}' for ${queue}; run 'troupe schedules' to list them`)
 }
 
 function rowOf(schedule: ScheduleState): string[] {

@@ -3,6 +3,7 @@
 import type { ScheduleTime } from '../../../../api/message/schedule/schedule.ts'
 import { calendarText } from '../../../../base/calendar/calendar.ts'
 import type { CommandLine, Flags } from '../../line/command-line.ts'
+import { defined } from '../../line/command-line.ts'
 
 /** How long ago the only time of a schedule may be. A schedule with an older time would never fire. */
 const PAST_MS = 60_000
@@ -28,7 +29,7 @@ export function hasTime(line: CommandLine): boolean {
 
 export function timeOf(line: CommandLine): ScheduleTime {
   const timeZone = line.text('time-zone')
-  const zone = timeZone === undefined ? {} : { timeZone }
+  const zone = defined({ timeZone })
   const interval = line.text('every')?.toLowerCase()
   if (interval !== undefined && CALENDAR.test(interval)) {
     const [on = [], at = []] = [line.list('on'), line.list('at')]

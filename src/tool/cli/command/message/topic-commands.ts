@@ -1,6 +1,7 @@
 /** `troupe topics` and `troupe topic …`: publish and read records, and manage consumer groups. */
 
 import { placeOf } from '../../../../api/data/name.ts'
+import type { TroupeTopic } from '../../../../api/message/topic.ts'
 import {
   defineTopic,
   type TopicBatch,
@@ -11,13 +12,14 @@ import {
 import { invalidArgument, unknownName } from '../../../../base/argument.ts'
 import type { GroupOffsets, NamedTopic, Position } from '../../../../contract/contract.ts'
 import { matchesPattern, recordsBehind } from '../../../../contract/convention/topic.ts'
-import { CLIENT_FLAGS, CREDENTIAL_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
+import { CLIENT_FLAGS, callOptions, onCluster, UNTIMED_FLAGS } from '../../client/client-command.ts'
 import { knownTopic } from '../../client/dataset.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
-import { type CommandLine, parseDuration, readTime } from '../../line/command-line.ts'
+import { type CommandLine, defined, parseDuration, readTime } from '../../line/command-line.ts'
 import { EXIT } from '../../line/failure.ts'
+import { listing, type Result } from '../../line/result.ts'
 import { givenValue, HEADER_FLAGS, headersOf, VALUE_FLAGS } from '../../line/value.ts'
-import { columns, elapsed, json, row, show } from '../../terminal/text.ts'
+import { elapsed, row, show } from '../../terminal/text.ts'
 
 const OFFSETS = /^\d+:\d+(,\d+:\d+)*$/
 const PATTERN = /[*>]/
@@ -30,14 +32,10 @@ const list: Command = {
   flags: CLIENT_FLAGS,
   examples: [['troupe topics', 'one line per topic']],
   notes: ['A topic exists after the first record was published to it, or a subscriber has read it.'],
-  run: (line, terminal) =>
-    withClient(line, terminal, async (client) => {
-      const found = await client.cluster.topics(callOptions(line))
-      if (line.has('json')) for (const topic of found) await terminal.print(json(topic))
-      else if (found.length === 0) await terminal.print('there are no topics')
-      else await terminal.print(columns([['TOPIC', 'PARTITIONS', 'KEEPS'], ...found.map(topicRow)]))
-      return EXIT.done
-    }),
+  run: onCluster(async (client, line) => {
+    const found = await client.cluster.topics(callOptions(line))
+    return listing(found, 'there are no topics', [['TOPIC', 'PARTITIONS', 'KEEPS'], ...found.map(topicRow)])
+  }),
 }
 
 const publish: Command = {
@@ -58,17 +56,15 @@ const publish: Command = {
     `Prints partition and offset when a majority has the record on disk (or as the durability of the cluster says). An
 existing topic keeps its options; a new one has 8 partitions and keeps records for 7 days.`,
   ],
-  run: (line, terminal) =>
-    withClient(line, terminal, async (client) => {
-      const value = await givenValue(line, 1, terminal)
-      const key = line.text('key')
-      const topic = client.topic(await definitionOf(client, line))
-      const options = { ...callOptions(line), ...headersOf(line), ...(key === undefined ? {} : { key }) }
-      const { partition, offset, receipt } = await topic.publish(value, options)
-      const facts = { topic: topic.name, partition, offset, receipt }
-      await terminal.print(line.has('json') ? json(facts) : `partition ${partition}, offset ${offset}`)
-      return EXIT.done
-    }),
+  run: onCluster(async (client, line, terminal) => {
+    const value = await givenValue(line, 1, terminal)
+    const key = line.text('key')
+    const topic = client.topic(await definitionOf(client, line))
+    const options = { ...callOptions(line), ...headersOf(line), ...defined({ key }) }
+    const { partition, offset, receipt } = await topic.publish(value, options)
+    const facts = { topic: topic.name, partition, offset, receipt }
+    return { json: facts, text: `partition ${partition}, offset ${offset}` }
+  }),
 }
 
 const tail: Command = {
@@ -82,11 +78,7 @@ const tail: Command = {
       help: 'read as a member of this consumer group, and commit what was printed',
     },
     limit: { value: 'N', help: 'end after N records' },
-    connect: CLIENT_FLAGS.connect,
-    ...CREDENTIAL_FLAGS,
-    namespace: CLIENT_FLAGS.namespace,
-    json: CLIENT_FLAGS.json,
-    help: CLIENT_FLAGS.help,
+    ...UNTIMED_FLAGS,
   },
   examples: [
     ['troupe topic tail orders', 'from now on'],
@@ -96,7 +88,7 @@ const tail: Command = {
     ['troupe topic tail orders --group audit', 'shared with other members of the group'],
   ],
   notes: ['Each line has partition:offset, key and value. Only the records of one partition are in order.'],
-  run: (line, terminal) => withClient(line, terminal, (client) => tailTopics(client, line, terminal)),
+  run: onCluster(tailTopics),
 }
 
 const groups: Command = {
@@ -109,18 +101,12 @@ const groups: Command = {
     `LAG is the number of offsets between the committed one and the end. A partition without an OWNER has no reader
 now.`,
   ],
-  run: (line, terminal) =>
-    withClient(line, terminal, async (client) => {
-      const topic = client.topic(definition(await knownTopic(client, line.parameter(0), callOptions(line))))
-      const found = (await topic.groups(callOptions(line))).filter(({ group }) => isNamed(group))
-      if (line.has('json')) for (const group of found) await terminal.print(json(group))
-      else if (found.length === 0) await terminal.print(`no group reads ${topic.name}`)
-      else {
-        const heads = ['GROUP', 'PARTITION', 'COMMITTED', 'END', 'LAG', 'BEHIND', 'OWNER']
-        await terminal.print(columns([heads, ...found.flatMap(groupRows)]))
-      }
-      return EXIT.done
-    }),
+  run: onCluster(async (client, line) => {
+    const topic = await topicNamed(client, line)
+    const found = (await topic.groups(callOptions(line))).filter(({ group }) => isNamed(group))
+    const heads = ['GROUP', 'PARTITION', 'COMMITTED', 'END', 'LAG', 'BEHIND', 'OWNER']
+    return listing(found, `no group reads ${topic.name}`, [heads, ...found.flatMap(groupRows)])
+  }),
 }
 
 const reset: Command = {
@@ -144,24 +130,22 @@ const reset: Command = {
     `Fails with CONFLICT while the group has members: end them first. An unknown group is refused if the topic has
 others, because its name is probably misspelt.`,
   ],
-  run: (line, terminal) =>
-    withClient(line, terminal, async (client) => {
-      const group = line.parameter(1)
-      const to = positionOf(line, 'to')
-      if (to === undefined) throw line.wrong(`'topic reset' needs --to: ${POSITIONS}`)
-      const topic = client.topic(definition(await knownTopic(client, line.parameter(0), callOptions(line))))
-      const known = (await topic.groups(callOptions(line))).map((each) => each.group).filter(isNamed)
-      if (known.length > 0 && !known.includes(group) && !line.has('new')) {
-        throw invalidArgument(
-          `${unknownName(`${topic.name} has no group`, group, known)} (add --new to begin a new group)`,
-        )
-      }
-      await topic.reset(group, to, callOptions(line))
-      const [found] = (await topic.groups(callOptions(line))).filter((each) => each.group === group)
-      if (line.has('json')) await terminal.print(json({ topic: topic.name, ...found }))
-      else await terminal.print(`${group} continues at ${found?.partitions.map(offsetText).join(', ')}`)
-      return EXIT.done
-    }),
+  run: onCluster(async (client, line) => {
+    const group = line.parameter(1)
+    const to = positionOf(line, 'to')
+    if (to === undefined) throw line.wrong(`'topic reset' needs --to: ${POSITIONS}`)
+    const topic = await topicNamed(client, line)
+    const known = (await topic.groups(callOptions(line))).map((each) => each.group).filter(isNamed)
+    if (known.length > 0 && !known.includes(group) && !line.has('new')) {
+      throw invalidArgument(
+        `${unknownName(`${topic.name} has no group`, group, known)} (add --new to begin a new group)`,
+      )
+    }
+    await topic.reset(group, to, callOptions(line))
+    const [found] = (await topic.groups(callOptions(line))).filter((each) => each.group === group)
+    const text = `${group} continues at ${found?.partitions.map(offsetText).join(', ')}`
+    return { json: { topic: topic.name, ...found }, text }
+  }),
 }
 
 const deleteGroup: Command = {
@@ -171,16 +155,14 @@ const deleteGroup: Command = {
   flags: { force: { help: 'delete it even if it has members; their subscriptions end with CLOSED' }, ...CLIENT_FLAGS },
   examples: [['troupe topic delete-group orders billing', 'a later subscription begins a new group of this name']],
   notes: ['Fails with CONFLICT while the group has members, unless --force is given.'],
-  run: (line, terminal) =>
-    withClient(line, terminal, async (client) => {
-      const topic = client.topic(definition(await knownTopic(client, line.parameter(0), callOptions(line))))
-      const group = line.parameter(1)
-      const existed = await topic.deleteGroup(group, { ...callOptions(line), force: line.has('force') })
-      if (line.has('json')) await terminal.print(json({ topic: topic.name, group, existed }))
-      else if (existed) await terminal.print('deleted')
-      else terminal.printError(`${topic.name} has no group '${group}'`)
-      return existed ? EXIT.done : EXIT.failed
-    }),
+  run: onCluster(async (client, line) => {
+    const topic = await topicNamed(client, line)
+    const group = line.parameter(1)
+    const existed = await topic.deleteGroup(group, { ...callOptions(line), force: line.has('force') })
+    const json = { topic: topic.name, group, existed }
+    if (existed) return { json, text: 'deleted' }
+    return { json, note: `${topic.name} has no group '${group}'`, exitCode: EXIT.failed }
+  }),
 }
 
 const remove: Command = {
@@ -190,14 +172,12 @@ const remove: Command = {
   flags: { yes: { help: 'confirm the deletion (required)' }, ...CLIENT_FLAGS },
   examples: [['troupe topic delete orders --yes', 'with its options and consumer groups']],
   notes: ['Fails with CONFLICT while a consumer group has members: end them first.'],
-  run: (line, terminal) =>
-    withClient(line, terminal, async (client) => {
-      if (!line.has('yes')) throw line.wrong(`'topic delete' cannot be undone: confirm it with --yes`)
-      const topic = client.topic(definition(await knownTopic(client, line.parameter(0), callOptions(line))))
-      await topic.delete(callOptions(line))
-      await terminal.print(line.has('json') ? json({ topic: topic.name }) : 'deleted')
-      return EXIT.done
-    }),
+  run: onCluster(async (client, line) => {
+    if (!line.has('yes')) throw line.wrong(`'topic delete' cannot be undone: confirm it with --yes`)
+    const topic = await topicNamed(client, line)
+    await topic.delete(callOptions(line))
+    return { json: { topic: topic.name }, text: 'deleted' }
+  }),
 }
 
 export const TOPIC_COMMANDS: readonly Command[] = [list, publish, tail, groups, reset, deleteGroup, remove]
@@ -210,20 +190,25 @@ export async function definitionOf(client: Client, line: CommandLine): Promise<T
   return known === undefined ? fresh : definition(known)
 }
 
+/** Opens the topic that the first parameter names, which must exist. */
+export async function topicNamed(client: Client, line: CommandLine): Promise<TroupeTopic<unknown>> {
+  return client.topic(definition(await knownTopic(client, line.parameter(0), callOptions(line))))
+}
+
 function definition({ name, rules }: NamedTopic): TopicDefinition<unknown> {
   return { kind: 'topic', name, schema: undefined, rules }
 }
 
-async function tailTopics(client: Client, line: CommandLine, terminal: Terminal): Promise<number> {
+async function* tailTopics(client: Client, line: CommandLine, terminal: Terminal): AsyncGenerator<Result> {
   const signal = terminal.interruption()
   const batches = await batchesOf(client, line, { terminal, signal })
   const isPattern = PATTERN.test(line.parameter(0))
-  const textOf = line.has('json') ? json : (record: TopicRecord<unknown>) => recordText(record, isPattern)
   let left = line.count('limit', 1) ?? Number.POSITIVE_INFINITY
   try {
     for await (const batch of batches) {
       const printed = Math.min(left, batch.records.length)
-      for (const record of batch.records.slice(0, printed)) await terminal.print(textOf(record))
+      for (const record of batch.records.slice(0, printed))
+        yield { json: record, text: () => recordText(record, isPattern) }
       // Commit the batch only if all its records were printed: without a commit, the others are delivered again.
       if (printed === batch.records.length) await batch.commit()
       left -= printed
@@ -232,7 +217,6 @@ async function tailTopics(client: Client, line: CommandLine, terminal: Terminal)
   } catch (error) {
     if (!signal.aborted) throw error
   }
-  return EXIT.done
 }
 
 async function batchesOf(
@@ -243,7 +227,7 @@ async function batchesOf(
   const name = line.parameter(0)
   const from = positionOf(line, 'from')
   const group = line.text('group')
-  const options = { signal, ...(from === undefined ? {} : { from }) }
+  const options = { signal, ...defined({ from }) }
   if (!PATTERN.test(name)) {
     const topic = client.topic(definition(await knownTopic(client, name, {})))
     if (group === undefined) return topic.subscribe(options)

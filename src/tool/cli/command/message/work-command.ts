@@ -5,18 +5,18 @@ import type { QueueMessage } from '../../../../api/message/queue.ts'
 import type { HandlerContext, Worker } from '../../../../api/message/worker/handler.ts'
 import { nearestName } from '../../../../base/argument.ts'
 import { DEFAULT_DRAIN_MS } from '../../../../base/time.ts'
-import { CLIENT_FLAGS, CREDENTIAL_FLAGS, childEnvironment, withClient } from '../../client/client-command.ts'
+import { aborted } from '../../../../call/aborts.ts'
+import { childEnvironment, onCluster, UNTIMED_FLAGS } from '../../client/client-command.ts'
 import { existingQueue } from '../../client/dataset.ts'
 import type { Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
+import { defined } from '../../line/command-line.ts'
 import { EXIT } from '../../line/failure.ts'
-import { CommandNotRunnable, runChild } from '../../terminal/child-process.ts'
+import { failed, printResult, type Result } from '../../line/result.ts'
+import { CommandNotRunnable, NOT_FOUND, runChild } from '../../terminal/child-process.ts'
 import { json, row, show } from '../../terminal/text.ts'
 
 type Environment = Readonly<Record<string, string | undefined>>
-
-/** The exit code that shells report for a command that is not found. */
-const NOT_FOUND = 127
 
 export const WORK_COMMAND: Command = {
   name: 'queue work',
@@ -35,11 +35,7 @@ export const WORK_COMMAND: Command = {
       value: 'DURATION',
       help: 'how long running commands may take to finish after a signal; default 25s',
     },
-    connect: CLIENT_FLAGS.connect,
-    ...CREDENTIAL_FLAGS,
-    namespace: CLIENT_FLAGS.namespace,
-    json: CLIENT_FLAGS.json,
-    help: CLIENT_FLAGS.help,
+    ...UNTIMED_FLAGS,
   },
   examples: [
     ['troupe queue work emails', 'print id, key and value of each message; a printed message is done'],
@@ -59,17 +55,16 @@ lost, or the time limit of the attempt is over, the command gets SIGTERM, and af
 the queue. The worker then prints how many messages were finished, released and abandoned; if a command did not finish
 in time, the exit code is 1.`,
   ],
-  run: (line, terminal) =>
-    withClient(line, terminal, async (client) => {
-      const queue = client.queue(existingQueue(line.parameter(0)))
-      const names = (await client.cluster.queues()).map(({ name }) => name)
-      if (!names.includes(queue.name)) {
-        const near = nearestName(queue.name, names)
-        const hint = near === undefined ? '' : ` (did you mean '${near}'?)`
-        terminal.printError(`there is no queue '${queue.name}' yet${hint}: waiting for its first message`)
-      }
-      return new TerminalWorker(line, terminal).run(queue)
-    }),
+  run: onCluster(async (client, line, terminal) => {
+    const queue = client.queue(existingQueue(line.parameter(0)))
+    const names = (await client.cluster.queues()).map(({ name }) => name)
+    if (!names.includes(queue.name)) {
+      const near = nearestName(queue.name, names)
+      const hint = near === undefined ? '' : ` (did you mean '${near}'?)`
+      terminal.printError(`there is no queue '${queue.name}' yet${hint}: waiting for its first message`)
+    }
+    return new TerminalWorker(line, terminal).run(queue)
+  }),
 }
 
 /** Takes messages from a queue until its limit is reached, a signal arrives, or the command cannot be run. */
@@ -88,7 +83,7 @@ class TerminalWorker {
     this.#left = line.count('limit', 1) ?? Number.POSITIVE_INFINITY
   }
 
-  async run(queue: TroupeQueue<unknown>): Promise<number> {
+  async run(queue: TroupeQueue<unknown>): Promise<Result> {
     const stop = this.#stop
     const concurrency = Math.min(this.#line.count('concurrency', 1) ?? 1, this.#left)
     const timeout = this.#line.milliseconds('drain-timeout', 0) ?? DEFAULT_DRAIN_MS
@@ -97,25 +92,23 @@ class TerminalWorker {
       concurrency,
       prefetch: Number.isFinite(this.#left) ? 0 : concurrency,
       consumer: this.#line.text('consumer') ?? 'worker',
-      ...(attemptTimeout === undefined ? {} : { attemptTimeout }),
+      ...defined({ attemptTimeout }),
       onFailure: (failure, { id, attempt }) => this.#printError(id, attempt, failure.message),
     })
-    await Promise.race([aborted(AbortSignal.any([stop, this.#finished.signal])), worker.ended])
+    await Promise.race([aborted(stop, this.#finished.signal), worker.ended])
     return this.#end(worker, timeout)
   }
 
-  async #end(worker: Worker, timeout: number): Promise<number> {
+  async #end(worker: Worker, timeout: number): Promise<Result> {
     if (this.#notRunnable !== undefined) {
       await worker.close()
-      this.#terminal.printError(`troupe: ${this.#notRunnable.message}`)
-      return NOT_FOUND
+      return failed(`troupe: ${this.#notRunnable.message}`, NOT_FOUND)
     }
     const ended = await worker.drain({ timeout })
     const { finished, released, abandoned } = ended
     const text = `drained: ${finished} finished meanwhile, ${released} released, ${abandoned} abandoned`
-    if (this.#line.has('json')) this.#terminal.printError(json({ drained: ended }))
-    else if (this.#stop.aborted || abandoned > 0) this.#terminal.printError(text)
-    return abandoned === 0 ? EXIT.done : EXIT.failed
+    const shown = this.#stop.aborted || abandoned > 0 ? text : []
+    return { json: { drained: ended }, text: shown, isAside: true, exitCode: abandoned === 0 ? EXIT.done : EXIT.failed }
   }
 
   async #handle(queue: string, message: QueueMessage<unknown>, context: HandlerContext): Promise<void> {
@@ -130,7 +123,7 @@ class TerminalWorker {
 
   #print(message: QueueMessage<unknown>): Promise<void> {
     const { id, key, value } = message
-    return this.#terminal.print(this.#line.has('json') ? json(message) : row(id, key, show(value)))
+    return printResult({ json: message, text: () => row(id, key, show(value)) }, this.#line, this.#terminal)
   }
 
   async #execute(queue: string, message: QueueMessage<unknown>, { signal }: HandlerContext): Promise<void> {
@@ -155,11 +148,8 @@ class TerminalWorker {
   }
 
   #printError(id: string, attempt: number, message: string): void {
-    this.#terminal.printError(
-      this.#line.has('json')
-        ? json({ failed: { id, attempt, message } })
-        : `message ${id} failed at attempt ${attempt}: ${message}`,
-    )
+    const text = `message ${id} failed at attempt ${attempt}: ${message}`
+    void printResult({ json: { failed: { id, attempt, message } }, text, isAside: true }, this.#line, this.#terminal)
   }
 }
 
@@ -167,13 +157,6 @@ class TerminalWorker {
 async function waitForTheEnd(signal: AbortSignal): Promise<never> {
   await aborted(signal)
   throw signal.reason
-}
-
-function aborted(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    if (signal.aborted) resolve()
-    else signal.addEventListener('abort', () => resolve(), { once: true })
-  })
 }
 
 function inputOf(value: unknown): string | Uint8Array {

@@ -7,10 +7,10 @@ import { formatAddress, parseAddress } from '../../../../api/runtime/address.ts'
 import { TroupeError } from '../../../../base/error.ts'
 import { makeDirectory } from '../../../../platform/disk/make-directory.ts'
 import { HELP_FLAG } from '../../client/client-command.ts'
-import type { Command, Terminal } from '../../line/command.ts'
+import type { Command } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
-import { EXIT } from '../../line/failure.ts'
-import { columns, json } from '../../terminal/text.ts'
+import type { Result } from '../../line/result.ts'
+import { columns } from '../../terminal/layout.ts'
 import { type Issued, issueCertificate, makeAuthority } from './issue-certificate.ts'
 
 const DAY_MS = 86_400_000
@@ -50,7 +50,7 @@ interface Written {
   readonly key: string
 }
 
-async function makeCertificates(line: CommandLine, terminal: Terminal): Promise<number> {
+function makeCertificates(line: CommandLine): Result {
   const directory = line.text('directory') ?? 'certificates'
   const hosts = line.parameters(0).map((host) => checkHost(host, line))
   const now = Date.now()
@@ -66,20 +66,16 @@ async function makeCertificates(line: CommandLine, terminal: Terminal): Promise<
     }
     return [...nodes.map((node) => issue(node.name, node.hosts, true)), issue('client', ['client'], false)]
   })
-  await terminal.print(
-    line.has('json')
-      ? json({ authority: authorityFile, until: until.toISOString(), certificates: written })
-      : describe(authorityFile, written),
-  )
-  return EXIT.done
+  const json = { authority: authorityFile, until: until.toISOString(), certificates: written }
+  return { json, text: () => describe(authorityFile, written) }
 }
 
-function describe(authority: string, written: readonly Written[]): string {
+async function describe(authority: string, written: readonly Written[]): Promise<string> {
   const rows = written.map(({ hosts, certificate, key }) => {
     const whose = hosts.length === 0 ? 'clients' : `the node at ${hosts.join(', ')}`
     return [`  ${whose}`, `TROUPE_TLS_CERTIFICATE=${certificate}`, `TROUPE_TLS_KEY=${key}`]
   })
-  return `Set TROUPE_TLS_AUTHORITY=${authority} for all nodes and clients, and for\n${columns(rows)}`
+  return `Set TROUPE_TLS_AUTHORITY=${authority} for all nodes and clients, and for\n${await columns(rows)}`
 }
 
 function checkHost(host: string, line: CommandLine): string {

@@ -2,6 +2,7 @@
 
 import { join, relative } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { aborted } from '../../../../call/aborts.ts'
 import type { ClusterStatus } from '../../../../contract/contract.ts'
 import { consoleLink } from '../../../../platform/telemetry/telemetry.ts'
 import { OWNER } from '../../../server/access/token.ts'
@@ -9,7 +10,8 @@ import { DEFAULT_CONNECT, HELP_FLAG } from '../../client/client-command.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
 import { EXIT } from '../../line/failure.ts'
-import { columns, json } from '../../terminal/text.ts'
+import { printResult, type Result } from '../../line/result.ts'
+import { columns } from '../../terminal/layout.ts'
 import { devPorts, freePorts } from './dev-ports.ts'
 import { type Ending, NodeProcess } from './node-process.ts'
 import { signedToken } from './token-command.ts'
@@ -43,7 +45,7 @@ and delete the data directory.`,
   run: dev,
 }
 
-async function dev(line: CommandLine, terminal: Terminal): Promise<number> {
+async function dev(line: CommandLine, terminal: Terminal): Promise<Result> {
   const interruption = terminal.interruption()
   // Aborts when this command ends, even after an error. Then no node is restarted while the nodes are stopped one after
   // the other.
@@ -62,8 +64,8 @@ async function dev(line: CommandLine, terminal: Terminal): Promise<number> {
   try {
     const endings = await Promise.all(nodes.map((node) => node.start()))
     const failed = endings.find((ending) => ending !== undefined)
-    if (failed !== undefined) return failed.exitCode ?? EXIT.failed
-    const show = new Reporter(terminal, nodes, line.has('json'))
+    if (failed !== undefined) return { exitCode: failed.exitCode ?? EXIT.failed }
+    const show = new Reporter(terminal, nodes, line)
     const client = await terminal.connect(addresses)
     try {
       const status = await waitForLeaders(client, () => true, stop)
@@ -77,15 +79,12 @@ async function dev(line: CommandLine, terminal: Terminal): Promise<number> {
     // Stop the nodes one after the other, because nodes that stop together would hand their shards to each other.
     for (const node of nodes) await node.stop(DRAIN_PATIENCE_MS)
   }
-  return EXIT.done
+  return {}
 }
 
 /** Restarts a node whenever it ends, until the user stops the cluster. */
 async function keepAlive(node: NodeProcess, client: Client, show: Reporter, stop: AbortSignal): Promise<void> {
-  const stopped = new Promise<undefined>((resolve) => {
-    if (stop.aborted) resolve(undefined)
-    stop.addEventListener('abort', () => resolve(undefined), { once: true })
-  })
+  const stopped = aborted(stop).then(() => undefined)
   for (;;) {
     const ending = await Promise.race([node.ended, stopped])
     if (ending === undefined || stop.aborted) return
@@ -121,19 +120,19 @@ async function waitForLeaders(
   return undefined
 }
 
-/** Prints what happens to the nodes, as text or JSON. */
+/** Prints what happens to the nodes. */
 class Reporter {
   readonly #terminal: Terminal
   readonly #nodes: readonly NodeProcess[]
-  readonly #asJson: boolean
+  readonly #line: CommandLine
 
-  constructor(terminal: Terminal, nodes: readonly NodeProcess[], asJson: boolean) {
+  constructor(terminal: Terminal, nodes: readonly NodeProcess[], line: CommandLine) {
     this.#terminal = terminal
     this.#nodes = nodes
-    this.#asJson = asJson
+    this.#line = line
   }
 
-  formed(status: ClusterStatus | undefined, directory: string): Promise<void> {
+  async formed(status: ClusterStatus | undefined, directory: string): Promise<void> {
     const nodes = this.#nodes.map(({ place, pid }) => ({
       node: place.name,
       address: place.address,
@@ -148,7 +147,7 @@ class Reporter {
         `The nodes run, but some groups have no leader yet: see 'troupe status', or ${console}`,
       )
     }
-    const table = columns(
+    const table = await columns(
       nodes.map((node) => [
         `  ${node.node}`,
         node.address,
@@ -157,7 +156,7 @@ class Reporter {
       ]),
     )
     const links = `Open the console in a browser:\n\n  ${console}`
-    const text = `Three nodes on this machine, data in ${directory}:\n\n${table}\n\n${links}\n\n${this.#suggestions()}`
+    const text = `Three nodes on this machine, data in ${directory}:\n\n${table}\n\n${links}\n\n${await this.#suggestions()}`
     return this.#report('ready', { nodes, console }, text)
   }
 
@@ -201,7 +200,7 @@ class Reporter {
     return this.#report('down', { node: node.place.name, how }, text)
   }
 
-  #suggestions(): string {
+  async #suggestions(): Promise<string> {
     const addresses = this.#nodes.map(({ place }) => place.address)
     const isDefault = addresses.every((address, at) => address === DEFAULT_CONNECT[at])
     const connect = isDefault ? '' : ` --connect ${addresses.join(',')}`
@@ -215,11 +214,11 @@ class Reporter {
       [`  ${command} queue send emails hello${connect}`, 'send a message'],
       [`  ${command} queue work emails${connect} -- cat`, 'run a command for each message'],
     ]
-    return `Try in a second terminal:\n\n${columns(rows)}\n\nCtrl-C stops the nodes. Their events follow.\n`
+    return `Try in a second terminal:\n\n${await columns(rows)}\n\nCtrl-C stops the nodes. Their events follow.\n`
   }
 
   #report(event: string, facts: object, text: string): Promise<void> {
-    return this.#terminal.print(this.#asJson ? json({ event, ...facts }) : text)
+    return printResult({ json: { event, ...facts }, text }, this.#line, this.#terminal)
   }
 }
 

@@ -10,10 +10,10 @@ import {
 } from '../../../../native/engine/cluster/rescue/repair-directory.ts'
 import { currentOperator, newDirectoryName, withIdleDirectory } from '../../../../platform/disk/idle-directory.ts'
 import { HELP_FLAG } from '../../client/client-command.ts'
-import type { Command, Terminal } from '../../line/command.ts'
+import type { Command } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
 import { EXIT } from '../../line/failure.ts'
-import { columns, json } from '../../terminal/text.ts'
+import { columns } from '../../terminal/layout.ts'
 
 const repair: Command = {
   name: 'repair',
@@ -33,7 +33,7 @@ const repair: Command = {
 repair a damaged node while it runs.`,
     'The exit code is 1 if there is damage that was not given up.',
   ],
-  run: (line, terminal) =>
+  run: (line) =>
     withIdleDirectory(line.parameter(0), async (directory) => {
       const examined = await examineDirectory(directory)
       const accepted = line.text('lose')
@@ -41,8 +41,9 @@ repair a damaged node while it runs.`,
         checkNames(line, 'lose', { accepted, present: shardsOf(examined) })
         await giveUpDamage(directory)
       }
-      await printDamage(examined, line, terminal)
-      return accepted === undefined && examined.lost.length > 0 ? EXIT.failed : EXIT.done
+      const isAccepted = accepted !== undefined
+      const exitCode = !isAccepted && examined.lost.length > 0 ? EXIT.failed : EXIT.done
+      return { json: { ...examined, isAccepted }, text: () => damageText(examined, line), exitCode }
     }),
 }
 
@@ -65,7 +66,7 @@ choose the one whose shards have the highest terms, and then the highest indexes
     `The node becomes a new cluster with the data that it has. Nodes and clients of the old cluster never mix with it, even
 if the lost nodes return. To add them again, start them with empty data directories.`,
   ],
-  run: (line, terminal) => {
+  run: (line) => {
     const path = line.parameter(0)
     return withIdleDirectory(path, async (directory) => {
       const plan = await planRecovery(directory)
@@ -73,30 +74,25 @@ if the lost nodes return. To add them again, start them with empty data director
       if (accepted !== undefined) checkNames(line, 'without', { accepted, present: plan.others })
       const order = { directory: newDirectoryName(), now: Date.now(), ...currentOperator() }
       const record = accepted === undefined ? undefined : await recoverDirectory(directory, order)
-      if (line.has('json')) {
-        await terminal.print(json({ ...plan, isRecovered: record !== undefined, record }))
-        return EXIT.done
-      }
-      await printPlan(plan, terminal)
-      await terminal.print(
+      const next =
         accepted === undefined
           ? `Nothing was changed. To go on without the others: troupe recover ${path} --without ${plan.others.join(',')}`
-          : `${plan.node} is a cluster of its own now. Start it, then add nodes with empty data directories.`,
-      )
-      return EXIT.done
+          : `${plan.node} is a cluster of its own now. Start it, then add nodes with empty data directories.`
+      const json = { ...plan, isRecovered: record !== undefined, record }
+      return { json, text: async () => [...(await planText(plan)), next] }
     })
   },
 }
 
 export const RESCUE_COMMANDS: readonly Command[] = [repair, recover]
 
-async function printPlan(plan: Recovery, terminal: Terminal): Promise<void> {
+async function planText(plan: Recovery): Promise<readonly string[]> {
   const { node, kept, lost, partial, lostKeys, positions, lastWrite, registers } = plan
   const rows = positions.map(({ shard, term, index }) => [shard, term, index].map(String))
   const time = Date.parse(lastWrite) === 0 ? ', without any write' : `, as of ${lastWrite}`
   const empty = lost.filter((shard) => !partial.includes(shard))
-  const lines = [
-    columns([['SHARD', 'TERM', 'INDEX'], ...rows]),
+  return [
+    await columns([['SHARD', 'TERM', 'INDEX'], ...rows]),
     `${node} has a copy of ${kept.length} shards${time}. Later writes may be lost.`,
     ...(empty.length > 0 ? [`It has no copy of these shards, which begin empty: ${empty.join(', ')}`] : []),
     ...(partial.length > 0 ? [`It has only early writes of these shards: ${partial.join(', ')}`] : []),
@@ -106,7 +102,6 @@ async function printPlan(plan: Recovery, terminal: Terminal): Promise<void> {
     ),
     `It has ${registers} Paxos registers. It lacks each write of a register that it has missed, however old.`,
   ]
-  for (const text of lines) await terminal.print(text)
 }
 
 function pointText({ map, key }: KeyPoint): string {
@@ -129,38 +124,24 @@ function checkNames(
   throw line.wrong(`--${flag} must name exactly ${present.join(',')}, got ${accepted}`)
 }
 
-async function printDamage(examined: ExaminedDirectory, line: CommandLine, terminal: Terminal): Promise<void> {
+async function damageText(examined: ExaminedDirectory, line: CommandLine): Promise<readonly string[]> {
   const { lost, covered, node, others } = examined
-  const isAccepted = line.text('lose') !== undefined
-  if (line.has('json')) {
-    await terminal.print(json({ ...examined, isAccepted }))
-    return
-  }
-  for (const { shard, file } of covered) {
-    await terminal.print(
+  const harmless = covered.map(
+    ({ shard, file }) =>
       `${file} is damaged, but shard ${shard} starts from its image, and the node then writes the file again. ` +
-        'Do not delete the files image-* and cold-*.',
-    )
-  }
-  if (lost.length === 0) {
-    await terminal.print(`${node}: no data is ${covered.length === 0 ? 'damaged' : 'lost'}`)
-    return
-  }
+      'Do not delete the files image-* and cold-*.',
+  )
+  if (lost.length === 0) return [...harmless, `${node}: no data is ${covered.length === 0 ? 'damaged' : 'lost'}`]
   const rows = lost.map(({ shard, entries, file, offset }) => [
     String(shard),
     entries === undefined ? 'unknown' : `${entries[0]} to ${entries[1]}`,
     file,
     String(offset),
   ])
-  await terminal.print(columns([['SHARD', 'LOST ENTRIES', 'DAMAGED FILE', 'BYTE'], ...rows]))
-  if (isAccepted) {
-    await terminal.print(`${node} starts without these entries now.`)
-    return
-  }
+  const table = await columns([['SHARD', 'LOST ENTRIES', 'DAMAGED FILE', 'BYTE'], ...rows])
+  if (line.has('lose')) return [...harmless, table, `${node} starts without these entries now.`]
   const hope =
     others.length === 0 ? '' : ` ${others.join(' and ')} can have them: start all nodes, and they repair this one.`
-  await terminal.print(`Nothing was changed.${hope}`)
-  await terminal.print(
-    `Without another copy: troupe repair ${line.parameter(0)} --lose ${shardsOf(examined).join(',')}`,
-  )
+  const command = `troupe repair ${line.parameter(0)} --lose ${shardsOf(examined).join(',')}`
+  return [...harmless, table, `Nothing was changed.${hope}`, `Without another copy: ${command}`]
 }

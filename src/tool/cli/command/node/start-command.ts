@@ -7,15 +7,15 @@ import type { OptionName } from '../../../../api/runtime/option-table.ts'
 import { OPTIONS } from '../../../../api/runtime/option-table.ts'
 import { type Environment, parseOptions, type Settings } from '../../../../api/runtime/options.ts'
 import { DEFAULT_DRAIN_MS } from '../../../../base/time.ts'
+import { aborted } from '../../../../call/aborts.ts'
 import type { InlineEngine } from '../../../../platform/engine/inline-engine.ts'
 import { ProcessLog } from '../../../../platform/log/process-log.ts'
 import { startTelemetry } from '../../../../platform/telemetry/telemetry.ts'
 import { HELP_FLAG } from '../../client/client-command.ts'
 import type { Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
-import { EXIT } from '../../line/failure.ts'
 import { flagName, flagOf } from '../../line/option-flag.ts'
-import { json } from '../../terminal/text.ts'
+import type { Result } from '../../line/result.ts'
 
 /**
  * The options of `open` that `troupe start` lacks: they do not apply to a plain node, or must stay out of process
@@ -24,6 +24,7 @@ import { json } from '../../terminal/text.ts'
 const NOT_FLAGS: ReadonlySet<OptionName> = new Set<OptionName>([
   'connect',
   'driver',
+  'drivers',
   'engine',
   'entities',
   'logger',
@@ -35,7 +36,7 @@ const ONLY_HERE =
   'only this machine reaches the console: for others, or in a container, use --http 0.0.0.0:7480 and TROUPE_SECRET'
 const DEFAULT_LISTEN = '127.0.0.1:7400'
 /** By how many percent the heap may grow before a full garbage collection starts (docs/decisions/0011). */
-const HEAP_GROWTH = '--heap-growing-percent=100'
+export const HEAP_GROWTH = '--heap-growing-percent=100'
 const FLAG_OPTIONS = (Object.keys(OPTIONS) as OptionName[]).filter((name) => !NOT_FLAGS.has(name))
 
 export const START_COMMAND: Command = {
@@ -70,7 +71,7 @@ the node at once. Exit code 74 means that the disk failed or its data is damaged
   run: start,
 }
 
-async function start(line: CommandLine, terminal: Terminal): Promise<number> {
+async function* start(line: CommandLine, terminal: Terminal): AsyncGenerator<Result> {
   setFlagsFromString(HEAP_GROWTH)
   // Ignore the variable TROUPE_CONNECT, which is for other commands in the same shell.
   const environment = { ...terminal.environment, TROUPE_CONNECT: undefined }
@@ -88,9 +89,9 @@ async function start(line: CommandLine, terminal: Terminal): Promise<number> {
   )
   try {
     telemetry?.attach(engine)
-    await terminal.print(readyLine(engine, { ...settings, url: await telemetry?.opened }, line.has('json')))
+    yield ready(engine, settings, await telemetry?.opened)
     await telemetry?.announce()
-    await aborted([stop, engine.failed])
+    await aborted(stop, engine.failed)
     if (engine.failed.aborted) throw engine.failed.reason
     // Go on serving requests until load balancers have noticed that this node stops.
     if (telemetry?.retire() === true) await sleep(NOTICE_MS)
@@ -99,29 +100,15 @@ async function start(line: CommandLine, terminal: Terminal): Promise<number> {
     await telemetry?.close()
     await engine.close()
   }
-  return EXIT.done
 }
 
-function readyLine(
-  { node, cluster, address }: InlineEngine,
-  { dataDir, http, url }: Settings & { readonly url: string | undefined },
-  asJson: boolean,
-): string {
+function ready({ node, cluster, address }: InlineEngine, { dataDir, http }: Settings, url: string | undefined): Result {
   const { pid } = process
-  if (asJson) return json({ event: 'ready', node, cluster, address, http: url, dataDir, pid })
   const data = dataDir === undefined ? 'in memory (use --data-dir to keep it)' : `in ${dataDir}`
   const console = url === undefined ? '' : `\nits console is at ${url}; 'troupe token' makes a token for it`
   const reach = url !== undefined && http !== undefined && isLoopback(http) ? `\n${ONLY_HERE}` : ''
-  return `node ${node} of cluster ${cluster} listens on ${address} (pid ${pid}); its data is ${data}${console}${reach}`
-}
-
-function aborted(signals: readonly AbortSignal[]): Promise<void> {
-  return new Promise((resolve) => {
-    for (const signal of signals) {
-      if (signal.aborted) resolve()
-      signal.addEventListener('abort', () => resolve(), { once: true })
-    }
-  })
+  const text = `node ${node} of cluster ${cluster} listens on ${address} (pid ${pid}); its data is ${data}${console}${reach}`
+  return { json: { event: 'ready', node, cluster, address, http: url, dataDir, pid }, text }
 }
 
 /**

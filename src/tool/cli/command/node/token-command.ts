@@ -5,8 +5,7 @@ import { type Claims, makeToken, OWNER } from '../../../server/access/token.ts'
 import { signer } from '../../../telemetry/signer.ts'
 import { HELP_FLAG, secretIn } from '../../client/client-command.ts'
 import type { Command, Terminal } from '../../line/command.ts'
-import { EXIT } from '../../line/failure.ts'
-import { json } from '../../terminal/text.ts'
+import { defined } from '../../line/command-line.ts'
 
 export const TOKEN_COMMAND: Command = {
   name: 'token',
@@ -34,20 +33,16 @@ KIND is cluster, map, queue, topic or lock. NAME may end with *.`,
 TROUPE_SECRET: set the same one as on the nodes. Without a secret, the key is in the file .troupe-http-key of your home
 directory. To revoke tokens before they end, change the secret on all nodes, or delete the file and restart them.`,
   ],
-  run: async (line, terminal) => {
+  run: (line, terminal) => {
     const grants = line.texts('grant')
     const duration = line.milliseconds('for')
-    const name = line.text('name')
-    const namespace = line.text('namespace')
     const claims = {
-      ...(name === undefined ? {} : { name }),
+      ...defined({ name: line.text('name') }),
       grants: grants.length === 0 ? OWNER.grants : grants,
-      ...(namespace === undefined ? {} : { namespace }),
-      ...(duration === undefined ? {} : { until: Date.now() + duration }),
+      ...defined({ namespace: line.text('namespace'), until: duration && Date.now() + duration }),
     }
     const token = signedToken(claims, terminal)
-    await terminal.print(line.has('json') ? json({ token, ...claims }) : token)
-    return EXIT.done
+    return { json: { token, ...claims }, text: token }
   },
 }
 

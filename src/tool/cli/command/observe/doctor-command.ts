@@ -4,10 +4,12 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { NodeReport } from '../../../../api/runtime/nodes.ts'
 import type { ClusterStatus } from '../../../../contract/contract.ts'
 import { diagnose, type Observation } from '../../../server/diagnosis/diagnosis.ts'
-import { CLIENT_FLAGS, clientOptions, withClient } from '../../client/client-command.ts'
-import type { Client, Command, Terminal } from '../../line/command.ts'
+import { CLIENT_FLAGS, clientOptions, onCluster } from '../../client/client-command.ts'
+import type { Client, Command } from '../../line/command.ts'
 import { EXIT } from '../../line/failure.ts'
-import { fittedColumns, json, size, wrap } from '../../terminal/text.ts'
+import type { Layout } from '../../terminal/layout.ts'
+import { loadLayout } from '../../terminal/layout.ts'
+import { size } from '../../terminal/text.ts'
 
 const SAMPLE_MS = 1_000
 /**
@@ -33,15 +35,15 @@ versions, keys with too many calls, full queues, queues without workers, locks t
 that are sent back in vain. Each problem comes with a remedy.`,
     'The exit code is 1 if something is wrong.',
   ],
-  run: (line, terminal) =>
-    withClient(line, terminal, async (client) => {
-      const dial = (address: string): Promise<Client> => terminal.connect([address], clientOptions(line, terminal))
-      const observation = await observe(client, dial, line.milliseconds('timeout') ?? PATIENCE_MS)
-      const problems = diagnose(observation)
-      if (line.has('json')) await terminal.print(json({ problems, nodes: observation.nodes }))
-      else await printFindings(observation, problems, terminal)
-      return problems.length === 0 ? EXIT.done : EXIT.failed
-    }),
+  run: onCluster(async (client, line, terminal) => {
+    const dial = (address: string): Promise<Client> => terminal.connect([address], clientOptions(line, terminal))
+    const observation = await observe(client, dial, line.milliseconds('timeout') ?? PATIENCE_MS)
+    const problems = diagnose(observation)
+    const text = async (): Promise<readonly string[]> =>
+      findings(observation, problems, await loadLayout(terminal.width))
+    const exitCode = problems.length === 0 ? EXIT.done : EXIT.failed
+    return { json: { problems, nodes: observation.nodes }, text, exitCode }
+  }),
 }
 
 type Dial = (address: string) => Promise<Client>
@@ -92,21 +94,23 @@ function answers(dial: Dial, address: string, timeout: number): Promise<boolean>
   return Promise.race([asked().catch(() => false), sleep(timeout, false)])
 }
 
-async function printFindings(
+function findings(
   { status, nodes }: Observation,
   problems: ReturnType<typeof diagnose>,
-  terminal: Terminal,
-): Promise<void> {
+  layout: Layout,
+): readonly string[] {
   const up = status.members.filter(({ state }) => state === 'up').length
   const names = status.members.filter(({ state }) => state === 'starting').map(({ node }) => node)
   const starting = names.length === 0 ? '' : `; starting: ${names.join(', ')}`
-  await terminal.print(`cluster ${status.cluster}: ${up} of ${status.members.length} nodes up${starting}`)
-  await terminal.print(`\n${fittedColumns([HEADS, ...nodes.map(rowOf)], terminal.width).join('\n')}\n`)
-  for (const { code, severity, message } of problems) {
-    const text = wrap(message, Math.max(20, terminal.width - 2)).join('\n  ')
-    await terminal.print(`${severity === 'error' ? 'ERROR' : 'WARNING'} ${code}\n  ${text}`)
-  }
-  if (problems.length === 0) await terminal.print('no problems found')
+  const described = problems.map(({ code, severity, message }) => {
+    const text = layout.wrap(message, Math.max(20, layout.width - 2)).join('\n  ')
+    return `${severity === 'error' ? 'ERROR' : 'WARNING'} ${code}\n  ${text}`
+  })
+  return [
+    `cluster ${status.cluster}: ${up} of ${status.members.length} nodes up${starting}`,
+    `\n${layout.fitted([HEADS, ...nodes.map(rowOf)]).join('\n')}\n`,
+    ...(problems.length === 0 ? ['no problems found'] : described),
+  ]
 }
 
 const HEADS = ['NODE', 'VERSION', 'CLOCK', 'SYNC', 'DISK FREE', 'ENGINE', 'DELAY', 'MEMORY']

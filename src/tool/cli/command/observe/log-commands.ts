@@ -2,11 +2,13 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { LOG_LEVELS, type LogEvent } from '../../../../telemetry/log/event.ts'
-import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
+import { CLIENT_FLAGS, callOptions, onCluster } from '../../client/client-command.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
+import { defined } from '../../line/command-line.ts'
 import { EXIT } from '../../line/failure.ts'
-import { json, visible } from '../../terminal/text.ts'
+import type { Result } from '../../line/result.ts'
+import { visible } from '../../terminal/text.ts'
 
 const PAUSE_MS = 1_000
 
@@ -30,7 +32,7 @@ const log: Command = {
     `Each node keeps about a thousand events in memory, with those of the program that runs in its process. Times are in
 UTC. Events contain no payloads and no texts of the application's errors.`,
   ],
-  run: (line, terminal) => withClient(line, terminal, (client) => printEvents(client, line, terminal)),
+  run: onCluster(readEvents),
 }
 
 const level: Command = {
@@ -47,29 +49,22 @@ const level: Command = {
     `Takes effect at once, in nodes and programs, until they restart. The option logLevel (TROUPE_LOG_LEVEL) sets the
 levels for the next start.`,
   ],
-  run: (line, terminal) => withClient(line, terminal, (client) => setLevel(client, line, terminal)),
+  run: onCluster(setLevel),
 }
 
 export const LOG_COMMANDS: readonly Command[] = [log, level]
 
-async function printEvents(client: Client, line: CommandLine, terminal: Terminal): Promise<number> {
-  const least = line.choice('level', LOG_LEVELS)
-  const module = line.text('module')
-  const limit = line.count('limit', 1)
-  const options = {
-    ...callOptions(line),
-    ...(least === undefined ? {} : { level: least }),
-    ...(module === undefined ? {} : { module }),
-    ...(limit === undefined ? {} : { limit }),
-  }
+async function* readEvents(client: Client, line: CommandLine, terminal: Terminal): AsyncGenerator<Result> {
+  const filter = { level: line.choice('level', LOG_LEVELS), module: line.text('module'), limit: line.count('limit', 1) }
+  const options = { ...callOptions(line), ...defined(filter) }
   const stop = line.has('follow') ? terminal.interruption() : AbortSignal.abort()
   let { events, next, silent } = await client.cluster.events(options)
   if (silent.length > 0) terminal.printError(`troupe: no answer from ${silent.join(', ')}`)
-  else if (events.length === 0 && !line.has('json'))
-    terminal.printError('troupe: no event of this kind among the newest ones, which the nodes keep')
+  else if (events.length === 0)
+    yield { jsonLines: [], note: 'troupe: no event of this kind among the newest ones, which the nodes keep' }
   for (;;) {
-    for (const event of events) await terminal.print(line.has('json') ? json(event) : eventText(event))
-    if (stop.aborted) return EXIT.done
+    yield { jsonLines: events, text: events.map(eventText) }
+    if (stop.aborted) return
     await sleep(PAUSE_MS, undefined, { signal: stop }).catch(() => undefined)
     // Show nothing while no node answers. The next question may have an answer.
     const later = await client.cluster.events({ ...options, after: next }).catch(() => ({ events: [], next }))
@@ -83,14 +78,13 @@ function eventText({ time, level: name, node = '-', code, message }: LogEvent): 
   return visible(`${at} ${name.toUpperCase().padEnd(5)} ${node} ${code}: ${message}`)
 }
 
-async function setLevel(client: Client, line: CommandLine, terminal: Terminal): Promise<number> {
+async function setLevel(client: Client, line: CommandLine): Promise<Result> {
   const module = line.parameter(0)
   const wanted = LOG_LEVELS.find((each) => each === line.parameter(1))
   if (wanted === undefined)
     throw line.wrong(`LEVEL must be one of ${LOG_LEVELS.join(', ')}, got '${line.parameter(1)}'`)
   const silent = await client.cluster.setLogLevel(module === 'all' ? '' : module, wanted, callOptions(line))
-  if (line.has('json')) await terminal.print(json({ module, level: wanted, silent }))
-  else if (silent.length > 0) terminal.printError(`troupe: no answer from ${silent.join(', ')}: set it there again`)
-  else await terminal.print(`${module} logs from ${wanted} on`)
-  return silent.length === 0 ? EXIT.done : EXIT.failed
+  const json = { module, level: wanted, silent }
+  if (silent.length === 0) return { json, text: `${module} logs from ${wanted} on` }
+  return { json, note: `troupe: no answer from ${silent.join(', ')}: set it there again`, exitCode: EXIT.failed }
 }

@@ -5,10 +5,12 @@ import type { NodeReport } from '../../../../api/runtime/nodes.ts'
 import type { ClusterStatus, GroupStatus, MemberStatus, NamedQueueStats } from '../../../../contract/contract.ts'
 import { busiestKeys } from '../../../server/diagnosis/diagnosis.ts'
 import { findProblems } from '../../../server/diagnosis/problems.ts'
-import { CLIENT_FLAGS, CREDENTIAL_FLAGS, withClient } from '../../client/client-command.ts'
+import { CLIENT_FLAGS, CREDENTIAL_FLAGS, onCluster } from '../../client/client-command.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
-import { EXIT } from '../../line/failure.ts'
-import { cut, elapsed, fittedColumns, size } from '../../terminal/text.ts'
+import type { Result } from '../../line/result.ts'
+import type { Layout } from '../../terminal/layout.ts'
+import { loadLayout } from '../../terminal/layout.ts'
+import { elapsed, size } from '../../terminal/text.ts'
 
 const PATIENCE_MS = 2_000
 /** How long the nodes count the calls of each key. */
@@ -39,12 +41,11 @@ CALLS/S counts linearizable gets, sets, deletes and sent messages, in a sample o
 ENTRIES/S counts log entries: one has all writes of a moment.
 GROWTH/S is by how much a queue becomes longer.`,
   ],
-  run: (line, terminal) =>
-    withClient(line, terminal, (client) => {
-      const every = line.milliseconds('every', 100) ?? 1_000
-      const isLive = terminal.screen !== undefined && !line.has('once')
-      return isLive ? watch(client, terminal, every) : printOnce(client, terminal, every)
-    }),
+  run: onCluster((client, line, terminal) => {
+    const every = line.milliseconds('every', 100) ?? 1_000
+    const isLive = terminal.screen !== undefined && !line.has('once')
+    return isLive ? watch(client, terminal, every) : lookOnce(client, terminal, every)
+  }),
 }
 
 interface Look {
@@ -65,15 +66,13 @@ async function look(client: Client): Promise<Look> {
   return { at: performance.now(), status, nodes, queues }
 }
 
-async function printOnce(client: Client, terminal: Terminal, every: number): Promise<number> {
+async function lookOnce(client: Client, terminal: Terminal, every: number): Promise<Result> {
   const before = await look(client)
   await sleep(every)
-  const { width } = terminal
-  for (const line of page(before, await look(client), width)) await terminal.print(line)
-  return EXIT.done
+  return { text: page(before, await look(client), await loadLayout(terminal.width)) }
 }
 
-async function watch(client: Client, terminal: Terminal, every: number): Promise<number> {
+async function watch(client: Client, terminal: Terminal, every: number): Promise<Result> {
   const stop = new AbortController()
   terminal.interruption().addEventListener('abort', () => stop.abort(), { once: true })
   terminal.screen?.open(() => stop.abort())
@@ -81,41 +80,45 @@ async function watch(client: Client, terminal: Terminal, every: number): Promise
     let before = await look(client)
     while (!stop.signal.aborted) {
       const now = await look(client)
-      terminal.screen?.draw(page(before, now, terminal.width))
+      terminal.screen?.draw(page(before, now, await loadLayout(terminal.width)))
       if (now.status !== undefined) before = now
       await sleep(every, undefined, { signal: stop.signal }).catch(() => undefined)
     }
   } finally {
     terminal.screen?.close()
   }
-  return EXIT.done
+  return {}
 }
 
-function page(before: Look, now: Look, width: number): readonly string[] {
+function page(before: Look, now: Look, layout: Layout): readonly string[] {
   const { status, nodes, queues } = now
-  if (status === undefined) return [cut('no node answers: start one, or look at the network', width)]
+  if (status === undefined) return [layout.cut('no node answers: start one, or look at the network')]
   const seconds = Math.max(0.001, (now.at - before.at) / 1000)
   const rates = ratesOf(before.status?.groups ?? [], status.groups, seconds)
   const up = status.members.filter(({ state }) => state === 'up').length
   const total = [...rates.values()].reduce((sum, rate) => sum + rate, 0)
   const problems = findProblems({ status, events: [], queues })
   return [
-    cut(`cluster ${status.cluster}: ${up} of ${status.members.length} nodes up, ${rateText(total)} entries/s`, width),
-    ...problems.map(({ severity, message }) => cut(`${severity === 'error' ? '!!' : '!'} ${message}`, width)),
+    layout.cut(`cluster ${status.cluster}: ${up} of ${status.members.length} nodes up, ${rateText(total)} entries/s`),
+    ...problems.map(({ severity, message }) => layout.cut(`${severity === 'error' ? '!!' : '!'} ${message}`)),
     '',
-    ...nodeLines(status, nodes, width),
+    ...nodeLines(status, nodes, layout),
     '',
-    ...shardLines(status.groups, rates, nodes, width),
+    ...shardLines(status.groups, rates, nodes, layout),
     '',
-    ...keyLines(nodes, width),
-    ...queueLines(before.queues ?? [], queues, { seconds, width }),
+    ...keyLines(nodes, layout),
+    ...queueLines(before.queues ?? [], queues, seconds, layout),
   ]
 }
 
-function nodeLines({ members, groups }: ClusterStatus, nodes: readonly NodeReport[], width: number): readonly string[] {
+function nodeLines(
+  { members, groups }: ClusterStatus,
+  nodes: readonly NodeReport[],
+  layout: Layout,
+): readonly string[] {
   const reports = new Map(nodes.map((report) => [report.node, report]))
   const rows = members.map((member) => nodeRow(member, reports.get(member.node), groups))
-  return fittedColumns([['NODE', 'STATE', 'LEADS', 'ENGINE', 'MEMORY', 'SYNC', 'PEERS', 'DISK FREE'], ...rows], width)
+  return layout.fitted([['NODE', 'STATE', 'LEADS', 'ENGINE', 'MEMORY', 'SYNC', 'PEERS', 'DISK FREE'], ...rows])
 }
 
 function nodeRow(
@@ -159,7 +162,7 @@ function shardLines(
   groups: readonly GroupStatus[],
   rates: ReadonlyMap<GroupStatus['shard'], number>,
   nodes: readonly NodeReport[],
-  width: number,
+  layout: Layout,
 ): readonly string[] {
   const rateOf = ({ shard }: GroupStatus): number => rates.get(shard) ?? 0
   const callsOf = ({ shard }: GroupStatus): number =>
@@ -174,26 +177,27 @@ function shardLines(
     rateText(rateOf(group)),
     group.replicas.join(' '),
   ])
-  return fittedColumns([['SHARD', 'LEADER', 'CALLS/S', 'ENTRIES/S', 'REPLICAS'], ...rows], width)
+  return layout.fitted([['SHARD', 'LEADER', 'CALLS/S', 'ENTRIES/S', 'REPLICAS'], ...rows])
 }
 
-function keyLines(nodes: readonly NodeReport[], width: number): readonly string[] {
+function keyLines(nodes: readonly NodeReport[], layout: Layout): readonly string[] {
   const rows = busiestKeys(nodes)
     .slice(0, SHOWN_KEYS)
     .map(({ name, key, calls, allCalls }) => [
-      cut(JSON.stringify(key), 40),
-      cut(name, 24),
+      layout.cut(JSON.stringify(key), 40),
+      layout.cut(name, 24),
       `${Math.round((100 * calls) / allCalls)} %`,
     ])
-  return rows.length === 0 ? [] : [...fittedColumns([['KEY', 'OF', 'CALLS'], ...rows], width), '']
+  return rows.length === 0 ? [] : [...layout.fitted([['KEY', 'OF', 'CALLS'], ...rows]), '']
 }
 
 function queueLines(
   before: readonly NamedQueueStats[],
   queues: readonly NamedQueueStats[] | undefined,
-  { seconds, width }: { readonly seconds: number; readonly width: number },
+  seconds: number,
+  layout: Layout,
 ): readonly string[] {
-  if (queues === undefined) return [cut('queues: no answer, because a shard has no leader', width)]
+  if (queues === undefined) return [layout.cut('queues: no answer, because a shard has no leader')]
   if (queues.length === 0) return ['no queues']
   const lengthOf = ({ waiting, delayed, leased }: NamedQueueStats): number => waiting + delayed + leased
   const earlier = new Map(before.map((queue) => [queue.name, lengthOf(queue)]))
@@ -204,7 +208,7 @@ function queueLines(
     const oldest = waiting === 0 ? '-' : elapsed(oldestWaitingMs)
     const counts = [waiting, leased, dead].map(String)
     return [
-      cut(name, 24),
+      layout.cut(name, 24),
       ...counts,
       `${growth > 0 ? '+' : ''}${rateText(growth)}`,
       oldest,
@@ -213,7 +217,7 @@ function queueLines(
     ]
   })
   const heads = ['QUEUE', 'WAITING', 'LEASED', 'DEAD', 'GROWTH/S', 'OLDEST', 'WORKERS', 'DELAYED']
-  return fittedColumns([heads, ...rows], width)
+  return layout.fitted([heads, ...rows])
 }
 
 function rateText(rate: number): string {

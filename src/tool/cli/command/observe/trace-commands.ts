@@ -5,8 +5,9 @@ import type { TraceReader } from '../../../telemetry/trace-reader.ts'
 import { addressesOf, CLIENT_FLAGS, callOptions, clientOptions } from '../../client/client-command.ts'
 import type { Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
-import { EXIT } from '../../line/failure.ts'
-import { elapsed, fittedColumns, json, visible } from '../../terminal/text.ts'
+import { closing, type Results } from '../../line/result.ts'
+import { loadLayout } from '../../terminal/layout.ts'
+import { elapsed, visible } from '../../terminal/text.ts'
 import { waterfall } from './waterfall.ts'
 
 const KEEPS = `Nodes with the option http keep the traces of the last minutes; those of 'troupe dev' have it.`
@@ -25,9 +26,7 @@ const trace: Command = {
     withTraces(line, terminal, async (traces) => {
       const found = await traces.find(await wholeId(traces, line), callOptions(line))
       if (found.spans.length === 0) throw unknownTrace(line.parameter(0))
-      const lines = line.has('json') ? [json(found)] : waterfall(found, terminal.width)
-      for (const text of lines) await terminal.print(visible(text))
-      return EXIT.done
+      return { json: found, text: async () => waterfall(found, await loadLayout(terminal.width)).map(visible) }
     }),
 }
 
@@ -55,37 +54,23 @@ const traces: Command = {
         limit: line.count('limit', 1) ?? 20,
       }
       const { items } = await reader.list(filter, callOptions(line))
-      if (line.has('json')) for (const item of items) await terminal.print(json(item))
-      else {
-        const rows = items.map(({ traceId, start, durationUs, hasFailed, spans, name }) => [
-          traceId.slice(0, 12),
-          new Date(start).toISOString().slice(11, 23),
-          elapsed(durationUs / 1000),
-          hasFailed ? 'failed' : 'ok',
-          String(spans),
-          name,
-        ])
-        await terminal.print(
-          fittedColumns([['TRACE', 'AT (UTC)', 'TOOK', 'END', 'SPANS', 'NAME'], ...rows], terminal.width).join('\n'),
-        )
-      }
-      return EXIT.done
+      const rows = items.map(({ traceId, start, durationUs, hasFailed, spans, name }) => [
+        traceId.slice(0, 12),
+        new Date(start).toISOString().slice(11, 23),
+        elapsed(durationUs / 1000),
+        hasFailed ? 'failed' : 'ok',
+        String(spans),
+        name,
+      ])
+      const table = [['TRACE', 'AT (UTC)', 'TOOK', 'END', 'SPANS', 'NAME'], ...rows]
+      return { jsonLines: items, text: async () => (await loadLayout(terminal.width)).fitted(table).join('\n') }
     }),
 }
 
 export const TRACE_COMMANDS: readonly Command[] = [trace, traces]
 
-async function withTraces(
-  line: CommandLine,
-  terminal: Terminal,
-  use: (reader: TraceReader) => Promise<number>,
-): Promise<number> {
-  const reader = await terminal.openTraces(addressesOf(line, terminal), clientOptions(line, terminal))
-  try {
-    return await use(reader)
-  } finally {
-    await reader.close()
-  }
+function withTraces(line: CommandLine, terminal: Terminal, use: (reader: TraceReader) => Results): Results {
+  return closing(() => terminal.openTraces(addressesOf(line, terminal), clientOptions(line, terminal)), use)
 }
 
 async function wholeId(reader: TraceReader, line: CommandLine): Promise<string> {

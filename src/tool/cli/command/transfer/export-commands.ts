@@ -4,13 +4,15 @@ import type { InspectedQueueMessage } from '../../../../api/message/queue/inspec
 import { LATEST_MS } from '../../../../base/argument.ts'
 import { LARGE_HEADER, PARENT_HEADER } from '../../../../base/binary/headers.ts'
 import { isTroupeError, TroupeError } from '../../../../base/error.ts'
-import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
-import { KIND_FLAG, knownTopic, mapNamed } from '../../client/dataset.ts'
+import { CLIENT_FLAGS, callOptions, onCluster, withClient } from '../../client/client-command.ts'
+import { KIND_FLAG, mapNamed } from '../../client/dataset.ts'
 import { fullMapName } from '../../client/map-name.ts'
-import type { Command, Terminal } from '../../line/command.ts'
+import type { Command } from '../../line/command.ts'
 import type { CommandLine, Flags } from '../../line/command-line.ts'
-import { EXIT } from '../../line/failure.ts'
+import { defined } from '../../line/command-line.ts'
+import type { Result } from '../../line/result.ts'
 import { withQueue } from '../message/queue-commands.ts'
+import { topicNamed } from '../message/topic-commands.ts'
 import { notCarried, recordLine } from './record-line.ts'
 
 const { json: _json, ...CONNECTION_FLAGS } = CLIENT_FLAGS
@@ -44,15 +46,13 @@ const exportMap: Command = {
   ],
   notes: [VALUES_NOTE, MOMENT_NOTE, MERGED_NOTE],
   run: (line, terminal) => {
-    const prefix = line.text('prefix')
-    const options = { ...callOptions(line), ...(prefix === undefined ? {} : { prefix }) }
-    return withClient(line, terminal, async (client) => {
+    const options = { ...callOptions(line), ...defined({ prefix: line.text('prefix') }) }
+    return withClient(line, terminal, async function* (client) {
       const name = await fullMapName(client, line, terminal, { name: line.parameter(0), isChanged: false })
       for await (const entry of mapNamed(client, line, name).scan(options)) {
         const { key, others } = entry
-        await printRecord(line, terminal, `the key '${key}'`, () => recordLine({ key, value: entry.value, others }))
+        yield exported(line, `the key '${key}'`, () => recordLine({ key, value: entry.value, others }))
       }
-      return EXIT.done
     })
   },
 }
@@ -73,13 +73,12 @@ the deduplication id are not exported, nor can messages above 1 MiB and flows be
     VALUES_NOTE,
     MOMENT_NOTE,
   ],
-  run: withQueue(async (queue, line, terminal) => {
+  run: withQueue(async function* (queue, line) {
     for (const state of line.has('dead') ? (['dead'] as const) : STATES) {
       for await (const message of queue.peek({ ...callOptions(line), state, limit: Number.POSITIVE_INFINITY })) {
-        await printRecord(line, terminal, `the message ${message.id}`, () => messageLine(message))
+        yield exported(line, `the message ${message.id}`, () => messageLine(message))
       }
     }
-    return EXIT.done
   }),
 }
 
@@ -94,37 +93,33 @@ const exportTopic: Command = {
     VALUES_NOTE,
     MOMENT_NOTE,
   ],
-  run: (line, terminal) =>
-    withClient(line, terminal, async (client) => {
-      const { name, rules } = await knownTopic(client, line.parameter(0), callOptions(line))
-      const topic = client.topic({ kind: 'topic', name, schema: undefined, rules })
-      for (const { partition, first, end } of await topic.partitions(callOptions(line))) {
-        for (let from = first; from < end; ) {
-          const records = await topic.peek({ ...callOptions(line), partition, from, limit: PAGE })
-          for (const record of records.filter(({ offset }) => offset < end)) {
-            const { key, headers, offset } = record
-            await printRecord(line, terminal, `the record ${partition}:${offset}`, () =>
-              recordLine({ ...optional(key, headers), value: record.value }),
-            )
-          }
-          from = (records.at(-1)?.offset ?? end) + 1n
+  run: onCluster(async function* (client, line) {
+    const topic = await topicNamed(client, line)
+    for (const { partition, first, end } of await topic.partitions(callOptions(line))) {
+      for (let from = first; from < end; ) {
+        const records = await topic.peek({ ...callOptions(line), partition, from, limit: PAGE })
+        for (const record of records.filter(({ offset }) => offset < end)) {
+          const { key, headers, offset } = record
+          yield exported(line, `the record ${partition}:${offset}`, () =>
+            recordLine({ ...optional(key, headers), value: record.value }),
+          )
         }
+        from = (records.at(-1)?.offset ?? end) + 1n
       }
-      return EXIT.done
-    }),
+    }
+  }),
 }
 
 export const EXPORT_COMMANDS: readonly Command[] = [exportMap, exportQueue, exportTopic]
 
 /**
- * Prints a line. If the record cannot be exported, `--skip` leaves it out.
+ * Returns the line of a record. If the record cannot be exported, `--skip` leaves it out.
  *
  * @param what names the record in an error, such as `the key 'ann'`
  */
-async function printRecord(line: CommandLine, terminal: Terminal, what: string, lineOf: () => string): Promise<void> {
-  let text: string
+function exported(line: CommandLine, what: string, lineOf: () => string): Result {
   try {
-    text = lineOf()
+    return { text: lineOf() }
   } catch (error) {
     if (!isTroupeError(error, 'UNSERIALIZABLE', 'DATA_DAMAGED')) throw error
     const { code, message, details } = error
@@ -132,10 +127,8 @@ async function printRecord(line: CommandLine, terminal: Terminal, what: string, 
       const remedy = 'leave it out with --skip'
       throw new TroupeError(code, `cannot export ${what}, because ${message}: ${remedy}`, { cause: error, details })
     }
-    terminal.printError(`troupe: left out ${what}, because ${message}`)
-    return
+    return { note: `troupe: left out ${what}, because ${message}` }
   }
-  await terminal.print(text)
 }
 
 function messageLine(message: InspectedQueueMessage): string {

@@ -6,9 +6,8 @@ import { existingQueue, KIND_FLAG, mapNamed } from '../../client/dataset.ts'
 import { fullMapName } from '../../client/map-name.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
 import type { CommandLine, Flags } from '../../line/command-line.ts'
-import { EXIT } from '../../line/failure.ts'
 import { ENCODING_FLAG } from '../../line/input.ts'
-import { json } from '../../terminal/text.ts'
+import type { Results } from '../../line/result.ts'
 import { sendLines } from '../message/send-lines.ts'
 import { definitionOf } from '../message/topic-commands.ts'
 import { VALUES_NOTE } from './export-commands.ts'
@@ -94,7 +93,7 @@ function importLines(
   terminal: Terminal,
   fields: readonly Field[],
   writer: (client: Client) => Promise<Write>,
-): Promise<number> {
+): Results {
   const known = new Set(fields)
   return withClient(line, terminal, async (client) => {
     const write = await writer(client)
@@ -102,8 +101,7 @@ function importLines(
       parse: (text, what) => readRecordLine(line, { text, what }, known),
       send: (records) => writeAll(records, write),
     })
-    await terminal.print(line.has('json') ? json({ lines }) : `${lines} imported`)
-    return EXIT.done
+    return { json: { lines }, text: `${lines} imported` }
   })
 }
 

@@ -1,0 +1,81 @@
+/** The result of a command, and the one place that prints it: as text for people, or with `--json` for programs. */
+
+import { columns } from '../terminal/layout.ts'
+import { json } from '../terminal/text.ts'
+import type { CommandLine } from './command-line.ts'
+import { EXIT } from './failure.ts'
+
+type Lines = string | readonly string[]
+
+/** A result without `json` and `jsonLines` prints its text also with `--json`. */
+export interface Result {
+  /** The document that `--json` prints. */
+  readonly json?: unknown
+  /** The documents that `--json` prints for a list, one in each line. */
+  readonly jsonLines?: readonly unknown[]
+  /** The output for people. A function saves the work if nobody reads it. */
+  readonly text?: Lines | (() => Lines | Promise<Lines>)
+  /** A remark for people, which follows the text on standard error. */
+  readonly note?: string | undefined
+  /** Whether the result goes to standard error, because it is no part of the command's output. */
+  readonly isAside?: boolean
+  /** The default is `EXIT.done`. The last result of a command decides. */
+  readonly exitCode?: number
+}
+
+/** A command returns one result, or yields many. Each is printed before the command goes on. */
+export type Results = Result | AsyncIterable<Result> | Promise<Result | AsyncIterable<Result>>
+
+/** The two streams to which a command prints. */
+export interface Printer {
+  /** Writes a line to standard output, and resolves when the line is written. */
+  print(line: string): Promise<void>
+  /** Writes a line to standard error. */
+  printError(line: string): void
+}
+
+export async function printResult(result: Result, line: CommandLine, printer: Printer): Promise<void> {
+  const { text = [], note, isAside } = result
+  const documents = result.json === undefined ? result.jsonLines : [result.json]
+  const isJson = documents !== undefined && line.has('json')
+  const lines = isJson ? documents.map(json) : typeof text === 'function' ? await text() : text
+  for (const each of typeof lines === 'string' ? [lines] : lines) {
+    if (isAside === true) printer.printError(each)
+    else await printer.print(each)
+  }
+  if (note !== undefined && !isJson) printer.printError(note)
+}
+
+export async function* eachResult(results: Results): AsyncGenerator<Result> {
+  const given = await results
+  if (Symbol.asyncIterator in given) yield* given
+  else yield given
+}
+
+/** Yields the results of `use`, and closes the resource after the last one is printed, or after an error. */
+export async function* closing<Resource extends { close(): Promise<void> }>(
+  open: () => Promise<Resource>,
+  use: (resource: Resource) => Results,
+): AsyncGenerator<Result> {
+  const resource = await open()
+  try {
+    yield* eachResult(use(resource))
+  } finally {
+    await resource.close()
+  }
+}
+
+/** The result of a command that lists things: a table, or the sentence `none`. */
+export function listing(items: readonly unknown[], none: string, rows: readonly (readonly string[])[]): Result {
+  return { jsonLines: items, text: items.length === 0 ? none : () => columns(rows) }
+}
+
+/** A heading or a summary, which `--json` leaves out. */
+export function forPeople(text: Lines): Result {
+  return { jsonLines: [], text }
+}
+
+/** The result of a command that has not found what it needs. */
+export function failed(reason: string, exitCode: number = EXIT.failed): Result {
+  return { text: reason, isAside: true, exitCode }
+}

@@ -1,0 +1,128 @@
+/**
+ * Checks the undocumented behaviour of Node, V8 and clients on which Troupe relies
+ * (docs/decisions/0058-troupe-relies-on-few-internals.md). The code mostly falls back silently; these tests do not.
+ */
+
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
+import { execFileSync } from 'node:child_process'
+import { once } from 'node:events'
+import { createRequire } from 'node:module'
+import { type AddressInfo, connect, createServer, type Server, Socket } from 'node:net'
+import { GCProfiler } from 'node:v8'
+import { ProxyTracerProvider } from '@opentelemetry/api'
+import { NodeTracerProvider } from '@opentelemetry/sdk-trace-node'
+import { Redis } from 'ioredis'
+import { Connection } from 'rabbitmq-client'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { connectionOptions } from '../../src/adapter/rabbitmq/address.ts'
+import { keepBytes } from '../../src/adapter/rabbitmq/body.ts'
+import { emitChunksDirectly } from '../../src/platform/network/direct-socket.ts'
+import { type Collection, garbageCollector } from '../../src/platform/system/garbage.ts'
+import { blockerIn } from '../../src/platform/thread/blocker.ts'
+import { HEAP_GROWTH } from '../../src/tool/cli/command/node/start-command.ts'
+
+async function listening(): Promise<{ readonly server: Server; readonly port: number }> {
+  const server = createServer().listen({ host: '127.0.0.1', port: 0 })
+  onTestFinished(() => void server.close())
+  await once(server, 'listening')
+  return { server, port: (server.address() as AddressInfo).port }
+}
+
+test('Node passes each chunk of a socket to `push`, and reads on if that only emits the chunk', async () => {
+  const { server, port } = await listening()
+  const near = connect(port, '127.0.0.1')
+  const [far] = (await once(server, 'connection')) as [Socket]
+  onTestFinished(() => {
+    for (const socket of [near, far]) socket.destroy()
+  })
+  const usual = vi.spyOn(far, 'push')
+  far.on('data', () => {})
+  emitChunksDirectly(far)
+  const direct = vi.spyOn(far, 'push')
+  for (const text of ['one', 'two', 'three']) {
+    near.write(text)
+    expect(String(await once(far, 'data'))).toBe(text)
+  }
+  expect(direct.mock.calls.map(([chunk]) => String(chunk))).toEqual(['one', 'two', 'three'])
+  expect(usual).not.toHaveBeenCalled()
+})
+
+test('a store of `AsyncLocalStorage` is a property `kResourceStore` of its resource exactly if Node has `_propagate`', () => {
+  const storage = new AsyncLocalStorage<string>()
+  onTestFinished(() => storage.disable())
+  const resource = new AsyncResource('test')
+  resource.runInAsyncScope(() => storage.enterWith('store'))
+  const keys = Object.getOwnPropertySymbols(resource).filter((key) => Reflect.get(resource, key) === 'store')
+  expect(keys.map(({ description }) => description)).toEqual(
+    '_propagate' in AsyncLocalStorage.prototype ? ['kResourceStore'] : [],
+  )
+})
+
+test.each<[Collection, RegExp]>([
+  ['young', /^(Scavenge|MinorMark)/],
+  ['everything', /^MarkSweepCompact$/],
+])("V8 accepts `--expose-gc` at run time, and collects the garbage of '%s'", (what, type) => {
+  const collect = garbageCollector()
+  const profiler = new GCProfiler()
+  profiler.start()
+  collect(what)
+  expect(profiler.stop().statistics.map(({ gcType }) => gcType)).toContainEqual(expect.stringMatching(type))
+})
+
+test('V8 knows the flag by which `troupe start` lets its heap grow', () => {
+  const [name] = HEAP_GROWTH.split('=')
+  expect(execFileSync(process.execPath, ['--v8-options'], { encoding: 'utf8' })).toContain(`${name} `)
+})
+
+test.each(['module', 'commonjs'])('the stack of Node shows that code runs while a %s is loaded', (type) => {
+  const code = '(function work() { console.log(new Error().stack) })()'
+  const stack = execFileSync(process.execPath, [`--input-type=${type}`, '-e', code], { encoding: 'utf8' })
+  const blocked = { stack, isStarting: false, ownFiles: [] }
+  expect(blockerIn({ ...blocked, isActor: true })).toContain('[eval')
+  expect(blockerIn({ ...blocked, isActor: false })).toBeUndefined()
+})
+
+test('the API of OpenTelemetry has a tracer from `getDelegateTracer` only after a provider was registered', () => {
+  const proxy = new ProxyTracerProvider()
+  expect(proxy.getDelegateTracer('troupe')).toBeUndefined()
+  proxy.setDelegate(new NodeTracerProvider())
+  expect(proxy.getDelegateTracer('troupe')).toBeDefined()
+})
+
+test("ioredis says `isn't writeable` of a command that it has not sent", async () => {
+  const { port } = await listening()
+  const client = new Redis({ host: '127.0.0.1', port, lazyConnect: true, enableOfflineQueue: false })
+  onTestFinished(() => client.disconnect())
+  await expect(client.get('key')).rejects.toThrow(/isn't writeable/)
+})
+
+test('the client of RabbitMQ keeps its socket in `_socket`, and passes a signal on to it', async () => {
+  const { server, port } = await listening()
+  const end = new AbortController()
+  const login = { username: 'test', password: 'test' }
+  const connection = new Connection(connectionOptions(new URL(`amqp://127.0.0.1:${port}`), login, end.signal))
+  connection.on('error', () => {})
+  onTestFinished(() => connection.unsafeDestroy())
+  const [far] = (await once(server, 'connection')) as [Socket]
+  onTestFinished(() => void far.destroy())
+  const socket: Socket = Reflect.get(connection, '_socket')
+  expect(socket).toBeInstanceOf(Socket)
+  end.abort()
+  expect(socket.destroyed).toBe(true)
+})
+
+test('the client of RabbitMQ reads headers by `_onHeader`, and then decodes no body that `keepBytes` protects', async () => {
+  const require = createRequire(import.meta.url)
+  const inClient = createRequire(require.resolve('rabbitmq-client'))
+  const [{ Channel }, { Cmd }] = [inClient('./Channel.js'), inClient('./codec.js')]
+  const channel = new Channel(1, { _opt: { frameMax: 4096 } })
+  keepBytes(channel)
+  const returned = once(channel, 'basic.return')
+  const payload = Buffer.from('{ "id": 12345678901234567890 }')
+  channel._onMethod({ methodId: Cmd.BasicReturn, params: {} })
+  channel._onHeader({ bodySize: payload.length, fields: { contentType: 'application/json' } })
+  channel._onBody({ payload })
+  const [message] = await returned
+  expect(message.body).toEqual(payload)
+  expect(message).not.toHaveProperty('contentEncoding')
+})
