@@ -6,8 +6,11 @@
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { type AddressInfo, connect, createServer, type Server, Socket } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { GCProfiler } from 'node:v8'
 import { ProxyTracerProvider } from '@opentelemetry/api'
 import { NodeTracerProvider } from '@opentelemetry/sdk-trace-node'
@@ -74,11 +77,14 @@ test('V8 knows the flag by which `troupe start` lets its heap grow', () => {
   expect(execFileSync(process.execPath, ['--v8-options'], { encoding: 'utf8' })).toContain(`${name} `)
 })
 
-test.each(['module', 'commonjs'])('the stack of Node shows that code runs while a %s is loaded', (type) => {
-  const code = '(function work() { console.log(new Error().stack) })()'
-  const stack = execFileSync(process.execPath, [`--input-type=${type}`, '-e', code], { encoding: 'utf8' })
+test.each(['mjs', 'cjs'])('the stack of Node shows that code runs while a module is loaded (.%s)', (type) => {
+  const directory = mkdtempSync(join(tmpdir(), 'troupe-internals-'))
+  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const file = join(directory, `slow.${type}`)
+  writeFileSync(file, 'console.log(new Error().stack)')
+  const stack = execFileSync(process.execPath, [file], { encoding: 'utf8' })
   const blocked = { stack, isStarting: false, ownFiles: [] }
-  expect(blockerIn({ ...blocked, isActor: true })).toContain('[eval')
+  expect(blockerIn({ ...blocked, isActor: true })).toContain(`slow.${type}`)
   expect(blockerIn({ ...blocked, isActor: false })).toBeUndefined()
 })
 
@@ -115,7 +121,7 @@ test('the client of RabbitMQ reads headers by `_onHeader`, and then decodes no b
   const require = createRequire(import.meta.url)
   const inClient = createRequire(require.resolve('rabbitmq-client'))
   const [{ Channel }, { Cmd }] = [inClient('./Channel.js'), inClient('./codec.js')]
-  const channel = new Channel(1, { _opt: { frameMax: 4096 } })
+  const channel = new Channel(1, { _opt: { frameMax: 4096 }, _socket: new Socket() })
   keepBytes(channel)
   const returned = once(channel, 'basic.return')
   const payload = Buffer.from('{ "id": 12345678901234567890 }')

@@ -104,7 +104,7 @@ describe('map commands', () => {
 test('`troupe status` prints which commands the cluster supports (its level), and names the node whose disk has damaged data', async () => {
   const terminal = new FakeTerminal()
   const found = { cluster: 'c', answeredBy: 'n2', level: 2, mendedPieces: 3, members: [], groups: [] }
-  Object.assign(terminal.troupe, { status: async () => found })
+  terminal.replaced = { status: async () => found }
   expect(await terminal.run('status')).toBe(0)
   expect(terminal.out.slice(0, 2)).toEqual([
     'cluster c: 0 of 0 nodes up, level 2 (seen by n2)',
@@ -260,10 +260,14 @@ test('`troupe bench` deletes the keys that it has written at its end, after Ctrl
     for await (const _ of map.scan()) keys += 1
     return keys
   }
-  const interrupted = run(['bench', '--inflight', '4'], terminal, '')
-  await expect.poll(count).toBe(1000)
-  terminal.interrupt()
-  expect(await interrupted).toBe(130)
+  let filled = 0
+  // The command prints its heading when it has filled the map.
+  terminal.print = async () => {
+    filled = await count()
+    terminal.interrupt()
+  }
+  expect(await run(['bench', '--inflight', '4'], terminal, '')).toBe(130)
+  expect(filled).toBe(1000)
   expect(await count()).toBe(0)
 
   const other = new FakeTerminal()
