@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import type { FacetDriver } from '../../src/contract/contract.ts'
 import { type CompleteDriver, completeDriver } from '../../src/contract/middleware/complete.ts'
-import { REGISTER_CASES } from '../../src/testing/conformance/record-case.ts'
+import { REGISTER_CASES } from '../../src/testing/conformance/map-case.ts'
 import { MAP_CASES } from '../../src/testing/conformance/suite.ts'
 
 /** @param open opens another connection to the engine under test, or a new store if the driver has no engine */

@@ -6,12 +6,12 @@
 import { badArgument, checkDuration, invalidArgument, refuseUnknownOptions } from '../../base/argument.ts'
 import { PARENT_HEADER, REQUEST_HEADER } from '../../base/binary/headers.ts'
 import type { Millis } from '../../base/time.ts'
-import type { Effect, TransactionEffect } from '../../contract/contract.ts'
-import { checkBound, checkKey, checkValue } from '../data/key.ts'
+import type { Effect, OutgoingRecord, TransactionEffect } from '../../contract/contract.ts'
+import { checkKey, checkValue } from '../data/key.ts'
 import type { MapDefinition } from '../data/map/map.ts'
 import { checkDefinition, checkStrongMap, isName } from '../data/name.ts'
 import { whenValid } from '../data/schema.ts'
-import { checkDueInTime, checkHeaders, NO_HEADERS, outgoingMessage, PUBLISH_OPTIONS, SEND_OPTIONS } from './outgoing.ts'
+import { checkDueInTime, outgoingMessage, outgoingRecord, PUBLISH_OPTIONS, SEND_OPTIONS } from './outgoing.ts'
 import type { MessageParts } from './parts.ts'
 import type { QueueDefinition, SendOptions } from './queue.ts'
 import type { PublishOptions, TopicDefinition } from './topic.ts'
@@ -85,23 +85,11 @@ export class EffectBuffer {
   publish<Value, Input>(topic: TopicDefinition<Value, Input>, value: Input, options: PublishOptions): void {
     checkDefinition('topic', topic, 'topic')
     refuseUnknownOptions('publish', options, PUBLISH_OPTIONS)
-    const { key = '', headers = NO_HEADERS, fence } = options
-    if (fence !== undefined) throw noFence('publish')
-    checkBound('key', key)
-    checkHeaders(headers)
-    const { name, schema, rules } = topic
-    const effect = (valid: unknown): Effect => ({
-      type: 'publish',
-      topic: { name, rules },
-      key,
-      // In a compacted topic, null deletes the key.
-      payload: rules.compact && valid === null ? new Uint8Array(0) : this.#codec.encode(valid),
-      headers,
-    })
-    const isDeletion = rules.compact && value === null
-    this.#add(
-      isDeletion ? effect(null) : whenValid({ schema, codec: this.#codec }, value, `the record for '${name}'`, effect),
-    )
+    if (options.fence !== undefined) throw noFence('publish')
+    const record = outgoingRecord(topic, value, options, this.#codec)
+    const { name, rules } = topic
+    const effect = (sent: OutgoingRecord): Effect => ({ type: 'publish', topic: { name, rules }, ...sent })
+    this.#add(record instanceof Promise ? record.then(effect) : effect(record))
   }
 
   result(value: unknown, options: { readonly keep?: Millis }): void {

@@ -22,12 +22,13 @@ import {
 import { TroupeError } from '../../base/error.ts'
 import type { Clock } from '../../base/time.ts'
 import { youngCopy } from '../../base/value/young-copy.ts'
-import type { DeduplicationMode, OutgoingMessage } from '../../contract/contract.ts'
+import type { DeduplicationMode, OutgoingMessage, OutgoingRecord } from '../../contract/contract.ts'
 import { CALL_OPTIONS } from '../data/call.ts'
 import { checkBound, isWellFormed, malformedText } from '../data/key.ts'
 import { checkDefinition } from '../data/name.ts'
 import { whenValid } from '../data/schema.ts'
 import type { DeduplicateOptions, QueueDefinition, SendOptions } from './queue.ts'
+import type { PublishOptions, TopicDefinition } from './topic.ts'
 
 export const SEND_OPTIONS: ReadonlySet<string> = new Set([
   ...CALL_OPTIONS,
@@ -43,6 +44,7 @@ export const SEND_OPTIONS: ReadonlySet<string> = new Set([
 export const PUBLISH_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'key', 'headers', 'fence'])
 const DEDUPLICATE_OPTIONS: ReadonlySet<string> = new Set(['id', 'mode', 'window'])
 const MODES: readonly DeduplicationMode[] = ['drop', 'replace', 'debounce', 'requeue']
+const NOTHING = new Uint8Array(0)
 const WINDOW_MS = 300_000
 const LEAST_TTL_MS = 1
 export const NO_HEADERS: Readonly<Record<string, string>> = Object.freeze({})
@@ -61,6 +63,22 @@ export function outgoingMessage<Value, Input>(
   return whenValid({ schema, codec }, value, `the message for '${name}'`, (valid) =>
     messageOf(envelope, codec.encode(valid)),
   )
+}
+
+/** Validates and encodes a record; returns a promise only if the schema is asynchronous. */
+export function outgoingRecord<Value, Input>(
+  { name, schema, rules }: TopicDefinition<Value, Input>,
+  value: Input,
+  { key = '', headers = NO_HEADERS }: PublishOptions,
+  codec: { encode(value: unknown): Uint8Array },
+): OutgoingRecord | Promise<OutgoingRecord> {
+  checkBound('key', key)
+  checkHeaders(headers)
+  // In a compacted topic, null deletes the key.
+  const record = (valid: unknown): OutgoingRecord =>
+    youngCopy({ key, headers, payload: rules.compact && valid === null ? NOTHING : codec.encode(valid) })
+  if (schema === undefined || (rules.compact && value === null)) return record(value)
+  return whenValid({ schema, codec }, value, `the record for '${name}'`, record)
 }
 
 /** Refuses a `ttl` that ends before a message with these options is due. */
@@ -92,7 +110,7 @@ function messageOf(envelope: Omit<OutgoingMessage, 'payload'>, payload: Uint8Arr
 
 export function checkHeaders(headers: Readonly<Record<string, string>>): void {
   if (headers === NO_HEADERS) return
-  // Checks headers. Refuses a Map or the `Headers` of a request, which would look like an object without properties.
+  // Refuse a Map or the `Headers` of a request, which would look like an object without properties.
   if (Object.prototype.toString.call(headers) !== '[object Object]')
     throw badArgument('headers', 'a plain object of strings', headers)
   for (const [name, text] of Object.entries(headers)) {

@@ -12,7 +12,9 @@ const BYTES_LIMIT = 16 * 1024 * 1024
 
 export interface SendAllPorts<Input, Message, Answer> {
   /** Checks and encodes the value of a message. */
-  readonly prepare: (value: Input) => Promise<Message>
+  readonly prepare: (value: Input) => Message | Promise<Message>
+  /** Waits for an asynchronous schema, within the time of the call. */
+  readonly wait: (message: Promise<Message>) => Promise<Message>
   readonly send: (message: Message) => Promise<Answer>
   readonly words: Words<Answer>
 }
@@ -30,7 +32,7 @@ export interface Words<Answer> {
 /** Sends all values. After the first failure it sends nothing more, and waits for what is under way. */
 export async function sendAll<Input, Message extends { readonly payload: Uint8Array }, Answer>(
   values: readonly Input[],
-  { prepare, send, words }: SendAllPorts<Input, Message, Answer>,
+  { prepare, wait, send, words }: SendAllPorts<Input, Message, Answer>,
 ): Promise<readonly Answer[]> {
   const sent: (Answer | undefined)[] = []
   const underWay: Promise<void>[] = []
@@ -47,8 +49,12 @@ export async function sendAll<Input, Message extends { readonly payload: Uint8Ar
     }
     bytes -= length
   }
+  const check = async (value: Input): Promise<Message> => {
+    const message = prepare(value)
+    return message instanceof Promise ? wait(message) : message
+  }
   for (let from = 0; from < values.length && failures.length === 0; from += CHECKED_AT_ONCE) {
-    const checked = Promise.all(values.slice(from, from + CHECKED_AT_ONCE).map(prepare))
+    const checked = Promise.all(values.slice(from, from + CHECKED_AT_ONCE).map(check))
     const messages = await checked.catch((error: unknown) => {
       failures.push(error)
       return []

@@ -1,20 +1,17 @@
-/** A driver: what every driver has, and the facets of which it may have any. */
+/** A driver: what every driver has, the facets of which it may have any, and the features that it may lack. */
 
 import type { ClusterStatus } from '../model/status.ts'
 import type { CallOptions, OperationOutcome } from './call.ts'
 import type { EventualMaps } from './eventual.ts'
-import type { Feature } from './feature.ts'
 import type { Flows } from './flow.ts'
 import type { Elections, Leases, Locks } from './lock.ts'
 import type { Maps, Watches } from './map.ts'
-import type { Measures } from './measures.ts'
-import type { Nodes } from './nodes.ts'
+import type { Measures, Nodes, SpanExchange } from './nodes.ts'
 import type { Peers } from './peers.ts'
 import type { Queues } from './queue.ts'
 import type { Messages, QueueAdmin } from './queue-admin.ts'
 import type { Registers } from './registers.ts'
 import type { Schedules } from './schedule.ts'
-import type { SpanExchange } from './spans.ts'
 import type { TopicAdmin, Topics } from './topic.ts'
 import type { Transactions } from './transaction.ts'
 
@@ -114,3 +111,35 @@ export interface FacetDriver extends Connection, Partial<Facets> {
   /** Only a {@link Driver} of the first contract has this member. */
   readonly keyValue?: never
 }
+
+/**
+ * A feature of queues that brokers lack, because they hand messages on and cannot look into their queues.
+ */
+export type BrokerLack =
+  | 'queues.priority'
+  | 'queues.ttl'
+  | 'queues.deduplication'
+  | 'queues.fence'
+  | 'queues.limit'
+  | 'queues.concurrency'
+  | 'queues.perKey'
+  | 'queues.large'
+  | 'queues.effects'
+  | 'queues.progress'
+
+/** A part of a facet that an engine may lack. Using it is then refused with `UNSUPPORTED`. */
+export type Feature =
+  | BrokerLack
+  | 'queues.order'
+  | 'queues.delay'
+  | 'topics.offsets'
+  | 'queues.attempts'
+  | 'queues.pause'
+  | 'queues.revoke'
+  | 'topics.fence'
+  | 'topics.groups'
+  | 'topics.patterns'
+  | 'topics.compact'
+  | 'topics.count'
+  | 'maps.fence'
+  | 'maps.linearizable'

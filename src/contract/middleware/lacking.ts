@@ -3,7 +3,7 @@
 import { TroupeError } from '../../base/error.ts'
 import { VALUE_LIMIT_BYTES } from '../../base/limit.ts'
 import type { NamedQueue, QueueRules } from '../contract.ts'
-import type { Feature } from '../facet/feature.ts'
+import type { Feature } from '../facet/driver.ts'
 import { DEFAULT_QUEUE_RULES } from '../model/rules.ts'
 import type { Arguments, Operation } from '../operations.ts'
 import type { CompleteDriver } from './complete.ts'

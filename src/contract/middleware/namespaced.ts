@@ -3,11 +3,12 @@
  * `shop~orders`, and so do metrics and the errors of the cluster.
  */
 
-import type { Effect, QueuedMessage, TransactionEffect } from '../contract.ts'
+import { mapStream } from '../../call/map-stream.ts'
+import type { Effect, QueuedMessage, RecordBatch, TransactionEffect } from '../contract.ts'
 import { ALL_NAMESPACES, Namespace } from '../convention/namespace.ts'
 import type { Arguments, Operation, Results } from '../operations.ts'
 import type { CompleteDriver } from './complete.ts'
-import { failWith, type Method, mapped, methodOf, withEffects, wrapDriver } from './wrap.ts'
+import { failWith, type Method, methodOf, withEffects, wrapDriver } from './wrap.ts'
 
 /** @param first the first argument of the call, as the application gave it */
 type Translation<Value> = (value: Value, names: Namespace, first: string) => Value
@@ -69,22 +70,15 @@ const OUTWARD: { readonly [Role in keyof Results]: Translation<Results[Role]> } 
   }),
   deliveries: (deliveries, names) => withEffects(deliveries, (effects) => effectsIn(effects, names)),
   batches: (batches, names) =>
-    mapped(batches, (batch) => {
-      const topic = names.own(batch.topic) ?? batch.topic
-      return {
-        topic,
-        partition: batch.partition,
-        records: OUTWARD.records(batch.records, names, topic),
-        get lag() {
-          return batch.lag
-        },
-        get lost() {
-          return batch.lost
-        },
-        commit: (options) => batch.commit(options),
-      }
-    }),
-  holders: (statuses, _names, name) => mapped(statuses, (status) => ({ ...status, name })),
+    mapStream(
+      () => batches,
+      (batch) => batchIn(batch, names),
+    ),
+  holders: (statuses, _names, name) =>
+    mapStream(
+      () => statuses,
+      (status) => ({ ...status, name }),
+    ),
 }
 
 const LISTS: ReadonlySet<Operation['result']> = new Set(['list', 'lockList', 'scheduleList'] as const)
@@ -118,6 +112,22 @@ function translated(operation: Operation, call: Method, names: Namespace): Metho
     if (outward === undefined) return result
     if (operation.isSync) return outward(result, names, first)
     return Promise.resolve(result).then((value) => outward(value, names, first))
+  }
+}
+
+function batchIn(batch: RecordBatch, names: Namespace): RecordBatch {
+  const topic = names.own(batch.topic) ?? batch.topic
+  return {
+    topic,
+    partition: batch.partition,
+    records: OUTWARD.records(batch.records, names, topic),
+    get lag() {
+      return batch.lag
+    },
+    get lost() {
+      return batch.lost
+    },
+    commit: (options) => batch.commit(options),
   }
 }
 

@@ -1,6 +1,7 @@
 /** Replaces the methods of a driver's operations. All wrappers of drivers build on this. */
 
 import { required } from '../../base/assert.ts'
+import { mapStream } from '../../call/map-stream.ts'
 import type { Measured } from '../../telemetry/metric/call-meters.ts'
 import type { Delivery, Effect } from '../contract.ts'
 import { type Arguments, FACET_NAMES, type Operation, operationsOf } from '../operations.ts'
@@ -96,29 +97,11 @@ export function withEffects(
   deliveries: AsyncIterable<Delivery>,
   change: (effects: readonly Effect[]) => readonly Effect[],
 ): AsyncIterable<Delivery> {
-  return mapped(deliveries, (delivery) => {
+  const changing = (delivery: Delivery): Delivery => {
     const original = delivery.commit?.bind(delivery)
     if (original === undefined) return delivery
     const commit: Delivery['commit'] = async (effects, options) => original(change(effects), options)
     return Object.assign(delivery, { commit })
-  })
-}
-
-/**
- * Translates the items of a sequence. This is no generator function, because the `return` of a generator waits for a
- * pending `next`.
- */
-export function mapped<Item>(source: AsyncIterable<Item>, map: (item: Item) => Item): AsyncIterable<Item> {
-  return {
-    [Symbol.asyncIterator]: () => {
-      const items = source[Symbol.asyncIterator]()
-      return {
-        next: async () => {
-          const result = await items.next()
-          return result.done === true ? result : { done: false, value: map(result.value) }
-        },
-        return: async () => (await items.return?.()) ?? { done: true, value: undefined },
-      }
-    },
   }
+  return mapStream(() => deliveries, changing)
 }

@@ -1,7 +1,7 @@
 /** The driver for Troupe's own engine, through one local channel or one to each node. */
 
 import type { CallOptions, ClusterStatus, Measures, OperationOutcome } from '../../contract/contract.ts'
-import type { SpanExchange } from '../../contract/facet/spans.ts'
+import type { SpanExchange } from '../../contract/facet/nodes.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import { Backup } from './backup/backup.ts'
 import { Restoration } from './backup/restore.ts'

@@ -1,6 +1,6 @@
 /** Sends finished spans to the node that collects them, and receives those of others. */
 
-import type { SpanExchange } from '../../contract/facet/spans.ts'
+import type { SpanExchange } from '../../contract/facet/nodes.ts'
 import type { SpanRecord } from '../../telemetry/span.ts'
 import { readSpans } from '../../telemetry/trace/read-spans.ts'
 import { NO_SHARD, OPERATION } from '../format/wire/request.ts'

@@ -1,9 +1,8 @@
 /** The form of a conformance case, and the checks that cases share. */
 
-import type { ErrorCode } from '../../base/error.ts'
-import { TroupeError } from '../../base/error.ts'
+import { type ErrorCode, TroupeError } from '../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
-import type { CallOptions, Change, Feature, KeyRange, ScannedEntry, ScanOptions } from '../../contract/contract.ts'
+import type { CallOptions, Change, Feature, KeyRange, ScanOptions } from '../../contract/contract.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 
 /** The arguments of each conformance case. */
@@ -104,10 +103,10 @@ export function bytes(text: string): Uint8Array {
   return new TextEncoder().encode(text)
 }
 
-export async function collect(entries: AsyncIterable<ScannedEntry>): Promise<ScannedEntry[]> {
-  const collected: ScannedEntry[] = []
-  for await (const entry of entries) collected.push(entry)
-  return collected
+export async function gather<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
+  const gathered: Item[] = []
+  for await (const item of items) gathered.push(item)
+  return gathered
 }
 
 export async function scanKeys(
@@ -115,7 +114,7 @@ export async function scanKeys(
   range: KeyRange = WHOLE,
   options: Partial<ScanOptions> = {},
 ): Promise<string[]> {
-  const entries = await collect(driver.maps.scan(map, range, { ...FORWARD, ...options }))
+  const entries = await gather(driver.maps.scan(map, range, { ...FORWARD, ...options }))
   return entries.map(({ key }) => key)
 }
 

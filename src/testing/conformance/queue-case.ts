@@ -3,8 +3,8 @@
 import { equalBytes } from '../../base/binary/bytes.ts'
 import { isTroupeError } from '../../base/error.ts'
 import type { DeduplicationMode, Delivery, OutgoingMessage } from '../../contract/contract.ts'
-import { bytes, type Case, check, checkEqual, checkRejects, relaxed } from './case.ts'
-import { eventually, gather, LEASE_MS, MESSAGE, only, QueueScene, queueCases, texts } from './scene.ts'
+import { bytes, type Case, check, checkEqual, checkRejects, gather, relaxed } from './case.ts'
+import { eventually, LEASE_MS, MESSAGE, only, QueueScene, queueCases, texts } from './scene.ts'
 
 export const DELIVERY_CASES: readonly Case[] = queueCases({
   async 'a message is delivered with the key, payload and headers that were sent, its time, and attempt 1'(scene) {

@@ -1,8 +1,8 @@
 /** Conformance cases of queues: flows, and waiting for results. */
 
 import type { Delivery, EndOfChild, IfDead, InspectedMessage, OutgoingFlow } from '../../contract/contract.ts'
-import { bytes, type Case, check, checkEqual, checkRejects, relaxed } from './case.ts'
-import { commit, eventually, gather, MESSAGE, only, QueueScene, queueCases, texts } from './scene.ts'
+import { bytes, type Case, check, checkEqual, checkRejects, gather, relaxed } from './case.ts'
+import { commit, eventually, MESSAGE, only, QueueScene, queueCases, texts } from './scene.ts'
 
 /** Describes a flow in the scene's queue. Its children are in another queue, and so in other shards. */
 function flowOf(scene: QueueScene, children: readonly string[]): OutgoingFlow {

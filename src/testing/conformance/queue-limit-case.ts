@@ -1,8 +1,8 @@
 /** Conformance cases of queues: limits, operators' calls, commits with effects, and dead letters. */
 
 import type { InspectedMessage, PeekRange } from '../../contract/contract.ts'
-import { bytes, type Case, casesOf, check, checkEqual, checkRejects, named, relaxed } from './case.ts'
-import { commit, eventually, gather, MESSAGE, only, QueueScene, queueCases, texts } from './scene.ts'
+import { bytes, type Case, casesOf, check, checkEqual, checkRejects, gather, named, relaxed } from './case.ts'
+import { commit, eventually, MESSAGE, only, QueueScene, queueCases, texts } from './scene.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
 const NO_TOPIC_LIMITS = { keepMs: NEVER, keepBytes: NEVER, keepCount: NEVER, compact: false }

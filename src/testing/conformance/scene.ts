@@ -44,24 +44,31 @@ export const MESSAGE: OutgoingMessage = {
   deduplication: undefined,
 }
 
-/** A case's own queue: sends texts to it and receives them. */
-export class QueueScene implements CaseContext {
+class Scene implements CaseContext {
   readonly driver: CaseContext['driver']
   readonly name: string
   readonly connect: CaseContext['connect']
-  readonly queue: NamedQueue
   readonly sleep: CaseContext['sleep']
   readonly slack: CaseContext['slack']
   readonly needs: CaseContext['needs']
 
-  constructor(context: CaseContext, rules: Partial<QueueRules> = {}) {
+  constructor(context: CaseContext) {
     this.driver = context.driver
     this.name = context.name
     this.connect = context.connect
-    this.queue = { name: context.name, rules: { ...QUEUE_RULES, ...rules } }
     this.sleep = context.sleep
     this.slack = context.slack
     this.needs = context.needs
+  }
+}
+
+/** A case's own queue: sends texts to it and receives them. */
+export class QueueScene extends Scene {
+  readonly queue: NamedQueue
+
+  constructor(context: CaseContext, rules: Partial<QueueRules> = {}) {
+    super(context)
+    this.queue = { name: context.name, rules: { ...QUEUE_RULES, ...rules } }
   }
 
   async send(text: string, message: Partial<OutgoingMessage> = {}): Promise<string> {
@@ -134,12 +141,6 @@ export function only<Item>(items: readonly Item[]): Item {
   return item
 }
 
-export async function gather<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
-  const gathered: Item[] = []
-  for await (const item of items) gathered.push(item)
-  return gathered
-}
-
 /** Waits up to 5 s, and longer with `slack`, until `holds` returns true. */
 export async function eventually(
   context: Pick<CaseContext, 'sleep' | 'slack'>,
@@ -163,23 +164,12 @@ const TOPIC_RULES: TopicRules = {
 }
 
 /** A case's own topic: publishes texts to it and reads them. */
-export class TopicScene implements CaseContext {
-  readonly driver: CaseContext['driver']
-  readonly name: string
-  readonly connect: CaseContext['connect']
+export class TopicScene extends Scene {
   readonly topic: NamedTopic
-  readonly sleep: CaseContext['sleep']
-  readonly slack: CaseContext['slack']
-  readonly needs: CaseContext['needs']
 
   constructor(context: CaseContext, rules: Partial<TopicRules> = {}) {
-    this.driver = context.driver
-    this.name = context.name
-    this.connect = context.connect
+    super(context)
     this.topic = { name: context.name, rules: { ...TOPIC_RULES, ...rules } }
-    this.sleep = context.sleep
-    this.slack = context.slack
-    this.needs = context.needs
   }
 
   publish(text: string, key = ''): Promise<Published> {

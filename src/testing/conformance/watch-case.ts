@@ -2,8 +2,18 @@
 
 import { standing } from '../../call/standing.ts'
 import type { Change, KeyRange, WatchOptions } from '../../contract/contract.ts'
-import type { Case, CaseContext } from './case.ts'
-import { bytes, casesOf, check, checkEqual, checkRejects, rejection, take, WHOLE } from './case.ts'
+import {
+  bytes,
+  type Case,
+  type CaseContext,
+  casesOf,
+  check,
+  checkEqual,
+  checkRejects,
+  rejection,
+  take,
+  WHOLE,
+} from './case.ts'
 
 export const WATCH_CASES: readonly Case[] = casesOf({
   async 'a watch without a start shows the changes made after the first call of `next`'(context) {

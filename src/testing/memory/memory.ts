@@ -20,7 +20,6 @@ import { MemoryLeases } from './lease.ts'
 import { MemoryPeers } from './peers.ts'
 import { MemoryPlaces } from './places.ts'
 import { MemoryQueues } from './queue.ts'
-import { MemoryRegisters } from './registers.ts'
 import { MemorySchedules } from './schedule.ts'
 import { MemoryTopics } from './topic.ts'
 import { MemoryTransactions } from './transactions.ts'
@@ -74,7 +73,8 @@ export function memoryDriver(options: MemoryDriverOptions = {}, ports?: MemoryPo
     maps,
     watches: maps,
     eventualMaps: new MemoryEventualMaps(calls, ports?.clock),
-    registers: new MemoryRegisters(calls),
+    // A single copy needs no consensus, so registers are maps of their own, without watches and fences.
+    registers: new MemoryKeyValue(1, calls, () => {}),
     ...(ports && locks && timedFacets(ports, calls, { locks, keyValue: maps, places })),
     outcome: (_operationId, call) => calls.answer(call, () => 'unknown'),
     status: (call) =>

@@ -13,12 +13,11 @@ import type {
   RedriveFilter,
   Sent,
 } from '../../contract/contract.ts'
-import { lossRecord } from '../../contract/convention/message.ts'
+import { lossRecord, mergeConsumers } from '../../contract/convention/message.ts'
 import { movedBeyondTtl, staleDelivery } from '../../contract/errors.ts'
 import type { MemoryCalls } from './calls.ts'
-import type { ConsumerOwner, MemoryConsumer } from './consumer.ts'
+import { type DeliveryOwner, type MemoryConsumer, MemoryDelivery } from './consumer.ts'
 import { type Earlier, MemoryDeduplication } from './deduplication.ts'
-import { type DeliveryOwner, MemoryDelivery } from './delivery.ts'
 import { type ChildNews, MemoryFlows } from './flows.ts'
 import { dueTime, type Incoming, type MemoryFlow, MemoryMessage, parentsOf, sentAs } from './message.ts'
 import { MemoryOrder } from './queue-order.ts'
@@ -45,14 +44,14 @@ export interface QueueParts extends TimePorts {
   readonly noteRemoval: (number: number) => void
 }
 
-export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
+export class MemoryQueueState implements DeliveryOwner {
   /** The messages that are neither settled nor dead, by their numbers. */
   readonly live: Map<number, MemoryMessage> = new Map()
   readonly dead: Map<number, MemoryMessage> = new Map()
   /** The acknowledged messages whose results are kept for a while. */
   readonly done: Map<number, MemoryMessage> = new Map()
   readonly #parts: QueueParts
-  readonly #consumers: MemoryConsumer[] = []
+  readonly consumers: MemoryConsumer[] = []
   readonly deliveries: Map<MemoryMessage, MemoryDelivery> = new Map()
   readonly deduplication: MemoryDeduplication
   /** Callers that wait for room, or for the end of the message with this number. */
@@ -115,7 +114,7 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
   /** Sends the message of a flow, which is due once all children are done. */
   sendFlow(flow: MemoryFlow, message: OutgoingMessage): Sent {
     this.#makeRoom()
-    const added = this.#add({ ...incomingOf(this.#parts, this.#rules, message), dueAt: Number.POSITIVE_INFINITY }, flow)
+    const added = this.#add({ ...this.#incoming(message), dueAt: Number.POSITIVE_INFINITY }, flow)
     this.dispatch()
     return sentAs(added.number, false)
   }
@@ -142,20 +141,20 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
     const standing = earlier === undefined ? undefined : this.#meet(earlier, message)
     if (standing === undefined && !this.hasRoom && beside === undefined) return undefined
     if (standing === undefined) this.#makeRoom()
-    const number = standing ?? this.#add(incomingOf(this.#parts, this.#rules, message, beside)).number
+    const number = standing ?? this.#add(this.#incoming(message, beside)).number
     if (standing === undefined) this.#openWindow(message, number)
     if (beside === undefined) this.dispatch()
     return sentAs(number, standing !== undefined)
   }
 
   register(consumer: MemoryConsumer): void {
-    this.#consumers.push(consumer)
+    this.consumers.push(consumer)
     this.dispatch()
   }
 
   unregister(consumer: MemoryConsumer): void {
-    const at = this.#consumers.indexOf(consumer)
-    if (at >= 0) this.#consumers.splice(at, 1)
+    const at = this.consumers.indexOf(consumer)
+    if (at >= 0) this.consumers.splice(at, 1)
     for (const delivery of consumer.deliveries) {
       this.#lose(delivery, 'its consumer has ended')
       this.restore(delivery.message)
@@ -164,7 +163,7 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
   }
 
   fail(error: unknown): void {
-    for (const consumer of this.#consumers.slice()) consumer.fail(error)
+    for (const consumer of this.consumers.slice()) consumer.fail(error)
     this.waiters.wakeAll()
   }
 
@@ -177,7 +176,7 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
     const { clock, scheduler } = this.#parts
     return scheduler.at(clock.now() + leaseMs, () => {
       this.#lose(delivery, 'it was not settled or extended in time')
-      if (delivery.isBegun) this.retry(delivery.message, 0, lossRecord(delivery.consumer.name, false))
+      if (delivery.begunAt !== undefined) this.retry(delivery.message, 0, lossRecord(delivery.consumer.name, false))
       else this.restore(delivery.message)
       this.dispatch()
     })
@@ -324,27 +323,33 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
   }
 
   stats(): QueueStats {
-    const consumers = this.#consumers.map((consumer) => consumer.status())
-    return { ...countsOf(this, this.#parts.clock.wallTime()), isPaused: this.#isPaused, consumers }
+    const messages = [...this.live.values()]
+    const waiting = messages.filter(({ state }) => state === 'waiting')
+    const [oldest] = waiting
+    return {
+      waiting: waiting.length,
+      delayed: messages.filter(({ state }) => state === 'delayed').length,
+      leased: messages.filter(({ state }) => state === 'leased').length,
+      dead: this.dead.size,
+      oldestWaitingMs: oldest === undefined ? 0 : Math.max(0, this.#parts.clock.wallTime() - oldest.sentAt),
+      isPaused: this.#isPaused,
+      consumers: mergeConsumers(this.consumers.map((consumer) => consumer.status())),
+    }
   }
 
   dispatch(): void {
     if (this.hasRoom) this.waiters.wake('room')
     while (!this.#isPaused) {
-      const at = this.#consumers.findIndex(({ hasRoom }) => hasRoom)
-      const consumer = this.#consumers[at]
+      const at = this.consumers.findIndex(({ hasRoom }) => hasRoom)
+      const consumer = this.consumers[at]
       if (consumer === undefined) return
       const message = this.#order.take(this.now())
       if (message === undefined) break
       message.state = 'leased'
-      const delivery = new MemoryDelivery(this, message, {
-        consumer,
-        now: this.now(),
-        isBegun: consumer.countsEveryDelivery,
-      })
+      const delivery = new MemoryDelivery(this, message, consumer)
       this.deliveries.set(message, delivery)
       // A consumer that got a message goes to the end of the line.
-      this.#consumers.push(...this.#consumers.splice(at, 1))
+      this.consumers.push(...this.consumers.splice(at, 1))
       consumer.push(delivery)
     }
     this.#dispatchAt(this.#order.opensAt)
@@ -370,7 +375,7 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
     if (known === undefined) return undefined
     // The message that was to be sent after this one is dropped, so its flow now waits for this one.
     if (again !== undefined) this.#adopt(number, again.message)
-    const incoming = incomingOf(this.#parts, this.#rules, message)
+    const incoming = this.#incoming(message)
     earlier.again = deduplication.mode === 'requeue' ? incoming : undefined
     if (deduplication.mode === 'requeue') return number
     const isReplaced = deduplication.mode === 'replace'
@@ -423,6 +428,12 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
       if (this.live.size < this.#rules.limit) return
       this.#kill(oldest, 'overflow')
     }
+  }
+
+  /** Gives a message that is being sent its times and its shard. */
+  #incoming(message: OutgoingMessage, beside?: number): Incoming {
+    const shard = this.#parts.placeOf(this.#rules, message, beside)
+    return { message, dueAt: dueTime(this.#parts.clock, message.delay), expiresAt: this.now() + message.ttl, shard }
   }
 
   /** Stores a message, even beyond the queue's limit. */
@@ -530,35 +541,6 @@ export class MemoryQueueState implements DeliveryOwner, ConsumerOwner {
     this.#parts.noteRemoval(message.number)
     this.flows.forget(message)
     this.flows.tellRemoved(parentsOf(message))
-  }
-}
-
-/** Gives a message that is being sent its times and its shard. */
-function incomingOf(
-  { clock, placeOf }: QueueParts,
-  rules: QueueRules,
-  message: OutgoingMessage,
-  beside?: number,
-): Incoming {
-  const shard = placeOf(rules, message, beside)
-  return { message, dueAt: dueTime(clock, message.delay), expiresAt: clock.now() + message.ttl, shard }
-}
-
-type Messages = ReadonlyMap<number, MemoryMessage>
-
-function countsOf(
-  { live, dead }: { readonly live: Messages; readonly dead: Messages },
-  now: WallMillis,
-): Omit<QueueStats, 'isPaused' | 'consumers'> {
-  const messages = [...live.values()]
-  const waiting = messages.filter(({ state }) => state === 'waiting')
-  const [oldest] = waiting
-  return {
-    waiting: waiting.length,
-    delayed: messages.filter(({ state }) => state === 'delayed').length,
-    leased: messages.filter(({ state }) => state === 'leased').length,
-    dead: dead.size,
-    oldestWaitingMs: oldest === undefined ? 0 : Math.max(0, now - oldest.sentAt),
   }
 }
 

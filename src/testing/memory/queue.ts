@@ -29,7 +29,7 @@ import type {
 } from '../../contract/contract.ts'
 import { headerOf, NO_RESULT, parentOf, WAITING_FOR_CHILDREN } from '../../contract/convention/flow.ts'
 import { KnownRules } from '../../contract/convention/known-rules.ts'
-import { mergeConsumers, messageId, movedMessage, readMessageId } from '../../contract/convention/message.ts'
+import { messageId, movedMessage, readMessageId } from '../../contract/convention/message.ts'
 import {
   checkChildResult,
   checkLargePayload,
@@ -43,8 +43,7 @@ import { DEFAULT_QUEUE_RULES } from '../../contract/model/rules.ts'
 import { Removals } from '../../native/engine/machine/queue/removals.ts'
 import { PARTS_LIMIT } from '../../native/format/command/transaction.ts'
 import type { MemoryCalls } from './calls.ts'
-import { MemoryConsumer } from './consumer.ts'
-import type { MemoryDelivery } from './delivery.ts'
+import { MemoryConsumer, type MemoryDelivery } from './consumer.ts'
 import type { MemoryKeyValue } from './key-value.ts'
 import type { MemoryMessage } from './message.ts'
 import type { MemoryPlaces } from './places.ts'
@@ -199,10 +198,7 @@ export class MemoryQueues implements QueueFacet, EffectPort {
   }
 
   stats(name: string, options: CallOptions): Promise<QueueStats> {
-    return this.#calls.answer(options, () => {
-      const stats = this.#named(name).stats()
-      return { ...stats, consumers: mergeConsumers(stats.consumers) }
-    })
+    return this.#calls.answer(options, () => this.#named(name).stats())
   }
 
   overview(options: CallOptions): Promise<readonly NamedQueueStats[]> {
@@ -210,9 +206,7 @@ export class MemoryQueues implements QueueFacet, EffectPort {
       const names = [...this.#queues.keys()].filter((name) => this.#isListed(name)).sort()
       return names.map((name) => {
         const queue = this.#named(name)
-        const stats = queue.stats()
-        const isFull = queue.live.size >= queue.rules.limit
-        return { name, ...stats, consumers: mergeConsumers(stats.consumers), isFull }
+        return { name, ...queue.stats(), isFull: queue.live.size >= queue.rules.limit }
       })
     })
   }
@@ -279,7 +273,7 @@ export class MemoryQueues implements QueueFacet, EffectPort {
     return this.#calls.answer(options, () => {
       const queue = this.#named(name)
       const schedules = this.#schedules.list().filter((schedule) => schedule.queue === name)
-      checkUnused(`queue '${name}'`, { consumers: queue.stats().consumers.length, schedules: schedules.length })
+      checkUnused(`queue '${name}'`, { consumers: queue.consumers.length, schedules: schedules.length })
       // Delete the queue first, so that callers that wait for room continue with the next queue of this name.
       this.#queues.delete(name)
       this.#knownRules.forget(name)

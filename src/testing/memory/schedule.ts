@@ -1,6 +1,6 @@
 /** The schedules of the memory driver: each sends a message to its queue when it is due. */
 
-import type { Clock, Millis, Scheduler, Timer, WallMillis } from '../../base/time.ts'
+import type { Millis, TimePorts, Timer, WallMillis } from '../../base/time.ts'
 import type { OutgoingMessage, ScheduleRule, ScheduleStatus } from '../../contract/contract.ts'
 import {
   firingOf,
@@ -41,17 +41,13 @@ interface Schedule {
 }
 
 export class MemorySchedules {
-  readonly #ports: { readonly clock: Clock; readonly scheduler: Scheduler; readonly planCron: PlanCron }
+  readonly #ports: TimePorts
   readonly #times: ScheduleTimes
   readonly #calls: MemoryCalls
   readonly #queues: FiringPort
   readonly #schedules = new Map<string, Schedule>()
 
-  constructor(
-    ports: { readonly clock: Clock; readonly scheduler: Scheduler; readonly planCron: PlanCron },
-    calls: MemoryCalls,
-    queues: FiringPort,
-  ) {
+  constructor(ports: TimePorts & { readonly planCron: PlanCron }, calls: MemoryCalls, queues: FiringPort) {
     this.#ports = ports
     this.#times = new ScheduleTimes(ports.planCron)
     this.#calls = calls

@@ -3,6 +3,7 @@ import { equalBytes } from '../../../base/binary/bytes.ts'
 import { timeOfStamp } from '../../../base/causality/hybrid-clock.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
+import { mapStream } from '../../../call/map-stream.ts'
 import type {
   EventualItem,
   EventualMaps,
@@ -16,7 +17,6 @@ import { CALL_OPTIONS, callOf, checkCall, NO_OPTIONS } from '../call.ts'
 import { type CrdtTarget, newestFirst, OtherType, pointerOf } from '../crdt/crdt.ts'
 import { checkKey, checkValue, rangeOf } from '../key.ts'
 import { unreadable, validate, whenValid } from '../schema.ts'
-import { mapStream } from '../stream.ts'
 import { changesOf, contextOf, readContext, readToken, tokenOf, WriteTokens } from './change-text.ts'
 import type {
   ConflictingValue,

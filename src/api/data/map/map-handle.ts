@@ -14,6 +14,7 @@ import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { isRanged } from '../../../base/key/ranged-name.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
+import { mapStream } from '../../../call/map-stream.ts'
 import type {
   Absent,
   Accepted,
@@ -30,7 +31,7 @@ import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
 import { CALL_OPTIONS, checkCall, checkFence, FENCED_OPTIONS, NO_OPTIONS, plainFence } from '../call.ts'
 import { checkKeyOf, checkValue, rangeOf } from '../key.ts'
 import { type StandardSchema, unreadable, validate, whenValid } from '../schema.ts'
-import { mapStream, orderlyEnd } from '../stream.ts'
+import { orderlyEnd } from '../stream.ts'
 import { type CallEnd, endOfCall, isPromise, type WaitingParts, within } from '../waiting.ts'
 import type {
   GetOptions,

@@ -17,6 +17,7 @@ import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { PAYLOAD_LIMIT_BYTES } from '../../../base/limit.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type WallMillis } from '../../../base/time.ts'
 import { DENIAL_MS } from '../../../call/denial.ts'
+import { mapStream } from '../../../call/map-stream.ts'
 import type {
   CallOptions,
   Delivery,
@@ -24,7 +25,6 @@ import type {
   InspectedMessage,
   NamedQueue,
   NamedQueueStats,
-  OutgoingMessage,
   PeekRange,
   QueueAdmin,
   QueueStats,
@@ -34,7 +34,7 @@ import { SENT_OPERATION } from '../../../contract/convention/known-outcome.ts'
 import { CALL_OPTIONS, callOf, checkCall, checkFence, checkSignal, fencedCallOf, NO_OPTIONS } from '../../data/call.ts'
 import { checkBound } from '../../data/key.ts'
 import { checkDefinition } from '../../data/name.ts'
-import { mapStream, orderlyEnd } from '../../data/stream.ts'
+import { orderlyEnd } from '../../data/stream.ts'
 import { afterwards, endOfCall, isPromise, within } from '../../data/waiting.ts'
 import { decodeFailure } from '../failure-record.ts'
 import { ChildList, checkFlowName, checkIfDead, type FlowChildren, type FlowOptions } from '../flow.ts'
@@ -171,7 +171,8 @@ export class QueueHandle<Value, Input> implements TroupeQueue<Value, Input> {
     checkDeduplicated(all.length, options)
     checkDueInTime(options, this.#parts.clock)
     return sendAll(all, {
-      prepare: async (value) => this.#prepared(value, options),
+      prepare: (value) => outgoingMessage(this.#definition, value, options, this.#largeCodec),
+      wait: (message) => within(message, `the schema of '${this.name}'`, endOfCall(this.#parts, options), this.#parts),
       send: (message) => queues.send(this.#queue, message, call),
       words: WORDS,
     })
@@ -393,14 +394,6 @@ export class QueueHandle<Value, Input> implements TroupeQueue<Value, Input> {
       progress: progress === undefined ? undefined : codec.decode(progress),
       result: result === undefined ? undefined : codec.decode(result),
     }
-  }
-
-  /** Validates and encodes a value within the time of the call. */
-  #prepared(value: Input, options: SendOptions): OutgoingMessage | Promise<OutgoingMessage> {
-    const message = outgoingMessage(this.#definition, value, options, this.#largeCodec)
-    if (!(message instanceof Promise)) return message
-    const { promised, what } = this.#checked(message)
-    return within(promised, what, endOfCall(this.#parts, options), this.#parts)
   }
 
   #checked<Valid>(promised: Promise<Valid>): { readonly promised: Promise<Valid>; readonly what: string } {

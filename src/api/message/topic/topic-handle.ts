@@ -11,12 +11,11 @@ import {
   refuseUnknownOptions,
 } from '../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
-import { youngCopy } from '../../../base/value/young-copy.ts'
+import { mapStream } from '../../../call/map-stream.ts'
 import type {
   CallOptions,
   GroupOffsets,
   NamedTopic,
-  OutgoingRecord,
   PartitionStatus,
   Position,
   Published,
@@ -24,10 +23,10 @@ import type {
 } from '../../../contract/contract.ts'
 import { CALL_OPTIONS, checkCall, checkFence, checkSignal, fencedCallOf, NO_OPTIONS } from '../../data/call.ts'
 import { checkBound } from '../../data/key.ts'
-import { unreadable, whenValid } from '../../data/schema.ts'
-import { mapStream, orderlyEnd } from '../../data/stream.ts'
+import { unreadable } from '../../data/schema.ts'
+import { orderlyEnd } from '../../data/stream.ts'
 import { afterwards, endOfCall, within } from '../../data/waiting.ts'
-import { checkHeaders, NO_HEADERS, PUBLISH_OPTIONS } from '../outgoing.ts'
+import { outgoingRecord, PUBLISH_OPTIONS } from '../outgoing.ts'
 import type { MessageParts } from '../parts.ts'
 import { sendAll, type Words } from '../send-all.ts'
 import { settleReliably } from '../settlement.ts'
@@ -48,7 +47,6 @@ import {
 import { RecordReader } from './record-reader.ts'
 import { openTable } from './table-view.ts'
 
-const NOTHING = new Uint8Array(0)
 const WORDS: Words<Published> = { noun: 'records', verb: 'publish', participle: 'published', item: 'offset' }
 const DELETE_GROUP_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'force'])
 const PEEK_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'partition', 'from', 'limit'])
@@ -68,11 +66,13 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
   readonly #definition: TopicDefinition<Value, Input>
   readonly #parts: MessageParts
   readonly #topic: NamedTopic
+  readonly #codec: { encode(value: unknown): Uint8Array }
 
   constructor(definition: TopicDefinition<Value, Input>, parts: MessageParts) {
     this.name = definition.name
     this.#definition = definition
     this.#parts = parts
+    this.#codec = { encode: (value) => parts.codec.encode(value, undefined, parts.pool) }
     this.#topic = { name: definition.name, rules: definition.rules }
   }
 
@@ -82,11 +82,10 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
       checkFence(options.fence)
       const call = fencedCallOf(options)
       const { topics } = this.#parts.driver
-      const record = this.#outgoing(value, options)
+      const record = outgoingRecord(this.#definition, value, options, this.#codec)
       if (!(record instanceof Promise)) return topics.publish(this.#topic, record, call)
-      return afterwards(this.#checked(record), call, this.#parts, (valid, left) =>
-        topics.publish(this.#topic, valid, left),
-      )
+      const checked = { promised: record, what: `the schema of '${this.name}'` }
+      return afterwards(checked, call, this.#parts, (valid, left) => topics.publish(this.#topic, valid, left))
     } catch (error) {
       return Promise.reject(error)
     }
@@ -100,12 +99,8 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
     const call = fencedCallOf(options)
     // Read all values first, so that nothing is published if the iterable throws.
     return sendAll(Array.from(values), {
-      prepare: async (value) => {
-        const record = this.#outgoing(value, options)
-        if (!(record instanceof Promise)) return record
-        const { promised, what } = this.#checked(record)
-        return within(promised, what, endOfCall(this.#parts, options), this.#parts)
-      },
+      prepare: (value) => outgoingRecord(this.#definition, value, options, this.#codec),
+      wait: (record) => within(record, `the schema of '${this.name}'`, endOfCall(this.#parts, options), this.#parts),
       send: (record) => topics.publish(this.#topic, record, call),
       words: WORDS,
     })
@@ -192,27 +187,6 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
   async delete(options: CallOptions = NO_OPTIONS): Promise<void> {
     checkCall('topic.delete', options, CALL_OPTIONS)
     return this.#parts.driver.topicAdmin.delete(this.name, options)
-  }
-
-  /** Validates and encodes the value of a record. */
-  #outgoing(
-    value: Input,
-    { key = '', headers = NO_HEADERS }: PublishOptions,
-  ): OutgoingRecord | Promise<OutgoingRecord> {
-    checkBound('key', key)
-    checkHeaders(headers)
-    const { schema, rules } = this.#definition
-    const { codec, pool } = this.#parts
-    const record = (payload: Uint8Array): OutgoingRecord => youngCopy({ key, headers, payload })
-    // In a compacted topic, null deletes the key.
-    if (rules.compact && value === null) return record(NOTHING)
-    return whenValid({ schema, codec }, value, `the record for '${this.name}'`, (valid) =>
-      record(rules.compact && valid === null ? NOTHING : codec.encode(valid, undefined, pool)),
-    )
-  }
-
-  #checked<Valid>(promised: Promise<Valid>): { readonly promised: Promise<Valid>; readonly what: string } {
-    return { promised, what: `the schema of '${this.name}'` }
   }
 
   #checkGroup(group: string): void {

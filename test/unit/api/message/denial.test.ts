@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { mapStream } from '../../../../src/api/data/stream.ts'
 import { defineQueue } from '../../../../src/api/message/queue.ts'
 import { TroupeError } from '../../../../src/base/error.ts'
+import { mapStream } from '../../../../src/call/map-stream.ts'
 import type { Delivered } from '../../../../src/contract/contract.ts'
 import { openWithQueues, openWorld, type World } from './world.ts'
 

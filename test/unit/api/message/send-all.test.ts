@@ -6,7 +6,7 @@ const WORDS = { noun: 'messages', verb: 'send', participle: 'sent', item: 'id' }
 
 function sendingAll(send: (value: number) => Promise<{ id: number }>): Promise<unknown> {
   const prepare = async (value: number) => ({ value, payload: new Uint8Array(1) })
-  return sendAll([1, 2, 3], { prepare, send: ({ value }) => send(value), words: WORDS })
+  return sendAll([1, 2, 3], { prepare, wait: (message) => message, send: ({ value }) => send(value), words: WORDS })
 }
 
 test('after an abort, `sendAll` says which messages were sent before', async () => {

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
 import { z } from 'zod'
 import type { StandardSchema } from '../../../../../src/api/data/schema.ts'
-import { mapStream } from '../../../../../src/api/data/stream.ts'
 import { defineTopic } from '../../../../../src/api/message/topic.ts'
 import { TroupeError } from '../../../../../src/base/error.ts'
+import { mapStream } from '../../../../../src/call/map-stream.ts'
 import { openWorld, settle } from '../world.ts'
 
 const orders = defineTopic('orders', { schema: z.object({ id: z.number() }), partitions: 2 })

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
-import { mapStream } from '../../../../../src/api/data/stream.ts'
 import { defineQueue } from '../../../../../src/api/message/queue.ts'
 import { TroupeError } from '../../../../../src/base/error.ts'
+import { mapStream } from '../../../../../src/call/map-stream.ts'
 import type { CallOptions, Delivered } from '../../../../../src/contract/contract.ts'
 import { openWorld } from '../world.ts'
 

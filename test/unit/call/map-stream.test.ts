@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { mapStream } from '../../../../src/api/data/stream.ts'
+import { mapStream } from '../../../src/call/map-stream.ts'
 
 /** Yields numbers up to a limit, and notes when it is closed. */
 function counting(limit: number): { start: () => AsyncIterable<number>; readonly ended: number[] } {
