@@ -96,7 +96,7 @@ function divide(project, index) {
   if (main === undefined) return
   const driver = entries.find(({ name }) => name === 'driver')
   const pages = SUBJECTS.map((subject) => ({ ...subject, page: addPage(project, subject) }))
-  for (const item of [...(main.children ?? [])]) {
+  for (const item of main.children?.slice() ?? []) {
     const module = project.getSymbolIdFromReflection(item)?.packagePath.replace(/^(dist|src)\//, '') ?? ''
     // The main entry also exports the whole driver contract, without naming its types.
     const isForDrivers =

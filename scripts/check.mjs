@@ -24,7 +24,7 @@ const STEPS = new Map([
   ],
   ['style', 'biome ci --error-on-warnings --colors=off'],
   ['promises', 'oxlint --type-aware --deny-warnings'],
-  ['layers', 'depcruise src console --config'],
+  ['layers', 'depcruise src console --config && node scripts/lint/folder-cycles.mjs'],
   ['unused', 'knip --no-config-hints'],
   ['api', 'node scripts/api.mjs'],
   ['canaries', 'node scripts/canary.mjs --check'],
